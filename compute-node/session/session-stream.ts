@@ -183,7 +183,7 @@ export class SessionStream {
   }
 
   /** Marks this stream as the replacement of one that is gone. Call it before the first request. */
-  replaceAnother({ hadTransaction } = { hadTransaction: false }): void {
+  replaceAnother({ hadTransaction = false, isReported = false } = {}): void {
     this.#counts.forget();
     this.#needsStrongRead = true;
     if (!hadTransaction) return;
@@ -191,6 +191,10 @@ export class SessionStream {
       'TRANSACTION_LOST',
       'the transaction was rolled back when its stream ended',
     );
+    if (isReported) {
+      this.#lost.report();
+      this.#lost.acknowledge();
+    }
     this.#lostState = new SessionError(
       'STREAM_EXPIRED',
       'the stream ended, and any temporary tables, PRAGMA settings and stored SQL were lost',

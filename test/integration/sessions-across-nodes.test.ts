@@ -223,12 +223,22 @@ describe('every compute node', () => {
     const { baton } = (await postJson(pipeline, begin)).body;
     db.exec('BEGIN');
     db.exec(insert(1));
+    const neverRollsBack = new Database(`${cluster.url(SECOND)}/${volume}/`);
+    neverRollsBack.exec('BEGIN');
     await cluster.signal(SECOND, 'SIGKILL');
     await cluster.startCompute(SECOND);
     for (const text of [insert(2), 'COMMIT']) expect(() => db.exec(text)).toThrow('STREAM_EXPIRED');
     db.exec('ROLLBACK');
     db.exec(insert(3));
     expect(await kept(volume)).toEqual([3]);
+    // A client whose ROLLBACK never arrived can read again, but writes only in a new transaction.
+    const read = () => neverRollsBack.prepare('SELECT n FROM t').all();
+    expect(read).toThrow('STREAM_EXPIRED');
+    expect(read).toThrow('PRAGMA settings');
+    expect(read()).toEqual([{ n: 3 }]);
+    expect(() => neverRollsBack.exec(insert(4))).toThrow('ROLLBACK');
+    for (const text of ['BEGIN', insert(5), 'COMMIT']) neverRollsBack.exec(text);
+    expect(await kept(volume)).toEqual([3, 5]);
     // A client that keeps its stream must learn that its PRAGMA is gone.
     const requests = ['ROLLBACK', 'SELECT 1', 'SELECT 1'].map((text) => ({
       type: 'execute',

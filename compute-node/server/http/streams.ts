@@ -49,6 +49,8 @@ export class HttpStreams {
    * Streams that a request has ended, oldest first. A repeat of that request must not run on a new stream.
    */
   readonly #ended = new Set<bigint>();
+  /** Streams of any compute node for which this node has responded with STREAM_EXPIRED, oldest first. */
+  readonly #reportedLost = new Set<bigint>();
 
   constructor(sessions: Sessions, member: () => Promise<ClusterMember>) {
     this.#sessions = sessions;
@@ -104,8 +106,9 @@ export class HttpStreams {
     if (entry === undefined) {
       // Refused only once: a client that missed the last response has no other baton to send.
       if (claim.isReplaceable && !this.#ended.delete(claim.stream)) return null;
-      if (this.#expired.has(claim.stream)) throw this.#streamExpired();
-      throw invalidBaton();
+      if (!this.#expired.has(claim.stream)) throw invalidBaton();
+      this.noteReportedLost(claim);
+      throw this.#streamExpired();
     }
     if (entry.volume !== volume) throw invalidBaton();
     if (entry.status === 'taken' || entry.turn !== claim.turn) {
@@ -120,6 +123,14 @@ export class HttpStreams {
     entry.timer?.cancel();
     entry.timer = null;
     return entry;
+  }
+
+  noteReportedLost(claim: BatonClaim): void {
+    addBounded(this.#reportedLost, claim.stream);
+  }
+
+  wasReportedLost(claim: BatonClaim): boolean {
+    return this.#reportedLost.has(claim.stream);
   }
 
   has(claim: BatonClaim): boolean {
@@ -162,8 +173,7 @@ export class HttpStreams {
     const { id, timer, hadReplaceableBaton } = this.#entryOf(taken);
     this.#entries.delete(id);
     timer?.cancel();
-    if (hadReplaceableBaton) this.#ended.add(id);
-    if (this.#ended.size > MAX_CACHED) this.#ended.delete(this.#ended.values().next().value as bigint);
+    if (hadReplaceableBaton) addBounded(this.#ended, id);
     await taken.stream.close();
   }
 
@@ -225,4 +235,9 @@ function isStateless(steps: readonly Step[]): boolean {
     steps.every(({ statement }) => STATELESS.has(firstWords(statement.sql, 1)[0] ?? '')) ||
     isReadRequest(steps)
   );
+}
+
+function addBounded(ids: Set<bigint>, id: bigint): void {
+  ids.add(id);
+  if (ids.size > MAX_CACHED) ids.delete(ids.values().next().value as bigint);
 }

@@ -3,12 +3,13 @@
  * new one. Behind a load balancer each request may reach a different node.
  *
  * A stream that is gone and had nothing to lose is replaced by a new one, because libSQL's native client
- * keeps sending its last baton, even after an error. Any other stream that is gone is replaced when the
- * client sends ROLLBACK, since that client has no other way to end its lost transaction.
+ * keeps sending its last baton, even after an error. For the same reason any other stream that is gone is
+ * replaced when the client sends ROLLBACK, or a read or BEGIN after it has received STREAM_EXPIRED. The new
+ * stream refuses writes until the client has ended its lost transaction.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { SessionError } from '../../session/errors.ts';
-import { transactionEffect } from '../../session/transaction-effect.ts';
+import { onlyReads, transactionEffect } from '../../session/transaction-effect.ts';
 import { connector } from '../../session/volume-sessions.ts';
 import { passToLabel } from './at-label.ts';
 import type { BatonClaim } from './baton.ts';
@@ -36,9 +37,10 @@ export async function takeStream(
   const { volume, caller, place } = call;
   if (!httpStreams.isReady) await httpStreams.getReady();
   const claim = read.baton == null ? null : httpStreams.claim(asString(read.baton, 'baton'), caller.subject);
-  const endsTransaction = claim?.isReplaceable === false && beginsWithRollback(read);
+  const isReported = claim !== null && httpStreams.wasReportedLost(claim);
+  const acceptsLoss = claim?.isReplaceable === false && acceptsLostStream(read, isReported);
   if (claim?.elsewhere === null) {
-    const taken = endsTransaction && !httpStreams.has(claim) ? null : httpStreams.take(volume, claim);
+    const taken = acceptsLoss && !httpStreams.has(claim) ? null : httpStreams.take(volume, claim);
     // The baton came with the last response, so the client has received that response.
     taken?.stream.acknowledge();
     if (taken !== null) return taken;
@@ -46,7 +48,10 @@ export async function takeStream(
     if (!caller.isProxied && (await proxy(context, call, claim.elsewhere, bytes, request, response)))
       return null;
     // A request is forwarded with another node's baton only to replace its stream at a labeled node.
-    if (!(claim.isReplaceable || endsTransaction) || (caller.isProxied && place === null)) throw streamLost();
+    if (!(claim.isReplaceable || acceptsLoss) || (caller.isProxied && place === null)) {
+      httpStreams.noteReportedLost(claim);
+      throw streamLost();
+    }
   }
   if (await passToLabel(context, call, bytes, request, response)) return null;
   const connect = connector(context.resolveVolume, volume, {
@@ -55,7 +60,7 @@ export async function takeStream(
     client: caller,
   });
   const taken = httpStreams.open(volume, caller.subject, connect);
-  if (claim !== null) taken.stream.replaceAnother({ hadTransaction: endsTransaction });
+  if (claim !== null) taken.stream.replaceAnother({ hadTransaction: acceptsLoss, isReported });
   try {
     await taken.stream.open();
   } catch (error) {
@@ -90,7 +95,7 @@ async function proxy(
 }
 
 /** Looks at the first statement of a cursor or a pipeline. The body has not been validated yet. */
-function beginsWithRollback(body: JsonObject): boolean {
+function acceptsLostStream(body: JsonObject, isReported: boolean): boolean {
   type Statement = { readonly sql?: unknown };
   type Request = Statement & {
     readonly stmt?: Statement;
@@ -98,7 +103,9 @@ function beginsWithRollback(body: JsonObject): boolean {
   };
   const first = (Array.isArray(body.requests) ? body.requests[0] : body) as Request | null | undefined;
   const sql = (first?.batch?.steps?.[0]?.stmt ?? first?.stmt ?? first)?.sql;
-  return typeof sql === 'string' && transactionEffect(sql) === 'rollback';
+  if (typeof sql !== 'string') return false;
+  const effect = transactionEffect(sql);
+  return effect === 'rollback' || (isReported && (effect === 'begin' || onlyReads(sql)));
 }
 
 function streamLost(): SessionError {

@@ -4,6 +4,9 @@ import type { Recorder } from '../history.ts';
 import { insertSql, ROLLBACK_STATEMENTS, VOLUMES } from '../schema.ts';
 import { type ApplicationConfig, type Scenario, Worker } from './worker.ts';
 
+/** Each of the three compute nodes may report a lost stream once, and its replacement reports the lost state. */
+const MAX_LOSS_REPORTS = 4;
+
 export async function runNativeApplication(config: ApplicationConfig, record: Recorder): Promise<void> {
   // The connections last as long as the process, and are never reopened: they must survive restarts of the server.
   const urls = [config.http10Url, config.http11Url];
@@ -36,13 +39,13 @@ export async function runNativeApplication(config: ApplicationConfig, record: Re
 
   const worker = new Worker('native libsql', config, record);
   await worker.run(VOLUMES, [single, interactive, read]);
-  // The faults have stopped. A lost transaction may be reported once, but then the connection must work.
+  // The faults have stopped. After a loss has been reported, the connection must work.
   for (const volume of VOLUMES) {
-    await read(worker, volume)
-      .catch(() => read(worker, volume))
-      .catch((error: Error) =>
-        worker.violation(`its connection to ${volume} stays broken: ${error.message}`),
-      );
+    let attempt = read(worker, volume);
+    for (let i = 0; i < MAX_LOSS_REPORTS; i += 1) attempt = attempt.catch(() => read(worker, volume));
+    await attempt.catch((error: Error) =>
+      worker.violation(`its connection to ${volume} stays broken: ${error.message}`),
+    );
   }
 }
 
