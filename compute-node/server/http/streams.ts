@@ -49,7 +49,7 @@ export class HttpStreams {
    * Streams that a request has ended, oldest first. A repeat of that request must not run on a new stream.
    */
   readonly #ended = new Set<bigint>();
-  /** Streams of any compute node for which this node has responded with STREAM_EXPIRED, oldest first. */
+  /** Batons that this node has refused because their client cannot continue the stream, oldest first. */
   readonly #reportedLost = new Set<bigint>();
 
   constructor(sessions: Sessions, member: () => Promise<ClusterMember>) {
@@ -98,12 +98,14 @@ export class HttpStreams {
   }
 
   /**
-   * Takes the claimed stream. Returns null if it is gone and a new one may replace it. Throws BATON_INVALID,
-   * BATON_REUSED or STREAM_EXPIRED.
+   * Takes the claimed stream. Returns null if the client cannot continue it and a new one may replace it.
+   * `acceptsLoss` says that the request may run without the stream's transaction and state. Throws
+   * BATON_INVALID, BATON_REUSED or STREAM_EXPIRED.
    */
-  take(volume: string, claim: BatonClaim): HttpStream | null {
+  take(volume: string, claim: BatonClaim, acceptsLoss = false): HttpStream | null {
     const entry = this.#entries.get(claim.stream);
     if (entry === undefined) {
+      if (acceptsLoss) return null;
       // Refused only once: a client that missed the last response has no other baton to send.
       if (claim.isReplaceable && !this.#ended.delete(claim.stream)) return null;
       if (!this.#expired.has(claim.stream)) throw invalidBaton();
@@ -111,6 +113,14 @@ export class HttpStreams {
       throw this.#streamExpired();
     }
     if (entry.volume !== volume) throw invalidBaton();
+    // A proxy can lose a response, and with it the only baton that continues the stream.
+    if (entry.status === 'resting' && entry.turn === claim.turn + 1n) {
+      if (this.wasReportedLost(claim) && (claim.isReplaceable || acceptsLoss)) {
+        this.end(entry).catch(() => undefined);
+        return null;
+      }
+      this.noteReportedLost(claim);
+    }
     if (entry.status === 'taken' || entry.turn !== claim.turn) {
       throw new SessionError(
         'BATON_REUSED',
@@ -126,15 +136,11 @@ export class HttpStreams {
   }
 
   noteReportedLost(claim: BatonClaim): void {
-    addBounded(this.#reportedLost, claim.stream);
+    addBounded(this.#reportedLost, batonId(claim));
   }
 
   wasReportedLost(claim: BatonClaim): boolean {
-    return this.#reportedLost.has(claim.stream);
-  }
-
-  has(claim: BatonClaim): boolean {
-    return this.#entries.has(claim.stream);
+    return this.#reportedLost.has(batonId(claim));
   }
 
   /**
@@ -240,4 +246,8 @@ function isStateless(steps: readonly Step[]): boolean {
 function addBounded(ids: Set<bigint>, id: bigint): void {
   ids.add(id);
   if (ids.size > MAX_CACHED) ids.delete(ids.values().next().value as bigint);
+}
+
+function batonId({ stream, turn }: BatonClaim): bigint {
+  return (stream << 64n) | turn;
 }

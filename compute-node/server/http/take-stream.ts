@@ -4,7 +4,7 @@
  *
  * A stream that is gone and had nothing to lose is replaced by a new one, because libSQL's native client
  * keeps sending its last baton, even after an error. For the same reason any other stream that is gone is
- * replaced when the client sends ROLLBACK, or a read or BEGIN after it has received STREAM_EXPIRED. The new
+ * replaced when the client sends ROLLBACK, or a read or BEGIN after its baton was refused. The new
  * stream refuses writes until the client has ended its lost transaction.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -40,7 +40,7 @@ export async function takeStream(
   const isReported = claim !== null && httpStreams.wasReportedLost(claim);
   const acceptsLoss = claim?.isReplaceable === false && acceptsLostStream(read, isReported);
   if (claim?.elsewhere === null) {
-    const taken = acceptsLoss && !httpStreams.has(claim) ? null : httpStreams.take(volume, claim);
+    const taken = httpStreams.take(volume, claim, acceptsLoss);
     // The baton came with the last response, so the client has received that response.
     taken?.stream.acknowledge();
     if (taken !== null) return taken;

@@ -4,7 +4,7 @@ import type { Recorder } from '../history.ts';
 import { insertSql, ROLLBACK_STATEMENTS, VOLUMES } from '../schema.ts';
 import { type ApplicationConfig, type Scenario, Worker } from './worker.ts';
 
-/** Each of the three compute nodes may report a lost stream once, and its replacement reports the lost state. */
+/** Each of the three compute nodes may refuse a baton once, and its replacement reports the lost state. */
 const MAX_LOSS_REPORTS = 4;
 
 export async function runNativeApplication(config: ApplicationConfig, record: Recorder): Promise<void> {

@@ -123,6 +123,23 @@ describe('HttpStreams', () => {
     expect(take('main', streams.baton(first))?.stream).toBe(first.stream);
   });
 
+  it('are replaced if their client has missed a response, in a transaction only if it accepts the loss', async () => {
+    const [plain, inTransaction] = [open(), open()];
+    await inTransaction.stream.runScript('begin', STRONG);
+    const [plainBaton, transactionBaton] = [plain, inTransaction].map((stream) => {
+      const baton = streams.baton(stream);
+      streams.rest(stream);
+      streams.rest(take('main', baton)!);
+      expect(() => take('main', baton)).toThrow(code('BATON_REUSED'));
+      return baton;
+    });
+    expect(take('main', plainBaton!)).toBe(null);
+    expect(() => take('main', transactionBaton!)).toThrow(code('BATON_REUSED'));
+    expect(inTransaction.stream.isOpen).toBe(true);
+    expect(streams.take('main', streams.claim(transactionBaton!, ''), true)).toBe(null);
+    expect([plain.stream.isOpen, inTransaction.stream.isOpen]).toEqual([false, false]);
+  });
+
   it('may be replaced after they expire only if they had nothing to lose', async () => {
     const [plain, reading, inTransaction, beginning] = [open(), open(), open(), open()];
     const past = streams.open('main@-5m', '', () => engine.connect({ readonly: true }));
