@@ -1,8 +1,9 @@
 /**
- * The compose file for real: build the image, start the eight containers, load data, cut an availability zone
- * off and bring it back, kill a compute node, restart everything with its data, and hold the database against stock SQLite. Run
- * with `npm run test:compose`; needs a Docker engine and `docker compose` (or docker-compose). Its
- * containers, networks and volumes carry a project name of their own and are removed at the end.
+ * Runs the real compose file: builds the image, starts the eight containers, loads data, cuts off an
+ * availability zone and brings it back, kills a compute node, restarts everything with its data, and checks
+ * the database with stock SQLite. Run it with `npm run test:compose`; it needs a Docker engine and `docker
+ * compose` (or docker-compose). Its containers, networks and volumes have their own project name and are
+ * removed at the end.
  */
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -26,7 +27,7 @@ const environment: NodeJS.ProcessEnv = {
   TIDEMARK_PUBLISHED_PORT: port,
   TIDEMARK_BACKUP: '/backups',
   COMPOSE_PROJECT_NAME: project,
-  // Seconds. docker-compose 1 gives a busy engine only 60 to make six containers.
+  // The unit is seconds. By default, docker-compose 1 gives a busy engine only 60 to create six containers.
   COMPOSE_HTTP_TIMEOUT: '300',
 };
 
@@ -67,8 +68,8 @@ interface Status {
 }
 
 /**
- * With a limit: while containers start, a connection that the engine took and dropped can leave a request
- * without an end.
+ * Requests have a timeout. While containers start, the engine may accept and drop a connection, which leaves
+ * a request hanging.
  */
 const get = (path: string): Promise<Response> =>
   fetch(new URL(path, url), { signal: AbortSignal.timeout(5_000) });
@@ -79,7 +80,7 @@ async function status(path = '/-/status'): Promise<Status> {
   return (await response.json()) as Status;
 }
 
-/** Either compute node may hold the volume: that one knows how far each copy is. */
+/** Either compute node may be the primary, and only the primary knows each copy's progress. */
 async function copiesOfMain() {
   const all = await Promise.all([status(), status(`${secondUrl}/-/status`)]);
   const held = all.flatMap(({ volumes }) => volumes).find(({ name, status }) => name === 'main' && status);
@@ -217,7 +218,7 @@ describe('the compose file', () => {
     expect(await count()).toBe(4100);
   });
 
-  it('exports a file that stock SQLite finds whole', async () => {
+  it('exports a file that stock SQLite finds intact', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'tidemark-compose-'));
     const file = join(folder, 'main.sqlite');
     const response = await fetch(`${url}/-/volumes/main/database`);
@@ -229,7 +230,7 @@ describe('the compose file', () => {
     await rm(folder, { recursive: true });
   });
 
-  it('serves TLS beside plain connections, and TLS alone when told so', async () => {
+  it('serves TLS beside plain connections, and only TLS when configured so', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'tidemark-compose-'));
     const ca = join(folder, 'ca.crt');
     await writeFile(ca, await compose('exec', '-T', 'compute', 'cat', '/certs/ca.crt'));

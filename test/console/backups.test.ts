@@ -1,4 +1,4 @@
-/** Left of the window, the time axis leads into the backup. */
+/** To the left of the history window, the time axis continues into the backup. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,7 +6,7 @@ import { expect, it } from 'vitest';
 import { button, closeBrowser, isSkipped, openConsole, TIMEOUT, startCluster } from './browser.ts';
 
 it.skipIf(isSkipped)(
-  'restores a moment that the cluster does not keep any more',
+  'restores a point in time that the cluster no longer retains',
   async ({ onTestFinished }) => {
     const store = await mkdtemp(join(tmpdir(), 'tidemark-backup-'));
     onTestFinished(() => rm(store, { recursive: true }));

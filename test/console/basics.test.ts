@@ -238,7 +238,7 @@ describe.skipIf(isSkipped)('the basics of the console', () => {
     ]);
   });
 
-  it('shows snippets that connect, and labels the figures of the cluster', async () => {
+  it('shows snippets that connect, and labels the metrics of the cluster', async () => {
     const page = await open('#/main/cluster');
     for (const label of ['Redo records written per second', '1 minute ago', 'Write latency', 'Disk used'])
       await page.getByText(label).first().waitFor();

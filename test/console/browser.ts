@@ -1,6 +1,6 @@
 /**
- * The console in a real browser, against a cluster of its own. Any request to another host, and anything that the
- * page's policy had to stop, is a fault: `faults` has them.
+ * Runs the console in a real browser, against a cluster of its own. `faults` collects every request to
+ * another host, and everything that the page's security policy blocked.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { accessSync, constants } from 'node:fs';
@@ -10,7 +10,7 @@ import { storagePid } from '../support/storage-process.ts';
 
 export const MAIN = resolve(import.meta.dirname, '../../dist/cli/main.js');
 
-/** What Chromium would otherwise do in the background, at hosts that no test has business with. */
+/** These flags disable Chromium's background requests to outside hosts. */
 const QUIET = [
   '--disable-background-networking',
   '--disable-component-update',
@@ -20,12 +20,12 @@ const QUIET = [
   '--no-first-run',
 ];
 
-/** Only to end what hangs: a busy machine takes long. */
+/** This timeout only ends hung tests. It is long because a busy machine is slow. */
 export const TIMEOUT = { timeout: 90_000 };
 
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome'];
 
-/** CHROMIUM, or one found on the PATH. Null: there is none. */
+/** Returns CHROMIUM, or a browser found on the PATH, or null if there is none. */
 export function findChromium(): string | null {
   if (process.env.CHROMIUM) return process.env.CHROMIUM;
   const folders = (process.env.PATH ?? '').split(delimiter);
@@ -42,13 +42,13 @@ function isExecutable(path: string): boolean {
   }
 }
 
-/** Where these tests must run, a missing browser fails them; elsewhere they say what they left out. */
+/** In CI, a missing browser fails these tests. Elsewhere they are reported as skipped. */
 export const isSkipped = findChromium() === null && process.env.CI !== 'true';
 if (isSkipped) console.warn('No Chromium on the PATH, none in CHROMIUM: the console is not tested.');
 
 export interface TestCluster {
   readonly url: string;
-  /** SQL by plain HTTP. */
+  /** Runs SQL over plain HTTP. */
   sql(text: string, place?: string): Promise<readonly (readonly unknown[])[]>;
   admin(method: string, path: string, body?: object): Promise<unknown>;
   signal(nodeId: string, signal: NodeJS.Signals): void;
@@ -100,7 +100,7 @@ export async function startCluster(
   };
 }
 
-/** Where `up` says that the console is, without its path. */
+/** Returns the console's URL as `up` prints it, without its path. */
 function ready(child: ChildProcess): Promise<string> {
   return new Promise((done, fail) => {
     let output = '';
@@ -120,7 +120,7 @@ export interface TestPage {
   readonly faults: readonly string[];
 }
 
-/** With `#…` behind `/-/`. */
+/** Opens the console, with `#…` after `/-/`. */
 export async function openConsole(
   url: string,
   hash = '',
@@ -156,7 +156,7 @@ export async function closeBrowser(): Promise<void> {
 export const button = (within: Page | Locator, name: string | RegExp): Locator =>
   within.getByRole('button', { name, exact: true });
 
-/** Ctrl+K, the name, Enter. */
+/** Presses Ctrl+K, types the name, and presses Enter. */
 export async function find(page: Page, name: string): Promise<void> {
   await page.getByRole('navigation', { name: 'Screens' }).waitFor();
   await page.keyboard.press('Control+k');

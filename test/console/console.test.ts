@@ -1,4 +1,4 @@
-/** What people do with the console, in a browser. */
+/** Tests what users do with the console, in a browser. */
 import { createClient } from '@libsql/client';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import type { Topology } from '../../compute-node/monitoring/topology.ts';
@@ -27,7 +27,7 @@ describe.skipIf(isSkipped)('the console', () => {
       "INSERT INTO city(name, people, note) VALUES ('Lisbon', 545000, NULL), ('Porto', 231000, ''), ('Faro', 67000, 'sea\u200b')",
     );
     await cluster.sql('CREATE VIEW broken AS SELECT * FROM gone');
-    // Either may have opened it first.
+    // Either node may have opened the volume first.
     const [first] = ((await cluster.admin('GET', 'topology')) as Topology).nodes;
     if (!first!.volumes.some(({ role }) => role === 'holder'))
       await cluster.admin('POST', 'volumes/main/failover', { to: first!.computeId });
@@ -48,7 +48,7 @@ describe.skipIf(isSkipped)('the console', () => {
     return opened.page;
   };
 
-  it('is where browsers get that open a volume, and no program', async () => {
+  it('is where browsers that open a volume are redirected, but not other clients', async () => {
     const page = await open();
     await page.goto(`${cluster.url}/main@-0s/`);
     await page.waitForURL(/\/-\/#\/main@lsn:\d+\//);
@@ -56,7 +56,7 @@ describe.skipIf(isSkipped)('the console', () => {
     expect(await (await fetch(`${cluster.url}/`)).text()).toContain('This is the Tidemark volume main');
   });
 
-  it('shows the rows of a table, and what cannot be seen in them', async () => {
+  it('shows the rows of a table, including invisible characters', async () => {
     const page = await open('#/main/data/city');
     const grid = page.getByRole('grid', { name: 'Rows of city' });
     await grid.getByText('Lisbon').waitFor();
@@ -156,7 +156,7 @@ describe.skipIf(isSkipped)('the console', () => {
     await expect.poll(running, TIMEOUT).not.toContain('RECURSIVE');
   });
 
-  it('asks before it repeats a write whose answer was lost', async () => {
+  it('asks before it repeats a write whose response was lost', async () => {
     const page = await open(
       `#/main/sql?q=${encodeURIComponent('UPDATE city SET people = people + 1 WHERE id = 2')}`,
     );
@@ -172,7 +172,7 @@ describe.skipIf(isSkipped)('the console', () => {
     expect(await cluster.sql('SELECT people FROM city WHERE id = 2')).toEqual([[231_001]]);
   });
 
-  it('opens a commit into its rows, and brings deleted ones back', async () => {
+  it('expands a commit into its rows, and restores deleted ones', async () => {
     await cluster.sql("DELETE FROM city WHERE name = 'Faro'");
     const page = await open('#/main/history');
     await page.getByRole('button', { name: /lsn:/ }).first().click();
@@ -182,7 +182,7 @@ describe.skipIf(isSkipped)('the console', () => {
     expect(await cluster.sql("SELECT count(*) FROM city WHERE name = 'Faro'")).toEqual([[1]]);
   });
 
-  it('clones a moment, and tells the command that does the same', async () => {
+  it('clones a point in time, and shows the equivalent command', async () => {
     const page = await open('#/main/history');
     await page.getByRole('button', { name: 'Clone' }).click();
     await page.getByLabel('Name of the clone').fill('dev');
@@ -207,7 +207,7 @@ describe.skipIf(isSkipped)('the console', () => {
     expect(await cluster.sql('SELECT note FROM city WHERE id = 1')).toEqual([['merged']]);
   });
 
-  it('goes back to the moment in its head, and forward again', async () => {
+  it('backtracks to the selected point in time, and goes forward again', async () => {
     await cluster.admin('POST', 'clones', { source: 'main', name: 'trip' });
     await cluster.admin('POST', 'volumes/trip/snapshots', { name: 'full' });
     await cluster.sql('DELETE FROM city', 'trip/');
@@ -254,7 +254,7 @@ describe.skipIf(isSkipped)('the console', () => {
     }
   });
 
-  it('works at a compute node that only follows, and moves the volume there', async () => {
+  it('works at a read replica, and moves the volume there', async () => {
     const { nodes } = (await cluster.admin('GET', 'topology')) as Topology;
     const other = nodes.find(
       ({ volumes }) => !volumes.some(({ name, role }) => name === 'main' && role === 'holder'),

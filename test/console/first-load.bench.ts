@@ -1,6 +1,6 @@
 /**
- * How long the console takes until it can be used: from the start of a navigation, with nothing in the browser's
- * cache, to the frame that shows a table's rows. It tells its figures and fails on none.
+ * Measures how long the console takes to become usable: from the start of a navigation, with an empty browser
+ * cache, to the frame that shows a table's rows. It reports its figures and never fails on them.
  */
 import { it } from 'vitest';
 import { closeBrowser, openConsole, startCluster } from './browser.ts';
@@ -27,7 +27,7 @@ it('measures the first load of the console', async () => {
     );
     const timesMs: number[] = [];
     for (let i = 0; i < LOADS; i++) {
-      // A new profile each time. Its tab is started on a file that the page does not use.
+      // Each round uses a new profile. Its tab starts on a file that the page does not use.
       const { page } = await openConsole(cluster.url, 'licenses.txt');
       await page.addInitScript(markFirstRows);
       await page.goto(`${cluster.url}/-/`);

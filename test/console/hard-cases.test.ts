@@ -1,4 +1,4 @@
-/** The console where things are large, broken or not allowed. */
+/** Tests the console with large data, failures and missing permissions. */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -18,10 +18,10 @@ import {
 } from './browser.ts';
 
 const TOKEN = 'a-token-for-tests';
-/** For tests that first make what is large. */
+/** The timeout for tests that first create large data. */
 const LARGE = { timeout: 600_000 };
 
-describe.skipIf(isSkipped)('the console, when it is hard', () => {
+describe.skipIf(isSkipped)('the console in hard cases', () => {
   let cluster: TestCluster;
   let opened: TestPage | null = null;
 
@@ -82,7 +82,7 @@ describe.skipIf(isSkipped)('the console, when it is hard', () => {
     await page.getByLabel('Token').waitFor();
   });
 
-  it('offers nothing that writes to a token that may only read, and asks for nothing that it may not', async () => {
+  it('offers no writes to a read-only token, and sends no request that it may not', async () => {
     const page = await open('', token('create', '--volume', 'dev', '--role', 'read', '--expires', '1h'));
     await page.waitForURL(/#\/dev\//);
     const refused: string[] = [];
@@ -126,7 +126,7 @@ describe.skipIf(isSkipped)('the console, when it is hard', () => {
     expect(await cluster.sql('SELECT name FROM city', 'dev/')).toEqual([['Lisboa']]);
   });
 
-  it('goes on without a zone, says so, and reads on without a quorum', async () => {
+  it('reports the loss of a zone and keeps working, and still reads without a quorum', async () => {
     const page = await open('#/main/cluster');
     await page.getByText('Safe on 6 of 6 nodes; can survive a zone failure').waitFor();
     const frozen = ['az1-a', 'az1-b'];
@@ -155,27 +155,33 @@ describe.skipIf(isSkipped)('the console, when it is hard', () => {
     await page.getByText('All data checked: no damage').waitFor();
   });
 
-  it('filters 500 volumes while typing, draws those in sight, and asks about one', LARGE, async () => {
-    for (let first = 0; first < 500; first += 10)
-      await Promise.all(
-        Array.from({ length: 10 }, (_, i) => cluster.admin('POST', 'volumes', { name: `app-${first + i}` })),
-      );
-    const page = await open('#/main/data');
-    const requested: string[] = [];
-    page.on('request', (request) => requested.push(request.url()));
-    const side = page.getByRole('navigation', { name: 'Volumes' });
-    await side.getByText('502').waitFor();
-    await side.getByRole('link', { name: 'main' }).waitFor();
-    expect(await side.getByRole('link').count()).toBeLessThan(80);
-    await side.getByRole('searchbox').fill('app-49');
-    await expect.poll(() => side.getByRole('link').count(), TIMEOUT).toBe(11);
-    await page.waitForRequest(/pulse\?volume=main/);
-    expect(requested.join()).not.toContain('app-');
-  });
+  it(
+    'filters 500 volumes while typing, draws only the visible ones, and queries only one',
+    LARGE,
+    async () => {
+      for (let first = 0; first < 500; first += 10)
+        await Promise.all(
+          Array.from({ length: 10 }, (_, i) =>
+            cluster.admin('POST', 'volumes', { name: `app-${first + i}` }),
+          ),
+        );
+      const page = await open('#/main/data');
+      const requested: string[] = [];
+      page.on('request', (request) => requested.push(request.url()));
+      const side = page.getByRole('navigation', { name: 'Volumes' });
+      await side.getByText('502').waitFor();
+      await side.getByRole('link', { name: 'main' }).waitFor();
+      expect(await side.getByRole('link').count()).toBeLessThan(80);
+      await side.getByRole('searchbox').fill('app-49');
+      await expect.poll(() => side.getByRole('link').count(), TIMEOUT).toBe(11);
+      await page.waitForRequest(/pulse\?volume=main/);
+      expect(requested.join()).not.toContain('app-');
+    },
+  );
 
   it('reads ten million rows by key, counts to a bound, and asks before it sorts them', LARGE, async () => {
     await cluster.sql('CREATE TABLE many(id INTEGER PRIMARY KEY, size INTEGER)');
-    // In small commits, each of which is durable long before its time is up.
+    // The commits are small, so each is durable long before it times out.
     const ones = `json_each('${JSON.stringify(new Array(500).fill(1))}')`;
     for (let i = 0; i < 40; i++) await cluster.sql(`INSERT INTO many(size) SELECT 1 FROM ${ones}, ${ones}`);
     const page = await open('#/main/data/many?sort=-id');

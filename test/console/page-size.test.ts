@@ -1,4 +1,4 @@
-/** What the page weighs, from what the build made. */
+/** Checks the size of the built page. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { gunzipSync } from 'node:zlib';
@@ -13,7 +13,7 @@ const read = (path: string): string => gunzipSync(readFileSync(`${DIST}/${path}.
 const sizeOf = (path: string): number => readFileSync(`${DIST}/${path}.gz`).length;
 const total = (paths: Iterable<string>): number => [...paths].reduce((sum, path) => sum + sizeOf(path), 0);
 
-/** Files that a script names, and those that these need before they run. */
+/** Returns the files that a script names, and the files that those need before they run. */
 function importsOf(path: string, known = new Set<string>()): Set<string> {
   if (known.has(path)) return known;
   known.add(path);
@@ -29,7 +29,7 @@ describe('the page', () => {
     [...html.matchAll(/(?:src|href)="\.\/([^"]+)"/g)].flatMap(([, path]) => [...importsOf(path!)]),
   );
 
-  it('is there after 60 KiB', () => {
+  it('loads within 60 KiB', () => {
     expect(first.size).toBeGreaterThan(2);
     expect(total(first) + sizeOf('index.html')).toBeLessThan(FIRST_LOAD_BYTES);
   });

@@ -1,6 +1,6 @@
 /**
- * The pictures in the README. `npm run pictures` takes them anew; every other run holds what the screens say
- * against what they said then, so that the pictures stay true.
+ * Checks the pictures in the README. `npm run pictures` retakes them. Every other run compares the text of
+ * the screens with the text at that time, so that the pictures stay accurate.
  */
 import { mkdirSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -23,7 +23,7 @@ const CITIES = [
   ['Vienna', 'Austria', 2_005_760],
 ] as const;
 
-/** What differs from run to run. */
+/** Removes what differs from run to run. */
 function withoutTimes(outline: string): string {
   return outline
     .replace(/\d+ [A-Z][a-z]+, (?=\d\d:)/g, '')

@@ -1,7 +1,7 @@
 /**
- * The GeoNames cities (about 150,000 rows) through the wire into an indexed table with full-text search,
- * queried and updated, with two storage nodes killed in the middle; the same work in plain SQLite beside it.
- * At the end both must be equal row for row, and the export must pass stock SQLite's integrity check.
+ * Loads the GeoNames cities (about 150,000 rows) over the network into an indexed table with full-text
+ * search, then queries and updates them. Two storage nodes are killed on the way. Plain SQLite does the same
+ * work. At the end both must be equal row for row, and the export must pass stock SQLite's integrity check.
  */
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -106,7 +106,7 @@ describe('the cities of the world', () => {
     expect(rows[0]?.n).toBe(cities.length);
   }, 240_000);
 
-  it('are changed and answer every question as plain SQLite does', async () => {
+  it('are updated, and answer every query as plain SQLite does', async () => {
     for (const change of CHANGES) {
       const [there, here] = [await remote.execute(change), local.execute(change)];
       expect(there.rowsAffected).toBe(here.rowsAffected);
@@ -133,7 +133,7 @@ describe('the cities of the world', () => {
     }
   }, 120_000);
 
-  it('are whole in an export, by stock SQLite', async () => {
+  it('are intact in an export, according to stock SQLite', async () => {
     const file = join(cluster.directory, 'export.sqlite');
     const response = await fetch(`${cluster.url()}/-/volumes/main/database`);
     expect(response.status).toBe(200);

@@ -1,6 +1,6 @@
 /**
- * The built `tidemark` command as people and scripts run it: exit codes, streams, a whole cluster from `up`
- * to Ctrl-C, data over restarts.
+ * Tests the built `tidemark` command as people and scripts run it: exit codes, streams, a whole cluster from
+ * `up` to Ctrl-C, and data across restarts.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -53,14 +53,14 @@ async function run(args: readonly string[], input = '', env: Record<string, stri
   return finished(child);
 }
 
-/** The process that was started with these arguments. */
+/** Returns the pid of the process that was started with these arguments. */
 function pidOf(...wanted: readonly string[]): number {
   for (const pid of readdirSync('/proc').filter((name) => /^\d+$/.test(name))) {
     try {
       const given = new Set(readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0'));
       if (wanted.every((argument) => given.has(argument))) return Number(pid);
     } catch {
-      // It has just ended.
+      // The process has just exited.
     }
   }
   throw new Error(`no process has ${wanted.join(' ')}`);
@@ -77,7 +77,7 @@ afterEach(() => {
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 describe('the command line', () => {
-  it('helps with everything', async () => {
+  it('has help for every command', async () => {
     const { code, out } = await run(['--help']);
     expect(code).toBe(0);
     const names = [
@@ -148,7 +148,7 @@ describe('the command line', () => {
     [['--node-id=a,a', '--data=x', '--nodes=a=az1@127.0.0.1:1'], /lists a storage node twice/],
     [['--node-id=a,b', '--data=x', '--nodes=a=az1@127.0.0.1:1'], /b is not in the node list/],
     [['--node-id=a,b', '--listen=127.0.0.1:1'], /--listen cannot be used with more than one storage node/],
-  ])('refuses several storage nodes told %j', async (args, message) => {
+  ])('refuses several storage nodes with %j', async (args, message) => {
     const { code, err } = await run(['storage-node', ...args]);
     expect(code).toBe(2);
     expect(err).toMatch(message);
@@ -194,7 +194,7 @@ describe('a script through up --sql', () => {
   );
 });
 
-describe('a cluster that stays', () => {
+describe('a persistent cluster', () => {
   it(
     'serves, heals, refuses a second one, moves files in and out, stops at Ctrl-C, and comes back with its data',
     async () => {
@@ -255,7 +255,7 @@ describe('a cluster that stays', () => {
         code: 1,
         err: expect.stringContaining('NOT_EMPTY'),
       });
-      // SQLite reads a write-ahead log as far as it is whole, and this one has nothing.
+      // SQLite reads a write-ahead log as far as it is valid, and this one has no valid content.
       writeFileSync(`${file}-wal`, 'x');
       expect(await run(['import', file, 'other'], '', env)).toMatchObject({ code: 0, err: '' });
       expect(await run(['sql', `${url}/copy`, '--csv', '-e', 'select b from t'])).toMatchObject({
@@ -279,7 +279,7 @@ describe('a cluster that stays', () => {
         out: 'b\né\n',
       });
 
-      // Killed without a word, it leaves no process behind, and the next one takes the directory.
+      // After SIGKILL, `up` leaves no process behind, and the next one takes the directory.
       up.kill('SIGKILL');
       await finished(up);
       up = launch(['up', '--data', data, '--port', port, '--storage-processes', '6']);

@@ -1,6 +1,6 @@
 /**
- * `import { open } from 'tidemark'`: the package as its users get it, over storage nodes that it starts and
- * over ones that run.
+ * Tests `import { open } from 'tidemark'` as users get the package, over storage nodes that it starts and
+ * over running ones.
  */
 import { spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -34,7 +34,7 @@ async function opened(config: OpenConfig = {}): Promise<Client> {
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-/** A program of a user's: where `tidemark` resolves as an installed package would. */
+/** Runs a user's application, in which `tidemark` resolves as an installed package would. */
 async function program(source: string): Promise<{ code: number | null; out: string; err: string }> {
   const path = join(folder, 'program.mjs');
   writeFileSync(path, source.replace("'tidemark'", JSON.stringify(join(ROOT, exportedPath()))));
@@ -69,7 +69,7 @@ function runningNodes() {
 }
 
 describe('a volume in the process of its user', () => {
-  it('runs a program to its end, and lets it end by itself', async () => {
+  it('runs an application to its end, and lets it exit by itself', async () => {
     const { code, out, err } = await program(`
       import { open } from 'tidemark';
       const db = await open({ directory: process.argv[2] });
@@ -81,7 +81,7 @@ describe('a volume in the process of its user', () => {
     expect({ code, out, err }).toEqual({ code: 0, out: 'Lisbon\n', err: '' });
   });
 
-  it('keeps what it wrote when the program ends without a word', async () => {
+  it('keeps what it committed when the application is killed', async () => {
     const { code } = await program(`
       import { open } from 'tidemark';
       const db = await open({ directory: process.argv[2] });
@@ -97,7 +97,7 @@ describe('a volume in the process of its user', () => {
     await db.close();
   });
 
-  it('keeps no program alive that has nothing else to do', async () => {
+  it('does not keep an idle application alive', async () => {
     const { code, out, err } = await program(`
       import { open } from 'tidemark';
       const db = await open({ directory: process.argv[2] });
@@ -106,7 +106,7 @@ describe('a volume in the process of its user', () => {
     expect({ code, out, err }).toEqual({ code: 0, out: '2\n', err: '' });
   });
 
-  it('refuses what cannot be meant, and a volume there is not', async () => {
+  it('refuses invalid options, and a volume that does not exist', async () => {
     const db = await open({ directory });
     await expect(open({ directory, nodes: 'x' })).rejects.toMatchObject({ code: 'BAD_REQUEST' });
     await expect(open({ nodes: 'x' })).rejects.toMatchObject({ code: 'BAD_REQUEST' });
@@ -117,7 +117,7 @@ describe('a volume in the process of its user', () => {
     await db.close();
   });
 
-  it('is shared by all programs that open the directory', async () => {
+  it('is shared by all applications that open the directory', async () => {
     const db = await open({ directory });
     await db.execute('CREATE TABLE shared (n INTEGER PRIMARY KEY, by TEXT)');
     const writing = `
@@ -132,7 +132,7 @@ describe('a volume in the process of its user', () => {
     expect((await db.execute('SELECT count(*) AS n FROM shared')).rows[0]?.n).toBe(40);
     const beside = await open({ nodes: runningNodes() });
     await beside.execute("INSERT INTO shared (by) VALUES ('beside')");
-    // The one that held the volume goes; the other goes on.
+    // The volume's primary closes, and the other application continues.
     await db.close();
     expect(
       await open({ directory }).then(async (again) => {
@@ -194,7 +194,7 @@ describe('a volume in the process of its user', () => {
     expect((await db.execute('SELECT sum(key) FROM t')).rows[0]?.[0]).toBe(3);
   });
 
-  it('closes, ends what is under way, and opens again', async () => {
+  it('closes, ends calls in flight, and opens again', async () => {
     const db = await open({ directory, concurrency: 2 });
     const endless = db.execute(
       'WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT count(*) FROM n',
@@ -219,7 +219,7 @@ describe('a volume in the process of its user', () => {
     await db.close();
   });
 
-  it('reads at the level that was asked for, and the past', async () => {
+  it('reads at the requested consistency level, and reads the past', async () => {
     const db = await opened();
     await db.execute('CREATE TABLE level (a)');
     const session = db.volume('main', { consistency: 'session' });
@@ -241,7 +241,7 @@ describe('a volume in the process of its user', () => {
     await db.execute('INSERT INTO rewound VALUES (1), (2), (3)');
     const count = async (client = db) =>
       (await client.execute('SELECT count(*) AS n FROM rewound')).rows[0]!.n;
-    // Connections that are kept for the next call, and would still be the old engine's.
+    // This creates pooled connections, which would still belong to the old engine.
     await Promise.all(Array.from({ length: 8 }, () => count()));
     await db.execute('CREATE SNAPSHOT before');
     await db.execute('DELETE FROM rewound');

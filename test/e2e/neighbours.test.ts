@@ -1,6 +1,7 @@
 /**
- * Two storage nodes in one process, the disk of one full: it ends and is tried again, the other serves on,
- * and the cluster with it. Needs root for a small disk; says so loudly where it cannot mount.
+ * Two storage nodes share a process, and the disk of one is full. That node stops and is retried, while the
+ * other node and the cluster keep serving. The test needs root for a small disk, and prints a warning if it
+ * cannot mount.
  */
 import { execFileSync } from 'node:child_process';
 import { appendFileSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
@@ -12,7 +13,7 @@ import { MIB } from '../../src/base/limits.ts';
 
 const MAIN = resolve(import.meta.dirname, '../../dist/cli/main.js');
 const DISK_BYTES = 96 * MIB;
-/** Of az1-a, and az1-b beside it. */
+/** The node whose disk fills up. It shares its process with az1-b. */
 const SICK = 'az1-a';
 
 const directory = mkdtempSync(join(tmpdir(), 'tidemark-test-'));
@@ -44,7 +45,7 @@ async function sql(statement: string): Promise<unknown> {
   return { status: response.status, ...((await response.json()) as object) };
 }
 
-it('serves on when the disk of its neighbour is full, and has it back when there is room', async (test) => {
+it("keeps serving when its neighbour's disk is full, and the neighbour returns when there is free space", async (test) => {
   const missing = mountSmallDisk();
   test.skip(missing !== null, `NO SMALL DISKS ON THIS MACHINE: ${missing}`);
   const events: LocalClusterEvent[] = [];

@@ -1,5 +1,5 @@
 /**
- * The package as others get it: what npm packs, and that it can be imported and required under its own name.
+ * Tests the package as users get it: what npm packs, and that it can be imported and required by its name.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -10,7 +10,7 @@ import { expect, it } from 'vitest';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 
-it('packs the command, the module, its types, the console and the messages of the wire', () => {
+it('packs the command, the module, its types, the console and the protocol definitions', () => {
   const packed = execFileSync('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'], { cwd: ROOT });
   const [{ files }] = JSON.parse(packed.toString()) as [{ files: readonly { path: string }[] }];
   const paths = files.map(({ path }) => path);

@@ -56,7 +56,10 @@ function withoutTimesAndLsns(output: string): string {
     .trimEnd();
 }
 
-/** Starts the cluster with `start`, follows the tour in a second shell, and runs the README's program. */
+/**
+ * Starts the cluster with `start`, follows the tour in a second shell, and runs the README's example
+ * application.
+ */
 async function followTour(start: string, cwd: string): Promise<void> {
   const cluster = spawn(start, { cwd, env, shell: true });
   const exited = once(cluster, 'close');

@@ -1,4 +1,4 @@
-/** How processes take the signals that end them. */
+/** Tests how processes handle termination signals. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { pathToFileURL } from 'node:url';
@@ -6,7 +6,7 @@ import { resolve } from 'node:path';
 import { expect, it } from 'vitest';
 import { builtPackage } from '../support/client-target.ts';
 
-it('closes in order when one wish to end comes as two signals', async () => {
+it('shuts down cleanly when one stop request arrives as two signals', async () => {
   await builtPackage();
   const serve = pathToFileURL(resolve(import.meta.dirname, '../../dist/cli/process/serve.js')).href;
   const child = spawn(

@@ -1,7 +1,7 @@
 /**
- * A walk through timelines with real processes, as people would take it: load the cities of the world, clone
- * them, break the clone, see what differs, merge it back, delete every row by mistake, go back, go forward
- * again. And every wrong request: its own code, nothing changed.
+ * Walks through timelines with real processes, as a user would: load the cities of the world, clone them,
+ * break the clone, view the diff, merge it back, delete every row by mistake, go back, and go forward again.
+ * Every invalid request gets a specific code and changes nothing.
  */
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -27,7 +27,7 @@ let cluster: RealCluster;
 let main: Client;
 const clients: Client[] = [];
 
-/** A client of a volume, or of a moment of it. */
+/** Returns a client for a volume, or for a point in time of it. */
 function clientOf(place: string, kind: 'http' | 'ws' = 'http'): Client {
   const client = createClient({
     url: `${cluster.url().replace('http', kind)}/${encodeURIComponent(place)}/`,
@@ -46,7 +46,7 @@ function tidemark(...args: string[]): Promise<Reported> {
   return tidemarkReading('', ...args);
 }
 
-/** `input` comes on its standard input. */
+/** Runs the command with `input` on its standard input. */
 function tidemarkReading(input: string, ...args: string[]): Promise<Reported> {
   const env = { ...process.env, TIDEMARK_URL: cluster.url(), NO_COLOR: '1' };
   return new Promise((resolve) => {
@@ -57,7 +57,7 @@ function tidemarkReading(input: string, ...args: string[]): Promise<Reported> {
   });
 }
 
-/** What it prints, once it has succeeded. */
+/** Returns the output of a command that must succeed. */
 async function reported(...args: string[]): Promise<string> {
   const { code, out, err } = await tidemark(...args);
   expect({ args, code, err }).toEqual({ args, code: 0, err: '' });
@@ -105,7 +105,7 @@ describe('a walk through timelines', () => {
     async () => {
       const output = await reported('clone', 'main', 'dev');
       expect(output).toMatch(/^Volume dev is a clone of main at lsn:\d+ \(/);
-      // As people do: the URL is copied from what the command said.
+      // The URL is copied from the command's output, as a user would do.
       const dev = createClient({ url: /http:\S+(?=,)/.exec(output)![0] });
       clients.push(dev);
       expect(await count(dev)).toBe(cities.length);
@@ -146,7 +146,7 @@ describe('a walk through timelines', () => {
       expect(await count(main, "id = 1000 AND name = 'Elsewhere'")).toBe(1);
       expect(await count(main)).toBe(cities.length);
 
-      // Both sides change one row: nothing is merged before somebody has said whose is to be.
+      // Both sides change one row. Nothing is merged until the user chooses which side wins.
       await work.execute("UPDATE city SET name = 'theirs' WHERE id = 1000");
       const conflict = await tidemark('merge', 'work', 'main');
       expect(conflict).toMatchObject({ code: 1, out: expect.stringContaining('changed on both sides') });
@@ -159,7 +159,7 @@ describe('a walk through timelines', () => {
   );
 
   it(
-    'brings deleted rows back without going back with the rest',
+    'restores deleted rows without backtracking the rest',
     async () => {
       await reported('snapshot', 'create', 'main', 'with-brazil');
       const there = await count(main, "country = 'BR'");
@@ -180,7 +180,7 @@ describe('a walk through timelines', () => {
   );
 
   it(
-    'clones through SQL, from every client, at a moment too',
+    'clones through SQL, from every client, at a point in time too',
     async () => {
       for (const kind of ['http', 'ws'] as const) {
         const client = clientOf('main', kind);
@@ -204,7 +204,7 @@ describe('a walk through timelines', () => {
       const back = await reported('backtrack', 'main', '--to', before);
       const [, undo] = /It was at (lsn:\d+)\. To undo the backtrack:\n {2}tidemark (.*)\n$/.exec(back) ?? [];
       expect(await count(main)).toBe(cities.length);
-      // What was undone can be read where it is.
+      // The undone state can still be read at its bookmark.
       expect(await count(clientOf(`main@${undo}`))).toBe(0);
       const file = join(cluster.directory, 'undone.sqlite');
       await reported('export', `main@${undo}`, file);
@@ -217,7 +217,7 @@ describe('a walk through timelines', () => {
       expect(forward).toContain(`Backtracked volume main to ${undo}`);
       expect(await count(main)).toBe(0);
 
-      // The shell, too, is at one moment and then at another; and goes on in the session that went back.
+      // The shell also switches between points in time, and continues in the session that backtracked.
       const shell = await tidemarkReading(
         `.open main@${before}\nSELECT count(*) FROM city;\nBACKTRACK main TO 'before-mistake';\n.open main\nSELECT count(*) FROM city;\n`,
         'sql',
@@ -238,7 +238,7 @@ describe('a walk through timelines', () => {
         `BACKTRACK TO '${undo}'; SELECT count(*) FROM city; BACKTRACK TO 'before-mistake'; SELECT count(*) FROM city`,
       );
       expect(again.split('\n').filter((line) => /^\d+$/.test(line))).toEqual(['0', String(cities.length)]);
-      // Whoever is in the middle of a transaction is told, and goes on with the next.
+      // A client in the middle of a transaction gets an error, and continues with its next transaction.
       const session = await clientOf('main', 'ws').transaction('write');
       await session.execute("UPDATE city SET name = 'lost'");
       await reported('backtrack', 'main', '--to', 'before-mistake');
@@ -253,7 +253,7 @@ describe('a walk through timelines', () => {
   );
 });
 
-describe('what cannot be', () => {
+describe('an invalid request', () => {
   /** Everything that a refused request must leave as it was. */
   async function state(): Promise<unknown> {
     const rows = async (sql: string) => (await main.execute(sql)).rows.map((row) => ({ ...row }));
@@ -283,7 +283,7 @@ describe('what cannot be', () => {
     const { error } = JSON.parse(err) as {
       error: { code: string; message: string; nextStep: string | null };
     };
-    // Whoever is refused learns what to do instead.
+    // Every refusal says what to do instead.
     expect({ args, nextStep: error.nextStep }).toEqual({ args, nextStep: expect.stringMatching(/\S/) });
     return error.code;
   }
@@ -297,10 +297,10 @@ describe('what cannot be', () => {
   beforeAll(async () => {
     await reported('snapshot', 'create', 'main', 'kept');
     const { rows } = await main.execute("BACKTRACK TO 'kept'");
-    // What a run leaves unused when it is closed never came to be.
+    // LSNs that a run leaves unused when it is closed never existed.
     cut = `lsn:${Number(/\d+/.exec(String(rows[0]?.undo))?.[0]) + 1}`;
     await reported('clone', 'main', 'other');
-    // A volume whose past nobody reads: a reader would hold it.
+    // This volume's past has no readers, because a reader would hold back the GC horizon.
     await reported('volumes', 'create', 'short');
     const short = clientOf('short');
     await short.execute('CREATE TABLE t(a)');
@@ -308,7 +308,7 @@ describe('what cannot be', () => {
     gone = `lsn:${newestLsn}`;
     await reported('window', 'short', '0s');
     const deadline = Date.now() + 60_000;
-    // It rises to what was durable a moment ago, as writes go on.
+    // As writes continue, the GC horizon rises to what was recently durable.
     while ((await window()).floorLsn <= newestLsn) {
       await short.execute('INSERT INTO t VALUES (1)');
       if (Date.now() > deadline) throw new Error('the floor does not rise');
@@ -317,7 +317,7 @@ describe('what cannot be', () => {
   }, SLOW_MS);
 
   it(
-    'is refused with a code of its own, through the command and through SQL, and changes nothing',
+    'is refused with a specific code, through the command and through SQL, and changes nothing',
     async () => {
       const before = await state();
       const pointsInTime = [
@@ -390,12 +390,12 @@ describe('what cannot be', () => {
       expect(await state()).toEqual(before);
       expect(cluster.crashes).toEqual([]);
     },
-    // Some sixty processes, one after another.
+    // The test runs about sixty processes, one after another.
     2 * SLOW_MS,
   );
 
   it(
-    'says which moments there are instead',
+    'is answered with the points in time that are available',
     async () => {
       expect((await tidemark('clone', `main@${cut}`, 'new')).err).toMatch(
         /Nearest valid LSNs: lsn:\d+ and lsn:\d+\./,

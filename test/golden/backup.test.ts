@@ -1,6 +1,6 @@
 /**
- * A backup of format 1 is restored by every later release. It was begun in the clear and went on encrypted, over
- * a snapshot, a backtrack and a restart.
+ * Every later release must restore a backup of format 1. This one began unencrypted and continued encrypted,
+ * across a snapshot, a backtrack and a restart.
  */
 import { execFile } from 'node:child_process';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';

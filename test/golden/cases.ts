@@ -1,5 +1,5 @@
 /**
- * One value of every format of level 1 that is stored or sent. Their bytes stand in v1, one file a value; see
+ * One value of every stored or transmitted format of level 1. Their bytes are in v1, one file per value; see
  * golden.test.ts.
  */
 import type { GoldenCase } from './golden-case.ts';

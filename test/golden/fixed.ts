@@ -1,4 +1,4 @@
-/** What the values of several formats have in common. Nothing here may come from chance or time. */
+/** Values that several formats share. Nothing here may depend on randomness or time. */
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import type { Epoch } from '../../src/log/epoch.ts';
 import type { NodeId, PageNumber, PgIndex, VolumeId } from '../../src/log/lsn.ts';
@@ -11,7 +11,7 @@ export const OTHER_VOLUME = 'p5n1c6d2e8f3g9h4' as VolumeId;
 export const PG = 3 as PgIndex;
 export const PAGE = 70_001 as PageNumber;
 export const EPOCH: Epoch = { number: 7, writerId: '0123456789abcdef' };
-/** Past 32 bits, as LSNs come to be. */
+/** This LSN needs more than 32 bits, as real LSNs eventually do. */
 export const LSN = 12_345_678_901;
 export const STAMP = 1_795_255_200_000_000;
 export const MEMBERS = [

@@ -1,10 +1,10 @@
 /**
- * Bytes of one value of every format, a folder for each level that brought some (src/level/levels.ts).
- * Today's code reads them as what they were, and writes the very same.
+ * Checks the bytes of one value of every format, with a folder for each level that added formats
+ * (src/level/levels.ts). Today's code must decode them to the same values, and encode the same bytes.
  *
- * The files of a level that a release has written are frozen: their folder's digest stands here, and nothing
- * renews them. What such a level has is read for ever; a new layout is another level's. Files of a level that
- * no release has written yet are made and renewed with `UPDATE_GOLDEN=1 npx vitest run test/golden`.
+ * The files of a released level are frozen: their folder's digest is recorded here, and nothing regenerates
+ * them. Such a level's formats stay readable forever, and a new layout needs a new level. Files of an
+ * unreleased level are created and updated with `UPDATE_GOLDEN=1 npx vitest run test/golden`.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -18,7 +18,7 @@ import { level5Cases } from './store-cases.ts';
 interface Level {
   readonly folder: string;
   readonly cases: readonly GoldenCase[];
-  /** SHA-256 over names and bytes of its files, once a release has written them. */
+  /** The SHA-256 of the names and bytes of the level's files, once it is released. */
   readonly frozen: string | null;
 }
 
@@ -45,7 +45,7 @@ const isUpdating = process.env.UPDATE_GOLDEN === '1';
 
 const pathOf = (folder: string, name = ''): string => join(import.meta.dirname, folder, name);
 
-/** As text, so that a change can be seen in a diff. */
+/** Formats bytes as text, so that a change is visible in a diff. */
 function toText(bytes: Uint8Array): string {
   const hex = Buffer.from(bytes).toString('hex');
   return `${hex.match(new RegExp(`.{1,${BYTES_PER_LINE * 2}}`, 'g'))?.join('\n') ?? ''}\n`;
@@ -68,7 +68,7 @@ function digestOf(folder: string): string {
   return hash.digest('hex');
 }
 
-/** Every byte string as a plain Uint8Array: some codecs give views, some Buffers. */
+/** Converts every byte string to a plain Uint8Array, because some codecs return views and some Buffers. */
 function normal(value: unknown): unknown {
   if (value instanceof Uint8Array) return new Uint8Array(value);
   if (value instanceof Map) return new Map([...value].map(([key, each]) => [key, normal(each)]));

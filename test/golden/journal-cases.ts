@@ -1,4 +1,4 @@
-/** A storage node's journal, and the guard that it carries. */
+/** Golden cases for a storage node's journal and the hard state in it. */
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import { toLsn } from '../../src/log/lsn.ts';
 import { SECTOR_BYTES } from '../../storage-node/adapters/journal-disk.ts';
@@ -117,7 +117,7 @@ export function hardStateCases(): GoldenCase[] {
   ];
 }
 
-/** Bytes as plain arrays of bytes, whichever class they came in. */
+/** Converts byte strings of any class to plain byte arrays. */
 function plain(op: DurableOp): DurableOp {
   const value = op.value === null ? null : new Uint8Array(op.value);
   return op.kind === 'home' ? { ...op, key: new Uint8Array(op.key), value } : { ...op, value };

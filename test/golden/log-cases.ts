@@ -1,4 +1,4 @@
-/** Redo records, and what stands in them. */
+/** Golden cases for redo records and their bodies. */
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import { packStrict, unpackStrict } from '../../src/base/strict-msgpack.ts';
 import { decodeBoxcar, encodeBoxcar, recordContext, checksumRecord } from '../../src/log/codec.ts';
@@ -17,7 +17,7 @@ export function deltaBody(): Uint8Array {
   return change.body;
 }
 
-/** A cell pointer that comes, and those behind it. */
+/** Returns a delta in which a cell pointer is inserted and the later ones move. */
 function moveBody(): Uint8Array {
   const next = pageOf(1);
   next.copyWithin(102, 100, 400);

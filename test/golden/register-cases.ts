@@ -1,4 +1,4 @@
-/** Values of registers, and what an acceptor keeps of one. */
+/** Golden cases for register values and an acceptor's state. */
 import { bulkLoadedManifest, bulkLoadedRetention } from '../../compute-node/bulk-load/first-values.ts';
 import { NO_EPOCH } from '../../src/log/epoch.ts';
 import { NO_LSN, type NodeId, type PgIndex, type RunId, toLsn } from '../../src/log/lsn.ts';
@@ -63,7 +63,7 @@ const MANIFEST: ManifestValue = {
   ],
 };
 
-/** The layout of level 1; new is what an epoch of nobody means, and that tails may be left out. */
+/** This uses the layout of level 1. The meaning of NO_EPOCH is new, and tails may now be omitted. */
 const SEALED: ManifestValue = {
   ...MANIFEST,
   runs: [
@@ -113,8 +113,8 @@ const SKEWED_SPANS = [{ afterMicros: 1_790_000_000_000_000, beforeMicros: 1_790_
 const SETTINGS: SettingsValue = { format: REGISTER_FORMAT, volume: VOLUME, foreignKeys: true };
 
 /**
- * Every cluster above level 1 has its level, and every release must read it. Settings of volumes are written
- * at level 1, too: the first release keeps them and looks at none.
+ * Every cluster above level 1 stores its level, and every release must read it. Volume settings are also
+ * written at level 1: the first release stores them but never reads them.
  */
 export const LEVEL_2_CASES: readonly GoldenCase[] = [
   { name: 'register-level', encode: () => encodeLevel(2), decode: decodeLevel, value: 2 },
@@ -154,7 +154,7 @@ const BULK_LOADED = bulkLoadedManifest({
 });
 const BULK_LOADED_RETENTION = bulkLoadedRetention(VOLUME, 86_400_000);
 
-/** The registers of a volume that was loaded with pages. Level 3 moved keys to a second store, and has no new value. */
+/** The registers of a bulk-loaded volume. Level 3 moved keys to a second store, and has no new value. */
 export const LEVEL_4_CASES: readonly GoldenCase[] = [
   { name: 'register-level', encode: () => encodeLevel(4), decode: decodeLevel, value: 4 },
   {

@@ -1,6 +1,6 @@
 /**
- * Who may do what: everything that the route table and src/access/needs.ts name, asked for with every role, with none,
- * and with tokens that are no good. What is not allowed is refused, and what is allowed is not.
+ * Tests authorization. Everything in the route table and in src/access/needs.ts is requested with every role,
+ * with none, and with invalid tokens. Exactly what is not allowed must be refused.
  */
 import { appendFile, rename, writeFile } from 'node:fs/promises';
 import { type Client, createClient } from '@libsql/client';
@@ -25,7 +25,7 @@ import { ALL_ROUTES } from '../support/routes.ts';
 import { ed25519, inSeconds, pemOf, sign, TokenMaker } from '../support/token-maker.ts';
 
 const ADMINISTRATOR = 'administrators-own';
-/** No volume is called so: what is let in comes to nothing. */
+/** No volume has this name, so requests that are allowed have no effect. */
 const NOWHERE = 'nowhere';
 
 let cluster: InProcessCluster;
@@ -64,7 +64,7 @@ interface Reply {
   readonly message: string;
 }
 
-/** What each route is sent: made so that nothing comes of it. */
+/** The body for each route, chosen to have no effect. */
 const BODIES: Readonly<Record<string, object>> = {
   'POST /-/volumes': { name: NOWHERE, pgPages: -1 },
   'POST /-/clones': { source: NOWHERE, name: NOWHERE },
@@ -91,7 +91,7 @@ async function sendRequest(route: string, token: string | null): Promise<Reply> 
   return { status: response.status, code, message };
 }
 
-/** A refusal comes instead of the socket, or of the answer to its hello. */
+/** A refusal replaces either the upgrade or the response to the hello. */
 async function sendOverSocket(path: string, token: string | null): Promise<Reply> {
   const socket = new WebSocket(server.wsUrl + path, ['hrana3']);
   const refused = await new Promise<number | null>((resolve) => {
@@ -116,7 +116,7 @@ function bearer(token: string | null): Record<string, string> {
 
 describe.each(ALL_ROUTES)('%s', (route, need) => {
   const isMissing = route === 'GET /-/' && readStaticFiles().size === 0;
-  it.skipIf(isMissing)(`takes what the table says`, async () => {
+  it.skipIf(isMissing)(`requires the role that the table states`, async () => {
     const everything: readonly Grant[] = [{ volumes: '*', role: 'admin' }];
     const useless = {
       none: null,
@@ -191,7 +191,7 @@ async function setUp(): Promise<void> {
 
 describe('SQL', () => {
   it.each(Object.entries(STATEMENTS) as [string, StatementEntry][])(
-    '%s takes its role',
+    '%s requires its role',
     async (_kind, entry) => {
       let isAsItWas = false;
       for (const sql of entry.examples) {
@@ -215,7 +215,7 @@ describe('SQL', () => {
   );
 
   it.each(Object.entries(TIMELINE_STATEMENTS) as [string, TimelineEntry][])(
-    '%s takes its roles',
+    '%s requires its roles',
     async (_kind, { on, example }) => {
       const needed = Object.values(on);
       for (const role of ROLES) {
@@ -228,13 +228,13 @@ describe('SQL', () => {
         const isAllowed = needed.every((one) => covers(role, one));
         expect(error?.code === 'SQLITE_AUTH', `${role}: ${example}: ${error?.message}`).toBe(!isAllowed);
       }
-      // Of a volume that is not the connection's.
+      // The statement names a volume other than the connection's.
       if (needed.length > 0)
         expect((await run(await roleOn('main', 'admin'), example))?.code).toBe('SQLITE_AUTH');
     },
   );
 
-  it('is judged anew for each client, whatever others have prepared on the same connections', async () => {
+  it('is authorized again for each client, whatever others have prepared on the same connections', async () => {
     await run(ADMINISTRATOR, 'CREATE TABLE IF NOT EXISTS shared(a)');
     const [reader, writer] = [await roleOn('main', 'read'), await roleOn('main', 'write')];
     for (let i = 0; i < 4; i += 1) {
@@ -245,7 +245,7 @@ describe('SQL', () => {
     }
   });
 
-  it('reads virtual tables, which prepare their writes, and the past', async () => {
+  it('of a reader may query the past, and virtual tables although they prepare writes', async () => {
     await run(ADMINISTRATOR, 'CREATE VIRTUAL TABLE IF NOT EXISTS places USING rtree(id, x0, x1)');
     const reader = await roleOn('main', 'read');
     expect(await run(reader, 'SELECT * FROM places')).toBeNull();
@@ -254,12 +254,12 @@ describe('SQL', () => {
     expect(await run(reader, 'SELECT 1', '/main~read/v2/pipeline')).toBeNull();
   });
 
-  it('lets programs say PRAGMA optimize, whoever they are', async () => {
+  it('allows PRAGMA optimize with the read and write roles', async () => {
     for (const role of ['read', 'write'] as const)
       expect(await run(await roleOn('main', role), 'PRAGMA optimize')).toBeNull();
   });
 
-  it('of who only reads holds up no writer', async () => {
+  it('of a read-only client blocks no writer', async () => {
     const reader = bearer(await roleOn('main', 'read'));
     const begun = await postJson(
       `${server.url}/v2/pipeline`,
@@ -308,7 +308,7 @@ describe('@libsql/client', () => {
     for (const client of clients) client.close();
   });
 
-  it.each(['http', 'ws'] as const)('comes with a token over %s', async (way) => {
+  it.each(['http', 'ws'] as const)('authenticates with a token over %s', async (way) => {
     const url = way === 'http' ? server.url : server.wsUrl;
     const writer = connect(url, await roleOn('main', 'schema'));
     await writer.execute('CREATE TABLE IF NOT EXISTS city(name TEXT)');
@@ -328,15 +328,15 @@ describe('a WebSocket', () => {
     jwt: await maker.token([{ volumes: 'main', role }], payload),
   });
 
-  it('ends with its token', async () => {
-    // 5 s is what clocks may differ by.
+  it('closes when its token expires', async () => {
+    // Clocks may differ by 5 s.
     const socket = await RawWs.open(server.wsUrl, ['hrana3'], await hello({ exp: inSeconds(-3) }));
     await socket.ask({ type: 'open_stream', stream_id: 1 });
     expect((await socket.execute(1, 'SELECT 1')).type).toBe('response_ok');
     expect(await socket.closed).toMatchObject({ code: 1008, reason: expect.stringContaining('expired') });
   });
 
-  it('goes on with a newer one of the same client, and with no other', async () => {
+  it('continues with a newer token of the same client, and with no other', async () => {
     const socket = await RawWs.open(
       server.wsUrl,
       ['hrana3'],
@@ -356,7 +356,7 @@ describe('a WebSocket', () => {
   });
 });
 
-it('tells a client what it may do', async () => {
+it("reports a client's permissions to it", async () => {
   const token = await maker.token(
     [
       { volumes: 'main', role: 'read' },

@@ -1,6 +1,6 @@
 /**
- * Administration at a compute node that does not hold the volume: two compute nodes as processes, behind a
- * load balancer that sends each request to the other one.
+ * Tests administration at a compute node that is not the volume's primary. Two compute nodes run as
+ * processes, behind a load balancer that alternates between them.
  */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
@@ -44,19 +44,19 @@ const countOf = async (volume: string): Promise<unknown> => {
   return rows[0]?.n;
 };
 
-describe('a volume that another compute node holds', () => {
+describe('a volume whose primary is another compute node', () => {
   it('is exported, and imported elsewhere', async () => {
     const file = join(cluster.directory, 'main.sqlite');
     await tidemark('compute-2', 'export', 'main', file);
     await tidemark('balancer', 'import', file, 'copy');
     expect(await countOf('copy')).toBe(ROWS);
-    // Wherever it is held now, a full volume is refused at both, with its own reason.
+    // Whichever node is the primary now, both refuse a non-empty volume with the specific reason.
     for (const node of NODES) {
       await expect(tidemark(node, 'import', file, 'copy')).rejects.toThrow('already has tables');
     }
   });
 
-  it('takes an import into what is there, and empty', async () => {
+  it('accepts an import if it exists and is empty', async () => {
     const file = join(cluster.directory, 'main.sqlite');
     await tidemark('compute-1', 'volumes', 'create', 'empty');
     const primary = createClient({ url: `${cluster.url('compute-1')}/empty` });
@@ -66,7 +66,7 @@ describe('a volume that another compute node holds', () => {
     expect(await countOf('empty')).toBe(ROWS);
   });
 
-  it('is merged into, and gets rows back', async () => {
+  it('accepts a merge and a row restore', async () => {
     await postJson(`${cluster.url('compute-2')}/-/clones`, { source: 'main', name: 'dev' });
     const dev = createClient({ url: `${cluster.url('compute-2')}/dev` });
     await dev.execute("INSERT INTO notes VALUES (100001, 'from a clone')");
@@ -82,7 +82,7 @@ describe('a volume that another compute node holds', () => {
   });
 });
 
-describe('a volume that nobody uses', () => {
+describe('an unused volume', () => {
   it('is dropped from any compute node', async () => {
     const primary = createClient({ url: `${cluster.url('compute-1')}/short-lived` });
     await tidemark('compute-1', 'volumes', 'create', 'short-lived');
@@ -94,7 +94,7 @@ describe('a volume that nobody uses', () => {
 });
 
 describe('a statement that was forwarded', () => {
-  it.each(NODES)('is listed where it came, and ended from %s', async (node) => {
+  it.each(NODES)('is listed at the node that received it, and killed from %s', async (node) => {
     const url = cluster.url('compute-2');
     const forwarded = createClient({ url });
     const endless = `INSERT INTO notes WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c)

@@ -1,4 +1,7 @@
-/** Whichever object of a backup is missing, cut or damaged, a restore gives the right rows or fails. No cluster. */
+/**
+ * Whichever object of a backup is missing, truncated or damaged, a restore gives the right rows or fails.
+ * These tests need no cluster.
+ */
 import { execFile } from 'node:child_process';
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -78,7 +81,7 @@ it('verifies pieces that the newest state does not need', { timeout: 120_000 }, 
   const [survey] = await archive.survey('main');
   const to = survey?.catalogue.newest;
   if (survey === undefined || to == null) throw new Error('the fixture has no backup');
-  // A second base, of an empty database, which is all that the newest state needs.
+  // This second base, of an empty database, is all that the newest state needs.
   await survey.archive.putCopy({ kind: 'base', from: to, to }, 'copy', []);
   expect((await tidemark('backup', 'verify', 'store')).code).toBe(0);
   await store.put(keyOf('/parts/'), Uint8Array.of(1));

@@ -1,4 +1,7 @@
-/** Backups as an operator meets them: real processes, the `tidemark` command, a directory and a real S3 server. */
+/**
+ * Tests backups as an operator uses them: real processes, the `tidemark` command, a directory and a real S3
+ * server.
+ */
 import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { copyFile, cp, mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
@@ -31,7 +34,7 @@ afterEach(async () => {
   expect(real.crashes).toEqual([]);
 });
 
-/** Rejects with all that it has said. */
+/** Runs the command. On failure, rejects with all its output. */
 async function tidemark(...args: string[]): Promise<string> {
   const env = { ...process.env, ...S3_ENVIRONMENT, TIDEMARK_URL: real?.url() };
   const { stdout } = await promisify(execFile)(process.execPath, [MAIN, ...args], { cwd: folder, env }).catch(
@@ -42,7 +45,10 @@ async function tidemark(...args: string[]): Promise<string> {
   return stdout;
 }
 
-/** Of a volume, or of a file by another SQLite than ours. The first column of the last statement. */
+/**
+ * Runs statements on a volume, or on a file with another SQLite. Returns the first column of the last
+ * statement.
+ */
 async function sql(where: string, ...statements: string[]): Promise<unknown[]> {
   const db = createClient({
     url: where.endsWith('.db') ? `file:${join(folder, where)}` : `${real.url()}/${where}/`,
@@ -53,7 +59,7 @@ async function sql(where: string, ...statements: string[]): Promise<unknown[]> {
   return values;
 }
 
-/** One that makes a table and ends without closing anything. Resolves with its stderr. */
+/** Runs an application that creates a table and exits without closing anything. Resolves with its stderr. */
 async function runProgram(config: object): Promise<string> {
   const text = `const { open } = await import(${JSON.stringify(join(MAIN, '../../client/open.js'))});
     await (await open(${JSON.stringify(config)})).execute('CREATE TABLE t AS SELECT 7 AS a');`;
@@ -78,7 +84,10 @@ async function objects(): Promise<string[]> {
   return entries.filter((entry) => entry.isFile()).map(({ parentPath, name }) => join(parentPath, name));
 }
 
-/** Compression is no encryption: it is undone, wherever in the object it may begin. */
+/**
+ * Searches the store for `text`. Compression is not encryption, so the search decompresses from every offset
+ * of an object.
+ */
 async function storeReports(text: string): Promise<boolean> {
   const unpacked = (bytes: Buffer): Buffer => {
     try {
@@ -96,7 +105,7 @@ async function storeReports(text: string): Promise<boolean> {
 }
 
 it(
-  'restores snapshots and dropped volumes, mends damage, and keeps apart what disks of an older day write',
+  'restores snapshots and dropped volumes, repairs damage, and keeps writes from older disk images separate',
   async () => {
     const environment: Record<string, string> = {};
     real = await RealCluster.start({ environment });
@@ -117,7 +126,7 @@ it(
     await real.killAll();
     await cp(real.directory, join(folder, 'disks'), { recursive: true });
 
-    // Volumes that nobody opens, and snapshots from before the backup.
+    // The backup must cover volumes that are never opened, and snapshots from before it began.
     Object.assign(environment, { TIDEMARK_BACKUP: store, TIDEMARK_BACKUP_VOLUMES: 'main,d*' });
     await real.startAll();
     await expect.poll(() => statusOf('dev'), WITHIN).toMatchObject({ state: 'complete' });
@@ -161,7 +170,7 @@ it(
     await tidemark('restore', store, 'own', '--file', 'own.db');
     expect(await sql('own.db', 'SELECT a FROM t')).toEqual([7]);
 
-    // The same volume id, the same LSNs, and other commits.
+    // The cluster will have the same volume id and the same LSNs, but different commits.
     await real.killAll();
     expect(await storeReports(SECRET)).toBe(true);
     for (const node of STORAGE_NODES) await rm(real.dataDirectory(node), { recursive: true });
@@ -190,7 +199,7 @@ it(
 );
 
 it(
-  'encrypts a backup, tries it by itself, and takes a new master key for all of it',
+  'encrypts a backup, verifies it by itself, and rotates the master key for all of it',
   async () => {
     await tidemark('keys', 'create', 'key');
     await copyFile(join(folder, 'key'), join(folder, 'old-key'));
@@ -205,7 +214,7 @@ it(
     });
     await sql('main', 'CREATE TABLE t(a CHECK (a <> 2))', `INSERT INTO t VALUES ('${SECRET}')`);
     await caughtUp('main');
-    // Its data key goes, too.
+    // The store's data key disappears with it.
     await rename(store, `${store}-gone`);
     await caughtUp('main');
     const nodes = STORAGE_NODES.map((node) => real.listEntry(node)).join();
@@ -234,7 +243,7 @@ it(
 );
 
 it.skipIf(!hasS3Server)(
-  'commits while its bucket stands still, and comes back in another cluster (skipped without SeaweedFS)',
+  'commits while its bucket is unresponsive, and is restored in another cluster (skipped without SeaweedFS)',
   async ({ onTestFinished }) => {
     const server = await startS3Server();
     onTestFinished(() => server.stop());

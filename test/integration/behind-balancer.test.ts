@@ -1,6 +1,6 @@
 /**
- * Three compute nodes as processes, behind a load balancer that sends each request to another of them: for
- * clients they are one.
+ * Three compute nodes run as processes, behind a load balancer that sends each request to a different one.
+ * Clients see them as one server.
  */
 import { createClient } from '@libsql/client';
 import { eq, sql } from 'drizzle-orm';
@@ -107,7 +107,7 @@ describe('clients of a load balancer', () => {
     }
   });
 
-  it('read nearby at /VOLUME~read/, from the first read on, and write all the same', async () => {
+  it('read locally at /VOLUME~read/ from the first read on, and can still write', async () => {
     const statements = async (): Promise<number> => {
       const text = await (await fetch(`${cluster.url('compute-1')}/metrics`)).text();
       return Number(/^tidemark_statements_total\{volume="main"\} (\d+)$/m.exec(text)?.[1]);
@@ -134,7 +134,7 @@ describe('clients of a load balancer', () => {
     nearby.close();
   });
 
-  it('are told when the compute node of their transaction has died', async () => {
+  it('get an error when the compute node of their transaction has died', async () => {
     const request = (node: string, baton: string | null, sqls: readonly string[]) =>
       postJson(`${cluster.url(node)}/v2/pipeline`, { baton, requests: sqls.map((text) => execute(text)) });
     const open = await request('compute-3', null, ['BEGIN IMMEDIATE', 'UPDATE accounts SET balance = 0']);

@@ -1,4 +1,4 @@
-/** The benchmarks' own clients, and the benchmarks over them, against an in-memory engine. */
+/** Tests the benchmarks' own clients, and the benchmarks that use them, against an in-memory engine. */
 import { execFile } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -24,7 +24,7 @@ beforeAll(async () => {
 afterAll(() => server.close());
 
 describe('the driver', () => {
-  it('carries answers of every frame size', async () => {
+  it('carries responses of every frame size', async () => {
     const connection = await WsConnection.open(target);
     for (const length of [1, 60, 126, 70_000, 300_000]) {
       const rows = await connection.execute(`select '${'é'.repeat(length)}'`);
@@ -46,7 +46,7 @@ describe('the driver', () => {
   });
 });
 
-describe.each(['ws', 'http', 'libsql'] as const)('the way by %s', (name) => {
+describe.each(['ws', 'http', 'libsql'] as const)('access by %s', (name) => {
   it('runs statements, batches and transactions, and fails when they fail', async () => {
     const way = { ws: wsWay, http: httpWay, libsql: libsqlWay }[name](target);
     const { connect, close } = await way;
@@ -123,7 +123,7 @@ describe('the harness', () => {
     });
   };
 
-  it('measures updates and selects by every way in', async () => {
+  it('measures updates and selects through every interface', async () => {
     const report = await run(await loadSuites(['select', 'quorum'], false), { isQuick: false });
     expect(report.suites.map(({ suite, failure }) => [suite, failure])).toEqual([
       ['quorum', null],
@@ -160,7 +160,7 @@ describe('the harness', () => {
     expect(written).toContain("Tidemark's throughput at 64 clients in process was not compared with etcd's.");
   });
 
-  it('says what fell short, what could not be measured and what failed, and goes on', async () => {
+  it('reports what fell short, what could not be measured and what failed, and continues', async () => {
     const closed: string[] = [];
     const target = { name: 'speed', wanted: 10, is: 'at-least', unit: '/s' } as const;
     const suite = (name: string, suiteRun: Suite['run']): Suite => ({ name, about: 'a test', run: suiteRun });
@@ -207,7 +207,7 @@ describe('the harness', () => {
     expect(hasShortfall({ ...report, suites: [met] })).toBe(false);
   });
 
-  it('runs all suites on one stage when it is to be quick, and on one each otherwise', async () => {
+  it('runs all suites on one shared setup in quick mode, and on one each otherwise', async () => {
     const events: string[] = [];
     const suite = (name: string): Suite => ({
       name,
@@ -260,7 +260,7 @@ describe('the harness', () => {
     expect(() => loadSuites(['qorum'], false)).toThrow(/there is no benchmark 'qorum'/);
   });
 
-  it('writes a page that needs nothing else', async () => {
+  it('writes a self-contained page', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'tidemark-test-'));
     const named = '<b>&"name"';
     const suite: Suite = {
@@ -275,7 +275,7 @@ describe('the harness', () => {
             yLabel: 'ms',
             xLog: true,
             yLog: true,
-            // A logarithm has no place for 0.
+            // A logarithmic scale cannot show 0.
             series: [
               {
                 name: named,
@@ -317,7 +317,7 @@ describe('the command', () => {
 });
 
 describe('a contest', () => {
-  it('lets contenders, and numbers of clients, take turns', async () => {
+  it('alternates between contenders, and between numbers of clients', async () => {
     const turns: string[] = [];
     const contender = (name: string, pauseMs: number) => ({
       name,

@@ -1,4 +1,4 @@
-/** A little of `npm run chaos -- bitrot`: bits flipped in every file of a small stopped node. */
+/** Runs a sample of `npm run chaos -- bitrot`, which flips bits in every file of a small stopped node. */
 import { expect, it } from 'vitest';
 import { flipBits } from '../chaos/bitrot/run.ts';
 

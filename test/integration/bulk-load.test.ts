@@ -1,6 +1,7 @@
 /**
- * Database files that become new volumes, with real processes: two storage nodes away, three away, whoever
- * imports interrupted or killed. What appears is whole, everywhere, and goes on like any other volume.
+ * Imports database files as new volumes, with real processes: with two or three storage nodes down, and with
+ * the importer interrupted or killed. A volume that appears is complete on every node, and works like any
+ * other.
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -15,7 +16,7 @@ import type { NodeId } from '../../src/log/lsn.ts';
 import type { SegmentStatus } from '../../src/messages/status.ts';
 import { MAIN, RealCluster, STORAGE_NODES, type StorageNodeName } from '../support/real-cluster.ts';
 
-/** Several protection groups, the last of them with little in it. */
+/** With this size the file spans several protection groups, and the last is nearly empty. */
 const PG_PAGES = 1_500;
 const LEAVES = 3_200;
 const WITHIN_MS = 60_000;
@@ -48,7 +49,7 @@ async function segmentsOf(node: StorageNodeName): Promise<readonly SegmentStatus
   }
 }
 
-/** Ids by name. */
+/** Returns volume ids by name. */
 async function volumes(): Promise<ReadonlyMap<string, string>> {
   const response = await (await fetch(`${real.url()}/-/volumes`)).json();
   const listed = (
@@ -57,7 +58,7 @@ async function volumes(): Promise<ReadonlyMap<string, string>> {
   return new Map(listed.map(({ name, volume }) => [name, volume]));
 }
 
-/** Every node has told how many segments of other volumes than `known` it keeps. */
+/** Waits until every node reports no segments of volumes other than `known`. */
 async function expectNothingLeft(known: ReadonlySet<string>): Promise<void> {
   const left = async (): Promise<readonly string[]> => {
     const all = await Promise.all(STORAGE_NODES.map(segmentsOf));
@@ -70,7 +71,7 @@ async function knownVolumes(): Promise<ReadonlySet<string>> {
   return new Set((await segmentsOf('az1-a')).map(({ volume }) => volume));
 }
 
-/** Stopped once storage nodes have pages of the new volume. */
+/** Starts an import, and stops it once storage nodes have pages of the new volume. */
 async function importing(name: string, known: ReadonlySet<string>): Promise<ChildProcess> {
   const child = spawn(process.execPath, [MAIN, 'import', file, name, '--url', real.url()], {
     stdio: 'ignore',
@@ -82,7 +83,7 @@ async function importing(name: string, known: ReadonlySet<string>): Promise<Chil
 }
 
 describe('a database file that becomes a new volume', () => {
-  it('is there with two storage nodes away, which copy it when they are back', async () => {
+  it('is created with two storage nodes down, which copy it when they return', async () => {
     for (const node of AWAY) await real.signal(node, 'SIGKILL');
     const { stdout } = await tidemark('import', file, 'shop');
     expect(stdout).toMatch(/^\d+\.\d MiB into volume shop in .* \(\d+ pages, LSN 1\)\n$/);
@@ -98,14 +99,14 @@ describe('a database file that becomes a new volume', () => {
     };
     for (const node of AWAY)
       await expect.poll(() => whole(node), { timeout: WITHIN_MS, interval: 200 }).toBe('3 segments, 3 whole');
-    // They are two of the four that are left.
+    // Those two are now among the only four nodes left.
     for (const node of ['az1-a', 'az2-b'] as const) await real.signal(node, 'SIGKILL');
     await db.execute('DELETE FROM t WHERE id <= 100');
     for (const node of ['az1-a', 'az2-b'] as const) await real.startStorage(node);
     db.close();
   }, 180_000);
 
-  it('can be cloned as it came, looked back at, taken back, compared and written to a file again', async () => {
+  it('can be cloned as imported, read in the past, backtracked, compared and exported', async () => {
     await tidemark('clone', 'shop@lsn:1', 'copy');
     const copy = createClient({ url: `${real.url()}/copy/` });
     expect((await copy.execute('SELECT count(*) AS n FROM t')).rows[0]?.n).toBe(rows);
@@ -118,7 +119,7 @@ describe('a database file that becomes a new volume', () => {
     expect(Buffer.compare(readFileSync(exported), readFileSync(file))).toBe(0);
   }, 180_000);
 
-  it('leaves nothing when whoever asked for it is interrupted', async () => {
+  it('leaves nothing behind when the importing command is interrupted', async () => {
     const known = await knownVolumes();
     const child = await importing('interrupted', known);
     child.kill('SIGINT');
@@ -139,7 +140,7 @@ describe('a database file that becomes a new volume', () => {
     expect(stdout).toContain('into volume again');
   }, 180_000);
 
-  it('is refused with three storage nodes away', async () => {
+  it('is refused with three storage nodes down', async () => {
     const three = ['az1-a', 'az1-b', 'az2-a'] as const;
     for (const node of three) await real.signal(node, 'SIGKILL');
     await expect(tidemark('import', file, 'never')).rejects.toThrow(/storage node/);

@@ -1,6 +1,6 @@
 /**
- * The load of chaos trials against one compute node's SQL over a volume in memory: where nothing is wrong it
- * finds nothing, and it finds what is tampered with.
+ * Runs the chaos workload against one compute node's SQL engine, over a volume in memory. It finds nothing in
+ * a healthy run, and detects tampering.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, it } from 'vitest';
@@ -12,7 +12,7 @@ import { engineWorkerUrl } from '../support/engine-worker.ts';
 import { startTestServer } from '../support/hrana-server.ts';
 import { MemoryVolume } from '../support/memory-volume.ts';
 
-/** Transactions to judge. */
+/** How many transactions a check needs. */
 const ENOUGH = { acknowledged: 60, answered: 30 };
 
 const closing: (() => Promise<void>)[] = [];
@@ -20,7 +20,7 @@ afterEach(async () => {
   for (const close of closing.splice(0).reverse()) await close();
 });
 
-/** What the judgement is when clients have worked for a while and then `tamper` was performed. */
+/** Lets clients work for a while, runs `tamper`, and returns the verdict. */
 async function judged(tamper: string | null): Promise<{ judgement: Judgement; violations: string[] }> {
   const volume = new MemoryVolume({ durabilityDelayMs: 2 });
   const engine = await openEngine({ volume, workerUrl: engineWorkerUrl, limits: testLimits });
@@ -48,11 +48,11 @@ async function judged(tamper: string | null): Promise<{ judgement: Judgement; vi
   return { judgement: await load.judge(), violations };
 }
 
-it('finds nothing wrong where nothing is', async () => {
+it('finds no violation in a healthy run', async () => {
   const { judgement, violations } = await judged(null);
   expect(violations).toEqual([]);
   expect(judgement).toMatchObject({ lost: 0, duplicated: 0, invented: 0, unknown: 0 });
-  // Constraints that are broken on purpose, and transactions rolled back.
+  // The workload violates constraints on purpose, and rolls back transactions.
   expect(judgement.refused).toBeGreaterThan(0);
 });
 

@@ -1,4 +1,6 @@
-/** A little of `npm run chaos`, with fixed seeds: enough to notice when the harness or the basics break. */
+/**
+ * Runs a sample of `npm run chaos` with fixed seeds, enough to notice when the harness or the basics break.
+ */
 import { expect, it, type TestContext } from 'vitest';
 import { runBackups } from '../chaos/commands/backup.ts';
 import { runMayhem } from '../chaos/commands/mayhem.ts';
@@ -7,7 +9,7 @@ import { runZombies } from '../chaos/commands/zombie.ts';
 import { PowerSupply } from '../chaos/places/power.ts';
 import type { CommandContext, Report } from '../chaos/report.ts';
 
-/** Each takes about ten seconds of a machine of its own. */
+/** Each trial takes about ten seconds on an idle machine. */
 const LIMIT_MS = 240_000;
 
 const output: string[] = [];
@@ -28,7 +30,7 @@ function expectKept({ violations, figures }: Report): void {
 }
 
 it(
-  'keeps what it promised through kills and pauses',
+  'keeps its guarantees through kills and pauses',
   async (test) => {
     const goals = { kills: 1_000, powerCuts: 0, roundMs: 6_000, rounds: 1 };
     expectKept(await runMayhem(context(20_261_121, test), goals));
@@ -37,12 +39,12 @@ it(
 );
 
 it(
-  'keeps what it promised through power cuts',
+  'keeps its guarantees through power cuts',
   async (test) => {
     const missing = await PowerSupply.missing();
     test.skip(missing !== null, `NO POWER CUTS ON THIS MACHINE: ${missing}`);
     const report = await runMayhem(context(3, test), { kills: 0, powerCuts: 2 });
-    // One may be followed by another, while the nodes start again.
+    // One power cut may be followed by another while the nodes restart.
     expect(Number(report.figures.powerCuts)).toBeGreaterThanOrEqual(2);
     expectKept(report);
   },
@@ -50,7 +52,7 @@ it(
 );
 
 it(
-  'gives no stale answer by a writer that slept, nor by one that handed over',
+  'serves no stale read from a writer that was paused, nor from one that failed over',
   async (test) => {
     expectKept(await runZombies(context(4, test), 2));
   },
@@ -58,7 +60,7 @@ it(
 );
 
 it(
-  'finds out a node that has an old disk, when everything depends on it',
+  'detects a node with an old disk when everything depends on that node',
   async (test) => {
     expectKept(await runRollbacks(context(5, test), 1));
   },
@@ -66,7 +68,7 @@ it(
 );
 
 it(
-  'restores random instants after kills, a store cut off, a backtrack and a clone',
+  'restores random points in time after kills, an unreachable store, a backtrack and a clone',
   async (test) => {
     const { violations, figures } = await runBackups(context(1, test), 5);
     expect(violations, output.join('\n')).toEqual([]);

@@ -1,4 +1,4 @@
-/** Whatever a volume holds, its dump makes the same again, byte by byte. */
+/** Loading a volume's dump reproduces its content, byte for byte. */
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { sqlLiteral } from '../../compute-node/dump/literals.ts';
@@ -23,7 +23,7 @@ afterAll(async () => {
 
 const EXACT = 'select typeof(a), hex(cast(a as blob)), typeof(b), hex(cast(b as blob)) from t';
 
-it('keeps values of every kind: text that is not UTF-8, control characters, halves of pairs, blobs', async () => {
+it('keeps values of every kind: text that is not UTF-8, control characters, lone surrogates, blobs', async () => {
   const bytes = fc.uint8Array({ maxLength: 12 });
   const value = fc.oneof(
     fc.constant('NULL'),
@@ -51,7 +51,7 @@ it('keeps values of every kind: text that is not UTF-8, control characters, halv
   );
 });
 
-it('has no bound of columns but SQLite’s', async () => {
+it('has no column limit other than SQLite’s', async () => {
   const names = Array.from({ length: 1_200 }, (_, i) => `c${i}`);
   await here.script(
     `drop table if exists t; create table t(${names.join(',')}); insert into t(c0, c1199) values ('x', x'00');`,

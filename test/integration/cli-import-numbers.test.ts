@@ -1,4 +1,4 @@
-/** Amounts in CSV files become numbers on request, and never become text without a word. */
+/** Amounts in CSV files become numbers on request, and never become text without a warning. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -86,7 +86,7 @@ it.each([
   ['item,price\na,1\nb,5\nc,2\n,8\n', /line 5 looks like a total/],
   ['item,price\n,EUR\na,1\nb,5\n', /line 2 looks like a row of units/],
   ['item,price\na,1\nb,2\nc,3\nd,6\n', /^$/],
-])('warns about rows that are no data in %j', async (text, warning) => {
+])('warns about rows that are not data in %j', async (text, warning) => {
   expect(await load(text)).toMatch(warning);
 });
 

@@ -1,6 +1,6 @@
 /**
- * `.import` loads a file once, or not at all, whatever stops it; and what csv mode writes comes back as it
- * was.
+ * `.import` loads a file once or not at all, whatever stops it. The output of csv mode imports back
+ * unchanged.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -49,7 +49,7 @@ describe('an import that is stopped', () => {
     const path = file('long.csv', `n\n${Array.from({ length: 60_000 }, (_, i) => i).join('\n')}\n`);
     await here.script('create table t(n int);');
     const running = here.script(`.import ${path} t`);
-    // Anywhere between its first and its last word to the server.
+    // The interrupt lands somewhere between the import's first and last request.
     await new Promise((wait) => setTimeout(wait, 150));
     await here.shell.interrupt();
     const { ok, err } = await running;
@@ -59,7 +59,7 @@ describe('an import that is stopped', () => {
     if (count === 0) expect(err).toMatch(/Interrupted\n {2}No rows of .*long.csv were imported into t\.\n/);
   });
 
-  it('within an open transaction takes back its own rows only', async () => {
+  it('within an open transaction rolls back only its own rows', async () => {
     await here.script('create table t(n int unique); begin; insert into t values (7);');
     const { err } = await here.script(`.import ${file('seven.csv', 'n\n6\n7\n')} t`);
     expect(err).toContain('seven.csv:3: the row could not be inserted');
@@ -68,7 +68,7 @@ describe('an import that is stopped', () => {
     expect((await here.script('select n from t;')).out).toBe('7\n');
   });
 
-  it('by a reference to nothing names the row; references within the file may stand in any order', async () => {
+  it('by a dangling reference names the row, and references within the file may be in any order', async () => {
     await here.script(
       'pragma foreign_keys=on; create table node(id integer primary key, up int references node);',
     );
@@ -79,7 +79,7 @@ describe('an import that is stopped', () => {
   });
 });
 
-describe('an import by parts', () => {
+describe('an import in parts', () => {
   const rows = Array.from({ length: 5_500 }, (_, i) => ({ line: i + 2, names: null, values: [String(i)] }));
   const path = resolve(folder, 'large.csv');
   const from = {
@@ -104,12 +104,12 @@ describe('an import by parts', () => {
       limits: { chars: 1_000_000, rows: 2_000 },
     });
 
-  it('knows which are in, and goes on behind them', async () => {
+  it('knows which parts are loaded, and resumes after them', async () => {
     await here.script('create table t(n int);');
     const first = loaderOf(null, null);
     await first.begin();
     for (const row of rows.slice(0, 4_100)) await first.add(row);
-    // The connection goes: nobody can say goodbye.
+    // The connection drops without a clean shutdown.
     expect(await countOf('t')).toBe(4_000);
     const again = file('large.csv', `n\n${rows.map(({ values }) => values[0]).join('\n')}\n`);
     const requested = await here.script(`.import ${again} t`);
@@ -125,7 +125,7 @@ describe('an import by parts', () => {
     expect((await here.script(`.import ${again} t --resume`)).err).toContain('no interrupted import of');
   });
 
-  it('goes on with no other file', async () => {
+  it('does not resume with a different file', async () => {
     await here.script('create table t(n int);');
     const first = loaderOf(null, null);
     await first.begin();
@@ -168,7 +168,7 @@ describe('what csv mode writes', () => {
     }),
   );
 
-  it('is the same table again, and as a new one holds the same texts', async () => {
+  it('imports as the same table, and as a new table holds the same texts', async () => {
     await fc.assert(
       fc.asyncProperty(table, async ({ types, names, rows }) => {
         fc.pre(names.every((name) => name.trim() !== ''));

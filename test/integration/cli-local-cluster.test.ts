@@ -1,4 +1,4 @@
-/** What `up` does with its processes and its directory; the processes are stand-ins. */
+/** Tests how `up` manages its processes and its directory. The processes are stand-ins. */
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -93,7 +93,7 @@ describe('a local cluster', () => {
     expect(events.filter((event) => 'name' in event).map(({ name }) => name)).toEqual(['az2', 'az2']);
   });
 
-  it('runs them in as many processes as it is told, if that divides them', async () => {
+  it('runs them in the requested number of processes, if that divides them evenly', async () => {
     expect([...(await start({}, { storageProcesses: 1 })).pids.keys()]).toEqual(['storage', 'compute']);
     await expect(start({}, { data: 'other', storageProcesses: 4 })).rejects.toMatchObject({
       code: 'BAD_REQUEST',
@@ -108,7 +108,7 @@ describe('a local cluster', () => {
     });
   });
 
-  it('starts a process again that died, and says so', async () => {
+  it('restarts a process that died, and reports that', async () => {
     const cluster = await start({}, { storageProcesses: 6 });
     process.kill(cluster.pids.get('az2-b')!, 'SIGKILL');
     await until(() => events.some((event) => event.kind === 'restarted'), 'restarted');
@@ -117,12 +117,12 @@ describe('a local cluster', () => {
       { kind: 'restarted', name: 'az2-b' },
     ]);
     expect(isAlive(cluster.pids.get('az2-b'))).toBe(true);
-    // A compute node that was given any port comes back on the one it got.
+    // A compute node that was started on an arbitrary port restarts on the same one.
     process.kill(cluster.pids.get('compute')!, 'SIGKILL');
     await until(() => events.filter((event) => event.kind === 'restarted').length === 2, 'compute restarted');
   });
 
-  it('makes a process that does not end', async () => {
+  it('kills a process that does not exit', async () => {
     const cluster = await start({ FAKE_STUBBORN: 'az1-a' }, { storageProcesses: 6 });
     const pid = cluster.pids.get('az1-a');
     await cluster.stop();
@@ -140,7 +140,7 @@ describe('a local cluster', () => {
     expect(existsSync(join(folder, 'data/up.lock'))).toBe(false);
   });
 
-  it('waits for files of a process before it that are still in use', async () => {
+  it('waits for files that a previous process still uses', async () => {
     await start({ FAKE_FAIL: 'IN_USE', FAKE_FAIL_TIMES: '2' });
     expect(log().filter((line) => line.startsWith('start az1-a,az1-b')).length).toBe(3);
   });
@@ -160,7 +160,7 @@ describe('a local cluster', () => {
     expect(third.nodes.map(({ address }) => address)).toEqual(after);
   });
 
-  it('waits for the ports of a process before it that was killed', async () => {
+  it('waits for the ports of a previous process that was killed', async () => {
     const data = join(folder, 'data');
     const { nodes } = await prepareLayout(data, '127.0.0.1', null, new Set());
     const ending = await listen(nodes[0]!.port);
@@ -169,7 +169,7 @@ describe('a local cluster', () => {
     expect((await prepared).nodes).toEqual(nodes);
   });
 
-  it('sends storage nodes away that were kept for programs, and have none', async () => {
+  it('stops storage nodes that were kept running for applications when none is left', async () => {
     const keeper = await Keeper.start({
       directory: join(folder, 'data'),
       commandPath: FAKE,
@@ -223,7 +223,7 @@ describe('its directory', () => {
     expect((await prepareLayout(folder, '127.0.0.1', null, new Set())).nodes.length).toBe(9);
   });
 
-  it('takes the lock of a process that is gone, not of one that lives', () => {
+  it('takes the lock of a dead process, but not of a live one', () => {
     const lock = lockDirectory(folder);
     expect(lock.wasStale).toBe(false);
     expect(() => lockDirectory(folder)).toThrow(expect.objectContaining({ code: 'IN_USE' }));

@@ -1,4 +1,6 @@
-/** The command against servers without storage nodes: it reports no false success, and destroys no file. */
+/**
+ * Tests the command against servers without storage nodes. It reports no false success, and destroys no file.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
@@ -37,7 +39,7 @@ async function serve(listener: RequestListener): Promise<string> {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-/** A compute node whose only storage node has that status. */
+/** Starts a compute node whose only storage node has `status`. */
 function serveStatus(status: object): Promise<string> {
   const node = { nodeId: 'az1-a', az: 'az1', address: 'a:1', reachable: true };
   const idle = { version: '1', uptimeMs: 1, diskBytes: 1, memoryBytes: 1, segments: [], lastScrubMicros: 0 };
@@ -140,7 +142,7 @@ describe('a script', () => {
   });
 });
 
-it('console passes on why the compute node refuses', async () => {
+it('console shows why the compute node refuses', async () => {
   const refusal = JSON.stringify({ code: 'FORBIDDEN', message: 'this compute node accepts only TLS' });
   const url = await serve((_, response) => response.writeHead(403).end(refusal));
   expect(await tidemark(url, ['console', '--no-open'])).toEqual({

@@ -1,4 +1,4 @@
-/** The shell against a Hrana server: scripts, commands, imports, dumps, interrupts. */
+/** Tests the shell against a Hrana server: scripts, commands, imports, dumps and interrupts. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -37,7 +37,7 @@ beforeEach(async () => {
   here = await fresh({ mode: 'list', headers: false });
 });
 
-it('a refused login has its next step beside the message, not in it too', async () => {
+it('a refused login shows its next step beside the message, without repeating it inside', async () => {
   const own = await startTestServer({ token: 'secret' });
   await expect(ShellHarness.open(own.url)).rejects.toMatchObject({
     code: 'UNAUTHORIZED',
@@ -67,7 +67,7 @@ describe('scripts', () => {
     expect(here.shell.hasFailed).toBe(true);
   });
 
-  it('go on behind errors with .bail off', async () => {
+  it('continue after errors with .bail off', async () => {
     const { ok, out } = await here.script(
       '.bail off\nselect 1;\nselect nope;\nselect 2;\nselect nope;\n.nope\nselect 3;',
     );
@@ -85,20 +85,20 @@ describe('scripts', () => {
     expect((await here.script('select count(*) from t;')).out).toBe('300\n');
   });
 
-  it('come in any pieces', async () => {
+  it('may arrive in chunks of any size', async () => {
     const text = "select 'a\nb';select 2;\n.print hello 'two words'\n";
     here.out = '';
     await here.shell.runScript(text.split(''), null);
     expect(here.out).toBe('a\nb\n2\nhello two words\n');
   });
 
-  it('tell an unfinished string, and do not run it', async () => {
+  it('report an unterminated string, and do not run it', async () => {
     const { ok, err } = await here.script("create table t(a);\ninsert into t values('x");
     expect(ok).toBe(false);
     expect(err).toContain('line 2: Error: the input ends inside a string');
   });
 
-  it('keep a transaction over statements and know it', async () => {
+  it('keep and track a transaction across statements', async () => {
     await here.script('create table t(a); begin; insert into t values(1);');
     expect(here.shell.client.isAutocommit).toBe(false);
     await here.script('rollback;');
@@ -165,7 +165,7 @@ describe('commands', () => {
     expect(err).toContain(message);
   });
 
-  it('complete from a beginning that says enough', async () => {
+  it('may be abbreviated to an unambiguous prefix', async () => {
     expect((await here.script('.databas')).err).not.toContain('not a shell command');
     expect((await here.script('.he')).err).toContain('.headers or .help');
     expect((await here.script('.hel')).out).toContain('.import FILE TABLE');
@@ -178,8 +178,8 @@ describe('commands', () => {
   });
 });
 
-describe('typing', () => {
-  it('tells row counts and changes', async () => {
+describe('interactive use', () => {
+  it('reports row counts and changes', async () => {
     const typing = await fresh({}, true);
     const splitter = new SqlSplitter();
     for (const line of ['create table t(a);', 'insert into t', 'values (1),(2);', 'select * from t;']) {
@@ -192,7 +192,7 @@ describe('typing', () => {
     typing.close();
   });
 
-  it('is interrupted, and goes on; an open transaction is rolled back, and that is said', async () => {
+  it('continues after an interrupt, and reports that an open transaction was rolled back', async () => {
     const endless = 'with recursive c(n) as (select 1 union all select n+1 from c) select n from c;';
     await here.script('create table t(a); begin; insert into t values(1);');
     const running = here.script(endless);
@@ -373,7 +373,7 @@ line', 1e300, x'00ff'), ('cr'||char(13)||char(10)||'lf \\n', -1.5, zeroblob(3)),
     "select rowid, name from ext('zürich')",
     "select rowid from bare('contentless')",
     "select rowid from bare_gone('text')",
-    // Not all of what it is over: it must not be built anew.
+    // This index covers only part of its content table, so it must not be rebuilt.
     "select rowid from part('bern OR west')",
     'select * from rt order by id',
     'select * from sqlite_stat1 order by 1, 2',
@@ -391,7 +391,7 @@ line', 1e300, x'00ff'), ('cr'||char(13)||char(10)||'lf \\n', -1.5, zeroblob(3)),
       expect(await query(copy.shell.client, sql), sql).toEqual(await query(here.shell.client, sql));
     }
     expect(await query(copy.shell.client, 'pragma integrity_check')).toEqual([['ok']]);
-    // And a dump of the copy is the same text.
+    // A dump of the copy is the same text.
     const again = await copy.script('.dump');
     expect(again.out).toBe(readFileSync(path, 'utf8'));
     copy.close();
@@ -407,7 +407,7 @@ line', 1e300, x'00ff'), ('cr'||char(13)||char(10)||'lf \\n', -1.5, zeroblob(3)),
     expect(here.shell.client.isAutocommit).toBe(true);
   });
 
-  it('says that rows are too long to be read back here', async () => {
+  it('warns when rows are too long to be read back here', async () => {
     await here.script('create table b(x); insert into b values (zeroblob(2200000)), (1);');
     const { ok, out, err } = await here.script('.dump');
     expect(ok).toBe(false);
@@ -416,7 +416,7 @@ line', 1e300, x'00ff'), ('cr'||char(13)||char(10)||'lf \\n', -1.5, zeroblob(3)),
     expect(err).toContain('`tidemark export`');
   });
 
-  it('to a place that cannot be written says so', async () => {
+  it('to an unwritable path reports the error', async () => {
     expect((await here.script('.dump > /nowhere/x.sql')).err).toContain('ENOENT');
   });
 });

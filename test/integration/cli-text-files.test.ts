@@ -1,4 +1,4 @@
-/** SQL in files and on standard input, as editors, shells and operating systems write it. */
+/** Tests SQL from files and standard input, as editors, shells and operating systems write it. */
 import { createReadStream, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -59,7 +59,7 @@ describe('a script', () => {
     expect((await here.script(`.read ${path} --encoding cp1252\nselect * from t;`)).out).toBe('Jörg\n');
   });
 
-  it('that was redirected is looked at before any of it runs, too', async () => {
+  it('that was redirected is also checked before any of it runs', async () => {
     const path = file('stdin.sql', Buffer.from(`${'select 1;\n'.repeat(50_000)}-- \xfc`, 'latin1'));
     const pieces = streamScript(createReadStream('', { fd: openSync(path, 'r') }), null);
     await expect(pieces.next()).rejects.toThrow('standard input is not UTF-8 text: line 50001');
@@ -72,7 +72,7 @@ describe('a script', () => {
     expect((await here.script('select count(*) from t;')).out).toBe('0\n');
   });
 
-  it('of which a file is missing is said to be so', async () => {
+  it('that names a missing file reports that', async () => {
     expect((await here.script(`.read ${join(folder, 'nowhere.sql')}`)).err).toContain('IO_ERROR');
   });
 });

@@ -1,6 +1,6 @@
 /**
- * Two compute nodes over one cluster, as processes: each answers for every volume, and when the one that holds
- * a volume dies, the other takes it over for whoever asks next.
+ * Two compute nodes run as processes over one cluster, and each serves every volume. When a volume's primary
+ * dies, the other node takes it over on the next request.
  */
 import { type Client, createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -24,8 +24,8 @@ afterAll(async () => {
   await cluster?.destroy();
 });
 
-describe('a volume that another compute node holds', () => {
-  it('takes writes, and shows each of them to whoever reads next, wherever', async () => {
+describe('a volume whose primary is another compute node', () => {
+  it('accepts writes, and shows each of them to the next reader on any node', async () => {
     for (let i = 1; i <= 20; i += 1) {
       const [writer, reader] = i % 2 === 0 ? [first, second] : [second, first];
       await writer.execute({ sql: 'INSERT INTO notes VALUES (?, ?)', args: [i, `note ${i}`] });
@@ -34,7 +34,7 @@ describe('a volume that another compute node holds', () => {
     }
   });
 
-  it('takes transactions, whose own reads see them', async () => {
+  it('accepts transactions, which see their own writes', async () => {
     const transaction = await second.transaction('write');
     await transaction.execute("INSERT INTO notes VALUES (100, 'in a transaction')");
     const inside = await transaction.execute('SELECT count(*) AS n FROM notes WHERE id = 100');
@@ -44,7 +44,7 @@ describe('a volume that another compute node holds', () => {
     expect([inside, outside, after].map(({ rows }) => rows[0]?.n)).toEqual([1, 0, 1]);
   });
 
-  it('tells the errors of SQL as its holder does', async () => {
+  it('reports SQL errors as its primary does', async () => {
     const refusal = { code: 'SQLITE_CONSTRAINT' };
     await expect(first.execute("INSERT INTO notes VALUES (100, 'again')")).rejects.toMatchObject(refusal);
     await expect(second.execute("INSERT INTO notes VALUES (100, 'again')")).rejects.toMatchObject(refusal);
@@ -58,8 +58,8 @@ describe('a volume that another compute node holds', () => {
   });
 });
 
-describe('the death of a holder', () => {
-  it('is a pause for those who speak to another compute node, and loses nothing', async () => {
+describe('the death of a primary', () => {
+  it('is only a pause for clients of another compute node, and loses nothing', async () => {
     const { rows: before } = await second.execute('SELECT count(*) AS n FROM notes');
     await cluster.signal('compute-1', 'SIGKILL');
     await second.execute("INSERT INTO notes (id, text) VALUES (1000, 'after')");
@@ -67,7 +67,7 @@ describe('the death of a holder', () => {
     expect(rows[0]?.n).toBe(Number(before[0]?.n) + 1);
   });
 
-  it('leaves the node that comes back as one that forwards', async () => {
+  it('leaves the restarted node forwarding requests', async () => {
     await cluster.startCompute('compute-1');
     await first.execute("INSERT INTO notes (id, text) VALUES (1001, 'forwarded')");
     const { rows } = await second.execute('SELECT text FROM notes WHERE id = 1001');
@@ -76,7 +76,7 @@ describe('the death of a holder', () => {
 });
 
 describe('a planned failover', () => {
-  it('moves a volume under load without an error for anybody', async () => {
+  it('moves a volume under load without an error for any client', async () => {
     await first.execute('CREATE TABLE counted (n INTEGER PRIMARY KEY)');
     const errors: unknown[] = [];
     let written = 0;
@@ -108,7 +108,7 @@ describe('a planned failover', () => {
     expect([errors, rows[0]?.n]).toEqual([[], written]);
   });
 
-  it('is what a compute node does that is told to stop', async () => {
+  it('happens when a compute node is asked to stop', async () => {
     const { nodes } = await topology(cluster.url('compute-1'));
     const primary =
       nodes.find(({ volumes }) => volumes.some(({ role }) => role === 'holder'))?.computeId ?? '';

@@ -1,6 +1,6 @@
 /**
- * Real processes whose stores are damaged: on the disk of a node that is down, and under one that runs. Every
- * row stays right, the damage is repaired by itself, and `tidemark scrub` tells about it.
+ * Damages the stores of real processes, while a node is down and while it runs. Every row stays correct, the
+ * damage is repaired automatically, and `tidemark scrub` reports it.
  */
 import { execFile } from 'node:child_process';
 import { open, readdir, stat } from 'node:fs/promises';
@@ -39,7 +39,7 @@ async function expectRows(): Promise<void> {
   db.close();
 }
 
-/** What the command says in the end, of each node. */
+/** Returns the command's final report for each node. */
 async function scrub(...args: readonly string[]): Promise<readonly NodeScrub[]> {
   const all = [MAIN, 'scrub', '--json', '--url', real.url(), ...args];
   const { stdout } = await promisify(execFile)(process.execPath, all).catch(
@@ -92,7 +92,7 @@ it('repairs tables that were damaged while their node was down', async () => {
   expect(again).toMatchObject([{ nodeId: NODE, scrub: { damagedPages: 0, pagesInDoubt: 0 } }]);
 }, 120_000);
 
-it('finds a table that is damaged under a running node, and mends the store without ending the process', async () => {
+it('finds a table that is damaged under a running node, and repairs the store without ending the process', async () => {
   await started();
   // A clean stop puts everything into tables.
   await real.signal(NODE, 'SIGTERM');

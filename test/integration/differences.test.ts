@@ -1,6 +1,6 @@
 /**
- * What moments differ in, and rows brought back, through real processes: the storage nodes' index of changes,
- * engines at fixed points, administration.
+ * Tests diffs between points in time, and row restores, through real processes: the storage nodes' change
+ * index, engines at fixed points, and the admin API.
  */
 import { type Client, createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -86,7 +86,7 @@ function contents(database: PlainDatabase): unknown {
   ];
 }
 
-describe('what two moments differ in', () => {
+describe('the diff of two points in time', () => {
   let before: number;
 
   beforeAll(async () => {
@@ -100,7 +100,7 @@ describe('what two moments differ in', () => {
     ]);
   });
 
-  it('is told row by row, and schema', async () => {
+  it('is reported row by row, with schema changes', async () => {
     const lines = await diff(`main@lsn:${before}`, 'main');
     const rows = lines.filter(({ kind }) => ['insert', 'update', 'delete'].includes(kind));
     expect(rows.map(({ kind, table, key }) => [kind, table, key])).toEqual(
@@ -117,7 +117,7 @@ describe('what two moments differ in', () => {
     expect(lines.at(-1)).toMatchObject({ kind: 'end', comparedInFull: [] });
   });
 
-  it('looks at few pages, and is the other way round the other way round', async () => {
+  it('reads few pages, and is reversed when the sides are swapped', async () => {
     const lines = await diff('main', `main@lsn:${before}`, 'tag');
     expect(lines).toMatchObject([
       { kind: 'table', table: 'tag', keyColumns: ['city', 'tag'] },
@@ -129,7 +129,7 @@ describe('what two moments differ in', () => {
     expect(again).toMatchObject([{ kind: 'end', changedPages: 0 }]);
   });
 
-  it('is nothing between a moment and itself', async () => {
+  it('is empty between a point in time and itself', async () => {
     expect(await diff(`main@lsn:${before}`, `main@lsn:${before}`)).toMatchObject([
       { kind: 'end', changedPages: 0 },
     ]);
@@ -147,7 +147,7 @@ describe('what two moments differ in', () => {
     expect(contents(database)).toEqual(contents(now));
   });
 
-  it('is refused in words for what is no moment', async () => {
+  it('is refused with an explanation for an invalid point in time', async () => {
     expect((await post('diff', { from: 'main@lsn:999999999', to: 'main' })).status).not.toBe(200);
     expect(await (await post('diff', { from: 'nobody', to: 'main' })).json()).toMatchObject({
       code: 'VOLUME_NOT_FOUND',
@@ -155,7 +155,7 @@ describe('what two moments differ in', () => {
   });
 });
 
-describe('rows brought back', () => {
+describe('restored rows', () => {
   it('are there again, and the rest is as it was', async () => {
     const before = await lsnNow();
     await main.batch([
@@ -178,7 +178,7 @@ describe('rows brought back', () => {
     expect(left).toMatchObject([{ kind: 'update', key: [200] }]);
   });
 
-  it('overwrite only when that is asked for', async () => {
+  it('overwrite only on request', async () => {
     const before = await lsnNow();
     await main.execute("update city set name = 'wrong' where id in (300, 301)");
     const options = {

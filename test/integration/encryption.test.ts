@@ -1,7 +1,7 @@
 /**
- * No plaintext on any disk: a known text is written, updated, indexed, cloned and imported, and every file is
- * searched for it. First in a cluster that does not encrypt, where the search must find it; then in the same
- * cluster, whose nodes are emptied and encrypted one after the other while it serves.
+ * Checks that no disk has plaintext. A known text is written, updated, indexed, cloned and imported, and
+ * every file is searched for it. The search must find it while the cluster is unencrypted, and must not after
+ * the nodes were emptied and encrypted one by one while the cluster kept serving.
  */
 import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -23,15 +23,15 @@ afterEach(async () => {
   await real?.destroy();
 }, 60_000);
 
-/** Names of the files that have it. */
+/** Returns the names of the files that contain `text`. */
 async function filesWith(text: string): Promise<readonly string[]> {
   const list = () => readdir(real.directory, { recursive: true, withFileTypes: true });
-  // Folders go meanwhile, too.
+  // Folders may also disappear during the listing.
   const files = await list().catch(list);
   const found: string[] = [];
   for (const file of files) {
     const path = join(file.parentPath, file.name);
-    // A running node deletes some.
+    // A running node may delete a file meanwhile.
     const content = file.isFile() ? await readFile(path).catch(() => null) : null;
     if (content?.includes(text) === true) found.push(path.slice(real.directory.length + 1));
   }
@@ -79,7 +79,7 @@ async function expectWhole(): Promise<void> {
   await expect.poll(problems, WITHIN).toEqual([]);
 }
 
-/** Looks at the disk when half of the file has come. */
+/** Calls `look` when half of the file has been uploaded. */
 async function importSlowly(path: string, look: () => Promise<void>): Promise<number | undefined> {
   const file = await readFile(path);
   const put = request(`${real.url()}/-/volumes/imported/database`, {
@@ -96,7 +96,7 @@ async function importSlowly(path: string, look: () => Promise<void>): Promise<nu
   return answered;
 }
 
-it('a cluster is encrypted node by node, and then no file tells what is in it', async () => {
+it('a cluster is encrypted node by node, and then no file reveals its data', async () => {
   const environment: Record<string, string> = {};
   real = await RealCluster.start({ environment });
   await write('plain');
@@ -121,7 +121,7 @@ it('a cluster is encrypted node by node, and then no file tells what is in it', 
   expect([await countOf('plain'), await countOf('encrypted')]).toEqual([20, 20]);
   expect(await filesWith(SECRET)).toEqual([]);
 
-  // Scratch files, on the compute node's disk.
+  // The compute node's disk has the scratch files.
   const scratch = join(real.directory, 'scratch');
   await mkdir(scratch);
   environment.TMPDIR = scratch;
@@ -144,7 +144,7 @@ it('a cluster is encrypted node by node, and then no file tells what is in it', 
   await rm(join(real.directory, 'outside'), { recursive: true });
   expect(await filesWith(SECRET)).toEqual([]);
 
-  // Another master key, while all run; one node has a file of its own. Then a power cut.
+  // Rotates the master key while all nodes run; one node has its own key file. A power cut follows.
   const [first] = await masterKeys();
   await tidemark('rotate', keyFile);
   await expect.poll(masterKeys, WITHIN).toEqual(expect.not.arrayContaining([undefined, '']));
@@ -158,7 +158,7 @@ it('a cluster is encrypted node by node, and then no file tells what is in it', 
   await real.startAll();
   expect([await countOf('plain'), await countOf('encrypted')]).toEqual([20, 20]);
 
-  // Without it, a node says what it needs, and leaves everything as it is.
+  // Without the key, a node says what it needs and changes nothing.
   await real.signal('az1-a', 'SIGTERM');
   await writeFile(keyFile, `${randomBytes(32).toString('hex')}\n`);
   await expect(real.startStorage('az1-a')).rejects.toThrow(/WRONG_KEY/);

@@ -1,6 +1,6 @@
 /**
- * Real processes, real kills. Rows are inserted one batch (one transaction) after another; every acknowledged
- * batch must be there whole after whatever happened, and no batch may be there in part.
+ * Kills real processes while rows are inserted in batches, one transaction each. Every acknowledged batch
+ * must be complete afterwards, and no batch may be present in part.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, createClient, LibsqlError } from '@libsql/client';
@@ -24,7 +24,7 @@ afterEach(async () => {
   cluster = null;
 }, 60_000);
 
-/** One batch, one transaction. */
+/** Inserts one batch in one transaction. */
 async function insertBatch(db: Client, batch: number): Promise<void> {
   await db.batch(
     Array.from({ length: BATCH_ROWS }, (_, i) => ({
@@ -36,7 +36,8 @@ async function insertBatch(db: Client, batch: number): Promise<void> {
 }
 
 /**
- * Inserts batches until told to stop; remembers which were acknowledged and which failed (outcome unknown).
+ * Inserts batches until it is stopped, and records which were acknowledged and which failed (outcome
+ * unknown).
  */
 class Load {
   readonly acknowledged = new Set<number>();
@@ -118,7 +119,7 @@ describe('storage nodes lost', () => {
     expect(load.errors).toEqual([]);
     await expectWhole(url(), load);
     await caughtUp(url());
-    // The two that were away now carry the quorum themselves.
+    // The two nodes that were down are now needed for the quorum.
     await signal('az2-a', 'SIGKILL');
     await signal('az2-b', 'SIGKILL');
     const again = new Load(url(), 1_000_000);
@@ -173,7 +174,7 @@ describe('the compute node lost', () => {
     await expectWhole(url(), load);
   });
 
-  it('has an old writer that wakes up pass writes on or refuse them, and never answer from the past', async () => {
+  it('leaves an old writer that wakes up to forward or refuse writes, and never to serve stale data', async () => {
     const { url, signal, startCompute } = bind(await start());
     const load = new Load(url());
     await load.reach(20);
@@ -225,7 +226,7 @@ describe('everything lost at once', () => {
 });
 
 describe('a volume of many small protection groups', () => {
-  it('grows under load, loses a zone, loses its writer, and is whole', async () => {
+  it('grows under load, loses a zone, loses its writer, and stays intact', async () => {
     const { url, signal, startCompute } = bind(await start({ pgPages: 16 }));
     const load = new Load(url());
     await load.reach(100);

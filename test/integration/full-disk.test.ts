@@ -1,7 +1,7 @@
 /**
- * A storage node that fills its own small disk (tmpfs): it refuses appends before anything fails, goes on
- * reading and fencing, survives a restart, and takes appends again once there is room. Needs root; says so
- * loudly where it cannot mount.
+ * A storage node fills its own small disk (tmpfs). It refuses appends before anything fails, still serves
+ * reads and fences, survives a restart, and accepts appends again once there is free space. The test needs
+ * root, and prints a warning if it cannot mount.
  */
 import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -42,7 +42,7 @@ afterEach(async () => {
   await rm(mounted, { recursive: true, force: true });
 });
 
-/** Why there can be no small disk here; null when there is one. */
+/** Mounts the small disk. Returns the reason if that is impossible, and otherwise null. */
 async function mountSmallDisk(): Promise<string | null> {
   const directory = await mkdtemp(join(tmpdir(), 'tidemark-small-disk-'));
   try {
@@ -70,7 +70,7 @@ async function startNode(): Promise<GrpcStorageNodeClient> {
   return new GrpcStorageNodeClient({ nodeId: SELF.nodeId, address: node.address });
 }
 
-/** Images that no compression makes smaller. */
+/** A load of incompressible page images. */
 class Load {
   readonly volume = new TestVolume('vol00000', { pgPages: 4_096 });
   readonly pages = new Map<number, Uint8Array>();
@@ -79,8 +79,8 @@ class Load {
   private pending: AppendRequest | null = null;
 
   /**
-   * Appends one after the other until one is refused; its code, or null after `most`. The refused one comes
-   * first the next time.
+   * Appends until an append is refused, and returns its code, or null after `most` appends. The next call
+   * retries the refused append first.
    */
   async append(client: GrpcStorageNodeClient, most: number): Promise<string | null> {
     const log = new StreamLog<'append'>();
@@ -103,8 +103,8 @@ class Load {
   }
 
   /**
-   * Until it is refused for some seconds: what is written between two looks at the disk is reckoned with
-   * caution first.
+   * Appends until refusals last for some seconds. The node first estimates conservatively what was written
+   * between two readings of the disk.
    */
   async fill(client: GrpcStorageNodeClient): Promise<void> {
     for (let refusals = 0; refusals < 8; refusals += 1) {
@@ -135,7 +135,7 @@ class Load {
   }
 }
 
-it('refuses appends before its disk is full, and goes on with the rest', async (test) => {
+it('refuses appends before its disk is full, and serves everything else', async (test) => {
   const missing = await mountSmallDisk();
   test.skip(missing !== null, `NO SMALL DISKS ON THIS MACHINE: ${missing}`);
   let client = await startNode();

@@ -1,4 +1,4 @@
-/** What an operator waits for between the restarts of two storage nodes. */
+/** Tests what an operator waits for between the restarts of two storage nodes. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';

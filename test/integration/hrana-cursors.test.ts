@@ -1,4 +1,4 @@
-/** Cursors of Hrana over HTTP, and large results that nobody takes. */
+/** Tests Hrana cursors over HTTP, and large results that the client does not read. */
 import { connect } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { DEFAULT_HRANA_LIMITS } from '../../compute-node/server/transport/limits.ts';
@@ -59,7 +59,7 @@ describe('cursors', () => {
     await other.close();
   });
 
-  it('wait for a slow reader without keeping the rows in memory, and stop when it goes', async () => {
+  it('wait for a slow reader without keeping the rows in memory, and stop when it disconnects', async () => {
     const endless =
       'with recursive c(n) as (select 1 union all select n+1 from c) select n, hex(zeroblob(500)) from c';
     const body = JSON.stringify({ batch: { steps: [{ stmt: { sql: endless } }] } });
@@ -74,7 +74,7 @@ describe('cursors', () => {
   });
 });
 
-describe('a cursor that nobody reads', () => {
+describe('a cursor that is not read', () => {
   it('is cut off soon when it holds the writer lock', async () => {
     const timers = new ManualTimers();
     const own = await startTestServer({ timers });
@@ -100,8 +100,8 @@ describe('a cursor that nobody reads', () => {
   });
 });
 
-describe('a result that nobody takes', () => {
-  it('is dropped with its connection, and its memory is there for others', async () => {
+describe('a result that is not read', () => {
+  it('is dropped with its connection, which frees its memory for others', async () => {
     const timers = new ManualTimers();
     const own = await startTestServer({ timers, hranaLimits: { maxBufferedResponseBytes: 60 << 20 } });
     const large = { stmt: { sql: 'select hex(zeroblob(20000000))' } };

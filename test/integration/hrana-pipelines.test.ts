@@ -1,4 +1,4 @@
-/** Pipelines of Hrana over HTTP: what clients send and what they get, right and wrong. */
+/** Tests the requests and responses of Hrana pipelines over HTTP, valid and invalid. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { execute, integer, text, pipelinesTo } from '../support/hrana-requests.ts';
 import { postJson, startTestServer, type TestServer } from '../support/hrana-server.ts';
@@ -78,7 +78,7 @@ describe('pipelines', () => {
     expect(responses[9]).toEqual({ type: 'close' });
   });
 
-  it('keep a transaction open between requests, by batons that are good once', async () => {
+  it('keep a transaction open between requests, with single-use batons', async () => {
     await one('create table tx (a)');
     const first = await pipeline([execute('begin immediate'), execute('insert into tx values (1)')]);
     const second = await pipeline([execute('select count(*) from tx')], first.body.baton);
@@ -134,7 +134,7 @@ describe('pipelines', () => {
     });
   });
 
-  it('refuse stored SQL that is not there, alone', async () => {
+  it('refuse only the request that names unknown stored SQL', async () => {
     const { body } = await pipeline([
       { type: 'sequence', sql_id: 9 },
       execute('select 1'),
@@ -181,7 +181,7 @@ describe('pipelines', () => {
     expect(response.body.code).toMatch(/BAD_REQUEST|BATON_INVALID/);
   });
 
-  it('speak version 2 without what version 3 brought', async () => {
+  it('speak version 2 without the features of version 3', async () => {
     const response = await pipeline([{ type: 'get_autocommit' }], null, 'v2');
     expect(response).toMatchObject({
       status: 400,
@@ -230,7 +230,7 @@ describe('a statement that writes and returns too much', () => {
 });
 
 describe('consistency', () => {
-  it('goes to the engine as asked by headers', async () => {
+  it('is passed to the engine as the headers request', async () => {
     const runs = test.engines.get('main')!.runs;
     const request = (headers: Record<string, string>) =>
       postJson(`${url}/v1/execute`, { stmt: { sql: 'select 1' } }, headers);
@@ -244,8 +244,8 @@ describe('consistency', () => {
   });
 });
 
-describe('streams that nobody goes on with', () => {
-  it('tell their transaction was rolled back, once, and go on', async () => {
+describe('abandoned streams', () => {
+  it('report once that their transaction was rolled back, and continue', async () => {
     const timers = new ManualTimers();
     const own = await startTestServer({ timers });
     const request = (requests: unknown[], baton: string | null = null) =>

@@ -1,4 +1,4 @@
-/** Hrana 3 in Protobuf as libSQL's own client speaks it, beside the same client in JSON. */
+/** Tests Hrana 3 in Protobuf with libSQL's own client, and compares it with the same client in JSON. */
 import {
   BatchCond,
   type Client,
@@ -20,7 +20,7 @@ beforeAll(async () => {
 
 afterAll(() => server.close());
 
-/** `version` 3 offers Protobuf first, 2 is JSON. */
+/** `version` 3 offers Protobuf first, and 2 uses JSON. */
 async function withStream<R>(
   kind: 'http' | 'ws',
   version: 2 | 3,
@@ -43,7 +43,7 @@ async function withStream<R>(
 }
 
 describe.each(['http', 'ws'] as const)('over %s', (kind) => {
-  it('every value comes back as it went', async () => {
+  it('every value round-trips', async () => {
     const value = fc.oneof(
       fc.constant(null),
       fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
@@ -61,13 +61,13 @@ describe.each(['http', 'ws'] as const)('over %s', (kind) => {
     );
   });
 
-  it('a result of a megabyte and more is whole', async () => {
+  it('a result of a megabyte or more is complete', async () => {
     const sql = `with recursive g(i) as (select 1 union all select i+1 from g where i < 30000) select i, 'é€ ' || i from g`;
     const rows = await withStream(kind, 3, async (stream) => (await stream.query(sql)).rows);
     expect(rows.map((row) => row[1])).toEqual(Array.from({ length: 30_000 }, (_, i) => `é€ ${i + 1}`));
   });
 
-  it('every kind of request has the answer that it has in JSON', async () => {
+  it('every kind of request gets the same response as in JSON', async () => {
     const reported = async (version: 2 | 3) =>
       withStream(kind, version, async (stream, client) => {
         await stream.sequence('drop table if exists p; create table p (id integer primary key, name text)');
@@ -130,7 +130,7 @@ it('a transaction lasts from one request to the next', async () => {
   });
 });
 
-it('refusals of a whole request come in JSON, which says so', async () => {
+it('refusals of a whole request are JSON, with that content type', async () => {
   const response = await fetch(`${server.url}/v3-protobuf/pipeline`, { method: 'POST', body: 'no protobuf' });
   expect([response.status, response.headers.get('content-type')]).toEqual([400, 'application/json']);
   expect(await response.json()).toMatchObject({ code: 'BAD_REQUEST' });

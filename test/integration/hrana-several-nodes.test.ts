@@ -1,4 +1,4 @@
-/** Streams over HTTP whose requests reach any compute node of the cluster. */
+/** Tests HTTP streams whose requests can reach any compute node of the cluster. */
 import { request as httpRequest } from 'node:http';
 import { connect } from 'node:net';
 import { gzipSync } from 'node:zlib';
@@ -49,7 +49,7 @@ const pipeline = (
 const rowsOf = (response: JsonResponse): unknown => response.body.results.at(-1).response.result.rows;
 
 describe('a stream at another compute node', () => {
-  it('goes on with its transaction, and answers as if it were here', async () => {
+  it('continues its transaction, and responds as if it were local', async () => {
     const begun = await pipeline(first, [execute('create table t (a)'), execute('begin immediate')]);
     const written = await pipeline(second, [execute('insert into t values (1)')], begun.body.baton);
     const read = await pipeline(second, [execute('select a from t')], written.body.baton);
@@ -62,27 +62,24 @@ describe('a stream at another compute node', () => {
     expect(direct.body.results[0].response.result.rows).toEqual([[integer(1)]]);
   });
 
-  it.each([2, 3] as const)(
-    'is spoken to by a client in version %i through a load balancer',
-    async (version) => {
-      const before = [...balancer.counts];
-      const client = openHttp(balancer.url, undefined, undefined, undefined, version);
-      const stream = client.openStream();
-      await stream.run('begin immediate');
-      await stream.run(`create table of_version_${version} (a)`);
-      for (let i = 0; i < 5; i += 1) await stream.run([`insert into of_version_${version} values (?)`, [i]]);
-      const batch = stream.batch(version === 3);
-      const sum = batch.step().queryValue(`select sum(a) from of_version_${version}`);
-      await batch.execute();
-      await stream.run('commit');
-      expect((await sum)?.value).toBe(10);
-      stream.closeGracefully();
-      client.close();
-      expect(balancer.counts.every((count, i) => count >= before[i]! + 3)).toBe(true);
-    },
-  );
+  it.each([2, 3] as const)('works for a version %i client through a load balancer', async (version) => {
+    const before = [...balancer.counts];
+    const client = openHttp(balancer.url, undefined, undefined, undefined, version);
+    const stream = client.openStream();
+    await stream.run('begin immediate');
+    await stream.run(`create table of_version_${version} (a)`);
+    for (let i = 0; i < 5; i += 1) await stream.run([`insert into of_version_${version} values (?)`, [i]]);
+    const batch = stream.batch(version === 3);
+    const sum = batch.step().queryValue(`select sum(a) from of_version_${version}`);
+    await batch.execute();
+    await stream.run('commit');
+    expect((await sum)?.value).toBe(10);
+    stream.closeGracefully();
+    client.close();
+    expect(balancer.counts.every((count, i) => count >= before[i]! + 3)).toBe(true);
+  });
 
-  it('takes compressed bodies', async () => {
+  it('accepts compressed bodies', async () => {
     const { body } = await pipeline(first, [execute('select 1')]);
     const response = await fetch(`${second.url}/v2/pipeline`, {
       method: 'POST',
@@ -116,7 +113,7 @@ describe('a stream at another compute node', () => {
     expect(next.status).toBe(200);
   });
 
-  it('is held up by a client that reads slowly, and stops when that goes', async () => {
+  it('waits for a client that reads slowly, and stops when it disconnects', async () => {
     const { body } = await pipeline(first, [execute('select 1')]);
     const endless =
       'with recursive c(n) as (select 1 union all select n+1 from c) select n, hex(zeroblob(500)) from c';
@@ -151,7 +148,7 @@ describe('a stream at another compute node', () => {
 });
 
 describe('a compute node that is gone', () => {
-  it('took its streams along, and their clients are told so', async () => {
+  it('loses its streams, and their clients get an error', async () => {
     const third = await startNode('three');
     const { body } = await pipeline(third, [execute('begin')]);
     await third.close();
@@ -176,7 +173,7 @@ describe('a compute node that is gone', () => {
     await pipeline(first, [{ type: 'close' }], next.body.baton);
   });
 
-  it('is not mistaken for its next life, or for who has its address now', async () => {
+  it('is not mistaken for its next incarnation, or for another node at its address', async () => {
     const third = await startNode('three');
     const { port } = third.server;
     const { body } = await pipeline(third, [execute('begin')]);
@@ -231,7 +228,7 @@ describe('a path that names a label', () => {
   beforeAll(async () => {
     const incarnation = 'reports~00000001';
     reports = await startNode('reports', { findLabelled: () => Promise.resolve(null) });
-    // At the address of the first of them is somebody else by now.
+    // A different node now has the address of the first of them.
     const nodes = [
       { incarnation: 'gone~00000001', url: first.url },
       { incarnation, url: reports.url },
@@ -253,7 +250,7 @@ describe('a path that names a label', () => {
     expect(reports.server.httpStreams).toBe(0);
   });
 
-  it('takes requests that have no stream', async () => {
+  it('accepts requests that have no stream', async () => {
     const runs = engine.runs.length;
     const { status, body } = await postJson(`${entry.url}/main~reports/`, {
       statements: ['select 5 as five'],
@@ -262,7 +259,7 @@ describe('a path that names a label', () => {
     expect(engine.runs.slice(runs)).toMatchObject([{ consistency: 'session' }]);
   });
 
-  it('takes WebSockets and whole requests, whichever of them is asked first', async () => {
+  it('accepts WebSockets and whole requests, whichever node receives them first', async () => {
     for (let i = 0; i < 12; i += 1) {
       const { status } = await postJson(`${entry.url}/main~reports/`, { statements: ['select 1'] });
       const socket = await RawWs.open(`${entry.wsUrl}/main~reports`);
@@ -272,7 +269,7 @@ describe('a path that names a label', () => {
     }
   });
 
-  it('takes WebSockets', async () => {
+  it('accepts WebSockets', async () => {
     const socket = await RawWs.open(`${entry.wsUrl}/main~reports`);
     await socket.ask({ type: 'open_stream', stream_id: 1 });
     const response = await socket.execute(1, 'select 6');
@@ -290,8 +287,8 @@ describe('a path that names a label', () => {
   });
 });
 
-describe('who may go on with a stream', () => {
-  it('is who opened it, wherever', async () => {
+describe('permission to continue a stream', () => {
+  it('belongs to the client that opened it, on any node', async () => {
     const [one, two] = await Promise.all(['a', 'b'].map((token) => startNode(`with-${token}`, { token })));
     const as = (token: string) => ({ authorization: `Bearer ${token}` });
     const { body } = await pipeline(one!, [execute('select 1')], null, as('a'));
@@ -304,7 +301,7 @@ describe('who may go on with a stream', () => {
     await Promise.all([one!.close(), two!.close()]);
   });
 
-  it('is no stranger that calls itself a compute node', async () => {
+  it('is denied to an outsider that claims to be a compute node', async () => {
     const { body } = await pipeline(first, [execute('select 1')]);
     for (const shown of [peerHeaders('guessed', 'one~00000001'), peerHeaders(SECRET, 'two~00000001')]) {
       const response = await pipeline(first, [execute('select 1')], body.baton, shown);
@@ -312,7 +309,7 @@ describe('who may go on with a stream', () => {
     }
   });
 
-  it('passes a request on once', async () => {
+  it('does not let a request be proxied twice', async () => {
     const { body } = await pipeline(first, [execute('select 1')]);
     const shown = peerHeaders(SECRET, 'two~00000001');
     const response = await pipeline(second, [execute('select 1')], body.baton, shown);

@@ -1,6 +1,6 @@
 /**
- * Statements about timelines through every way that clients speak: the library over HTTP and WebSocket,
- * cursors, and the oldest interface.
+ * Tests timeline statements through every client interface: the library over HTTP and WebSocket, cursors, and
+ * the legacy interface.
  */
 import { type Client, createClient, LibsqlError } from '@libsql/client';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -53,7 +53,7 @@ describe.each([['HTTP'], ['WebSocket']])('@libsql/client over %s', (kind) => {
     expect((await client.execute('SHOW VOLUMES;')).rows.map(({ volume }) => volume)).toEqual(['main', 'dev']);
   });
 
-  it('is told what is wrong, by code and with the next step', async () => {
+  it('gets errors with a code and the next step', async () => {
     expect(await failureOf(client.execute(`backtrack to 'lsn:2'`))).toMatchObject({
       code: 'GONE',
       message: expect.stringContaining('Name a later one.'),
@@ -93,7 +93,7 @@ describe.each([['HTTP'], ['WebSocket']])('@libsql/client over %s', (kind) => {
   });
 });
 
-describe('other ways', () => {
+describe('other interfaces', () => {
   it('through a cursor', async () => {
     const response = await fetch(`${server.url}/v3/cursor`, {
       method: 'POST',
@@ -126,7 +126,7 @@ describe('other ways', () => {
     expect(entries.at(-1).error.code).toBe('SNAPSHOT_EXISTS');
   });
 
-  it('through the oldest interface', async () => {
+  it('through the legacy interface', async () => {
     const { body } = await postJson(server.url, {
       statements: ['create snapshot s', { q: 'create clone dev at ?', params: ['s'] }, 'show volumes'],
     });
@@ -148,7 +148,7 @@ describe('other ways', () => {
     expect(timelines.calls).toEqual([]);
   });
 
-  it('through the shell, which points at the place and tells the next step', async () => {
+  it('through the shell, which points at the position and shows the next step', async () => {
     const shell = await ShellHarness.open(server.url);
     try {
       const made = await shell.script(`create clone dev at '-40s';\n`);

@@ -1,4 +1,4 @@
-/** Hrana's first version over HTTP, and the interface before it. */
+/** Tests Hrana version 1 over HTTP, and the legacy interface that preceded it. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { integer, pipelinesTo } from '../support/hrana-requests.ts';
 import { postJson, startTestServer, type TestServer } from '../support/hrana-server.ts';
@@ -38,7 +38,7 @@ describe('version 1 and the legacy interface', () => {
     });
   });
 
-  it('take statements in plain JSON', async () => {
+  it('accept statements in plain JSON', async () => {
     const { status, body } = await postJson(url, {
       statements: [
         'create table legacy (a, b)',

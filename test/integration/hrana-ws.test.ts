@@ -1,4 +1,4 @@
-/** Hrana over WebSocket as messages on the wire: what clients send and what they get, right and wrong. */
+/** Tests Hrana's WebSocket messages on the wire, valid and invalid. */
 import { request } from 'node:http';
 import type { Socket } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -55,7 +55,7 @@ describe('negotiation', () => {
     expect(await refused).toContain('403');
   });
 
-  it('finds WebSocket among other protocols that the client would speak', async () => {
+  it('finds WebSocket among other protocols that the client offers', async () => {
     const upgrade = request(test.url, {
       headers: {
         connection: 'keep-alive, Upgrade',
@@ -146,7 +146,7 @@ describe('hello', () => {
     expect([code, Buffer.byteLength(reason) > 100]).toEqual([1008, true]);
   });
 
-  it('carries the token; without it nothing is heard', async () => {
+  it('carries the token, without which no request is served', async () => {
     const own = await startTestServer({ token: 'secret' });
     const refused = await RawWs.open(own.wsUrl, ['hrana3'], null);
     refused.send({ type: 'hello', jwt: 'wrong' });
@@ -195,7 +195,7 @@ describe('requests', () => {
     raw.close();
   });
 
-  it('tell the LSN of their results', async () => {
+  it('report the LSN of their results', async () => {
     const raw = await openStream();
     const before = (await raw.execute(0, 'select 1')).lsn ?? 0;
     await raw.execute(0, 'create table lsn (a)');
@@ -203,7 +203,7 @@ describe('requests', () => {
     raw.close();
   });
 
-  it('run in order on a stream without waiting for answers, and side by side on several', async () => {
+  it('run in order on one stream without waiting for responses, and concurrently on several', async () => {
     const raw = await RawWs.open(test.wsUrl);
     raw.post({ type: 'open_stream', stream_id: 1 });
     raw.post({ type: 'execute', stream_id: 1, stmt: { sql: 'create table ord (a)' } });
@@ -227,7 +227,7 @@ describe('requests', () => {
     raw.close();
   });
 
-  it('that are wrong in themselves are refused, and the connection lives', async () => {
+  it('that are invalid are refused, and the connection stays open', async () => {
     const raw = await openStream();
     const refused = async (request: object) => (await raw.ask(request)).error.code;
     expect(
@@ -312,7 +312,7 @@ describe('volumes', () => {
     main.close();
   });
 
-  it('that are unknown are told by open_stream and every request after it', async () => {
+  it('that are unknown are reported by open_stream and every later request', async () => {
     const raw = await RawWs.open(`${test.wsUrl}/nowhere`);
     raw.post({ type: 'open_stream', stream_id: 1 });
     raw.post({ type: 'execute', stream_id: 1, stmt: { sql: 'select 1' } });
@@ -382,7 +382,7 @@ describe('cursors', () => {
     raw.close();
   });
 
-  it('let the program run ahead only so far', async () => {
+  it('limit how far the batch runs ahead', async () => {
     const raw = await openStream();
     const engine = test.engines.get('main')!;
     const before = engine.rowsStepped;
@@ -443,7 +443,7 @@ describe('cursors', () => {
     await own.close();
   });
 
-  it('that nobody fetches from give the writer lock back', async () => {
+  it('that are not fetched from release the writer lock', async () => {
     const timers = new ManualTimers();
     const own = await startTestServer({ timers, hranaLimits: { cursorBufferBytes: 1024 } });
     const raw = await RawWs.open(own.wsUrl);
@@ -470,7 +470,7 @@ describe('cursors', () => {
 });
 
 describe('a cursor that is not closed', () => {
-  it('gives the writer lock back as any idle transaction does', async () => {
+  it('releases the writer lock as any idle transaction does', async () => {
     const timers = new ManualTimers();
     const own = await startTestServer({ timers });
     const raw = await RawWs.open(own.wsUrl);
@@ -485,7 +485,7 @@ describe('a cursor that is not closed', () => {
     await expect.poll(() => engine.waitingWriters).toBe(1);
     await timers.pass(5_000);
     expect((await waiting).type).toBe('response_ok');
-    // Its results are there all the same; what came of its transaction is told to the next request.
+    // The cursor's results are still available. The next request reports what happened to its transaction.
     const fetched = await raw.ask({ type: 'fetch_cursor', cursor_id: 7, max_count: 100 });
     expect(fetched.response).toMatchObject({ done: true });
     await raw.ask({ type: 'close_cursor', cursor_id: 7 });
@@ -496,7 +496,7 @@ describe('a cursor that is not closed', () => {
 });
 
 describe('a cursor that is fetched from slowly', () => {
-  it('keeps its transaction, also once its program has ended', async () => {
+  it('keeps its transaction, also once its batch has ended', async () => {
     const timers = new ManualTimers();
     const own = await startTestServer({ timers });
     const raw = await RawWs.open(own.wsUrl);
@@ -520,7 +520,7 @@ describe('a cursor that is fetched from slowly', () => {
     await own.close();
   });
 
-  it('is not ended for want of fetches', async () => {
+  it('does not time out between fetches', async () => {
     const timers = new ManualTimers();
     const own = await startTestServer({ timers, hranaLimits: { cursorBufferBytes: 16 * 1024 } });
     const raw = await RawWs.open(own.wsUrl);
@@ -528,7 +528,7 @@ describe('a cursor that is fetched from slowly', () => {
     const batch = { steps: [{ stmt: { sql: 'begin immediate' } }, { stmt: { sql: ENDLESS } }] };
     await raw.ask({ type: 'open_cursor', stream_id: 0, cursor_id: 7, batch });
     await raw.ask({ type: 'fetch_cursor', cursor_id: 7, max_count: 3 });
-    // More than is ever kept ready.
+    // The result is larger than the cursor's buffer.
     for (let i = 0; i < 100; i++) {
       await timers.pass(2_000);
       const { response } = await raw.ask({ type: 'fetch_cursor', cursor_id: 7, max_count: 1 });
@@ -558,7 +558,7 @@ describe('disconnection', () => {
     reader.close();
   });
 
-  it('is found out by pings that nobody answers', async () => {
+  it('is detected by unanswered pings', async () => {
     const own = await startTestServer({ hranaLimits: { pingIntervalMs: 30 } });
     const mute = new WebSocket(own.wsUrl, ['hrana3'], { autoPong: false });
     const closed = new Promise<number>((resolve) => mute.on('close', resolve));
@@ -568,7 +568,7 @@ describe('disconnection', () => {
 });
 
 describe('backpressure', () => {
-  it('stops reading requests while too many wait for their answers', async () => {
+  it('stops reading requests while too many wait for their responses', async () => {
     const own = await startTestServer({ hranaLimits: { maxOutstandingRequestBytes: 400_000 } });
     const engine = own.engines.get('main')!;
     const primary = await RawWs.open(own.wsUrl);
@@ -589,7 +589,7 @@ describe('backpressure', () => {
     await own.close();
   });
 
-  it('hears the COMMIT for which a hundred and fifty other transactions of the same client wait', async () => {
+  it('still reads the COMMIT that 150 other transactions of the same client wait for', async () => {
     const own = await startTestServer();
     const raw = await RawWs.open(own.wsUrl);
     await raw.ask({ type: 'open_stream', stream_id: 0 });
@@ -598,7 +598,7 @@ describe('backpressure', () => {
       raw.post({ type: 'open_stream', stream_id: i });
       const batch = { steps: [{ stmt: { sql: 'begin immediate' } }, { stmt: { sql: 'commit' } }] };
       raw.post({ type: 'open_cursor', stream_id: i, cursor_id: i, batch });
-      // As many as the stock client has on their way.
+      // The stock client keeps this many fetches in flight.
       for (let fetch = 0; fetch < 10; fetch++)
         raw.post({ type: 'fetch_cursor', cursor_id: i, max_count: 1000 });
     }
@@ -611,7 +611,7 @@ describe('backpressure', () => {
     await own.close();
   });
 
-  it('stops reading requests while the client does not read answers', async () => {
+  it('stops reading requests while the client does not read responses', async () => {
     const own = await startTestServer({ hranaLimits: { maxSocketBufferBytes: 256 * 1024 } });
     const engine = own.engines.get('main')!;
     const raw = await RawWs.open(own.wsUrl);
@@ -626,7 +626,7 @@ describe('backpressure', () => {
   });
 });
 
-describe('a client that does not read its answers', () => {
+describe('a client that does not read its responses', () => {
   it('is cut off soon when it holds the writer lock', async () => {
     const timers = new ManualTimers();
     const own = await startTestServer({ timers, hranaLimits: { maxSocketBufferBytes: 256 * 1024 } });
@@ -650,8 +650,8 @@ describe('a client that does not read its answers', () => {
   });
 });
 
-describe('the end of the server', () => {
-  it('lets running requests finish and says 1001', async () => {
+describe('server shutdown', () => {
+  it('lets running requests finish, and closes with 1001', async () => {
     const own = await startTestServer();
     const primary = await RawWs.open(own.wsUrl);
     await primary.ask({ type: 'open_stream', stream_id: 0 });

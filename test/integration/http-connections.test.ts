@@ -1,4 +1,4 @@
-/** HTTP as bytes on the wire: connections, bodies, limits, and what breaks off. */
+/** Tests HTTP as bytes on the wire: connections, bodies, limits and interruptions. */
 import { connect, type Socket } from 'node:net';
 import { brotliCompressSync, deflateRawSync, deflateSync, gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -23,7 +23,7 @@ beforeAll(async () => {
 afterAll(() => test.close());
 
 describe('HTTP', () => {
-  /** Answers to `requests`, sent one after another over one connection. */
+  /** Sends `requests` one after another over one connection, and returns the responses. */
   const converse = async (...requests: string[]): Promise<string[]> => {
     const socket = connect(test.server.port, '127.0.0.1');
     const responses: string[] = [];
@@ -38,7 +38,7 @@ describe('HTTP', () => {
   const h2c =
     'host: x\r\nconnection: Upgrade, HTTP2-Settings\r\nupgrade: h2c\r\nhttp2-settings: AAMAAABk\r\n';
 
-  it('is answered although the client would rather speak HTTP/2, and the connection lives', async () => {
+  it('is answered although the client asks for HTTP/2, and the connection stays open', async () => {
     const responses = await converse(
       `POST / HTTP/1.1\r\n${h2c}content-length: ${body.length}\r\n\r\n${body}`,
       `GET /v2 HTTP/1.1\r\n${h2c}\r\n`,
@@ -53,7 +53,7 @@ describe('HTTP', () => {
     for (const at of [0, 2, 5]) expect(responses[at]).toContain('[[42]]');
   });
 
-  it('takes a body that waits to be asked for, and targets with an origin', async () => {
+  it('accepts Expect: 100-continue, and request targets with an origin', async () => {
     const [go, response, absolute, server] = await converse(
       `POST / HTTP/1.1\r\nhost: x\r\nexpect: 100-continue\r\ncontent-length: ${body.length}\r\n\r\n`,
       body,
@@ -66,7 +66,7 @@ describe('HTTP', () => {
     expect(server).toContain('HTTP/1.1 204');
   });
 
-  it('has heads without bodies, and names the methods there are', async () => {
+  it('answers HEAD without a body, and lists the allowed methods', async () => {
     for (const path of ['/', '/v3', '/health', '/-/status']) {
       const head = await fetch(url + path, { method: 'HEAD' });
       expect([path, head.status, await head.text()]).toEqual([path, 200, '']);
@@ -77,7 +77,7 @@ describe('HTTP', () => {
 });
 
 describe('limits and damage', () => {
-  it.each([1_100_000, 80_000_000])('tell a client that sends %i bytes what the limit is', async (size) => {
+  it.each([1_100_000, 80_000_000])('report the limit to a client that sends %i bytes', async (size) => {
     const response = await postJson(`${url}/v2/pipeline`, { pad: 'x'.repeat(size) });
     expect(response).toMatchObject({
       status: 413,
@@ -89,7 +89,7 @@ describe('limits and damage', () => {
     ['that is too large', '/v2/pipeline', 413],
     ['for which there is no endpoint', '/v3/what', 404],
   ])(
-    'hear a client to the end of a body %s, which looks for the answer then',
+    'read to the end of a body %s, because the client reads the response only then',
     async (_what, path, status) => {
       const socket = connect(test.server.port, '127.0.0.1');
       const length = 30_000_000;
@@ -179,8 +179,8 @@ describe('limits and damage', () => {
   });
 });
 
-describe('a connection that breaks off or talks nonsense', () => {
-  /** All that comes until the server closes the connection. */
+describe('a connection that breaks off or sends garbage', () => {
+  /** Returns all data that arrives until the server closes the connection. */
   const allFrom = (socket: Socket): Promise<string> =>
     new Promise((resolve) => {
       let all = '';
@@ -196,7 +196,7 @@ describe('a connection that breaks off or talks nonsense', () => {
   it.each([
     ['in a head', 'GET /health HTTP/1.1'],
     ['in a body', post('/', '{"statements"', 100)],
-  ])('is told so %s, also when it was kept alive', async (_where, half) => {
+  ])('gets an error %s, also when it was kept alive', async (_where, half) => {
     const own = await startTestServer({ hranaLimits: { receiveRequestMs: 300 } });
     const socket = connect(own.server.port, '127.0.0.1');
     const responses = allFrom(socket);
@@ -228,7 +228,7 @@ describe('a connection that breaks off or talks nonsense', () => {
     await own.close();
   });
 
-  it('gets no second answer into the one that is under way', async () => {
+  it('gets no second response inside the one in progress', async () => {
     const endless = 'with recursive c(n) as (select 1 union all select n+1 from c) select n from c';
     const socket = connect(test.server.port, '127.0.0.1');
     const responses = allFrom(socket);
@@ -239,7 +239,7 @@ describe('a connection that breaks off or talks nonsense', () => {
     await expect.poll(() => test.sessions.busyCount).toBe(0);
   });
 
-  it('gets the answer to what it had asked before', async () => {
+  it('gets the response to its earlier request', async () => {
     const socket = connect(test.server.port, '127.0.0.1');
     const responses = allFrom(socket);
     socket.write(`${post('/', '{"statements":["select 17"]}')}garbage\r\n\r\n`);

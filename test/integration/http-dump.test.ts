@@ -8,7 +8,7 @@ import { postJson } from '../support/hrana-server.ts';
 import { rawRequest } from '../support/raw-http.ts';
 import { RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';
 
-/** Far more than the buffers of two sockets hold. */
+/** These rows are far more than the buffers of two sockets hold. */
 const BIG_ROWS = 400;
 
 let cluster: RealCluster;
@@ -148,7 +148,7 @@ describe('the name of the volume', () => {
   });
 });
 
-it('refuses a dry run that is not asked for by a boolean', async () => {
+it('refuses a dry run option that is not a boolean', async () => {
   const merge = { from: 'tenant', into: 'main', base: 'tenant@lsn:0', dryRun: 'true' };
   expect((await postJson(`${first}/-/merge`, merge)).body.message).toContain(
     '"dryRun" must be true or false',

@@ -1,4 +1,4 @@
-/** Which paths there are, who may ask for them, and when. */
+/** Tests which paths exist, which clients may request them, and when. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { DEFAULT_HRANA_LIMITS } from '../../compute-node/server/transport/limits.ts';
 import { execute } from '../support/hrana-requests.ts';
@@ -52,7 +52,7 @@ describe('volumes and pages', () => {
     expect(await postJson(url + path, body)).toMatchObject({ status, body: { code } });
   });
 
-  it('names the way to SQL where there is none', async () => {
+  it('points to the SQL endpoints from a path that has none', async () => {
     const { body } = await postJson(`${url}/main/query`, {});
     expect(body.message).toMatch(
       /^there is no endpoint POST \/query; send SQL to POST \/ or POST \/v2\/pipeline/,
@@ -109,8 +109,8 @@ describe('volumes and pages', () => {
   });
 });
 
-describe('authorization and the end', () => {
-  it('asks for the token where data is', async () => {
+describe('authorization and shutdown', () => {
+  it('requires the token on routes with data', async () => {
     const own = await startTestServer({
       token: 'secret',
       admin: (_request, response) => void response.end(),
@@ -129,7 +129,7 @@ describe('authorization and the end', () => {
     await own.close();
   });
 
-  it('tells when it is not ready', async () => {
+  it('reports when it is not ready', async () => {
     const own = await startTestServer({ ready: () => ({ ready: false, reason: 'no quorum' }) });
     const response = await fetch(`${own.url}/readyz`);
     expect(response.status).toBe(503);

@@ -1,6 +1,6 @@
 /**
- * Copies of pages between real processes, under load: a newcomer that replaces a node, and a node whose disk
- * was lost. In the end the pages of all six are the same, by their digests.
+ * Tests hydration between real processes under load, for a newcomer that replaces a node and for a node that
+ * lost its disk. In the end, the page digests of all six nodes are equal.
  */
 import { execFile } from 'node:child_process';
 import { rm } from 'node:fs/promises';
@@ -16,7 +16,7 @@ import { MAIN, RealCluster, STORAGE_NODES, type StorageNodeName } from '../suppo
 const BLOBS = 64;
 const BLOB_BYTES = 256 * 1024;
 const WHOLE_WITHIN_MS = 60_000;
-/** Of a digest. */
+/** The number of pages that one digest covers. */
 const PAGES = 200;
 let real: RealCluster;
 
@@ -46,7 +46,7 @@ async function segmentOf(node: StorageNodeName): Promise<SegmentStatus> {
   return segments[0] as SegmentStatus;
 }
 
-/** Neither in quarantine nor hydrating, and as far as the others. */
+/** Waits until the nodes are neither in quarantine nor hydrating, and have caught up with the others. */
 async function expectWhole(nodes: readonly StorageNodeName[]): Promise<void> {
   const look = async (): Promise<string> => {
     const statuses = await Promise.all(nodes.map(statusOf));
@@ -86,7 +86,7 @@ async function digestsOf(node: StorageNodeName, pageCount: number, lsn: Lsn): Pr
   });
 }
 
-/** Rows one by one, until told to stop. */
+/** Inserts rows one by one until it is stopped. */
 function startLoad(): { stop(): Promise<number> } {
   let isStopping = false;
   let acknowledged = 0;
@@ -112,7 +112,7 @@ function startLoad(): { stop(): Promise<number> } {
   };
 }
 
-/** MiB/s of each hydration that the node has done. */
+/** Returns the MiB/s of each hydration that the node has done. */
 async function speedsOf(node: StorageNodeName): Promise<readonly number[]> {
   const lines = (await real.log(node)).split('\n').filter((line) => line.includes('copied all pages'));
   return lines.map((line) => {
@@ -123,7 +123,7 @@ async function speedsOf(node: StorageNodeName): Promise<readonly number[]> {
   });
 }
 
-it('a newcomer and a node whose disk was lost are whole again under load, page for page', async () => {
+it('a newcomer and a node whose disk was lost are complete again under load, page for page', async () => {
   real = await RealCluster.start({ commitTimeoutMs: 30_000 });
   const db = createClient({ url: real.url() });
   await db.execute('CREATE TABLE entry(id INTEGER PRIMARY KEY, text TEXT)');

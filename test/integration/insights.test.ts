@@ -1,4 +1,4 @@
-/** What statements take, of two compute nodes as processes, at whichever is asked; and the log of slow ones. */
+/** Tests statement metrics and the slow log with two compute nodes as processes, queried at either node. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
@@ -37,7 +37,7 @@ it('are summed by pattern, with what was waited for', async () => {
   }
   await primary.execute(`SELECT * FROM note WHERE text = "${SECRET}"`);
   await expect(primary.execute(`SELECT "${SECRET}`)).rejects.toThrow();
-  // A writer that has to wait for another one.
+  // This writer makes another one wait.
   const transaction = await primary.transaction('write');
   await transaction.execute("INSERT INTO note(text) VALUES ('x')");
   const waiting = other.execute("UPDATE note SET text = 'waited' WHERE id = 1");
@@ -79,7 +79,7 @@ it('are summed by pattern, with what was waited for', async () => {
   for (const client of [primary, other]) client.close();
 }, 60_000);
 
-it('tell of a page that came from storage', async () => {
+it('report a page that came from storage', async () => {
   await cluster.signal('compute-1', 'SIGKILL');
   const client = createClient({ url: cluster.url('compute-2') });
   await client.execute('SELECT max(id) FROM note');

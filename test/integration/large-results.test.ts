@@ -1,4 +1,4 @@
-/** Results of a megabyte and more are whole and the same, whichever way they are asked for. */
+/** Results of a megabyte or more are complete and identical through every interface. */
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { postJson, RawWs, startTestServer, type TestServer } from '../support/hrana-server.ts';

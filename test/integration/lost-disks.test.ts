@@ -33,7 +33,7 @@ async function sendRequest<T>(
 const statusOf = (nodeId: NodeId) =>
   sendRequest(nodeId, (c) => c.call('status', { clusterId: '' }, { timeoutMs: 20_000 }));
 
-/** Why the node does not vote; undefined if it does. */
+/** Returns why the node does not vote, or undefined if it does. */
 async function refusalOf(nodeId: NodeId): Promise<string | undefined> {
   const request = { clusterId: '', key: 'cluster', ballot: NO_EPOCH };
   return (await sendRequest(nodeId, (c) => c.call('registerPrepare', request, { timeoutMs: 20_000 }))).refusal
@@ -85,7 +85,7 @@ it('recovers every commit after three disks are lost, once all three survivors r
   await sql(node, 'main', 'INSERT INTO t (x) VALUES (3)');
 });
 
-it('never goes on in silence without the last commit after four disks are lost', SLOW, async () => {
+it('never silently continues without the last commit after four disks are lost', SLOW, async () => {
   const empty = [...LOST, CURRENT];
   await cluster.loseDisk(CURRENT);
   await start(empty);

@@ -1,7 +1,4 @@
-/**
- * Storage nodes that come and go while a cluster works: real processes, a load that never stops, and the
- * command line's own words for it.
- */
+/** Adds and removes storage nodes through the command line, with real processes under continuous load. */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -120,8 +117,8 @@ describe('the storage nodes of a cluster', () => {
     const load = new Load(own.url());
     await load.until(50);
     await add(own, 'az1-c');
-    // The volume grows by protection groups that may have both the old one and the new one: those go to the
-    // third of the zone.
+    // New protection groups may include both the old node and the new one. Those segments move to the zone's
+    // third node.
     await load.until(200);
     await own.signal('az1-a', 'SIGKILL');
     await load.until(20);
@@ -133,8 +130,8 @@ describe('the storage nodes of a cluster', () => {
     await checkRows(own.url(), load);
     expect((await listed(own)).get('az1-c')?.segments).toBeGreaterThan(0);
 
-    // The writer goes, and another of the old six (the cluster's own registers need four of them): the
-    // newcomer counts.
+    // Kills the writer and another of the old six (the cluster's own registers need four of them), so the
+    // newcomer must count.
     await own.signal('compute-1', 'SIGKILL');
     await own.signal('az2-a', 'SIGKILL');
     await own.startCompute();
@@ -142,7 +139,7 @@ describe('the storage nodes of a cluster', () => {
     expect(own.crashes).toEqual([]);
   }, 120_000);
 
-  it('can be emptied: every volume’s segments go to others of the zone, and the node holds nothing', async () => {
+  it('can be drained: every volume’s segments move to other nodes of the zone, and the node holds nothing', async () => {
     const own = await start();
     const load = new Load(own.url());
     await load.until(150);
@@ -165,13 +162,13 @@ describe('the storage nodes of a cluster', () => {
       expect(registers.members).not.toContain('az2-b');
     }
 
-    // Asked for once more there is nothing to do; what is made from now on avoids it.
+    // A repeated drain has nothing to do, and new volumes avoid the node.
     expect((await node(own, 'drain', 'az2-b')).stdout).toContain('Nothing was left to do');
     await run(process.execPath, [MAIN, 'volumes', 'create', 'later', '--url', own.url()]);
     await createClient({ url: `${own.url()}/later` }).execute('CREATE TABLE t(x)');
     expect((await listed(own)).get('az2-b')).toMatchObject({ segments: 0 });
 
-    // The next writer finds the registers where they are, two of their first six being gone.
+    // The next writer finds the moved registers, although two of their first six nodes are gone.
     await own.signal('compute-1', 'SIGKILL');
     await own.signal('az2-b', 'SIGKILL');
     await own.signal('az3-b', 'SIGKILL');
@@ -180,12 +177,12 @@ describe('the storage nodes of a cluster', () => {
     expect(own.crashes).toEqual([]);
   }, 120_000);
 
-  it('a change that cannot end is taken back, also by the next writer after a crash in the middle', async () => {
+  it('a change that cannot finish is reverted, also by the next writer after a crash in the middle', async () => {
     const own = await start();
     const load = new Load(own.url());
     await load.until(50);
     await add(own, 'az3-c');
-    // The newcomer dies before it is filled: the change stays open, the load goes on.
+    // The newcomer stops before it is hydrated. The change stays open, and the load continues.
     await own.signal('az3-c', 'SIGSTOP');
     const replacing = node(own, 'replace', 'az3-b', 'az3-c');
     await sleep(1_500);
@@ -210,7 +207,7 @@ describe('the storage nodes of a cluster', () => {
     expect((await members()).pgs.every(({ proposed }) => proposed === null)).toBe(true);
     await load.until(30);
 
-    // Asked for again with the newcomer awake, it goes through.
+    // With the newcomer running again, a repeated request succeeds.
     await own.signal('az3-c', 'SIGCONT');
     const replaced = await node(own, 'replace', 'az3-b', 'az3-c');
     expect(replaced.stdout).toMatch(/moved off az3-b/);
@@ -219,7 +216,7 @@ describe('the storage nodes of a cluster', () => {
     expect(own.crashes).toEqual([]);
   }, 120_000);
 
-  it('says what stands in the way, and what to do', async () => {
+  it('names the obstacle, and says what to do', async () => {
     const own = await start();
     const refused = async (...args: string[]) => {
       const { code, stderr } = await node(own, ...args);

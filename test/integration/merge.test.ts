@@ -1,6 +1,6 @@
 /**
- * Clones merged into what they were made from: three-way, in one transaction, through changesets; real
- * processes.
+ * Merges clones into their sources with real processes. A merge is three-way, uses changesets, and runs in
+ * one transaction.
  */
 import { type Client, createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -46,7 +46,7 @@ interface Reported {
   readonly key: unknown;
 }
 
-/** Rows alone. */
+/** Returns only the row differences. */
 async function differing(from: string, to: string): Promise<readonly Reported[]> {
   const body = JSON.stringify({ from, to, table: 'city' });
   const response = await fetch(`${cluster.url()}/-/diff`, { method: 'POST', body });
@@ -60,8 +60,8 @@ async function rowsOf(from: Client, sql: string): Promise<unknown[][]> {
   return rows.map((row) => columns.map((name) => row[name]));
 }
 
-describe('a clone merged into what it was made from', () => {
-  it('brings its changes over, those of one row that do not meet too', async () => {
+describe('a clone merged into its source', () => {
+  it('applies its changes, including non-overlapping changes to one row', async () => {
     await main.execute('create clone dev from main');
     const dev = client('dev');
     await dev.batch([
@@ -99,7 +99,7 @@ describe('a clone merged into what it was made from', () => {
     dev.close();
   });
 
-  it('stops at what both changed, unless told whose word counts', async () => {
+  it('stops at what both sides changed, unless a policy says which side wins', async () => {
     await main.execute('create clone work from main');
     const work = client('work');
     await work.batch([
@@ -175,7 +175,7 @@ describe('a clone merged into what it was made from', () => {
     family.close();
   });
 
-  it('refuses what cannot be merged, in words', async () => {
+  it('refuses what cannot be merged, with an explanation', async () => {
     const codeOf = async (body: object) => (await merge(body)).code;
     expect(await codeOf({ from: 'dev', into: 'main@-1s' })).toBe('BAD_REQUEST');
     expect(await codeOf({ from: 'dev', into: 'main', policy: 'mine' })).toBe('BAD_REQUEST');
@@ -187,7 +187,7 @@ describe('a clone merged into what it was made from', () => {
     expect(await codeOf({ from: 'dev', into: 'main' })).toBe('MERGE_CONFLICT');
   });
 
-  it('works between clones whose parent is gone, and tells what they differ in', async () => {
+  it('works between clones whose parent is gone, and reports their differences', async () => {
     await main.execute('create clone parent from main');
     const parent = client('parent');
     await parent.execute('create clone left from parent');
@@ -209,7 +209,7 @@ describe('a clone merged into what it was made from', () => {
     right.close();
   });
 
-  it('takes rows without a primary key by their rowid, and a full-text index along', async () => {
+  it('matches rows without a primary key by rowid, and includes a full-text index', async () => {
     await main.batch([
       'create table line (text)',
       "insert into line values ('one'), ('two'), ('three')",
@@ -234,7 +234,7 @@ describe('a clone merged into what it was made from', () => {
     lines.close();
   });
 
-  it('goes by what is there after a backtrack, and by what was rewound', async () => {
+  it('uses the current state after a backtrack, and what was rewound', async () => {
     await main.execute('create clone again from main');
     const again = client('again');
     await again.execute("update city set name = 'first' where id = 700");
@@ -256,8 +256,8 @@ describe('a clone merged into what it was made from', () => {
   });
 });
 
-describe('what a merge brings beside rows', () => {
-  it('is the newest migration, and keys that are not given out again', async () => {
+describe('what a merge carries besides rows', () => {
+  it('is the newest migration, and keys that are not reused', async () => {
     await main.batch([
       'create table job (id integer primary key autoincrement)',
       'insert into job values (5)',
@@ -279,7 +279,7 @@ describe('what a merge brings beside rows', () => {
     });
     expect(await rowsOf(main, 'pragma user_version')).toEqual([[2]]);
     expect(await rowsOf(main, 'insert into job default values returning id')).toEqual([[10]]);
-    // Both went on, each its own way.
+    // Both sides have advanced independently.
     await Promise.all([main.execute('pragma user_version = 3'), migrated.execute('pragma user_version = 4')]);
     expect(await merge({ from: 'migrated', into: 'main' })).toMatchObject({ applied: false, unsettled: 1 });
     expect(await merge({ from: 'migrated', into: 'main', policy: 'ours' })).toMatchObject({ applied: true });

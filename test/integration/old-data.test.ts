@@ -1,9 +1,8 @@
 /**
- * Data that released builds have written, opened by today's. test/fixtures/make-data.mjs makes a folder of it
- * for each release that brought something new to disks: a cluster that lost its power under load, and what
- * the release had answered. The clock is days ahead, so that the data is always older than any window:
- * snapshots and clones keep what they stand for, all else of the past may be gone, and never answers anything
- * else.
+ * Opens data that released builds wrote. For each release that changed what is on disk,
+ * test/fixtures/make-data.mjs makes a folder with a cluster that lost power under load, and the release's
+ * query results. The clock is days ahead, so the data is always older than any window. Snapshots and clones
+ * must keep their content. Other history may be gone, but must never give a different result.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
@@ -16,7 +15,7 @@ import { buildChanged, clockAhead } from '../support/changed-build.ts';
 import { builtPackage } from '../support/client-target.ts';
 
 interface Reply {
-  /** Or a moment of one. */
+  /** A volume, or a point in time of one. */
   readonly volume: string;
   readonly sql: string;
   readonly rows: readonly unknown[][];
@@ -24,9 +23,9 @@ interface Reply {
 
 interface Responses {
   readonly encryptionKey?: string | null;
-  /** Rows of `last_words` that were acknowledged before the power went. */
+  /** The rows of `last_words` that were acknowledged before the power cut. */
   readonly lastWords: readonly number[];
-  /** Moments that only the volume's window keeps. */
+  /** The results for points in time that only the volume's window retains. */
   readonly passing: readonly Reply[];
   readonly kept: readonly Reply[];
 }
@@ -52,7 +51,7 @@ describe.each(readdirSync(RELEASES))('data of %s', (release) => {
   const request = async (volume: string, sql: string): Promise<unknown[][]> =>
     ((await db?.volume(volume).execute(sql))?.rows ?? []).map((row) => Array.from(row));
 
-  it('opens whole, is written to, and opens again', async () => {
+  it('opens intact, accepts writes, and opens again', async () => {
     mkdirSync(join(folder, 'build'));
     dist = await buildChanged(join(folder, 'build'), clockAhead(DAYS_AHEAD));
     unpack(join(RELEASES, release, 'data.tar.br'), folder);
@@ -75,7 +74,7 @@ describe.each(readdirSync(RELEASES))('data of %s', (release) => {
     await readAll();
     await readPassing();
 
-    // What was made of the old data lives on beside it.
+    // Data that is derived from the old data coexists with it.
     await request('main', 'CREATE SNAPSHOT arrived');
     await request('main', 'CREATE CLONE today');
     await request('main', "CREATE CLONE again FROM main AT 'founded'");

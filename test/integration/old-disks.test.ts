@@ -1,7 +1,6 @@
 /**
- * Storage nodes that come back with an old copy of their data directory, or with none: real processes and
- * files. They must be found out before they vote or acknowledge, be made whole by the others, and lose nobody
- * anything.
+ * Restarts real storage nodes with an old copy of their data directory, or with none. They must be detected
+ * before they vote or acknowledge, be repaired by their peers, and cause no data loss.
  */
 import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -12,7 +11,7 @@ import type { NodeId } from '../../src/log/lsn.ts';
 import type { SegmentStatus } from '../../src/messages/status.ts';
 import { RealCluster, STORAGE_NODES, type StorageNodeName } from '../support/real-cluster.ts';
 
-/** The lag of the peers' memory. */
+/** The lag of peer memory. */
 const REPORTED_MS = 1_000;
 const HEALED_WITHIN_MS = 40_000;
 let real: RealCluster;
@@ -30,7 +29,7 @@ async function takeImage(node: StorageNodeName): Promise<void> {
   await real.startStorage(node);
 }
 
-/** null: the disk is lost. */
+/** Restores the node's directory from `image`. A null image means that the disk is lost. */
 async function putBack(node: StorageNodeName, image: string | null): Promise<void> {
   await rm(directoryOf(node), { recursive: true, force: true });
   if (image !== null) await cp(image, directoryOf(node), { recursive: true });
@@ -58,7 +57,7 @@ async function segmentsOf(node: StorageNodeName): Promise<readonly SegmentStatus
   }
 }
 
-/** Every node holds what the others hold, and doubts nothing. */
+/** Waits until every node has what the others have, and nothing is suspect. */
 async function expectHealed(): Promise<void> {
   await expect
     .poll(
@@ -77,7 +76,7 @@ async function doubtsOf(node: StorageNodeName): Promise<number> {
   return (await real.log(node)).split('may have lost promised or acknowledged state').length - 1;
 }
 
-it('old copies of two directories at once, and a lost one: found out, made whole, nothing lost', async () => {
+it('two old directory copies at once, and a lost one, are detected and repaired without data loss', async () => {
   real = await RealCluster.start();
   const db = createClient({ url: real.url() });
   await db.execute('CREATE TABLE entry(id INTEGER PRIMARY KEY, text TEXT)');
@@ -85,7 +84,7 @@ it('old copies of two directories at once, and a lost one: found out, made whole
   await insert(10);
   for (const node of ['az1-a', 'az2-b'] as const) await takeImage(node);
   await insert(20);
-  // Somebody else becomes the writer: promises change, too.
+  // A new writer takes over, so promises change too.
   await real.signal('compute-1', 'SIGKILL');
   await real.startCompute();
   await insert(20);
@@ -105,7 +104,7 @@ it('old copies of two directories at once, and a lost one: found out, made whole
   await expectHealed();
   expect(await doubtsOf('az3-a')).toBe(1);
 
-  // All that is left of a quorum are those three and one more: a take-over must find everything with them.
+  // Only those three nodes and one more remain for a quorum, so a takeover must find everything on them.
   for (const node of ['az1-b', 'az3-b'] as const) await real.signal(node, 'SIGKILL');
   await real.signal('compute-1', 'SIGKILL');
   await real.startCompute();
@@ -114,7 +113,7 @@ it('old copies of two directories at once, and a lost one: found out, made whole
   expect(await countRows()).toBe(61);
 }, 180_000);
 
-it('six that are killed and started together suspect nobody, and go on', async () => {
+it('six nodes that are killed and started together suspect no node, and continue', async () => {
   real = await RealCluster.start();
   const db = createClient({ url: real.url() });
   await db.execute('CREATE TABLE entry(id INTEGER PRIMARY KEY, text TEXT)');

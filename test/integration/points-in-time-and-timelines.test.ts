@@ -1,6 +1,6 @@
 /**
- * Moments across everything that changes a volume's timeline: returns, going forward again, clones,
- * snapshots, drops. Real SQLite and storage.
+ * Tests points in time across everything that changes a volume's timeline: backtracks, undoing them, clones,
+ * snapshots and drops. SQLite and storage are real.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { ComputeNode } from '../../compute-node/node.ts';
@@ -50,7 +50,7 @@ async function readAt(name: string, pointInTime: string, withCheck = false): Pro
   }
 }
 
-/** Each by its time or by its LSN: they are one moment. */
+/** Checks each entry by its time or by its LSN, which name the same point in time. */
 async function expectDiary(name: string, diary: readonly Entry[]): Promise<void> {
   for (const [i, { at, lsn, rows }] of diary.entries()) {
     const pointInTime = i % 2 === 0 ? at : `lsn:${lsn}`;
@@ -65,7 +65,7 @@ async function written(name: string): Promise<void> {
 
 const insert = (name: string) => sql(node, name, 'insert into t (text) values (hex(randomblob(2500)))');
 
-describe('moments', () => {
+describe('points in time', () => {
   it('stay what they were when the volume goes back and forward again', async () => {
     await written('back');
     const diary: Entry[] = [await entryOf('back')];
@@ -74,7 +74,7 @@ describe('moments', () => {
       diary.push(await entryOf('back'));
     }
     const { undo } = await node.timelines.backtrack('back', parsePointInTime(`lsn:${diary[1]!.lsn}`));
-    // Of the new run nothing is written yet.
+    // Nothing has been written in the new run yet.
     diary.push(await entryOf('back'));
     expect(diary.at(-1)!.rows).toEqual(diary[1]!.rows);
     await insert('back');
@@ -85,7 +85,7 @@ describe('moments', () => {
     await sql(node, 'back', "update t set text = 'short'");
     diary.push(await entryOf('back'));
     await expectDiary('back', diary.slice(1));
-    // To a moment, too, in the middle of what was rewound.
+    // This backtrack goes to a point in the middle of the rewound range.
     await node.timelines.backtrack('back', parsePointInTime(diary[6]!.at));
     diary.push(await entryOf('back'));
     expect(diary.at(-1)!.rows).toEqual(diary[6]!.rows);

@@ -1,6 +1,6 @@
 /**
- * The past of a volume, read through `@libsql/client` while it is written to, over writers that come and go.
- * Real processes.
+ * Reads a volume's past through `@libsql/client` while it is written to, across changes of writer, with real
+ * processes.
  */
 import { type Client, createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -9,7 +9,7 @@ import { hasStockSqlite, stockQuery } from '../support/stock-sqlite.ts';
 
 let cluster: RealCluster;
 let main: Client;
-/** What was there at which time: an entry per commit. */
+/** The state at each time, with one entry per commit. */
 const diary: { readonly at: string; readonly count: number; readonly lsn: number }[] = [];
 
 beforeAll(async () => {
@@ -25,7 +25,7 @@ function client(path: string, protocol: 'http' | 'ws' = 'http', compute?: string
   return createClient({ url: `${cluster.url(compute).replace('http', protocol)}/${path}/` });
 }
 
-/** One commit each, wide enough to reach several protection groups. */
+/** Makes `commits` commits, each wide enough to reach several protection groups. */
 async function write(commits: number): Promise<void> {
   for (let i = 0; i < commits; i += 1) {
     const response = await fetch(`${cluster.url()}/main/v2/pipeline`, {
@@ -45,7 +45,7 @@ async function write(commits: number): Promise<void> {
     expect(response.status).toBe(200);
     await response.json();
     diary.push({ at: new Date().toISOString(), count: (diary.at(-1)?.count ?? 0) + 1, lsn });
-    // Times tell moments apart by their microseconds, clients by their milliseconds.
+    // Points in time have microsecond resolution, but clients use milliseconds.
     await new Promise((resolve) => setTimeout(resolve, 5));
   }
 }
@@ -88,7 +88,7 @@ describe('the past of a volume', () => {
     await expectDiary();
   });
 
-  it('is whole: a moment passes an integrity check and shows no later change', async () => {
+  it('is consistent: a point in time passes an integrity check and shows no later change', async () => {
     const { lsn, count } = diary[5]!;
     const past = client(`main@lsn:${lsn}`);
     expect((await past.execute('pragma integrity_check')).rows[0]?.integrity_check).toBe('ok');
@@ -98,7 +98,7 @@ describe('the past of a volume', () => {
     past.close();
   });
 
-  it('is exported as a database file that the stock tool finds whole', async () => {
+  it('is exported as a database file that the stock tool finds intact', async () => {
     const { lsn, count } = diary[7]!;
     const response = await fetch(`${cluster.url()}/-/volumes/main%40lsn%3A${lsn}/database`);
     expect(response.headers.get('tidemark-lsn')).toBe(String(lsn));
@@ -126,7 +126,7 @@ describe('the past of a volume', () => {
     expect(await countAt(`lsn:${diary[3]!.lsn}`)).toBe(diary[3]!.count);
   });
 
-  it('that never was, or is yet to come, is refused by its own code', async () => {
+  it('that never existed, or lies in the future, is refused with a specific code', async () => {
     expect(await refusal('main@2999-01-01')).toMatchObject({
       code: 'IN_FUTURE',
       message: expect.stringContaining('future'),
@@ -168,11 +168,12 @@ describe('the past of a volume', () => {
     await cluster.signal('compute-2', 'SIGTERM');
   });
 
-  it('is one moment for as long as a conversation lasts, even when it was asked for as a while ago', async () => {
+  it('stays one point in time for a whole session, even when it was given as a relative time', async () => {
     const past = client('main@-1s', 'ws');
     const first = Number((await past.execute('select count(*) as n from t')).rows[0]?.n);
     await write(3);
-    // A while ago is settled to the whole second where readers share it: up to one more.
+    // A relative time is rounded to the whole second so that readers can share it, which adds up to one
+    // second.
     await new Promise((resolve) => setTimeout(resolve, 2_500));
     expect(Number((await past.execute('select count(*) as n from t')).rows[0]?.n)).toBe(first);
     past.close();

@@ -1,7 +1,7 @@
 /**
- * A storage node's files, from the first start on: directory, journal and store, as the start opens them, and
- * as the store is divided in the midst of writes. The power is cut at every step, and so are processes, whose successors go on with what the kernel shows.
- * Whatever is left is no damage, and has all that was acknowledged.
+ * Tests a storage node's directory, journal and store from the first start on, including a store that is
+ * divided during writes. At every step the power is cut, or the process is killed and its successor continues
+ * with what the kernel has. What remains never counts as damage, and has all that was acknowledged.
  */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -30,7 +30,7 @@ import { type DiskImage, type DiskStep, VolatileDisk } from '../support/power/vo
 
 const NODE = 'az1-a' as NodeId;
 const OPTIONS = { stores: ['store', 'log-store'] };
-/** Small: it is written to its end several times. */
+/** The ring is small, so that it wraps several times. */
 const RING_BYTES = 16 * SECTOR_BYTES;
 
 const VALUE_BYTES = 3_000;
@@ -42,9 +42,9 @@ beforeAll(async () => {
 });
 afterAll(() => rm(root, { recursive: true, force: true }));
 
-/** A storage node without its core: what it was given are numbers, one after the other. */
+/** A storage node without its core. Its data is a sequence of consecutive numbers. */
 class NodeFiles {
-  /** What a start found wrong. */
+  /** The problems that a start found. */
   readonly complaints: readonly string[];
   readonly #disk: FileJournalDisk;
   readonly #directory: DataDirectory;
@@ -53,7 +53,7 @@ class NodeFiles {
   /** Rejects when the disk refuses something. */
   readonly #failure: Promise<never>;
 
-  /** As start.ts does it. Rejects when the disk refuses something. */
+  /** Starts the node as start.ts does. Rejects when the disk refuses something. */
   static async start(home: string): Promise<NodeFiles> {
     const directory = await openDataDirectory(home, NODE);
     const disk = await FileJournalDisk.open(directory.journalPath, RING_BYTES);
@@ -109,7 +109,8 @@ class NodeFiles {
   }
 
   /**
-   * The greatest number up to which all are there, in the store or to be given to it again, and in the guard.
+   * Returns the highest number up to which all are present, both in the store (or due for replay) and in the
+   * hard state.
    */
   async has(): Promise<number> {
     const { entries, hardState } = this.#opened.recovery;
@@ -120,7 +121,10 @@ class NodeFiles {
     return Math.min(all, hardState.get('newest')?.[0] ?? 0);
   }
 
-  /** As the cluster's level rises. Resolves when it is done, rejects when it never will be. */
+  /**
+   * Divides the store, as when the cluster's level rises. Resolves when that is done, and rejects if it never
+   * will be.
+   */
   async divide(): Promise<void> {
     await raiseFormat(this.#directory, LEVELS.dividedStores);
     const { storeWriter } = this.#opened;
@@ -132,7 +136,7 @@ class NodeFiles {
     this.#opened.journal.replayed();
   }
 
-  /** Resolves when it is acknowledged, rejects when it never will be. */
+  /** Resolves when the write is acknowledged, and rejects if it never will be. */
   write(number: number): Promise<void> {
     const ops: readonly DurableOp[] = [
       { kind: 'home', key: keyOf(number), value: new Uint8Array(VALUE_BYTES).fill(number) },
@@ -144,14 +148,14 @@ class NodeFiles {
     return Promise.race([isDurable, this.#failure]);
   }
 
-  /** As a node is stopped. */
+  /** Stops the node cleanly. */
   async close(): Promise<void> {
     await this.#opened.journal.close();
     await this.#opened.storeWriter.written();
     await this.#files.close();
   }
 
-  /** As a process ends that is killed. */
+  /** Ends the node as if its process were killed. */
   async end(): Promise<void> {
     this.#opened.journal.abandon();
     await this.#disk.close();
@@ -163,13 +167,13 @@ function keyOf(number: number): Uint8Array {
   return Uint8Array.of(KIND.chunk, number);
 }
 
-/** What is acknowledged, from a step on. */
+/** What is acknowledged from a given step on. */
 interface Acknowledged {
   readonly from: number;
   readonly number: number;
 }
 
-/** Two starts and some writes, or as many as the disk lets it do. */
+/** Runs two starts and some writes, or as many as the disk allows. */
 async function live(home: string, witness: DiskWitness): Promise<readonly Acknowledged[]> {
   const acknowledged: Acknowledged[] = [{ from: 0, number: 0 }];
   let number = 0;
@@ -198,8 +202,8 @@ async function live(home: string, witness: DiskWitness): Promise<readonly Acknow
 }
 
 /**
- * What the disk was told by a node that lived to its end, and the greatest number acknowledged after so many
- * steps.
+ * Runs a node to its end. Returns its disk operations, and the highest number acknowledged after each count
+ * of steps.
  */
 async function lived(): Promise<{
   readonly steps: readonly DiskStep[];
@@ -226,8 +230,8 @@ async function expectKept(image: DiskImage, number: number): Promise<void> {
 }
 
 /**
- * The next process goes on with all that the kernel shows, and acknowledges one more; then the power is cut,
- * and nothing comes to the disk by itself.
+ * The next process continues with all that the kernel has, and acknowledges one more write. Then the power is
+ * cut, and no unsynced data reaches the disk.
  */
 async function expectSuccession(earlier: readonly DiskStep[], number: number): Promise<void> {
   const home = join(root, 'home');

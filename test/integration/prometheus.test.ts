@@ -1,6 +1,6 @@
 /**
- * What is told to Prometheus, tried with the real one: formats, alert rules, a scrape of a compute node and a
- * storage node. Debian has it as the package `prometheus`.
+ * Tests metric formats, alert rules and scrapes of a compute node and a storage node with a real Prometheus
+ * (the Debian package `prometheus`).
  */
 import { execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -48,7 +48,7 @@ describe.skipIf(!hasPrometheus())('Prometheus (skipped where promtool is not ins
 
   afterAll(() => cluster?.destroy());
 
-  it('takes the rules, and the figures as they are written', async () => {
+  it('accepts the rules, and the metrics as they are written', async () => {
     const run = promisify(execFile);
     await run('promtool', ['check', 'rules', join(RULES, 'alerts.yml')]);
     await run('promtool', ['check', 'config', '--syntax-only', join(RULES, 'prometheus.yml')]);
@@ -64,7 +64,7 @@ describe.skipIf(!hasPrometheus())('Prometheus (skipped where promtool is not ins
     const directory = join(cluster.directory, 'prometheus');
     await cp(RULES, directory, { recursive: true });
     const rules = join(directory, 'alerts.yml');
-    // Nobody wants to wait here.
+    // The test shortens the rules' waiting times.
     await writeFile(rules, (await readFile(rules, 'utf8')).replace(/^( +for:) .*$/gm, '$1 0s'));
     const jobs = [
       ['tidemark-compute', cluster.url()],

@@ -1,6 +1,6 @@
 /**
- * What operators see of the statements that run, and how they end one; and that a read ends with the client
- * that wanted it. With the real engine, behind the real server.
+ * Tests how operators list and kill running statements, and that a read ends when its client leaves. The
+ * engine and the server are real.
  */
 import { connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -45,7 +45,7 @@ async function statements(): Promise<readonly RunningStatement[]> {
   return ((await response.json()) as { statements: RunningStatement[] }).statements;
 }
 
-/** The one that runs, once it does. */
+/** Waits for a running statement and returns it. */
 async function running(where: (statement: RunningStatement) => boolean = () => true) {
   for (;;) {
     const [statement] = await statements();
@@ -65,7 +65,7 @@ const kill = (id: string) => postJson(`${server.url}/-/statements/${id}/kill`, {
 const pipeline = (sql: string, args: readonly object[] = []) =>
   postJson(`${server.url}/v3/pipeline`, { requests: [{ type: 'execute', stmt: { sql, args } }] });
 
-/** Sends a request and lets its answer lie. */
+/** Sends a request and does not read its response. */
 async function post(path: string, body: object): Promise<Socket> {
   const socket = connect(server.server.port, '127.0.0.1');
   const text = JSON.stringify(body);
@@ -89,7 +89,7 @@ describe('a running statement', () => {
     await response;
   });
 
-  it('is ended by its id, and its client is told by whom', async () => {
+  it('is killed by its id, and its client learns who killed it', async () => {
     const response = pipeline(COUNTED);
     const { id } = await running();
     const killed = await kill(id);
@@ -103,13 +103,13 @@ describe('a running statement', () => {
     expect((await kill(id)).body).toMatchObject({ code: 'STATEMENT_OVER' });
   });
 
-  it('is told from those of other compute nodes and lives', async () => {
+  it('is distinguished from those of other compute nodes and incarnations', async () => {
     for (const id of ['1', 'k7m2qxab-1', 'k7m2qxab', '']) {
       expect((await kill(encodeURIComponent(id) || '%20')).body.code).toBe('STATEMENT_NOT_FOUND');
     }
   });
 
-  it('is ended while its client takes nothing', async () => {
+  it('is killed while its client reads nothing', async () => {
     const socket = await post('/v3/cursor', {
       batch: { steps: [{ stmt: { sql: LISTED, args: [SECRET] } }] },
     });
@@ -123,7 +123,7 @@ describe('a running statement', () => {
     expect(response).toContain('KILLED');
   });
 
-  it('that has written and waits for its quorum ends with an open outcome', async () => {
+  it('that has written and waits for its quorum ends with an unknown outcome', async () => {
     await pipeline('CREATE TABLE t (x)');
     volume.hold();
     const response = pipeline('INSERT INTO t VALUES (?)', [SECRET]);
@@ -135,7 +135,7 @@ describe('a running statement', () => {
 });
 
 describe('a read ends with its client', () => {
-  // The thread for long reads is there: to start one takes longer, and nothing of the read runs meanwhile.
+  // Starts the thread for long reads in advance. Starting one is slow, and the read does not run meanwhile.
   beforeEach(async () => {
     await pipeline(COUNTED.replace('FROM g)', 'FROM g WHERE i < 1000000)'));
   });

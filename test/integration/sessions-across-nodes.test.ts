@@ -45,7 +45,7 @@ async function admin(node: string, path: string, body: object): Promise<void> {
   expect(response.status, JSON.stringify(response.body)).toBeLessThan(300);
 }
 
-/** Opened at the first node. */
+/** Creates a volume that is open at the first node. */
 async function newVolume(): Promise<string> {
   volumes += 1;
   const name = `shop-${volumes}`;
@@ -278,8 +278,8 @@ describe('every compute node', () => {
   });
 });
 
-describe('a volume whose primary is a program that uses open()', () => {
-  it('is exported and failed over through a server, and the program refuses clients', async () => {
+describe('a volume whose primary is an application that uses open()', () => {
+  it('is exported and failed over through a server, and the application refuses clients', async () => {
     const nodes = STORAGE_NODES.map((node) => cluster.listEntry(node)).join(',');
     const db = await (await builtPackage()).open({
       nodes,

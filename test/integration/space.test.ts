@@ -23,7 +23,9 @@ afterAll(async () => {
   await cluster?.destroy();
 });
 
-/** A volume with 2 MB in the table `big`. Returns a function for the MiB of pages on one storage node. */
+/**
+ * Creates a volume with 2 MB in the table `big`. Returns a function for the MiB of pages on one storage node.
+ */
 async function filled(name: string): Promise<() => Promise<number>> {
   const { volume } = await node.createVolume(name);
   await sql(node, name, 'CREATE TABLE big AS SELECT randomblob(2000000) AS b');

@@ -1,7 +1,7 @@
 /**
- * One real storage node: a process, LevelDB and journal on disk, gRPC on loopback. What it acknowledged is
- * there after SIGKILL, after the store lost what it had not synced, after both; what the disk changed is
- * noticed and not taken for an answer.
+ * Tests one real storage node: a process, LevelDB and a journal on disk, and gRPC on loopback. Acknowledged
+ * data survives SIGKILL, the loss of the store's unsynced data, and both together. Corruption on disk is
+ * detected and never served.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -40,7 +40,7 @@ async function temporaryDirectory(): Promise<string> {
   return path;
 }
 
-/** This node is alone but for peers that remember nothing. */
+/** This node's only peers are stubs that remember nothing. */
 let peers: BlankPeers;
 beforeAll(async () => {
   peers = await startBlankPeers(TEST_NODES, SELF.nodeId);
@@ -90,7 +90,7 @@ class NodeProcess {
 }
 
 async function takeOver(client: GrpcStorageNodeClient, volume: TestVolume): Promise<void> {
-  // Refused while the node has not heard from its peers: a writer asks again, too.
+  // The node refuses a fence until it has heard from its peers. A real writer retries, too.
   const fence = () => client.call('fence', volume.fence(), { timeoutMs: 10_000 });
   await expect.poll(async () => (await fence()).refusal, { timeout: 30_000 }).toBeNull();
   const installed = await client.call('install', volume.install(), { timeoutMs: 10_000 });
@@ -102,8 +102,7 @@ async function statusOf(client: GrpcStorageNodeClient): Promise<StatusReply> {
 }
 
 /**
- * Appends `rounds` boxcars one after another while `width` are on their way; returns the highest SCL
- * acknowledged when told to stop.
+ * Appends `rounds` boxcars with `width` in flight. When it is stopped, returns the highest acknowledged SCL.
  */
 async function appendMany(
   client: GrpcStorageNodeClient,
@@ -233,7 +232,7 @@ describe('a storage node process', () => {
     const { scl } = await appendMany(first.client, volume, { rounds: 50, width: 8 });
     const before = await statusOf(first.client);
     await first.kill('SIGTERM');
-    // Nobody has raised the level: the release before must find all where it looks.
+    // The level was not raised, so the previous release must find everything where it expects it.
     expect(await readdir(dataDir)).not.toContain('log-store');
     // Not even the ring is needed then.
     await writeFile(join(dataDir, 'journal', 'ring'), Buffer.alloc(JOURNAL_BYTES));

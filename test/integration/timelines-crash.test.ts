@@ -1,7 +1,6 @@
 /**
- * A compute node dies in the middle of a clone or a drop, after any number of writes: whoever comes next
- * finds it done, or finishes or clears away what is left; and never is there a clone that its parent does not
- * keep history for.
+ * A compute node dies during a clone or a drop, after any number of writes. The next node finds the operation
+ * done, finishes it, or removes its remains. There is never a clone whose parent does not keep its history.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { ComputeNode } from '../../compute-node/node.ts';
@@ -44,7 +43,7 @@ async function pinsOf(name: string): Promise<readonly string[]> {
 
 const codeOf = (error: unknown): string => (isTidemarkError(error) ? error.code : String(error));
 
-/** Volumes that have a record and no name. */
+/** Returns the volumes that have a record and no name. */
 async function nameless(): Promise<readonly string[]> {
   const records = await heir.directory.records.list();
   const names = new Set((await heir.directory.list()).map(({ volume }) => volume));
@@ -63,7 +62,7 @@ async function kept(volume: VolumeId): Promise<number> {
 }
 
 describe('a compute node that dies', () => {
-  it('in the middle of a clone leaves a whole one, or nothing', async () => {
+  it('in the middle of a clone leaves a complete clone, or nothing', async () => {
     let isWhole = false;
     for (let writes = 0; !isWhole; writes += 2) {
       const name = `clone${writes}`;
@@ -75,7 +74,7 @@ describe('a compute node that dies', () => {
       );
       isWhole = !mortal.isDead();
       mortal.close();
-      // Somebody may use it before anything is cleared away.
+      // A client may use the clone before any cleanup.
       const found = await heir.directory.lookup(name);
       if (outcome === 'made') expect(found).not.toBeNull();
       if (found !== null) expect(await pinsOf('source')).toContain(`clone:${found.volume}`);
@@ -113,7 +112,7 @@ describe('a compute node that dies', () => {
       expect(await pinsOf('source')).toEqual([]);
       expect(await nameless()).toEqual([]);
       expect(await kept(volume)).toBe(0);
-      // Where it is still open, the next heartbeat ends it.
+      // If the volume is still open on a node, the next heartbeat ends it there.
       await expect
         .poll(() => node.volume(name).then(() => 'open', codeOf), { timeout: 10_000 })
         .toBe('VOLUME_NOT_FOUND');
@@ -122,7 +121,7 @@ describe('a compute node that dies', () => {
 });
 
 describe('a dropped parent', () => {
-  it('stays for its clones, and theirs; with the last of them all of it goes, on a node that was away too', async () => {
+  it('stays for its clones and theirs, and is deleted with the last of them, also on a node that was down', async () => {
     await node.createVolume('family');
     await sql(node, 'family', 'create table t (id integer primary key, text text)');
     await insert('family', 20);
@@ -148,7 +147,7 @@ describe('a dropped parent', () => {
       ['grandchild', ids.get('child'), null],
       ['sibling', ids.get('family'), null],
     ]);
-    // New names, and other volumes.
+    // The names can be reused for new volumes.
     await node.createVolume('family');
     expect(await count('grandchild')).toBe(26);
     expect(await count('sibling')).toBe(23);
@@ -160,7 +159,7 @@ describe('a dropped parent', () => {
     await node.timelines.drop('sibling', { force: true });
     await node.timelines.drop('grandchild', { force: true });
     await heir.sweep();
-    // It may have something of them, and nothing may be forgotten before it has not.
+    // The node that is down may still have their data, so their records must stay until it has deleted that.
     expect(await nameless()).toEqual(expect.arrayContaining(['child', 'family', 'grandchild', 'sibling']));
     await cluster.startStorage(away);
     for (let i = 0; i < 40 && (await nameless()).length > 0; i += 1) {

@@ -1,4 +1,7 @@
-/** Clones, snapshots, backtracks and drops, over storage nodes with real files and gRPC, and real SQLite. */
+/**
+ * Tests clones, snapshots, backtracks and drops, over storage nodes with real files and gRPC, and real
+ * SQLite.
+ */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { ComputeNode } from '../../compute-node/node.ts';
 import type { PointInTime } from '../../src/timeline/point-in-time.ts';
@@ -15,7 +18,7 @@ beforeAll(async () => {
 afterAll(() => cluster?.destroy());
 
 let made = 0;
-/** A volume of several protection groups, with `rows` rows in `t`. */
+/** Creates a volume of several protection groups, with `rows` rows in `t`. */
 async function volume(rows = 30): Promise<string> {
   made += 1;
   const name = `vol${made}`;
@@ -71,7 +74,7 @@ describe('a clone', () => {
     expect(await count(root)).toBe(5);
   });
 
-  it('of an older moment, and of one that is written to all the time', async () => {
+  it('can be made of an older point in time, and of a volume under constant writes', async () => {
     const source = await volume(10);
     const lsn = await lsnOf(source);
     let isOver = false;
@@ -101,7 +104,7 @@ describe('a clone', () => {
 });
 
 describe('a backtrack', () => {
-  it('goes back, and forward again, as often as one likes; nothing of the undone future is seen', async () => {
+  it('goes back and forward again any number of times, and shows nothing that was undone', async () => {
     const name = await volume(12);
     const before = await lsnOf(name);
     await sql(node, name, 'delete from t where id > 3');
@@ -121,14 +124,14 @@ describe('a backtrack', () => {
     await check(name);
     await insert(name, 5);
     expect(await count(name)).toBe(18);
-    // Another term goes on from there.
+    // A new epoch continues from there.
     await cluster.closeCompute(node);
     node = await cluster.openCompute('c1');
     expect(await count(name)).toBe(18);
     await check(name);
   });
 
-  it('tells open sessions, whose next statement works; clones and opened moments notice nothing', async () => {
+  it('notifies open sessions, whose next statement works, and does not affect clones or open points in time', async () => {
     const name = await volume(6);
     const lsn = await lsnOf(name);
     await insert(name, 6);
@@ -180,7 +183,7 @@ describe('a snapshot', () => {
     expect((await node.timelines.snapshots(name)).map((snapshot) => snapshot.name)).toEqual(['after']);
   });
 
-  it('and all else that makes no sense is refused with a code of its own, and changes nothing', async () => {
+  it('and any other invalid request is refused with a specific code, and changes nothing', async () => {
     const name = await volume(1);
     await node.createVolume('taken');
     await node.timelines.createSnapshot(name, 'one', null);
@@ -225,8 +228,8 @@ describe('a drop', () => {
   });
 });
 
-describe('a volume that another compute node holds', () => {
-  it('is cloned from, not dropped unless by force, and then its writer there is told', async () => {
+describe('a volume whose primary is another compute node', () => {
+  it('can be cloned, is dropped only by force, and its writer is then notified', async () => {
     const name = await volume(3);
     const other = await cluster.openCompute('c2');
     await expect(other.timelines.drop(name)).rejects.toMatchObject({ code: 'IN_USE' });
@@ -270,7 +273,7 @@ describe('the window', () => {
     expect((await node.timelines.setWindow(name, 7_200_000)).windowMs).toBe(7_200_000);
   });
 
-  it('moves on over clones and snapshots, which stay, and over what nobody has pinned, which goes', async () => {
+  it('advances past clones and snapshots, which stay, and past unpinned history, which is deleted', async () => {
     const name = await volume(10);
     await node.timelines.clone({ name, pointInTime: null }, `${name}-dev`);
     await node.timelines.createSnapshot(name, 'kept', null);
@@ -292,7 +295,7 @@ describe('the window', () => {
     await expect(
       node.timelines.clone({ name, pointInTime: at(`lsn:${loose}`) }, `${name}-late`),
     ).rejects.toMatchObject({ code: 'GONE' });
-    // Opened for the first time now.
+    // The clone is opened for the first time here.
     expect(await sql(node, `${name}-dev`, "select count(*), sum(text <> 'new') from t")).toEqual([
       [10n, 10n],
     ]);

@@ -1,4 +1,6 @@
-/** A plain cluster moves to TLS process by process while it takes writes; then every way in is tried. */
+/**
+ * A plain cluster moves to TLS process by process while it accepts writes. Then every interface is tested.
+ */
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, statSync, writeFileSync } from 'node:fs';
@@ -23,7 +25,7 @@ const FILES = {
 const MEMBER = ['--tls-cert', FILES.cert, '--tls-key', FILES.key, '--cluster-ca', FILES.clusterCa];
 const TRUST = ['--tls-ca', FILES.clusterCa];
 const COMPUTE_NODES = ['compute-1', 'compute-2'];
-/** Read at each start of a process. */
+/** Each process reads this environment when it starts. */
 const environment: Record<string, string> = { TIDEMARK_JOURNAL_BYTES: '8MiB' };
 let real: RealCluster;
 
@@ -51,7 +53,7 @@ async function sendRequest(url: string, body?: object, headers = {}): Promise<st
   return text(response);
 }
 
-/** Not one write may fail meanwhile. Resolves to how many there were. */
+/** Writes during `work`, and no write may fail. Resolves to the number of writes. */
 async function writing(at: string, work: () => Promise<void>): Promise<number> {
   const db = createClient({ url: real.url(at) });
   let [count, isOver] = [0, false];
@@ -72,7 +74,7 @@ async function restartCompute(name: string): Promise<void> {
   await real.startCompute(name);
 }
 
-/** A zone at a time. */
+/** Restarts one zone at a time. */
 async function restartStorage(...zones: string[]): Promise<void> {
   for (const zone of zones) {
     const names = STORAGE_NODES.filter((name) => name.startsWith(zone));
@@ -111,7 +113,7 @@ it('moves from plain to TLS in two rounds, and no write fails', async () => {
   expect(real.crashes).toEqual([]);
 }, 300_000);
 
-it('tells who comes the wrong way what to do, and lets probes in', async () => {
+it('explains what to do to a client that connects the wrong way, and admits probes', async () => {
   await expect(tidemark('sql', real.url(), '-e', 'SELECT 1')).rejects.toThrow(/only TLS.*https:/s);
   await expect(tidemark('status', '--url', secureUrl())).rejects.toThrow('--tls-ca FILE');
   const statuses = ['/readyz', '/metrics', '/-/status', '/-/', '/v2'].map(
@@ -126,7 +128,7 @@ it('tells who comes the wrong way what to do, and lets probes in', async () => {
   expect(await tidemark(...health, ...MEMBER)).toContain('az1-a is up');
 });
 
-it('passes streams, WebSockets, questions and files on between compute nodes', async () => {
+it('proxies streams, WebSockets, requests and files between compute nodes', async () => {
   const pipeline = async (at: string, baton: string | null, sql: string) =>
     JSON.parse(
       await sendRequest(`${secureUrl(at)}/v3/pipeline`, {
@@ -139,7 +141,7 @@ it('passes streams, WebSockets, questions and files on between compute nodes', a
   expect(await tidemark('sql', `${secureUrl()}/main~reports/`, ...TRUST, '-e', 'SELECT 6 * 7')).toContain(
     '42',
   );
-  // By the name in the certificate. Only compute-2 knows that it holds the volume.
+  // The request uses the name in the certificate. Only compute-2 knows that it is the primary.
   expect(await sendRequest(`${secureUrl()}/-/topology`, undefined, { host: 'db.example.com' })).toContain(
     '"holder"',
   );
@@ -152,7 +154,7 @@ it('passes streams, WebSockets, questions and files on between compute nodes', a
   ).toContain('"value":"1"');
 });
 
-it('serves @libsql/client and open(), whose program ends by itself', async () => {
+it('serves @libsql/client and open(), whose application exits by itself', async () => {
   const program = `
     import { createRequire } from 'node:module';
     import { open } from '${new URL('../client/open.js', pathToFileURL(MAIN))}';
@@ -171,7 +173,7 @@ it('serves @libsql/client and open(), whose program ends by itself', async () =>
   expect((await node(['program.mjs'], { NODE_EXTRA_CA_CERTS: FILES.clusterCa })).stdout).toBe('https,wss\n');
 });
 
-it('takes a storage node that joins, and serves its metrics by TLS', async () => {
+it('accepts a storage node that joins, and serves its metrics by TLS', async () => {
   const metrics = `127.0.0.1:${await freePort()}`;
   Object.assign(environment, {
     TIDEMARK_NODES: '',
@@ -186,7 +188,7 @@ it('takes a storage node that joins, and serves its metrics by TLS', async () =>
   expect((await fetch(`http://${metrics}/metrics`)).status).toBe(403);
 });
 
-it('takes renewed certificates while it runs', async () => {
+it('loads renewed certificates while it runs', async () => {
   expect(await tidemark('certs', 'create', '--if-needed')).toContain('Kept');
   expect(await tidemark('certs', 'create', '--days', '700')).toMatch(
     /Renewed .* for db\.example\.com, localhost/,

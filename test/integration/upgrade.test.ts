@@ -1,7 +1,7 @@
 /**
- * From one release to the next while the cluster works: process by process, then `tidemark upgrade`. The next
- * release is today's build, which knows one level more. Nothing of the new level may be on a disk before
- * every process knows it, and no older process gets at it afterwards.
+ * Upgrades a running cluster process by process, and then runs `tidemark upgrade`. The next release is
+ * today's build with one more level. Nothing of the new level may reach a disk before every process supports
+ * it, and no older process can access it afterwards.
  */
 import { execFile } from 'node:child_process';
 import { mkdtemp, readFile, readdir, rm } from 'node:fs/promises';
@@ -49,7 +49,7 @@ it('a cluster goes from one release to the next process by process, and its leve
   let db = createClient({ url });
   await db.execute('CREATE TABLE entry(id INTEGER PRIMARY KEY)');
   const [last, ...others] = STORAGE_NODES;
-  // Two at a time: four of six write on.
+  // Nodes restart two at a time, so four of six keep accepting writes.
   for (const nodes of [others.slice(0, 2), others.slice(2, 4), others.slice(4)]) {
     await Promise.all(nodes.map(restart));
     await db.execute('INSERT INTO entry DEFAULT VALUES');
@@ -73,19 +73,19 @@ it('a cluster goes from one release to the next process by process, and its leve
   const writing = writeDuring(db, upgrade('--yes'));
   expect((await writing).stdout).toContain(`is now at level ${NEXT_LEVEL};`);
   expect(await formats()).toEqual(STORAGE_NODES.map(() => NEXT_LEVEL));
-  // Brought to its level while the nodes ran.
+  // The directories were upgraded while the nodes ran.
   for (const node of STORAGE_NODES) expect(await readdir(join(directory, node))).toContain('log-store');
   expect((await run(process.execPath, [MAIN, 'status', '--url', url])).stdout).toContain(
     `level ${NEXT_LEVEL}`,
   );
 
-  // A disk that comes new learns the level before anything is copied to it.
+  // A new disk learns the level before anything is copied to it.
   await cluster.signal(last, 'SIGTERM');
   await rm(join(directory, last), { recursive: true });
   await cluster.startStorage(last);
   while ((await formatOf(join(directory, last))) !== NEXT_LEVEL) await sleep(50);
 
-  // The way back is closed, for disks and for processes without one.
+  // A downgrade is now refused, for disks and for processes without one.
   upgraded.clear();
   await cluster.signal(last, 'SIGTERM');
   await expect(cluster.startStorage(last)).rejects.toThrow(
@@ -110,7 +110,7 @@ async function formatOf(dataDirectory: string): Promise<number> {
   return format as number;
 }
 
-/** No write may fail for it. */
+/** Writes during `work`, and no write may fail. */
 async function writeDuring<T>(db: Client, work: Promise<T>): Promise<T> {
   let isOver = false;
   const over = work.finally(() => {

@@ -1,6 +1,6 @@
 /**
- * A volume without SQL: six storage nodes with real files and gRPC in this process, taken over, written and
- * read through `VolumeLog`, closed and taken over again.
+ * Tests a volume without SQL, on six in-process storage nodes with real files and gRPC. The volume is taken
+ * over, written and read through `VolumeLog`, closed, and taken over again.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -111,7 +111,7 @@ async function open(name: string): Promise<VolumeLog> {
 }
 
 describe('a volume', () => {
-  it('keeps what was written over take-overs, in several protection groups that are made as it grows', async () => {
+  it('keeps what was written over takeovers, in several protection groups that are made as it grows', async () => {
     await directory.createVolume('one', { pgPages: PG_PAGES });
     const model = new Map<number, Uint8Array>();
     for (let round = 0; round < 3; round += 1) {

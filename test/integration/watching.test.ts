@@ -1,6 +1,6 @@
 /**
- * What a page that shows the cluster live asks for, of a compute node that holds the volume and of one that does
- * not: pulse, timeline, commits, one commit undone, long operations; real processes.
+ * Tests the requests of a live cluster view, at the volume's primary and at another compute node: live
+ * status, timeline, commits, undoing a commit, and long operations. The processes are real.
  */
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
@@ -8,13 +8,15 @@ import { postJson } from '../support/hrana-server.ts';
 import { RealCluster } from '../support/real-cluster.ts';
 
 const NODES = ['compute-1', 'compute-2'];
-/** A compute node leaves out what another does not tell it in time; a page asks again, and so do these tests. */
+/**
+ * A compute node omits what another node does not report in time. The page retries, and so do these tests.
+ */
 const REQUESTING_AGAIN = { timeout: 30_000, interval: 200 };
 
 let cluster: RealCluster;
 
 beforeAll(async () => {
-  // Small protection groups: commits are found over several.
+  // The protection groups are small, so commits are spread over several.
   cluster = await RealCluster.start({ pgPages: 16 });
   await cluster.startCompute('compute-2');
   await run('CREATE TABLE note (id INTEGER PRIMARY KEY, text TEXT)');
@@ -44,7 +46,7 @@ function primaryLiveStatus(node: string) {
   }, REQUESTING_AGAIN);
 }
 
-/** The LSN that the statement has committed. */
+/** Returns the LSN that the statement committed. */
 async function run(sql: string, node = 'compute-1'): Promise<number | null> {
   return (await pipeline(node, { type: 'execute', stmt: { sql } })).commit_lsn;
 }
@@ -56,7 +58,7 @@ async function rows(sql: string): Promise<unknown[][]> {
   return rows.map((row) => columns.map((name) => row[name]));
 }
 
-describe.each(NODES)('asked of %s', (node) => {
+describe.each(NODES)('requests to %s', (node) => {
   it('a result names what its own statement has committed', async () => {
     const first = (await run("INSERT INTO note(text) VALUES ('a')", node)) as number;
     expect(first).toBeGreaterThan(0);
@@ -71,7 +73,7 @@ describe.each(NODES)('asked of %s', (node) => {
     expect(lsns[2]).toBeGreaterThan(first);
   });
 
-  it('the pulse is that of the holder', async () => {
+  it('the live status is that of the primary', async () => {
     const lsn = await run("INSERT INTO note(text) VALUES ('pulse')");
     const liveStatus = await primaryLiveStatus(node);
     expect(liveStatus).toMatchObject({ volume: 'main', obstacle: null });
@@ -119,7 +121,7 @@ describe.each(NODES)('asked of %s', (node) => {
     expect(late.body).toMatchObject({ applied: false, conflictCount: 1 });
   });
 
-  it('a diff tells the first rows, and counts the others', async () => {
+  it('a diff lists the first rows, and counts the others', async () => {
     const lsn = await run('DELETE FROM note WHERE id > 2000');
     const before = lsn ?? (await primaryLiveStatus(node)).vdl;
     await run(
@@ -168,7 +170,7 @@ describe.each(NODES)('asked of %s', (node) => {
   });
 });
 
-it('has a pulse without a quorum, and says what is the matter', async () => {
+it('reports a live status without a quorum, and names the problem', async () => {
   const lost = ['az1-a', 'az2-a', 'az3-a'] as const;
   await Promise.all(lost.map((name) => cluster.signal(name, 'SIGKILL')));
   const writing = run("INSERT INTO note(text) VALUES ('waits')").catch(() => null);

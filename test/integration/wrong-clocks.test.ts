@@ -20,7 +20,7 @@ beforeAll(async () => {
 afterEach(() => vi.restoreAllMocks());
 afterAll(() => cluster?.destroy());
 
-/** `passedMs`: time that has really passed, which the monotonic clock shows too. */
+/** `passedMs` is the time that has really passed, which the monotonic clock also shows. */
 function setClock(aheadMs: number, passedMs = 0): void {
   vi.spyOn(nodeClock, 'now').mockImplementation(() => {
     const { monotonicMs, wallMicros } = realNow();

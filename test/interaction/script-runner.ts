@@ -1,14 +1,14 @@
 /**
- * Interaction scripts: text files that tell a protocol story step by step, with what every node did (after
- * etcd-io/raft's). A script is a list of blocks:
+ * Runs interaction scripts: text files that describe a protocol scenario step by step, with what every node
+ * did (modelled on etcd-io/raft's). A script is a list of blocks:
  *
  *     # why this happens
  *     command arguments
  *     ----
- *     what came of it
+ *     the result
  *
- * The test runs the commands and compares. With UPDATE_SCRIPTS=1 it writes what it saw; such a change must be
- * understood before it is committed.
+ * The test runs the commands and compares the results. With UPDATE_SCRIPTS=1 it writes the actual results;
+ * such a change must be understood before it is committed.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 
@@ -22,7 +22,7 @@ interface Block {
 
 const SEPARATOR = '----';
 
-/** Returns the script as it is and as it ran. */
+/** Returns the script as written, and with the actual results. */
 export function runScript(
   path: string,
   commands: Commands,

@@ -6,7 +6,7 @@ import { storageCommands } from './storage-commands.ts';
 
 const SCRIPTS = fileURLToPath(new URL('./storage-node/', import.meta.url));
 
-describe('storage node stories', () => {
+describe('storage node scenarios', () => {
   test.each(readdirSync(SCRIPTS).filter((name) => name.endsWith('.txt')))('%s', (name) => {
     const { expected, actual } = runScript(`${SCRIPTS}${name}`, storageCommands());
     expect(actual).toBe(expected);

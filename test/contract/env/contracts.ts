@@ -1,5 +1,5 @@
 /**
- * What every clock, source of chance and checksum must keep, whatever stands behind it. An adapter's test is
+ * The contracts that every clock, random source and checksum implementation must keep. An adapter's test is
  * one line.
  */
 import { expect, it } from 'vitest';
@@ -7,7 +7,7 @@ import type { Crc32 } from '../../../src/base/crc32.ts';
 import type { Clock, Random, Timers } from '../../../src/env/env.ts';
 
 export function clockContract(makeClock: () => Clock): void {
-  it('never goes back in monotone time', () => {
+  it('never goes back in monotonic time', () => {
     const clock = makeClock();
     let last = clock.now().monotonicMs;
     for (let i = 0; i < 1000; i += 1) {
@@ -17,14 +17,14 @@ export function clockContract(makeClock: () => Clock): void {
     }
   });
 
-  it('tells the wall clock in whole microseconds of this century', () => {
+  it('returns wall-clock time in whole microseconds, within this century', () => {
     const { wallMicros } = makeClock().now();
     expect(Number.isSafeInteger(wallMicros)).toBe(true);
     expect(wallMicros).toBeGreaterThan(1_600_000_000_000_000);
     expect(wallMicros).toBeLessThan(4_102_444_800_000_000);
   });
 
-  it('tells since when the machine runs, never going back', () => {
+  it("returns the machine's uptime, which never decreases", () => {
     const clock = makeClock();
     const first = clock.uptimeMs();
     expect(first).toBeGreaterThanOrEqual(0);
@@ -41,11 +41,12 @@ export function randomContract(makeRandom: () => Random): void {
       expect(value >= 0 && value < 1).toBe(true);
       buckets[Math.floor(value * 16)] = (buckets[Math.floor(value * 16)] ?? 0) + 1;
     }
-    // 1000 expected each, standard deviation about 31: nine of them apart would be broken, not bad luck.
+    // Each bucket expects 1000, with a standard deviation of about 31. Nine deviations mean a bug, not bad
+    // luck.
     for (const count of buckets) expect(Math.abs(count - 1000)).toBeLessThan(280);
   });
 
-  it('makes ids of the length asked, over all of [0-9a-v], that do not repeat', () => {
+  it('makes ids of the requested length, over all of [0-9a-v], that do not repeat', () => {
     const random = makeRandom();
     const ids = Array.from({ length: 2000 }, () => random.id(16));
     for (const id of ids) expect(id).toMatch(/^[0-9a-v]{16}$/);

@@ -1,4 +1,4 @@
-/** What every JournalDisk must do, on the one in memory and on files. */
+/** The contract of every JournalDisk, tested in memory and on files. */
 import { mkdtemp, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,13 +17,13 @@ let count = 0;
 
 interface Subject {
   open(): Promise<JournalDisk>;
-  /** Closed and opened again. */
+  /** Closes the disk and opens it again. */
   reopen(disk: JournalDisk): Promise<JournalDisk>;
 }
 
 function suite(name: string, subject: () => Subject): void {
   describe(`journal disk: ${name}`, () => {
-    it('begins as zeros of the size asked for, without guard', async () => {
+    it('starts as zeros of the requested size, without hard state', async () => {
       const disk = await subject().open();
       expect(disk).toMatchObject({ ringBytes: RING_BYTES, isNew: true });
       expect((await disk.readRing(0, RING_BYTES)).every((byte) => byte === 0)).toBe(true);
@@ -43,7 +43,7 @@ function suite(name: string, subject: () => Subject): void {
       await disk.close();
     });
 
-    it('replaces guard copies whole and apart', async () => {
+    it('replaces each hard state copy completely and independently', async () => {
       const { open, reopen } = subject();
       let disk = await open();
       await disk.replaceHardState('guard-a', Uint8Array.of(1, 2, 3));

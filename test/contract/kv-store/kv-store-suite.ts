@@ -1,4 +1,4 @@
-/** What every KvStore (src/env/env.ts) must do, as tests; see kv-store.test.ts for the adapters. */
+/** The contract of every KvStore (src/env/env.ts), as tests. See kv-store.test.ts for the adapters. */
 import fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { KvOp, KvStore } from '../../../src/env/env.ts';
@@ -59,7 +59,7 @@ export function kvStoreSuite(name: string, open: () => Promise<KvStore>): void {
       expect(text(await kv.get(bytes(1)))).toBe('01');
     });
 
-    it('takes an empty list of keys and an empty batch', async () => {
+    it('accepts an empty list of keys and an empty batch', async () => {
       const kv = await opened();
       await kv.batch([], { sync: true });
       expect(await kv.getMany([])).toEqual([]);

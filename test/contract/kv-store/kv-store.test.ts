@@ -15,7 +15,7 @@ kvStoreSuite('memory', async () => new MemoryKv());
 kvStoreSuite('LevelDB', () => LevelStore.open(directory()));
 
 describe('LevelDB store', () => {
-  it('says that its directory is in use, and by what to do', async () => {
+  it('says that its directory is in use, and what to do', async () => {
     const path = directory();
     const store = await LevelStore.open(path);
     await expect(LevelStore.open(path)).rejects.toMatchObject({

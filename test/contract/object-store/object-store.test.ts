@@ -1,4 +1,4 @@
-/** What every object store does alike: a directory, a real S3 server, and the simulator's. */
+/** The contract of every object store, tested on a directory, a real S3 server and the simulator's store. */
 import { randomBytes } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, rm, symlink, writeFile } from 'node:fs/promises';
@@ -49,33 +49,36 @@ describe('a directory', () => {
 
   contract((name) => openObjectStore(join(folder, name)));
 
-  it('leaves the last of a disk to storage nodes', async () => {
+  it('leaves the last free space of a disk to storage nodes', async () => {
     const store = new DirectoryStore(folder, async () => ({ freeBytes: 900 * MIB, totalBytes: 100 * GIB }));
     await expect(store.put('full', BYTE)).rejects.toMatchObject({ code: 'DISK_FULL' });
     expect(await store.get('full')).toBeNull();
   });
 
-  it.skipIf(!hasOtherDisk)(`does not go on beneath a share that is gone (needs ${OTHER_DISK})`, async () => {
-    const share = await mkdtemp(join(OTHER_DISK, 'tidemark-share-'));
-    onTestFinished(() => rm(share, { recursive: true }));
-    const mount = join(folder, 'mount');
-    const store = new DirectoryStore(mount, async () => ({ freeBytes: 90 * GIB, totalBytes: 100 * GIB }));
-    await symlink(share, mount);
-    await store.put('a/1', BYTE);
+  it.skipIf(!hasOtherDisk)(
+    `does not write under the mount point of a share that is gone (needs ${OTHER_DISK})`,
+    async () => {
+      const share = await mkdtemp(join(OTHER_DISK, 'tidemark-share-'));
+      onTestFinished(() => rm(share, { recursive: true }));
+      const mount = join(folder, 'mount');
+      const store = new DirectoryStore(mount, async () => ({ freeBytes: 90 * GIB, totalBytes: 100 * GIB }));
+      await symlink(share, mount);
+      await store.put('a/1', BYTE);
 
-    await rm(mount);
-    await expect(store.put('a/2', BYTE)).rejects.toThrow(/is no longer available/);
-    await mkdir(mount);
-    await expect(store.put('2', BYTE)).rejects.toThrow(/is no longer available/);
-    expect(await readdir(mount)).toEqual([]);
+      await rm(mount);
+      await expect(store.put('a/2', BYTE)).rejects.toThrow(/is no longer available/);
+      await mkdir(mount);
+      await expect(store.put('2', BYTE)).rejects.toThrow(/is no longer available/);
+      expect(await readdir(mount)).toEqual([]);
 
-    await rm(mount, { recursive: true });
-    await symlink(share, mount);
-    await store.put('a/2', BYTE);
-    expect((await store.list('a')).objects).toHaveLength(2);
-  });
+      await rm(mount, { recursive: true });
+      await symlink(share, mount);
+      await store.put('a/2', BYTE);
+      expect((await store.list('a')).objects).toHaveLength(2);
+    },
+  );
 
-  it('does not take a place that cannot be read for an empty one', async () => {
+  it('does not mistake an unreadable location for an empty one', async () => {
     await writeFile(join(folder, 'file'), '');
     await expect(new DirectoryStore(join(folder, 'file')).list('a')).rejects.toThrow(
       /cannot be read: ENOTDIR/,
@@ -93,7 +96,7 @@ describe.skipIf(!hasS3Server)('a bucket (skipped where SeaweedFS is not installe
 
   contract((name) => openObjectStore(server.urlOf(name)));
 
-  it('lists more than one answer holds', async () => {
+  it('lists more objects than one response holds', async () => {
     const store = await openObjectStore(server.urlOf('many'));
     const names = Array.from({ length: 1_010 }, (_, i) => String(i));
     for (let at = 0; at < names.length; at += 10)

@@ -63,7 +63,7 @@ async function startGrpc(response: Reply): Promise<GrpcUnderTest> {
 
 transportSuite('gRPC', startGrpc);
 
-/** Sends raw bytes as a message of `method`; gives the status the server ends the call with. */
+/** Sends raw bytes as a message of `method`, and returns the status with which the server ends the call. */
 function sendRaw(address: string, method: string, isStream: boolean, bytes: Uint8Array): Promise<number> {
   const client = new Client(address, credentials.createInsecure());
   const raw = (value: Buffer): Buffer => value;
@@ -95,7 +95,7 @@ describe('gRPC adapter', () => {
       const garbage = Uint8Array.from({ length: 64 }, (_, index) => (index * 37 + 255) & 0xff);
       expect(await sendRaw(node.address, 'Append', true, garbage)).toBe(INVALID_ARGUMENT);
       expect(await sendRaw(node.address, 'Fence', false, garbage)).toBe(INVALID_ARGUMENT);
-      // Well-formed protobuf, but the epoch that every append must carry is missing.
+      // The protobuf is well-formed, but it lacks the epoch that every append must carry.
       expect(await sendRaw(node.address, 'Append', true, new Uint8Array([0x12, 1, 0x61]))).toBe(
         INVALID_ARGUMENT,
       );
@@ -108,7 +108,7 @@ describe('gRPC adapter', () => {
     }
   });
 
-  it('refuses numbers JavaScript cannot hold, page 0 and wild volume ids', async () => {
+  it('refuses numbers JavaScript cannot hold, page 0 and invalid volume ids', async () => {
     const node = await startGrpc(() => appendReply(1));
     const call = (over: object): Promise<unknown> =>
       node.client.call(
@@ -148,7 +148,7 @@ describe('gRPC adapter', () => {
     }
   });
 
-  it('does not hand on a malformed reply', async () => {
+  it('does not deliver a malformed reply', async () => {
     const node = await startGrpc((method) =>
       method === 'append'
         ? { ...appendReply(1), epoch: null as never }
@@ -206,7 +206,7 @@ describe('gRPC adapter', () => {
     }
   });
 
-  it('fails one call when its answer is too large, and no other', async () => {
+  it('fails one call when its response is too large, and no other', async () => {
     const node = await startGrpc((method) =>
       method === 'registerList'
         ? { keys: Array.from({ length: 1_500 }, () => 'k'.repeat(4_000)), refusal: null }
@@ -226,13 +226,13 @@ describe('gRPC adapter', () => {
     }
   });
 
-  it('hands a node that was frozen none of the calls that nobody waits for any more', async () => {
+  it('delivers no abandoned calls to a node that was frozen', async () => {
     const served: string[] = [];
     const node = await startGrpc((method) => {
       served.push(method);
       return { keys: ['k'], refusal: null };
     });
-    // A frozen process: the kernel accepts its connections, and nothing reads them.
+    // This imitates a frozen process: the kernel accepts its connections, and nothing reads them.
     const accepted: Socket[] = [];
     const frozen = createServer({ pauseOnConnect: true }, (socket) => accepted.push(socket));
     await new Promise<void>((resolve) => frozen.listen(0, '127.0.0.1', resolve));
@@ -243,7 +243,7 @@ describe('gRPC adapter', () => {
     try {
       for (let i = 0; i < 20; i++)
         await expect(list(20)).rejects.toSatisfy((error) => isTidemarkError(error));
-      // Longer than a stream may take to come up.
+      // The timeout is longer than a stream may take to connect.
       await expect(list(10_000)).rejects.toSatisfy((error) => isTidemarkError(error, 'UNAVAILABLE'));
       const [host = '', target = ''] = node.address.split(':');
       const thaw = (socket: Socket): void => {

@@ -1,6 +1,6 @@
 /**
- * Levels over gRPC (src/level): nothing of a level reaches a process that does not act at it, or does not
- * know it.
+ * Tests levels over gRPC (src/level). Nothing of a level reaches a process that does not run at that level or
+ * does not support it.
  */
 import { afterEach, describe, expect, it } from 'vitest';
 import { GrpcStorageNodeClient } from '../../../src/adapters/grpc/client.ts';
@@ -49,7 +49,7 @@ describe('levels between processes', () => {
     new ProcessLevel({ who, highest, inForce });
 
   it.each(['call', 'stream'] as const)(
-    'a node takes nothing in before its disk has the level: %s',
+    'a node accepts nothing before its disk has the level: %s',
     async (way) => {
       const keeping: Completion[] = [];
       const own = new ProcessLevel({ who: 'node', highest: NEXT, keep: (_, then) => keeping.push(then) });
@@ -72,7 +72,7 @@ describe('levels between processes', () => {
     },
   );
 
-  it('a level spreads both ways, without an end of any stream', async () => {
+  it('a level spreads both ways without ending any stream', async () => {
     const { server, seen } = await startNode(knows(NEXT, FIRST, 'node'));
     const [one, other] = [knows(NEXT), knows(NEXT)];
     const log = new StreamLog<'append'>();
@@ -90,7 +90,7 @@ describe('levels between processes', () => {
     expect(log.events).toEqual(['up']);
   });
 
-  it('an older process is not served, and told why', async () => {
+  it('an older process is refused with the reason', async () => {
     const { server, seen } = await startNode(knows(NEXT, NEXT, 'node'));
     const requested = connect(server.address, knows(FIRST)).call('registerList', LIST, OPTIONS);
     await expect(requested).rejects.toSatisfy(
@@ -102,7 +102,7 @@ describe('levels between processes', () => {
     expect(seen).toEqual([]);
   });
 
-  it('an older node gets nothing of a process that acts above it', async () => {
+  it('an older node receives nothing from a process at a higher level', async () => {
     const { server, seen } = await startNode(knows(FIRST, FIRST, 'node'));
     const client = connect(server.address, knows(NEXT, NEXT));
     await expect(client.call('registerList', LIST, OPTIONS)).rejects.toSatisfy(

@@ -1,4 +1,4 @@
-/** A storage node that still reads its store: its port answers, and nobody takes it for one that serves. */
+/** A storage node that is still reading its store responds on its port, but no client treats it as ready. */
 import { afterEach, expect, it } from 'vitest';
 import { awaitStorage } from '../../../compute-node/server/await-storage.ts';
 import { GrpcStorageNodeClient } from '../../../src/adapters/grpc/client.ts';
@@ -20,7 +20,7 @@ async function start(): Promise<GrpcStorageNodeClient> {
   return new GrpcStorageNodeClient({ nodeId, address: server.address });
 }
 
-it('says how far it is, as the reason why it cannot be reached', async () => {
+it('reports its progress as the reason why it is unavailable', async () => {
   const client = await start();
   const requested = client
     .call('status', { clusterId: '' }, { timeoutMs: 5_000 })
@@ -35,7 +35,7 @@ it('says how far it is, as the reason why it cannot be reached', async () => {
   client.close();
 });
 
-it('is up for no stream', async () => {
+it('does not let any stream connect', async () => {
   const client = await start();
   const log = new StreamLog<'append'>();
   const stream = client.openStream('append', log);
@@ -45,7 +45,7 @@ it('is up for no stream', async () => {
   client.close();
 });
 
-it('is waited for by compute nodes, unlike one that is away', async () => {
+it('is waited for by compute nodes, unlike one that is down', async () => {
   await start();
   const nodes = [{ nodeId, az: 'az1', address: server!.address }];
   const noQuorum = new TidemarkError('NO_QUORUM', 'nobody answers');

@@ -1,4 +1,7 @@
-/** Who gets through to whom, over real sockets: gRPC, and the port that compute nodes share with clients. */
+/**
+ * Tests which connections are admitted, over real sockets: gRPC, and the port that compute nodes share with
+ * clients.
+ */
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer, type IncomingMessage } from 'node:http';
@@ -33,11 +36,11 @@ const KINDS = {
   strict: member,
   lenientToClients: { ...member, allowPlain: 'clients' },
   moving: { ...member, allowPlain: 'all' },
-  // It trusts the cluster, which does not trust it.
+  // This process trusts the cluster, but the cluster does not trust it.
   foreign: { ...writeTlsFiles(folder(), signedBy(otherCa), [ca, otherCa]), allowPlain: 'all' },
 } as const;
 
-/** It reloads only when the test says so. */
+/** Opens TLS files that are reloaded only when the test requests it. */
 async function opened(options: TlsOptions, logger = silentLogger): Promise<Tls> {
   const tls = await Tls.open(options, logger);
   tls.close();
@@ -72,7 +75,7 @@ describe.each([
     await expect(call).rejects.toThrow(refusal ?? 'it is starting');
   });
 
-  it(`a link ${refusal === null ? 'opens' : 'is refused, and the holder not taken for dead'}`, async () => {
+  it(`a link ${refusal === null ? 'opens' : 'is refused, and the primary is not presumed dead'}`, async () => {
     const listener = await listenForPeers(
       new URL((await serve(await opened(member))).url).host,
       await tlsOf(to),
@@ -88,7 +91,7 @@ describe.each([
   });
 });
 
-/** Answers whether it takes the caller for a process of the cluster. */
+/** Starts a server that responds with whether it considers the caller a process of the cluster. */
 async function serve(tls: Tls) {
   const server = createServer(({ socket }, response) => response.end(whyNoMember(socket, tls) ?? 'member'));
   const acceptor = acceptTls(server, tls, 'http/1.1');
@@ -130,7 +133,7 @@ it("clients are shown the public certificate, processes the cluster's", async ()
   await expect(request(url, pinnedAgent(await opened(member)))).rejects.toThrow(/certificate/);
 });
 
-it('a connection that says nothing does not hold up the end', async () => {
+it('a silent connection does not delay shutdown', async () => {
   const { port, server, close } = await serve(await opened(member));
   const ended = once(connect(port, '127.0.0.1'), 'close');
   await once(server, 'connection');
@@ -161,7 +164,7 @@ it.each([
   expect(await asMember(url)).toMatchObject({ shown: 'new', answer: 'member' });
 });
 
-it('a CA that was taken out of the file admits nobody any more', async () => {
+it('a CA that was removed from the file no longer admits any process', async () => {
   const directory = folder();
   const tls = await opened(writeTlsFiles(directory, signedBy(ca), [ca, otherCa]));
   const { url } = await serve(tls);
@@ -172,7 +175,7 @@ it('a CA that was taken out of the file admits nobody any more', async () => {
   expect((await request(url, agent)).answer).toContain('only certificates');
 });
 
-it('warns of a certificate near its end, and of plain ports beyond loopback', async () => {
+it('warns of a certificate near its expiry, and of plain ports beyond loopback', async () => {
   const lines: string[] = [];
   const ending = writeTlsFiles(folder(), signedBy(ca, 'node', Date.now() + 600_000), [ca]);
   await opened(ending, createLogger({ write: (line) => lines.push(line) }));

@@ -1,6 +1,6 @@
 /**
- * What every transport (src/messages/transport.ts) must do, as tests. An adapter's own test file says how to
- * make one; see grpc-transport.test.ts.
+ * The contract of every transport (src/messages/transport.ts), as tests. An adapter's own test file says how
+ * to create one; see grpc-transport.test.ts.
  */
 import { afterEach, describe, expect, it } from 'vitest';
 import { isTidemarkError } from '../../../src/base/errors.ts';
@@ -11,7 +11,7 @@ import type { AppendReply, AppendRequest } from '../../../src/messages/log.ts';
 import type { StorageNodeMethod, StorageNodeMethods, StreamMethod } from '../../../src/messages/methods.ts';
 import type { ReadPagesReply } from '../../../src/messages/pages.ts';
 
-/** Answers a request; undefined: never answers it. */
+/** Returns the response to a request, or undefined to never respond. */
 export type Reply = <M extends StorageNodeMethod>(
   method: M,
   request: StorageNodeMethods[M]['request'],
@@ -22,7 +22,7 @@ export interface TransportUnderTest {
   /** Number of requests whose client or stream went away before they were answered. */
   abandoned(): number;
   stopNode(): Promise<void>;
-  /** After stopNode: the same node, at the same address. */
+  /** Restarts the same node at the same address, after stopNode. */
   restartNode(): Promise<void>;
   close(): Promise<void>;
 }
@@ -137,7 +137,7 @@ export function transportSuite(name: string, start: (response: Reply) => Promise
       expect({ ...got, acceptedValue: new Uint8Array(got.acceptedValue) }).toEqual(reply);
     });
 
-    it('rejects TIMEOUT when no answer comes in time, and the node hears of it', async () => {
+    it('rejects with TIMEOUT when no response arrives in time, and the node is notified', async () => {
       const node = await open(() => undefined);
       const call = node.client.call('status', { clusterId: '' }, { timeoutMs: 100 });
       await expect(call).rejects.toSatisfy((error) => isTidemarkError(error, 'TIMEOUT'));
@@ -166,7 +166,7 @@ export function transportSuite(name: string, start: (response: Reply) => Promise
       expect(log.replies[0]).toEqual(appendReply(1));
     });
 
-    it('says when to hold back and when to go on', async () => {
+    it('signals when to pause and when to resume', async () => {
       const { client } = await open((_, request) => appendReply((request as AppendRequest).vdl));
       const log = new StreamLog<'append'>();
       const stream = client.openStream('append', log);
@@ -215,7 +215,7 @@ export function transportSuite(name: string, start: (response: Reply) => Promise
       expect(beats.replies[0]).toEqual({ sequence: 4, incarnation: 'i', grants: [], shortage: null });
     });
 
-    it('opens a stream again after the node was away', async () => {
+    it('opens a stream again after the node was down', async () => {
       const node = await open((_, request) => appendReply((request as AppendRequest).vdl));
       const log = new StreamLog<'append'>();
       const stream = node.client.openStream('append', log);
@@ -231,7 +231,7 @@ export function transportSuite(name: string, start: (response: Reply) => Promise
       expect(node.client.nodeId).toBe('az1-a' as NodeId);
     });
 
-    it('lets the node know what it need not answer any more', async () => {
+    it('notifies the node of requests that no longer need a response', async () => {
       const node = await open((method) =>
         method === 'append' ? undefined : { sequence: 1, incarnation: 'i', grants: [], shortage: null },
       );

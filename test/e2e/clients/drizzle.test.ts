@@ -103,7 +103,7 @@ describe.each(['http', 'ws'] as const)('Drizzle over %s', (protocol) => {
     });
     await expect(
       db.transaction(async (tx) => {
-        // The posts first: they refer to their authors.
+        // The posts are deleted first, because they refer to their authors.
         await tx.delete(posts);
         await tx.delete(users);
         throw new Error('changed my mind');
@@ -121,7 +121,7 @@ describe.each(['http', 'ws'] as const)('Drizzle over %s', (protocol) => {
     expect(rows).toEqual([{ id: 77, author: 1, score: null }]);
   });
 
-  it('passes constraint errors on', async () => {
+  it('propagates constraint errors', async () => {
     const error = await db
       .insert(users)
       .values({ name: 'ada' })

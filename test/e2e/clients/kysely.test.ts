@@ -91,7 +91,7 @@ describe.each(['http', 'ws'] as const)('Kysely over %s', (protocol) => {
     ]);
   });
 
-  it('passes constraint errors on', async () => {
+  it('propagates constraint errors', async () => {
     await expect(db.insertInto('person').values({ name: 'ada' }).execute()).rejects.toThrow(
       'UNIQUE constraint failed: person.name',
     );

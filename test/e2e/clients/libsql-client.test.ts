@@ -1,7 +1,4 @@
-/**
- * `@libsql/client` as its users know it, over HTTP and over WebSocket; and the in-process client, which is to
- * be the same to its users.
- */
+/** Tests `@libsql/client` over HTTP and WebSocket, and the in-process client, which must behave the same. */
 import { type Client, createClient, type IntMode, type LibsqlError } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Client as InProcessClient } from '../../../client/types.ts';
@@ -23,7 +20,7 @@ afterAll(async () => {
 
 type Way = 'http' | 'ws' | 'open';
 
-/** `main`, `dev`: empty to begin with, of the way's own. */
+/** Each way of connecting has its own `main` and `dev`, which start empty. */
 function connect(way: Way, volume: string, intMode: IntMode = 'number'): Client {
   if (way === 'open') {
     const name = { main: 'mine', dev: 'dev-of-mine' }[volume] ?? volume;
@@ -77,7 +74,7 @@ describe.each([
     exact.close();
   });
 
-  it('tells errors by code and message', async () => {
+  it('reports errors with a code and a message', async () => {
     const failure = async (sql: string) =>
       client.execute(sql).then(
         () => null,
@@ -237,7 +234,7 @@ describe.each([
     });
   });
 
-  it('tells which statement of a batch failed, and that those after it did not run', async () => {
+  it('reports which statement of a batch failed, and that those after it did not run', async () => {
     const failing = client.batch(['select 1', 'select * from nowhere', 'select 3'], 'write');
     await expect(failing).rejects.toMatchObject({
       name: 'LibsqlBatchError',
@@ -255,7 +252,7 @@ describe.each([
     expect(await client.batch([], 'read')).toEqual([]);
   });
 
-  it('leaves nothing of one call to the next', async () => {
+  it('carries no state from one call to the next', async () => {
     await client.execute('begin immediate');
     await client.execute('create temp table only_there (a)').catch(() => {});
     await client.execute('pragma foreign_keys = off');
@@ -265,11 +262,11 @@ describe.each([
     expect((await client.execute('pragma foreign_keys')).rows[0]![0]).toBe(
       (await connect(protocol, 'main').execute('pragma foreign_keys')).rows[0]![0],
     );
-    // Nobody holds the writer lock.
+    // No connection holds the writer lock.
     await client.execute(`update ${table} set name = name where 0`);
   });
 
-  it('takes nothing after its end', async () => {
+  it('refuses calls after it is closed', async () => {
     const other = connect(protocol, 'main');
     const tx = await other.transaction('write');
     await tx.execute(`delete from ${table}`);

@@ -118,7 +118,7 @@ describe.each(['http', 'ws'] as const)("Prisma's adapter over %s", (protocol) =>
     expect(await count(adapter)).toBe(before + 1);
   });
 
-  it('tells errors', async () => {
+  it('reports errors', async () => {
     await expect(adapter.queryRaw(query('select * from nowhere'))).rejects.toThrow();
     await expect(
       adapter.executeRaw(query('insert into "User" (email) values (?)', ['a@b.c'])),

@@ -1,4 +1,6 @@
-/** A thread with SQLite loaded is kept ready, one at most, and an engine that gets it is like any other. */
+/**
+ * At most one spare thread with SQLite loaded is kept ready, and an engine that gets it works like any other.
+ */
 import { afterEach, expect, it } from 'vitest';
 import type { Engine } from '../../../compute-node/engine/api.ts';
 import { openEngine } from '../../../compute-node/engine/engine.ts';
@@ -12,7 +14,7 @@ import { until } from '../../support/until.ts';
 const workers = new EngineWorkers(engineWorkerUrl);
 afterEach(() => workers.close());
 
-it('is there soon after one was taken, and serves', async () => {
+it('a spare thread is ready soon after one was taken, and works', async () => {
   expect(workers.hasSpare).toBe(false);
   for (let round = 0; round < 3; round += 1) {
     const opening = openEngine({
@@ -38,7 +40,7 @@ it('is there soon after one was taken, and serves', async () => {
   }
 });
 
-it('is kept when no engine was opened on it, and no second one beside it', async () => {
+it('a thread is kept if no engine was opened on it, and no second spare is kept', async () => {
   const own = new EngineWorkers(engineWorkerUrl);
   const [first, second] = [own.take(), own.take()];
   own.giveBack(first);
@@ -50,7 +52,7 @@ it('is kept when no engine was opened on it, and no second one beside it', async
   expect(second.threadId).toBe(-1);
 });
 
-it('that has broken before an engine was opened on it is replaced', async () => {
+it('a thread that failed before an engine was opened on it is replaced', async () => {
   const worker = workers.take();
   await worker.terminate();
   const engine = await openEngine({
@@ -62,7 +64,7 @@ it('that has broken before an engine was opened on it is replaced', async () => 
   await engine.close();
 });
 
-it('serves one volume after another, and shows nothing of the one before', async () => {
+it('a thread serves one volume after another, and exposes nothing of the previous one', async () => {
   const own = new EngineWorkers(engineWorkerUrl, 60_000);
   const worker = own.take();
   const run = async (engine: Engine, sql: string): Promise<unknown[]> => {
@@ -98,7 +100,7 @@ it('serves one volume after another, and shows nothing of the one before', async
   await own.close();
 });
 
-it('is ended with an engine that somebody still uses', async () => {
+it('a thread is terminated with an engine that is still in use', async () => {
   const own = new EngineWorkers(engineWorkerUrl);
   const worker = own.take();
   const engine = await openEngine({
@@ -114,7 +116,7 @@ it('is ended with an engine that somebody still uses', async () => {
   await own.close();
 });
 
-it('are given for long reads up to a limit, and to a volume without one in any case', async () => {
+it('threads for long reads are limited, but a volume that has none always gets one', async () => {
   const idle = new EngineWorkers(new URL('data:text/javascript,setInterval(() => {}, 1e6)'));
   const taken = Array.from({ length: 20 }, () => idle.takeReader(false));
   expect(taken.filter((worker) => worker !== null)).toHaveLength(16);

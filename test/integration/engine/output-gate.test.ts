@@ -1,6 +1,6 @@
 /**
- * What is given out, and when: held until VDL covers it, confirmed after it was computed, never after the
- * term is over.
+ * Tests when output is sent. It is held until VDL covers it, confirmed after it was computed, and never sent
+ * after the epoch has ended.
  */
 import { afterEach, describe, expect, it } from 'vitest';
 import type {
@@ -75,7 +75,7 @@ async function rows(
   });
 }
 
-/** Long enough for what must not happen. */
+/** Waits long enough for an unwanted event to show. */
 const settle = (ms = 40) => new Promise((resolve) => setTimeout(resolve, ms));
 
 describe('output', () => {
@@ -146,7 +146,7 @@ describe('output', () => {
     await Promise.all([strong.finished, zeroRow.finished]);
   });
 
-  it('that cannot be confirmed is never given out', async () => {
+  it('that cannot be confirmed is never sent', async () => {
     const { volume, connect } = await open();
     const a = await connect();
     await rows(a, 'CREATE TABLE t (x)');
@@ -193,7 +193,7 @@ describe('output', () => {
     ).rejects.toMatchObject({ code: 'BAD_REQUEST' });
   });
 
-  it('for a session whose token a newer writer gave out is refused as a deposed one does', async () => {
+  it('for a session whose token came from a newer writer is refused as by a deposed writer', async () => {
     const { volume, connect } = await open();
     const connection = await connect();
     volume.confirmation = Promise.reject(new TidemarkError('DEPOSED', 'a newer writer has the volume'));
@@ -235,7 +235,7 @@ describe('output', () => {
 });
 
 describe('a read that starts after a commit was acknowledged', () => {
-  it('sees it, however late the engine is told of VDL', async () => {
+  it('sees it, however late the engine learns the VDL', async () => {
     const { volume, connect } = await open();
     const [a, b] = [await connect(), await connect()];
     await rows(a, 'CREATE TABLE t (x)');
@@ -247,8 +247,8 @@ describe('a read that starts after a commit was acknowledged', () => {
   });
 });
 
-describe('the end of the term', () => {
-  it('ends everything under way, and everything after', async () => {
+describe('the end of the epoch', () => {
+  it('fails everything in flight, and everything after', async () => {
     const { volume, engine, connect } = await open();
     const [a, b, c] = [await connect(), await connect(), await connect()];
     await rows(a, 'CREATE TABLE t (x)');
@@ -258,7 +258,7 @@ describe('the end of the term', () => {
     const read = start(b, ENDLESS);
     await settle();
     volume.depose();
-    // What was handed over may have become durable all the same.
+    // The submitted write may still have become durable.
     await expect(write.finished).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
     await expect(read.finished).rejects.toMatchObject({ code: 'DEPOSED' });
     await expect(start(c, 'SELECT 1').finished).rejects.toMatchObject({ code: 'DEPOSED' });
@@ -267,7 +267,7 @@ describe('the end of the term', () => {
     await c.close();
   });
 
-  it('leaves known which connections had a transaction open', async () => {
+  it('still reports which connections had a transaction open', async () => {
     const { volume, connect } = await open();
     const [inside, outside] = [await connect(), await connect()];
     await rows(inside, 'BEGIN');
@@ -281,12 +281,12 @@ describe('the end of the term', () => {
     const insert = () =>
       stream.run({ steps: [stepOf('INSERT INTO t VALUES (1)')], onEvent: () => {}, consistency: STRONG });
     await expect(insert()).rejects.toMatchObject({ code: 'TRANSACTION_LOST' });
-    // Not on its own, on the next engine.
+    // The statement must not run on the next engine outside its transaction.
     await expect(insert()).rejects.toMatchObject({ code: 'TRANSACTION_LOST' });
     await outside.close();
   });
 
-  it('is noticed when the volume refuses an MTR for good', async () => {
+  it('is noticed when the volume refuses an MTR permanently', async () => {
     const volume = new MemoryVolume();
     const ended: TidemarkError[] = [];
     const engine = await openEngine({
@@ -342,7 +342,7 @@ describe('connections', () => {
     expect(await rows(a, 'SELECT 1')).toEqual([[1n]]);
   });
 
-  it('stop all that they still have to do when they close', async () => {
+  it('stop all their pending work when they close', async () => {
     const { connect } = await open();
     const a = await connect();
     const batches = [start(a, ENDLESS), start(a, ENDLESS), start(a, ENDLESS)];
@@ -350,14 +350,14 @@ describe('connections', () => {
     const outcomes = Promise.allSettled(batches.map(({ finished }) => finished));
     await a.close();
     await outcomes;
-    // One that heard of it before its connection did may say so.
+    // A batch that saw the interrupt before its connection did may report it.
     const output = batches.flatMap(({ events }) => events);
     for (const event of output) expect(event).toMatchObject({ error: { code: 'SQLITE_INTERRUPT' } });
-    // In the same slot.
+    // The new connection uses the same slot.
     expect(await rows(await connect(), 'SELECT 1')).toEqual([[1n]]);
   });
 
-  it('roll back and let the lock go when they close, even in the middle of a statement', async () => {
+  it('roll back and release the lock when they close, even in the middle of a statement', async () => {
     const { connect } = await open();
     const [a, b] = [await connect(), await connect()];
     await rows(a, 'CREATE TABLE t (x)');
@@ -382,7 +382,7 @@ describe('connections', () => {
     await connect();
   });
 
-  it('tell a script its error, and describe', async () => {
+  it("report a script's error, and describe statements", async () => {
     const { connect } = await open();
     const a = await connect();
     await a.runScript('CREATE TABLE t (x INTEGER); INSERT INTO t VALUES (1)', { consistency: 'strong' });

@@ -1,4 +1,4 @@
-/** Reads that take long go on in threads of their own, and are what they would have been. */
+/** Long reads continue in threads of their own, with the same results. */
 import type { Worker } from 'node:worker_threads';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { Engine, EngineConnection, BatchEvent, SqlValue } from '../../../compute-node/engine/api.ts';
@@ -9,7 +9,7 @@ import { engineWorkerUrl } from '../../support/engine-worker.ts';
 import { MemoryVolume } from '../../support/memory-volume.ts';
 
 const ENDLESS = 'WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n) SELECT count(*) FROM n';
-/** A tenth of a second and more. */
+/** This query takes at least a tenth of a second. */
 const LONG =
   'WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < 300000) SELECT count(*), (SELECT group_concat(v) FROM t) FROM n';
 
@@ -49,7 +49,7 @@ async function query(
 }
 
 describe('long reads', () => {
-  it('hold up nobody, and end when they are interrupted', async () => {
+  it('block no other client, and end when they are interrupted', async () => {
     const { engine, connect } = await open();
     const [a, b, c] = [await connect(), await connect(), await connect()];
     await query(c, 'CREATE TABLE t (v)');
@@ -100,7 +100,7 @@ describe('long reads', () => {
     expect(await query(a, LONG)).toEqual([[300_000n, 'new']]);
   });
 
-  it('know what their client would', async () => {
+  it("see their client's connection state", async () => {
     const { connect } = await open();
     const a = await connect();
     await query(a, 'CREATE TABLE t (id INTEGER PRIMARY KEY, v)');
@@ -112,7 +112,7 @@ describe('long reads', () => {
     expect(await query(a, LONG.replace('FROM t', 'FROM mine'))).toEqual([[300_000n, 'own']]);
   });
 
-  it('do not hold up short ones that came beside a write, once that is over', async () => {
+  it('do not block short reads that arrived during a write, once that write is over', async () => {
     const { connect } = await open(1);
     const [a, b, c] = [await connect(), await connect(), await connect()];
     await query(a, 'CREATE TABLE t (v)');
@@ -139,7 +139,7 @@ describe('long reads', () => {
     expect((await ended).map(({ status }) => status)).toEqual(['rejected', 'rejected', 'rejected']);
   });
 
-  it('end when they are interrupted while storage does not have yet what they read', async () => {
+  it('end when they are interrupted while storage does not yet have their data', async () => {
     const { volume, connect } = await open();
     const [a, b] = [await connect(), await connect()];
     await query(a, 'CREATE TABLE t (v)');
@@ -161,7 +161,7 @@ describe('long reads', () => {
     await writing;
   });
 
-  it('do not run ahead of a slow client, however many a program has', async () => {
+  it('do not run ahead of a slow client, however many a batch has', async () => {
     const { engine, connect } = await open();
     const a = await connect();
     await query(a, 'CREATE TABLE t (v)');

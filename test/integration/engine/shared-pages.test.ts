@@ -1,4 +1,4 @@
-/** Threads that read, fetch, write and evict the same pages are each given the version that is theirs, whole. */
+/** Threads that read, fetch, write and evict the same pages each get their own version, intact. */
 import { fileURLToPath } from 'node:url';
 import { Worker } from 'node:worker_threads';
 import { describe, expect, it } from 'vitest';
@@ -17,7 +17,7 @@ interface Reported {
 }
 
 describe('pages that threads share', () => {
-  it('are whole, and of the read point that they were asked for', async () => {
+  it('are intact, and belong to the requested read point', async () => {
     const { buffers } = SharedPages.create(SLOTS * PAGE_SIZE_BYTES);
     const vdl = new SharedArrayBuffer(4);
     const reported = await Promise.all(

@@ -1,4 +1,6 @@
-/** Whole database files in and out. What comes out is judged by the stock sqlite3 tool where there is one. */
+/**
+ * Tests imports and exports of database files. The stock sqlite3 tool checks the exports if it is installed.
+ */
 import { spawnSync } from 'node:child_process';
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -67,7 +69,7 @@ const FILL =
   'CREATE TABLE t (id INTEGER PRIMARY KEY, v TEXT); CREATE INDEX tv ON t(v); INSERT INTO t SELECT value, hex(randomblob(100)) FROM generate_series(1, 5000);';
 const SUMMARY = 'SELECT count(*), sum(id), max(v), group_concat(substr(v, 1, 2)) FROM t WHERE id % 50 = 0';
 
-/** The file becomes shorter as soon as the import's first MTR is handed over. */
+/** Truncates the file as soon as the import's first MTR is submitted. */
 function failHalfWay(volume: MemoryVolume, path: string): { submitted(): number } {
   const before = volume.mtrs.length;
   const submit = volume.submit.bind(volume);
@@ -116,7 +118,7 @@ describe('export', () => {
 });
 
 describe.runIf(hasStockSqlite)('import', () => {
-  it('takes a file over page by page, and gives it back', async () => {
+  it('imports a file page by page, and exports it again', async () => {
     const path = stockFile('a.sqlite', FILL);
     const { engine, connection, volume } = await open();
     const progress: TransferProgress[] = [];
@@ -164,7 +166,7 @@ describe.runIf(hasStockSqlite)('import', () => {
     await rows(connection, 'DROP TABLE a');
     failHalfWay(volume, path);
     await expect(importFile(engine, path)).rejects.toMatchObject({ code: 'IO_ERROR' });
-    // Anew, with nothing in any cache.
+    // The engine is reopened with empty caches.
     await engine.close();
     const again = await open(volume);
     await rows(again.connection, 'CREATE TABLE mine (x)');
@@ -176,7 +178,7 @@ describe.runIf(hasStockSqlite)('import', () => {
   it('holds writers off, and every connection sees the new database after', async () => {
     const path = stockFile('a.sqlite', FILL);
     const { engine, connection, volume } = await open();
-    // The same schema cookie and change counter as the file's, by chance or not.
+    // The volume may have the same schema cookie and change counter as the file.
     await rows(connection, 'CREATE TABLE old (x)');
     await rows(connection, 'CREATE INDEX oldx ON old(x)');
     await rows(connection, 'INSERT INTO old VALUES (zeroblob(100000))');
@@ -205,7 +207,7 @@ describe.runIf(hasStockSqlite)('import', () => {
     const { engine, connection } = await open();
     await rows(connection, 'PRAGMA user_version = 5');
     expect(await rows(connection, 'PRAGMA user_version')).toEqual([[5n]]);
-    // One page, one transaction: change counter, size and free list are those of the volume.
+    // With one page and one transaction, the file's change counter, size and free list equal the volume's.
     await importFile(engine, stockFile('one.sqlite', 'PRAGMA user_version = 7'));
     expect(await rows(connection, 'PRAGMA user_version')).toEqual([[7n]]);
   });
@@ -215,11 +217,11 @@ describe.runIf(hasStockSqlite)('import', () => {
     const { engine, connection } = await open();
     await rows(connection, 'CREATE TABLE t (x)');
     await expect(importFile(engine, path)).rejects.toMatchObject({ code: 'NOT_EMPTY' });
-    // And lets the lock go.
+    // The refused import releases the lock.
     await rows(connection, 'INSERT INTO t VALUES (1)');
   });
 
-  it('refuses a second import from the first moment on, and takes writes after the first', async () => {
+  it('refuses a second import from the start, and accepts writes after the first', async () => {
     const path = stockFile('a.sqlite', FILL);
     const { engine, connection } = await open();
     const source = await openImport({ path, name: 'a.sqlite' }, engineWorkerUrl);
@@ -242,8 +244,8 @@ describe.runIf(hasStockSqlite)('import', () => {
     await importing;
   });
 
-  it('is never said to have failed once page 1 is on its way', async () => {
-    // With its last MTR more pages than may be under way.
+  it('is never reported as failed once page 1 is in flight', async () => {
+    // Including its last MTR, the file has more pages than may be in flight.
     const path = stockFile('large.sqlite', 'CREATE TABLE t (x); INSERT INTO t VALUES (zeroblob(17000000))');
     const { engine, volume } = await open();
     volume.hold();
@@ -269,7 +271,7 @@ describe.runIf(hasStockSqlite)('import', () => {
     await importing;
   });
 
-  it('brings other page sizes, reserved bytes and write-ahead-log mode to ours', async () => {
+  it('converts other page sizes, reserved bytes and write-ahead-log mode', async () => {
     const files = [
       stockFile('small.sqlite', 'PRAGMA page_size = 512', FILL),
       stockFile('large.sqlite', 'PRAGMA page_size = 65536', FILL),
