@@ -111,6 +111,9 @@ async function joinCluster(
   shared: SharedDirectory | null,
   tls: Tls | null,
 ): Promise<ClientNode> {
+  // Most programs declare no models, so they do not load that code.
+  const modelCode = config.models === undefined ? null : await import('../compute-node/models/models.ts');
+  const models = await modelCode?.openModels(config.models, config.logger ?? silentLogger);
   const listener = await listenForPeers(nodes[0]?.address ?? '', tls);
   const warning = plainWarning(new URL(listener.url).hostname, tls);
   if (warning !== null) config.logger?.log('warn', warning);
@@ -128,6 +131,7 @@ async function joinCluster(
     pgPages: DEFAULT_PG_PAGES,
     windowMs: DEFAULT_WINDOW_MS,
     backup: config.backup && { ...config.backup, keySource: keySourceIn(process.env) },
+    models,
     // The storage nodes of a shared directory all start together, with this release.
     isLevelRaised: shared !== null,
     logger: config.logger ?? silentLogger,

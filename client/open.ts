@@ -10,7 +10,7 @@ import type { Client } from './types.ts';
 export { LibsqlBatchError, LibsqlError } from './errors.ts';
 export { concurrentTransaction, isConflict, retryOnConflict } from './retry.ts';
 export type { ConcurrentOptions, RetryOptions } from './retry.ts';
-export type { OpenBackup, OpenConfig, OpenTls, StorageNodeAddress } from './config.ts';
+export type { OpenBackup, OpenConfig, OpenModel, OpenTls, StorageNodeAddress } from './config.ts';
 export type {
   ChangeEvent,
   ChangeRow,

@@ -6,6 +6,7 @@ import type { StorageNodeClient } from '../src/messages/transport.ts';
 import type { ClusterNode } from '../src/register/values.ts';
 import type { BackupConfig } from './backup/config.ts';
 import type { EngineLimits } from './engine/api.ts';
+import type { ModelProvider } from './engine/model-calls.ts';
 import type { Dial } from './peers/links.ts';
 
 export interface ComputeNodeOptions {
@@ -47,5 +48,7 @@ export interface ComputeNodeOptions {
   readonly isLevelRaised?: boolean;
   /** Backups are disabled if this is absent. */
   readonly backup?: BackupConfig;
+  /** The models that SQL can call. Absent if none is declared. */
+  readonly models?: ModelProvider | undefined;
   readonly logger: Logger;
 }

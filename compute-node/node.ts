@@ -174,6 +174,7 @@ export class ComputeNode {
       limits: options.engineLimits,
       settings: directory.settings,
       level: directory.level,
+      models: options.models,
     });
     const secret = (): Promise<string> => this.#clusterSecret();
     const { tls = null } = options;

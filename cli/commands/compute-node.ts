@@ -13,6 +13,7 @@ import type { CliContext } from '../terminal/context.ts';
 import { AUTH_SETTINGS } from '../process/auth-settings.ts';
 import { BACKUP_SETTINGS, backupConfigOf } from '../process/backup-settings.ts';
 import { LOG_SETTINGS, loggerOf } from '../process/log-settings.ts';
+import { MODEL_SETTINGS } from '../process/model-settings.ts';
 import { serve } from '../process/serve.ts';
 import {
   addFlags,
@@ -191,6 +192,7 @@ const SETTINGS = {
     help: 'raise the cluster level automatically, as `tidemark upgrade` does; default no',
     parse: yesOrNo(),
   },
+  ...MODEL_SETTINGS,
   ...BACKUP_SETTINGS,
   ...LOG_SETTINGS,
 } as const;

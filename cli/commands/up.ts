@@ -13,6 +13,7 @@ import { type EncryptionSettings, keySourceIn } from '../../src/adapters/encrypt
 import { ENCRYPTION_SETTINGS, encryptionVariables } from '../process/encryption-settings.ts';
 import { AUTH_SETTINGS, authVariables, checkAuthSettings } from '../process/auth-settings.ts';
 import { BACKUP_SETTINGS } from '../process/backup-settings.ts';
+import { MODEL_SETTINGS } from '../process/model-settings.ts';
 import { addSharedFlags, resolveSharedSettings, wholeNumber } from '../process/settings.ts';
 import { ClusterNotices } from '../reports/cluster-notices.ts';
 import { unusedKeyWarning } from '../reports/encryption-report.ts';
@@ -75,6 +76,7 @@ export function addUpCommand(program: Command, context: CliContext): void {
     .option('--sql', 'open the SQL shell');
   addSharedFlags(command, AUTH_SETTINGS);
   addSharedFlags(command, SHARED_SETTINGS);
+  addSharedFlags(command, MODEL_SETTINGS);
   addShellOptions(command).action((flags: UpFlags) => up(flags, context));
 }
 
@@ -105,6 +107,10 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
   for (const warning of [plainWarning(flags.host, tls), await checkAuthSettings(auth)]) {
     if (warning !== null) context.stderr.write(`${context.errorStyle.yellow(`Warning: ${warning}`)}\n`);
   }
+  const { models = '' } = resolveSharedSettings(MODEL_SETTINGS, flags, context.env);
+  // Report a wrong declaration before any node starts.
+  if (models !== '')
+    await (await import('../../compute-node/models/declarations.ts')).loadDeclarations(models);
   const directory =
     flags.ephemeral === true
       ? mkdtempSync(join(tmpdir(), 'tidemark-'))
@@ -138,6 +144,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
             ...tlsVariables(tlsSettings),
             ...authVariables(auth),
             TIDEMARK_BACKUP: backup,
+            TIDEMARK_MODELS: models,
           },
           onEvent: (event) => reporter.onEvent(event),
         },

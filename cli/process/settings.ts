@@ -120,7 +120,7 @@ export function resolveSettings<D extends Definitions>(
     const [source, value] = sources.find(([, given]) => given !== undefined) ?? [];
     if (source === undefined || value === undefined) continue;
     try {
-      settings[name] = definition.parse(String(value));
+      settings[name] = definition.parse(textOf(value));
     } catch (cause) {
       if (!(cause instanceof TidemarkError)) throw cause;
       const details = cause.nextStep === undefined ? { cause } : { cause, nextStep: cause.nextStep };
@@ -128,6 +128,11 @@ export function resolveSettings<D extends Definitions>(
     }
   }
   return settings as Settings<D>;
+}
+
+/** Returns a value as a flag would give it. An object in the JSON file becomes JSON text. */
+function textOf(value: unknown): string {
+  return typeof value === 'object' && !Array.isArray(value) ? JSON.stringify(value) : String(value);
 }
 
 export function required<T>(value: T | undefined, definition: SettingDefinition<unknown>): T {
@@ -143,9 +148,9 @@ function readConfig(path: string, definitions: Definitions): Readonly<Record<str
     parsed = JSON.parse(readWholeText(path));
   } catch (cause) {
     if (cause instanceof TidemarkError) throw cause;
-    const why = cause instanceof Error ? cause.message : String(cause);
+    // The parser's message may quote the text around the error, which can be a key or a token.
+    const why = (cause instanceof Error ? cause.message : String(cause)).replace(/, (?:\.\.\.)?".*/s, '');
     throw new TidemarkError('BAD_REQUEST', `cannot read the configuration file ${path}: ${why}`, {
-      cause,
       nextStep: 'The file must contain a JSON object of settings.',
     });
   }

@@ -57,6 +57,8 @@ export class BatchRun {
   #isBeingTaken = false;
   #isOver = false;
   #hasCommitted = false;
+  /** Aborts the model requests that the batch is waiting for. */
+  #modelCall: AbortController | null = null;
   #failure: { readonly error: unknown } | null = null;
 
   constructor(options: BatchRunOptions) {
@@ -67,8 +69,9 @@ export class BatchRun {
     });
   }
 
-  /** What the queued output is waiting for, or null if there is none. */
-  get waitsFor(): 'client' | 'quorum' | null {
+  /** What the batch or its queued output is waiting for, or null. */
+  get waitsFor(): 'client' | 'quorum' | 'model' | null {
+    if (this.#modelCall !== null) return 'model';
     if (this.#pieces.length === 0) return null;
     return this.#isBeingTaken ? 'client' : 'quorum';
   }
@@ -77,6 +80,16 @@ export class BatchRun {
   committed(redoBytes = 0): void {
     this.#hasCommitted = true;
     this.#options.use?.committed(redoBytes);
+  }
+
+  /** Runs model requests for the batch. Their signal aborts if the batch ends first. */
+  async awaitModels<T>(call: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    this.#modelCall = new AbortController();
+    try {
+      return await call(this.#modelCall.signal);
+    } finally {
+      this.#modelCall = null;
+    }
   }
 
   /** Queues output. Pieces posted together share `confirm`, which starts after all of them were computed. */
@@ -104,6 +117,7 @@ export class BatchRun {
   abandon(error: TidemarkError): void {
     if (this.#isOver) return;
     this.#isOver = true;
+    this.#modelCall?.abort();
     this.#rejectWith(this.#failure?.error ?? error);
   }
 
@@ -165,6 +179,7 @@ export class BatchRun {
   #end(seenLsn: Lsn, done: BatchDone): void {
     if (this.#isOver) return;
     this.#isOver = true;
+    this.#modelCall?.abort();
     this.#options.onDone(done);
     if (this.#failure !== null) this.#rejectWith(this.#failure.error);
     else this.#resolve({ lsn: toLsn(Math.min(seenLsn, this.#options.volume.vdl)), done });

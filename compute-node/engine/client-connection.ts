@@ -16,6 +16,7 @@ import {
   type StatementDescription,
   type Step,
 } from './api.ts';
+import type { ModelProvider, ModelRequest } from './model-calls.ts';
 import { interrupted } from './outcome.ts';
 import { type FinishedRun, type OutputMessage, BatchRun } from './batch-run.ts';
 import type { RunningBatches } from './running-batches.ts';
@@ -153,6 +154,12 @@ export class ClientConnection implements MergeConnection {
   /** Accepts a batch's output. `credit` is given if the output comes from a reader thread. */
   onOutput(message: OutputMessage, confirm: () => Promise<void>, credit?: (bytes: number) => void): void {
     this.#runs.get(message.run)?.accept(message, confirm, credit);
+  }
+
+  async onModelRequest(run: number, request: ModelRequest, models: ModelProvider): Promise<void> {
+    const response = await this.#runs.get(run)?.awaitModels((signal) => models.call(request, signal));
+    if (response !== undefined)
+      this.#link.send({ kind: 'model-response', connection: this.id, run, response });
   }
 
   onTransactionLost(): void {

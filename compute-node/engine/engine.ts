@@ -32,6 +32,7 @@ import { EngineThread } from './engine-thread.ts';
 import { startEngineWorker } from './engine-workers.ts';
 import { exportPages } from './export-database.ts';
 import { processMemoryBudget } from './wasm/memory-budget.ts';
+import type { ModelProvider } from './model-calls.ts';
 import { closedError, MtrIntake } from './mtr-intake.ts';
 import { ReaderPool } from './reader-pool.ts';
 import { RunningBatches } from './running-batches.ts';
@@ -60,6 +61,8 @@ export interface OpenEngineOptions {
   readonly enforcesForeignKeys?: boolean;
   /** The cluster's level, which decides what a schema may use. The highest if absent. */
   readonly level?: Pick<ProcessLevel, 'inForce' | 'onRisen'>;
+  /** The models that clients' statements can call. Absent if none is declared. */
+  readonly models?: ModelProvider | undefined;
   /** Receives metrics for every statement. If absent, none are collected. */
   readonly meter?: StatementMeter;
   /**
@@ -230,12 +233,14 @@ class VolumeEngine implements Engine {
       isInternal && meter !== undefined ? { ...this.#link, meter: internalMeter(meter) } : this.#link;
     const connection = new ClientConnection(link, this.#lastConnection, slot);
     this.#connections.set(connection.id, connection);
+    const models = isInternal ? undefined : this.#options.models?.accessFor(this.#volume.name, role);
     this.#send({
       kind: 'connect',
       connection: connection.id,
       slot,
       readonly: readonly || role === 'read' || this.#options.readonlyReason !== undefined,
       role: sqlRoleOf(role),
+      ...(models === undefined ? null : { models }),
     });
     return connection;
   }
@@ -425,6 +430,12 @@ class VolumeEngine implements Engine {
       case 'offload':
         this.#offload(message.read);
         return;
+      case 'model-request': {
+        const { models } = this.#options;
+        const connection = this.#connections.get(message.connection);
+        if (models !== undefined) void connection?.onModelRequest(message.run, message.request, models);
+        return;
+      }
       case 'has-time':
         this.#readers.giveBack();
         return;

@@ -61,7 +61,12 @@ function goesAsItIs(message: Message): boolean {
       return isLargeSource(message.source);
     case 'read':
     case 'offload':
-      return isLargeStatement(message.read.statement);
+      return message.read.pass !== undefined || isLargeStatement(message.read.statement);
+    case 'read-ended':
+      return message.needs != null;
+    case 'model-request':
+    case 'model-response':
+      return true;
     default:
       return false;
   }

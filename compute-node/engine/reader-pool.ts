@@ -34,7 +34,7 @@ interface ReaderPoolOptions {
 
 const INTERRUPTED = { code: 'SQLITE_INTERRUPT', message: 'interrupted' } as const;
 
-type Ended = Pick<ReadEnded, 'outcome' | 'tookMs'>;
+type Ended = Pick<ReadEnded, 'outcome' | 'tookMs' | 'needs'>;
 
 interface Job {
   readonly read: OffloadedRead;

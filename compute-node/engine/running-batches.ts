@@ -18,8 +18,11 @@ export interface RunningStatement {
   /** The volume, as NAME or NAME@WHEN. */
   readonly volume: string;
   readonly ageMs: number;
-  /** `client` while results are unconsumed, `quorum` while storage nodes lag, null if running or unknown. */
-  readonly waitsFor: 'client' | 'quorum' | null;
+  /**
+   * `client` while results are unconsumed, `quorum` while storage nodes lag, `model` while a model responds,
+   * and null if running or unknown.
+   */
+  readonly waitsFor: 'client' | 'quorum' | 'model' | null;
   /** The SQL as sent, truncated, with a batch's statements joined. Parameter values are not shown. */
   readonly sql: string;
 }

@@ -23,6 +23,7 @@ import type {
 } from './api.ts';
 import type { ClientMemory } from './client-memory.ts';
 import type { Patches } from './database-file/patches.ts';
+import type { ModelAccess, ModelRequest, ModelResponse, PassNeeds, PassSetup } from './model-calls.ts';
 import type { SharedPagesBuffers } from './shared-pages.ts';
 import type { SharedBuffers } from './shared-state.ts';
 import type { SqliteModule } from './wasm/sqlite-module.ts';
@@ -136,6 +137,8 @@ export interface OffloadedRead {
   readonly timeLeftMs: number | null;
   /** True if the read is known to be long; false if it moved only because the writer thread was busy. */
   readonly isLong: boolean;
+  /** Present if the statement may call a model. */
+  readonly pass?: PassSetup;
 }
 
 /** With 'refused' (a reader cannot run it) and 'returned' (the writer thread takes it back), nothing ran. */
@@ -148,6 +151,8 @@ export interface ReadEnded {
   readonly outcome: ReadOutcome;
   /** The statement's own run time, or null if it never started. */
   readonly tookMs: number | null;
+  /** Set if the read lacked model results. It has then sent no output, and must run again. */
+  readonly needs?: PassNeeds | null;
 }
 
 /** The limit on a batch's posted but undelivered output. Above it, the batch waits for its client. */
@@ -161,6 +166,8 @@ export type ToWorker =
       readonly slot: number;
       readonly readonly: boolean;
       readonly role: SqlRole;
+      /** Absent if no model is declared or the connection is not a client's. */
+      readonly models?: readonly ModelAccess[];
     }
   | {
       readonly kind: 'run';
@@ -175,6 +182,12 @@ export type ToWorker =
   | { readonly kind: 'cancel'; readonly connection: number; readonly run: number }
   /** Reports that `bytes` of the batch's output were delivered. */
   | { readonly kind: 'credit'; readonly connection: number; readonly run: number; readonly bytes: number }
+  | {
+      readonly kind: 'model-response';
+      readonly connection: number;
+      readonly run: number;
+      readonly response: ModelResponse;
+    }
   /** Starts a read in a reader thread. */
   | { readonly kind: 'read'; readonly read: OffloadedRead }
   /** Reports the end of an offloaded read to the writer thread. */
@@ -252,6 +265,13 @@ export type FromWorker =
     }
   /** Requests that a reader thread run this read and send its output. The batch waits until it ends. */
   | { readonly kind: 'offload'; readonly read: OffloadedRead }
+  /** Requests model results. The batch holds no lock, and waits for a `model-response`. */
+  | {
+      readonly kind: 'model-request';
+      readonly connection: number;
+      readonly run: number;
+      readonly request: ModelRequest;
+    }
   /** The long statement has ended, so reads that were offloaded only because of it may come back. */
   | { readonly kind: 'has-time' }
   /** A reader thread sends this after a read's last output. */

@@ -27,6 +27,7 @@ import type { StorageProbe } from '../monitoring/storage-probe.ts';
 import { awaitStorage } from './await-storage.ts';
 import { DEFAULT_SESSION_LIMITS } from '../session/limits.ts';
 import { idleTimers } from '../session/idle-timers.ts';
+import { openModels } from '../models/models.ts';
 import { Sessions } from '../session/sessions.ts';
 import { PeerServer } from './peer-server.ts';
 import { dialBy } from './peers/dial.ts';
@@ -86,6 +87,8 @@ export interface ComputeNodeConfig extends ExpectedClaims {
   readonly autoUpgrade?: boolean;
   /** Backups are disabled if this is absent. */
   readonly backup?: BackupConfig;
+  /** The declarations of the models that SQL can call: the path of a JSON file, or JSON text. */
+  readonly models?: string;
   readonly logger: Logger;
 }
 
@@ -104,7 +107,7 @@ const DEFAULT_AUDIT_LOG_BYTES = 64 * MIB;
 const DEFAULT_IDLE_CLOSE_MS = 5 * 60_000;
 
 export function engineLimits(
-  config: Partial<Omit<ComputeNodeConfig, 'nodes' | 'tls' | 'backup'>>,
+  config: Partial<Omit<ComputeNodeConfig, 'nodes' | 'tls' | 'backup' | 'models'>>,
 ): EngineLimits {
   const maxTransactionBytes = config.maxTransactionBytes ?? 256 * MIB;
   return {
@@ -130,6 +133,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
   const { logger, tls = null } = config;
   warnIfPlain(config);
   requireKeysForClaims(config);
+  const models = await openModels(config.models, logger);
   const startedMs = performance.now();
   let node: ComputeNode | null = null;
   let probe: StorageProbe | null = null;
@@ -214,6 +218,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       ...(config.idleCloseMs === 0 ? {} : { idleCloseMs: config.idleCloseMs ?? DEFAULT_IDLE_CLOSE_MS }),
       ...(config.slowStatementMs ? { slowStatementMs: config.slowStatementMs } : {}),
       backup: config.backup,
+      models,
       isLevelRaised: config.autoUpgrade === true,
       logger,
     });

@@ -7,6 +7,7 @@ import type { VolumeDirectory } from '../cluster/io/directory.ts';
 import type { Engine, EngineLimits } from '../engine/api.ts';
 import { type OpenEngineOptions, openEngine } from '../engine/engine.ts';
 import { EngineWorkers } from '../engine/engine-workers.ts';
+import type { ModelProvider } from '../engine/model-calls.ts';
 import type { StatementMeter } from '../engine/statement-use.ts';
 import type { ReplicaLog } from '../log/replica/io/replica-log.ts';
 import { READONLY_REASON } from '../log/read/io/past-log.ts';
@@ -31,6 +32,7 @@ export interface SqlEnginesOptions {
   readonly limits: EngineLimits;
   readonly settings: VolumeDirectory['settings'];
   readonly level: VolumeDirectory['level'];
+  readonly models?: ModelProvider | undefined;
   /** Returns the statement meter of a volume or point in time. If absent, statements are not measured. */
   readonly meterOf?: (volume: string) => StatementMeter;
 }
@@ -110,6 +112,7 @@ export class SqlEngines implements Engines {
       ...(meterOf === undefined ? {} : { meter: meterOf(options.volume.name) }),
       workerUrl: this.#options.workerUrl,
       level: this.#options.level,
+      models: this.#options.models,
       takeReader: (isFirst) => this.#workers.takeReader(isFirst),
       onWorkerFree: (free) => this.#workers.retire(free),
     });

@@ -2,6 +2,7 @@
  * Opens, closes and backtracks the volumes and points in time on this compute node. A volume is taken over on
  * first use. Each has a log and an SQL engine.
  */
+import type { Role } from '../../src/access/roles.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
 import type { Crc32 } from '../../src/base/crc32.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -196,7 +197,7 @@ export class OpenVolumes {
   async openReplica(
     name: string,
     follow: () => Promise<ReplicaLog>,
-  ): Promise<{ readonly log: ReplicaLog; readonly connect: () => Promise<EngineConnection> }> {
+  ): Promise<{ readonly log: ReplicaLog; readonly connect: (role: Role) => Promise<EngineConnection> }> {
     const { past, release } = await this.#registry.holdPast(replicaKey(name), async (onEnded) => {
       const log = await follow();
       const onReplicaEnd = (reason: Error): void =>
@@ -209,7 +210,7 @@ export class OpenVolumes {
       }
     });
     release();
-    return { log: past.log as ReplicaLog, connect: () => past.engine.connect({ readonly: true }) };
+    return { log: past.log as ReplicaLog, connect: (role) => past.engine.connect({ readonly: true, role }) };
   }
 
   /** Closes the volume on this node. Its connections fail with `reason`. */

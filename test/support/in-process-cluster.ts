@@ -18,6 +18,7 @@ import { nodeTimers } from '../../src/adapters/timers.ts';
 import type { StorageNodeClient } from '../../src/messages/transport.ts';
 import type { SqlValue } from '../../compute-node/engine/api.ts';
 import { ComputeNode } from '../../compute-node/node.ts';
+import type { ComputeNodeOptions } from '../../compute-node/node-options.ts';
 import { createLogger } from '../../src/adapters/logger.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { MIB } from '../../src/base/limits.ts';
@@ -85,7 +86,11 @@ export class InProcessCluster {
     await rm(join(this.#folder, nodeId), { recursive: true });
   }
 
-  async openCompute(computeId: string, ownLogger = logger): Promise<ComputeNode> {
+  async openCompute(
+    computeId: string,
+    ownLogger = logger,
+    options: Partial<ComputeNodeOptions> = {},
+  ): Promise<ComputeNode> {
     const node = await ComputeNode.open({
       computeId,
       advertiseUrl: `http://127.0.0.1:1/${computeId}`,
@@ -97,6 +102,7 @@ export class InProcessCluster {
       pgPages: this.#pgPages,
       windowMs: 3_600_000,
       logger: ownLogger,
+      ...options,
     });
     this.#compute.add(node);
     return node;

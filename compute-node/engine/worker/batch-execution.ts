@@ -21,12 +21,16 @@ import {
   type StatementDescription,
   type Step,
 } from '../api.ts';
+import type { ModelResponse } from '../model-calls.ts';
 import type { OffloadedRead, BatchSource, ReadOutcome } from '../worker-messages.ts';
 import { needsLockForScript } from './concurrent/lock-rules.ts';
 import { holds, type StepOutcome } from './conditions.ts';
 import type { Connection, ReadSource } from './connection.ts';
 import { beginsForLibrary, endsLater, isLoneBegin } from './library-transactions.ts';
 import { isAnsweredAsLost, isRequested, loseTransaction, lossBy } from './lost-transactions.ts';
+import { modelPassesOf } from './model-host.ts';
+import { ModelFunctions } from './models/functions.ts';
+import type { ModelPasses } from './models/passes.ts';
 import { type OffloadEnvironment, type Offloading, offload } from './offloading.ts';
 import { Output } from './output.ts';
 import { ReadClock } from './read-clock.ts';
@@ -51,11 +55,14 @@ export class BatchExecution {
   readonly run: number;
   readonly output: Output;
   isCancelled = false;
+  modelResponse: ModelResponse | null = null;
   readonly #env: BatchEnvironment;
   readonly #connection: Connection;
   readonly #source: BatchSource | ReadSource;
   readonly #timeSlice: TimeSlice;
   readonly #statements: StatementExecution;
+  /** Null unless the batch may call a model. */
+  readonly #passes: ModelPasses<Wait, Wake> | null;
 
   constructor(env: BatchEnvironment, connection: Connection, run: number, source: BatchSource | ReadSource) {
     this.#env = env;
@@ -66,6 +73,7 @@ export class BatchExecution {
     this.#timeSlice = new TimeSlice(env, connection);
     const isEnded = (step: number): boolean => source.kind === 'steps' && endsLater(source.steps, step);
     this.#statements = new StatementExecution(env, connection, this.#timeSlice, this.output, isEnded);
+    this.#passes = modelPassesOf(env, connection, this, source, this.#timeSlice);
   }
 
   *work(): Work {
@@ -83,7 +91,7 @@ export class BatchExecution {
           yield* this.#steps(source.steps);
           break;
         case 'script':
-          yield* this.#script(source.sql);
+          yield* this.#passes?.script(source.sql, (rest) => this.#script(rest)) ?? this.#script(source.sql);
           break;
         case 'describe':
           description = this.#describe(source.sql);
@@ -128,7 +136,12 @@ export class BatchExecution {
     let hasBegun = false;
     // In the batch that began the transaction, the steps' own conditions decide what runs after its rollback.
     let lostAfterBatch: SqlFailure | null = null;
-    for (let i = 0; i < steps.length; i += 1) {
+    for (let i = 0; ; i += 1) {
+      if (this.#passes !== null) {
+        i = yield* this.#passes.afterStep(i, i === steps.length);
+        outcomes.length = i;
+      }
+      if (i === steps.length) break;
       const { statement, condition } = steps[i] as Step;
       yield* this.#postFullPiece();
       if (condition !== null && !holds(condition, outcomes, () => this.#isAutocommitFor(statement.sql))) {
@@ -151,6 +164,7 @@ export class BatchExecution {
         outcomes.push('error');
         if (this.#statements.meter === null) this.#noteSchemaSeen();
         const failed = asSqlFailure(thrown);
+        this.#passes?.noteError(failed.error);
         const lost = lossBy(connection, kindOf(statement.sql), failed);
         if (!hasBegun || !isRequested(failed)) connection.lost ??= lost;
         else if (lost !== null && !endsLater(steps, i)) lostAfterBatch = lost;
@@ -192,7 +206,7 @@ export class BatchExecution {
   *#step(index: number, statement: Statement): Generator<Wait, boolean, Wake> {
     const { sql } = statement;
     this.#statements.meter = null;
-    this.#env.countStatement();
+    if (this.#passes?.isRepeating !== true) this.#env.countStatement();
     this.#refuseStopped(sql);
     if (isAnsweredAsLost(this.#connection, sql)) {
       this.output.event({ kind: 'step-begin', step: index, columns: [] });
@@ -205,7 +219,10 @@ export class BatchExecution {
       yield* this.#statements.runConcurrently(index, statement, this.#handle(), transcript);
       return true;
     }
-    const { offloading } = this.#env;
+    this.#passes?.beforeStep(index, () => this.#handle());
+    const mustStay = this.#passes?.isInTransaction === true;
+    if (mustStay) yield* this.#timeSlice.untilFree();
+    const offloading = mustStay ? null : this.#env.offloading;
     const isOthersTurn = this.#env.isNested();
     if (isOthersTurn && !looksLikeRead(sql) && !isTransactionKeyword(sql)) yield* this.#timeSlice.untilFree();
     const handle = this.#handle();
@@ -246,7 +263,16 @@ export class BatchExecution {
     this.#connection.endTranscript();
     if (!this.output.isEmpty) this.output.post(handle.shownLsn, null);
     const read = { run: this.run, step, statement, isLong };
-    const outcome = yield* offload(this.#env, offloading, this.#connection, handle, this.#timeSlice, read);
+    const pass = this.#passes?.pass ?? null;
+    const outcome = yield* offload(
+      this.#env,
+      offloading,
+      this.#connection,
+      handle,
+      this.#timeSlice,
+      read,
+      pass,
+    );
     if (outcome === 'refused') {
       yield* this.#timeSlice.untilFree();
       yield* this.#statements.run(step, statement, handle, false);
@@ -258,12 +284,13 @@ export class BatchExecution {
   }
 
   /** Runs, in a reader thread, a read that the writer thread has offloaded. */
-  *#read({ connection, run, step, statement }: OffloadedRead): Work {
+  *#read({ connection, run, step, statement, pass }: OffloadedRead): Work {
     const clock = new ReadClock(this.#env);
     let outcome: ReadOutcome = 'ok';
     try {
       this.#refuseStopped(statement.sql);
       const handle = this.#handle();
+      if (pass !== undefined) this.#passes?.beginOffloaded(pass, handle);
       if (handle.isPlainQuery(statement.sql)) yield* this.#statements.run(step, statement, handle, false);
       else outcome = 'refused';
     } catch (thrown) {
@@ -271,11 +298,13 @@ export class BatchExecution {
       this.#serializeError(step, thrown);
     }
     this.#afterStatement();
+    const needs = this.#passes?.endOffloaded() ?? null;
     if (!this.output.isEmpty) this.output.post(this.#connection.shownLsn, null);
-    this.#env.post({ kind: 'read-ended', connection, run, outcome, tookMs: clock.ms });
+    this.#env.post({ kind: 'read-ended', connection, run, outcome, tookMs: clock.ms, needs });
   }
 
   *#script(sql: string): Work {
+    yield* this.#timeSlice.untilFree();
     const connection = this.#connection;
     const statements = this.#statements;
     let isAnswered = isAnsweredAsLost(connection, sql);
@@ -283,29 +312,34 @@ export class BatchExecution {
     statements.meter ??= new UseMeter(handle.file.taken);
     const self = this;
     if (handle.file.isPrivate && needsLockForScript(sql, handle)) yield* statements.takeLock(handle);
-    yield* handle.script(sql, function* (statement: PreparedStatement, isLast: () => boolean): Work {
-      self.#env.countStatement();
-      if (isAnswered) {
-        isAnswered = false;
-        return;
-      }
-      try {
-        // The transaction's time may have run out after the previous statement.
-        if (connection.lost !== null) throw connection.lost;
-        self.#refuseStopped('');
-        yield* statements.runInScript(handle, statement, isLast);
-      } catch (thrown) {
-        connection.lost ??= lossBy(connection, statement.kind, asSqlFailure(thrown));
-        throw thrown;
-      } finally {
-        self.output.touch();
-        // Reset before `#afterStatement` checks the locks, because an active statement still holds its own.
-        statement.reset();
-        self.#afterStatement();
-        statements.setReadMode(handle, false);
-      }
-      if (self.#timeSlice.isSliceOver) yield* self.#timeSlice.yieldTurn();
-    });
+    yield* handle.script(
+      sql,
+      function* (statement: PreparedStatement, isLast: () => boolean, offset: number): Work {
+        if (self.#passes?.isRepeating !== true) self.#env.countStatement();
+        if (isAnswered) {
+          isAnswered = false;
+          return;
+        }
+        try {
+          // The transaction's time may have run out after the previous statement.
+          if (connection.lost !== null) throw connection.lost;
+          self.#refuseStopped('');
+          self.#passes?.beforeScriptStatement(statement.sql, offset, handle);
+          yield* statements.runInScript(handle, statement, isLast);
+        } catch (thrown) {
+          connection.lost ??= lossBy(connection, statement.kind, asSqlFailure(thrown));
+          throw thrown;
+        } finally {
+          self.output.touch();
+          // Reset before `#afterStatement` checks the locks, because an active statement still holds its own.
+          statement.reset();
+          self.#afterStatement();
+          statements.setReadMode(handle, false);
+        }
+        self.#passes?.afterScriptStatement();
+        if (self.#timeSlice.isSliceOver) yield* self.#timeSlice.yieldTurn();
+      },
+    );
   }
 
   /** Records that the client has received a description, or the error of a statement that never ran. */
@@ -362,6 +396,7 @@ export class BatchExecution {
   #handle(): SqlHandle {
     const { isSuspended } = this.#connection;
     const handle = this.#connection.handle();
+    if (this.#connection.models !== null) ModelFunctions.on(handle);
     if (isSuspended) this.#statements.resume(handle);
     this.#statements.setReadMode(handle, false);
     return handle;

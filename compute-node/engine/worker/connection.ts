@@ -5,6 +5,7 @@
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import type { SqlFailure, SqlRole } from '../api.ts';
 import type { ClientMemory } from '../client-memory.ts';
+import type { ModelAccess, ModelResponse } from '../model-calls.ts';
 import type { OffloadedRead, BatchSource, ReadEnded } from '../worker-messages.ts';
 import type { Output } from './output.ts';
 import { CONCURRENT_IDLE_MS, type Concurrency } from './concurrent/concurrency.ts';
@@ -31,6 +32,8 @@ interface CurrentBatch {
   readonly run: number;
   isCancelled: boolean;
   readonly output: Output;
+  /** The response to the batch's latest request for model results, once it has arrived. */
+  modelResponse: ModelResponse | null;
 }
 
 export interface Offload {
@@ -38,7 +41,7 @@ export interface Offload {
   readonly readPoint: Lsn;
   readonly isLong: boolean;
   /** The result, or null while the read is running. */
-  ended: Pick<ReadEnded, 'outcome' | 'tookMs'> | null;
+  ended: Pick<ReadEnded, 'outcome' | 'tookMs' | 'needs'> | null;
 }
 
 /** How long a read may run here before it moves to a reader thread. This is enough for index lookups. */
@@ -57,11 +60,19 @@ export interface ConnectionEnvironment {
   duringStep(): void;
 }
 
+interface ConnectionKind {
+  readonly readonly: boolean;
+  readonly role: SqlRole;
+  readonly models?: readonly ModelAccess[] | undefined;
+}
+
 export class Connection implements HandleUser, TransactionOwner {
   readonly id: number;
   readonly slot: number;
   readonly readonly: boolean;
   readonly role: SqlRole;
+  /** The declared models, or null if there are none or the connection is not a client's. */
+  readonly models: readonly ModelAccess[] | null;
   readonly queue: QueuedBatch[] = [];
   readonly #env: ConnectionEnvironment;
   #handle: SqlHandle | null = null;
@@ -99,13 +110,14 @@ export class Connection implements HandleUser, TransactionOwner {
     env: ConnectionEnvironment,
     id: number,
     slot: number,
-    { readonly, role }: { readonly readonly: boolean; readonly role: SqlRole },
+    { readonly, role, models }: ConnectionKind,
   ) {
     this.#env = env;
     this.id = id;
     this.slot = slot;
     this.readonly = readonly;
     this.role = role;
+    this.models = models ?? null;
   }
 
   /** Returns the SQLite handle, leasing one on first use. May throw SqlFailure. */

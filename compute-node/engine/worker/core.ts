@@ -277,6 +277,13 @@ export class EngineCore {
         if (connection.task !== null) this.#scheduler.wake(connection.task);
         return;
       }
+      case 'model-response': {
+        const connection = this.#connections.get(message.connection);
+        if (connection?.execution?.run !== message.run) return;
+        connection.execution.modelResponse = message.response;
+        if (connection.task !== null) this.#scheduler.wake(connection.task);
+        return;
+      }
       case 'renew':
         this.#connections.get(message.connection)?.renew();
         return;
@@ -377,8 +384,8 @@ export class EngineCore {
    */
   #startRead(read: OffloadedRead): void {
     this.#volume.reportedSchemas.report(read.readPoint, read.schema);
-    // Every role may read, so the client's role does not matter.
-    const kind = { readonly: true, role: 'schema' } as const;
+    // Every role may read, so the client's role matters only for models.
+    const kind = { readonly: true, role: 'schema', models: read.pass?.models } as const;
     const connection = new Connection(this.#connectionEnvironment, read.connection, read.slot, kind);
     connection.serve(read);
     this.#connections.set(connection.id, connection);

@@ -6,6 +6,7 @@
 import type { FromWorker, OffloadedRead, ReadOutcome } from '../worker-messages.ts';
 import type { Connection, Offload } from './connection.ts';
 import type { LongReads } from './long-reads.ts';
+import type { ModelPass } from './models/pass.ts';
 import type { Wait, Wake } from './scheduler.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
 import type { TimeSlice } from './time-slice.ts';
@@ -28,6 +29,7 @@ export function* offload(
   handle: SqlHandle,
   turns: TimeSlice,
   read: Pick<OffloadedRead, 'run' | 'step' | 'statement' | 'isLong'>,
+  pass: ModelPass | null,
 ): Generator<Wait, ReadOutcome, Wake> {
   const { id, slot, transactionDeadlineMs } = connection;
   const { readPoint, schema } = handle.shareReadPoint();
@@ -44,6 +46,7 @@ export function* offload(
       schema,
       client: handle.memory,
       timeLeftMs: transactionDeadlineMs === null ? null : transactionDeadlineMs - env.nowMs(),
+      ...(pass === null ? null : { pass: pass.setup }),
     },
   });
   // A cancellation also reaches the reader thread, so always wait for the read to end there first.
@@ -52,7 +55,8 @@ export function* offload(
   connection.offload = null;
   // The client has now seen the volume at this read point, whatever this handle has read.
   handle.file.noteVersion(readPoint);
-  const { outcome, tookMs } = away.ended;
+  const { outcome, tookMs, needs = null } = away.ended;
+  if (outcome === 'ok' || outcome === 'error') pass?.adopt(needs);
   if (tookMs !== null) longReads.note(read.statement.sql, tookMs, env.nowMs());
   return outcome;
 }

@@ -6,14 +6,17 @@
  * it. Uncovered output is a read, which must be confirmed before it is released.
  */
 import type { Lsn } from '../../../src/log/lsn.ts';
-import { KIB } from '../../../src/base/limits.ts';
+import { KIB, MIB, sizeText } from '../../../src/base/limits.ts';
 import type { BatchEvent, SqlValue } from '../api.ts';
 import { hasEscapedBytes } from '../exact-text.ts';
 import { type FromWorker, MAX_UNGIVEN_BYTES, type BatchDone } from '../worker-messages.ts';
+import { failure } from './sqlite/sql-errors.ts';
 
 const PIECE_BYTES = 64 * KIB;
 const EVENT_BYTES = 64;
 const VALUE_BYTES = 16;
+/** The limit on the output of a statement that calls a model, which is held until its final pass. */
+const MAX_HELD_BYTES = 32 * MIB;
 
 export class Output {
   readonly #post: (message: FromWorker) => void;
@@ -30,6 +33,8 @@ export class Output {
   #markedBytes = 0;
   #wasUncovered = false;
   #hadUnpackableValue = false;
+  /** The size of the buffer at `hold`, or null if no output is held. */
+  #held: { readonly events: number; readonly bytes: number } | null = null;
 
   constructor(post: (message: FromWorker) => void, connection: number, run: number) {
     this.#post = post;
@@ -45,7 +50,9 @@ export class Output {
     if (event.kind !== 'step-skipped') this.#isUncovered = true;
   }
 
+  /** Throws if held output has exceeded its limit. */
   row(row: SqlValue[]): void {
+    if (this.#held !== null && this.#bytes > MAX_HELD_BYTES) throw heldTooMuch();
     this.#rows ??= [];
     this.#rows.push(row);
     for (const value of row) {
@@ -88,13 +95,31 @@ export class Output {
     this.#hasUnpackableValue = this.#hadUnpackableValue;
   }
 
+  /** Keeps further output in the buffer until `release`, because its statements may run again. */
+  hold(): void {
+    this.#closeRows();
+    this.#held = { events: this.#events.length, bytes: this.#bytes };
+  }
+
+  /** Discards the output since `hold`, and keeps holding. */
+  discardHeld(): void {
+    if (this.#held === null) return;
+    this.#rows = null;
+    this.#events.length = this.#held.events;
+    this.#bytes = this.#held.bytes;
+  }
+
+  release(): void {
+    this.#held = null;
+  }
+
   /** The size of the output that is buffered but not yet posted. */
   get bytes(): number {
     return this.#bytes;
   }
 
   get isPieceFull(): boolean {
-    return this.#bytes >= PIECE_BYTES;
+    return this.#bytes >= PIECE_BYTES && this.#held === null;
   }
 
   get mustWait(): boolean {
@@ -122,6 +147,8 @@ export class Output {
       done,
     });
     this.#ungivenBytes += bytes;
+    // Before a read is offloaded, the output that precedes the hold is posted.
+    if (this.#held !== null) this.#held = { events: 0, bytes: 0 };
     this.#events = [];
     this.#bytes = 0;
     this.#isUncovered = false;
@@ -133,6 +160,14 @@ export class Output {
     this.#events.push({ kind: 'rows', rows: this.#rows });
     this.#rows = null;
   }
+}
+
+function heldTooMuch(): Error {
+  return failure(
+    'SQLITE_TOOBIG',
+    `the result exceeds the limit of ${sizeText(MAX_HELD_BYTES)} for a statement or transaction that calls a model`,
+    { nextStep: 'Return fewer rows, or call the model first and pass its result as an argument.' },
+  );
 }
 
 function sizeOf(value: SqlValue): number {

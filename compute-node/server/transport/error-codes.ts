@@ -281,6 +281,12 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
     meaning: 'Tidemark hit an internal error, which is a bug.',
     advice: 'Please report it, and include the log of the compute node.',
   },
+  MODEL_FAILED: {
+    status: 502,
+    meaning:
+      'The endpoint of a [model](models.md) failed, was too slow, or returned an unusable response. The statement changed nothing.',
+    advice: 'Retry, or check the endpoint and the declaration of the model.',
+  },
   NO_QUORUM: {
     status: 503,
     meaning: 'Too few storage nodes respond. Nothing was written.',

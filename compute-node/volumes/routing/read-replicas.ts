@@ -3,6 +3,7 @@
  * over the primary's feed, opened on the first read. The primary serves reads until the replica is ready, and
  * whenever the replica cannot.
  */
+import type { Role } from '../../../src/access/roles.ts';
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { Clock, Timers } from '../../../src/env/env.ts';
@@ -33,22 +34,27 @@ export interface ReadReplicasOptions {
 export class ReadReplica {
   readonly log: ReplicaLog;
   readonly #feed: ReplicaFeed;
-  readonly #connect: () => Promise<EngineConnection>;
+  readonly #connect: (role: Role) => Promise<EngineConnection>;
   readonly #clock: Clock;
   /** The primary's last response. It covers every commit acknowledged before the request was sent. */
   #answered: { readonly lsn: Lsn; readonly requestedAtMs: number } | null = null;
   #requesting: Promise<Lsn | null> | null = null;
   #next: Promise<Lsn | null> | null = null;
 
-  constructor(log: ReplicaLog, feed: ReplicaFeed, connect: () => Promise<EngineConnection>, clock: Clock) {
+  constructor(
+    log: ReplicaLog,
+    feed: ReplicaFeed,
+    connect: (role: Role) => Promise<EngineConnection>,
+    clock: Clock,
+  ) {
     this.#clock = clock;
     this.log = log;
     this.#feed = feed;
     this.#connect = connect;
   }
 
-  connect(): Promise<EngineConnection> {
-    return this.#connect();
+  connect(role: Role): Promise<EngineConnection> {
+    return this.#connect(role);
   }
 
   /**
@@ -139,7 +145,7 @@ export class ReadReplicas {
           'UNAVAILABLE',
           `volume '${name}' already has a read replica on this compute node`,
         );
-      const volume = new ReadReplica(engine.log, feed, () => engine.connect(), clock);
+      const volume = new ReadReplica(engine.log, feed, engine.connect, clock);
       this.#entries.set(name, { kind: 'open', volume });
       engine.log.onDeposed((reason) => this.#failed(name, reason));
     } catch (error) {

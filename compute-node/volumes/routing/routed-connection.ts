@@ -82,7 +82,7 @@ export class RoutedConnection implements EngineConnection {
   readonly #name: string;
   /** True if the client wants local reads, so the primary is contacted only when necessary. */
   readonly #isNearby: boolean;
-  /** The client's role at the primary. Replicas need no role, because every role may read. */
+  /** The client's role. It matters on a replica too, because a read can call a model. */
   readonly #role: Role;
   #primary: PrimaryConnection | null;
   #reading: { readonly volume: ReadReplica; readonly connection: EngineConnection } | null = null;
@@ -239,7 +239,7 @@ export class RoutedConnection implements EngineConnection {
   async #readingAt(volume: ReadReplica): Promise<EngineConnection> {
     if (this.#reading?.volume === volume) return this.#reading.connection;
     const before = this.#reading;
-    const connection = await volume.connect();
+    const connection = await volume.connect(this.#role);
     this.#reading = { volume, connection };
     void before?.connection.close();
     if (this.#isClosed) await connection.close();

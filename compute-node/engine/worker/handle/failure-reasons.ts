@@ -5,6 +5,7 @@
 import type { TidemarkError } from '../../../../src/base/errors.ts';
 import { sizeText } from '../../../../src/base/limits.ts';
 import type { SqlFailure, SqlRole } from '../../api.ts';
+import { missingModelsAdvice } from '../../model-calls.ts';
 import { type Denial, roleFailure } from './policy.ts';
 import { CODE_NO_MEMORY, failure, noMemory } from '../sqlite/sql-errors.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
@@ -27,6 +28,7 @@ export class FailureReasons {
   storage: TidemarkError | null = null;
   denial: Omit<Denial, 'kind'> | null = null;
   stop: SqlFailure | null = null;
+  inFunction: SqlFailure | null = null;
 
   constructor(lib: SqliteLibrary, readonlyReason: string | null, maxRowBytes: number, role: SqlRole) {
     this.#lib = lib;
@@ -40,6 +42,7 @@ export class FailureReasons {
     this.storage = null;
     this.denial = null;
     this.stop = null;
+    this.inFunction = null;
   }
 
   /** Returns the error of a failed call. `stop` supplies the reason for an interrupt if none was recorded. */
@@ -54,6 +57,7 @@ export class FailureReasons {
       const ours = this.storage.code === 'TOO_LARGE' ? code : this.storage.code;
       return failure(ours, this.storage.message, { extendedCode: this.#lib.codeName(extended) });
     }
+    if (this.inFunction !== null) return this.inFunction;
     if (base === CODE_AUTH && this.denial !== null) {
       const { reason, nextStep } = this.denial;
       return failure(code, reason, nextStep === undefined ? {} : { nextStep });
@@ -66,7 +70,7 @@ export class FailureReasons {
     if (base === CODE_READONLY && this.#role === 'read') return roleFailure('write', this.#role);
     const offset = c.sqlite3_error_offset(database);
     const message = this.#lib.string(c.sqlite3_errmsg(database)) ?? code;
-    const advice = missingVectorsAdvice(this.#lib, message);
+    const advice = missingVectorsAdvice(this.#lib, message) ?? missingModelsAdvice(message);
     return failure(code, message, {
       ...(advice === null ? {} : { nextStep: advice }),
       ...extendedCode,

@@ -39,7 +39,7 @@ import { PreparedStatements } from './prepared-statements.ts';
 import { CachedSchema, type SchemaHistory, type SchemaVersion } from './schema-versions.ts';
 import { CODE_NO_MEMORY, failure, noMemory } from '../sqlite/sql-errors.ts';
 import { kindOf, type StatementKind } from '../../sql/text.ts';
-import type { Pointer } from '../sqlite/sqlite-library.ts';
+import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { PreparedStatement } from '../sqlite/statement.ts';
 import { mayCreateVectorIndex } from '../vectors/index-definition.ts';
 import { completeVectorIndex } from '../vectors/index-schema.ts';
@@ -219,6 +219,10 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     };
   }
 
+  get library(): SqliteLibrary {
+    return this.#env.lib;
+  }
+
   /** The underlying `sqlite3*` pointer. */
   get database(): Pointer {
     return this.#db;
@@ -346,11 +350,15 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
 
   /**
    * Runs `each` on the statements of a script, in order, without caching them. The text stays in SQLite's
-   * memory throughout. This is a generator because `each` may have to wait.
+   * memory throughout. This is a generator because `each` may have to wait. Its `offset` is in bytes.
    */
   *script<Wait, Wake>(
     sql: string,
-    each: (statement: PreparedStatement, isLast: () => boolean) => Generator<Wait, void, Wake>,
+    each: (
+      statement: PreparedStatement,
+      isLast: () => boolean,
+      offset: number,
+    ) => Generator<Wait, void, Wake>,
   ): Generator<Wait, void, Wake> {
     const { lib } = this.#env;
     const start = lib.ownedString(sql);
@@ -360,6 +368,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
       while (at < end) {
         this.#followSchema();
         const { statement, tail } = this.#prepareAt(at, end - at, null);
+        const offset = at - start;
         at = tail;
         if (statement === null) continue;
         this.#statements.use(statement);
@@ -367,6 +376,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
           yield* each(
             statement,
             () => end - tail <= MAX_TRAILING_BYTES && isBlank(lib.text(tail, end - tail)),
+            offset,
           );
         } finally {
           this.finish(statement);
@@ -582,6 +592,11 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
 
   noteFailure(error: TidemarkError): void {
     this.#reasons.storage = error;
+  }
+
+  /** Records the error of a SQL function, of which SQLite would keep only the message. */
+  noteFunctionFailure(failed: SqlFailure): void {
+    this.#reasons.inFunction = failed;
   }
 
   pragma(name: string, argument: string | null): PragmaResult | null {

@@ -15,6 +15,8 @@ export type EngineSqlCode =
   | 'TRANSACTION_TIMEOUT'
   /** The transaction was rolled back because one of its statements failed. */
   | 'TRANSACTION_LOST'
+  /** A model's endpoint failed, was too slow, or returned an unusable response. */
+  | 'MODEL_FAILED'
   /** A result contains text that is not UTF-8, so it cannot be sent to a client unchanged. */
   | 'NOT_UTF8';
 

@@ -1,0 +1,63 @@
+/** Connects a batch's model passes (models/passes.ts) to its connection, its output and the main thread. */
+import { assert } from '../../../src/base/assert.ts';
+import type { EngineLimits } from '../api.ts';
+import { type ModelRequest, type ModelResponse, mentionsModel } from '../model-calls.ts';
+import type { BatchSource, FromWorker } from '../worker-messages.ts';
+import type { Connection, ReadSource } from './connection.ts';
+import type { SqlHandle } from './handle/sql-handle.ts';
+import { endsLater } from './library-transactions.ts';
+import { ModelPasses } from './models/passes.ts';
+import type { Output } from './output.ts';
+import type { Wait, Wake, Work } from './scheduler.ts';
+import type { TimeSlice } from './time-slice.ts';
+
+interface ModelEnvironment {
+  readonly limits: EngineLimits;
+  nowMs(): number;
+  post(message: FromWorker): void;
+}
+
+/** Returns the passes of a batch, or null if it cannot call a model. */
+export function modelPassesOf(
+  env: ModelEnvironment,
+  connection: Connection,
+  { run, output }: { readonly run: number; readonly output: Output },
+  source: BatchSource | ReadSource,
+  timeSlice: TimeSlice,
+): ModelPasses<Wait, Wake> | null {
+  if (connection.models === null || !mayCallModel(source)) return null;
+  const steps = source.kind === 'steps' ? source.steps : [];
+
+  function* rollBack(handle: SqlHandle): Work {
+    if (handle.isAutocommit) return;
+    yield* timeSlice.untilFree();
+    handle.rollback();
+    connection.settle(env.limits.transactionTimeoutMs);
+  }
+
+  /** It may return in the middle of another batch's statement, so that a long write does not delay reads. */
+  function* request(asked: ModelRequest): Generator<Wait, ModelResponse, Wake> {
+    const { execution } = connection;
+    assert(execution !== null, 'a batch that is not running requested model results');
+    execution.modelResponse = null;
+    let stop = connection.stopReason();
+    if (stop === null) env.post({ kind: 'model-request', connection: connection.id, run, request: asked });
+    while (stop === null) {
+      yield* timeSlice.waitInAnyCase(null);
+      if (execution.modelResponse !== null) return execution.modelResponse;
+      stop = connection.stopReason();
+    }
+    return { kind: 'failed', error: stop.error };
+  }
+
+  const nowMs = (): number => env.nowMs();
+  return new ModelPasses(
+    { steps, connection, output, nowMs, endsLater: (step) => endsLater(steps, step), rollBack, request },
+    connection.models,
+  );
+}
+
+function mayCallModel(source: BatchSource | ReadSource): boolean {
+  if (source.kind === 'steps') return source.steps.some(({ statement }) => mentionsModel(statement.sql));
+  return source.kind === 'script' ? mentionsModel(source.sql) : source.kind === 'read';
+}
