@@ -31,6 +31,7 @@ const LOADERS: Readonly<Record<string, () => Promise<Suite>>> = {
   backup: async () => (await import('./suites/backup.ts')).backup,
   recovery: async () => (await import('./suites/recovery.ts')).recovery,
   followers: async () => (await import('./suites/followers.ts')).replicas,
+  changes: async () => (await import('./suites/changes.ts')).changes,
   failover: async () => (await import('./suites/failover.ts')).failover,
   watching: async () => (await import('./suites/watching.ts')).watching,
   insights: async () => (await import('./suites/insights.ts')).insights,

@@ -65,11 +65,6 @@ export class ChangeStreams {
     );
   }
 
-  /** The number of live streams. */
-  get count(): number {
-    return this.#live.size;
-  }
-
   /**
    * The caller must iterate over the stream or close it. Rejects as `Timelines.resolve` does, and with
    * BAD_REQUEST, VOLUME_DROPPED, CUT, GONE, OVERLOADED or UNSUPPORTED.

@@ -24,6 +24,7 @@ const TRANSIENT: readonly ErrorCode[] = [
   'DEPOSED',
   'VOLUME_HELD',
   'NO_QUORUM',
+  'DATA_AT_RISK',
   'BEHIND',
   'BACKTRACKED',
   'OVERLOADED',
@@ -117,7 +118,7 @@ export class LiveEnd {
     }
   }
 
-  /** Resolves when the primary's epoch or this follower has ended. */
+  /** Resolves when the primary's epoch has ended, or after `close`. */
   async #followPrimary(): Promise<void> {
     const { locator, volumes, timers } = this.#context;
     const { connection, isHere } = await locator.connect(this.#name, 'read');

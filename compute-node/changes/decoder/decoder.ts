@@ -37,9 +37,11 @@ export interface DecoderOptions {
   readonly maxMovedBytes?: number;
 }
 
-/** A row of a snapshot, preceded by a function that returns the path from which it would be read again. */
+/** For a row, `path` returns the position from which a resumed snapshot would begin with that row. */
 export type SnapshotItem = readonly [path: (() => SnapshotPath) | null, change: DecodedChange];
 
+/** A commit with more records would evict the pages that they apply to, so its pages are read instead. */
+const MAX_APPLIED_RECORDS = 768;
 const NO_SCHEMA: StreamedSchema = { catalog: EMPTY_CATALOG, objects: [], tables: new Map() };
 
 export class ChangeDecoder {
@@ -104,11 +106,13 @@ export class ChangeDecoder {
     if (steps[from]?.changes.every(({ page }) => this.#pages.has(page)) !== false) return;
     const pages = new Set<number>();
     for (let index = from; index < steps.length && pages.size < FETCH_PAGES; index += 1)
-      for (const { page } of steps[index]?.changes ?? []) if (!this.#pages.has(page)) pages.add(page);
+      for (const { page } of steps[index]?.changes.slice(0, MAX_APPLIED_RECORDS) ?? [])
+        if (!this.#pages.has(page)) pages.add(page);
     this.#pages.prefetch([...pages]);
   }
 
   commit({ lsn, changes }: Step): Generator<DecodedChange> {
+    if (changes.length > MAX_APPLIED_RECORDS) return this.jump(lsn, new Set(changes.map(({ page }) => page)));
     const own = new CachedPages(this.#options.fetch, lsn);
     const changed = new Set<number>();
     for (const change of changes) {

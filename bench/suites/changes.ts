@@ -1,0 +1,374 @@
+/** Measures a change stream: its cost to writers, its delay, its speed in the past, its memory and its accuracy. */
+import { once } from 'node:events';
+import { get, type IncomingMessage } from 'node:http';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
+import type { ChangeEvent, ChangeRow } from '../../compute-node/changes/format/events.ts';
+import { MIB } from '../../src/base/limits.ts';
+import { measure, median } from '../contest.ts';
+import { AdminDriver } from '../drivers/admin.ts';
+import type { WsTarget } from '../drivers/ws.ts';
+import { Histogram } from '../histogram.ts';
+import { ownCluster } from '../own-cluster.ts';
+import { processHeapBytes, untilAtRest } from '../process-io.ts';
+import type { OwnCluster, Suite, SuiteContext } from '../suite.ts';
+import type { Target } from '../target.ts';
+import { contenderOf } from '../ways/crew.ts';
+import type { SqlWay } from '../ways/way.ts';
+import { wsWay } from '../ways/ws.ts';
+import { updates } from '../workloads/update.ts';
+import { prepareWorkload } from '../workloads/workload.ts';
+
+const CLIENTS = 64;
+const PACED_WRITERS = 16;
+const COMMITS_PER_SECOND = 1_000;
+/** Every stalled consumer has its own thread, so several give a steadier figure for one. */
+const STALLED_CONSUMERS = 4;
+/** By this time, the storage nodes have turned the last records into page history. */
+const COALESCED_MS = 3_000;
+const POLL_MS = 5;
+const WAIT_TIMEOUT_MS = 300_000;
+
+/** Reads a stream, and resumes it from its cursor when the connection breaks. */
+class Consumer {
+  lsn = 0;
+  cursor: string | undefined;
+  #response: IncomingMessage | null = null;
+  #isClosed = false;
+  #failure: Error | null = null;
+
+  /** `onEvent` gets every event, and null when the events since the last cursor must be discarded. */
+  constructor(target: WsTarget, query: string, onEvent: (event: ChangeEvent | null) => void = () => {}) {
+    void (async () => {
+      while (!this.#isClosed && this.#failure === null) {
+        await this.#read(target, this.cursor === undefined ? query : `from=${this.cursor}`, onEvent).catch(
+          () => {},
+        );
+        onEvent(null);
+        await sleep(50);
+      }
+    })();
+  }
+
+  async until(isReached: () => boolean): Promise<this> {
+    for (const endMs = performance.now() + WAIT_TIMEOUT_MS; !isReached(); await sleep(POLL_MS)) {
+      if (this.#failure !== null) throw this.#failure;
+      if (performance.now() > endMs) throw new Error(`the change stream stays at ${this.cursor}`);
+    }
+    return this;
+  }
+
+  begun(): Promise<this> {
+    return this.until(() => this.cursor !== undefined);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#response?.destroy();
+  }
+
+  async #read(target: WsTarget, query: string, onEvent: (event: ChangeEvent) => void): Promise<void> {
+    this.#response = await requestChanges(target, query);
+    if (this.#isClosed) return this.close();
+    let rest = '';
+    for await (const chunk of this.#response.setEncoding('utf8')) {
+      const lines = (rest + chunk).split('\n');
+      if ((this.#response.statusCode ?? 0) < 500 && this.#response.statusCode !== 200)
+        this.#failure = new Error(chunk);
+      rest = lines.pop() ?? '';
+      for (const line of lines) {
+        const event = JSON.parse(line) as ChangeEvent;
+        onEvent(event);
+        if (event.kind !== 'commit' && event.kind !== 'heartbeat') continue;
+        this.lsn = event.lsn;
+        this.cursor = event.cursor;
+      }
+    }
+  }
+}
+
+async function requestChanges({ httpOrigin, volume }: WsTarget, query: string): Promise<IncomingMessage> {
+  const [response] = await once(
+    get(`${httpOrigin}/-/volumes/${volume}/changes?${query}`, { agent: false }),
+    'response',
+  );
+  return (response as IncomingMessage).on('error', () => {});
+}
+
+/** Returns the position of the volume's newest commit. */
+async function newest(target: WsTarget): Promise<Consumer> {
+  const consumer = await new Consumer(target, '').begun();
+  consumer.close();
+  return consumer;
+}
+
+export const changes: Suite = {
+  name: 'changes',
+  about:
+    'the cost, delay, catch-up rate and memory of a change stream, and a mirror through kills and backtracks',
+  run: async (context) => {
+    const { own, target } = await ownCluster(
+      context,
+      'this suite cannot kill the compute node of a cluster at --url',
+      {
+        isApart: true,
+        storageProcesses: DEFAULT_STORAGE_PROCESSES,
+      },
+    );
+    const way = await wsWay(target);
+    const rates = await measureRates(context, target, way);
+    const delay = await measureDelay(context, target, way);
+    const largeRows = context.isQuick ? 100_000 : 1_000_000;
+    const memory = await measureMemory(context, own, target, way, largeRows);
+    const faults = context.isQuick ? 4 : 100;
+    const differences = await countDifferences(context, own, target, faults);
+    const targets: Target[] = [
+      {
+        name: 'commit rate with one consumer, relative to none',
+        wanted: 0.85,
+        is: 'at-least',
+        unit: '×',
+        found: rates.kept,
+      },
+      {
+        name: 'acknowledgement to event at 1,000 commits/s, p99',
+        wanted: 50,
+        is: 'at-most',
+        unit: 'ms',
+        found: delay.percentileMs(0.99),
+      },
+      {
+        name: 'catch-up from page history, relative to the peak commit rate',
+        wanted: 2,
+        is: 'at-least',
+        unit: '×',
+        found: rates.catchUp / rates.peak,
+      },
+      {
+        name: 'memory for a stalled consumer',
+        wanted: 64,
+        is: 'at-most',
+        unit: 'MiB',
+        found: memory.stalledMib,
+      },
+      {
+        name: `memory for a commit of ${largeRows.toLocaleString('en')} rows`,
+        wanted: 256,
+        is: 'at-most',
+        unit: 'MiB',
+        found: memory.largeMib,
+      },
+      {
+        name: `differences between mirror and volume after ${faults} kills and backtracks`,
+        wanted: 0,
+        is: 'at-most',
+        unit: 'rows',
+        found: differences,
+      },
+    ];
+    const rows = [
+      ['commits/s without a consumer', rates.peak],
+      ['commits/s read from page history', rates.catchUp],
+      ['rows/s of one large commit', memory.rowsPerSecond],
+      ['acknowledgement to event, p50 ms', delay.percentileMs(0.5)],
+    ] as const;
+    const note = `${CLIENTS} clients update one row each. The consumer parses every line, in the clients' process.`;
+    return {
+      tables: [
+        {
+          title: 'Change stream',
+          head: ['', 'result'],
+          rows: rows.map(([name, value]) => [name, value.toFixed(0)]),
+          note,
+        },
+      ],
+      targets,
+      results: {
+        rates,
+        memory,
+        differences,
+        delayP50Ms: delay.percentileMs(0.5),
+        delayP99Ms: delay.percentileMs(0.99),
+      },
+    };
+  },
+};
+
+async function measureRates(context: SuiteContext, target: WsTarget, way: SqlWay) {
+  const workload = updates('bench_changes', 10_000);
+  await prepareWorkload(workload, way);
+  const contender = contenderOf(way, (client, index) => workload.operation(client, index));
+  const write = async (): Promise<number> => (await measure(contender, CLIENTS, context.load)).perSecond;
+  const start = await newest(target);
+  const rounds: { alone: number; consumed: number }[] = [];
+  for (let round = 0; round <= context.load.rounds; round += 1) {
+    context.say(round === 0 ? 'Warming up…' : `Round ${round} of ${context.load.rounds}…`);
+    const alone = await write();
+    const consumer = await new Consumer(target, '').begun();
+    const consumed = await write();
+    consumer.close();
+    if (round > 0) rounds.push({ alone, consumed });
+  }
+  context.say('Catching up…');
+  await sleep(COALESCED_MS);
+  const { lsn } = await newest(target);
+  let commits = 0;
+  const startedMs = performance.now();
+  const reader = new Consumer(target, `from=${start.cursor}`, (event) => {
+    if (event?.kind === 'commit') commits += 1;
+  });
+  (await reader.until(() => reader.lsn >= lsn)).close();
+  return {
+    rounds,
+    kept: median(rounds.map(({ alone, consumed }) => consumed / alone)),
+    peak: Math.max(...rounds.map(({ alone }) => alone)),
+    catchUp: (1_000 * commits) / (performance.now() - startedMs),
+  };
+}
+
+/** Each commit writes a unique number, by which its event is matched with its acknowledgement. */
+async function measureDelay(context: SuiteContext, target: WsTarget, way: SqlWay): Promise<Histogram> {
+  context.say('Measuring the delay…');
+  const clients = await Promise.all(Array.from({ length: PACED_WRITERS }, () => way.connect()));
+  await clients[0]?.run('CREATE TABLE beat (id INTEGER PRIMARY KEY, n INTEGER)', []);
+  const acknowledgedAtMs: number[] = [];
+  const receivedAtMs = new Map<unknown, number>();
+  const consumer = await new Consumer(target, 'table=beat', (event) => {
+    if (event !== null && 'key' in event) receivedAtMs.set(event.after?.n, performance.now());
+  }).begun();
+  const warmUp = Math.round((COMMITS_PER_SECOND * context.load.warmUpMs) / 1_000);
+  const total = warmUp + Math.round((COMMITS_PER_SECOND * Math.max(3_000, context.load.durationMs)) / 1_000);
+  const startMs = performance.now();
+  let next = 0;
+  await Promise.all(
+    clients.map(async (client, id) => {
+      for (let n = next++; n < total; n = next++) {
+        const earlyMs = startMs + (1_000 * n) / COMMITS_PER_SECOND - performance.now();
+        if (earlyMs > 0) await sleep(earlyMs);
+        await client.run('REPLACE INTO beat VALUES (?, ?)', [id, n]);
+        acknowledgedAtMs[n] = performance.now();
+      }
+      await client.close();
+    }),
+  );
+  (await consumer.until(() => receivedAtMs.size >= total)).close();
+  const delay = new Histogram();
+  for (let n = warmUp; n < total; n += 1)
+    delay.recordMs(Math.max(0, (receivedAtMs.get(n) ?? 0) - (acknowledgedAtMs[n] ?? 0)));
+  return delay;
+}
+
+/** Measures the growth of a restarted compute node, which has neither a spare decoder nor freed memory to reuse. */
+async function measureMemory(
+  context: SuiteContext,
+  own: OwnCluster,
+  target: WsTarget,
+  way: SqlWay,
+  rows: number,
+) {
+  context.say('Measuring memory…');
+  const client = await way.connect();
+  await client.run('CREATE TABLE large (id INTEGER PRIMARY KEY, v TEXT)', []);
+  const before = await newest(target);
+  const series = `WITH RECURSIVE s(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM s LIMIT ${rows})`;
+  await client.run(`${series} INSERT INTO large SELECT n, printf('%0100d', n) FROM s`, []);
+  await client.close();
+  const growthOf = async (work: () => Promise<void>): Promise<number | null> => {
+    await own.restartCompute();
+    const opener = await way.connect();
+    await opener.query('SELECT 1 FROM large LIMIT 1', []);
+    await opener.close();
+    const pid = own.pid('compute');
+    await untilAtRest([pid]);
+    const startBytes = processHeapBytes(pid);
+    let peakBytes = 0;
+    const sampling = setInterval(() => {
+      peakBytes = Math.max(peakBytes, processHeapBytes(pid) ?? 0);
+    }, 20);
+    await work().finally(() => clearInterval(sampling));
+    return startBytes === null ? null : (peakBytes - startBytes) / MIB;
+  };
+  let rowsPerSecond = 0;
+  const largeMib = await growthOf(async () => {
+    const startedMs = performance.now();
+    const consumer = new Consumer(target, `from=${before.cursor}`);
+    (await consumer.until(() => consumer.lsn > before.lsn)).close();
+    rowsPerSecond = (1_000 * rows) / (performance.now() - startedMs);
+  });
+  const allStalledMib = await growthOf(async () => {
+    const unread = await Promise.all(
+      Array.from({ length: STALLED_CONSUMERS }, () => requestChanges(target, 'snapshot=true')),
+    );
+    await untilAtRest([own.pid('compute')]);
+    for (const response of unread) response.destroy();
+  });
+  return {
+    largeMib,
+    rowsPerSecond,
+    stalledMib: allStalledMib === null ? null : allStalledMib / STALLED_CONSUMERS,
+  };
+}
+
+/** Returns the number of events that contradict the mirror, plus the rows in which it differs at the end. */
+async function countDifferences(
+  context: SuiteContext,
+  own: OwnCluster,
+  main: WsTarget,
+  faults: number,
+): Promise<number> {
+  context.say(`Keeping a mirror through ${faults} kills and backtracks…`);
+  const target = { ...main, volume: 'mirrored' };
+  const admin = new AdminDriver(main);
+  context.closeLater(() => admin.close());
+  type Result = { result: { rows: { value: string }[][] } };
+  const execute = (sql: string) => admin.json<Result>('POST', '/mirrored/v1/execute', { stmt: { sql } });
+  await admin.json('POST', '/-/volumes', { name: target.volume });
+  await execute('CREATE TABLE t (id INTEGER PRIMARY KEY, v TEXT)');
+  const mirror = new Map<unknown, ChangeRow>();
+  let differences = 0;
+  let pending: ChangeEvent[] = [];
+  const consumer = await new Consumer(target, 'snapshot=true', (event) => {
+    if (event !== null && event.kind !== 'commit') return void pending.push(event);
+    for (const change of event === null ? [] : pending) {
+      if (!('key' in change)) continue;
+      if (mirror.get(change.key.id)?.v !== change.before?.v) differences += 1;
+      if (change.after === null) mirror.delete(change.key.id);
+      else mirror.set(change.key.id, change.after);
+    }
+    pending = [];
+  }).begun();
+
+  let isWriting = true;
+  let commits = 0;
+  const writers = Array.from({ length: 4 }, async () => {
+    while (isWriting) {
+      const sql =
+        commits % 5 === 0
+          ? 'DELETE FROM t WHERE id = abs(random() % 500)'
+          : 'REPLACE INTO t VALUES (abs(random() % 500), hex(randomblob(abs(random() % 3000))))';
+      commits += await execute(sql).then(
+        () => 1,
+        () => sleep(20, 0),
+      );
+    }
+  });
+  const afterMoreCommits = (count = commits + 20) => consumer.until(() => commits >= count);
+  own.reviveCompute();
+  try {
+    for (let fault = 0; fault < faults; fault += 1) {
+      const { lsn } = await afterMoreCommits();
+      await afterMoreCommits();
+      if (fault % 2 === 0) process.kill(own.pid('compute'), 'SIGKILL');
+      else await admin.json('POST', '/-/volumes/mirrored/backtrack', { to: `lsn:${lsn}` });
+    }
+    await afterMoreCommits();
+  } finally {
+    isWriting = false;
+    await Promise.all(writers);
+  }
+  const { lsn } = await newest(target);
+  (await consumer.until(() => consumer.lsn >= lsn)).close();
+  const { rows } = (await execute('SELECT id, v FROM t')).result;
+  const matching = rows.filter(([id, v]) => mirror.get(Number(id?.value))?.v === v?.value).length;
+  return differences + Math.max(rows.length, mirror.size) - matching;
+}
