@@ -32,6 +32,7 @@ const LOADERS: Readonly<Record<string, () => Promise<Suite>>> = {
   recovery: async () => (await import('./suites/recovery.ts')).recovery,
   followers: async () => (await import('./suites/followers.ts')).replicas,
   changes: async () => (await import('./suites/changes.ts')).changes,
+  replica: async () => (await import('./suites/replica.ts')).replica,
   failover: async () => (await import('./suites/failover.ts')).failover,
   watching: async () => (await import('./suites/watching.ts')).watching,
   insights: async () => (await import('./suites/insights.ts')).insights,

@@ -26,6 +26,8 @@ import { type NewVolume, openDirectory, type VolumeDirectory } from './cluster/i
 import { NodeClients } from './cluster/io/node-clients.ts';
 import { StorageLinks } from './cluster/io/storage-links.ts';
 import { bootstrapSix } from './cluster/placement.ts';
+import type { ReplicaSource } from './embedded-replicas/api.ts';
+import { ReplicaSourceOnNode } from './embedded-replicas/source.ts';
 import type { EngineConnection, ImportFile, ImportSource } from './engine/api.ts';
 import { openImport } from './engine/import-database.ts';
 import type { RunningBatches } from './engine/running-batches.ts';
@@ -98,6 +100,8 @@ export class ComputeNode {
   /** Runs diffs and merges, and restores rows. */
   readonly differences: Differences;
   readonly changes: ChangeStreams;
+  /** Serves libSQL's embedded replicas. */
+  readonly replicaSource: ReplicaSource;
   /** The backup state, or null if backups are disabled. */
   readonly backup: { readonly destination: BackupDestination; readonly volumes: Backups } | null;
 
@@ -264,7 +268,11 @@ export class ComputeNode {
       crc32: nodeCrc32,
     };
     this.backup = destination === null ? null : { destination, volumes: destination.start(parts) };
-    const context: TimelineContext = { ...parts, backups: this.backup?.volumes };
+    const context: TimelineContext = {
+      ...parts,
+      backups: this.backup?.volumes,
+      closeIdleConnections: (name) => this.replicaSource.closeIdleConnections(name),
+    };
     this.timelines = new TimelinesOnNode(context);
     this.#eraser = new PageEraser(context);
     this.bulkLoader = new NodeBulkLoader({
@@ -276,6 +284,7 @@ export class ComputeNode {
       windowMs: options.windowMs,
       giveUp: (named) => this.timelines.giveUp(named),
     });
+    this.replicaSource = new ReplicaSourceOnNode(context, this.timelines);
     this.differences = new Differences(context, this.timelines);
     this.changes = new ChangeStreams({
       ...context,

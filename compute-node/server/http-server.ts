@@ -17,6 +17,9 @@ import type { Tokens } from './access/tokens.ts';
 import { auditing } from './audit/audited-connection.ts';
 import { type Requested, recordRequest } from './audit/audited-requests.ts';
 import type { DefaultConsistencies } from './http/consistency.ts';
+import type { ReplicaSource } from '../embedded-replicas/api.ts';
+import { ReplicaEndpoints } from './embedded-replicas/endpoints.ts';
+import { setErrorStatus } from './embedded-replicas/grpc-web.ts';
 import { Console } from './console/console.ts';
 import type { ProxyToPrimary } from './admin/at-primary.ts';
 import { handleVolumeRequest, noSuchEndpoint } from './http/endpoints.ts';
@@ -33,7 +36,7 @@ import { RequestProxy, type Watch } from './peers/proxy-request.ts';
 import { claimsToBePeer, PEER_PATH } from '../peers/peer-key.ts';
 import { ResponseBudget } from './hrana/response-budget.ts';
 import { normalizeTarget } from './transport/request-target.ts';
-import { DEFAULT_VOLUME, parseRoute, type Route, type ServerPage } from './http/routes.ts';
+import { DEFAULT_VOLUME, isReplicaPath, parseRoute, type Route, type ServerPage } from './http/routes.ts';
 import { type FindLabelled, noteIfBug, type ServerContext } from './http/server-context.ts';
 import { type HasVolume, needsVolumeInTarget, targetWithVolume } from './http/volume-target.ts';
 import { refuseSocket, WsServer } from './ws/server.ts';
@@ -51,6 +54,8 @@ export interface HttpServerOptions {
   readonly resolveVolume: ResolveVolume;
   /** By default, only `main` counts as existing. */
   readonly hasVolume?: HasVolume;
+  /** Without it, embedded replicas are refused. */
+  readonly replicaSource?: () => ReplicaSource;
   /** Handles requests under `/-/`. Null disables the admin API. */
   readonly admin:
     | ((
@@ -116,6 +121,7 @@ class RunningServer implements HttpServer {
   readonly #server: Server;
   readonly #acceptor: TlsAcceptor | null;
   readonly #wsServer: WsServer;
+  readonly #replicas: ReplicaEndpoints;
   readonly #console = new Console();
   /** The latest response on each connection. */
   readonly #responses = new WeakMap<Socket, ServerResponse>();
@@ -148,6 +154,7 @@ class RunningServer implements HttpServer {
       budget: new ResponseBudget(limits.maxBufferedResponseBytes),
     };
     this.#wsServer = new WsServer(this.#context);
+    this.#replicas = new ReplicaEndpoints(this.#context, options.replicaSource);
     this.#server = createServer(
       {
         IncomingMessage: ServerRequest,
@@ -256,6 +263,7 @@ class RunningServer implements HttpServer {
     } catch (error) {
       requested.outcome = reportError(error).code;
       if (!isHangUp(response, error)) noteIfBug(this.#context, error, `${request.method} ${request.url}`);
+      setErrorStatus(request, response, error);
       replyError(response, error);
     }
     const { audit } = this.#context;
@@ -309,19 +317,19 @@ class RunningServer implements HttpServer {
     if (request.method === 'OPTIONS') return replyPreflight(request, response);
     const caller = peer ?? (await this.#clientOf(request, response, route.path));
     requested.client = caller;
-    return handleVolumeRequest(
-      this.#context,
-      { volume: route.volume, caller, place: route.place ?? null },
-      route.path,
-      request,
-      response,
-    );
+    const call = { volume: route.volume, caller, place: route.place ?? null };
+    if (request.method === 'POST' && isReplicaPath(route.path))
+      return this.#replicas.handle(call, route.path, request, response);
+    return handleVolumeRequest(this.#context, call, route.path, request, response);
   }
 
   /** Authenticates the client. A GET that requires no role falls back to a caller without rights. */
   async #clientOf(request: IncomingMessage, response: ServerResponse, path: string): Promise<Caller> {
     try {
       this.#context.origins.checkVolumeRequest(request);
+      // Embedded replicas send their token in a header of their own.
+      const own = isReplicaPath(path) ? request.headers['x-authorization'] : undefined;
+      if (own !== undefined) request.headers.authorization = String(own);
       return await this.#callerOf(request, response);
     } catch (error) {
       if (request.method !== 'GET' || roleForPath('GET', path) !== null) throw error;
@@ -385,6 +393,7 @@ class RunningServer implements HttpServer {
     await httpClosed;
     this.#context.httpStreams.close();
     this.#context.requestProxy.close();
+    await this.#replicas.close();
     await this.#context.sessions.closeAll();
   }
 }

@@ -164,6 +164,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
     sessions,
     resolveVolume: async (name, how) => sessionsOf(opened(), name, how),
     hasVolume: (name) => opened().hasVolume(name),
+    replicaSource: () => opened().replicaSource,
     admin: (request, response, proxy, client) =>
       adminHandler(opened(), {
         computeId: config.computeId,

@@ -52,6 +52,17 @@ export const ROUTES = {
   'POST /VOLUME/v3/cursor': { volume: 'read', what: 'runs SQL, as above' },
   'POST /VOLUME/v3-protobuf/pipeline': { volume: 'read', what: 'runs SQL, as above' },
   'POST /VOLUME/v3-protobuf/cursor': { volume: 'read', what: 'runs SQL, as above' },
+  'POST /VOLUME/proxy.Proxy/Execute': { volume: 'read', what: 'runs SQL for an embedded replica, as above' },
+  'POST /VOLUME/proxy.Proxy/Describe': { volume: 'read', what: 'describes a statement for it' },
+  'POST /VOLUME/wal_log.ReplicationLog/Hello': {
+    volume: 'read',
+    what: 'starts the sync of an embedded replica',
+  },
+  'POST /VOLUME/wal_log.ReplicationLog/BatchLogEntries': {
+    volume: 'read',
+    what: 'sends it the changed pages',
+  },
+  'POST /VOLUME/wal_log.ReplicationLog/Snapshot': { volume: 'read', what: 'streams many pages to it' },
 
   'WebSocket /-/peer': { computeNodes: true, what: 'carries traffic between compute nodes' },
   'GET /-/': { anybody: true, what: 'serves the [console](console.md) and its files' },

@@ -20,6 +20,8 @@ export const LEVELS = {
   pullHistory: 5,
   /** A volume's settings may turn on concurrent transactions (src/register/codec.ts). */
   concurrentSetting: 5,
+  /** Registers list the transactions of embedded replicas (compute-node/embedded-replicas). */
+  embeddedReplicas: 5,
 } as const satisfies Readonly<Record<string, number>>;
 
 export const FIRST_LEVEL: number = LEVELS.first;

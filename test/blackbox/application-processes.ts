@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type ApplicationConfig, stopFile } from './applications/worker.ts';
 import type { Recorder } from './history.ts';
 
-export const APPLICATIONS = ['web', 'native', 'embedded'] as const;
+export const APPLICATIONS = ['web', 'native', 'embedded', 'replica'] as const;
 type Kind = ApplicationConfig['kind'];
 type SharedConfig = Omit<ApplicationConfig, 'kind' | 'firstId'>;
 

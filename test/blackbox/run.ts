@@ -36,6 +36,7 @@ const REQUIRED_CLIENTS = [
     `cursors over ${protocol}`,
   ]),
   'native libsql',
+  'embedded replica',
   'open()',
 ];
 

@@ -5,6 +5,7 @@
 import { gzipSync } from 'node:zlib';
 import type { RouteEntry } from '../../src/access/needs.ts';
 import { ALL_ROUTES } from '../support/routes.ts';
+import { describeBody, executeBody, positionBody } from '../support/replica-requests.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 
 /** The values that a client may put into its requests. */
@@ -89,6 +90,8 @@ const HEADERS: Readonly<Record<string, readonly string[]>> = {
   upgrade: ['h2c', 'websocket'],
   'sec-websocket-protocol': ['hrana3-protobuf', 'hrana2,hrana2', ',', 'x y'],
   'sec-websocket-version': ['8', 'x'],
+  'x-authorization': ['', 'Bearer x.y.z'],
+  'x-session-token': ['', 'another'],
   'tidemark-consistency': ['session', 'snapshot', 'any'],
   'tidemark-min-lsn': ['0', '1', '-1', '1e3', '99999999999999999'],
   'tidemark-max-staleness-ms': ['0', '-5', '99999999999999999'],
@@ -113,6 +116,7 @@ export function fuzzedRequest(random: SeededRandom, words: Vocabulary): FuzzedRe
     .replaceAll('NAME', () => volumeOf(random, words));
   const target = (isChanged ? changedPath(random, path, words) : path) + queryOf(random, words, need);
   const headers = headersOf(random, words, isSocket);
+  if (isReplicaRoute(route)) headers.push('content-type: application/grpc-web');
   const content = usualMethod === 'GET' ? Buffer.alloc(0) : bodyOf(random, words, route, need);
   const { body, isFramed } = framed(random, content, headers);
   const version = random.chance(0.3) ? random.pick(VERSIONS) : 'HTTP/1.1';
@@ -168,6 +172,7 @@ function headersOf(random: SeededRandom, words: Vocabulary, isSocket: boolean): 
 }
 
 function bodyOf(random: SeededRandom, words: Vocabulary, route: string, need: RouteEntry): Buffer {
+  if (isReplicaRoute(route) && random.chance(0.9)) return replicaBodyOf(random, words, route);
   const stmt = { sql: random.pick(words.statements) };
   const named = 'body' in need ? Object.keys({ ...need.body, ...need.optional }) : [];
   const fields: [string, unknown][] = route.includes('/VOLUME/')
@@ -189,6 +194,32 @@ function bodyOf(random: SeededRandom, words: Vocabulary, route: string, need: Ro
     fields.push([random.pick(fields)[0], random.pick([volumeOf(random, words), random.pick(ODD_VALUES)])]);
   const text = `{${fields.map(([name, value]) => `"${name}":${JSON.stringify(value)}`).join(',')}}`;
   return Buffer.from(random.chance(0.05) ? text.slice(0, random.below(text.length)) : text);
+}
+
+function isReplicaRoute(route: string): boolean {
+  return /\/(?:proxy|wal_log)\./.test(route);
+}
+
+/** Few client ids are shared by all tokens, so that requests meet each other's connections. */
+function replicaBodyOf(random: SeededRandom, words: Vocabulary, route: string): Buffer {
+  const clientId = random.pick(['one', 'two', 'three', 'four', '', 'x'.repeat(3_000)]);
+  const [sql, next] = [random.pick(words.statements), random.pick([0, 0, 1, 2, 5, 1e6, 2 ** 53 - 1])];
+  const script = random.pick([
+    [sql],
+    [sql],
+    ['BEGIN', sql, 'COMMIT'],
+    ['PRAGMA foreign_keys = OFF'],
+    ['ROLLBACK'],
+    [],
+  ]);
+  const args = random.pick([[], [], [null, 1n, 1.5, 'text', Uint8Array.of(255)]]);
+  const body = route.endsWith('Execute')
+    ? executeBody(clientId, script, args)
+    : route.endsWith('Describe')
+      ? describeBody(clientId, sql)
+      : positionBody(next);
+  while (random.chance(0.25)) body[random.below(body.length)] = random.below(256);
+  return body;
 }
 
 /** Adds the headers that describe the body. */

@@ -37,6 +37,7 @@ export interface TestServerOptions {
   /** Replaces the whole lookup of volumes. */
   readonly resolveVolume?: HttpServerOptions['resolveVolume'];
   readonly hasVolume?: HttpServerOptions['hasVolume'];
+  readonly replicaSource?: HttpServerOptions['replicaSource'];
   readonly sessionLimits?: Partial<SessionLimits>;
   readonly hranaLimits?: Partial<HranaLimits>;
   readonly timers?: IdleTimers;
@@ -82,6 +83,7 @@ export async function startTestServer(options: TestServerOptions = {}): Promise<
       return { name, connect: () => TimelineConnection.open(connect, context) };
     },
     hasVolume: options.hasVolume ?? (async (name) => engines.has(name)),
+    ...(options.replicaSource === undefined ? {} : { replicaSource: options.replicaSource }),
     admin: options.admin ?? null,
     ...(options.watchMember === undefined ? {} : { watchMember: options.watchMember }),
     ...(options.acceptPeer === undefined ? {} : { acceptPeer: options.acceptPeer }),

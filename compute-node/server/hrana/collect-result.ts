@@ -10,6 +10,8 @@ import { reportSqlError, SessionError } from '../../session/errors.ts';
 import type { Part, ResultEncoding, ResultWriter } from './encoding.ts';
 import { type CollectOptions, ResultLimit } from './result-limit.ts';
 
+type CollectedEncoding<T extends Part> = Pick<ResultEncoding<T>, 'result' | 'batch' | 'error'>;
+
 /**
  * Returns the error for a batch that was stopped for `reason` (null if it was not stopped). An unknown
  * outcome is preserved: if `reason` hid a possible commit, the client would repeat it.
@@ -20,7 +22,7 @@ export function failureOf(reason: SessionError | null, error: unknown): unknown 
 }
 
 export class ResultCollector<T extends Part> {
-  readonly #encoding: ResultEncoding<T>;
+  readonly #encoding: CollectedEncoding<T>;
   readonly #limit: ResultLimit;
   /** Indexed by step, with holes for steps that were skipped or not reached. */
   readonly #results: T[] = [];
@@ -30,7 +32,7 @@ export class ResultCollector<T extends Part> {
   #doneBytes = 0;
   #firstFailure: SqlFailure | null = null;
 
-  constructor(encoding: ResultEncoding<T>, options: CollectOptions) {
+  constructor(encoding: CollectedEncoding<T>, options: CollectOptions) {
     this.#encoding = encoding;
     this.#limit = new ResultLimit(options, tooLarge);
   }

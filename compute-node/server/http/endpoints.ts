@@ -13,7 +13,7 @@ import { handleDump } from './dump.ts';
 import { handlePipeline } from './pipeline.ts';
 import { replyText } from '../transport/http-reply.ts';
 import { handleLegacy, handleV1 } from './stateless.ts';
-import { DEFAULT_VOLUME } from './routes.ts';
+import { DEFAULT_VOLUME, isReplicaPath, type ReplicaPath } from './routes.ts';
 import type { ServerContext } from './server-context.ts';
 import type { VolumeCall } from './volume-call.ts';
 
@@ -28,7 +28,7 @@ const IN_JSON_2 = { version: 2, encoding: JSON_ENCODING } as const;
 const IN_JSON_3 = { version: 3, encoding: JSON_ENCODING } as const;
 const IN_PROTOBUF = { version: 3, encoding: PROTOBUF_ENCODING } as const;
 
-const POST: Readonly<Record<VolumePath<'POST'>, Endpoint>> = {
+const POST: Readonly<Record<Exclude<VolumePath<'POST'>, ReplicaPath>, Endpoint>> = {
   '': handleLegacy,
   'v1/execute': (context, ...rest) => handleV1(context, 'execute', ...rest),
   'v1/batch': (context, ...rest) => handleV1(context, 'batch', ...rest),
@@ -100,11 +100,28 @@ export async function handleVolumeRequest(
     if (isWhole && (await passToLabel(context, call, null, request, response))) return;
     return endpoint(context, call, request, response);
   }
+  if (method === 'GET' && path === 'info') refuseWithoutRole(context, call);
   throw noSuchEndpoint(method, path);
 }
 
+/**
+ * An embedded replica requests `info` when it is opened. A 404 selects the protocol that Tidemark serves. A
+ * 401 is the only refusal that the client reports at once, instead of retrying for 100 seconds.
+ */
+function refuseWithoutRole({ auth }: ServerContext, { volume, caller }: VolumeCall): void {
+  if (!auth.isRequired || mayRead(caller, splitPointInTime(volume).name)) return;
+  throw new SessionError(
+    'UNAUTHORIZED',
+    'the token is missing or invalid, or has no role on this volume',
+    'send a token that may read the volume (authToken in clients)',
+  );
+}
+
 export function noSuchEndpoint(method: string, path: string): HttpError {
-  const allowed = [Object.hasOwn(GET, path) ? 'GET, HEAD' : '', Object.hasOwn(POST, path) ? 'POST' : ''];
+  const allowed = [
+    Object.hasOwn(GET, path) ? 'GET, HEAD' : '',
+    Object.hasOwn(POST, path) || isReplicaPath(path) ? 'POST' : '',
+  ];
   const allow = allowed.filter((methods) => methods !== '').join(', ');
   const nextStep =
     'send SQL to POST / or POST /v2/pipeline, or to /VOLUME/v2/pipeline for another volume; libSQL clients need only the address';

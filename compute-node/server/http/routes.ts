@@ -3,6 +3,7 @@
  * `/NAME/…` means the volume NAME, and `/NAME@WHEN/…` a point in time of it. `/NAME~read/…` reads on the
  * compute node that receives the request, and `/NAME~LABEL/…` on one with that label.
  */
+import { roleForPath, type VolumePath } from '../../../src/access/needs.ts';
 import { RESERVED_VOLUME_NAMES, VOLUME_NAME_PATTERN } from '../../../src/base/limits.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import { SessionError } from '../../session/errors.ts';
@@ -37,6 +38,13 @@ export const LABEL_PATTERN = /^[a-z0-9][a-z0-9-]{0,31}$/;
 
 const PAGES: ReadonlySet<string> = new Set<ServerPage>(['health', 'livez', 'readyz', 'version', 'metrics']);
 
+/** The gRPC methods that embedded replicas call, as SERVICE/METHOD. */
+export type ReplicaPath = Extract<VolumePath<'POST'>, `${string}.${string}`>;
+
+export function isReplicaPath(path: string): path is ReplicaPath {
+  return path.includes('.') && roleForPath('POST', path) !== null;
+}
+
 /** Parses a request's target. Throws BAD_NAME or BAD_REQUEST. */
 export function parseRoute(url: string): Route {
   const path = normalizeTarget(url).replace(/\?.*$/s, '');
@@ -44,7 +52,7 @@ export function parseRoute(url: string): Route {
   const [first, ...rest] = segments;
   if (first === undefined) return { kind: 'volume', volume: DEFAULT_VOLUME, path: '', isImplied: true };
   if (first === '-') return { kind: 'admin' };
-  if (RESERVED_VOLUME_NAMES.has(first)) {
+  if (RESERVED_VOLUME_NAMES.has(first) || isReplicaPath(segments.join('/'))) {
     if (PAGES.has(first) && rest.length === 0) return { kind: 'page', page: first as ServerPage };
     return { kind: 'volume', volume: DEFAULT_VOLUME, path: segments.join('/'), isImplied: true };
   }

@@ -18,6 +18,8 @@ export interface BackupHooks {
 export interface TimelineContext {
   /** Absent if backups are disabled. */
   readonly backups?: BackupHooks;
+  /** Closes the idle connections of embedded replicas, which never close theirs and would prevent a drop. */
+  readonly closeIdleConnections?: (name: string) => Promise<void>;
   readonly directory: VolumeDirectory;
   /** The volumes that are open on this compute node. */
   readonly volumes: OpenVolumes;

@@ -248,6 +248,7 @@ export class Drops {
   }
 
   async #refuseIfConnected({ name, engine }: OpenedVolume): Promise<void> {
+    await this.#context.closeIdleConnections?.(name);
     for (let waitedMs = 0; ; waitedMs += CLOSING_POLL_MS) {
       const { connections } = engine.status();
       if (connections === 0) return;

@@ -8,7 +8,7 @@ import { nowMs, type Outcome, type Recorder } from '../history.ts';
 import { foundIn, readSql, SLICES } from '../schema.ts';
 
 export interface ApplicationConfig {
-  readonly kind: 'web' | 'native' | 'embedded';
+  readonly kind: 'web' | 'native' | 'embedded' | 'replica';
   readonly seed: number;
   /** Transaction ids start here; each start of an application gets its own range. */
   readonly firstId: number;

@@ -51,6 +51,11 @@ export class MessageReader {
     return this.#varint64() !== 0n;
   }
 
+  uint64(): bigint {
+    this.#expect(WIRE.varint);
+    return this.#varint64();
+  }
+
   sint64(): bigint {
     this.#expect(WIRE.varint);
     const zigzag = this.#varint64();

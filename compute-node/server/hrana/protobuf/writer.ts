@@ -93,7 +93,11 @@ export class MessageWriter {
   }
 
   sint64(number: number, value: bigint): this {
-    INT64[0] = (value << 1n) ^ (value >> 63n);
+    return this.int64(number, (value << 1n) ^ (value >> 63n));
+  }
+
+  int64(number: number, value: bigint): this {
+    INT64[0] = value;
     return this.#key(number, WIRE.varint).#varint64(HALVES[LOW]!, HALVES[HIGH]!);
   }
 

@@ -1,0 +1,179 @@
+/**
+ * Finds and reads the pages that bring an embedded replica from an earlier state of a volume to the current
+ * one. It reads from the storage nodes directly, and opens no SQL engine.
+ *
+ * Invariants
+ * 1. An update has page 1, every page with a record that only one of the two states sees, and every page
+ *    beyond the earlier size. The last matters because a page can return unchanged after a truncation.
+ * 2. If the earlier state is unknown or no longer retained, the update has all pages.
+ */
+import { isTidemarkError } from '../../src/base/errors.ts';
+import { type Lsn, type PageNumber, toPageNumber } from '../../src/log/lsn.ts';
+import { seenOnlyBy } from '../../src/timeline/ancestry.ts';
+import { isRetained } from '../../src/timeline/retained.ts';
+import { closingTail, runOf } from '../../src/timeline/visibility.ts';
+import { Lineage } from '../diff/lineage.ts';
+import { databasePages, LOCK_BYTE_PAGE } from '../engine/database-file/sqlite-header.ts';
+import { changedPages } from '../log/read/io/changed-pages.ts';
+import { PastLog } from '../log/read/io/past-log.ts';
+import type { TimelineContext } from '../volumes/timelines/context.ts';
+import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
+import { readManifest, readRetention } from '../volumes/timelines/volume-registers.ts';
+import type { Page, PageUpdate } from './api.ts';
+
+export const PAGES_PER_READ = 64;
+/** How long each read protects the state from garbage collection. A client may stall for half of that. */
+const HOLD_MS = 10 * 60_000;
+
+/** What a replica already has. */
+export interface EarlierState {
+  readonly databasePages: number;
+  readonly changed: ReadonlySet<number>;
+}
+
+const NOTHING: EarlierState = { databasePages: 0, changed: new Set() };
+
+export async function openPageUpdate(
+  context: TimelineContext,
+  current: ResolvedPoint,
+  sinceLsn: Lsn | null,
+): Promise<PageUpdate> {
+  const { name, point } = current;
+  const log = openLog(context, current);
+  const reader = `embedded replica ${context.random.id(8)}`;
+  const hold = (forMs: number): void => {
+    context.volumes.peek(name)?.then(
+      (opened) =>
+        opened.log.volume === point.volume && opened.log.past.holdReadPoint(reader, point.lsn, forMs),
+      () => undefined,
+    );
+  };
+  const close = (): void => {
+    hold(0);
+    void log.close();
+  };
+  const read = (pages: readonly PageNumber[]): Promise<readonly Page[]> => {
+    hold(HOLD_MS);
+    return log.readPages(point.lsn, pages);
+  };
+  try {
+    hold(HOLD_MS);
+    const [size, earlier] = await Promise.all([sizeAt(log), earlierState(context, current, sinceLsn)]);
+    const { count, pages } = pagesToSend(earlier, size);
+    return { databasePages: size, pageCount: count, read: () => readAhead(pages(), read), close };
+  } catch (error) {
+    close();
+    throw error;
+  }
+}
+
+/** Applies invariant 1. The lock-byte page is left out, because SQLite never writes it. */
+export function pagesToSend(
+  earlier: EarlierState,
+  size: number,
+): { readonly count: number; readonly pages: () => Generator<PageNumber> } {
+  const sharedSize = Math.max(1, Math.min(earlier.databasePages, size));
+  const changed = Uint32Array.from(earlier.changed)
+    .filter((page) => page > 1 && page <= sharedSize && page !== LOCK_BYTE_PAGE)
+    .sort();
+  const added = size - sharedSize - (sharedSize < LOCK_BYTE_PAGE && LOCK_BYTE_PAGE <= size ? 1 : 0);
+  function* pages(): Generator<PageNumber> {
+    yield toPageNumber(1);
+    for (const page of changed) yield toPageNumber(page);
+    for (let page = sharedSize + 1; page <= size; page += 1)
+      if (page !== LOCK_BYTE_PAGE) yield toPageNumber(page);
+  }
+  return { count: 1 + changed.length + added, pages };
+}
+
+/**
+ * Returns the state that had this LSN when it was the newest, or null if it is not retained. Every run starts
+ * after a gap, so the LSN before a run's first record names only the state that the run started from.
+ */
+export function pointAt(current: ResolvedPoint, lsn: Lsn): ResolvedPoint | null {
+  const { manifest, retention } = current;
+  const run = runOf(manifest.runs, lsn) ?? manifest.runs.find(({ firstLsn }) => firstLsn === lsn + 1);
+  if (run === undefined) return null;
+  const point = { volume: manifest.volume, run: run.id, lsn };
+  if (!isRetained(manifest.runs, retention, point)) return null;
+  const requiredScls = manifest.pgs.map(
+    ({ pg }) => Math.min(lsn, closingTail(run, pg) ?? current.requiredScls[pg] ?? lsn) as Lsn,
+  );
+  return { ...current, point, requiredScls, committedAtMicros: null };
+}
+
+async function earlierState(
+  context: TimelineContext,
+  current: ResolvedPoint,
+  lsn: Lsn | null,
+): Promise<EarlierState> {
+  const earlier = lsn === null ? null : pointAt(current, lsn);
+  if (earlier === null) return NOTHING;
+  const log = openLog(context, earlier);
+  try {
+    const [size, changed] = await Promise.all([sizeAt(log), pagesBetween(context, earlier, current)]);
+    return changed === null ? NOTHING : { databasePages: size, changed };
+  } catch (error) {
+    if (isTidemarkError(error, 'GONE') || isTidemarkError(error, 'CUT')) return NOTHING;
+    throw error;
+  } finally {
+    void log.close();
+  }
+}
+
+/** Returns the pages that may differ, or null if the earlier state was collected during the query. */
+async function pagesBetween(
+  { clients, clock, timers, directory }: TimelineContext,
+  earlier: ResolvedPoint,
+  current: ResolvedPoint,
+): Promise<ReadonlySet<number> | null> {
+  const options = { clients, clock, timers, clusterId: directory.cluster.clusterId };
+  const lineage = new Lineage(directory);
+  const [earlierPath, currentPath] = [await lineage.pathOf(earlier), await lineage.pathOf(current)];
+  const undone = seenOnlyBy(earlierPath, currentPath);
+  const [removed, added] = await Promise.all([
+    changedPages(options, current.manifest, undone, (pg, range) => lineage.requiredScl(earlier, pg, range)),
+    changedPages(options, current.manifest, seenOnlyBy(currentPath, earlierPath), (pg, range) =>
+      lineage.requiredScl(current, pg, range),
+    ),
+  ]);
+  if (undone.length === 0) return added;
+  // Storage nodes list the changes that a backtrack has undone only while a retained state sees them.
+  const retention = await readRetention(directory.registers, current.named);
+  return isRetained(current.manifest.runs, retention, earlier.point) ? new Set([...removed, ...added]) : null;
+}
+
+function openLog(
+  { links, clock, timers, directory }: TimelineContext,
+  { name, named, point, manifest, requiredScls }: ResolvedPoint,
+): PastLog {
+  const readMembers = async () => (await readManifest(directory.registers, named)).pgs;
+  const onClosed = (): void => {};
+  return new PastLog({ name, point, manifest, requiredScls, links, clock, timers, readMembers, onClosed });
+}
+
+async function sizeAt(log: PastLog): Promise<number> {
+  const [first] = await log.readPages(log.vdl, [toPageNumber(1)]);
+  return first === undefined || first.data.length === 0 ? 1 : Math.max(1, databasePages(first.data));
+}
+
+async function* readAhead(
+  pages: Iterator<PageNumber>,
+  read: (pages: readonly PageNumber[]) => Promise<readonly Page[]>,
+): AsyncGenerator<readonly Page[]> {
+  const readNext = (): Promise<readonly Page[]> | null => {
+    const wanted: PageNumber[] = [];
+    for (let next = pages.next(); next.done !== true; next = pages.next())
+      if (wanted.push(next.value) === PAGES_PER_READ) break;
+    if (wanted.length === 0) return null;
+    const reading = read(wanted);
+    // The error is thrown when the read is awaited, which never happens if the client disconnects.
+    reading.catch(() => undefined);
+    return reading;
+  };
+  for (let reading = readNext(); reading !== null; ) {
+    const following = readNext();
+    yield await reading;
+    reading = following;
+  }
+}

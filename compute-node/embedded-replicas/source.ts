@@ -1,0 +1,58 @@
+/** Implements ReplicaSource for the volumes that this compute node can reach. */
+import { TidemarkError } from '../../src/base/errors.ts';
+import { LEVELS } from '../../src/level/levels.ts';
+import { bootstrapSix } from '../cluster/placement.ts';
+import type { TimelineContext } from '../volumes/timelines/context.ts';
+import type { TimelinesOnNode } from '../volumes/timelines/timelines.ts';
+import type { ReplicaSource, VolumeState } from './api.ts';
+import { ClientRegister, type NodeAddress } from './client-register.ts';
+import { openPageUpdate } from './page-update.ts';
+
+type Timelines = Pick<TimelinesOnNode, 'resolve' | 'settings'>;
+
+export class ReplicaSourceOnNode implements ReplicaSource {
+  readonly clients: ClientRegister;
+  closeIdleConnections = async (_name: string): Promise<void> => {};
+  readonly #context: TimelineContext;
+  readonly #timelines: Timelines;
+
+  constructor(context: TimelineContext, timelines: Timelines) {
+    const { registers, cluster } = context.directory;
+    this.#context = context;
+    this.#timelines = timelines;
+    this.clients = new ClientRegister(registers, bootstrapSix(cluster.nodes), context.clock);
+  }
+
+  async currentState(name: string): Promise<VolumeState> {
+    const current = await this.#timelines.resolve(name, null);
+    return { point: current.point, updateFrom: (lsn) => openPageUpdate(this.#context, current, lsn) };
+  }
+
+  isPrimary(name: string): boolean {
+    return this.#context.volumes.peek(name) !== null;
+  }
+
+  async primaryElsewhere(name: string): Promise<NodeAddress | null> {
+    if (this.isPrimary(name) || !this.#isLevelReached) return null;
+    const { volumes } = this.#context;
+    const primary = await volumes.primaryElsewhere(await volumes.lookup(name));
+    return primary === null ? null : { incarnation: primary.computeId, url: primary.url };
+  }
+
+  async enforcesForeignKeys(name: string): Promise<boolean> {
+    return (await this.#timelines.settings(name)).foreignKeys;
+  }
+
+  requireLevel(): void {
+    if (this.#isLevelReached) return;
+    throw new TidemarkError(
+      'NOT_UPGRADED',
+      `embedded replicas can write only when the cluster is at level ${LEVELS.embeddedReplicas}`,
+      { nextStep: 'Finish the upgrade with `tidemark upgrade`.' },
+    );
+  }
+
+  get #isLevelReached(): boolean {
+    return this.#context.directory.level.inForce >= LEVELS.embeddedReplicas;
+  }
+}

@@ -1,0 +1,110 @@
+/**
+ * Keeps the connections of embedded replicas on this compute node. A replica never closes its connection, so
+ * an idle one expires. Closing a connection is always safe: its listing (client-register.ts) stays, and the
+ * client's next request reports the loss.
+ */
+import { randomBytes } from 'node:crypto';
+import type { Timer } from '../../../src/env/env.ts';
+import { KeyedMutex } from '../../cluster/io/keyed-mutex.ts';
+import type { ReplicaSource } from '../../embedded-replicas/api.ts';
+import type { SessionStream } from '../../session/session-stream.ts';
+import { connector } from '../../session/volume-sessions.ts';
+import type { Caller } from '../access/caller.ts';
+import { noteIfBug, type ServerContext } from '../http/server-context.ts';
+
+/** Above this many connections, the one that has been idle longest outside a transaction is closed. */
+const MAX_CONNECTIONS = 1_000;
+
+export interface ClientConnection {
+  readonly id: string;
+  /** Names the volume and the client. */
+  readonly key: string;
+  readonly name: string;
+  readonly subject: string;
+  readonly stream: SessionStream;
+  /** True if the client was last told that it has an open transaction. */
+  isInTransaction: boolean;
+  /** True if the client may have set session state other than `PRAGMA foreign_keys`. */
+  mayHaveOtherState: boolean;
+  /** Stops watching the socket on which the client was told that its transaction had begun. */
+  stopWatching: (() => void) | null;
+}
+
+export function newId(): string {
+  return randomBytes(12).toString('base64url');
+}
+
+export class ClientConnections {
+  readonly #context: ServerContext;
+  /** The idle connections by key, in the order in which they became idle. */
+  readonly #idle = new Map<string, { readonly connection: ClientConnection; readonly timer: Timer }>();
+  readonly #mutex = new KeyedMutex();
+
+  constructor(context: ServerContext, source: ReplicaSource) {
+    this.#context = context;
+    source.closeIdleConnections = (name) =>
+      this.#closeAll((connection) => connection.name === name && connection.stream.hasNothingToLose);
+  }
+
+  /** Runs one request of a client at a time. */
+  exclusively<T>(key: string, work: () => Promise<T>): Promise<T> {
+    return this.#mutex.take(key, work);
+  }
+
+  /** Opens a connection, which the caller must keep or discard. Throws OVERLOADED. */
+  open(key: string, name: string, caller: Caller): ClientConnection {
+    const { sessions, resolveVolume } = this.#context;
+    const how = { isNearby: false, grants: caller.grants, client: caller };
+    const stream = sessions.open(connector(resolveVolume, name, how));
+    // The client may have written on an earlier connection, so `last_insert_rowid()` must not return 0.
+    stream.replaceAnother();
+    return {
+      id: newId(),
+      key,
+      name,
+      subject: caller.subject,
+      stream,
+      isInTransaction: false,
+      mayHaveOtherState: false,
+      stopWatching: null,
+    };
+  }
+
+  /** Removes and returns the client's idle connection, which the caller must keep or discard. */
+  take(key: string): ClientConnection | null {
+    const idle = this.#idle.get(key);
+    if (idle === undefined) return null;
+    this.#idle.delete(key);
+    idle.timer.cancel();
+    return idle.connection;
+  }
+
+  /** Keeps the connection for the client's next request, unless it is closed. */
+  keep(connection: ClientConnection): void {
+    if (!connection.stream.isOpen) return;
+    const { timers, limits } = this.#context.sessions;
+    const timer = timers.after(limits.streamIdleMs, () => void this.discard(connection));
+    this.#idle.set(connection.key, { connection, timer });
+    if (this.#idle.size <= MAX_CONNECTIONS) return;
+    for (const { connection: oldest } of this.#idle.values())
+      if (!oldest.isInTransaction) return void this.discard(oldest);
+  }
+
+  /** Closes the connection, and rolls back its transaction. Idempotent. */
+  async discard(connection: ClientConnection): Promise<void> {
+    if (this.#idle.get(connection.key)?.connection === connection) this.take(connection.key);
+    connection.stopWatching?.();
+    await connection.stream
+      .close()
+      .catch((error: unknown) => noteIfBug(this.#context, error, 'closing a stream'));
+  }
+
+  close(): Promise<void> {
+    return this.#closeAll(() => true);
+  }
+
+  async #closeAll(isChosen: (connection: ClientConnection) => boolean): Promise<void> {
+    const chosen = [...this.#idle.values()].map(({ connection }) => connection).filter(isChosen);
+    await Promise.all(chosen.map((connection) => this.discard(connection)));
+  }
+}

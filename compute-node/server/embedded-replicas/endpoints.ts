@@ -1,0 +1,81 @@
+/** The endpoints for libSQL's embedded replicas (docs/internals/embedded-replicas.md). */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { ROUTES } from '../../../src/access/needs.ts';
+import { KIB } from '../../../src/base/limits.ts';
+import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
+import type { ReplicaSource } from '../../embedded-replicas/api.ts';
+import { SessionError } from '../../session/errors.ts';
+import { requireVolume } from '../access/require.ts';
+import { readBody } from '../hrana/http-body.ts';
+import type { ReplicaPath } from '../http/routes.ts';
+import type { ServerContext } from '../http/server-context.ts';
+import type { VolumeCall } from '../http/volume-call.ts';
+import type { ReplicaCall } from './call.ts';
+import { ClientConnections } from './client-connections.ts';
+import { readMessage } from './grpc-web.ts';
+import { handleDescribe, handleExecute } from './statements.ts';
+import { handleFrames, handleHello } from './sync.ts';
+
+/** A request for pages holds one number. */
+const MAX_SYNC_REQUEST_BYTES = 4 * KIB;
+
+export class ReplicaEndpoints {
+  readonly #context: ServerContext;
+  readonly #source: () => ReplicaSource;
+  #connections: ClientConnections | null = null;
+
+  /** `source` throws UNAVAILABLE while the compute node is starting. */
+  constructor(context: ServerContext, source: () => ReplicaSource = noSource) {
+    this.#context = context;
+    this.#source = source;
+  }
+
+  async handle(
+    { volume, caller }: VolumeCall,
+    path: ReplicaPath,
+    request: IncomingMessage,
+    response: ServerResponse,
+  ): Promise<void> {
+    requireVolume(caller, ROUTES[`POST /VOLUME/${path}`].volume, volume);
+    const context = this.#context;
+    const source = this.#source();
+    const maxBytes = path.startsWith('proxy.') ? context.limits.maxRequestBytes : MAX_SYNC_REQUEST_BYTES;
+    const body = await readBody(request, maxBytes);
+    const { name, pointInTime } = splitPointInTime(volume);
+    const call: ReplicaCall = {
+      context,
+      source,
+      caller,
+      name,
+      hasPointInTime: pointInTime !== null,
+      path,
+      body,
+      message: readMessage(body),
+      request,
+      response,
+    };
+    this.#connections ??= new ClientConnections(context, source);
+    switch (path) {
+      case 'wal_log.ReplicationLog/Hello':
+        return handleHello(call);
+      case 'wal_log.ReplicationLog/BatchLogEntries':
+        return handleFrames(call, 'batch');
+      case 'wal_log.ReplicationLog/Snapshot':
+        return handleFrames(call, 'stream');
+      case 'proxy.Proxy/Describe':
+        return handleDescribe(call, this.#connections);
+      case 'proxy.Proxy/Execute':
+        return handleExecute(call, this.#connections);
+      default:
+        return path satisfies never;
+    }
+  }
+
+  async close(): Promise<void> {
+    await this.#connections?.close();
+  }
+}
+
+function noSource(): never {
+  throw new SessionError('UNSUPPORTED', 'this server does not serve embedded replicas');
+}

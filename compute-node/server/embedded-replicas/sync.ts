@@ -1,0 +1,127 @@
+/**
+ * The service `wal_log.ReplicationLog`, from which embedded replicas get their pages. It keeps no state: a
+ * replica sends the LSN that it has reached, plus one, and gets the pages that differ in the newest state.
+ *
+ * Invariants
+ * 1. A replica never gets an older state than it has, or pages of another volume than its handshake named.
+ * 2. Every response announces its length. The client takes a stream that ends early for a whole one, and
+ *    would commit half a snapshot with its next update.
+ */
+import type { ServerResponse } from 'node:http';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { MIB } from '../../../src/base/limits.ts';
+import type { Lsn } from '../../../src/log/lsn.ts';
+import type { ReadPoint } from '../../../src/log/run.ts';
+import type { PageUpdate } from '../../embedded-replicas/api.ts';
+import { MalformedError } from '../hrana/protocol-error.ts';
+import type { MessageReader } from '../hrana/protobuf/reader.ts';
+import { EMPTY, MessageWriter } from '../hrana/protobuf/writer.ts';
+import { type ReplicaCall, requireCurrentState, servedByPrimary } from './call.ts';
+import { encodeFrames, FRAME_HEADS, framesLength, logIdOf } from './frames.ts';
+import { GRPC_WEB_TYPE, OK_TRAILER, prefix, replyMessage, replyPrecondition } from './grpc-web.ts';
+
+/** The client holds a batch in memory, so a larger update is streamed as a snapshot. */
+const MAX_BATCH_PAGES = 256;
+/** The memory that one update needs: two reads of pages, and the frames that wait for the socket. */
+const UPDATE_BYTES = MIB;
+
+export async function handleHello(call: ReplicaCall): Promise<void> {
+  if (await servedByPrimary(call)) return;
+  const { point } = await call.source.currentState(call.name);
+  const id = logIdOf(point.volume);
+  replyMessage(call.response, new MessageWriter().string(3, id).string(4, id).uint64(5, point.lsn).take());
+}
+
+export async function handleFrames(call: ReplicaCall, form: keyof typeof FRAME_HEADS): Promise<void> {
+  const { context, name, request, response } = call;
+  const replicaLsn = readPosition(call.message);
+  requireCurrentState(call);
+  if (await servedByPrimary(call)) return;
+  const { point, updateFrom } = await call.source.currentState(name);
+  const token = request.headers['x-session-token'];
+  if (token !== undefined && token !== logIdOf(point.volume)) return replyPrecondition(response, 'NO_HELLO');
+  if (replicaLsn !== null && replicaLsn > point.lsn) throw replicaAhead(name);
+  // A snapshot always has a frame, which commits it.
+  if (replicaLsn === point.lsn && form === 'batch') return replyMessage(response, EMPTY);
+  const account = context.budget.account();
+  let update: PageUpdate | null = null;
+  try {
+    if (!account.grow(UPDATE_BYTES)) throw tooManyUpdates();
+    update = await updateFrom(replicaLsn);
+    if (form === 'batch' && update.pageCount > MAX_BATCH_PAGES)
+      return replyPrecondition(response, 'NEED_SNAPSHOT');
+    const { name: client, from } = call.caller;
+    context.audit?.record({
+      client,
+      from,
+      volumes: [name],
+      act: `POST /${name}/${call.path}`,
+      outcome: 'ok',
+    });
+    await sendFrames(call, point, update, form);
+  } finally {
+    update?.close();
+    account.release();
+  }
+}
+
+/** Returns the LSN that the replica has reached, or null if it is new. */
+function readPosition(message: MessageReader): Lsn | null {
+  let next = 0n;
+  for (let field = message.next(); field !== null; field = message.next()) {
+    if (field === 1) next = message.uint64();
+    else message.skip();
+  }
+  if (next > Number.MAX_SAFE_INTEGER) throw new MalformedError(`the frame number ${next} is not an LSN`);
+  return next === 0n ? null : ((Number(next) - 1) as Lsn);
+}
+
+async function sendFrames(
+  { context, response }: ReplicaCall,
+  point: ReadPoint,
+  update: PageUpdate,
+  form: keyof typeof FRAME_HEADS,
+): Promise<void> {
+  const head = FRAME_HEADS[form];
+  const length = framesLength(head, update.pageCount);
+  const start = form === 'batch' ? prefix(length) : Buffer.alloc(0);
+  for await (const chunk of encodeFrames(point, update, head)) {
+    if (response.destroyed) return;
+    if (!response.headersSent) {
+      response.strictContentLength = true;
+      response.writeHead(200, {
+        'content-type': GRPC_WEB_TYPE,
+        'content-length': start.length + length + OK_TRAILER.length,
+      });
+      response.write(start);
+    }
+    if (response.write(chunk)) continue;
+    const stall = context.sessions.timers.after(context.limits.takeResponseMs, () => response.destroy());
+    await drainedOrClosed(response);
+    stall.cancel();
+  }
+  if (!response.destroyed) response.end(OK_TRAILER);
+}
+
+function drainedOrClosed(response: ServerResponse): Promise<void> {
+  return new Promise((resolve) => {
+    const done = (): void => {
+      response.off('drain', done).off('close', done);
+      resolve();
+    };
+    response.on('drain', done).on('close', done);
+  });
+}
+
+function replicaAhead(name: string): MalformedError {
+  return new MalformedError(
+    `the embedded replica claims a later state than volume '${name}' has reached`,
+    "delete the replica's files, and sync it again",
+  );
+}
+
+function tooManyUpdates(): TidemarkError {
+  return new TidemarkError('OVERLOADED', 'this compute node has no memory left for another response', {
+    nextStep: 'Sync again later.',
+  });
+}
