@@ -1,7 +1,7 @@
 /**
  * Tests the package as users get it: what npm packs, and that it can be imported and required by its name.
  */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
@@ -61,4 +61,25 @@ it('has types that a strict compiler accepts, without those of Node.js or of the
     ...['config', 'errors', 'open', 'types'].map((name) => `client/${name}.d.ts`),
     'src/adapters/logger.d.ts',
   ]);
+});
+
+it('exports tidemark/level, with types that accept both clients', async ({ onTestFinished }) => {
+  const name = 'tidemark/level';
+  expect(Object.keys((await import(name)) as object)).toEqual(['VolumeLevel']);
+  // The folder is inside the package, so that the program can import the package by its name.
+  const folder = mkdtempSync(join(ROOT, 'dist/.types-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const program = `import { createClient } from '@libsql/client';
+    import { open } from 'tidemark';
+    import { VolumeLevel } from 'tidemark/level';
+    const counts = new VolumeLevel<string, number>(await open(), 'counts', { valueEncoding: 'json' });
+    export const count: number | undefined = await counts.get('a');
+    export const keys: string[] = await new VolumeLevel(createClient({ url: '' })).sublevel('b').keys().all();`;
+  writeFileSync(join(folder, 'app.mts'), program);
+  const options = '--ignoreConfig --strict --noEmit --module nodenext --target es2022 --types node'.split(
+    ' ',
+  );
+  const compiler = join(ROOT, 'node_modules/typescript/bin/tsc');
+  const { stdout, status } = spawnSync(process.execPath, [compiler, ...options, 'app.mts'], { cwd: folder });
+  expect({ errors: String(stdout), status }).toEqual({ errors: '', status: 0 });
 });

@@ -152,20 +152,20 @@ describe('an embedded replica', () => {
   it('follows VACUUM, backtracks, clones and a recreated volume', async () => {
     await create('story', 'CREATE SNAPSHOT empty');
     const replica = await open('story');
-    const after = async (...statements: string[]): Promise<void> => {
+    const syncAfter = async (...statements: string[]): Promise<void> => {
       await run('story', statements);
       await expectSynced(replica, 'story');
     };
-    await after(NOTES, insert('a'), filler(300), 'CREATE SNAPSHOT full');
-    await after('DELETE FROM filler WHERE i > 20', 'VACUUM');
-    await after("BACKTRACK story TO 'full'");
-    await after('ALTER TABLE note ADD COLUMN first');
+    await syncAfter(NOTES, insert('a'), filler(300), 'CREATE SNAPSHOT full');
+    await syncAfter('DELETE FROM filler WHERE i > 20', 'VACUUM');
+    await syncAfter("BACKTRACK story TO 'full'");
+    await syncAfter('ALTER TABLE note ADD COLUMN first');
     expect(await column(replica, 'SELECT first FROM note')).toEqual([null]);
     // Both schemas have the same schema cookie.
-    await after("BACKTRACK story TO 'full'", 'ALTER TABLE note ADD COLUMN second');
+    await syncAfter("BACKTRACK story TO 'full'", 'ALTER TABLE note ADD COLUMN second');
     expect((await replica.call('execute', 'SELECT * FROM note')).columns).toEqual(['id', 'text', 'second']);
     await run('story', ['CREATE CLONE sequel']);
-    await after("BACKTRACK story TO 'empty'");
+    await syncAfter("BACKTRACK story TO 'empty'");
 
     const ofClone = await open('sequel');
     await ofClone.call('execute', insert('in the clone'));

@@ -94,7 +94,9 @@ describe('the register of embedded replicas', () => {
       { ...OPEN, client: 'b', listedAtMs: 0, owner: null, isInTransaction: false, hasState: true },
     ];
     const bytes = Buffer.from(encodeListings(listings));
-    expect(bytes.toString('base64')).toMatchInlineSnapshot(`"AWiQI1WRkpihYctCejGFxQAAAKVmaXJzdJKkbm9kZahodHRwOi8vbqNhbm7Dw8KYoWIApWZpcnN0wKNhbm7DwsM="`);
+    expect(bytes.toString('base64')).toMatchInlineSnapshot(
+      `"AWiQI1WRkpihYctCejGFxQAAAKVmaXJzdJKkbm9kZahodHRwOi8vbqNhbm7Dw8KYoWIApWZpcnN0wKNhbm7DwsM="`,
+    );
     expect(decodeListings(bytes)).toEqual(listings);
     expect(() => decodeListings(bytes.subarray(0, -1))).toThrow(expect.objectContaining({ code: 'CORRUPT' }));
   });

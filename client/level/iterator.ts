@@ -1,0 +1,71 @@
+/**
+ * Reads a range of keys page by page. Each page is one statement that continues after the last key, so an
+ * iterator holds no transaction and survives a failover, but it sees commits between its pages.
+ */
+import { AbstractIterator, type AbstractIteratorOptions } from 'abstract-level';
+import { type Entry, type Range, type RangeOptions, rangeOf, type Table } from './table.ts';
+
+const PAGE_ENTRIES = 1_000;
+const DEFAULT_PAGE_BYTES = 1024 * 1024;
+/** This leaves room for one more large entry within the limit of one response. */
+const MAX_PAGE_BYTES = 16 * DEFAULT_PAGE_BYTES;
+
+export interface IteratorOptions extends RangeOptions {
+  readonly values: boolean;
+  readonly highWaterMarkBytes?: number;
+}
+
+export class TableIterator<Database> extends AbstractIterator<Database, Uint8Array, Uint8Array> {
+  readonly #table: Table;
+  readonly #range: Range;
+  readonly #hasValues: boolean;
+  readonly #pageBytes: number;
+  /** The part of the range that has not been read, or null if none is left. */
+  #unread: Range | null;
+  #buffered: Entry[] = [];
+
+  constructor(database: Database, table: Table, options: IteratorOptions) {
+    super(database, options as AbstractIteratorOptions<Uint8Array, Uint8Array>);
+    const { highWaterMarkBytes: bytes = Number.NaN } = options;
+    this.#table = table;
+    this.#range = rangeOf(options);
+    this.#unread = this.#range;
+    this.#hasValues = options.values;
+    this.#pageBytes = bytes >= 0 ? Math.floor(Math.min(bytes, MAX_PAGE_BYTES)) : DEFAULT_PAGE_BYTES;
+  }
+
+  async _next(): Promise<Entry | undefined> {
+    return (await this._nextv(1))[0];
+  }
+
+  /** The last key of a page is copied, because the caller may change the one that it gets. */
+  async _nextv(size: number): Promise<Entry[]> {
+    if (this.#buffered.length === 0 && this.#unread !== null) {
+      const { entries, isLast } = await this.#table.page(this.#unread, {
+        entries: Math.min(PAGE_ENTRIES, this.limit - this.count),
+        bytes: this.#pageBytes,
+        hasValues: this.#hasValues,
+      });
+      const key = isLast ? undefined : entries.at(-1)?.[0].slice();
+      this.#unread = key === undefined ? null : { ...this.#range, start: { key, isInclusive: false } };
+      this.#buffered = entries;
+    }
+    return this.#buffered.splice(0, size);
+  }
+
+  /** A target before the range ends the iterator, as one after it does. */
+  _seek(key: Uint8Array): void {
+    const { start, isReversed } = this.#range;
+    const order = start === null ? 1 : compare(key, start.key) * (isReversed ? -1 : 1);
+    const isBefore = order < 0 || (order === 0 && start?.isInclusive === false);
+    this.#unread = isBefore
+      ? null
+      : { ...this.#range, start: { key: Uint8Array.from(key), isInclusive: true } };
+    this.#buffered = [];
+  }
+}
+
+function compare(a: Uint8Array, b: Uint8Array): number {
+  const at = a.findIndex((byte, i) => byte !== b[i]);
+  return at < 0 ? a.length - b.length : (a[at] ?? 0) - (b[at] ?? -1);
+}

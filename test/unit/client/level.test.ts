@@ -1,0 +1,81 @@
+/** `tidemark/level` through `@libsql/client`: on a local database, and on a server whose engine is in memory. */
+import { createRequire } from 'node:module';
+import { type Client, createClient } from '@libsql/client';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { type SqlClient, VolumeLevel } from '../../../client/level/volume-level.ts';
+import { startTestServer, type TestServer } from '../../support/hrana-server.ts';
+import { tape } from '../../support/tape-adapter.ts';
+
+let server: TestServer;
+let client: Client;
+let tables = 0;
+
+beforeAll(async () => {
+  server = await startTestServer({ hranaLimits: { maxResponseBytes: 4 * 1024 * 1024 } });
+  client = createClient({ url: server.url });
+});
+
+afterAll(async () => {
+  client.close();
+  await server.close();
+});
+
+describe("abstract-level's own suite", () => {
+  // Its thousands of statements would take many seconds over a network.
+  const local = createClient({ url: ':memory:' });
+  afterAll(() => local.close());
+  createRequire(import.meta.url)('abstract-level/test')({
+    test: tape,
+    factory: (options?: object) => new VolumeLevel(local, `suite ${tables++}`, options),
+  });
+});
+
+describe('VolumeLevel', () => {
+  const keyOf = (i: number): string => String(i).padStart(4, '0');
+
+  it('iterates across pages in both directions', async () => {
+    const db = new VolumeLevel<string, number>(client, 'a "quoted" name', { valueEncoding: 'json' });
+    const keys = Array.from({ length: 2_001 }, (_, i) => keyOf(i));
+    await db.batch(keys.map((key, value) => ({ type: 'put', key, value })));
+    expect(await db.keys().all()).toEqual(keys);
+    expect(await db.keys({ lt: '2000', reverse: true }).all()).toEqual(keys.slice(0, 2_000).reverse());
+    expect((await db.values({ gt: '0009', limit: 1_500 }).all()).at(-1)).toBe(1_509);
+  });
+
+  it('reads a range that is larger than one response', async () => {
+    const db = new VolumeLevel<string, Uint8Array>(client, 'large', { valueEncoding: 'view' });
+    for (let i = 0; i < 6; i++) await db.put(keyOf(i), new Uint8Array(700_000).fill(i));
+    expect((await db.values().all()).map((value) => value.at(-1))).toEqual([0, 1, 2, 3, 4, 5]);
+  });
+
+  it('applies all of a batch or none of it', async () => {
+    await client.execute("CREATE TABLE picky(k BLOB PRIMARY KEY, v BLOB CHECK (v <> CAST('bad' AS BLOB)))");
+    const db = new VolumeLevel(client, 'picky');
+    const operations = ['good', 'bad'].map((value) => ({ type: 'put' as const, key: value, value }));
+    await expect(db.batch(operations)).rejects.toMatchObject({ code: 'SQLITE_CONSTRAINT' });
+    expect(await db.keys().all()).toEqual([]);
+  });
+
+  it('opens an existing table without writing, and never repeats a write', async () => {
+    await new VolumeLevel(client).put('a', 'b');
+    const writes: string[] = [];
+    const execute: SqlClient['execute'] = (statement) => {
+      if (statement.sql.startsWith('SELECT')) return client.execute(statement);
+      writes.push(statement.sql);
+      return Promise.reject(Object.assign(new Error('unknown'), { code: 'OUTCOME_UNKNOWN' }));
+    };
+    const db = new VolumeLevel({ execute, batch: client.batch });
+    expect(await db.get('a')).toBe('b');
+    await expect(db.put('a', 'c')).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+    expect(writes).toHaveLength(1);
+  });
+
+  it('reads values that SQL wrote as text, and refuses such keys', async () => {
+    const db = new VolumeLevel(client, 'mixed');
+    await db.open();
+    await client.execute("INSERT INTO mixed VALUES (CAST('a' AS BLOB), 'text')");
+    expect(await db.iterator().all()).toEqual([['a', 'text']]);
+    await client.execute("INSERT INTO mixed VALUES ('b', 'text')");
+    await expect(db.keys().all()).rejects.toThrow(/not a blob/);
+  });
+});
