@@ -21,7 +21,7 @@ export interface PageUpdate {
 }
 
 /** A volume's newest durable state, as a strong read sees it. */
-export interface VolumeState {
+export interface CurrentState {
   readonly point: ReadPoint;
   /** `lsn` is the LSN of an earlier state of the volume, or null for a new replica. */
   updateFrom(lsn: Lsn | null): Promise<PageUpdate>;
@@ -29,7 +29,7 @@ export interface VolumeState {
 
 export interface ReplicaSource {
   /** Takes the volume over if it has no primary. Rejects with VOLUME_NOT_FOUND or NO_QUORUM, among others. */
-  currentState(name: string): Promise<VolumeState>;
+  currentState(name: string): Promise<CurrentState>;
   isPrimary(name: string): boolean;
   /** Returns the volume's primary if that is another compute node that serves replicas, otherwise null. */
   primaryElsewhere(name: string): Promise<NodeAddress | null>;

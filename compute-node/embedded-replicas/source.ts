@@ -4,7 +4,7 @@ import { LEVELS } from '../../src/level/levels.ts';
 import { bootstrapSix } from '../cluster/placement.ts';
 import type { TimelineContext } from '../volumes/timelines/context.ts';
 import type { TimelinesOnNode } from '../volumes/timelines/timelines.ts';
-import type { ReplicaSource, VolumeState } from './api.ts';
+import type { ReplicaSource, CurrentState } from './api.ts';
 import { ClientRegister, type NodeAddress } from './client-register.ts';
 import { openPageUpdate } from './page-update.ts';
 
@@ -23,7 +23,7 @@ export class ReplicaSourceOnNode implements ReplicaSource {
     this.clients = new ClientRegister(registers, bootstrapSix(cluster.nodes), context.clock);
   }
 
-  async currentState(name: string): Promise<VolumeState> {
+  async currentState(name: string): Promise<CurrentState> {
     const current = await this.#timelines.resolve(name, null);
     return { point: current.point, updateFrom: (lsn) => openPageUpdate(this.#context, current, lsn) };
   }

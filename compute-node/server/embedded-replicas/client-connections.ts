@@ -15,7 +15,7 @@ import { noteIfBug, type ServerContext } from '../http/server-context.ts';
 /** Above this many connections, the one that has been idle longest outside a transaction is closed. */
 const MAX_CONNECTIONS = 1_000;
 
-export interface ClientConnection {
+export interface ReplicaConnection {
   readonly id: string;
   /** Names the volume and the client. */
   readonly key: string;
@@ -37,7 +37,7 @@ export function newId(): string {
 export class ClientConnections {
   readonly #context: ServerContext;
   /** The idle connections by key, in the order in which they became idle. */
-  readonly #idle = new Map<string, { readonly connection: ClientConnection; readonly timer: Timer }>();
+  readonly #idle = new Map<string, { readonly connection: ReplicaConnection; readonly timer: Timer }>();
   readonly #mutex = new KeyedMutex();
 
   constructor(context: ServerContext, source: ReplicaSource) {
@@ -52,7 +52,7 @@ export class ClientConnections {
   }
 
   /** Opens a connection, which the caller must keep or discard. Throws OVERLOADED. */
-  open(key: string, name: string, caller: Caller): ClientConnection {
+  open(key: string, name: string, caller: Caller): ReplicaConnection {
     const { sessions, resolveVolume } = this.#context;
     const how = { isNearby: false, grants: caller.grants, client: caller };
     const stream = sessions.open(connector(resolveVolume, name, how));
@@ -71,7 +71,7 @@ export class ClientConnections {
   }
 
   /** Removes and returns the client's idle connection, which the caller must keep or discard. */
-  take(key: string): ClientConnection | null {
+  take(key: string): ReplicaConnection | null {
     const idle = this.#idle.get(key);
     if (idle === undefined) return null;
     this.#idle.delete(key);
@@ -80,7 +80,7 @@ export class ClientConnections {
   }
 
   /** Keeps the connection for the client's next request, unless it is closed. */
-  keep(connection: ClientConnection): void {
+  keep(connection: ReplicaConnection): void {
     if (!connection.stream.isOpen) return;
     const { timers, limits } = this.#context.sessions;
     const timer = timers.after(limits.streamIdleMs, () => void this.discard(connection));
@@ -91,7 +91,7 @@ export class ClientConnections {
   }
 
   /** Closes the connection, and rolls back its transaction. Idempotent. */
-  async discard(connection: ClientConnection): Promise<void> {
+  async discard(connection: ReplicaConnection): Promise<void> {
     if (this.#idle.get(connection.key)?.connection === connection) this.take(connection.key);
     connection.stopWatching?.();
     await connection.stream
@@ -103,7 +103,7 @@ export class ClientConnections {
     return this.#closeAll(() => true);
   }
 
-  async #closeAll(isChosen: (connection: ClientConnection) => boolean): Promise<void> {
+  async #closeAll(isChosen: (connection: ReplicaConnection) => boolean): Promise<void> {
     const chosen = [...this.#idle.values()].map(({ connection }) => connection).filter(isChosen);
     await Promise.all(chosen.map((connection) => this.discard(connection)));
   }

@@ -19,7 +19,7 @@ import {
 import { SessionError } from '../../session/errors.ts';
 import { queryOf } from '../transport/request-target.ts';
 import { proxyTo, type ReplicaCall } from './call.ts';
-import type { ClientConnection, ClientConnections } from './client-connections.ts';
+import type { ReplicaConnection, ClientConnections } from './client-connections.ts';
 
 /** The query parameter of a proxied request that holds the id of the listing that its sender saw. */
 const LISTING = 'listing';
@@ -34,7 +34,7 @@ export interface LocalClient {
    * The connection, which the handler must keep or discard. If it is null although there is a listing, the
    * listed connection is lost.
    */
-  readonly connection: ClientConnection | null;
+  readonly connection: ReplicaConnection | null;
 }
 
 /** Calls `serve`, or proxies the request. `mayWrite` is false for a request that has no effect. */
@@ -91,7 +91,7 @@ function checkListing({ caller, request }: ReplicaCall, listing: Listing | null)
   );
 }
 
-function isUsable(connection: ClientConnection, listing: Listing | null, subject: string): boolean {
+function isUsable(connection: ReplicaConnection, listing: Listing | null, subject: string): boolean {
   if (listing !== null) return listing.id === connection.id;
   return connection.subject === subject && !connection.isInTransaction && connection.stream.hasNothingToLose;
 }

@@ -8,7 +8,7 @@ import { transactionEffect } from '../../session/transaction-effect.ts';
 import { failureOf, ResultCollector } from '../hrana/collect-result.ts';
 import type { ResponseAccount } from '../hrana/response-budget.ts';
 import { noteIfBug, type ServerContext } from '../http/server-context.ts';
-import type { ClientConnection } from './client-connections.ts';
+import type { ReplicaConnection } from './client-connections.ts';
 import { type Executed, PROXY_ENCODING, withoutResults } from './results.ts';
 
 const ROLLBACK: Step = {
@@ -28,7 +28,7 @@ export interface StepsOutcome extends Executed {
 /** Reports every failure in the results, where the client also learns the state of its transaction. */
 export async function runSteps(
   context: ServerContext,
-  { stream, isInTransaction: wasInTransaction }: ClientConnection,
+  { stream, isInTransaction: wasInTransaction }: ReplicaConnection,
   steps: readonly Step[],
   account: ResponseAccount,
 ): Promise<StepsOutcome> {

@@ -22,7 +22,7 @@ import type { ResponseAccount } from '../hrana/response-budget.ts';
 import { releaseWhenTaken } from '../http/account.ts';
 import { noteIfBug } from '../http/server-context.ts';
 import { type ReplicaCall, requireCurrentState } from './call.ts';
-import { type ClientConnection, type ClientConnections, newId } from './client-connections.ts';
+import { type ReplicaConnection, type ClientConnections, newId } from './client-connections.ts';
 import { replyMessage } from './grpc-web.ts';
 import { readDescribe, readExecute } from './requests.ts';
 import {
@@ -143,7 +143,7 @@ async function execute(
 async function keepsState(
   { source, name }: ReplicaCall,
   listing: Listing | null,
-  connection: ClientConnection,
+  connection: ReplicaConnection,
   steps: readonly Step[],
   hasFailed: boolean,
 ): Promise<boolean> {
@@ -163,7 +163,7 @@ async function keepsState(
 async function updateListing(
   { context, source, caller, name }: ReplicaCall,
   { clientId, self, listing }: LocalClient,
-  { id, isInTransaction }: ClientConnection,
+  { id, isInTransaction }: ReplicaConnection,
   { hasBegun, hasState }: { readonly hasBegun: boolean; readonly hasState: boolean },
   steps: readonly Step[],
 ): Promise<boolean> {
@@ -190,7 +190,7 @@ async function updateListing(
 /** Applies invariant 3 to the compute node that proxied a BEGIN: it may end before it relays the response. */
 function watchProxy(
   { request: { socket } }: ReplicaCall,
-  connection: ClientConnection,
+  connection: ReplicaConnection,
   discard: () => void,
 ): void {
   // The requests of many clients share this socket.
