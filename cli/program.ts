@@ -27,6 +27,7 @@ const COMMANDS: readonly CommandModule[] = [
   { names: ['insights'], load: async () => (await import('./commands/insights.ts')).addInsightsCommand },
   { names: ['kill'], load: async () => (await import('./commands/kill.ts')).addKillCommand },
   { names: ['volumes'], load: async () => (await import('./commands/volumes.ts')).addVolumesCommand },
+  { names: ['log'], load: async () => (await import('./commands/log.ts')).addLogCommand },
   { names: ['diff'], load: async () => (await import('./commands/diff.ts')).addDiffCommand },
   { names: ['changes'], load: async () => (await import('./commands/changes.ts')).addChangesCommand },
   { names: ['merge'], load: async () => (await import('./commands/merge.ts')).addMergeCommand },

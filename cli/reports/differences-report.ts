@@ -5,6 +5,7 @@ import type { Style } from '../terminal/style.ts';
 import { printableLine } from '../terminal/width.ts';
 
 const MAX_VALUE_CHARS = 60;
+const CONTEXT_CHARS = 15;
 const MAX_KEYS_SHOWN = 20;
 
 type Shown = Exclude<DiffEventJson, { kind: 'end' }>;
@@ -79,10 +80,19 @@ export class DiffText {
       const [old, now] = [before[index] ?? null, after[index] ?? null];
       return JSON.stringify(old) === JSON.stringify(now)
         ? []
-        : [`${name} ${valueText(old)} → ${valueText(now)}`];
+        : [`${name} ${withoutCommonStart(old, now).map(valueText).join(' → ')}`];
     });
     return `${which}: ${changes.join(', ')}`;
   }
+}
+
+/** Skips the start that two long texts share, so that their difference is not cut off. */
+function withoutCommonStart(old: ValueJson, now: ValueJson): readonly ValueJson[] {
+  if (typeof old !== 'string' || typeof now !== 'string') return [old, now];
+  let same = 0;
+  while (same < old.length && old[same] === now[same]) same += 1;
+  if (same < MAX_VALUE_CHARS - CONTEXT_CHARS) return [old, now];
+  return [old, now].map((text) => `…${text.slice(same - CONTEXT_CHARS).toWellFormed()}`);
 }
 
 function numberText({ name, table, before, after }: NumberJson): string {

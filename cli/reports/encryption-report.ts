@@ -1,5 +1,6 @@
 /** The warning that `up` and `status` give when a master key is set and the data is not encrypted. */
 import { join } from 'node:path';
+import { shellWord } from '../terminal/shell-word.ts';
 
 /**
  * Returns the warning, or null if none applies. `plainNodes` are the storage nodes that have a key but an
@@ -18,8 +19,4 @@ export function unusedKeyWarning(plainNodes: readonly string[], directory: strin
     `  To encrypt it, rebuild one storage node at a time from the others, while all are up: ${step},\n` +
     '  and wait until `tidemark status` shows it as "up" before the next one. Never empty two at once.'
   );
-}
-
-function shellWord(text: string): string {
-  return /^[\w./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }

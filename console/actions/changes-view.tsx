@@ -17,6 +17,8 @@ interface ChangedTable {
   readonly columns: readonly string[];
   readonly keyColumns: readonly string[];
   readonly rows: readonly RowChange[];
+  /** The indexes of the columns in the order in which they are shown. */
+  readonly order: readonly number[];
   /** The total number of changed rows, including those that are not shown. */
   readonly count: number;
 }
@@ -50,11 +52,16 @@ export function ChangesView({ from, to, picked, onPick }: ChangesViewProps) {
   if (schema.length === 0 && tables.length === 0) return <p class="soft">No differences.</p>;
   return (
     <div class="changes">
-      {schema.map(({ change, type, name, sql }) => (
+      {schema.map(({ change, type, name, sql, before }) => (
         <details key={`${type} ${name}`}>
           <summary>
             {type} <b>{name}</b> {change}
           </summary>
+          {before != null && (
+            <pre>
+              <del>{before}</del>
+            </pre>
+          )}
           <pre>{sql}</pre>
         </details>
       ))}
@@ -71,8 +78,8 @@ export function ChangesView({ from, to, picked, onPick }: ChangesViewProps) {
               <thead>
                 <tr>
                   <th class="sign" aria-label="Change" />
-                  {table.columns.map((name) => (
-                    <th key={name}>{name}</th>
+                  {table.order.map((i) => (
+                    <th key={i}>{table.columns[i]}</th>
                   ))}
                 </tr>
               </thead>
@@ -81,6 +88,7 @@ export function ChangesView({ from, to, picked, onPick }: ChangesViewProps) {
                   <ChangedRow
                     key={nameOfChange(row)}
                     row={row}
+                    order={table.order}
                     isPicked={picked?.has(nameOfChange(row)) ?? false}
                     onPick={onPick && (() => onPick(table, row))}
                   />
@@ -107,11 +115,12 @@ const WORDS = { insert: 'inserted', update: 'changed', delete: 'deleted' } as co
 
 interface ChangedRowProps {
   readonly row: RowChange;
+  readonly order: readonly number[];
   readonly isPicked: boolean;
   readonly onPick: (() => void) | undefined;
 }
 
-function ChangedRow({ row, isPicked, onPick }: ChangedRowProps) {
+function ChangedRow({ row, order, isPicked, onPick }: ChangedRowProps) {
   const { kind, before, after } = row;
   const shown = after ?? before ?? [];
   return (
@@ -123,21 +132,38 @@ function ChangedRow({ row, isPicked, onPick }: ChangedRowProps) {
           <span title={WORDS[kind]}>{SIGNS[kind]}</span>
         )}
       </td>
-      {shown.map((value, i) => {
-        const isChanged = kind === 'update' && JSON.stringify(before?.[i]) !== JSON.stringify(value);
-        return (
-          <td key={i} class={isChanged ? 'changed' : ''}>
-            {isChanged && before !== null && (
-              <del>
-                <CellView cell={valueToCell(before[i]!)} />
-              </del>
-            )}
-            <CellView cell={valueToCell(value)} />
+      {order.map((i) =>
+        isChangedIn(row, i) ? (
+          <td key={i} class="changed">
+            <del>
+              <CellView cell={valueToCell(before![i]!)} />
+            </del>
+            <span class="soft"> → </span>
+            <ins>
+              <CellView cell={valueToCell(shown[i]!)} />
+            </ins>
           </td>
-        );
-      })}
+        ) : (
+          <td key={i}>
+            <CellView cell={valueToCell(shown[i]!)} />
+          </td>
+        ),
+      )}
     </tr>
   );
+}
+
+function isChangedIn({ kind, before, after }: RowChange, column: number): boolean {
+  return kind === 'update' && JSON.stringify(before?.[column]) !== JSON.stringify(after?.[column]);
+}
+
+/** Puts the changed columns directly after the key, so that a wide table shows them without scrolling. */
+function columnOrder({ columns, keyColumns, rows }: Omit<ChangedTable, 'order'>): readonly number[] {
+  const ranks = columns.map((name, i) =>
+    keyColumns.includes(name) ? 0 : rows.some((row) => isChangedIn(row, i)) ? 1 : 2,
+  );
+  const order = [...columns.keys()];
+  return ranks.includes(1) ? order.sort((a, b) => ranks[a]! - ranks[b]!) : order;
 }
 
 /** Converts a value from the admin API's JSON encoding. */
@@ -153,7 +179,7 @@ function valueToCell(value: RowJson[number]): Cell {
 
 async function readChanges(from: string, to: string, signal: AbortSignal): Promise<Changes> {
   const schema: Changes['schema'][number][] = [];
-  const tables = new Map<string, ChangedTable & { rows: RowChange[]; count: number }>();
+  const tables = new Map<string, Omit<ChangedTable, 'order'> & { rows: RowChange[]; count: number }>();
   for await (const event of admin.diff(from, to, { rowsPerTable: ROWS_PER_TABLE }, signal)) {
     if (event.kind === 'schema') schema.push(event);
     if (event.kind === 'table') {
@@ -168,5 +194,10 @@ async function readChanges(from: string, to: string, signal: AbortSignal): Promi
     if (event.kind === 'rest')
       tables.get(event.table)!.count += event.inserts + event.updates + event.deletes;
   }
-  return { schema, tables: [...tables.values()].filter(({ count }) => count > 0) };
+  return {
+    schema,
+    tables: [...tables.values()]
+      .filter(({ count }) => count > 0)
+      .map((table) => ({ ...table, order: columnOrder(table) })),
+  };
 }

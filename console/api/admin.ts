@@ -1,5 +1,6 @@
 /** The administration of the compute node. */
 import type { BackupStatus } from '../../compute-node/backup/status.ts';
+import type { LogEntry } from '../../compute-node/changes/log/entries.ts';
 import type { InsightsReport, StatementReport } from '../../compute-node/insights/report.ts';
 import type { NodeSummary, OperationProgress } from '../../compute-node/operations/nodes.ts';
 import type { ScrubProgress } from '../../compute-node/operations/scrub.ts';
@@ -36,6 +37,7 @@ export type {
   OperationProgress,
   OperationStatus,
   LiveStatus,
+  LogEntry,
   ScrubProgress,
   Snapshot,
   StatementReport,
@@ -48,6 +50,8 @@ export type {
 };
 
 export type LiveStatusNode = LiveStatus['nodes'][number];
+
+export type LogQuery = Partial<Record<'at' | 'table' | 'kind', string>> & { readonly limit: number };
 
 export type Commit = Commits['commits'][number];
 
@@ -108,6 +112,8 @@ export const admin = {
       { names: [name], query: { limit, before: before ?? undefined } },
       SOON_MS,
     ),
+  log: (name: string, query: LogQuery, signal: AbortSignal) =>
+    lines('GET /-/volumes/NAME/log', { names: [name], query }, signal),
 
   /** Rows beyond `rowsPerTable` are only counted. */
   diff: (

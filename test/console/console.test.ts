@@ -1,4 +1,5 @@
 /** Tests what users do with the console, in a browser. */
+import { execFileSync } from 'node:child_process';
 import { createClient } from '@libsql/client';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import type { Topology } from '../../compute-node/monitoring/topology.ts';
@@ -7,6 +8,7 @@ import {
   closeBrowser,
   find,
   isSkipped,
+  MAIN,
   openConsole,
   TIMEOUT,
   startCluster,
@@ -192,6 +194,55 @@ describe.skipIf(isSkipped)('the console', () => {
     expect(await cluster.sql('SELECT count(*) FROM city', 'dev/')).toEqual([[3]]);
   });
 
+  it('says what each commit did, finds a delete and shows changed columns first', async () => {
+    await cluster.admin('POST', 'clones', { source: 'main', name: 'logged' });
+    const sql = (text: string) => cluster.sql(text, 'logged/');
+    await sql('DELETE FROM city WHERE id = 2');
+    await sql('CREATE TABLE visit(city)');
+    for (let day = 0; day < 55; day += 1) await sql('INSERT INTO visit VALUES (1)');
+    await sql("UPDATE city SET note = 'windy' WHERE id = 1");
+    const page = await open('#/logged/history');
+    await button(page, /city: 1 updated/).click();
+    await page.getByRole('cell', { name: /→ windy/ }).waitFor();
+    expect(await page.locator('.changed-rows th').allInnerTexts()).toEqual([
+      '',
+      'id',
+      'note',
+      'name',
+      'people',
+    ]);
+    await button(page, 'Show older commits').click();
+    await button(page, /table visit created/).waitFor();
+    await page.getByLabel('Kind of change').selectOption('Deletes');
+    await page.getByText('Searched 58 commits').waitFor();
+    expect(await page.locator('.commits-list .summary').allInnerTexts()).toEqual(['city: 1 deleted']);
+    await page.getByLabel('Table', { exact: true }).selectOption('visit');
+    await page.getByText('No commit matches.').waitFor();
+
+    // The command finds the same commit, and prints a command that undoes it.
+    const cli = (...args: string[]) => execFileSync(process.execPath, [MAIN, ...args], { encoding: 'utf8' });
+    const log = cli('log', 'logged', '--kind', 'delete', '--table', 'CITY', '--url', cluster.url);
+    expect(log).toMatch(/^lsn:\d+ +\S+Z {2}city: 1 deleted\n\n/);
+    cli(.../Undo only it: +tidemark (.*)/.exec(log)![1]!.split(' '));
+    expect(await sql('SELECT name FROM city WHERE id = 2')).toEqual([['Porto']]);
+  });
+
+  it('compares from parent to clone, whichever of the two is open', async () => {
+    await cluster.admin('POST', 'clones', { source: 'main', name: 'pruned' });
+    await cluster.sql('DELETE FROM city WHERE id = 2', 'pruned/');
+    const page = await open('#/pruned/history');
+    for (const other of ['main', 'pruned']) {
+      await button(page, 'Compare').click();
+      await page.locator('.choice', { hasText: other }).click();
+      await page
+        .getByRole('dialog', { name: 'From main to pruned' })
+        .locator('tr.delete', { hasText: 'Porto' })
+        .waitFor();
+      await page.keyboard.press('Escape');
+      await page.getByRole('link', { name: other, exact: true }).click();
+    }
+  });
+
   it('merges a clone after a dry run', async () => {
     await cluster.admin('POST', 'clones', { source: 'main', name: 'feature' });
     await cluster.sql("UPDATE city SET note = 'merged' WHERE id = 1", 'feature/');
@@ -203,7 +254,7 @@ describe.skipIf(isSkipped)('the console', () => {
     await page.getByText('0 inserted, 1 changed, 0 deleted').waitFor();
     await merge.click();
     await button(page, 'What changed').click();
-    await page.getByRole('cell', { name: 'merged' }).waitFor();
+    await page.getByRole('cell', { name: /merged/ }).waitFor();
     expect(await cluster.sql('SELECT note FROM city WHERE id = 1')).toEqual([['merged']]);
   });
 

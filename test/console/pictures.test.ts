@@ -73,6 +73,7 @@ describe.skipIf(isSkipped)('a picture of the console', () => {
       await page.keyboard.press('Enter');
     } else await page.getByRole('button', { name: /lsn:/ }).first().click();
     if (name === 'history') await page.getByText('Naples').waitFor();
+    if (name === 'history') await page.getByText('Volume created').waitFor();
     await page.getByText('Safe', { exact: true }).waitFor();
     await page.mouse.move(0, 0);
     if (isTaking) await page.screenshot({ path: `${FOLDER}/console-${name}.png` });

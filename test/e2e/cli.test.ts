@@ -90,6 +90,7 @@ describe('the command line', () => {
       'backtrack',
       'snapshot',
       'window',
+      'log',
       'diff',
       'merge',
       'restore-rows',

@@ -11,8 +11,8 @@ import { backedUpTimes } from './backup.ts';
 import { bad } from './http.ts';
 import { route } from './route.ts';
 
-const DEFAULT_COMMITS = 50;
-const MAX_COMMITS = 500;
+export const DEFAULT_COMMITS = 50;
+export const MAX_COMMITS = 500;
 
 export const HISTORY_ROUTES = {
   'GET /-/volumes/NAME/moment': route({
@@ -74,7 +74,7 @@ async function readPointInTime(
   return { ...point, committedAtMicros, requiredScls };
 }
 
-function numberIn(search: URLSearchParams, name: string): number | null {
+export function numberIn(search: URLSearchParams, name: string): number | null {
   const text = search.get(name);
   if (text === null) return null;
   const number = /^\d{1,16}$/.test(text) ? Number(text) : 0;

@@ -11,6 +11,7 @@ import { CHANGE_ROUTES } from './changes.ts';
 import { DIFF_ROUTES } from './diff.ts';
 import { FILE_ROUTES } from './files.ts';
 import { HISTORY_ROUTES } from './history.ts';
+import { LOG_ROUTES } from './log.ts';
 import { INSIGHT_ROUTES } from './insights.ts';
 import { NODE_ROUTES } from './nodes.ts';
 import { OPERATION_ROUTES } from './operations.ts';
@@ -26,6 +27,7 @@ export const ADMIN_ROUTES = {
   ...FILE_ROUTES,
   ...TIMELINE_ROUTES,
   ...HISTORY_ROUTES,
+  ...LOG_ROUTES,
   ...DIFF_ROUTES,
   ...CHANGE_ROUTES,
   ...STATUS_ROUTES,

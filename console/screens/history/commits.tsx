@@ -1,44 +1,39 @@
-/** Lists commits, newest first. Each expands to its changed rows, and deleted rows can be restored. */
+/** Lists commits, newest first, with what each one did. Each expands to its changed rows. */
 import { useState } from 'preact/hooks';
 import { bringBack, type PickedRow, selectsOf } from '../../actions/bring-back.ts';
 import { ChangesView, nameOfChange } from '../../actions/changes-view.tsx';
 import { around, undo } from '../../actions/committed.ts';
 import type { Commit } from '../../api/admin.ts';
 import { Command, quoted } from '../../design/command.tsx';
+import { ErrorNotice } from '../../design/error-notice.tsx';
+import { openAction } from '../../state/actions.ts';
 import { agoText, timeText } from '../../state/point-in-time.ts';
 import { notifyFailure } from '../../state/notices.ts';
-import { readOlder } from './past.ts';
+import { useSchema } from '../../state/schema.ts';
+import { type CommitFilter, type CommitLog, type ListedCommit, useCommitLog } from './commit-log.ts';
 
 interface CommitsProps {
   readonly volume: string;
-  readonly newest: readonly Commit[];
-  readonly hasMore: boolean;
+  /** The volume at the point in time that the console shows. The filter offers its tables. */
+  readonly source: string;
+  /** The list is read again when this changes. */
+  readonly newestLsn: number;
   readonly chosenLsn: number | null;
   readonly mayWrite: boolean;
   readonly mayUndo: boolean;
   readonly onChoose: (commit: Commit) => void;
 }
 
-export function Commits({ volume, newest, hasMore, chosenLsn, mayWrite, mayUndo, onChoose }: CommitsProps) {
-  const [paged, setPaged] = useState({ after: newest, commits: newest, hasOlder: hasMore });
-  // Older pages belong to the list that they continue. Appending them to a newer list would leave a gap.
-  const { commits: known, hasOlder } =
-    paged.after[0]?.lsn === newest[0]?.lsn ? paged : { commits: newest, hasOlder: hasMore };
+export function Commits({ volume, source, newestLsn, chosenLsn, mayWrite, mayUndo, onChoose }: CommitsProps) {
+  const [filter, setFilter] = useState<CommitFilter>({});
+  const log = useCommitLog(volume, filter, newestLsn);
   const [opened, setOpened] = useState<number | null>(null);
-  const readOn = async (): Promise<void> => {
-    try {
-      const { commits, more } = await readOlder(volume, known.at(-1)!);
-      setPaged({ after: newest, commits: [...known, ...commits], hasOlder: more });
-    } catch (error) {
-      notifyFailure(error);
-    }
-  };
-  if (known.length === 0) return <p class="soft">There are no commits in the history window.</p>;
   return (
     <>
+      <Filters volume={volume} source={source} filter={filter} onChange={setFilter} />
       <ul class="commits-list">
-        {known.map((commit) => {
-          const { lsn, committedAtMicros } = commit;
+        {log.commits.map((commit) => {
+          const { lsn, committedAtMicros, summary, isUndone } = commit;
           const isOpen = opened === lsn;
           return (
             <li key={lsn} class={lsn === chosenLsn ? 'chosen' : ''}>
@@ -50,35 +45,120 @@ export function Commits({ volume, newest, hasMore, chosenLsn, mayWrite, mayUndo,
                   onChoose(commit);
                 }}
               >
-                <b class="number">{timeText(committedAtMicros)}</b>
-                <span class="soft">{agoText(committedAtMicros)}</span>
+                <span class="soft number">{timeText(committedAtMicros)}</span>
+                <span class="summary">
+                  {isUndone ? <span class="soft">{summary} (undone by a backtrack)</span> : summary}
+                </span>
+                <span class="soft ago">{agoText(committedAtMicros)}</span>
                 <code class="soft">lsn:{lsn}</code>
               </button>
-              {isOpen && <CommitRows volume={volume} lsn={lsn} mayWrite={mayWrite} mayUndo={mayUndo} />}
+              {isOpen && commit.previousLsn !== null && (
+                <CommitRows volume={volume} commit={commit} mayWrite={mayWrite} mayUndo={mayUndo} />
+              )}
             </li>
           );
         })}
       </ul>
-      {hasOlder && (
-        <button type="button" class="button" onClick={readOn}>
-          Show older commits
-        </button>
-      )}
+      <SearchState log={log} isFiltered={filter.table !== undefined || filter.kind !== undefined} />
     </>
   );
 }
 
+const KINDS = {
+  insert: 'Inserts',
+  update: 'Updates',
+  delete: 'Deletes',
+  schema: 'Schema changes',
+  backtrack: 'Backtracks',
+  import: 'Imports',
+} as const;
+
+interface FiltersProps extends Pick<CommitsProps, 'volume' | 'source'> {
+  readonly filter: CommitFilter;
+  readonly onChange: (filter: CommitFilter) => void;
+}
+
+function Filters({ volume, source, filter, onChange }: FiltersProps) {
+  const tables = useSchema(source)?.tables.filter(({ kind }) => kind === 'table') ?? [];
+  const options = Object.entries(filter).flatMap(([name, value]) =>
+    value === undefined ? [] : [` --${name} ${quoted(value)}`],
+  );
+  return (
+    <div class="row wraps commit-filters">
+      <select
+        class="field"
+        aria-label="Table"
+        value={filter.table ?? ''}
+        onChange={(event) => onChange({ ...filter, table: event.currentTarget.value || undefined })}
+      >
+        <option value="">All tables</option>
+        {tables.map(({ name }) => (
+          <option key={name} value={name}>
+            {name}
+          </option>
+        ))}
+      </select>
+      <select
+        class="field"
+        aria-label="Kind of change"
+        value={filter.kind ?? ''}
+        onChange={(event) => onChange({ ...filter, kind: event.currentTarget.value || undefined })}
+      >
+        <option value="">All changes</option>
+        {Object.entries(KINDS).map(([kind, label]) => (
+          <option key={kind} value={kind}>
+            {label}
+          </option>
+        ))}
+      </select>
+      {options.length > 0 && <Command text={`tidemark log ${volume}${options.join('')}`} />}
+    </div>
+  );
+}
+
+function SearchState({ log, isFiltered }: { readonly log: CommitLog; readonly isFiltered: boolean }) {
+  const { commits, searched, reachedMicros } = log;
+  const reached = reachedMicros === null ? '' : `, back to ${timeText(reachedMicros)}`;
+  const progress = `Searched ${searched.toLocaleString('en')} ${searched === 1 ? 'commit' : 'commits'}${reached}`;
+  if (log.error !== null) return <ErrorNotice error={log.error} again={log.readOlder} />;
+  if (log.isSearching) {
+    return (
+      <div class="row">
+        <span class="soft">{searched === 0 ? 'Reading commits' : progress}…</span>
+        <button type="button" class="button" onClick={log.stop}>
+          Stop
+        </button>
+      </div>
+    );
+  }
+  if (!log.isComplete) {
+    return (
+      <button type="button" class="button" onClick={log.readOlder}>
+        Show older commits
+      </button>
+    );
+  }
+  if (isFiltered)
+    return <p class="soft">{`${commits.length === 0 ? 'No commit matches. ' : ''}${progress}.`}</p>;
+  return commits.length === 0 ? <p class="soft">There are no commits in the history window.</p> : null;
+}
+
 interface CommitRowsProps {
   readonly volume: string;
-  readonly lsn: number;
+  readonly commit: ListedCommit;
   readonly mayWrite: boolean;
   readonly mayUndo: boolean;
 }
 
-function CommitRows({ volume, lsn, mayWrite, mayUndo }: CommitRowsProps) {
+function CommitRows({ volume, commit, mayWrite, mayUndo: mayBranch }: CommitRowsProps) {
   const [picked, setPicked] = useState<ReadonlyMap<string, PickedRow>>(new Map());
   const [isBusy, setBusy] = useState(false);
-  const [from, to] = around(volume, lsn);
+  const { lsn, cause, previousLsn, isUndone } = commit;
+  const isBacktrack = cause === 'backtrack';
+  const [from, to] = isBacktrack
+    ? [`${volume}@lsn:${previousLsn}`, `${volume}@lsn:${lsn}`]
+    : around(volume, lsn);
+  const mayUndo = mayBranch && !isBacktrack && isUndone !== true;
   const act = async (work: () => Promise<void>): Promise<void> => {
     setBusy(true);
     await work().catch(notifyFailure);
@@ -111,6 +191,17 @@ function CommitRows({ volume, lsn, mayWrite, mayUndo }: CommitRowsProps) {
               onClick={() => act(() => undo(volume, lsn))}
             >
               Undo this commit
+            </button>
+          )}
+          {mayBranch && isBacktrack && picked.size === 0 && (
+            <button
+              type="button"
+              class="button"
+              onClick={() =>
+                openAction({ kind: 'backtrack', volume, to: `lsn:${previousLsn}`, isForward: true })
+              }
+            >
+              Undo this backtrack
             </button>
           )}
           {picked.size > 0 && (

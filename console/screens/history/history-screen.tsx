@@ -170,9 +170,7 @@ function VolumePast({ here, past, again }: VolumePastProps) {
           </button>
         )}
         <span class="fills" />
-        {!isInBackup && others.length > 0 && (
-          <CompareWith source={source} others={others.map(({ name }) => name)} />
-        )}
+        {!isInBackup && others.length > 0 && <CompareWith volume={volume} source={source} />}
         {!isInBackup && others.some(({ name }) => rights.can('branch', name)) && (
           <button type="button" class="button" onClick={() => openAction({ kind: 'merge', from: source })}>
             Merge
@@ -188,8 +186,8 @@ function VolumePast({ here, past, again }: VolumePastProps) {
         </h2>
         <Commits
           volume={volume}
-          newest={past.commits}
-          hasMore={past.hasMore}
+          source={pointInTime === null ? volume : `${volume}@${pointInTime}`}
+          newestLsn={past.window.newestLsn}
           chosenLsn={chosen?.lsn ?? null}
           mayWrite={pointInTime === null && rights.can('write', volume)}
           mayUndo={mayBranch}
@@ -202,10 +200,20 @@ function VolumePast({ here, past, again }: VolumePastProps) {
   );
 }
 
-function CompareWith({ source, others }: { readonly source: string; readonly others: readonly string[] }) {
-  const choices = others.map(
-    (to) => [to, { kind: 'changes', from: source, to, title: `From ${source} to ${to}` }] as const,
-  );
+/** Compares from the ancestor to the clone, so that the clone's changes appear as it made them. */
+function CompareWith({ volume, source }: { readonly volume: string; readonly source: string }) {
+  const all = useStore(volumes)?.all ?? [];
+  const parentOf = (child: string): string | null =>
+    all.find(({ name }) => name === child)?.parent?.name ?? null;
+  const ancestors = new Set<string>();
+  for (let name = parentOf(volume); name !== null && !ancestors.has(name); name = parentOf(name))
+    ancestors.add(name);
+  const choices = all
+    .filter(({ name }) => name !== volume)
+    .map(({ name }) => {
+      const [from, to] = ancestors.has(name) ? [name, source] : [source, name];
+      return [name, { kind: 'changes', from, to, title: `From ${from} to ${to}` }] as const;
+    });
   return <Menu label="Compare" choices={choices} />;
 }
 

@@ -40,10 +40,6 @@ export async function readPast(volume: string): Promise<Past> {
   };
 }
 
-export function readOlder(volume: string, before: Commit): ReturnType<typeof admin.commits> {
-  return admin.commits(volume, before.lsn, FIRST_COMMITS);
-}
-
 /** Estimates when an LSN was written, by interpolating between the known commits. */
 export function stampOfLsn(lsn: number, known: readonly Commit[]): number | null {
   const sorted = [...known].sort((a, b) => a.lsn - b.lsn);

@@ -137,3 +137,18 @@ describe('a row restore as text', () => {
     expect(restoreText({ ...RESTORE, found: 0 }, false, PLAIN)).toMatch(/found no row/);
   });
 });
+
+test('shows where two long texts differ', () => {
+  const text = new DiffText(PLAIN);
+  const start = 'a'.repeat(200);
+  text.linesOf({ kind: 'table', table: 't', columns: ['id', 'body'], keyColumns: ['id'] });
+  expect(
+    text.linesOf({
+      kind: 'update',
+      table: 't',
+      key: [1],
+      before: [1, `${start}old`],
+      after: [1, `${start}new`],
+    }),
+  ).toBe(`  ~ id 1: body '…${start.slice(-15)}old' → '…${start.slice(-15)}new'\n`);
+});

@@ -1,0 +1,114 @@
+/** `tidemark log` lists a volume's commits, newest first, with what each one did. */
+import type { Command } from 'commander';
+import type { LogEnd, LogEntry } from '../../compute-node/changes/log/entries.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
+import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
+import { AdminClient } from '../client/admin.ts';
+import { checkVolume, DEFAULT_URL, DEFAULT_VOLUME } from '../client/target.ts';
+import { wholeNumber } from '../process/settings.ts';
+import { entryText, footerText, searchText } from '../reports/log-report.ts';
+import { type CliContext, paced } from '../terminal/context.ts';
+import { shellWord } from '../terminal/shell-word.ts';
+import { printableJson } from '../terminal/width.ts';
+import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+
+interface LogFlags extends TargetFlags {
+  readonly table?: readonly string[];
+  readonly kind?: readonly string[];
+  readonly minRows?: number;
+  readonly since?: string;
+  readonly limit?: number;
+  readonly json?: boolean;
+}
+
+const DEFAULT_LIMIT = 20;
+/** The most entries that one request may ask for. */
+const PAGE_LIMIT = 500;
+const ERASE_LINE = '\r\u001b[2K';
+
+export function addLogCommand(program: Command, context: CliContext): void {
+  const collect = (value: string, previous: readonly string[] = []): readonly string[] => [
+    ...previous,
+    value,
+  ];
+  addTargetOptions(
+    program
+      .command('log')
+      .description('List the commits of a volume, newest first, with what each one changed.'),
+  )
+    .argument('[VOLUME[@WHEN]]', `volume, or the point in time to start at (default ${DEFAULT_VOLUME})`)
+    .option('--table <NAME>', 'list only changes to this table; may be repeated', collect)
+    .option(
+      '--kind <KIND>',
+      'list only insert, update, delete, schema, backtrack or import; may be repeated',
+      collect,
+    )
+    .option('--min-rows <N>', 'list only commits that changed at least this many rows', wholeNumber(1))
+    .option('--since <WHEN>', 'stop at this point in time, such as -1h')
+    .option('-n, --limit <N>', `number of commits to list (default ${DEFAULT_LIMIT})`, wholeNumber(1))
+    .option('--json', 'print one JSON object per line')
+    .action((place: string | undefined, flags: LogFlags) => showLog(place, flags, context));
+}
+
+async function showLog(place: string | undefined, flags: LogFlags, context: CliContext): Promise<void> {
+  const target = targetOf(flags, context);
+  const start = place ?? target.volume.replace(/~[^@]*/, '');
+  const { name } = splitPointInTime(start);
+  checkVolume(name);
+  const admin = new AdminClient(target);
+  const write = paced(context.stdout);
+  const status = (text: string): unknown =>
+    context.stderr.isTTY === true && context.stderr.write(`${ERASE_LINE}${text}`);
+  const { table, since, minRows, limit = DEFAULT_LIMIT } = flags;
+  const filter = { table, kind: flags.kind?.join(','), 'min-rows': minRows, since };
+  let at = start.includes('@') ? start.slice(name.length + 1) : undefined;
+  let newest: LogEntry | null = null;
+  let [listed, searched] = [0, 0];
+  let end: LogEnd | null;
+  try {
+    do {
+      end = null;
+      const query = { ...filter, at, limit: Math.min(PAGE_LIMIT, limit - listed) };
+      for await (const line of admin.lines('GET /-/volumes/NAME/log', { names: [name], query })) {
+        if (line.kind === 'commit') {
+          status('');
+          await write(flags.json === true ? `${printableJson(line)}\n` : entryText(line, context.style));
+          newest ??= line;
+          listed += 1;
+        } else status(searchText(searched + line.searched, line.reachedMicros));
+        if (line.kind === 'end') end = line;
+      }
+      if (end === null) throw cutShort();
+      searched += end.searched;
+      at = end.next ?? undefined;
+    } while (end.next !== null && listed < limit);
+  } finally {
+    status('');
+  }
+  const url = target.httpOrigin === DEFAULT_URL ? [] : ['--url', target.httpOrigin];
+  const command = (...words: readonly string[]): string =>
+    ['tidemark', ...words, ...url].map(shellWord).join(' ');
+  const older = end.next === null ? null : command('log', `${name}@${end.next}`, ...filterWords(flags));
+  await write(
+    flags.json === true
+      ? `${printableJson({ ...end, searched })}\n`
+      : footerText({ volume: name, newest, searched, older, command }, context.style),
+  );
+}
+
+function filterWords({ table = [], kind = [], minRows, since, limit }: LogFlags): readonly string[] {
+  const options = { table, kind, 'min-rows': [minRows], since: [since], limit: [limit] };
+  return Object.entries(options).flatMap(([option, values]) =>
+    values.flatMap((value) => (value === undefined ? [] : [`--${option}`, String(value)])),
+  );
+}
+
+function cutShort(): TidemarkError {
+  return new TidemarkError(
+    'UNAVAILABLE',
+    'the response from the compute node ended before the log was complete',
+    {
+      nextStep: 'Run the command again.',
+    },
+  );
+}
