@@ -29,6 +29,11 @@ const takesLock = (line: string): string => `
   b: SELECT v FROM t WHERE id = 1 => 11`;
 
 export const SCHEDULES: Readonly<Record<string, string>> = {
+  'a write that exceeds a limit takes effect once': `
+    a: BEGIN CONCURRENT
+    a: INSERT INTO p (who) VALUES (zeroblob(3000000))
+    a: COMMIT
+    b: SELECT count(*) FROM p => 1`,
   'increments of one row both commit': `${BOTH}
     a: UPDATE t SET v = v + 1 WHERE id = 1
     b: UPDATE t SET v = v + 1 WHERE id = 1
