@@ -90,7 +90,7 @@ export class HandlePool {
       connections.delete(connection);
       const handle = connection.takeHandle();
       if (handle === null) continue;
-      if (handle.reset()) return handle;
+      if (handle.reset() && (connections !== this.#idleTransactions || dropCache(handle))) return handle;
       this.#close(handle);
     }
     return null;
@@ -117,6 +117,17 @@ export class HandlePool {
   #close(handle: SqlHandle): void {
     handle.close();
     this.#handles.delete(handle.id);
+  }
+}
+
+/** Frees the pages of earlier transactions, which would fill the cache of every handle. False if it fails. */
+function dropCache(handle: SqlHandle): boolean {
+  try {
+    handle.execute('PRAGMA shrink_memory');
+    return true;
+  } catch (thrown) {
+    asSqlFailure(thrown);
+    return false;
   }
 }
 
