@@ -138,20 +138,23 @@ export class Search {
     const { expression, where } = index;
     const table = `${index.schema}.${quoted(index.table)}`;
     const key = this.#keyOf(index);
-    const sql = (indexing: string): string =>
-      `WITH candidate (id, bound) AS MATERIALIZED (
-         SELECT ${key}, ${lowerBound}() FROM ${table} ${indexing}
-          WHERE ${where === null ? '' : `(${where}) AND`} ${expression} > x'' AND ${isCandidate}(${expression}))
-       SELECT t.${key} FROM candidate CROSS JOIN ${table} AS t ON t.${key} = candidate.id
-        WHERE candidate.bound <= ${cutoff}()
-        ORDER BY ${DISTANCE_FUNCTIONS[index.metric]}(t.${quoted(index.column)}, ?1) NULLS LAST, 1 LIMIT ?2`;
+    const column = quoted(index.column);
+    const filter = where === null ? 'WHERE' : `WHERE (${where}) AND`;
+    const nearest = `ORDER BY ${DISTANCE_FUNCTIONS[index.metric]}(t.${column}, ?1) NULLS LAST, 1 LIMIT ?2`;
     try {
-      return this.#prepare(sql(`INDEXED BY ${quoted(index.name)}`));
+      return this.#prepare(
+        `WITH candidate (id, bound) AS MATERIALIZED (
+           SELECT ${key}, ${lowerBound}() FROM ${table} INDEXED BY ${quoted(index.name)}
+           ${filter} ${expression} > x'' AND ${isCandidate}(${expression}))
+         SELECT t.${key} FROM candidate CROSS JOIN ${table} AS t ON t.${key} = candidate.id
+          WHERE candidate.bound <= ${cutoff}() ${nearest}`,
+      );
     } catch (error) {
       if (!(error instanceof NestedFailure) || error.message !== 'no query solution') throw error;
-      // SQLite simplifies some conditions, and then cannot match them to the partial index. It computes the
-      // codes from the table instead.
-      return this.#prepare(sql(''));
+      // SQLite simplifies some conditions, such as IS NOT NULL on a NOT NULL column, and then cannot match
+      // them to the partial index. A scan of the table gives the same result.
+      const rows = `SELECT ${key} AS "tidemark: key", ${column} FROM ${table} ${filter} ${column} NOT NULL`;
+      return this.#prepare(`SELECT "tidemark: key" FROM (${rows}) AS t ${nearest}`);
     }
   }
 

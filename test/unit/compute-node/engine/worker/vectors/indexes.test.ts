@@ -142,7 +142,7 @@ describe('a vector index', () => {
     expect(h.rows(c, 'PRAGMA integrity_check')).toEqual([['ok']]);
   });
 
-  it.each(['id = 1 OR t.id = 3', 'id IN (1, 3) AND id IS NOT NULL', 'id % 2 AND id IS NOT NULL -- odd'])(
+  it.each(['id = 1 OR t.id = 3', 'likely(t.id <> 2) AND TRUE', 'id % 2 AND id IS NOT NULL -- odd'])(
     'can be partial: WHERE %s',
     (condition) => {
       h.ok(c, `CREATE INDEX some ON t (libsql_vector_idx(v)) WHERE ${condition}`);
@@ -190,6 +190,18 @@ describe('a vector index', () => {
     h.ok(writer, 'ROLLBACK TO s', 'COMMIT');
     expect(nearest('near', writer)).toEqual([2n, 1n]);
     expect(nearest('near', reader)).toEqual([3n, 2n, 1n]);
+  });
+
+  it('is searched inside a concurrent transaction, which fails if its result has changed', () => {
+    const other = h.connect();
+    const commitBeside = (write: string): string | undefined => {
+      h.ok(c, 'BEGIN CONCURRENT', "INSERT OR REPLACE INTO t (id, v) VALUES (5, '[1,9]')");
+      expect(nearest()).toEqual([3n, 5n, 2n, 1n]);
+      h.ok(other, write);
+      return h.errorOf(c, 'COMMIT')?.code;
+    };
+    expect(commitBeside('INSERT INTO pairs VALUES (1, 1, NULL)')).toBeUndefined();
+    expect(commitBeside('DELETE FROM t WHERE id = 3')).toBe('SQLITE_BUSY');
   });
 
   it('needs the role schema to be created', () => {
