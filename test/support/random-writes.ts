@@ -7,7 +7,7 @@ interface Plan {
   /** An INSERT's columns and values. */
   readonly insert: (random: SeededRandom) => string;
   readonly update: (random: SeededRandom) => string;
-  /** What names some rows. */
+  /** Returns a condition that selects some rows. */
   readonly where: (random: SeededRandom) => string;
   readonly key: string;
 }
@@ -64,7 +64,7 @@ export const PLANS: readonly Plan[] = [
   },
 ];
 
-/** The same statement without chance in it: what `randomblob_(n, seed)` stands for. */
+/** Replaces each `randomblob_(n, seed)` with a fixed value, so that the statement is deterministic. */
 const spelled = (sql: string) =>
   sql.replaceAll(
     /randomblob_\((\d+), (\d+)\)/g,
@@ -94,7 +94,7 @@ export function randomWrites(random: SeededRandom): string[] {
       `INSERT INTO extra VALUES (${text(random, size(random))})`,
     ];
   if (kind < 97) return ['DROP TABLE IF EXISTS extra'];
-  // The same length, other bytes at the end only: SQLite writes just the overflow page that differs.
+  // These change only a value's last bytes, so SQLite writes only the overflow page that differs.
   return [
     `UPDATE plain SET v = substr(v, 1, length(v) - 3) || '${100 + random.below(900)}' WHERE length(v) > 8000 AND id % 7 = ${random.below(7)}`,
     `UPDATE by_text SET v = CAST(substr(v, 1, length(v) - 1) || '${random.below(10)}' AS BLOB) WHERE length(v) > 5000`,
