@@ -93,7 +93,7 @@ export class ComputeNode {
   /** Reports the status, the live status and the topology. */
   readonly monitor: Monitor;
   /** The long-running operations that were started on this node. */
-  readonly underWay: RunningOperations;
+  readonly runningOperations: RunningOperations;
   readonly timelines: TimelinesOnNode;
   /** Bulk-loads new volumes from pages, for imports and restores. */
   readonly bulkLoader: NodeBulkLoader;
@@ -158,7 +158,7 @@ export class ComputeNode {
     const { logger, idleCloseMs } = options;
     const computeId = newIncarnation(options.computeId, nodeRandom);
     this.incarnation = computeId;
-    this.underWay = new RunningOperations(nodeClock, computeId);
+    this.runningOperations = new RunningOperations(nodeClock, computeId);
     const environment = { clock: nodeClock, timers: nodeTimers, random: nodeRandom, logger };
     this.#links = new StorageLinks({
       ...environment,
@@ -303,7 +303,7 @@ export class ComputeNode {
       directory: this.#directory,
       credentials: this.#credentials,
       open: () => this.volume(name),
-      findPrimary: async () => this.#volumes.holder(await this.#volumes.lookup(name)),
+      findPrimary: async () => this.#volumes.findPrimary(await this.#volumes.lookup(name)),
     });
   }
 

@@ -26,7 +26,7 @@ export class StaleCache {
   }
 
   /** `key` must always identify the same request. Rejects as `ask` does, unless a cached response is used. */
-  async ask<T>(key: string, request: () => Promise<T>): Promise<T> {
+  async get<T>(key: string, request: () => Promise<T>): Promise<T> {
     let question = this.#questions.get(key);
     if (question === undefined) {
       question = { asking: null, last: null, wasLate: false };

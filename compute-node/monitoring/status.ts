@@ -42,15 +42,15 @@ export async function readStatus(
   directory: VolumeDirectory,
   clients: StorageNodeClients,
   openVolumes: readonly OpenedVolume[],
-  cached: StaleCache,
+  cache: StaleCache,
 ): Promise<ComputeNodeStatus> {
   const opened = new Map(openVolumes.map((volume) => [volume.name, volume]));
   const { clusterId, nodes: members } = directory.cluster;
   const [nodes, listed] = await Promise.all([
     Promise.all(
-      members.map((node) => cached.ask(`storage ${node.nodeId}`, () => queryStorageNode(clients, node))),
+      members.map((node) => cache.get(`storage ${node.nodeId}`, () => queryStorageNode(clients, node))),
     ),
-    cached.ask('volumes', () => directory.list().catch(() => null)),
+    cache.get('volumes', () => directory.list().catch(() => null)),
   ]);
   const names = listed?.map(({ name }) => name) ?? [...opened.keys()];
   return {

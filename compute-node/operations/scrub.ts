@@ -54,7 +54,7 @@ export async function* scrubNodes(
   isAbandoned: () => boolean,
 ): AsyncGenerator<ScrubProgress> {
   const watches = options.nodeIds.map((nodeId) => new Watch(options, nodeId));
-  await Promise.all(watches.map((watch) => watch.ask()));
+  await Promise.all(watches.map((watch) => watch.poll()));
   if (watches.every(({ isSilent }) => isSilent)) {
     throw new TidemarkError('UNAVAILABLE', 'no storage node is available to scrub', {
       nextStep: 'See `tidemark status`.',
@@ -64,7 +64,7 @@ export async function* scrubNodes(
     yield { done: false, nodes: watches.map((watch) => watch.told) };
     if (isAbandoned()) return;
     await pause(options.timers, POLL_MS);
-    await Promise.all(watches.map((watch) => watch.ask()));
+    await Promise.all(watches.map((watch) => watch.poll()));
   }
   yield { done: true, nodes: watches.map((watch) => watch.told) };
 }
@@ -104,7 +104,7 @@ class Watch {
     return nowMs - this.#waitingSinceMs >= TIMEOUT_MS;
   }
 
-  async ask(): Promise<void> {
+  async poll(): Promise<void> {
     // Until the node has responded, it may have missed the start and would report an earlier scrub's result.
     const start = this.#scrub === null;
     if (!start && this.isOver) return;

@@ -156,7 +156,7 @@ export class OpenVolumes {
   }
 
   /** Returns the compute node that sends heartbeats for the volume, or null if none does. */
-  async holder(name: NamedVolume): Promise<VolumePrimary | null> {
+  async findPrimary(name: NamedVolume): Promise<VolumePrimary | null> {
     const { directory, clients, clock, timers } = this.#options;
     const { cluster } = directory;
     const deadlineMs = clock.now().monotonicMs + SURVEY_TIMEOUT_MS;
@@ -165,7 +165,7 @@ export class OpenVolumes {
 
   /** Returns the volume's primary if that is another compute node, otherwise null. */
   async primaryElsewhere(name: NamedVolume): Promise<VolumePrimary | null> {
-    const primary = await this.holder(name);
+    const primary = await this.findPrimary(name);
     return primary?.computeId === this.#options.computeId ? null : primary;
   }
 

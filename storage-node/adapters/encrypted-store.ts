@@ -34,12 +34,12 @@ export class EncryptedStore implements FileStore {
   async range(query: KvRange): Promise<KvEntry[]> {
     const entries = await this.#store.range(query);
     if (query.isKeysOnly === true) return entries;
-    return entries.map(({ key, value }) => ({ key, value: this.#encryptor.open(value, key) ?? DAMAGED }));
+    return entries.map(({ key, value }) => ({ key, value: this.#encryptor.decrypt(value, key) ?? DAMAGED }));
   }
 
   batch(ops: readonly KvOp[], options: { readonly sync: boolean }): Promise<void> {
     const encrypted = ops.map((op) =>
-      op.type === 'put' ? { ...op, value: this.#encryptor.seal(op.value, op.key) } : op,
+      op.type === 'put' ? { ...op, value: this.#encryptor.encrypt(op.value, op.key) } : op,
     );
     return this.#store.batch(encrypted, options);
   }
@@ -61,6 +61,6 @@ export class EncryptedStore implements FileStore {
   }
 
   #opened(value: Uint8Array | undefined, key: Uint8Array): Uint8Array | undefined {
-    return value === undefined ? undefined : (this.#encryptor.open(value, key) ?? DAMAGED);
+    return value === undefined ? undefined : (this.#encryptor.decrypt(value, key) ?? DAMAGED);
   }
 }

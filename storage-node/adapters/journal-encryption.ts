@@ -7,13 +7,13 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import type { HardStateFile } from './hard-state.ts';
 
 export function encryptPayload(payload: Uint8Array, encryptor: Encryptor | null): Uint8Array {
-  return encryptor === null || payload.length === 0 ? payload : encryptor.seal(payload);
+  return encryptor === null || payload.length === 0 ? payload : encryptor.encrypt(payload);
 }
 
 /** Decrypts a payload, or throws CORRUPT. The entry's checksum passed, so this is not a torn write. */
 export function decryptPayload(payload: Uint8Array, encryptor: Encryptor | null): Uint8Array {
   if (encryptor === null || payload.length === 0) return payload;
-  const opened = encryptor.open(payload);
+  const opened = encryptor.decrypt(payload);
   if (opened !== null) return opened;
   throw new TidemarkError('CORRUPT', 'a journal entry with an intact checksum cannot be decrypted', {
     nextStep: 'Start this storage node with an empty directory; it will recover its data from its peers.',
@@ -25,7 +25,7 @@ export function encryptHardState(
   encryptor: Encryptor | null,
 ): ReadonlyMap<string, Uint8Array> {
   if (encryptor === null) return values;
-  return new Map([...values].map(([key, value]) => [key, encryptor.seal(value, Buffer.from(key))]));
+  return new Map([...values].map(([key, value]) => [key, encryptor.encrypt(value, Buffer.from(key))]));
 }
 
 export function decryptHardState(
@@ -36,7 +36,7 @@ export function decryptHardState(
   const values = new Map<string, Uint8Array>();
   const damagedKeys = [...file.damagedKeys];
   for (const [key, encrypted] of file.values) {
-    const value = encryptor.open(encrypted, Buffer.from(key));
+    const value = encryptor.decrypt(encrypted, Buffer.from(key));
     if (value === null) damagedKeys.push(key);
     else values.set(key, value);
   }

@@ -24,7 +24,7 @@ it('opens an encrypted directory of level 4 and decrypts its values', async ({ o
   const keys = parseMasterKeys(MASTER_KEY, 'the test');
   const directory = await openDataDirectory(path, 'az1-a' as NodeId, { keys });
   expect(directory.format).toBe(4);
-  const value = directory.vault?.open(Buffer.from(VALUE, 'hex'), Buffer.from('key'));
+  const value = directory.vault?.decrypt(Buffer.from(VALUE, 'hex'), Buffer.from('key'));
   expect(Buffer.from(value ?? []).toString()).toBe('Lisbon');
   await raiseFormat(directory, 4);
   expect(await readFile(join(path, 'tidemark.json'), 'utf8')).toBe(IDENTITY);

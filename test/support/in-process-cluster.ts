@@ -133,7 +133,7 @@ export class InProcessCluster {
         return opened === undefined ? null : Promise.resolve(opened);
       },
       lookup: (name: string) => directory.lookup(name),
-      holder: async () => null,
+      findPrimary: async () => null,
       primaryElsewhere: async () => null,
       end: (name: string, reason: TidemarkError) => node.closeHere(name, reason),
       endPointsInTime: async () => undefined,

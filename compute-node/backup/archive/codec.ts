@@ -42,7 +42,7 @@ export function objectCodec(keys: DataKeys): ObjectCodec {
       });
     }
     const vault = await keys.toRead(Buffer.from(stored.subarray(1, 1 + DATA_KEY_ID_BYTES)).toString('hex'));
-    const opened = vault.open(stored.subarray(1 + DATA_KEY_ID_BYTES), Buffer.from(place));
+    const opened = vault.decrypt(stored.subarray(1 + DATA_KEY_ID_BYTES), Buffer.from(place));
     if (opened === null)
       throw new TidemarkError('CORRUPT', `${place} was modified, or moved from another location`);
     return opened;
@@ -53,7 +53,7 @@ export function objectCodec(keys: DataKeys): ObjectCodec {
       const packed = await deflate(content, { level: constants.Z_BEST_SPEED, chunkSize: chunkFor(content) });
       const key = await keys.toWrite();
       if (key === null) return Buffer.concat([Buffer.of(PLAIN), randomBytes(NONCE_BYTES), packed]);
-      const encrypted = key.vault.seal(packed, Buffer.from(place));
+      const encrypted = key.vault.encrypt(packed, Buffer.from(place));
       return Buffer.concat([Buffer.of(ENCRYPTED), Buffer.from(key.id, 'hex'), encrypted]);
     },
     decode: async (stored, place) => {

@@ -83,8 +83,8 @@ export async function backupStatus(node: ComputeNode): Promise<BackupStatus> {
   const { destination, volumes } = backupOf(node);
   const question = { path: '/-/backup?own=true', body: null, timeoutMs: REQUEST_TIMEOUT_MS };
   const [listed, responses] = await Promise.all([
-    node.monitor.cache.ask('backed-up volumes', () => node.volumes().catch(() => null)),
-    node.monitor.cache.ask('backups', () => node.requestFromOthers(question).catch(() => [])),
+    node.monitor.cache.get('backed-up volumes', () => node.volumes().catch(() => null)),
+    node.monitor.cache.get('backups', () => node.requestFromOthers(question).catch(() => [])),
   ]);
   const elsewhere = responses.flatMap((response) =>
     response.status === 'fulfilled' ? (response.value as ReturnType<typeof ownBackups>).volumes : [],
@@ -119,7 +119,7 @@ async function restoreBackup(
   const isCurrent = await volumes.catchUpAnywhere(options.name);
   const behind = isCurrent ? [] : [`the backup of ${options.name} is behind: see \`tidemark backup status\``];
   const signal = closingOf(response);
-  await reportProgress(node.underWay.begin('restore', name), response, async (notify) => {
+  await reportProgress(node.runningOperations.begin('restore', name), response, async (notify) => {
     const onProgress = (progress: RestoreProgress): void => notify(progress, progress.done, progress.total);
     const restored: RebuiltState = await withRebuilt(
       { ...destination.rebuildOf(options, signal), isChecked: check, onProgress },

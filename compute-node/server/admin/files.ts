@@ -125,7 +125,7 @@ async function importDatabase(
     });
     const opened = source;
     const into = { name, isThere, foreignKeys, signal: closingOf(response) };
-    await reportProgress(node.underWay.begin('import', name), response, async (notify) => {
+    await reportProgress(node.runningOperations.begin('import', name), response, async (notify) => {
       const { pages, lsn } = await loadDatabase(node, into, opened, (progress) =>
         notify(progress, progress.doneBytes, progress.totalBytes),
       );

@@ -42,12 +42,12 @@ export const NODE_ROUTES = {
     what: 'drains a storage node',
     need: { cluster: 'admin' },
     body: v.object({ cancel: offByDefault }),
-    handle: ({ node: { operations, underWay }, name, body }) => {
+    handle: ({ node: { operations, runningOperations }, name, body }) => {
       const id = parseNodeId(name);
       return progressLines((isAbandoned) =>
         body.cancel
           ? once(operations.revert(id))
-          : noted(underWay.begin('drain', id), operations.drain(id, isAbandoned)),
+          : noted(runningOperations.begin('drain', id), operations.drain(id, isAbandoned)),
       );
     },
   }),
@@ -55,12 +55,12 @@ export const NODE_ROUTES = {
     what: 'replaces a storage node',
     need: { cluster: 'admin' },
     body: v.object({ by: text, revert: offByDefault }),
-    handle: ({ node: { operations, underWay }, name, body }) => {
+    handle: ({ node: { operations, runningOperations }, name, body }) => {
       const [id, replacement] = [parseNodeId(name), parseNodeId(body.by)];
       return progressLines((isAbandoned) =>
         body.revert
           ? once(operations.revert(id))
-          : noted(underWay.begin('replace', id), operations.replace(id, replacement, isAbandoned)),
+          : noted(runningOperations.begin('replace', id), operations.replace(id, replacement, isAbandoned)),
       );
     },
   }),
@@ -100,7 +100,10 @@ export const NODE_ROUTES = {
     handle: ({ node, body: { volume = null, node: id } }) => {
       const only = id === undefined ? null : parseNodeId(id);
       return jsonLines((isAbandoned) =>
-        noted(node.underWay.begin('scrub', volume ?? only ?? ''), node.scrub(volume, only, isAbandoned)),
+        noted(
+          node.runningOperations.begin('scrub', volume ?? only ?? ''),
+          node.scrub(volume, only, isAbandoned),
+        ),
       );
     },
   }),

@@ -16,7 +16,7 @@ export const OPERATION_ROUTES = {
     what: 'lists long-running operations and their progress',
     need: { cluster: 'read' },
     handle: async ({ node, isOwn }) => ({
-      operations: isOwn ? node.underWay.list() : await operationsEverywhere(node),
+      operations: isOwn ? node.runningOperations.list() : await operationsEverywhere(node),
     }),
   }),
 };
@@ -53,7 +53,7 @@ export async function* noted<Step extends Progress>(
 
 /** Lists the operations of all compute nodes that respond in time, newest first. */
 async function operationsEverywhere(
-  node: Pick<ComputeNode, 'underWay' | 'requestFromOthers'>,
+  node: Pick<ComputeNode, 'runningOperations' | 'requestFromOthers'>,
 ): Promise<readonly OperationStatus[]> {
   const question = { path: '/-/operations?own=true', body: null, timeoutMs: REQUEST_TIMEOUT_MS };
   const requesting = node.requestFromOthers(question).catch(() => []);
@@ -64,5 +64,5 @@ async function operationsEverywhere(
       ? (response.value as { readonly operations: readonly OperationStatus[] }).operations
       : [],
   );
-  return [...node.underWay.list(), ...others].sort((a, b) => b.startedAtMicros - a.startedAtMicros);
+  return [...node.runningOperations.list(), ...others].sort((a, b) => b.startedAtMicros - a.startedAtMicros);
 }

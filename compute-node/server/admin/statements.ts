@@ -62,12 +62,12 @@ async function killAnywhere(
   } catch (error) {
     if (!isTidemarkError(error, 'STATEMENT_NOT_FOUND')) throw error;
     const path = `/-/statements/${encodeURIComponent(id)}/kill?own=true`;
-    const message = await node
+    const responses = await node
       .requestFromOthers({ path, body: {}, timeoutMs: 2 * END_TIMEOUT_MS })
       .catch(() => []);
-    for (const response of message)
+    for (const response of responses)
       if (response.status === 'fulfilled') return response.value as KilledStatement;
-    const over = message.find(
+    const over = responses.find(
       (response) => response.status === 'rejected' && isTidemarkError(response.reason, 'STATEMENT_OVER'),
     );
     throw over === undefined ? error : (over as PromiseRejectedResult).reason;

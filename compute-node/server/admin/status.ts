@@ -88,8 +88,8 @@ async function clusterReport({ node, identity }: RouteContext): Promise<ClusterR
   const names = node.opened().map(({ name }) => name);
   const [status, windows, { nodes: computeNodes }, backup] = await Promise.all([
     node.monitor.status(),
-    node.monitor.cache.ask('windows', () => windowsOf(node.timelines, names, nodeTimers)),
-    node.monitor.cache.ask('compute nodes', () => node.monitor.topology()),
+    node.monitor.cache.get('windows', () => windowsOf(node.timelines, names, nodeTimers)),
+    node.monitor.cache.get('compute nodes', () => node.monitor.topology()),
     node.backup === null ? null : backupStatus(node),
   ]);
   return {

@@ -28,7 +28,7 @@ interface VolumeLocatorOptions {
   readonly volumes: Pick<OpenVolumes, 'get' | 'peek'>;
   readonly peers: PeerLinks;
   readonly replicas: Pick<ReadReplicas, 'peek' | 'whenOpen'>;
-  readonly outgoingFailovers: Pick<OutgoingFailovers, 'underWay'>;
+  readonly outgoingFailovers: Pick<OutgoingFailovers, 'inProgress'>;
   readonly clock: Clock;
   readonly timers: Timers;
 }
@@ -74,7 +74,7 @@ export class VolumeLocator {
    * two nodes with outdated entries would send requests to each other forever.
    */
   nextPrimary(name: string): Peer | null {
-    return this.#options.outgoingFailovers.underWay(name)?.next ?? null;
+    return this.#options.outgoingFailovers.inProgress(name)?.next ?? null;
   }
 
   /** Pauses between two attempts to find a volume's primary. */
@@ -117,7 +117,7 @@ export class VolumeLocator {
 
   async #tryConnect(name: string, role: Role): Promise<PrimaryConnection> {
     const { volumes, peers, outgoingFailovers } = this.#options;
-    const moving = outgoingFailovers.underWay(name);
+    const moving = outgoingFailovers.inProgress(name);
     if (moving !== null) this.#primaries.set(name, moving.next);
     const isHere = moving === null && volumes.peek(name) !== null;
     const known = isHere ? undefined : this.#primaries.get(name);

@@ -38,12 +38,12 @@ export class OutgoingFailovers {
     this.#options = options;
   }
 
-  underWay(name: string): OutgoingFailover | null {
+  inProgress(name: string): OutgoingFailover | null {
     return this.#inFlight.get(name) ?? null;
   }
 
   /** Rejects if `next` is unreachable or fails to take over. The next request then triggers a takeover. */
-  async handOver(name: string, next: Peer): Promise<void> {
+  async failOver(name: string, next: Peer): Promise<void> {
     const known = this.#inFlight.get(name);
     if (known !== undefined) return known.over;
     const link = await this.#options.peers.to(next);

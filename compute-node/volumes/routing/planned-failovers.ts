@@ -11,7 +11,7 @@ import type { VolumeLocator } from './locator.ts';
 export interface PlannedFailoversOptions {
   readonly volumes: Pick<OpenVolumes, 'get' | 'opened'>;
   readonly computeNodes: Pick<ComputeNodes, 'others' | 'leave'>;
-  readonly outgoingFailovers: Pick<OutgoingFailovers, 'handOver'>;
+  readonly outgoingFailovers: Pick<OutgoingFailovers, 'failOver'>;
   readonly locator: Pick<VolumeLocator, 'leaveTo'>;
   readonly logger: Logger;
 }
@@ -48,7 +48,7 @@ export class PlannedFailovers {
     let failure: unknown = null;
     for (const { incarnation, url } of wanted) {
       try {
-        await outgoingFailovers.handOver(name, { computeId: incarnation, url });
+        await outgoingFailovers.failOver(name, { computeId: incarnation, url });
         return { name, to: nameOfIncarnation(incarnation), url };
       } catch (error) {
         if (!isTidemarkError(error)) throw error;

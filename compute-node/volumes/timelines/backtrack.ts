@@ -102,7 +102,7 @@ export class Backtracks {
 
   async #atPrimary(name: string, to: PointInTime, held: TidemarkError): Promise<Backtracked> {
     const { primaries, volumes } = this.#context;
-    const primary = await volumes.holder(await volumes.lookup(name));
+    const primary = await volumes.findPrimary(await volumes.lookup(name));
     // The primary has closed the volume meanwhile: the retry opens it here.
     if (primary === null) throw held;
     return primaries.backtrack(primary, name, to);

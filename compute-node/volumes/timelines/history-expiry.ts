@@ -164,7 +164,7 @@ export class HistoryExpiry {
     const opened = volumes.opened().find(({ log }) => log.volume === named.volume);
     opened?.log.past.noteWindowStart(windowStart, windowMs);
     const isRead = volumes.openPointsInTime().some(({ log }) => log.volume === named.volume);
-    return opened === undefined && !isRead && (await volumes.holder(named)) === null;
+    return opened === undefined && !isRead && (await volumes.findPrimary(named)) === null;
   }
 
   #raise(named: NamedVolume, floor: Lsn, windowMs: number): Promise<RetentionValue> {

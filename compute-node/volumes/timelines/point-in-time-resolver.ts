@@ -202,7 +202,7 @@ export class PointInTimeResolver {
     const plan = planPointInTime(known.history, pointInTime, agoFrom);
     // A volume has no segments before its first opening, so a reader or clone of this point would hang.
     if (plan.kind !== 'unknown' && !isOrigin(known.manifest)) return this.#settle(known, plan);
-    const primary = await volumes.holder(named);
+    const primary = await volumes.findPrimary(named);
     if (primary === null) return this.#fromWriter(await volumes.get(name), pointInTime, agoFrom);
     return this.#fromJson(named, await primaries.resolve(primary, name, pointInTime, agoFrom));
   }

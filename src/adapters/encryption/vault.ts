@@ -26,9 +26,9 @@ import { KEY_BYTES, type MasterKey, type MasterKeys } from './master-keys.ts';
 /** The part of a vault that code needs to encrypt the bytes that it stores or sends. */
 export interface Encryptor {
   /** Encrypts `bytes`. `place` is authenticated as associated data, so decryption needs the same value. */
-  seal(bytes: Uint8Array, place?: Uint8Array): Uint8Array;
+  encrypt(bytes: Uint8Array, place?: Uint8Array): Uint8Array;
   /** Decrypts a value. Returns null if it is corrupt or belongs to another place or vault. */
-  open(encrypted: Uint8Array, place?: Uint8Array): Uint8Array | null;
+  decrypt(encrypted: Uint8Array, place?: Uint8Array): Uint8Array | null;
 }
 
 const CIPHER = 'aes-256-gcm';
@@ -96,7 +96,7 @@ export class Vault implements Encryptor {
     return Buffer.concat([head, nonce, ciphertext, cipher.getAuthTag()]);
   }
 
-  seal(bytes: Uint8Array, place?: Uint8Array): Uint8Array {
+  encrypt(bytes: Uint8Array, place?: Uint8Array): Uint8Array {
     const encrypted = Buffer.allocUnsafeSlow(bytes.length + ENCRYPTION_OVERHEAD_BYTES);
     this.#count += 1;
     encrypted[0] = VERSION;
@@ -111,7 +111,7 @@ export class Vault implements Encryptor {
     return encrypted;
   }
 
-  open(encrypted: Uint8Array, place?: Uint8Array): Uint8Array | null {
+  decrypt(encrypted: Uint8Array, place?: Uint8Array): Uint8Array | null {
     if (encrypted.length < ENCRYPTION_OVERHEAD_BYTES || encrypted[0] !== VERSION) return null;
     const nonce = Buffer.alloc(NONCE_BYTES);
     nonce.set(encrypted.subarray(1 + SALT_BYTES, HEAD_BYTES), NONCE_BYTES - COUNT_BYTES);

@@ -149,7 +149,7 @@ export class MemoryExchange {
 
   #linkTo(ctx: NodeContext, nodeId: NodeId): void {
     if (nodeId === ctx.options.nodeId || this.#links.has(nodeId)) return;
-    this.#rollbackDetection.ask(nodeId);
+    this.#rollbackDetection.request(nodeId);
     this.#links.set(nodeId, {
       nodeId,
       incarnation: null,

@@ -73,7 +73,7 @@ export class RollbackDetection {
    * Registers a peer to ask. A peer that becomes known after the check is settled is not waited for, because
    * no earlier incarnation dealt with it.
    */
-  ask(peer: NodeId): void {
+  request(peer: NodeId): void {
     this.#requested.add(peer);
     if (this.isSettled) this.#answered.add(peer);
   }

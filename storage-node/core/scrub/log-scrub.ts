@@ -83,7 +83,7 @@ export class LogWalk {
       const ops: KvOp[] = [];
       let reached = afterLsn;
       for (let pulls = 0; pulls < MAX_PULLS && reached < throughLsn; pulls += 1) {
-        const boxcars = yield* this.ask(ctx, peer, reached, throughLsn);
+        const boxcars = yield* this.request(ctx, peer, reached, throughLsn);
         const before = reached;
         for (const bytes of boxcars) {
           if (reached >= throughLsn) break;
@@ -102,7 +102,7 @@ export class LogWalk {
     return 'not';
   }
 
-  private *ask(
+  private *request(
     ctx: NodeContext,
     peer: NodeId,
     afterLsn: Lsn,

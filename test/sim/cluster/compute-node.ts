@@ -219,11 +219,11 @@ export class SimComputeNode implements LinkAcceptor {
     known?.stream.close().catch((error: unknown) => this.#options.world.fail('closing a stream', error));
   }
 
-  #openStream(places: VolumeLocator, volume: string, key: string): ClientStream {
+  #openStream(locator: VolumeLocator, volume: string, key: string): ClientStream {
     const stream = new SessionStream({
       connect: () => {
         opened.seenByConnection = NO_LSN;
-        return RoutedConnection.open(places, this.process, volume);
+        return RoutedConnection.open(locator, this.process, volume);
       },
       limits: DEFAULT_SESSION_LIMITS,
       timers: this.process,
@@ -287,10 +287,10 @@ export class SimComputeNode implements LinkAcceptor {
   }
 
   /** Performs a planned failover to `to`. */
-  async handOver(name: string, to: SimComputeNode): Promise<void> {
+  async failOver(name: string, to: SimComputeNode): Promise<void> {
     const { outgoingFailovers } = await this.#ready();
     if (to.incarnation !== null)
-      await outgoingFailovers.handOver(name, { computeId: to.incarnation, url: URL_PREFIX + to.computeId });
+      await outgoingFailovers.failOver(name, { computeId: to.incarnation, url: URL_PREFIX + to.computeId });
   }
 
   /** Drains the volume, returns the leases and closes it. */
@@ -484,7 +484,7 @@ export class SimComputeNode implements LinkAcceptor {
   }
 
   /** Starts accepting links from other compute nodes. */
-  #open(volumes: OpenVolumes, places: VolumeLocator): void {
+  #open(volumes: OpenVolumes, locator: VolumeLocator): void {
     const feeds = new ServedFeeds();
     this.serve = (channel: PeerChannel<FromPrimary, ToPrimary>): void => {
       const id = this.#chance.id(8);
@@ -493,7 +493,7 @@ export class SimComputeNode implements LinkAcceptor {
         channel,
         volumes,
         feeds,
-        nextPrimary: (volume) => places.nextPrimary(volume),
+        nextPrimary: (volume) => locator.nextPrimary(volume),
         timers: this.process,
         onClosed: () => {},
       });

@@ -28,7 +28,7 @@ export class JournalFiles {
   readonly guards: Map<HardStateCopy, Uint8Array>;
   isNew: boolean;
   /** The write in flight, which a crash tears. */
-  underWay: Write | null = null;
+  inFlight: Write | null = null;
   /** A write that is in the page cache but not on the disk. Reads see it, but the kernel never retries it. */
   #cached: Write | null = null;
   /** Sectors that cannot be read. */
@@ -74,9 +74,9 @@ export class JournalFiles {
 
   /** Tears the write in flight, after a crash or a disk error. Returns it if all of it reached the disk. */
   tear(chance: Chance): Uint8Array | null {
-    if (this.underWay === null) return null;
-    const { offset, bytes } = this.underWay;
-    this.underWay = null;
+    if (this.inFlight === null) return null;
+    const { offset, bytes } = this.inFlight;
+    this.inFlight = null;
     if (chance.chance(0.5)) this.#cached = { offset, bytes: bytes.slice() };
     switch (chance.below(4)) {
       case 0:
@@ -152,14 +152,14 @@ export class SimJournalDisk implements JournalDisk {
   }
 
   writeRing(offset: number, bytes: Uint8Array): Promise<void> {
-    this.#files.underWay = { offset, bytes };
+    this.#files.inFlight = { offset, bytes };
     return this.#later('ring-write', 0.3, () => {
       if (this.#state.failsWrites) {
         const whole = this.#files.tear(this.#chance);
         if (whole !== null) this.#onDurable(whole);
         throw ioError('writing the journal failed');
       }
-      this.#files.underWay = null;
+      this.#files.inFlight = null;
       this.#files.isNew = false;
       this.#land(offset, bytes);
       this.#onDurable(bytes);

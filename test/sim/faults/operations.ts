@@ -111,7 +111,7 @@ export const OPERATIONS: readonly FaultKind[] = [
       const to = anotherThan(fault, primary);
       if (primary === null || to?.process.isUp !== true) return;
       fault.hit(`${volume} by ${primary.computeId} to ${to.computeId}`);
-      attempt(fault, primary, 'hand-over', () => primary.handOver(volume, to));
+      attempt(fault, primary, 'hand-over', () => primary.failOver(volume, to));
     },
   },
   {

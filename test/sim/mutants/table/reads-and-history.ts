@@ -73,7 +73,7 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
     ],
   },
   {
-    name: 'head-of-page-not-remembered',
+    name: 'head-of-page-not-cached',
     rule: 'A head read that ends at a record older than the newest known one is reported as damage.',
     arena: 'pages',
     edits: [

@@ -11,7 +11,7 @@ it('waits for a fast source, and returns the cached value of a slow one', async 
   let respond: (value: string) => void = () => {};
   let questions = 0;
   const request = (): Promise<string> =>
-    cached.ask('node', () => {
+    cached.get('node', () => {
       questions += 1;
       return new Promise((resolve) => {
         respond = resolve;

@@ -129,7 +129,7 @@ describe('open volumes', () => {
   it("report a volume's primary, and leave the volume there", async () => {
     const [holding, other] = [computeNode('c1'), computeNode('c2')];
     const named = await holding.lookup('main');
-    expect(await other.holder(named)).toBe(null);
+    expect(await other.findPrimary(named)).toBe(null);
     await commit((await holding.get('main')).log);
     expect(await other.primaryElsewhere(named)).toMatchObject({ computeId: 'c1', url: 'http://here' });
     expect(await holding.primaryElsewhere(named)).toBe(null);

@@ -49,7 +49,7 @@ describe('an encrypted data directory', () => {
 
   it('is refused without its key, or with another, and nothing in it is written to', async () => {
     const { vault } = await openDataDirectory(path, NODE, { keys: OLD });
-    const sealed = vault!.seal(Buffer.from('value'));
+    const sealed = vault!.encrypt(Buffer.from('value'));
     // A normal start would repair this damage.
     await writeFile(join(path, 'tidemark.copy.json'), '{"format":1,"nod');
     await rm(join(path, KEY_FILES[1]));
@@ -64,7 +64,7 @@ describe('an encrypted data directory', () => {
     }
     expect(await everything()).toEqual(before);
     const again = await openDataDirectory(path, NODE, { keys: BOTH });
-    expect(again.vault!.open(sealed)).toEqual(Buffer.from('value'));
+    expect(again.vault!.decrypt(sealed)).toEqual(Buffer.from('value'));
     expect(await formats()).toEqual([1_001, 1_001]);
   });
 
@@ -80,13 +80,13 @@ describe('an encrypted data directory', () => {
     await rm(join(path, 'tidemark.json.new'), { recursive: true });
     expect((await readdir(path)).sort()).toEqual([...KEY_FILES].sort());
     const { vault } = await openDataDirectory(path, NODE, { keys: NEW });
-    const sealed = vault!.seal(Buffer.from('value'));
-    expect((await openDataDirectory(path, NODE, { keys: NEW })).vault!.open(sealed)).not.toBeNull();
+    const sealed = vault!.encrypt(Buffer.from('value'));
+    expect((await openDataDirectory(path, NODE, { keys: NEW })).vault!.decrypt(sealed)).not.toBeNull();
   });
 
   it('switches to a new master key safely, wherever a crash interrupts that', async () => {
     const { vault } = await openDataDirectory(path, NODE, { keys: OLD });
-    const sealed = vault!.seal(Buffer.from('value'));
+    const sealed = vault!.encrypt(Buffer.from('value'));
     // The second copy cannot be written, so it still needs the old key.
     const obstacle = join(path, `${KEY_FILES[1]}.new`);
     await mkdir(obstacle);
@@ -94,7 +94,7 @@ describe('an encrypted data directory', () => {
     await rm(obstacle, { recursive: true });
     expect(await isWrappedBy(path, NEW.newest.id)).toBe(false);
     for (const keys of [OLD, NEW, BOTH])
-      expect((await openDataDirectory(path, NODE, { keys })).vault!.open(sealed)).not.toBeNull();
+      expect((await openDataDirectory(path, NODE, { keys })).vault!.decrypt(sealed)).not.toBeNull();
     await writeKey(path, vault!, BOTH);
     expect(await isWrappedBy(path, NEW.newest.id)).toBe(true);
     await expect(openDataDirectory(path, NODE, { keys: OLD })).rejects.toThrow(/master key/);

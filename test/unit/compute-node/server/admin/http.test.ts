@@ -59,7 +59,7 @@ it('lets an upload take as long as its bytes keep coming, and no other request',
   const node = {
     volumes: async () => [],
     bulkLoader: { isPossible: false },
-    underWay: new RunningOperations(nodeClock, 'test'),
+    runningOperations: new RunningOperations(nodeClock, 'test'),
     ensureVolume: async () => {},
     openImport: async ({ scratch }: ImportFile) => {
       received.push(scratch?.sizeBytes ?? 0);

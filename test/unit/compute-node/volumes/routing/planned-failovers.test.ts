@@ -12,14 +12,14 @@ it('does not report a failover to one node as a failover to another', async () =
   };
   // As in OutgoingFailovers, a call joins the failover that is in progress.
   let inFlight: Promise<void> | undefined;
-  const handOver = (_: string, next: { computeId: string }): Promise<void> => {
+  const failOver = (_: string, next: { computeId: string }): Promise<void> => {
     inFlight ??= new Promise(setImmediate).then(() => {
       primary = next.computeId;
     });
     return inFlight;
   };
   const others = async () => ['b', 'c'].map((incarnation) => ({ incarnation, url: `http://${incarnation}` }));
-  const options = { volumes: { get }, computeNodes: { others }, outgoingFailovers: { handOver } };
+  const options = { volumes: { get }, computeNodes: { others }, outgoingFailovers: { failOver } };
   const failovers = new PlannedFailovers(options as unknown as PlannedFailoversOptions);
   expect(await Promise.allSettled([failovers.move('main', 'b'), failovers.move('main', 'c')])).toMatchObject([
     { value: { to: 'b' } },

@@ -67,7 +67,7 @@ function setUp(fields: Partial<RetentionValue> = {}) {
     volumes: {
       get: async () => ({}),
       lookup: async () => ({}),
-      holder: async () => ({ computeId: 'c2', url: 'http://c2' }),
+      findPrimary: async () => ({ computeId: 'c2', url: 'http://c2' }),
       rewind: (_named: unknown, target: { lsn: Lsn }) => {
         expect(target.lsn).toBe(POINT.lsn);
         pinsInRewind.push(

@@ -48,7 +48,7 @@ function closedVolume({ aheadMs = 0, isHeld = false, laggard = '' } = {}) {
       after: () => ({ cancel: () => {} }),
     },
     clients: new Map(TEST_NODES.map(({ nodeId }) => [nodeId, clientOf(nodeId)])),
-    volumes: { opened: () => [], openPointsInTime: () => [], holder: async () => (isHeld ? {} : null) },
+    volumes: { opened: () => [], openPointsInTime: () => [], findPrimary: async () => (isHeld ? {} : null) },
     directory: {
       cluster: { clusterId: 'c' },
       list: async () => [named],

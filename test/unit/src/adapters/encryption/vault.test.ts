@@ -24,14 +24,14 @@ describe('a vault', () => {
         fc.nat(),
         fc.integer({ min: 1, max: 255 }),
         (value, at, flip) => {
-          const sealed = vault.seal(value, bytes('here'));
+          const sealed = vault.encrypt(value, bytes('here'));
           expect(sealed).toHaveLength(value.length + ENCRYPTION_OVERHEAD_BYTES);
-          expect(vault.open(sealed, bytes('here'))).toEqual(Buffer.from(value));
-          expect(vault.open(sealed, bytes('there'))).toBeNull();
+          expect(vault.decrypt(sealed, bytes('here'))).toEqual(Buffer.from(value));
+          expect(vault.decrypt(sealed, bytes('there'))).toBeNull();
           const damaged = Uint8Array.from(sealed);
           damaged[at % damaged.length]! ^= flip;
-          expect(vault.open(damaged, bytes('here'))).toBeNull();
-          expect(vault.open(sealed.subarray(0, at % sealed.length), bytes('here'))).toBeNull();
+          expect(vault.decrypt(damaged, bytes('here'))).toBeNull();
+          expect(vault.decrypt(sealed.subarray(0, at % sealed.length), bytes('here'))).toBeNull();
         },
       ),
     );
@@ -44,17 +44,17 @@ describe('a vault', () => {
     // After a disk is restored from an old image, the wrapped key is all that a process knows of its
     // predecessors.
     const lives = [first, Vault.unwrap(wrapped, keys), Vault.unwrap(wrapped, keys)];
-    const sealed = lives.flatMap((vault) => [vault.seal(bytes('same')), vault.seal(bytes('same'))]);
+    const sealed = lives.flatMap((vault) => [vault.encrypt(bytes('same')), vault.encrypt(bytes('same'))]);
     expect(new Set(sealed.map(nonceOf)).size).toBe(sealed.length);
     for (const vault of lives)
-      expect(sealed.map((value) => vault.open(value))).toEqual(sealed.map(() => Buffer.from('same')));
+      expect(sealed.map((value) => vault.decrypt(value))).toEqual(sealed.map(() => Buffer.from('same')));
   });
 
   it('opens with any of the keys that are given, and names the one that is missing', () => {
     const vault = Vault.create();
     const wrapped = vault.wrapped(keysOf(OLD).newest);
-    const sealed = vault.seal(bytes('text'));
-    expect(Vault.unwrap(wrapped, keysOf(NEW, OLD)).open(sealed)).toEqual(Buffer.from('text'));
+    const sealed = vault.encrypt(bytes('text'));
+    expect(Vault.unwrap(wrapped, keysOf(NEW, OLD)).decrypt(sealed)).toEqual(Buffer.from('text'));
     expect(() => Vault.unwrap(wrapped, keysOf(NEW))).toThrow(
       expect.toSatisfy(
         (error) => isTidemarkError(error, 'WRONG_KEY') && error.message.includes(keysOf(OLD).newest.id),
