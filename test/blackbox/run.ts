@@ -10,6 +10,7 @@ import { Admin } from './admin.ts';
 import { APPLICATIONS, ApplicationProcesses } from './application-processes.ts';
 import { checkErrors, messageOf } from './errors.ts';
 import { type Event, eventsOf, nowMs, openRecorder, type Recorder, readHistory } from './history.ts';
+import { Mirror } from './mirror.ts';
 import { checkModel } from './model.ts';
 import { COMPUTE_NODES, type Deployment, Operator } from './operator.ts';
 import { VOLUMES } from './schema.ts';
@@ -89,11 +90,19 @@ async function exercise(
   const admin = new Admin([http10Url, http11Url], new SeededRandom(~seed), record);
   const deployment = { cluster, applications, admin, directory, backupUrl };
   const operator = new Operator(deployment, new SeededRandom(seed), record);
+  const proxies = [http10Url, http11Url];
+  const mirrors = VOLUMES.map(
+    (volume) => new Mirror({ volume, proxies, directory, net: volume === 'copy', record }),
+  );
   try {
     for (const volume of VOLUMES) await operator.createVolume(volume);
     await Promise.all(APPLICATIONS.map((kind) => applications.start(kind)));
     await operator.work(nowMs() + seconds * 1_000, progress);
+    await applications.stop();
+    progress('comparing the mirrors with their volumes');
+    for (const mirror of mirrors) await mirror.compare(admin);
   } finally {
+    for (const mirror of mirrors) mirror.stop();
     await applications.stop();
   }
   progress('checking every volume at every node, and its backup');

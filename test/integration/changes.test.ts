@@ -1,4 +1,4 @@
-/** The change stream through real processes: HTTP, the command and `open()`, across timelines and idle closes. */
+/** The change stream through real processes: HTTP, the command and `open()`, across failures and timelines. */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFile, writeFile } from 'node:fs/promises';
@@ -119,6 +119,50 @@ function tidemark(...args: string[]) {
 }
 
 describe('a change stream', () => {
+  it('keeps a mirror in step at another node through failovers, a backtrack, VACUUM and a large commit', async () => {
+    await createVolume('moves', fill(2_000, 200));
+    const consumer = await follow('moves', 'snapshot=true', cluster.url('compute-2'));
+    await consumer.expectInStep('moves');
+    expect(consumer.events[0]).toMatchObject({ kind: 'heartbeat', cursor: expect.stringMatching(/\.s$/) });
+    const { lsn, cursor } = consumer.mirror;
+
+    await sql('moves', fill(800, 3_000));
+    await consumer.expectInStep('moves');
+    await sql('moves', `backtrack to 'lsn:${lsn}'`);
+    await sql('moves', 'delete from t where id % 3 = 0');
+    await sql('moves', 'vacuum');
+    await consumer.expectInStep('moves');
+    expect(consumer.mirror.backtracks).toBe(1);
+
+    await admin('POST', 'volumes/moves/failover', {});
+    await sql('moves', "update t set v = 'moved' where id = 1");
+    await admin('POST', 'volumes/moves/failover', {});
+    await sql('moves', "update t set v = 'back' where id = 1");
+    await cluster.signal('compute-1', 'SIGKILL');
+    await sql('moves', "update t set v = 'killed' where id = 1", 'compute-2');
+    await consumer.expectInStep('moves', 'compute-2');
+    await cluster.startCompute();
+
+    // The same history, read later from the cursor, gives the same events.
+    const changes = (events: readonly ChangeEvent[]) => events.filter(({ kind }) => kind !== 'heartbeat');
+    const live = changes(
+      consumer.events.slice(
+        consumer.events.findIndex((event) => event.kind === 'commit' && event.cursor === cursor) + 1,
+      ),
+    );
+    const replayed: ChangeEvent[] = [];
+    const lines = createInterface({ input: bodyOf(await request('moves', `from=${cursor}`)) }).on(
+      'error',
+      () => undefined,
+    );
+    for await (const line of lines) if (replayed.push(...changes([JSON.parse(line)])) === live.length) break;
+    expect(JSON.stringify(replayed) === JSON.stringify(live)).toBe(true);
+
+    const net = await follow('moves', `snapshot=true&from=lsn:${lsn}&net=true`);
+    await net.expectInStep('moves');
+    expect(net.mirror.commits).toBeLessThan(consumer.mirror.commits);
+  });
+
   it('follows a clone and a bulk-loaded volume', async () => {
     await createVolume('parent', fill(300, 100));
     await admin('POST', 'clones', { source: 'parent', name: 'clone' });
