@@ -319,7 +319,7 @@ describe('.import', () => {
     const { ok, err } = await here.script(`.import ${file('dup.csv', `a\n${lines.join('\n')}\n`)} t`);
     expect(ok).toBe(false);
     expect(err).toContain('dup.csv:11002: the row could not be inserted: UNIQUE constraint failed: t.a');
-    expect(err).toContain('dup.csv is in t.');
+    expect(err).toMatch(/No rows of .*dup\.csv were imported into t\./);
     expect(here.shell.client.isAutocommit).toBe(true);
     expect(await rowsOf('select count(*) from t')).toEqual([[0n]]);
   });

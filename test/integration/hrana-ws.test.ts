@@ -285,7 +285,7 @@ describe('requests', () => {
     large.webSocket.send('x'.repeat((1 << 20) + 1));
     expect(await large.closed).toEqual({
       code: 1009,
-      reason: expect.stringContaining('larger than 1 MiB'),
+      reason: expect.stringContaining('larger than the limit of 1 MiB'),
     });
   });
 
