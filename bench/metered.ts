@@ -6,13 +6,18 @@ export class Metered implements Contender {
   readonly name: string;
   readonly #contender: Contender;
   readonly #pids: readonly number[];
+  readonly #countsClients: boolean;
   readonly #spent: { readonly clients: number; readonly ms: number | null }[] = [];
 
-  /** `pids` are the contender's processes. Their children and this process, with the clients, also count. */
-  constructor(contender: Contender, pids: readonly number[]) {
+  /**
+   * `pids` are the contender's processes. Their children also count, and by default so does this process, which
+   * runs the clients.
+   */
+  constructor(contender: Contender, pids: readonly number[], { countsClients = true } = {}) {
     this.name = contender.name;
     this.#contender = contender;
     this.#pids = pids;
+    this.#countsClients = countsClients;
   }
 
   async crew(clients: number): ReturnType<Contender['crew']> {
@@ -41,6 +46,7 @@ export class Metered implements Contender {
 
   #read(): number | null {
     const others = cpuTimeMs(this.#pids);
+    if (!this.#countsClients) return others;
     const { user, system } = process.cpuUsage();
     return others === null ? null : others + (user + system) / 1_000;
   }

@@ -8,6 +8,7 @@ import type { open } from '../../client/open.ts';
 import { type Operation, runLoad } from '../load.ts';
 import { LibsqlClient } from '../ways/libsql.ts';
 import { anyId, fillTable, payload } from '../workloads/rows.ts';
+import { sysbench } from '../workloads/sysbench.ts';
 
 export interface ReleaseSettings {
   /** The root directory of a built checkout or an installed package. */
@@ -22,6 +23,7 @@ export interface ReleaseMetrics {
   readonly selectsBy32: number;
   readonly commitsBy1: number;
   readonly commitsBy64: number;
+  readonly batchesBy32: number;
 }
 
 const TABLE = 'bench_release';
@@ -42,17 +44,22 @@ const select: Operation = async () => {
 const update: Operation = async () => {
   await sql.run(`UPDATE ${TABLE} SET v = ? WHERE id = ?`, [payload(), anyId(ROWS)]);
 };
+const batches = sysbench('write-only', 'batch', ROWS);
+await batches.prepare(sql);
+const batch = batches.operation(sql, 0);
 const rate = async (operation: Operation, clients: number): Promise<number> => {
   const operations = Array.from({ length: clients }, () => operation);
   return (await runLoad({ operations, warmUpMs, durationMs })).perSecond;
 };
 // These runs are a warm-up, because V8 keeps optimizing for a while.
 await rate(select, 32);
+await rate(batch, 32);
 await rate(update, 64);
 const metrics: ReleaseMetrics = {
   selectsBy32: await rate(select, 32),
   commitsBy1: await rate(update, 1),
   commitsBy64: await rate(update, 64),
+  batchesBy32: await rate(batch, 32),
 };
 await client.close();
 process.send?.(metrics);

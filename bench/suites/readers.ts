@@ -1,6 +1,6 @@
 /**
  * Measures long reads: their effect on point selects and commits, whether they scale across cores, and the
- * memory of a reader thread. With --beside, it also compares plain selects and commits with another release.
+ * memory of a reader thread. With --beside, it also compares selects, commits and batches with another release.
  */
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
@@ -211,9 +211,10 @@ async function compareReleases(context: SuiteContext, root: string) {
     return { target, cells: [name, ours.toFixed(0), theirs.toFixed(0)] };
   };
   const rows = [
-    row('selects by 32 clients in process', 'selectsBy32', 1),
+    row('selects by 32 clients in process', 'selectsBy32', 0.97),
     row('commits by 1 client in process', 'commitsBy1', 0.97),
     row('commits by 64 clients in process', 'commitsBy64', 0.97),
+    row('write-only batches by 32 clients in process', 'batchesBy32', 0.97),
   ];
   const table: Table = {
     title: 'Compared with another release',

@@ -46,7 +46,7 @@ export const select: Suite = {
         target('selects at 32 clients in process, relative to PostgreSQL', 1.5, 'in process', 'PostgreSQL'),
         target(
           'selects at 32 clients over WebSocket, relative to PostgreSQL',
-          0.5,
+          0.75,
           'WebSocket',
           'PostgreSQL',
         ),

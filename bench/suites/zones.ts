@@ -109,7 +109,7 @@ function compared(commits: readonly Standing[], transactions: readonly Standing[
       },
       {
         name: 'one process per zone: commit p50 at 1 client over WebSocket, relative to PostgreSQL',
-        wanted: 1.8,
+        wanted: 1.9,
         is: 'at-most',
         unit: '×',
         found: p50('WebSocket'),

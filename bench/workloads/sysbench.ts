@@ -4,7 +4,7 @@
  */
 import type { Mode, SqlClient, SqlStatement } from '../ways/way.ts';
 import { anyId, insertRows, payload } from './rows.ts';
-import type { Workload } from './workload.ts';
+import type { CheckedWorkload } from './workload.ts';
 
 const TABLE = 'sbtest';
 const POINT_SELECTS = 10;
@@ -26,7 +26,7 @@ export async function prepareSysbench(client: SqlClient, rows: number): Promise<
   await client.run(`CREATE INDEX ${TABLE}_k ON ${TABLE} (k)`, []);
 }
 
-export function sysbench(mix: Mix, style: Style, rows: number): Workload {
+export function sysbench(mix: Mix, style: Style, rows: number): CheckedWorkload {
   const mode: Mode = mix === 'read-only' ? 'read' : 'write';
   return {
     name: `${mix}, ${style}`,
@@ -37,6 +37,11 @@ export function sysbench(mix: Mix, style: Style, rows: number): Workload {
       return client.transaction(async (inside) => {
         for (const { sql, args } of statements) await inside.run(sql, args);
       }, mode);
+    },
+    // Each transaction inserts the row that it deletes.
+    findViolations: async (runner) => {
+      const found = Number((await runner.query(`SELECT count(*) FROM ${TABLE}`, []))[0]![0]);
+      return found === rows ? [] : [`${TABLE} has ${found} rows instead of ${rows}`];
     },
   };
 }

@@ -7,28 +7,30 @@ import { DISTRICTS } from './tables.ts';
 import { one, type Profile } from './terminal.ts';
 import type { SqlRunner } from '../../ways/way.ts';
 
-export const delivery: Profile = async (inside, { warehouse }) => {
+export const delivery: Profile = ({ warehouse }) => {
   const carrier = between(1, 10);
-  for (let district = 1; district <= DISTRICTS; district++) {
-    const place = [warehouse, district];
-    const order = await takeOldest(inside, place);
-    if (order === null) continue;
-    const [customer] = await one(
-      inside,
-      'UPDATE tpcc_orders SET o_carrier_id = ? WHERE o_w_id = ? AND o_d_id = ? AND o_id = ? RETURNING o_c_id',
-      [carrier, ...place, order],
-    );
-    const amounts = await inside.query(
-      'UPDATE tpcc_order_line SET ol_delivery_d = ? WHERE ol_w_id = ? AND ol_d_id = ? AND ol_o_id = ? RETURNING ol_amount',
-      [Date.now(), ...place, order],
-    );
-    await one(
-      inside,
-      'UPDATE tpcc_customer SET c_balance = c_balance + ?, c_delivery_cnt = c_delivery_cnt + 1 ' +
-        'WHERE c_w_id = ? AND c_d_id = ? AND c_id = ? RETURNING c_id',
-      [amounts.reduce((sum, [amount]) => sum + Number(amount), 0), ...place, Number(customer)],
-    );
-  }
+  return async (inside) => {
+    for (let district = 1; district <= DISTRICTS; district++) {
+      const place = [warehouse, district];
+      const order = await takeOldest(inside, place);
+      if (order === null) continue;
+      const [customer] = await one(
+        inside,
+        'UPDATE tpcc_orders SET o_carrier_id = ? WHERE o_w_id = ? AND o_d_id = ? AND o_id = ? RETURNING o_c_id',
+        [carrier, ...place, order],
+      );
+      const amounts = await inside.query(
+        'UPDATE tpcc_order_line SET ol_delivery_d = ? WHERE ol_w_id = ? AND ol_d_id = ? AND ol_o_id = ? RETURNING ol_amount',
+        [Date.now(), ...place, order],
+      );
+      await one(
+        inside,
+        'UPDATE tpcc_customer SET c_balance = c_balance + ?, c_delivery_cnt = c_delivery_cnt + 1 ' +
+          'WHERE c_w_id = ? AND c_d_id = ? AND c_id = ? RETURNING c_id',
+        [amounts.reduce((sum, [amount]) => sum + Number(amount), 0), ...place, Number(customer)],
+      );
+    }
+  };
 };
 
 /** Returns null if the district has no open order. */

@@ -25,8 +25,10 @@ interface Line {
   readonly quantity: number;
 }
 
-export const newOrder: Profile = (inside, { scale, warehouse }) =>
-  enterOrder(inside, drawOrder(scale, warehouse));
+export const newOrder: Profile = ({ scale, warehouse }) => {
+  const order = drawOrder(scale, warehouse);
+  return (inside) => enterOrder(inside, order);
+};
 
 /**
  * Lines are sorted by item, so that orders cannot deadlock in a system with row locks. An unused item comes

@@ -12,8 +12,11 @@ export interface Terminal {
   readonly district: number;
 }
 
-/** A transaction's statements, between BEGIN and COMMIT. */
-export type Profile = (inside: SqlRunner, terminal: Terminal) => Promise<void>;
+/**
+ * Draws a transaction's input, and returns its statements between BEGIN and COMMIT. A retry runs them with the
+ * same input, so it cannot avoid a conflict by choosing other rows.
+ */
+export type Profile = (terminal: Terminal) => (inside: SqlRunner) => Promise<void>;
 
 /** Runs a statement that must return exactly one row. Throws CORRUPT otherwise. */
 export async function one(inside: SqlRunner, sql: string, args: readonly Arg[]): Promise<Row> {
@@ -23,20 +26,24 @@ export async function one(inside: SqlRunner, sql: string, args: readonly Arg[]):
   return rows[0]!;
 }
 
-/** In 60 % of cases, finds a customer by last name and takes the middle match in order of first name. */
+/** Returns a last name in 60 % of cases, and otherwise an id. */
+export function drawCustomer(scale: Scale): string | number {
+  return percent(60) ? anyLastName(scale, 'running') : anyCustomer(scale);
+}
+
+/** Returns the customer's id. For a last name, it takes the middle match in order of first name. */
 export async function findCustomer(
   inside: SqlRunner,
-  scale: Scale,
+  nameOrId: string | number,
   warehouse: number,
   district: number,
 ): Promise<number> {
-  if (!percent(60)) return anyCustomer(scale);
-  const name = anyLastName(scale, 'running');
+  if (typeof nameOrId === 'number') return nameOrId;
   const found = await inside.query(
     'SELECT c_id FROM tpcc_customer WHERE c_w_id = ? AND c_d_id = ? AND c_last = ? ORDER BY c_first',
-    [warehouse, district, name],
+    [warehouse, district, nameOrId],
   );
   const middle = found[Math.ceil(found.length / 2) - 1];
-  if (middle === undefined) throw new TidemarkError('CORRUPT', `there is no customer ${name}`);
+  if (middle === undefined) throw new TidemarkError('CORRUPT', `there is no customer ${nameOrId}`);
   return Number(middle[0]);
 }

@@ -1,7 +1,8 @@
 /** TPC-C's mix of five transactions (clause 5.2.3), with one request per statement and no think time. */
 import type { Mode, SqlClient } from '../../ways/way.ts';
 import { pickByShare } from '../mix.ts';
-import type { Workload } from '../workload.ts';
+import type { CheckedWorkload } from '../workload.ts';
+import { findBreaches } from './consistency.ts';
 import { delivery } from './delivery.ts';
 import { fillTpcc } from './fill.ts';
 import { newOrder, UnusedItem } from './new-order.ts';
@@ -31,7 +32,7 @@ export const KINDS = Object.keys(TRANSACTIONS) as readonly TransactionKind[];
 const SHARES = KINDS.map((kind) => [kind, TRANSACTIONS[kind].share] as const);
 
 /** Each operation resolves to its transaction type. */
-export function tpcc(scale: Scale): Workload {
+export function tpcc(scale: Scale): CheckedWorkload {
   return {
     name: 'TPC-C',
     prepare: (client) => fillTpcc(client, scale),
@@ -43,6 +44,7 @@ export function tpcc(scale: Scale): Workload {
         return kind;
       };
     },
+    findViolations: findBreaches,
   };
 }
 
@@ -59,7 +61,7 @@ export function terminalOf(scale: Scale, index: number): Terminal {
 export async function perform(client: SqlClient, kind: TransactionKind, terminal: Terminal): Promise<void> {
   const { mode, profile } = TRANSACTIONS[kind];
   try {
-    await client.transaction((inside) => profile(inside, terminal), mode);
+    await client.transaction(profile(terminal), mode);
   } catch (error) {
     if (!(error instanceof UnusedItem)) throw error;
   }

@@ -1,0 +1,94 @@
+/** Measures how much the compute node grows while many concurrent transactions are open. */
+import { TidemarkError } from '../../src/base/errors.ts';
+import { MIB } from '../../src/base/limits.ts';
+import { processMemoryBytes, untilAtRest } from '../process-io.ts';
+import { metric } from '../report.ts';
+import type { SuiteContext, SuiteOutcome } from '../suite.ts';
+import type { SqlClient, SqlWay } from '../ways/way.ts';
+import { fillTable, PAYLOAD_CHARS, payload } from '../workloads/rows.ts';
+
+const TABLE = 'bench_open';
+const TRANSACTIONS = 1_000;
+const ROWS_EACH = 10;
+/** How many clients send requests at the same time. */
+const GROUP = 20;
+/** Marks an updated row. No payload contains it. */
+const MARK = '!';
+const MAX_GROWTH_MIB = 128;
+
+/** The compute node must be new, because memory that an earlier load left behind would hide some growth. */
+export async function measureOpenTransactions(
+  context: SuiteContext,
+  way: SqlWay,
+  computePid: number,
+): Promise<SuiteOutcome> {
+  const memoryMib = (): number => (processMemoryBytes(computePid) ?? Number.NaN) / MIB;
+  const setup = await way.connect();
+  const clients: SqlClient[] = [];
+  try {
+    context.say(`Opening ${metric(TRANSACTIONS)} concurrent transactions…`);
+    await fillTable(setup, TABLE, TRANSACTIONS * ROWS_EACH);
+    await untilAtRest([computePid]);
+    const idleMib = memoryMib();
+    let peakMib = idleMib;
+    await inGroups(async (index) => {
+      const client = await way.connect();
+      clients.push(client);
+      await beginAndUpdate(client, index);
+      if (index % GROUP === 0) peakMib = Math.max(peakMib, memoryMib());
+    });
+    peakMib = Math.max(peakMib, memoryMib());
+    // These checks show that every transaction was still open, and held its changes.
+    await requireUpdatedRows(setup, 0);
+    await inGroups(async (index) => void (await clients[index]!.run('COMMIT', [])));
+    await requireUpdatedRows(setup, TRANSACTIONS * ROWS_EACH);
+    return outcomeOf(idleMib, peakMib - idleMib);
+  } finally {
+    for (const client of [setup, ...clients]) await client.close();
+  }
+}
+
+async function inGroups(step: (index: number) => Promise<void>): Promise<void> {
+  for (let first = 0; first < TRANSACTIONS; first += GROUP)
+    await Promise.all(Array.from({ length: GROUP }, (_, i) => step(first + i)));
+}
+
+/** Each row is on a different page, and no two transactions share a row. */
+async function beginAndUpdate(client: SqlClient, index: number): Promise<void> {
+  await client.run('BEGIN CONCURRENT', []);
+  for (let row = 0; row < ROWS_EACH; row++) {
+    const value = `${MARK}${payload(PAYLOAD_CHARS - MARK.length)}`;
+    await client.run(`UPDATE ${TABLE} SET v = ? WHERE id = ?`, [value, 1 + index + row * TRANSACTIONS]);
+  }
+}
+
+async function requireUpdatedRows(client: SqlClient, expected: number): Promise<void> {
+  const rows = await client.query(`SELECT count(*) FROM ${TABLE} WHERE v LIKE '${MARK}%'`, []);
+  const found = Number(rows[0]![0]);
+  if (found !== expected)
+    throw new TidemarkError('CORRUPT', `${found} updated rows are visible instead of ${expected}`);
+}
+
+function outcomeOf(idleMib: number, growthMib: number): SuiteOutcome {
+  const what = `${metric(TRANSACTIONS)} open concurrent transactions of ${ROWS_EACH} rows`;
+  return {
+    tables: [
+      {
+        title: `Memory of the compute node for ${what}, MiB`,
+        head: ['', 'idle', 'growth'],
+        rows: [['Tidemark, WebSocket', idleMib.toFixed(0), growthMib.toFixed(0)]],
+        note: 'The growth includes one connection per transaction.',
+      },
+    ],
+    targets: [
+      {
+        name: `growth of compute node memory for ${what}`,
+        wanted: MAX_GROWTH_MIB,
+        is: 'at-most',
+        unit: 'MiB',
+        found: Number.isNaN(growthMib) ? null : growthMib,
+      },
+    ],
+    results: { openTransactions: { idleMib, growthMib } },
+  };
+}
