@@ -18,13 +18,12 @@ export const writers: Suite = {
     const why = 'this suite cannot read the memory and CPU time of a cluster at --url';
     const options = { isApart: true, storageProcesses: DEFAULT_STORAGE_PROCESSES };
     const { own, target } = await ownCluster(context, why, options);
-    const tidemark = wsWay(target);
-    context.found(await measureOpenTransactions(context, tidemark, own.pid('compute')));
+    context.found(await measureOpenTransactions(context, target, own.pid('compute')));
     // This part also warms up the commit path for the comparisons with PostgreSQL.
     context.found(await measureManyVolumes(context, own, target));
     const [postgres = null] = await openSqlPeers(context);
     for (const comparison of COMPARISONS)
-      context.found(await compareTransactions(context, comparison, tidemark, postgres));
+      context.found(await compareTransactions(context, comparison, wsWay(target), postgres));
     return { tables: [], targets: [], results: {} };
   },
 };

@@ -1,10 +1,11 @@
 /** Measures how much the compute node grows while many concurrent transactions are open. */
 import { TidemarkError } from '../../src/base/errors.ts';
 import { MIB } from '../../src/base/limits.ts';
+import { WsConnection, type WsTarget } from '../drivers/ws.ts';
 import { processMemoryBytes, untilAtRest } from '../process-io.ts';
 import { metric } from '../report.ts';
 import type { SuiteContext, SuiteOutcome } from '../suite.ts';
-import type { SqlClient, SqlWay } from '../ways/way.ts';
+import { argJson, WsClient } from '../ways/ws.ts';
 import { fillTable, PAYLOAD_CHARS, payload } from '../workloads/rows.ts';
 
 const TABLE = 'bench_open';
@@ -19,12 +20,13 @@ const MAX_GROWTH_MIB = 128;
 /** The compute node must be new, because memory that an earlier load left behind would hide some growth. */
 export async function measureOpenTransactions(
   context: SuiteContext,
-  way: SqlWay,
+  target: WsTarget,
   computePid: number,
 ): Promise<SuiteOutcome> {
   const memoryMib = (): number => (processMemoryBytes(computePid) ?? Number.NaN) / MIB;
-  const setup = await way.connect();
-  const clients: SqlClient[] = [];
+  const connect = async (): Promise<WsClient> => new WsClient(await WsConnection.open(target));
+  const setup = await connect();
+  const clients: WsClient[] = [];
   try {
     context.say(`Opening ${metric(TRANSACTIONS)} concurrent transactions…`);
     await fillTable(setup, TABLE, TRANSACTIONS * ROWS_EACH);
@@ -32,7 +34,7 @@ export async function measureOpenTransactions(
     const idleMib = memoryMib();
     let peakMib = idleMib;
     await inGroups(async (index) => {
-      const client = await way.connect();
+      const client = await connect();
       clients.push(client);
       await beginAndUpdate(client, index);
       if (index % GROUP === 0) peakMib = Math.max(peakMib, memoryMib());
@@ -40,11 +42,11 @@ export async function measureOpenTransactions(
     peakMib = Math.max(peakMib, memoryMib());
     // These checks show that every transaction was still open, and held its changes.
     await requireUpdatedRows(setup, 0);
-    await inGroups(async (index) => void (await clients[index]!.run('COMMIT', [])));
+    await inGroups(async (index) => void (await clients[index]!.connection.execute('COMMIT')));
     await requireUpdatedRows(setup, TRANSACTIONS * ROWS_EACH);
     return outcomeOf(idleMib, peakMib - idleMib);
   } finally {
-    for (const client of [setup, ...clients]) await client.close();
+    for (const client of [setup, ...clients]) client.close();
   }
 }
 
@@ -53,16 +55,20 @@ async function inGroups(step: (index: number) => Promise<void>): Promise<void> {
     await Promise.all(Array.from({ length: GROUP }, (_, i) => step(first + i)));
 }
 
-/** Each row is on a different page, and no two transactions share a row. */
-async function beginAndUpdate(client: SqlClient, index: number): Promise<void> {
-  await client.run('BEGIN CONCURRENT', []);
-  for (let row = 0; row < ROWS_EACH; row++) {
-    const value = `${MARK}${payload(PAYLOAD_CHARS - MARK.length)}`;
-    await client.run(`UPDATE ${TABLE} SET v = ? WHERE id = ?`, [value, 1 + index + row * TRANSACTIONS]);
-  }
+/**
+ * Each row is on a different page, and no two transactions share a row. The statements go in one request, so
+ * that all transactions are open before the first one reaches its idle timeout.
+ */
+async function beginAndUpdate({ connection }: WsClient, index: number): Promise<void> {
+  const updates = Array.from({ length: ROWS_EACH }, (_, row) => {
+    const args = [`${MARK}${payload(PAYLOAD_CHARS - MARK.length)}`, 1 + index + row * TRANSACTIONS];
+    return `{"stmt":{"sql":"UPDATE ${TABLE} SET v = ? WHERE id = ?","args":[${args.map(argJson).join(',')}]}}`;
+  });
+  const steps = ['{"stmt":{"sql":"BEGIN CONCURRENT"}}', ...updates].join(',');
+  await connection.request(`{"type":"batch","stream_id":1,"batch":{"steps":[${steps}]}}`);
 }
 
-async function requireUpdatedRows(client: SqlClient, expected: number): Promise<void> {
+async function requireUpdatedRows(client: WsClient, expected: number): Promise<void> {
   const rows = await client.query(`SELECT count(*) FROM ${TABLE} WHERE v LIKE '${MARK}%'`, []);
   const found = Number(rows[0]![0]);
   if (found !== expected)
