@@ -64,7 +64,7 @@ async function createVolumes(context: SuiteContext, target: WsTarget): Promise<S
   const names = Array.from({ length: VOLUMES }, (_, i) => `writers-${i + 1}`);
   for (const name of names) await admin.json('POST', '/-/volumes', { name });
   const ways = names.map((volume) => wsWay({ ...target, volume }));
-  await Promise.all(ways.map((way) => prepareWorkload(UPDATES, way)));
+  for (const way of ways) await prepareWorkload(UPDATES, way);
   return ways;
 }
 
