@@ -48,8 +48,11 @@ function onVolume(
   const segments = ctx.segments.ofVolume(volume);
   if (segments.length === 0) return refused(refusal('NO_SEGMENT', `this node has no segment of ${volume}`));
   const unsure = segments.map((segment) => ctx.whyUnsure(segment)).find((why) => why !== null);
-  if (unsure !== undefined) return refused(unsure);
   const newer = segments.find((segment) => compareEpochs(epoch, segment.promised) < 0);
+  // A primary that gets no lease yet is still alive, so other compute nodes have no reason to take over.
+  if (unsure !== undefined && newer === undefined && !heartbeat.release)
+    ctx.leases.heard(volume, { computeId, computeUrl, atMs: ctx.now.monotonicMs });
+  if (unsure !== undefined) return refused(unsure);
   if (heartbeat.release) {
     ctx.leases.release(volume, epoch);
     ctx.leases.forgetHolder(volume, computeId);
