@@ -41,6 +41,8 @@ export function isConflict(error: unknown): boolean {
     if (code === 'SQLITE_BUSY_SNAPSHOT' || extendedCode === 'SQLITE_BUSY_SNAPSHOT') return true;
     // `@libsql/client` drops the extended code of a server's error.
     if (code === 'SQLITE_BUSY' && cause.message.includes('SQLITE_BUSY_SNAPSHOT')) return true;
+    // An embedded replica reports the code only in its message.
+    if (/RemoteSqliteFailure\(\d+, 5, .*SQLITE_BUSY_SNAPSHOT/s.test(cause.message)) return true;
     cause = cause.cause;
   }
   return false;

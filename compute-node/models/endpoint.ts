@@ -102,7 +102,10 @@ async function post(call: EndpointCall, path: string, fields: object, limitBytes
       signal,
     });
     const text = await readUpTo(response, response.ok ? limitBytes : MAX_ERROR_BYTES);
-    if (!response.ok) throw new EndpointFailure(describeStatus(response.status, parseJson(text ?? ''), key));
+    if (!response.ok)
+      throw new EndpointFailure(
+        describeStatus(response.status, parseJson(text ?? ''), key, new URL(declaration.url)),
+      );
     if (text === null) throw new EndpointFailure(`returned a response of more than ${sizeText(limitBytes)}`);
     return parseJson(text);
   } catch (error) {
@@ -140,7 +143,7 @@ function parseJson(text: string): unknown {
   }
 }
 
-function describeStatus(status: number, body: unknown, key: string | null): string {
+function describeStatus(status: number, body: unknown, key: string | null, url: URL): string {
   if (status >= 300 && status < 400)
     return `responded with a redirect (HTTP ${status}), which is not followed`;
   // The bodies of these responses often show the ends of the key.
@@ -148,7 +151,10 @@ function describeStatus(status: number, body: unknown, key: string | null): stri
   const message = messageOf(body)
     .replace(/\p{C}/gu, ' ')
     .slice(0, MAX_QUOTED_CHARACTERS + KEY_PART_CHARACTERS);
-  const isQuoted = message !== '' && (key === null || !showsKey(message, key));
+  // Some endpoints take their key in the query.
+  const secrets = [key ?? '', ...url.searchParams.values()].filter((secret) => secret !== '');
+  const isQuoted =
+    message !== '' && !message.includes(url.host) && !secrets.some((secret) => showsKey(message, secret));
   return `responded with HTTP ${status}${isQuoted ? `: ${message.slice(0, MAX_QUOTED_CHARACTERS)}` : ''}`;
 }
 

@@ -66,6 +66,8 @@ export class Migrator {
     // wait if the source's changes are what removes the duplicates.
     for (const index of await this.#missing('index')) {
       if (this.#loose.some(({ name }) => isSameName(name, index.table))) continue;
+      // A vector index waits for the rows, because the source may have corrected invalid vectors.
+      if (/libsql_vector_idx/i.test(index.sql)) continue;
       await this.#run(index.sql).catch((error: unknown) => {
         if (!isConstraintFailure(error)) throw error;
       });

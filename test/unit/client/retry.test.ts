@@ -78,3 +78,9 @@ describe('retrying', () => {
     expect(calls.slice(2)).toEqual(['close', 'write', 'PRAGMA schema_version', 'work', 'COMMIT', 'close']);
   });
 });
+
+it("recognizes a conflict in an embedded replica's error, which has no code", () => {
+  const remote = (code: number, text: string) => errorWith('', `RemoteSqliteFailure(0, ${code}, "${text}")`);
+  expect(isConflict(remote(5, `SQLITE_BUSY: ${CONFLICT.message}`))).toBe(true);
+  expect(isConflict(remote(1811, 'SQLITE_CONSTRAINT: SQLITE_BUSY_SNAPSHOT'))).toBe(false);
+});

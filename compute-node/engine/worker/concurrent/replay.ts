@@ -126,6 +126,8 @@ function matches(concurrency: Concurrency, handle: SqlHandle, recorded: Recorded
     statement = handle.prepare(request.sql);
     if (reservation !== null) {
       if (!concurrency.rowids.claim(handle, statement, request.sql, reservation)) return false;
+      // A transaction that was suspended may continue on a handle that has never reserved a rowid.
+      concurrency.inputs.defineRowidFunction(handle);
       const original = statement;
       statement = handle.prepare(reservation.plan.sql);
       handle.finish(original);

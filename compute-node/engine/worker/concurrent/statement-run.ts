@@ -84,6 +84,7 @@ export class StatementRun {
     const { transcript } = this.#connection;
     if (thrown !== OUTLASTED) this.#record({ kind: 'error', error: asSqlFailure(thrown).error });
     else transcript?.discardStatement();
+    if (transcript?.isConcurrent === false) this.#checkLimits();
   }
 
   finish(): void {

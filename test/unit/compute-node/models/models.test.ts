@@ -168,6 +168,14 @@ describe('requests', () => {
     expect(messageOf(await call(await declare()))).toMatch(/HTTP \d+\)?$/);
   });
 
+  it('omit a message that echoes the address or its query', async () => {
+    const url = `${endpoint.url}?key=in-the-query`;
+    for (const message of ['no route for ?key=in-the-query', `${new URL(url).host} is closed`]) {
+      endpoint.intercept = (response) => respond(response, 404, { message });
+      expect(messageOf(await call(await declare({ url })))).toMatch(/HTTP 404$/);
+    }
+  });
+
   it('report a closed connection without the address', async () => {
     endpoint.intercept = (response) => response.destroy();
     expect(messageOf(await call(await declare()))).toMatch(/^the model 'm' is unreachable[^\d]*$/);

@@ -151,6 +151,16 @@ describe('a concurrent transaction', () => {
     h.ok(writer, 'COMMIT');
   });
 
+  it('commits its INSERT on a handle that has never reserved a rowid', async () => {
+    const h = await CoreHarness.create();
+    h.ok(h.connect(), 'CREATE TABLE t (id INTEGER PRIMARY KEY, v)');
+    const writer = h.connect();
+    h.ok(writer, 'BEGIN CONCURRENT', 'INSERT INTO t (v) VALUES (7)');
+    for (let i = 0; i < 300; i += 1) h.ok(h.connect(), 'BEGIN CONCURRENT', 'SELECT v FROM t');
+    h.ok(writer, 'COMMIT');
+    expect(h.rows(writer, 'SELECT v FROM t')).toEqual([[7n]]);
+  });
+
   it('needs little memory: 1,000 of them with 10 rows each fit into 128 MiB', async () => {
     const h = await CoreHarness.create({ limits: { sqlMemoryBytes: 100 * MIB } });
     h.ok(
