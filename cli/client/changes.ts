@@ -64,7 +64,10 @@ export async function* followChanges(
       }
       throw brokenStream('the compute node ended it');
     } catch (error) {
-      const isTransient = isTidemarkError(error, 'UNAVAILABLE') || isTidemarkError(error, 'NO_QUORUM');
+      const isTransient =
+        isTidemarkError(error, 'UNAVAILABLE') ||
+        isTidemarkError(error, 'NO_QUORUM') ||
+        isTidemarkError(error, 'DATA_AT_RISK');
       if (!isTransient || cursor === undefined || isInCommit) throw error;
       if (lostAtMs === null) onReconnect(error);
       lostAtMs ??= performance.now();

@@ -32,7 +32,7 @@ const BATCH_MS = 20;
 const STALL_MS = 15_000;
 const MAX_HOLD_BEYOND_WINDOW_MS = 3_600_000;
 /** JSON allows whitespace before a value, so this keeps a connection alive where no line may be sent. */
-const BULK_LOADER = Buffer.from(' ');
+const KEEP_ALIVE = Buffer.from(' ');
 
 export interface StreamParts {
   readonly start: StreamStart;
@@ -202,7 +202,7 @@ export class ChangeStream implements AsyncIterable<Uint8Array>, EndWatcher {
     this.#sentAtMs = this.#nowMs();
     this.#sentCursor = cursor;
     const { format } = this.#parts.start;
-    if (this.#isInCommit || (format.kind === 'debezium' && !format.withCursors)) return BULK_LOADER;
+    if (this.#isInCommit || (format.kind === 'debezium' && !format.withCursors)) return KEEP_ALIVE;
     return Buffer.from(`${JSON.stringify(heartbeatEvent(cursor))}\n`);
   }
 
@@ -243,7 +243,7 @@ function unrepresentable(problem: string, cursor: ChangeCursor): TidemarkError {
     `${problem}, which Debezium's format cannot express; the cursor after that commit is ${formatCursor(cursor)}`,
     {
       nextStep:
-        'Make the change in the target yourself, then resume from that cursor. All other rows of the commit were sent.',
+        'Only those changes of the commit were left out; a stream without the Debezium format lists them. Make them in the target yourself, then resume from that cursor.',
     },
   );
 }

@@ -58,6 +58,8 @@ export class DebeziumEncoder implements ChangeEncoder {
   #previousCursor: string;
   #commit: CommitStart = { cause: 'write', lsn: 0, micros: 0 };
   #rows = 0;
+  #firstProblem: string | null = null;
+  #problems = 0;
   readonly #rowsByTable = new Map<string, number>();
   /** The newest row. It is held back until it is known whether it is the last of its commit. */
   #held: ((cursor: string, isSnapshotEnd: boolean) => string) | null = null;
@@ -76,7 +78,7 @@ export class DebeziumEncoder implements ChangeEncoder {
 
   change(change: DecodedChange): string {
     if (change.kind === 'schema' && change.change === 'dropped' && change.columns !== undefined)
-      this.problem ??= `table '${change.name}' was dropped`;
+      this.#omit(`table '${change.name}' was dropped`);
     const line = change.kind === 'row' ? this.#lineOf(change) : null;
     if (line === null) return '';
     const released = this.#held?.(this.#previousCursor, false) ?? '';
@@ -95,6 +97,13 @@ export class DebeziumEncoder implements ChangeEncoder {
     return `${last}${JSON.stringify(commitEvent(cursor, this.#commit.cause))}\n`;
   }
 
+  #omit(problem: string): void {
+    this.#firstProblem ??= problem;
+    this.#problems += 1;
+    this.problem =
+      this.#problems === 1 ? problem : `${this.#firstProblem} (the first of ${this.#problems} such changes)`;
+  }
+
   #lineOf({ before, after }: DecodedRowChange): ((cursor: string, isSnapshotEnd: boolean) => string) | null {
     const row = (after ?? before) as DecodedRow;
     const fields = this.#fieldsOf(row);
@@ -104,7 +113,9 @@ export class DebeziumEncoder implements ChangeEncoder {
     );
     if (misfit >= 0) {
       const { name, declaredType } = row.table.columns[misfit] ?? {};
-      this.problem ??= `column '${name}' of row ${keyJson(row).slice(0, 200)} in table '${row.table.name}' has a value that does not fit its declared type '${declaredType}'`;
+      this.#omit(
+        `column '${name}' of row ${keyJson(row).slice(0, 200)} in table '${row.table.name}' has a value that does not fit its declared type '${declaredType}'`,
+      );
       return null;
     }
     const { cause, lsn, micros } = this.#commit;

@@ -48,8 +48,12 @@ export async function matchColumns(before: TableOnSide, after: TableOnSide): Pro
   for (const [index, old] of oldColumns.entries()) {
     const now = newColumns[index];
     if (now === undefined) break;
-    if (isSameName(old.name, now.name) || isRenamedInPlace(before.shape, after.shape, index))
-      origins.set(now, old);
+    if (isSameName(old.name, now.name)) origins.set(now, old);
+    else if (isRenamedInPlace(before.shape, after.shape, index)) {
+      // A table that was dropped and created again can look the same, so the values must not contradict it.
+      if (old.keyPlace > 0 || (await sample(before, after, old, [now])).get(now) !== 'none')
+        origins.set(now, old);
+    }
   }
 
   const overlaps = new Map<TableColumn, ReadonlyMap<TableColumn, Overlap>>();

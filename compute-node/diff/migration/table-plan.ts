@@ -135,10 +135,16 @@ async function identifiesRows(
   // rows, which then appear as updates.
   const isDeclared =
     key.length > 0 && key.every((name, at) => isSameName(name, shapes.base.keyColumns[at] ?? ''));
-  if (isDeclared || merged.rootPage === shapes.base.rootPage) return true;
+  // A small table that is dropped and created again gets its old root page, so that alone proves nothing.
+  const isSameRoot = merged.rootPage === shapes.base.rootPage;
+  if (isDeclared || (isSameRoot && key.length > 0)) return true;
   const table = projectionOf({ ...plan, columns: plan.columns.filter(({ base }) => base !== null) }, leader);
-  for await (const { kind } of changedRows([sides.base, sides[leader]], table, 'all'))
-    if (kind === 'update') return false;
+  // New rows normally get the highest rowids, so an insert below a changed row indicates renumbering.
+  let hasInsert = false;
+  for await (const { kind } of changedRows([sides.base, sides[leader]], table, 'all')) {
+    if (kind === 'insert') hasInsert = key.length === 0;
+    else if (hasInsert || (kind === 'update' && !isSameRoot)) return false;
+  }
   return true;
 }
 

@@ -281,6 +281,27 @@ describe('objects that depend on a migrated table', () => {
   });
 });
 
+describe('a table that is copied out, dropped and created again', () => {
+  const recreate = (definition: string, select: string): string =>
+    `CREATE TABLE copy AS SELECT * FROM t; DROP TABLE t; CREATE TABLE t (${definition});
+     INSERT INTO t SELECT ${select} FROM copy; DROP TABLE copy`;
+
+  it.each([
+    ['overlap', "(2, 'b', 1), (3, 'c', 1)"],
+    ['do not overlap', "(102, 'b', 1), (103, 'c', 1)"],
+  ])('has no matchable rows if its old and new rowids %s', async (_, rows) => {
+    const base = `CREATE TABLE t (name, qty); INSERT INTO t (rowid, name, qty) VALUES ${rows}`;
+    const source = recreate('name NOT NULL, qty', '*');
+    await expectRejected(await branch(source, "UPDATE t SET qty = 5 WHERE name = 'b'", base), /\bt\b/);
+  });
+
+  it('does not take a new column for the old one in its position', async () => {
+    const source = recreate('id INTEGER PRIMARY KEY, phone TEXT, email TEXT', 'id, NULL, email');
+    const branches = await branch(source, "INSERT INTO t VALUES (9, 'Di', 'D@x')");
+    expect(await branches.merge()).toMatchObject({ applied: false });
+  });
+});
+
 describe('foreign keys', () => {
   const FAMILY = `${BASE}; CREATE TABLE c (id PRIMARY KEY, t REFERENCES t ON DELETE CASCADE) WITHOUT ROWID; INSERT INTO c VALUES (1, 1), (2, 404)`;
   const REBUILD = rebuild(`${COLUMNS} NOT NULL`);
