@@ -1,6 +1,6 @@
 /** Mutants of the takeover: fence, compute, re-replicate, commit, install. */
 import type { Mutant } from '../mutant.ts';
-import { FAILOVERS, GROWTH, RESTARTS, ZOMBIES } from './biases.ts';
+import { FAILOVERS, GROWTH, ZOMBIES } from './biases.ts';
 
 const COMPUTE = 'compute-node/log/take-over/compute.ts';
 const FENCE = 'compute-node/log/take-over/fence.ts';
@@ -204,8 +204,7 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
   {
     name: 'cut-admitted-in-gossip',
     rule: 'Gossip admits by runs: a ghost that a straggler still holds does not come back.',
-    arena: 'cluster',
-    hint: RESTARTS,
+    arena: 'take-over',
     edits: [
       ...LAX_ADMISSION,
       {
