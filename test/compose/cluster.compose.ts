@@ -173,7 +173,7 @@ describe('the compose file', () => {
     await setBackbone(false, ['az1-a', 'az1-b']);
     await insertRows(2000, 2000);
     expect(await count()).toBe(4000);
-    await until('status tells that az1 is out of reach', async () => {
+    await until('status reports az1 as unreachable', async () => {
       const { nodes } = await status();
       return nodes.every(({ az, reachable }) => reachable === (az !== 'az1'));
     });

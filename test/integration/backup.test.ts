@@ -224,7 +224,7 @@ it(
     await tidemark('keys', 'rotate', 'key');
     await expect
       .poll(() => tidemark('keys', 'retire', 'key'), { ...WITHIN, interval: 2_000 })
-      .toContain('alone');
+      .toContain('contains only master key');
     const statements = ['PRAGMA ignore_check_constraints = ON', 'INSERT INTO t VALUES (2)'];
     await fetch(real.url(), { method: 'POST', body: JSON.stringify({ statements }) });
     await caughtUp('main');

@@ -136,6 +136,8 @@ describe('a change stream', () => {
 
     await admin('POST', 'volumes/moves/failover', {});
     await sql('moves', "update t set v = 'moved' where id = 1");
+    // Net changes merge only the commits between two failovers.
+    await sql('moves', "update t set v = 'moved too' where id = 2");
     await admin('POST', 'volumes/moves/failover', {});
     await sql('moves', "update t set v = 'back' where id = 1");
     await cluster.signal('compute-1', 'SIGKILL');
