@@ -35,7 +35,7 @@ export async function buildChanged(folder: string, { file, find, replace }: Chan
   const parts = (await readFile(join(dist, file), 'utf8')).split(find);
   if (parts.length !== 2) throw new Error(`${file}: "${find}" stands there ${parts.length - 1} times`);
   await writeFile(join(dist, file), parts.join(replace));
-  const { bundleAnew } = await import(join(root, 'scripts/bundle.mjs'));
-  await bundleAnew(dist);
+  const { rebundle } = await import(join(root, 'scripts/bundle.mjs'));
+  await rebundle(dist);
   return dist;
 }
