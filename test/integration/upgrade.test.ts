@@ -7,7 +7,6 @@ import { execFile } from 'node:child_process';
 import { mkdtemp, readFile, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { type Client, createClient } from '@libsql/client';
 import { afterEach, beforeEach, expect, it } from 'vitest';
@@ -83,7 +82,8 @@ it('a cluster goes from one release to the next process by process, and its leve
   await cluster.signal(last, 'SIGTERM');
   await rm(join(directory, last), { recursive: true });
   await cluster.startStorage(last);
-  while ((await formatOf(join(directory, last))) !== NEXT_LEVEL) await sleep(50);
+  // The two copies of the format are written one after the other, so they can differ for a moment.
+  await expect.poll(() => formatOf(join(directory, last)), { timeout: 60_000 }).toBe(NEXT_LEVEL);
 
   // A downgrade is now refused, for disks and for processes without one.
   upgraded.clear();

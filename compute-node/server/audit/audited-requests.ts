@@ -35,7 +35,7 @@ export async function recordRequest(
   if (!isAct && !REFUSALS.has(outcome)) return;
   audit.record({
     client: client?.name ?? null,
-    from: client?.from ?? request.socket.remoteAddress ?? null,
+    from: client?.from ?? request.socket?.remoteAddress ?? null,
     volumes: call !== null ? await volumesOf(call, request) : volume === null ? [] : [volume],
     act: `${request.method} ${(request.url ?? '').replace(/\?.*$/s, '')}`,
     outcome,

@@ -173,8 +173,10 @@ export class RequestProxy {
 type Trailers = Readonly<Record<string, string>>;
 
 function sendOn(request: IncomingMessage, requested: ClientRequest): void {
-  request.setTimeout(MAX_SILENCE_MS);
+  // A pipeline that fails sets `request.socket` to null.
+  const { socket } = request;
+  socket.setTimeout(MAX_SILENCE_MS);
   pipeline(request, requested)
     .catch((error: Error) => requested.destroy(error))
-    .finally(() => request.setTimeout(0));
+    .finally(() => socket.setTimeout(0));
 }

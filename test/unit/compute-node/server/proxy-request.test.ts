@@ -29,3 +29,27 @@ it('sends no request for a client that has already disconnected', async () => {
   requestProxy.close();
   for (const server of [other, entry]) await once(server.close(), 'close');
 });
+
+it('survives when the other node closes the connection during an upload', async () => {
+  const other = createServer((request) => request.once('data', () => request.socket.destroy()));
+  const entry = createServer();
+  for (const server of [other, entry]) await once(server.listen(0, '127.0.0.1'), 'listening');
+  const portOf = (server: typeof other): number => (server.address() as AddressInfo).port;
+  const requestProxy = new RequestProxy(
+    () => Promise.resolve({ incarnation: 'one', url: '', secret: 'secret' }),
+    () => () => {},
+  );
+  const client = connect(portOf(entry), '127.0.0.1', () =>
+    client.write('PUT / HTTP/1.1\r\nhost: x\r\ncontent-length: 100\r\n\r\n1'),
+  );
+  const [request, response] = await once(entry, 'request');
+  const { socket } = request;
+  const to = { incarnation: 'two', url: `http://127.0.0.1:${portOf(other)}` };
+  await expect(
+    requestProxy.pass({ to, client: { ...ANYBODY, from: null }, body: null, request, response }),
+  ).rejects.toMatchObject({ name: 'NodeGone' });
+  await expect.poll(() => socket.timeout, { timeout: 10_000 }).toBe(0);
+  client.destroy();
+  requestProxy.close();
+  for (const server of [other, entry]) await once(server.close(), 'close');
+});
