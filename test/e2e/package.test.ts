@@ -58,7 +58,8 @@ it('has types that a strict compiler accepts, without those of Node.js or of the
   });
   const own = listed.split('\n').map((path) => relative(join(ROOT, 'dist'), resolve(folder, path)));
   expect(own.filter((path) => !path.startsWith('..')).sort()).toEqual([
-    ...['config', 'errors', 'open', 'types'].map((name) => `client/${name}.d.ts`),
+    ...['config', 'errors', 'open', 'retry', 'types'].map((name) => `client/${name}.d.ts`),
+    'compute-node/changes/format/events.d.ts',
     'src/adapters/logger.d.ts',
   ]);
 });
