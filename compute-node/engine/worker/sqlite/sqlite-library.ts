@@ -118,7 +118,6 @@ export interface SqliteExports {
   sqlite3_result_text(context: Pointer, text: Pointer, length: number, dtor: Pointer): void;
   sqlite3_result_blob(context: Pointer, blob: Pointer, length: number, dtor: Pointer): void;
   sqlite3_result_double(context: Pointer, value: number): void;
-  sqlite3_result_int64(context: Pointer, value: bigint): void;
   sqlite3_result_error(context: Pointer, message: Pointer, length: number): void;
   sqlite3_result_error_code(context: Pointer, code: number): void;
   sqlite3_result_error_nomem(context: Pointer): void;
