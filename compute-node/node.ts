@@ -2,27 +2,29 @@
  * A compute node without its protocol server: the connections to the storage nodes, the volume directory,
  * heartbeats, and the open volumes. `server/start.ts` puts the protocol server in front of it. An application
  * that embeds Tidemark uses it directly.
+ *
+ * This file only creates the parts, connects them, and closes them in order. Its methods delegate to them.
  */
 import { nodeClock } from '../src/adapters/clock.ts';
 import { nodeCrc32 } from '../src/adapters/crc32.ts';
 import { GrpcStorageNodeClient } from '../src/adapters/grpc/client.ts';
 import { nodeRandom } from '../src/adapters/random.ts';
-import { noteRequestBug } from '../src/adapters/request-bugs.ts';
 import { nodeTimers } from '../src/adapters/timers.ts';
-import { TidemarkError } from '../src/base/errors.ts';
+import { PeerAgents } from '../src/adapters/tls/agents.ts';
+import type { TidemarkError } from '../src/base/errors.ts';
 import { ProcessLevel } from '../src/level/process-level.ts';
 import type { NodeId } from '../src/log/lsn.ts';
 import type { StorageNodeClient } from '../src/messages/transport.ts';
-import type { ClusterNode } from '../src/register/values.ts';
+import type { ClusterNode, ComputeNodeEntry } from '../src/register/values.ts';
 import type { Backups } from './backup/backups.ts';
 import type { BackupDestination } from './backup/destination.ts';
 import { ChangeStreams } from './changes/change-streams.ts';
 import { newIncarnation } from './cluster/incarnation.ts';
-import { callComputeNode, type Credentials, type NodeRequest } from './cluster/io/compute-node-request.ts';
+import type { Credentials, NodeRequest } from './cluster/io/compute-node-request.ts';
 import type { ClusterLevel } from './cluster/io/cluster-level.ts';
 import { ComputeNodes } from './cluster/io/compute-nodes.ts';
-import { clusterSecret } from './cluster/io/cluster-secret.ts';
-import { type NewVolume, openDirectory, type VolumeDirectory } from './cluster/io/directory.ts';
+import { cachedClusterSecret } from './cluster/io/cluster-secret.ts';
+import { openDirectory, type VolumeDirectory } from './cluster/io/directory.ts';
 import { NodeClients } from './cluster/io/node-clients.ts';
 import { StorageLinks } from './cluster/io/storage-links.ts';
 import { bootstrapSix } from './cluster/placement.ts';
@@ -36,16 +38,16 @@ import { slowLog } from './insights/slow-log.ts';
 import type { ComputeNodeOptions } from './node-options.ts';
 import { accessMembers } from './operations/members-access.ts';
 import { NodeOperations } from './operations/nodes.ts';
-import { nodesToScrub, type ScrubProgress, scrubNodes } from './operations/scrub.ts';
+import { scrubCluster, type ScrubProgress } from './operations/scrub.ts';
 import { RunningOperations } from './operations/running-operations.ts';
 import type { MembersAccess } from './operations/segment-mover.ts';
 import { Monitor } from './monitoring/monitor.ts';
 import type { LinkAcceptor } from './peers/link-acceptor.ts';
 import { PeerLinks, PeerUnreachable } from './peers/links.ts';
-import type { FromPrimary, PeerChannel, ToPrimary } from './peers/messages.ts';
 import { peerHeaders } from './peers/peer-key.ts';
-import { ServedFeeds, ServedLink } from './peers/served-link.ts';
+import { ServedLinks } from './peers/served-links.ts';
 import { Differences } from './diff/differences.ts';
+import { type CatalogEntry, type NewVolumeSettings, VolumeCatalog } from './volumes/catalog.ts';
 import { SqlEngines } from './volumes/engines.ts';
 import { ReadReplicas } from './volumes/routing/read-replicas.ts';
 import { NodeBulkLoader } from './bulk-load/bulk-loader.ts';
@@ -59,7 +61,6 @@ import type { TimelineContext } from './volumes/timelines/context.ts';
 import { httpPrimaryAccess } from './volumes/timelines/primary-access.ts';
 import { PageEraser } from './volumes/timelines/page-eraser.ts';
 import { TimelinesOnNode } from './volumes/timelines/timelines.ts';
-import { PeerAgents } from '../src/adapters/tls/agents.ts';
 
 /** The idle timeout of HTTP connections to other compute nodes. It is far shorter than the server's. */
 const IDLE_CONNECTION_MS = 4_000;
@@ -74,9 +75,8 @@ export class ComputeNode {
   readonly #engines: SqlEngines;
   readonly #volumes: OpenVolumes;
   readonly #peers: PeerLinks;
-  readonly #served = new Set<ServedLink>();
-  readonly #feeds = new ServedFeeds();
-  readonly #replicas: ReadReplicas;
+  readonly #servedLinks: ServedLinks;
+  readonly #catalog: VolumeCatalog;
   readonly #locator: VolumeLocator;
   readonly #failovers: PlannedFailovers;
   readonly #computeNodes: ComputeNodes;
@@ -84,7 +84,6 @@ export class ComputeNode {
   readonly incarnation: string;
   /** The entry point for links from other compute nodes. */
   readonly linkAcceptor: LinkAcceptor;
-  #secret: Promise<string> | null = null;
   readonly #credentials: Credentials;
   /** Lists, adds, empties and replaces storage nodes. */
   readonly operations: NodeOperations;
@@ -180,7 +179,8 @@ export class ComputeNode {
       level: directory.level,
       models: options.models,
     });
-    const secret = (): Promise<string> => this.#clusterSecret();
+    const registerMembers = bootstrapSix(directory.cluster.nodes);
+    const secret = cachedClusterSecret(directory.registers, registerMembers, nodeRandom);
     const { tls = null } = options;
     this.#credentials = {
       headersFor: async (incarnation) => peerHeaders(await secret(), incarnation),
@@ -203,7 +203,7 @@ export class ComputeNode {
       ...(idleCloseMs === undefined ? {} : { idleCloseMs }),
       crc32: nodeCrc32,
     });
-    this.#replicas = new ReadReplicas({
+    const replicas = new ReadReplicas({
       ...environment,
       volumes: this.#volumes,
       peers: this.#peers,
@@ -219,7 +219,7 @@ export class ComputeNode {
       ...environment,
       self: { incarnation: computeId, url: options.advertiseUrl, label: options.label ?? null },
       registers: directory.registers,
-      members: bootstrapSix(directory.cluster.nodes),
+      members: registerMembers,
     });
     this.#locator = new VolumeLocator({
       ...environment,
@@ -227,7 +227,7 @@ export class ComputeNode {
       outgoingFailovers,
       volumes: this.#volumes,
       peers: this.#peers,
-      replicas: this.#replicas,
+      replicas,
     });
     this.#failovers = new PlannedFailovers({
       volumes: this.#volumes,
@@ -242,12 +242,18 @@ export class ComputeNode {
       clients,
       links: this.#links,
       volumes: this.#volumes,
-      replicas: this.#replicas,
+      replicas,
       locator: this.#locator,
       computeNodes: this.#computeNodes,
       credentials: this.#credentials,
     });
-    this.linkAcceptor = { incarnation: computeId, secret, serve: (channel) => this.#serve(channel), logger };
+    this.#servedLinks = new ServedLinks({
+      ...environment,
+      volumes: this.#volumes,
+      nextPrimary: (volume) => this.#locator.nextPrimary(volume),
+    });
+    const serve: LinkAcceptor['serve'] = (channel) => this.#servedLinks.serve(channel);
+    this.linkAcceptor = { incarnation: computeId, secret, serve, logger };
     nodes.onConnected((client) => this.#links.connect(client));
     directory.view.onChange(({ cluster }) => nodes.update(cluster.nodes));
     this.operations = new NodeOperations({
@@ -268,6 +274,12 @@ export class ComputeNode {
       crc32: nodeCrc32,
     };
     this.backup = destination === null ? null : { destination, volumes: destination.start(parts) };
+    this.#catalog = new VolumeCatalog({
+      directory,
+      volumes: this.#volumes,
+      defaults: { pgPages: options.pgPages, windowMs: options.windowMs },
+      onCreated: (name) => this.backup?.volumes.onChanged(name),
+    });
     const context: TimelineContext = {
       ...parts,
       backups: this.backup?.volumes,
@@ -341,32 +353,20 @@ export class ComputeNode {
     return this.#volumes.end(name, reason);
   }
 
-  async createVolume(
-    name: string,
-    how: Pick<NewVolume, 'pgPages' | 'foreignKeys' | 'concurrentTransactions'> = {},
-  ): Promise<{ name: string; volume: string }> {
-    const { pgPages, windowMs } = this.#options;
-    const created = await this.#directory.createVolume(name, { pgPages, windowMs, ...how });
-    this.backup?.volumes.onChanged(name);
-    return { name: created.name, volume: created.volume };
+  createVolume(name: string, settings?: NewVolumeSettings): Promise<CatalogEntry> {
+    return this.#catalog.create(name, settings);
   }
 
-  /** Creates the volume unless it exists. Concurrent calls all succeed. */
-  async ensureVolume(name: string): Promise<void> {
-    if ((await this.#directory.lookup(name)) !== null) return;
-    await this.createVolume(name).catch((error: unknown) => {
-      if (!(error instanceof TidemarkError && error.code === 'VOLUME_EXISTS')) throw error;
-    });
+  ensureVolume(name: string): Promise<void> {
+    return this.#catalog.ensure(name);
   }
 
-  async hasVolume(name: string): Promise<boolean> {
-    return (
-      this.opened().some((volume) => volume.name === name) || (await this.#directory.lookup(name)) !== null
-    );
+  hasVolume(name: string): Promise<boolean> {
+    return this.#catalog.has(name);
   }
 
-  async volumes(): Promise<readonly { name: string; volume: string }[]> {
-    return (await this.#directory.list()).map(({ name, volume }) => ({ name, volume }));
+  volumes(): Promise<readonly CatalogEntry[]> {
+    return this.#catalog.list();
   }
 
   /** Append messages sent so far, to all storage nodes together. */
@@ -400,19 +400,19 @@ export class ComputeNode {
   }
 
   /** Runs a full scrub. A null `volume` or `nodeId` selects all volumes or all storage nodes. */
-  async *scrub(
+  scrub(
     volume: string | null,
     nodeId: NodeId | null,
     isAbandoned: () => boolean,
   ): AsyncGenerator<ScrubProgress> {
-    const { clusterId, nodes } = await this.#directory.view.refresh();
-    const nodeIds = nodesToScrub(nodes, nodeId);
-    const onlyVolume = volume === null ? null : (await this.#volumes.lookup(volume)).volume;
-    const { clients } = this.#nodes;
-    yield* scrubNodes(
-      { clusterId, nodeIds, onlyVolume, clients, clock: nodeClock, timers: nodeTimers },
-      isAbandoned,
-    );
+    const context = {
+      clock: nodeClock,
+      timers: nodeTimers,
+      directory: this.#directory,
+      clients: this.#nodes.clients,
+      volumeIdOf: async (name: string) => (await this.#volumes.lookup(name)).volume,
+    };
+    return scrubCluster(context, volume, nodeId, isAbandoned);
   }
 
   /**
@@ -426,24 +426,15 @@ export class ComputeNode {
   }
 
   /** Sends a request to all other compute nodes. The request must not make them query further nodes. */
-  async requestFromOthers(
-    question: Omit<NodeRequest, 'credentials'>,
+  requestFromOthers(
+    request: Omit<NodeRequest, 'credentials'>,
   ): Promise<readonly PromiseSettledResult<unknown>[]> {
-    const credentials = this.#credentials;
-    const others = await this.#computeNodes.others();
-    return Promise.allSettled(
-      others.map(({ incarnation, url }) =>
-        callComputeNode({ computeId: incarnation, url }, { ...question, credentials }),
-      ),
-    );
+    return this.#computeNodes.requestFromOthers({ ...request, credentials: this.#credentials });
   }
 
   /** Returns the other compute nodes with this label, or null if this node has it. */
-  async findLabelled(
-    wanted: string,
-  ): Promise<readonly { readonly incarnation: string; readonly url: string }[] | null> {
-    if (this.#options.label === wanted) return null;
-    return (await this.#computeNodes.others()).filter(({ label }) => label === wanted);
+  findLabelled(label: string): Promise<readonly ComputeNodeEntry[] | null> {
+    return this.#computeNodes.labelled(label);
   }
 
   /**
@@ -461,32 +452,6 @@ export class ComputeNode {
     await this.#failovers.leave();
   }
 
-  #serve(channel: PeerChannel<FromPrimary, ToPrimary>): void {
-    const link: ServedLink = new ServedLink({
-      id: nodeRandom.id(8),
-      channel,
-      volumes: this.#volumes,
-      feeds: this.#feeds,
-      nextPrimary: (volume) => this.#locator.nextPrimary(volume),
-      timers: nodeTimers,
-      onClosed: () => this.#served.delete(link),
-      onBug: (error) => noteRequestBug(this.#options.logger, error, 'a forwarded request'),
-    });
-    this.#served.add(link);
-  }
-
-  #clusterSecret(): Promise<string> {
-    this.#secret ??= clusterSecret(
-      this.#directory.registers,
-      bootstrapSix(this.#directory.cluster.nodes),
-      nodeRandom,
-    ).catch((error: unknown) => {
-      this.#secret = null;
-      throw error;
-    });
-    return this.#secret;
-  }
-
   /** Waits a bounded time for submitted commits to become durable, releases the leases, and disconnects. */
   async close(): Promise<void> {
     this.#eraser.stop();
@@ -497,7 +462,7 @@ export class ComputeNode {
     await this.#volumes.close();
     await this.backup?.volumes.finish(LAST_UPLOADS_MS);
     this.backup?.destination.close();
-    for (const link of [...this.#served]) link.close();
+    this.#servedLinks.close();
     await this.#peers.close();
     this.#credentials.agents.close();
     await this.#engines.close();

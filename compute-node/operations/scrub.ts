@@ -7,6 +7,7 @@ import type { Clock, Timers } from '../../src/env/env.ts';
 import type { NodeId, VolumeId } from '../../src/log/lsn.ts';
 import type { ScrubReply } from '../../src/messages/scrub.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
+import type { VolumeDirectory } from '../cluster/io/directory.ts';
 import { pause } from '../cluster/io/pause.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
 
@@ -37,8 +38,27 @@ export interface ScrubOptions {
   readonly timers: Timers;
 }
 
+interface ScrubContext extends Pick<ScrubOptions, 'clients' | 'clock' | 'timers'> {
+  readonly directory: Pick<VolumeDirectory, 'view'>;
+  /** Returns the id of the volume with this name. Rejects with VOLUME_NOT_FOUND. */
+  readonly volumeIdOf: (name: string) => Promise<VolumeId>;
+}
+
+/** Runs a full scrub. A null `volume` or `nodeId` selects all volumes or all storage nodes. */
+export async function* scrubCluster(
+  { directory, volumeIdOf, clients, clock, timers }: ScrubContext,
+  volume: string | null,
+  nodeId: NodeId | null,
+  isAbandoned: () => boolean,
+): AsyncGenerator<ScrubProgress> {
+  const { clusterId, nodes } = await directory.view.refresh();
+  const nodeIds = nodesToScrub(nodes, nodeId);
+  const onlyVolume = volume === null ? null : await volumeIdOf(volume);
+  yield* scrubNodes({ clusterId, nodeIds, onlyVolume, clients, clock, timers }, isAbandoned);
+}
+
 /** Returns the node `nodeId`, or all nodes if that is null. Throws NODE_NOT_FOUND. */
-export function nodesToScrub(nodes: readonly ClusterNode[], nodeId: NodeId | null): readonly NodeId[] {
+function nodesToScrub(nodes: readonly ClusterNode[], nodeId: NodeId | null): readonly NodeId[] {
   const nodeIds = nodes.map((node) => node.nodeId).filter((id) => nodeId === null || id === nodeId);
   if (nodeIds.length === 0) {
     throw new TidemarkError('NODE_NOT_FOUND', `there is no storage node '${nodeId}'`, {
@@ -61,12 +81,12 @@ export async function* scrubNodes(
     });
   }
   while (!watches.every(({ isOver }) => isOver)) {
-    yield { done: false, nodes: watches.map((watch) => watch.told) };
+    yield { done: false, nodes: watches.map((watch) => watch.report) };
     if (isAbandoned()) return;
     await pause(options.timers, POLL_MS);
     await Promise.all(watches.map((watch) => watch.poll()));
   }
-  yield { done: true, nodes: watches.map((watch) => watch.told) };
+  yield { done: true, nodes: watches.map((watch) => watch.report) };
 }
 
 /** Tracks the scrub of one node. */
@@ -83,7 +103,7 @@ class Watch {
     this.#nodeId = nodeId;
   }
 
-  get told(): NodeScrub {
+  get report(): NodeScrub {
     return { nodeId: this.#nodeId, error: this.#error, scrub: this.#scrub };
   }
 

@@ -55,7 +55,7 @@ export class ServedFeeds {
   }
 }
 
-interface ServedLinkOptions {
+export interface ServedLinkOptions {
   /** Distinguishes this link's read replicas from those of other links. */
   readonly id: string;
   readonly channel: PeerChannel<FromPrimary, ToPrimary>;

@@ -14,8 +14,24 @@ const KEY = 'retention/cluster-secret';
 /** Each character carries 5 bits. */
 const SECRET_CHARS = 52;
 
+/** Returns a function that reads the secret on first use and caches it. A failed read is not cached. */
+export function cachedClusterSecret(
+  registers: Pick<Registers, 'change'>,
+  members: readonly NodeId[],
+  random: Random,
+): () => Promise<string> {
+  let secret: Promise<string> | null = null;
+  return () => {
+    secret ??= clusterSecret(registers, members, random).catch((error: unknown) => {
+      secret = null;
+      throw error;
+    });
+    return secret;
+  };
+}
+
 /** Returns the secret. The first caller in the cluster creates it. */
-export async function clusterSecret(
+async function clusterSecret(
   registers: Pick<Registers, 'change'>,
   members: readonly NodeId[],
   random: Random,

@@ -9,6 +9,7 @@ import type { Clock, Timer, Timers } from '../../../src/env/env.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import { decodeComputeNodes, encodeComputeNodes } from '../../../src/register/codec.ts';
 import type { ComputeNodeEntry } from '../../../src/register/values.ts';
+import { callComputeNode, type NodeRequest } from './compute-node-request.ts';
 import { pause } from './pause.ts';
 import type { Registers } from './registers.ts';
 
@@ -74,6 +75,20 @@ export class ComputeNodes {
     }
     const { incarnation } = this.#options.self;
     return (await this.#listed.nodes).filter((node) => node.incarnation !== incarnation);
+  }
+
+  /** Returns the other compute nodes with this label, or null if this node has it. */
+  async labelled(wanted: string): Promise<readonly ComputeNodeEntry[] | null> {
+    if (this.#options.self.label === wanted) return null;
+    return (await this.others()).filter(({ label }) => label === wanted);
+  }
+
+  /** Sends a request to all other compute nodes. The request must not make them query further nodes. */
+  async requestFromOthers(request: NodeRequest): Promise<readonly PromiseSettledResult<unknown>[]> {
+    const others = await this.others();
+    return Promise.allSettled(
+      others.map(({ incarnation, url }) => callComputeNode({ computeId: incarnation, url }, request)),
+    );
   }
 
   async #read(): Promise<readonly ComputeNodeEntry[]> {

@@ -1,0 +1,53 @@
+/** Creates and lists a cluster's volumes, using this compute node's defaults for new ones. */
+import { TidemarkError } from '../../src/base/errors.ts';
+import type { NewVolume, VolumeDirectory } from '../cluster/io/directory.ts';
+import type { OpenVolumes } from './open.ts';
+
+export type NewVolumeSettings = Pick<NewVolume, 'pgPages' | 'foreignKeys' | 'concurrentTransactions'>;
+
+/** A volume's name and its id. */
+export interface CatalogEntry {
+  readonly name: string;
+  readonly volume: string;
+}
+
+interface VolumeCatalogOptions {
+  readonly directory: Pick<VolumeDirectory, 'createVolume' | 'lookup' | 'list'>;
+  readonly volumes: Pick<OpenVolumes, 'opened'>;
+  readonly defaults: Pick<NewVolume, 'pgPages' | 'windowMs'>;
+  readonly onCreated: (name: string) => void;
+}
+
+export class VolumeCatalog {
+  readonly #options: VolumeCatalogOptions;
+
+  constructor(options: VolumeCatalogOptions) {
+    this.#options = options;
+  }
+
+  /** Creates an empty volume. Rejects with VOLUME_EXISTS or NO_QUORUM, among others. */
+  async create(name: string, settings: NewVolumeSettings = {}): Promise<CatalogEntry> {
+    const { directory, defaults, onCreated } = this.#options;
+    const created = await directory.createVolume(name, { ...defaults, ...settings });
+    onCreated(name);
+    return { name: created.name, volume: created.volume };
+  }
+
+  /** Creates the volume unless it exists. Concurrent calls all succeed. */
+  async ensure(name: string): Promise<void> {
+    if ((await this.#options.directory.lookup(name)) !== null) return;
+    await this.create(name).catch((error: unknown) => {
+      if (!(error instanceof TidemarkError && error.code === 'VOLUME_EXISTS')) throw error;
+    });
+  }
+
+  /** Returns true if the volume exists. A volume that is open here needs no request to storage. */
+  async has(name: string): Promise<boolean> {
+    const { directory, volumes } = this.#options;
+    return volumes.opened().some((volume) => volume.name === name) || (await directory.lookup(name)) !== null;
+  }
+
+  async list(): Promise<readonly CatalogEntry[]> {
+    return (await this.#options.directory.list()).map(({ name, volume }) => ({ name, volume }));
+  }
+}
