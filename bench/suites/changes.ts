@@ -1,12 +1,11 @@
 /** Measures a change stream: its cost to writers, its delay, its speed in the past, its memory and its accuracy. */
-import { once } from 'node:events';
-import { get, type IncomingMessage } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
-import type { ChangeEvent, ChangeRow } from '../../compute-node/changes/format/events.ts';
 import { MIB } from '../../src/base/limits.ts';
+import { COALESCED_MS, Consumer, newest, requestChanges } from '../changes/consumer.ts';
+import { measureLogSearch } from '../changes/log-search.ts';
+import { measureMirror } from '../changes/mirror.ts';
 import { measure, median } from '../contest.ts';
-import { AdminDriver } from '../drivers/admin.ts';
 import type { WsTarget } from '../drivers/ws.ts';
 import { Histogram } from '../histogram.ts';
 import { ownCluster } from '../own-cluster.ts';
@@ -24,88 +23,11 @@ const PACED_WRITERS = 16;
 const COMMITS_PER_SECOND = 1_000;
 /** Every stalled consumer has its own thread, so several give a steadier figure for one. */
 const STALLED_CONSUMERS = 4;
-/** By this time, the storage nodes have turned the last records into page history. */
-const COALESCED_MS = 3_000;
-const POLL_MS = 5;
-const WAIT_TIMEOUT_MS = 300_000;
-
-/** Reads a stream, and resumes it from its cursor when the connection breaks. */
-class Consumer {
-  lsn = 0;
-  cursor: string | undefined;
-  #response: IncomingMessage | null = null;
-  #isClosed = false;
-  #failure: Error | null = null;
-
-  /** `onEvent` gets every event, and null when the events since the last cursor must be discarded. */
-  constructor(target: WsTarget, query: string, onEvent: (event: ChangeEvent | null) => void = () => {}) {
-    void (async () => {
-      while (!this.#isClosed && this.#failure === null) {
-        await this.#read(target, this.cursor === undefined ? query : `from=${this.cursor}`, onEvent).catch(
-          () => {},
-        );
-        onEvent(null);
-        await sleep(50);
-      }
-    })();
-  }
-
-  async until(isReached: () => boolean): Promise<this> {
-    for (const endMs = performance.now() + WAIT_TIMEOUT_MS; !isReached(); await sleep(POLL_MS)) {
-      if (this.#failure !== null) throw this.#failure;
-      if (performance.now() > endMs) throw new Error(`the change stream stays at ${this.cursor}`);
-    }
-    return this;
-  }
-
-  begun(): Promise<this> {
-    return this.until(() => this.cursor !== undefined);
-  }
-
-  close(): void {
-    this.#isClosed = true;
-    this.#response?.destroy();
-  }
-
-  async #read(target: WsTarget, query: string, onEvent: (event: ChangeEvent) => void): Promise<void> {
-    this.#response = await requestChanges(target, query);
-    if (this.#isClosed) return this.close();
-    let rest = '';
-    for await (const chunk of this.#response.setEncoding('utf8')) {
-      const lines = (rest + chunk).split('\n');
-      if ((this.#response.statusCode ?? 0) < 500 && this.#response.statusCode !== 200)
-        this.#failure = new Error(chunk);
-      rest = lines.pop() ?? '';
-      for (const line of lines) {
-        const event = JSON.parse(line) as ChangeEvent;
-        onEvent(event);
-        if (event.kind !== 'commit' && event.kind !== 'heartbeat') continue;
-        this.lsn = event.lsn;
-        this.cursor = event.cursor;
-      }
-    }
-  }
-}
-
-async function requestChanges({ httpOrigin, volume }: WsTarget, query: string): Promise<IncomingMessage> {
-  const [response] = await once(
-    get(`${httpOrigin}/-/volumes/${volume}/changes?${query}`, { agent: false }),
-    'response',
-  );
-  return (response as IncomingMessage).on('error', () => {});
-}
-
-/** Returns the position of the volume's newest commit. */
-async function newest(target: WsTarget): Promise<Consumer> {
-  const consumer = await new Consumer(target, '').begun();
-  consumer.close();
-  return consumer;
-}
 
 export const changes: Suite = {
   name: 'changes',
   about:
-    'the cost, delay, catch-up rate and memory of a change stream, and a mirror through kills and backtracks',
+    'the cost, delay, catch-up rate and memory of a change stream, a search of the log, and a mirror through kills and backtracks',
   run: async (context) => {
     const { own, target } = await ownCluster(
       context,
@@ -120,8 +42,6 @@ export const changes: Suite = {
     const delay = await measureDelay(context, target, way);
     const largeRows = context.isQuick ? 100_000 : 1_000_000;
     const memory = await measureMemory(context, own, target, way, largeRows);
-    const faults = context.isQuick ? 4 : 100;
-    const differences = await countDifferences(context, own, target, faults);
     const targets: Target[] = [
       {
         name: 'commit rate with one consumer, relative to none',
@@ -158,13 +78,6 @@ export const changes: Suite = {
         unit: 'MiB',
         found: memory.largeMib,
       },
-      {
-        name: `differences between mirror and volume after ${faults} kills and backtracks`,
-        wanted: 0,
-        is: 'at-most',
-        unit: 'rows',
-        found: differences,
-      },
     ];
     const rows = [
       ['commits/s without a consumer', rates.peak],
@@ -173,7 +86,7 @@ export const changes: Suite = {
       ['acknowledgement to event, p50 ms', delay.percentileMs(0.5)],
     ] as const;
     const note = `${CLIENTS} clients update one row each. The consumer parses every line, in the clients' process.`;
-    return {
+    context.found({
       tables: [
         {
           title: 'Change stream',
@@ -186,11 +99,12 @@ export const changes: Suite = {
       results: {
         rates,
         memory,
-        differences,
         delayP50Ms: delay.percentileMs(0.5),
         delayP99Ms: delay.percentileMs(0.99),
       },
-    };
+    });
+    context.found(await measureLogSearch(context, target));
+    return measureMirror(context, own, target);
   },
 };
 
@@ -307,68 +221,4 @@ async function measureMemory(
     rowsPerSecond,
     stalledMib: allStalledMib === null ? null : allStalledMib / STALLED_CONSUMERS,
   };
-}
-
-/** Returns the number of events that contradict the mirror, plus the rows in which it differs at the end. */
-async function countDifferences(
-  context: SuiteContext,
-  own: OwnCluster,
-  main: WsTarget,
-  faults: number,
-): Promise<number> {
-  context.say(`Keeping a mirror through ${faults} kills and backtracks…`);
-  const target = { ...main, volume: 'mirrored' };
-  const admin = new AdminDriver(main);
-  context.closeLater(() => admin.close());
-  type Result = { result: { rows: { value: string }[][] } };
-  const execute = (sql: string) => admin.json<Result>('POST', '/mirrored/v1/execute', { stmt: { sql } });
-  await admin.json('POST', '/-/volumes', { name: target.volume });
-  await execute('CREATE TABLE t (id INTEGER PRIMARY KEY, v TEXT)');
-  const mirror = new Map<unknown, ChangeRow>();
-  let differences = 0;
-  let pending: ChangeEvent[] = [];
-  const consumer = await new Consumer(target, 'snapshot=true', (event) => {
-    if (event !== null && event.kind !== 'commit') return void pending.push(event);
-    for (const change of event === null ? [] : pending) {
-      if (!('key' in change)) continue;
-      if (mirror.get(change.key.id)?.v !== change.before?.v) differences += 1;
-      if (change.after === null) mirror.delete(change.key.id);
-      else mirror.set(change.key.id, change.after);
-    }
-    pending = [];
-  }).begun();
-
-  let isWriting = true;
-  let commits = 0;
-  const writers = Array.from({ length: 4 }, async () => {
-    while (isWriting) {
-      const sql =
-        commits % 5 === 0
-          ? 'DELETE FROM t WHERE id = abs(random() % 500)'
-          : 'REPLACE INTO t VALUES (abs(random() % 500), hex(randomblob(abs(random() % 3000))))';
-      commits += await execute(sql).then(
-        () => 1,
-        () => sleep(20, 0),
-      );
-    }
-  });
-  const afterMoreCommits = (count = commits + 20) => consumer.until(() => commits >= count);
-  own.reviveCompute();
-  try {
-    for (let fault = 0; fault < faults; fault += 1) {
-      const { lsn } = await afterMoreCommits();
-      await afterMoreCommits();
-      if (fault % 2 === 0) process.kill(own.pid('compute'), 'SIGKILL');
-      else await admin.json('POST', '/-/volumes/mirrored/backtrack', { to: `lsn:${lsn}` });
-    }
-    await afterMoreCommits();
-  } finally {
-    isWriting = false;
-    await Promise.all(writers);
-  }
-  const { lsn } = await newest(target);
-  (await consumer.until(() => consumer.lsn >= lsn)).close();
-  const { rows } = (await execute('SELECT id, v FROM t')).result;
-  const matching = rows.filter(([id, v]) => mirror.get(Number(id?.value))?.v === v?.value).length;
-  return differences + Math.max(rows.length, mirror.size) - matching;
 }
