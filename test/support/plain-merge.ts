@@ -12,9 +12,12 @@ import {
 } from '../../compute-node/engine/api.ts';
 import { ChangesetApplier } from '../../compute-node/engine/worker/handle/apply-changeset.ts';
 import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite/sqlite-library.ts';
+import { enableVectors } from '../../compute-node/engine/worker/vectors/extension.ts';
+import { LEVELS } from '../../src/level/levels.ts';
 import { PlainDatabase, type Snapshot, differingPages } from './diff-database.ts';
 
 const lib = await SqliteLibrary.load();
+enableVectors(lib, LEVELS.vectors);
 const applier = new ChangesetApplier(lib);
 const DBCONFIG_DQS = [1013, 1014];
 const CODES: Readonly<Record<number, string>> = { 1: 'SQLITE_ERROR', 19: 'SQLITE_CONSTRAINT' };
@@ -23,6 +26,7 @@ const CODES: Readonly<Record<number, string>> = { 1: 'SQLITE_ERROR', 19: 'SQLITE
 export async function databaseFrom(bytes: Uint8Array | null, sql: string): Promise<PlainDatabase> {
   const database = await PlainDatabase.open(bytes, lib);
   for (const option of DBCONFIG_DQS) lib.sqlite3.capi.sqlite3_db_config(database.db, option as never, 1, 0);
+  lib.extension?.addTo(database.db);
   database.run(`PRAGMA foreign_keys = OFF; ${sql}`);
   return database;
 }

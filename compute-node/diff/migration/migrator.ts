@@ -5,6 +5,7 @@
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { SqlFailure } from '../../engine/api.ts';
 import { quoted } from '../../engine/sql/names.ts';
+import { mayCreateVectorIndex, parseVectorIndex } from '../../engine/worker/vectors/index-definition.ts';
 import { Conflicts } from './conflicts.ts';
 import { type NumberChange, raiseCounter } from '../numbers.ts';
 import type { SchemaObject } from '../schema.ts';
@@ -67,7 +68,7 @@ export class Migrator {
     for (const index of await this.#missing('index')) {
       if (this.#loose.some(({ name }) => isSameName(name, index.table))) continue;
       // A vector index waits for the rows, because the source may have corrected invalid vectors.
-      if (/libsql_vector_idx/i.test(index.sql)) continue;
+      if (mayCreateVectorIndex(index.sql) && parseVectorIndex(index.sql) !== null) continue;
       await this.#run(index.sql).catch((error: unknown) => {
         if (!isConstraintFailure(error)) throw error;
       });
