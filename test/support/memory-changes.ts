@@ -21,6 +21,7 @@ export class MemoryChanges {
   /** The pages of each state, by LSN. As in a volume, pages beyond the database's end keep their content. */
   readonly #states: (readonly Uint8Array[])[] = [[]];
   pagesFetched = 0;
+  fetches = 0;
 
   static async open(): Promise<MemoryChanges> {
     sharedCatalogs ??= SqliteLibrary.load().then((lib) => new CatalogReader(lib));
@@ -38,6 +39,7 @@ export class MemoryChanges {
   }
 
   readonly fetch: FetchPages = (lsn, pages) => {
+    this.fetches += 1;
     this.pagesFetched += pages.length;
     return pages.map((page) => this.#states[lsn]?.[page - 1] ?? null);
   };

@@ -3,18 +3,29 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { ChangeStream } from '../../../../compute-node/changes/change-stream.ts';
 import type { DecoderOutput } from '../../../../compute-node/changes/decoder/messages.ts';
 import type { ChangeCursor } from '../../../../compute-node/changes/format/cursor.ts';
+import type { ChangeFormat } from '../../../../compute-node/changes/format/encoder.ts';
 import type { DurableEnd } from '../../../../compute-node/log/read/durable-end.ts';
 import { nodeTimers } from '../../../../src/adapters/timers.ts';
-import { TidemarkError } from '../../../../src/base/errors.ts';
+import { type ErrorCode, TidemarkError } from '../../../../src/base/errors.ts';
 import type { Lsn, VolumeId } from '../../../../src/log/lsn.ts';
 
 const HOUR_MS = 3_600_000;
+const DEBEZIUM = { kind: 'debezium', withSchema: false, isKeyed: false, withCursors: false } as const;
 
 beforeEach(() => void vi.useFakeTimers({ now: 100 * HOUR_MS }));
 afterEach(() => void vi.useRealTimers());
 
 /** The volume has one commit per LSN. Each takes `decodeMs` per chunk, and has two chunks unless it is filtered. */
-function scripted({ endLsn = 1, ageMs = 0, decodeMs = 0, isFiltered = false, failures = 0 }) {
+function scripted({
+  endLsn = 1,
+  ageMs = 0,
+  decodeMs = 0,
+  isFiltered = false,
+  failures = 0,
+  code = 'NO_QUORUM' as ErrorCode,
+  format = { kind: 'tidemark' } as ChangeFormat,
+  problem = null as string | null,
+}) {
   const micros = (Date.now() - ageMs) * 1_000;
   const cursorAt = (lsn: number): ChangeCursor => ({
     volume: 'v' as VolumeId,
@@ -27,7 +38,7 @@ function scripted({ endLsn = 1, ageMs = 0, decodeMs = 0, isFiltered = false, fai
   const commits = {
     position: cursorAt(1),
     next: async () => {
-      if (failuresLeft-- > 0) throw new TidemarkError('NO_QUORUM', 'no quorum');
+      if (failuresLeft-- > 0) throw new TidemarkError(code, 'the read failed');
       commits.position = cursorAt(commits.position.lsn + 1);
       return [{ kind: 'commits', steps: [] }] as const;
     },
@@ -39,7 +50,7 @@ function scripted({ endLsn = 1, ageMs = 0, decodeMs = 0, isFiltered = false, fai
       cursor: cursorAt(decoded),
       isInCommit,
       hasMore: isInCommit,
-      problem: null,
+      problem: text === 'commit' ? problem : null,
     };
   };
   const stream = new ChangeStream({
@@ -49,7 +60,7 @@ function scripted({ endLsn = 1, ageMs = 0, decodeMs = 0, isFiltered = false, fai
       cursor: cursorAt(1),
       tables: null,
       mustTablesExist: false,
-      format: { kind: 'tidemark' },
+      format,
     },
     isNet: false,
     isLive: true,
@@ -127,4 +138,24 @@ test('holds the GC horizon at most an hour beyond the window', () => {
 test('waits through a short outage, and fails after a long one', async () => {
   expect(await scripted({ endLsn: 2, failures: 8 }).take(3)).toEqual(['heartbeat 1', 'row', 'commit']);
   await expect(scripted({ endLsn: 2, failures: 1e9 }).take(100)).rejects.toMatchObject({ code: 'NO_QUORUM' });
+});
+
+test('ends with GONE and its position if the history is collected while it reads', async () => {
+  await expect(scripted({ endLsn: 2, failures: 1, code: 'GONE' }).take(3)).rejects.toMatchObject({
+    code: 'GONE',
+    message: "the changes of volume 'main' after LSN 1 have left its history window",
+  });
+});
+
+test("sends spaces instead of heartbeats in Debezium's format", async () => {
+  expect(await scripted({ format: DEBEZIUM }).take(2)).toEqual([' ', ' ']);
+});
+
+test('ends after a commit that the format cannot express, and names the cursor after it', async () => {
+  const { take } = scripted({ endLsn: 9, format: DEBEZIUM, problem: "table 't' was dropped" });
+  expect(await take(3)).toEqual([' ', 'row', 'commit']);
+  await expect(take(1)).rejects.toMatchObject({
+    code: 'UNSUPPORTED',
+    message: expect.stringMatching(/^table 't' was dropped.* the cursor after that commit is v\.2\.\d+$/),
+  });
 });

@@ -1,5 +1,6 @@
 import { beforeEach, expect, test } from 'vitest';
 import type { ChangeFormat } from '../../../../compute-node/changes/format/encoder.ts';
+import { StepWriter } from '../../../../src/backup/steps.ts';
 import { MemoryChanges } from '../../../support/memory-changes.ts';
 
 interface Envelope {
@@ -96,4 +97,38 @@ test('a value that does not fit stops the stream after the other rows, and no li
 
 test('a dropped table stops the stream', () => {
   expect(outputOf('DROP TABLE t').problem).toBe("table 't' was dropped");
+});
+
+test('the problem says how many changes were left out', () => {
+  expect(outputOf("UPDATE t SET n = 'many'").problem).toMatch(
+    /\{"id":1\}.* \(the first of 2 such changes\)$/,
+  );
+});
+
+test('the stream stops at the commit with the problem, although later ones were read with it', () => {
+  const stream = volume.stream({ format: PLAIN });
+  const writer = new StepWriter();
+  for (const value of ['3', "'many'", '4'])
+    writer.add(volume.commit(`UPDATE t SET n = ${value} WHERE id = 1`));
+  const [output, ...more] = stream.outputs({ kind: 'commits', steps: writer.bytes });
+  expect(more).toEqual([]);
+  expect(output).toMatchObject({ cursor: { lsn: 3 }, problem: expect.stringContaining("column 'n'") });
+  expect(JSON.parse(Buffer.from(output?.bytes ?? []).toString())).toMatchObject({ after: { n: 3 } });
+});
+
+test('a snapshot stops after the part with the problem, and resumes from there', () => {
+  volume.commit(`UPDATE t SET n = 'many' WHERE id = 1;
+    WITH RECURSIVE s(id) AS (SELECT 3 UNION ALL SELECT id + 1 FROM s LIMIT 998) INSERT INTO t SELECT id, id FROM s`);
+  const stream = volume.stream({ format: PLAIN, cursor: { ...volume.cursor, snapshot: [] } });
+  const [output, ...more] = stream.outputs({ kind: 'snapshot' });
+  expect([output?.problem, more]).toEqual([expect.stringContaining('{"id":1}'), []]);
+  const sent =
+    Buffer.from(output?.bytes ?? [])
+      .toString()
+      .split('\n').length - 1;
+  const rest = volume
+    .stream({ format: PLAIN, cursor: output?.cursor ?? volume.cursor })
+    .events({ kind: 'snapshot' });
+  expect(rest.length).toBeGreaterThan(0);
+  expect(sent + rest.length).toBe(999);
 });

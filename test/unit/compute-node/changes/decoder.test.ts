@@ -3,7 +3,9 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { formatCursor, parseCursor } from '../../../../compute-node/changes/format/cursor.ts';
 import type { ChangeEvent, CommitSummary } from '../../../../compute-node/changes/format/events.ts';
 import { parseLines } from '../../../../compute-node/changes/format/parse-lines.ts';
+import { enableVectors } from '../../../../compute-node/engine/worker/vectors/extension.ts';
 import { KIB } from '../../../../src/base/limits.ts';
+import { LEVELS } from '../../../../src/level/levels.ts';
 import { MemoryChanges } from '../../../support/memory-changes.ts';
 
 let volume: MemoryChanges;
@@ -79,6 +81,15 @@ describe('a commit', () => {
     expect(rest.at(-1)).toMatchObject({ cursor: volume.cursor, isInCommit: false, hasMore: false });
   });
 
+  test('that changes more pages than the cache holds reads them in batches', () => {
+    volume.commit(`CREATE TABLE t (n, v); INSERT INTO t SELECT 2, zeroblob(3000) FROM ${series(2_500)}`);
+    const stream = volume.stream({ format: { kind: 'summary' } });
+    expect(stream.events(volume.commit('UPDATE t SET n = 3'))).toMatchObject([
+      { tables: [{ updated: 2_500 }] },
+    ]);
+    expect(volume.fetches).toBeLessThan(250);
+  });
+
   test('can be summarized', () => {
     volume.commit('CREATE TABLE t (v); INSERT INTO t VALUES (1), (2), (3)');
     const stream = volume.stream({ format: { kind: 'summary' } });
@@ -92,7 +103,42 @@ describe('a commit', () => {
   });
 });
 
+describe('a backtrack', () => {
+  test('is one commit that undoes the rows, with a cursor above those that it undid', () => {
+    const { lsn } = volume.commit(
+      "CREATE TABLE t (id INTEGER PRIMARY KEY, v); INSERT INTO t VALUES (1, 'kept')",
+    );
+    volume.commit("INSERT INTO t VALUES (2, 'undone')");
+    volume.commit('DELETE FROM t WHERE id = 1');
+    const stream = volume.stream();
+    expect(stream.events(volume.revertTo(lsn))).toMatchObject([
+      { kind: 'insert', after: { id: 1, v: 'kept' } },
+      { kind: 'delete', before: { id: 2, v: 'undone' } },
+      { kind: 'commit', cause: 'backtrack', lsn: 4 },
+    ]);
+    expect(stream.events(volume.revertTo(lsn))).toMatchObject([
+      { kind: 'commit', cause: 'backtrack', lsn: 5 },
+    ]);
+  });
+
+  test('finds another schema although the first page is the same', () => {
+    const tables = Array.from(
+      { length: 20 },
+      (_, index) => `CREATE TABLE t${index} (a, ${'b'.repeat(400)});`,
+    );
+    const { lsn } = volume.commit(`${tables.join('')} PRAGMA schema_version = 50`);
+    volume.commit('ALTER TABLE t7 RENAME a TO z');
+    volume.commit('PRAGMA schema_version = 50');
+    expect(kinds(volume.stream().events(volume.revertTo(lsn)))).toEqual(['altered t7', 'commit']);
+  });
+});
+
 describe('keys', () => {
+  test('VACUUM changes no row that has a primary key, although it may renumber it', () => {
+    volume.commit("CREATE TABLE t (k TEXT PRIMARY KEY); INSERT INTO t (rowid, k) VALUES (5, 'a'), (9, 'b')");
+    expect(changesOf('UPDATE t SET rowid = rowid - 4; VACUUM')).toEqual([]);
+  });
+
   test('a table without a primary key is keyed by rowid, which VACUUM may change', () => {
     volume.commit("CREATE TABLE t (v); INSERT INTO t VALUES ('a'), ('b'); DELETE FROM t WHERE v = 'a'");
     expect(changesOf('VACUUM')).toMatchObject([
@@ -216,6 +262,20 @@ describe('records', () => {
     );
     expect(changesOf('DELETE FROM t')).toMatchObject([
       { before: { c0: '1.50', c1: 7, c2: 'word', c3: -3, c4: 1 } },
+    ]);
+  });
+
+  test('a vector index is a schema change and adds no rows, although the decoder has no vector functions', () => {
+    const { lib, db } = volume.database;
+    enableVectors(lib, LEVELS.vectors);
+    lib.extension?.addTo(db);
+    const fill = `INSERT INTO t SELECT vector(json_array(n, 1)) FROM ${series(500)}`;
+    volume.commit(`CREATE TABLE t (v F32_BLOB(2)); ${fill}`);
+    expect(kinds(changesOf("CREATE INDEX near ON t (libsql_vector_idx(v, 'dims=2'))"))).toEqual([
+      'created near',
+    ]);
+    expect(changesOf("UPDATE t SET v = vector('[0,1]') WHERE rowid = 7")).toMatchObject([
+      { kind: 'update', after: { v: { blob: 'AAAAAAAAgD8=' } } },
     ]);
   });
 

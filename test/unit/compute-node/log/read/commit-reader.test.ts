@@ -7,6 +7,7 @@ import { nodeClock } from '../../../../../src/adapters/clock.ts';
 import { nodeTimers } from '../../../../../src/adapters/timers.ts';
 import { decodeHistoryRecords, encodeHistoryRecords } from '../../../../../src/log/history-records.ts';
 import type { Lsn, NodeId, PgIndex, RunId } from '../../../../../src/log/lsn.ts';
+import type { Run } from '../../../../../src/log/run.ts';
 import type { PullHistoryReply, PullHistoryRequest } from '../../../../../src/messages/history.ts';
 import type { StorageNodeClient } from '../../../../../src/messages/transport.ts';
 import { sealRuns } from '../../../../../src/timeline/sealed-runs.ts';
@@ -190,6 +191,19 @@ describe('the commit reader', () => {
     });
   });
 
+  test('fails if the last records before the durable end are missing', async () => {
+    const history = coalesced(4);
+    const { lastLsn } = history.volume;
+    history.alter = (_, reply) => ({
+      ...reply,
+      records: encodeHistoryRecords(decodeHistoryRecords(reply.records).filter(({ lsn }) => lsn !== lastLsn)),
+    });
+    await expect(history.read(0)).rejects.toMatchObject({
+      code: 'CORRUPT',
+      message: expect.stringContaining(`LSN ${lastLsn}`),
+    });
+  });
+
   test('sees a failover as an opening, and a backtrack as a jump over the undone pages', async () => {
     const history = coalesced(4);
     history.takeOver();
@@ -226,6 +240,13 @@ describe('the commit reader', () => {
     expect(end.manifest.runs).toHaveLength(2);
     for (const lsn of [0, ...history.commitLsns, (history.commitLsns[4] ?? 0) + TEST_LAL])
       await history.expectRead(lsn, end);
+    // The same gaps are holes in a run that is not sealed.
+    const [sealed, head] = end.manifest.runs as [Run, Run];
+    const unsealed = {
+      ...end.manifest,
+      runs: [{ ...(manifest.runs[0] as Run), lastLsn: sealed.lastLsn }, head],
+    };
+    await expect(history.read(0, { ...end, manifest: unsealed })).rejects.toMatchObject({ code: 'CORRUPT' });
     const lost = history.commitLsns[5];
     history.alter = (_, reply) => ({
       ...reply,
