@@ -7,9 +7,12 @@
  *    resumes from the last cursor it has seen therefore misses nothing.
  * 2. No line carries the cursor after a commit that could not be represented in full.
  */
-import type { SqlValue } from '../../engine/api.ts';
+import { SqlFailure, type SqlValue } from '../../engine/api.ts';
 import { hasEscapedBytes } from '../../engine/exact-text.ts';
 import { affinityOf } from '../../engine/worker/sqlite/table-layout.ts';
+import { encodeVector } from '../../engine/worker/vectors/formats.ts';
+import { columnShape } from '../../engine/worker/vectors/index-schema.ts';
+import { parseVector } from '../../engine/worker/vectors/text.ts';
 import { type ChangeCursor, formatCursor } from './cursor.ts';
 import {
   type ChangeEncoder,
@@ -24,8 +27,11 @@ import {
 import { commitEvent, keyJson, quotedNames } from './tidemark.ts';
 
 type Options = Extract<ChangeFormat, { kind: 'debezium' }>;
-/** Kafka Connect's types, and `any` for a column whose declaration does not determine its values' type. */
-type FieldType = 'int64' | 'double' | 'boolean' | 'string' | 'bytes' | 'any';
+/**
+ * Kafka Connect's types, `vector`, which is sent as bytes, and `any` for a column whose declaration does not
+ * determine its values' type.
+ */
+type FieldType = 'int64' | 'double' | 'boolean' | 'string' | 'bytes' | 'vector' | 'any';
 
 /** What the rows of one version of a table have in common. */
 interface TableForm {
@@ -214,7 +220,11 @@ function formOf(volumeName: string, { name, columns, key }: StreamedTable): Tabl
 }
 
 function field(name: string, type: FieldType): object {
-  return { type: type === 'any' ? 'string' : type, optional: true, field: name };
+  return {
+    type: type === 'any' ? 'string' : type === 'vector' ? 'bytes' : type,
+    optional: true,
+    field: name,
+  };
 }
 
 function struct(name: string, fields: readonly object[]): object {
@@ -222,6 +232,8 @@ function struct(name: string, fields: readonly object[]): object {
 }
 
 function fieldTypeOf(declaredType: string): FieldType {
+  // By SQLite's rules, a vector type such as FLOAT32(3) would be a real number.
+  if (columnShape(declaredType) !== null) return 'vector';
   if (/INT/i.test(declaredType)) return 'int64';
   const affinity = affinityOf(declaredType, false);
   if (affinity === 'text') return 'string';
@@ -233,6 +245,8 @@ function fieldTypeOf(declaredType: string): FieldType {
 /** Returns null if the value does not fit. In a schema, `any` is a string, so numbers are then quoted. */
 function fieldJson(value: SqlValue, type: FieldType, withSchema: boolean): string | null {
   if (value === null) return 'null';
+  if (type === 'vector')
+    return typeof value === 'string' ? textVectorJson(value) : fieldJson(value, 'bytes', withSchema);
   if (typeof value === 'string')
     return (type === 'string' || type === 'any') && !hasEscapedBytes(value) ? JSON.stringify(value) : null;
   if (value instanceof Uint8Array)
@@ -249,5 +263,15 @@ function fieldJson(value: SqlValue, type: FieldType, withSchema: boolean): strin
       return value === 0n || value === 1n ? `${value === 1n}` : null;
     default:
       return null;
+  }
+}
+
+/** SQL takes a text such as '[1, 2]' for a float32 vector. Returns null if the text is not a vector. */
+function textVectorJson(text: string): string | null {
+  try {
+    return fieldJson(encodeVector('float32', parseVector(text, 'float32').values), 'bytes', false);
+  } catch (error) {
+    if (error instanceof SqlFailure) return null;
+    throw error;
   }
 }

@@ -114,7 +114,8 @@ function requireColumnShape(declared: string): VectorShape {
   return shape;
 }
 
-function columnShape(declared: string): VectorShape | null {
+/** Returns the shape that a column's declared type states, or null if it is not a vector type. */
+export function columnShape(declared: string): VectorShape | null {
   const [, inBlobForm, inFloatForm, dimensions] = COLUMN_TYPE.exec(declared) ?? [];
   const name = `float${inBlobForm ?? inFloatForm}`.toLowerCase();
   const type = VECTOR_TYPES.find((known) => known === name);

@@ -81,6 +81,21 @@ test('adds keys and schemas, with one type per declared type', () => {
   );
 });
 
+test('sends vectors as bytes, in both spellings of their types and if they were stored as text', () => {
+  volume.commit('CREATE TABLE v (a F32_BLOB(2), b FLOAT32(2), c float1bit (2), d F32_BLOB(2), n FLOAT8)');
+  const blob = "x'0000803f00000040'";
+  const sql = `INSERT INTO v VALUES (${blob}, ${blob}, x'030e03', '[1, 2]', 1.5)`;
+  const { lines, problem } = outputOf(sql, { ...PLAIN, withSchema: true });
+  expect(problem).toBeNull();
+  const { schema, payload } = JSON.parse(lines[0] ?? '');
+  const bytes = 'AACAPwAAAEA=';
+  expect(payload.after).toEqual({ a: bytes, b: bytes, c: 'Aw4D', d: bytes, n: 1.5, _rowid_: 1 });
+  expect(schema.fields[1].fields.map(({ type }: { type: string }) => type).join()).toBe(
+    'bytes,bytes,bytes,bytes,double,int64',
+  );
+  expect(outputOf("UPDATE v SET d = 'none'").problem).toContain("column 'd'");
+});
+
 test('a value that does not fit stops the stream after the other rows, and no line has the new cursor', () => {
   const { events, problem } = outputOf("UPDATE t SET n = iif(id = 1, 'many', 7)", {
     ...PLAIN,
