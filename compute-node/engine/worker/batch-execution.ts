@@ -94,7 +94,7 @@ export class BatchExecution {
           yield* this.#passes?.script(source.sql, (rest) => this.#script(rest)) ?? this.#script(source.sql);
           break;
         case 'describe':
-          description = this.#describe(source.sql);
+          description = yield* this.#describe(source.sql);
           break;
         case 'read':
           yield* this.#read(source.read);
@@ -348,12 +348,15 @@ export class BatchExecution {
     if (transcript !== null) transcript.dependsOnSchema = true;
   }
 
-  #describe(sql: string): StatementDescription {
+  *#describe(sql: string): Generator<Wait, StatementDescription, Wake> {
     const handle = this.#handle();
     const { transcript } = this.#connection;
+    // Some PRAGMAs take effect when they are prepared, so no replay may follow.
+    if (transcript !== null && kindOf(sql) === 'pragma') {
+      if (transcript.isConcurrent) yield* this.#statements.takeLock(handle);
+      else transcript.isRepeatable = false;
+    }
     this.#noteSchemaSeen();
-    // Some PRAGMAs take effect when they are prepared.
-    if (transcript !== null && kindOf(sql) === 'pragma') transcript.isRepeatable = false;
     const statement = handle.prepareAgain(sql);
     try {
       return {

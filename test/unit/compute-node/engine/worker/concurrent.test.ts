@@ -69,6 +69,21 @@ describe('a concurrent transaction', () => {
     expect(h.rows(b, 'SELECT v FROM t')).toEqual([[11n], [11n]]);
   });
 
+  it.each([
+    ['commits', 'UPDATE t SET v = 5 WHERE id = 2', undefined],
+    ['conflicts', 'UPDATE t SET v = 5 WHERE id = 1', 'SQLITE_BUSY_SNAPSHOT'],
+  ])('takes the lock when a PRAGMA is described, as native clients do, and %s', async (_, other, code) => {
+    const { h, a, b } = await withTable();
+    h.ok(a, 'BEGIN CONCURRENT', 'UPDATE t SET v = v + 1 WHERE id = 1 RETURNING v');
+    h.ok(b, other);
+    const run = h.start(a, { kind: 'describe', sql: 'PRAGMA schema_version' });
+    h.finish(run);
+    expect(h.output(run).done?.error?.extendedCode).toBe(code);
+    expect(h.output(run).done?.holdsWriterLock).toBe(code === undefined);
+    h.ok(a, ...(code === undefined ? ['PRAGMA schema_version', 'COMMIT'] : ['ROLLBACK']));
+    expect(h.rows(b, 'SELECT v FROM t')).toEqual(code === undefined ? [[2n], [5n]] : [[5n], [1n]]);
+  });
+
   it('releases results and conflicts only once what they saw is durable', async () => {
     const { h, a, b } = await withTable();
     h.volume.hold();
