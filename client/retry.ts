@@ -43,6 +43,8 @@ export function isConflict(error: unknown): boolean {
     if (code === 'SQLITE_BUSY' && cause.message.includes('SQLITE_BUSY_SNAPSHOT')) return true;
     // An embedded replica reports the code only in its message.
     if (/RemoteSqliteFailure\(\d+, 5, .*SQLITE_BUSY_SNAPSHOT/s.test(cause.message)) return true;
+    // So does the `libsql` package, which wraps the server's message.
+    if (/^Hrana\b.*"database is locked: .*SQLITE_BUSY_SNAPSHOT/s.test(cause.message)) return true;
     cause = cause.cause;
   }
   return false;

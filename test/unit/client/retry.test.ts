@@ -84,3 +84,12 @@ it("recognizes a conflict in an embedded replica's error, which has no code", ()
   expect(isConflict(remote(5, `SQLITE_BUSY: ${CONFLICT.message}`))).toBe(true);
   expect(isConflict(remote(1811, 'SQLITE_CONSTRAINT: SQLITE_BUSY_SNAPSHOT'))).toBe(false);
 });
+
+it("recognizes a conflict in the libsql package's errors, which have no code", () => {
+  const busy = '"database is locked: another transaction has changed a result (SQLITE_BUSY_SNAPSHOT)"';
+  expect(isConflict(errorWith('', `Hrana(Api(${busy}))`))).toBe(true);
+  const streamError = `Hrana(StreamError(Error { message: ${busy}, code: "SQLITE_BUSY" }))`;
+  expect(isConflict(errorWith('', streamError))).toBe(true);
+  expect(isConflict(errorWith('', 'Hrana(Api("database is locked"))'))).toBe(false);
+  expect(isConflict(errorWith('', 'Hrana(Api("no such table: SQLITE_BUSY_SNAPSHOT"))'))).toBe(false);
+});
