@@ -52,6 +52,7 @@ import { SqlEngines } from './volumes/engines.ts';
 import { ReadReplicas } from './volumes/routing/read-replicas.ts';
 import { NodeBulkLoader } from './bulk-load/bulk-loader.ts';
 import { OutgoingFailovers } from './volumes/routing/outgoing-failovers.ts';
+import { VolumeModes } from './volumes/modes.ts';
 import { OpenVolumes } from './volumes/open.ts';
 import { VolumeLocator } from './volumes/routing/locator.ts';
 import { type MovedVolume, PlannedFailovers } from './volumes/routing/planned-failovers.ts';
@@ -94,6 +95,7 @@ export class ComputeNode {
   /** The long-running operations that were started on this node. */
   readonly runningOperations: RunningOperations;
   readonly timelines: TimelinesOnNode;
+  readonly modes: VolumeModes;
   /** Bulk-loads new volumes from pages, for imports and restores. */
   readonly bulkLoader: NodeBulkLoader;
   /** Runs diffs and merges, and restores rows. */
@@ -284,7 +286,9 @@ export class ComputeNode {
       ...parts,
       backups: this.backup?.volumes,
       closeIdleConnections: (name) => this.replicaSource.closeIdleConnections(name),
+      readMode: (volume) => directory.settings.readMode(volume),
     };
+    this.modes = new VolumeModes(context);
     this.timelines = new TimelinesOnNode(context);
     this.#eraser = new PageEraser(context);
     this.bulkLoader = new NodeBulkLoader({

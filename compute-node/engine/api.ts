@@ -300,6 +300,8 @@ export interface Engine {
    * for closing. Resolves when the transactions have ended, or after `timeoutMs`.
    */
   drain(timeoutMs: number): Promise<void>;
+  /** Works like `drain`, but after `timeoutMs` it lets the waiting batches run, and returns false. */
+  tryDrain(timeoutMs: number): Promise<boolean>;
   /**
    * Closes the engine; its thread may exit later. With a `reason`, nothing new starts, submitted commits get
    * a bounded time to become durable, and remaining clients then fail with that reason.

@@ -38,7 +38,7 @@ export interface ConnectionLink {
   isWriterLockWanted(): boolean;
   /** Returns the reason why the engine accepts no more batches, or null while it does. */
   ended(): TidemarkError | null;
-  /** Returns a promise that resolves once `ended` has a reason, or null if the engine is not draining. */
+  /** Returns a promise that resolves when the drain is over, or null if the engine is not draining. */
   draining(): Promise<void> | null;
   /** Returns true once the engine has ended completely and ignores the worker's messages. */
   isOver(): boolean;

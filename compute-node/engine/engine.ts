@@ -316,10 +316,21 @@ class VolumeEngine implements Engine {
       this.#draining = { over, end };
     }
     const untilMs = performance.now() + timeoutMs;
-    const isBusy = (): boolean => [...this.#connections.values()].some((connection) => !connection.isAtRest);
-    while (this.#ended === null && isBusy() && performance.now() < untilMs) {
+    while (this.#isBusy && performance.now() < untilMs) {
       await new Promise((resolve) => setTimeout(resolve, DRAIN_LOOK_MS));
     }
+  }
+
+  async tryDrain(timeoutMs: number): Promise<boolean> {
+    await this.drain(timeoutMs);
+    if (!this.#isBusy && !this.#import.isInFlight) return true;
+    this.#draining?.end();
+    this.#draining = null;
+    return false;
+  }
+
+  get #isBusy(): boolean {
+    return this.#ended === null && [...this.#connections.values()].some(({ isAtRest }) => !isAtRest);
   }
 
   close(reason?: TidemarkError): Promise<void> {

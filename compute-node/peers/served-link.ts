@@ -7,6 +7,7 @@
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Timer, Timers } from '../../src/env/env.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
+import type { VolumeMode } from '../../src/register/mode.ts';
 import type { Engine } from '../engine/api.ts';
 import type { AdministeredLog } from '../log/volume-log.ts';
 import { ALIVE_INTERVAL_MS, SILENT_AFTER_MS } from './link.ts';
@@ -25,6 +26,7 @@ export const MAX_REPLICAS = 15;
 interface HeldVolume {
   readonly log: AdministeredLog;
   readonly engine: Engine;
+  readonly mode?: VolumeMode;
 }
 
 /** The volumes for which this compute node is the primary. */
@@ -82,6 +84,8 @@ interface Proof {
 interface ReplicaSubscription {
   readonly replica: Replica;
   readonly feed: ServedFeed;
+  /** A frozen volume's end may not be the newest state, so its replicas forward strong reads. */
+  readonly isFrozen: boolean;
 }
 
 export class ServedLink {
@@ -252,7 +256,7 @@ export class ServedLink {
   async #follow(feed: number, volume: string): Promise<void> {
     const { id, channel, volumes, feeds } = this.#options;
     try {
-      const { log } = await (volumes.peek(volume) ?? Promise.reject(notOpenHere(volume)));
+      const { log, mode } = await (volumes.peek(volume) ?? Promise.reject(notOpenHere(volume)));
       if (this.#isClosed) return;
       if (feeds.replicasOf(log) >= MAX_REPLICAS) {
         throw new TidemarkError('OVERLOADED', `volume '${volume}' already has ${MAX_REPLICAS} read replicas`);
@@ -264,7 +268,7 @@ export class ServedLink {
         send: (message) => this.#send(message),
       };
       const served = feeds.of(log);
-      this.#following.set(feed, { replica, feed: served });
+      this.#following.set(feed, { replica, feed: served, isFrozen: mode?.kind === 'frozen' });
       this.#used.set(feed, log);
       served.add(replica);
       log.onEnded((reason) => this.#endFeed(feed, reason));
@@ -299,7 +303,8 @@ export class ServedLink {
   }
 
   async #reportNewest(feed: number, question: number): Promise<void> {
-    const lsn = (await this.#following.get(feed)?.feed.newest()) ?? null;
+    const following = this.#following.get(feed);
+    const lsn = following === undefined || following.isFrozen ? null : await following.feed.newest();
     this.#send({ kind: 'newest', question, lsn });
   }
 

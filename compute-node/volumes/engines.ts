@@ -3,6 +3,7 @@
  * runs in its own thread.
  */
 import { MIB } from '../../src/base/limits.ts';
+import type { VolumeMode } from '../../src/register/mode.ts';
 import type { VolumeDirectory } from '../cluster/io/directory.ts';
 import type { Engine, EngineLimits } from '../engine/api.ts';
 import { type OpenEngineOptions, openEngine } from '../engine/engine.ts';
@@ -14,12 +15,17 @@ import { READONLY_REASON } from '../log/read/io/past-log.ts';
 import type { AdministeredLog, VolumeLog } from '../log/volume-log.ts';
 import type { OnEnded } from './registry.ts';
 
+type OnMode = (mode: VolumeMode) => void;
+
 /** The engine operations that OpenVolumes needs. */
 export interface Engines {
   /** Resolves once the next engine can be opened without waiting for a thread. */
   whenReady(): Promise<void>;
-  /** Prepares an engine while the log is being opened. Rejects if opening the log fails. */
-  open(log: Promise<AdministeredLog>, onEnded: OnEnded): Promise<Engine>;
+  /**
+   * Prepares an engine while the log is being opened, and calls `onMode` if the volume has a mode. Rejects if
+   * opening the log fails.
+   */
+  open(log: Promise<AdministeredLog>, onEnded: OnEnded, onMode?: OnMode): Promise<Engine>;
   /** Opens a read-only engine for a point in time. */
   openPast(log: VolumeLog, onEnded: OnEnded): Promise<Engine>;
   /** Opens a read-only engine for a read replica. */
@@ -59,7 +65,7 @@ export class SqlEngines implements Engines {
     return this.#workers.whenReady();
   }
 
-  async open(log: Promise<VolumeLog>, onEnded: OnEnded): Promise<Engine> {
+  async open(log: Promise<VolumeLog>, onEnded: OnEnded, onMode?: OnMode): Promise<Engine> {
     const worker = this.#workers.take(log);
     let volume: VolumeLog;
     try {
@@ -68,7 +74,7 @@ export class SqlEngines implements Engines {
       this.#workers.giveBack(worker);
       throw error;
     }
-    return this.#open({ volume, worker, limits: this.#options.limits, onEnded });
+    return this.#open({ volume, worker, limits: this.#options.limits, onEnded }, onMode);
   }
 
   openPast(volume: VolumeLog, onEnded: OnEnded): Promise<Engine> {
@@ -105,6 +111,7 @@ export class SqlEngines implements Engines {
    */
   async #open(
     options: Omit<OpenEngineOptions, 'workerUrl' | 'takeReader' | 'onWorkerFree'>,
+    onMode?: OnMode,
   ): Promise<Engine> {
     const { meterOf } = this.#options;
     const opening = openEngine({
@@ -118,12 +125,13 @@ export class SqlEngines implements Engines {
     });
     try {
       const settings = this.#options.settings.read(options.volume.volume);
-      const [engine, { foreignKeys, concurrentTransactions = false }] = await Promise.all([
+      const [engine, { foreignKeys, concurrentTransactions = false, mode }] = await Promise.all([
         opening,
         settings,
       ]);
       engine.enforceForeignKeys(foreignKeys);
       engine.beginConcurrently(concurrentTransactions);
+      if (mode !== undefined) onMode?.(mode);
       return engine;
     } catch (error) {
       const engine = await opening.catch(() => null);

@@ -9,8 +9,10 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import type { Clock, Random, Timer, Timers } from '../../src/env/env.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import { QuorumSet } from '../../src/quorum/quorum-set.ts';
+import { DEFAULT_MODE, requireWritable, type VolumeMode } from '../../src/register/mode.ts';
 import { leftBehind } from '../../src/timeline/ancestry.ts';
 import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
+import { KeyedMutex } from '../cluster/io/keyed-mutex.ts';
 import { surveyVolume, type VolumePrimary } from '../cluster/io/primary-survey.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
 import type { StorageLinks } from '../cluster/io/storage-links.ts';
@@ -23,6 +25,7 @@ import type { AdministeredLog, VolumeLog } from '../log/volume-log.ts';
 import { finishRegisterMove } from '../log/write/io/register-mover.ts';
 import { openWrittenLog } from '../log/write/io/written-log.ts';
 import type { Engines } from './engines.ts';
+import { RestrictedEngine } from './restricted-engine.ts';
 import { TakeoverBackoff } from './takeover-backoff.ts';
 import { type RecentClone, RecentClones } from './recent-clones.ts';
 import { type OnEnded, type OpenedPast, type OpenedVolume, VolumeRegistry } from './registry.ts';
@@ -53,7 +56,12 @@ export interface OpenVolumesOptions {
 /** A background service that observes every volume that is opened. */
 export interface VolumeWatcher {
   /** Called before any MTR is submitted to the log. */
-  onOpened(log: AdministeredLog): void;
+  onOpened?(log: AdministeredLog): void;
+  /**
+   * Called for a volume that has a mode, once the mode is confirmed. Requests for the volume wait for the
+   * result, so it must not depend on a change of the mode.
+   */
+  onMode?(opened: OpenedVolume): void | Promise<void>;
   /** Returns true if the volume must stay open even when idle. */
   needs(name: string): boolean;
 }
@@ -67,7 +75,8 @@ export class OpenVolumes {
   readonly #registry: VolumeRegistry;
   readonly #recentClones = new RecentClones();
   readonly #idleTimers: Timer[];
-  #watcher: VolumeWatcher | null = null;
+  readonly #watchers: VolumeWatcher[] = [];
+  readonly #exclusive = new KeyedMutex();
 
   constructor(options: OpenVolumesOptions) {
     const { maxOpenVolumes, logger, timers } = options;
@@ -116,9 +125,9 @@ export class OpenVolumes {
     await this.#registry.end(name, reason);
   }
 
-  /** Registers the watcher. Call it before the first volume is opened. */
+  /** Registers a watcher. Call it before the first volume is opened. */
   watch(watcher: VolumeWatcher): void {
-    this.#watcher = watcher;
+    this.#watchers.push(watcher);
   }
 
   /** Opens the volume for `work`, then closes it again unless another caller has requested it. */
@@ -223,12 +232,45 @@ export class OpenVolumes {
     return this.#registry.endPointsInTime(prefix, reason);
   }
 
+  /** Runs `work` while no backtrack or change of mode of the volume is in progress on this node. */
+  exclusively<T>(name: string, work: () => Promise<T>): Promise<T> {
+    return this.#exclusive.take(name, work);
+  }
+
+  /**
+   * Closes the volume and takes it over again, even from another primary. Existing connections fail with
+   * `reason`, and new requests wait.
+   */
+  async reopen({ name, log }: OpenedVolume, reason: TidemarkError): Promise<OpenedVolume> {
+    const ownLastEpoch = await epochOnceClosed(this.peek(name));
+    const takeOver = async (): Promise<TakenOver> => {
+      const named = await this.lookup(name);
+      if (named.volume !== log.volume) throw reason;
+      return this.#takeOver(named, { ownLastEpoch: ownLastEpoch(), force: true });
+    };
+    return this.#registry.replace(name, reason, (onEnded) => this.#open(takeOver, onEnded));
+  }
+
   /**
    * Closes the volume's head run and opens a new run from the target. Existing connections fail with
    * `reason`, and new requests wait. Resolves with the last LSN of the state that was left behind. Rejects
    * with VOLUME_HELD if another compute node took the volume first.
    */
-  async rewind(
+  rewind(
+    named: NamedVolume,
+    rewindTo: NonNullable<NewEpoch['rewindTo']>,
+    reason: TidemarkError,
+  ): Promise<{ readonly leftAtLsn: Lsn }> {
+    return this.exclusively(named.name, async () => {
+      const opened = await this.peek(named.name)?.catch(() => null);
+      const mode = opened?.mode ?? DEFAULT_MODE;
+      requireWritable(named.name, mode, 'be backtracked');
+      return this.rewindInAnyMode(named, rewindTo, reason);
+    });
+  }
+
+  /** Works like `rewind`, for the feature that manages the volume. */
+  async rewindInAnyMode(
     named: NamedVolume,
     rewindTo: NonNullable<NewEpoch['rewindTo']>,
     reason: TidemarkError,
@@ -257,7 +299,7 @@ export class OpenVolumes {
   #closeIdle(idleCloseMs: number): void {
     const nowMs = this.#options.clock.now().monotonicMs;
     for (const name of this.#registry.idleSince(nowMs - idleCloseMs, nowMs))
-      if (this.#watcher?.needs(name) !== true) void this.#closeUnused(name);
+      if (!this.#watchers.some((watcher) => watcher.needs(name))) void this.#closeUnused(name);
   }
 
   #closeUnused(name: string): Promise<void> {
@@ -272,12 +314,38 @@ export class OpenVolumes {
     const opening = takeOver().then((takenOver) => this.#openLog(takenOver));
     this.#takeoverBackoff.watch(opening);
     try {
-      const engine = await this.#options.engines.open(opening, onEnded);
+      let mode: VolumeMode | null = null;
+      const engine = await this.#options.engines.open(opening, onEnded, (read) => {
+        mode = read;
+      });
       const log = await opening;
-      return { name: log.name, log, engine };
+      const opened = { name: log.name, log, engine };
+      return mode === null ? opened : await this.#applyMode(opened, mode);
     } catch (error) {
       const log = await opening.catch(() => null);
       await log?.close();
+      throw error;
+    }
+  }
+
+  async #applyMode({ name, log, engine }: OpenedVolume, mode: VolumeMode): Promise<OpenedVolume> {
+    try {
+      // A primary that was deposed before it read the mode does not know where the volume ends.
+      await log.confirmReadable();
+      const opened: OpenedVolume =
+        mode.kind === 'writable'
+          ? { name, log, engine, mode }
+          : {
+              name,
+              log,
+              engine: new RestrictedEngine(engine, log, mode, this.#options.timers),
+              mode,
+              unrestricted: engine,
+            };
+      await Promise.all(this.#watchers.map((watcher) => watcher.onMode?.(opened)));
+      return opened;
+    } catch (error) {
+      await engine.close();
       throw error;
     }
   }
@@ -295,7 +363,7 @@ export class OpenVolumes {
       commitTimeoutMs,
       logger,
     });
-    this.#watcher?.onOpened(log);
+    for (const watcher of this.#watchers) watcher.onOpened?.(log);
     void finishRegisterMove(directory, takenOver.name, log.members, logger);
     return log;
   }
@@ -314,7 +382,7 @@ export class OpenVolumes {
 
   #takeOver(
     name: NamedVolume,
-    how: Pick<TakeOverVolumeOptions, 'rewindTo' | 'ownLastEpoch' | 'awaits'>,
+    how: Partial<Pick<TakeOverVolumeOptions, 'rewindTo' | 'ownLastEpoch' | 'awaits' | 'force'>>,
   ): Promise<TakenOver> {
     const { computeId, directory, clients, random, clock, timers, crc32, logger } = this.#options;
     const { takeOver = takeOverVolume, hasEnded } = this.#options;
@@ -326,7 +394,7 @@ export class OpenVolumes {
       computeId,
       ...(hasEnded === undefined ? {} : { hasEnded }),
       level: directory.level.inForce,
-      force: false,
+      force: how.force ?? false,
       rivalWaitMs: this.#takeoverBackoff.rivalWaitMs(name.volume),
       random,
       clock,

@@ -15,6 +15,7 @@
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
+import type { VolumeMode } from '../../src/register/mode.ts';
 import type { Engine } from '../engine/api.ts';
 import type { AdministeredLog, VolumeLog } from '../log/volume-log.ts';
 
@@ -27,6 +28,10 @@ export interface OpenedPast {
 
 export interface OpenedVolume extends OpenedPast {
   readonly log: AdministeredLog;
+  /** The confirmed mode, which only modes.ts changes. Absent if the volume has never had one. */
+  mode?: VolumeMode;
+  /** If the mode restricts `engine`, the engine behind it, for the feature that manages the volume. */
+  readonly unrestricted?: Engine;
 }
 
 /** Called when the engine has failed or the writer's epoch has ended. */

@@ -22,6 +22,8 @@ export const LEVELS = {
   concurrentSetting: 5,
   /** Registers list the transactions of embedded replicas (compute-node/embedded-replicas). */
   embeddedReplicas: 5,
+  /** A volume's settings may hold a mode (src/register/mode.ts). */
+  modes: 5,
 } as const satisfies Readonly<Record<string, number>>;
 
 export const FIRST_LEVEL: number = LEVELS.first;

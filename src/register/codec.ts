@@ -17,6 +17,7 @@ import type { Epoch } from '../log/epoch.ts';
 import { NO_LSN, type Lsn, type NodeId, type PgIndex, type RunId, type VolumeId } from '../log/lsn.ts';
 import { COPIES } from '../quorum/quorum.ts';
 import { isSealed, type ReadPoint, type Run } from '../log/run.ts';
+import { MODE_KINDS, type ModeKind, type VolumeMode } from './mode.ts';
 import {
   type ClusterNode,
   type ComputeNodeEntry,
@@ -37,6 +38,8 @@ const RETENTION: Format = { what: 'retention value', tag: 0x13, version: REGISTE
 const SETTINGS: Format = { what: 'volume settings', tag: 0x16, version: REGISTER_FORMAT };
 /** From level 5 on. It is written only while its third field is true. */
 const SETTINGS_V2: Format = { ...SETTINGS, version: 2 };
+/** From level 5 on. It is written only for a volume that has a mode. */
+const SETTINGS_V3: Format = { ...SETTINGS, version: 3 };
 const SECRET: Format = { what: 'cluster secret', tag: 0x17, version: REGISTER_FORMAT };
 const SKEWED_SPANS: Format = { what: 'skewed spans', tag: 0x19, version: REGISTER_FORMAT };
 const COMPUTE_NODES: Format = { what: 'compute nodes', tag: 0x18, version: REGISTER_FORMAT };
@@ -46,6 +49,7 @@ const LEVEL: Format = { what: 'level', tag: 0x15, version: 1 };
 const MAX_ID_CHARS = 64;
 const MAX_NAME_CHARS = 255;
 const MAX_ADDRESS_CHARS = 1_024;
+const MAX_MODE_CHARS = 1_000_000;
 const MAX_PAGE = 0xffff_fffe;
 
 export function encodeCluster(value: ClusterValue): Uint8Array {
@@ -186,23 +190,51 @@ export function decodeRetention(bytes: Uint8Array): RetentionValue {
   return value;
 }
 
-export function encodeSettings({ volume, foreignKeys, concurrentTransactions }: SettingsValue): Uint8Array {
-  if (concurrentTransactions === true)
-    return encodeEnvelope(SETTINGS_V2, [volume, foreignKeys, true], softCrc32);
+export function encodeSettings(value: SettingsValue): Uint8Array {
+  const { volume, foreignKeys, concurrentTransactions = false, mode } = value;
+  if (mode !== undefined) {
+    const { id, kind, manager, features } = mode;
+    const fields = [id, kind, manager && [manager.role, manager.nextStep], JSON.stringify(features)];
+    return encodeEnvelope(SETTINGS_V3, [volume, foreignKeys, concurrentTransactions, ...fields], softCrc32);
+  }
+  if (concurrentTransactions) return encodeEnvelope(SETTINGS_V2, [volume, foreignKeys, true], softCrc32);
   return encodeEnvelope(SETTINGS, [volume, foreignKeys], softCrc32);
 }
 
 export function decodeSettings(bytes: Uint8Array): SettingsValue {
-  const format = bytes[0] === SETTINGS_V2.version ? SETTINGS_V2 : SETTINGS;
+  const format = [SETTINGS_V2, SETTINGS_V3].find(({ version }) => version === bytes[0]) ?? SETTINGS;
   const fields = new FieldReader(format.what, openEnvelope(format, bytes, softCrc32));
   const value: SettingsValue = {
     format: REGISTER_FORMAT,
     volume: fields.string('volume', MAX_ID_CHARS) as VolumeId,
     foreignKeys: fields.bool('foreign keys'),
-    ...(format === SETTINGS_V2 ? { concurrentTransactions: fields.bool('concurrent transactions') } : {}),
+    ...(format === SETTINGS ? {} : { concurrentTransactions: fields.bool('concurrent transactions') }),
+    ...(format === SETTINGS_V3 ? { mode: readMode(fields) } : {}),
   };
   fields.end();
   return value;
+}
+
+function readMode(fields: FieldReader): VolumeMode {
+  const id = fields.string('mode id', MAX_ID_CHARS);
+  const kind = fields.string('mode', MAX_ID_CHARS) as ModeKind;
+  fields.check(MODE_KINDS.includes(kind), `unknown mode '${kind}'`);
+  const manager = fields.nullable('manager', (element, what) => {
+    const texts = new FieldReader(what, element);
+    return {
+      role: texts.string('role', MAX_MODE_CHARS),
+      nextStep: texts.string('next step', MAX_MODE_CHARS),
+    };
+  });
+  const json = fields.string('features', MAX_MODE_CHARS);
+  let features: unknown = null;
+  try {
+    features = JSON.parse(json);
+  } catch {
+    // The check below reports it.
+  }
+  fields.check(typeof features === 'object' && features !== null, 'the features are not a JSON object');
+  return { id, kind, manager, features: features as VolumeMode['features'] };
 }
 
 export function encodeSkewedSpans(spans: readonly SkewedSpan[]): Uint8Array {

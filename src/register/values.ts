@@ -6,6 +6,7 @@
 import type { Epoch } from '../log/epoch.ts';
 import type { Lsn, NodeId, PgIndex, VolumeId } from '../log/lsn.ts';
 import type { ReadPoint, Run } from '../log/run.ts';
+import type { VolumeMode } from './mode.ts';
 
 export const REGISTER_FORMAT = 1;
 
@@ -92,6 +93,8 @@ export interface SettingsValue {
   readonly foreignKeys: boolean;
   /** Whether an interactive BEGIN IMMEDIATE is concurrent. False if absent. */
   readonly concurrentTransactions?: boolean;
+  /** Absent if the mode was never changed. */
+  readonly mode?: VolumeMode;
 }
 
 export interface RetentionValue {

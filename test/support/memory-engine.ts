@@ -71,6 +71,10 @@ export class MemoryEngine implements Engine {
 
   async drain(): Promise<void> {}
 
+  async tryDrain(): Promise<boolean> {
+    return this.isAtRest;
+  }
+
   async connect(options: { readonly readonly: boolean }): Promise<EngineConnection> {
     if (this.#deposed) throw new TidemarkError('DEPOSED', 'a newer writer has taken over');
     this.connects += 1;

@@ -1,20 +1,24 @@
 /**
  * Stores the settings that apply to every client of a volume, in a register next to its record
- * (volume-records.ts). Settings carry over through clones and backtracks, and become unreachable when the
- * volume is dropped. Volumes created by the first release have no such register.
+ * (volume-records.ts). Settings other than the mode carry over to clones. They become unreachable when
+ * the volume is dropped. Volumes created by the first release have no such register.
  *
  * The keys have a form that storage nodes of the first release accept. With any other form, such a node would
  * get no response when it compares its registers with its peers' after damage, and would never vote again.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
+import { KIB } from '../../../src/base/limits.ts';
 import { LEVELS } from '../../../src/level/levels.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { decodeSettings, encodeSettings } from '../../../src/register/codec.ts';
+import { DEFAULT_MODE, type VolumeMode } from '../../../src/register/mode.ts';
 import { REGISTER_FORMAT, type SettingsValue } from '../../../src/register/values.ts';
 import { scanRegisters } from './register-scan.ts';
 import type { VolumeRecordsOptions } from './volume-records.ts';
 
 const PREFIX = 'retention/settings-';
+/** Settings are read at every takeover, and scanned for the list of volumes. */
+const MAX_FEATURES_CHARS = 256 * KIB;
 
 /** The settings that a user can change. */
 export type SettingsChange = Partial<Pick<SettingsValue, 'foreignKeys' | 'concurrentTransactions'>>;
@@ -49,6 +53,36 @@ export class VolumeSettingsRegisters {
       return encodeSettings({ ...current, ...change });
     });
     return content.value === null ? ofFirstRelease(volume) : decodeSettings(content.value);
+  }
+
+  /** Reads the stored mode. Only a primary can know that it is in effect (volumes/modes.ts). */
+  async readMode(volume: VolumeId): Promise<VolumeMode> {
+    return (await this.read(volume)).mode ?? DEFAULT_MODE;
+  }
+
+  /** Replaces the mode if it is still `expected`. Returns true if `next` is the stored mode afterwards. */
+  async swapMode(volume: VolumeId, expected: VolumeMode, next: VolumeMode): Promise<boolean> {
+    this.requireModes();
+    if (JSON.stringify(next.features).length > MAX_FEATURES_CHARS)
+      throw new TidemarkError('TOO_LARGE', `a volume's mode is limited to ${MAX_FEATURES_CHARS} characters`);
+    const { registers, members } = this.#options;
+    const { content } = await registers.change(PREFIX + volume, members, (bytes) => {
+      const current = bytes === null ? ofFirstRelease(volume) : decodeSettings(bytes);
+      if ((current.mode ?? DEFAULT_MODE).id !== expected.id) return null;
+      return encodeSettings({ ...current, mode: next });
+    });
+    return content.value !== null && decodeSettings(content.value).mode?.id === next.id;
+  }
+
+  /** Throws UNSUPPORTED while a compute node of an older release, which cannot read a mode, may be running. */
+  requireModes(): void {
+    const { inForce } = this.#level;
+    if (inForce >= LEVELS.modes) return;
+    throw new TidemarkError(
+      'UNSUPPORTED',
+      `this operation needs level ${LEVELS.modes}, and the cluster is at level ${inForce}`,
+      { nextStep: 'Update all nodes, then run `tidemark upgrade`.' },
+    );
   }
 
   /** Throws if a compute node of an older release may still have to read these settings. */

@@ -122,6 +122,11 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
     meaning: 'Another running compute node is the primary of the volume.',
     advice: 'Retry, or send the request to the primary. The message has its address.',
   },
+  WRONG_MODE: {
+    status: 409,
+    meaning: 'The volume takes part in replication, and its current mode forbids the operation.',
+    advice: 'The message names the role of the volume, and the command that ends it.',
+  },
   NOT_EMPTY: {
     status: 409,
     meaning: 'The operation requires an empty volume, but this one has data.',

@@ -14,6 +14,7 @@
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { KIB } from '../../../src/base/limits.ts';
 import { encodeManifest } from '../../../src/register/codec.ts';
+import { requireWritable } from '../../../src/register/mode.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
 import { KeyedMutex } from '../../cluster/io/keyed-mutex.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
@@ -67,6 +68,8 @@ export class Backtracks {
     const resolved = await this.#resolver.resolve(name, to);
     const { named, manifest, point, committedAtMicros } = resolved;
     checkRoom(name, manifest);
+    const mode = await this.#context.readMode?.(named.volume);
+    if (mode !== undefined) requireWritable(name, mode, 'be backtracked');
     const pin = { name: backtrackPin(random.id(ATTEMPT_CHARS)), point };
     await pinInstead(registers, named, manifest, pin);
     let leftAtLsn: Lsn;

@@ -74,7 +74,7 @@ export async function cloneVolume(options: CloneOptions, source: CloneSource, na
     const entered = settled([
       directory.records.enter(child),
       ...firstValues(context, child, epoch, from),
-      settings.then((ofParent) => directory.settings.create(child.volume, ofParent)),
+      settings.then(({ mode: _, ...ofParent }) => directory.settings.create(child.volume, ofParent)),
     ]);
     const pinned = pinPoint(directory.registers, from.named, from.manifest, pin, entered);
     await directory.giveName(child, pinned);

@@ -1,6 +1,8 @@
 /** The dependencies that the timeline operations share. */
 import type { Logger } from '../../../src/adapters/logger.ts';
 import type { Clock, Random, Timers } from '../../../src/env/env.ts';
+import type { VolumeId } from '../../../src/log/lsn.ts';
+import type { VolumeMode } from '../../../src/register/mode.ts';
 import type { VolumeDirectory } from '../../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../../cluster/io/registers.ts';
 import type { StorageLinks } from '../../cluster/io/storage-links.ts';
@@ -20,6 +22,8 @@ export interface TimelineContext {
   readonly backups?: BackupHooks;
   /** Closes the idle connections of embedded replicas, which never close theirs and would prevent a drop. */
   readonly closeIdleConnections?: (name: string) => Promise<void>;
+  /** Reads a volume's stored mode. Absent where no volume can have one. */
+  readonly readMode?: (volume: VolumeId) => Promise<VolumeMode>;
   readonly directory: VolumeDirectory;
   /** The volumes that are open on this compute node. */
   readonly volumes: OpenVolumes;

@@ -19,6 +19,7 @@ import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { Timer } from '../../../src/env/env.ts';
 import type { Lsn, NodeId, VolumeId } from '../../../src/log/lsn.ts';
 import { decodeManifest, decodeRetention, encodeRetention } from '../../../src/register/codec.ts';
+import { modeRefusal } from '../../../src/register/mode.ts';
 import { placeOf } from '../../../src/register/place.ts';
 import { REGISTER_FORMAT, type RetentionValue } from '../../../src/register/values.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
@@ -84,6 +85,9 @@ export class Drops {
   async drop(name: string, { force = false }: { readonly force?: boolean } = {}): Promise<{ name: string }> {
     const { backups, directory, logger, volumes } = this.#context;
     const named = await volumes.lookup(name);
+    const mode = await this.#context.readMode?.(named.volume);
+    if (mode !== undefined && (mode.kind !== 'writable' || mode.manager !== null))
+      throw modeRefusal(name, mode, 'be dropped');
     if (!force && (await this.#dropAtPrimary(named))) {
       await volumes.endPointsInTime(keyPrefix(named.volume), volumeDropped(name));
       return { name };

@@ -52,6 +52,7 @@ export class PageEraser {
     if (this.#isRunning) return;
     this.#isRunning = true;
     for (const opened of this.#context.volumes.opened()) {
+      if (opened.unrestricted !== undefined) continue;
       const extent = this.#extentOf(opened);
       if (!extent.isDue || !opened.log.writable || opened.engine.status().transfers > 0) continue;
       const { highestPage } = extent;

@@ -1,0 +1,110 @@
+/**
+ * Changes the mode (src/register/mode.ts) of a volume at its primary.
+ *
+ * Invariants
+ * 1. A primary reads the mode after its takeover, and then confirms its epoch (open.ts). So the run that the
+ *    takeover closed was the last one, and if the mode is frozen, the end of that run is final.
+ * 2. Every change is a compare-and-set on a mode that was confirmed in this way, or that this primary wrote.
+ * 3. A change of kind takes effect through a forced takeover, which fences every primary that read the old
+ *    mode. After a change that failed, the volume is closed, because the stored mode is then unknown.
+ */
+import { TidemarkError } from '../../src/base/errors.ts';
+import type { Random } from '../../src/env/env.ts';
+import { DEFAULT_MODE, type VolumeMode } from '../../src/register/mode.ts';
+import type { VolumeDirectory } from '../cluster/io/directory.ts';
+import type { OpenVolumes } from './open.ts';
+import type { OpenedVolume } from './registry.ts';
+
+const MODE_ID_CHARS = 12;
+/** How long open transactions get to finish, as in a planned failover. */
+const DRAIN_MS = 2_000;
+
+export type NextMode = Omit<VolumeMode, 'id'>;
+
+export interface ModeChangeOptions {
+  /** If true, transactions that outlast the drain make the change fail with IN_USE, and continue unharmed. */
+  readonly mustDrain?: boolean;
+}
+
+export interface VolumeModesOptions {
+  readonly directory: Pick<VolumeDirectory, 'settings'>;
+  readonly volumes: Pick<OpenVolumes, 'exclusively' | 'peek' | 'end' | 'reopen'>;
+  readonly random: Random;
+}
+
+/** Returns the mode of a volume that is open here. */
+export function modeOf(opened: Pick<OpenedVolume, 'mode'>): VolumeMode {
+  return opened.mode ?? DEFAULT_MODE;
+}
+
+export class VolumeModes {
+  readonly #options: VolumeModesOptions;
+
+  constructor(options: VolumeModesOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Drains the volume, commits the mode and takes the volume over again. Waiting batches are retried in the
+   * new mode. Resolves with the reopened volume. Rejects with DEPOSED if `opened` or its mode is outdated.
+   */
+  change(
+    opened: OpenedVolume,
+    next: NextMode,
+    { mustDrain = false }: ModeChangeOptions = {},
+  ): Promise<OpenedVolume> {
+    const { volumes, directory } = this.#options;
+    const { name, engine } = opened;
+    directory.settings.requireModes();
+    return this.#ifCurrent(opened, async () => {
+      if (!mustDrain) await engine.drain(DRAIN_MS);
+      else if (!(await engine.tryDrain(DRAIN_MS))) {
+        throw new TidemarkError(
+          'IN_USE',
+          `a transaction or statement on volume '${name}' did not end within ${DRAIN_MS} ms`,
+          { nextStep: 'Nothing was changed. Retry when it has ended; `tidemark top` lists what is running.' },
+        );
+      }
+      await this.#commit(opened, next);
+      return volumes.reopen(opened, modeChanged(name));
+    });
+  }
+
+  /** Commits new fields without a takeover. The kind stays, and clients notice nothing. Rejects as `change`. */
+  update(opened: OpenedVolume, next: Partial<Omit<NextMode, 'kind'>>): Promise<void> {
+    this.#options.directory.settings.requireModes();
+    return this.#ifCurrent(opened, async () => {
+      opened.mode = await this.#commit(opened, { ...modeOf(opened), ...next });
+    });
+  }
+
+  /** The caller computed its change from the mode at the time of the call, so that mode must still hold. */
+  #ifCurrent<T>(opened: OpenedVolume, work: () => Promise<T>): Promise<T> {
+    const { volumes } = this.#options;
+    const expected = modeOf(opened);
+    return volumes.exclusively(opened.name, async () => {
+      const current = await volumes.peek(opened.name)?.catch(() => null);
+      if (current !== opened || modeOf(opened) !== expected) throw modeChanged(opened.name);
+      return work();
+    });
+  }
+
+  async #commit(opened: OpenedVolume, next: NextMode): Promise<VolumeMode> {
+    const { directory, volumes, random } = this.#options;
+    const mode = { ...next, id: random.id(MODE_ID_CHARS) };
+    try {
+      if (await directory.settings.swapMode(opened.log.volume, modeOf(opened), mode)) return mode;
+      throw modeChanged(opened.name);
+    } catch (error) {
+      await volumes.end(opened.name, modeChanged(opened.name));
+      throw error;
+    }
+  }
+}
+
+/** DEPOSED makes connections retry their batch, by the volume's name. */
+export function modeChanged(name: string): TidemarkError {
+  return new TidemarkError('DEPOSED', `volume '${name}' was reopened, because its mode changed`, {
+    nextStep: 'Retry the request. If a transaction was open, retry it from the start.',
+  });
+}

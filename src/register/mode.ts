@@ -1,0 +1,46 @@
+/**
+ * A volume's mode says who may write to it. It is a field of the volume's settings, and a primary reads it
+ * after each takeover (compute-node/volumes/modes.ts).
+ */
+import { TidemarkError } from '../base/errors.ts';
+
+/**
+ * - writable: clients write.
+ * - secondary: a copy in another region, to which only replication writes.
+ * - following: one side of a deployment, to which only the applier writes.
+ * - frozen: nothing is written, and strong reads wait, because a successor may already be writing.
+ */
+export const MODE_KINDS = ['writable', 'secondary', 'following', 'frozen'] as const;
+export type ModeKind = (typeof MODE_KINDS)[number];
+
+export interface VolumeMode {
+  /** Every change generates a new id, which the next change compares. */
+  readonly id: string;
+  readonly kind: ModeKind;
+  /** The feature that manages the volume, or null. A managed volume cannot be dropped, even if writable. */
+  readonly manager: ModeManager | null;
+  /** Each feature's own state, as JSON, under the feature's name. */
+  readonly features: Readonly<Record<string, unknown>>;
+}
+
+/** The text of refusals. */
+export interface ModeManager {
+  /** Completes "the volume …", as in "follows 'main' in a deployment". */
+  readonly role: string;
+  readonly nextStep: string;
+}
+
+/** The mode of a volume whose mode was never changed. */
+export const DEFAULT_MODE: VolumeMode = { id: '', kind: 'writable', manager: null, features: {} };
+
+/** Returns the error for an operation that the mode forbids. `what` completes "volume 'x' cannot …". */
+export function modeRefusal(name: string, { kind, manager }: VolumeMode, what: string): TidemarkError {
+  const role = manager?.role ?? `is ${kind}`;
+  return new TidemarkError('WRONG_MODE', `volume '${name}' cannot ${what}, because it ${role}`, {
+    nextStep: manager?.nextStep ?? 'Retry once the volume is writable.',
+  });
+}
+
+export function requireWritable(name: string, mode: VolumeMode, what: string): void {
+  if (mode.kind !== 'writable') throw modeRefusal(name, mode, what);
+}
