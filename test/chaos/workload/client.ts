@@ -142,6 +142,7 @@ abstract class WorkloadClient {
   ): Promise<Outcome> {
     let isCommitSent = false;
     let transaction: Transaction | null = null;
+    let lsnOfReads: number | null = null;
     try {
       transaction = await connection.within(
         connection.db.transaction(mode === 'concurrent' ? 'deferred' : mode),
@@ -154,6 +155,7 @@ abstract class WorkloadClient {
         for (const statement of statementsOf(planned))
           result = await connection.within(transaction.execute(statement));
         if (planned.kind === 'read') noted.did(answered(planned.wanted, result as ResultSet));
+        lsnOfReads = connection.lsn;
         if (this.options.random.chance(0.1)) await sleep(this.options.random.below(30));
       }
       if (!isTaken) {
@@ -164,6 +166,8 @@ abstract class WorkloadClient {
       await connection.within(transaction.commit());
       return 'ok';
     } catch (error) {
+      // A conflict carries the LSN of the newer state that caused it, which the earlier reads did not see.
+      if (codeOf(error).startsWith('SQLITE_BUSY')) connection.lsn = lsnOfReads;
       if (!isCommitSent) throw new NotCommitted(codeOf(error), error);
       throw error;
     } finally {
