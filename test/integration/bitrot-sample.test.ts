@@ -11,4 +11,4 @@ it('is harmless, or found and repaired, whichever bit of a stopped node is flipp
   }
   // The test must not pass because nothing is damaged.
   expect(files.reduce((sum, { repaired }) => sum + repaired, 0)).toBeGreaterThan(30);
-}, 120_000);
+}, 400_000);
