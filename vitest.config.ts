@@ -1,5 +1,6 @@
 /** The test tiers, as Vitest projects. docs/internals/testing.md says which command runs which. */
 import { readdirSync, readFileSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 
@@ -7,7 +8,11 @@ const testsIn = (...folders: string[]): string[] => folders.map((folder) => `tes
 
 const QUICK = testsIn('unit', 'golden', 'interaction', 'contract', 'smoke', 'sim/mutants');
 const E2E = testsIn('e2e', 'console');
-const FAULTS = [...testsIn('fuzz'), 'test/integration/{chaos,bitrot}-*.test.ts'];
+const FAULTS = [
+  ...testsIn('fuzz'),
+  'test/integration/{chaos,bitrot}-*.test.ts',
+  'test/sim/mutant-sample.test.ts',
+];
 const SIMULATOR = ['test/sim/sim.test.ts'];
 /** `npm test` runs a tenth of these files' random cases, and the deep tier runs all of them. */
 const PROPERTIES = ['test/unit', 'test/contract']
@@ -36,6 +41,8 @@ export default defineConfig({
     maxWorkers: '100%',
     // Node.js loads the built package itself, as it does for users. Transforming it takes many seconds.
     server: { deps: { external: [/\/dist\//] } },
+    // The tests start thousands of processes, and this saves a third of each start.
+    env: { NODE_COMPILE_CACHE: join(import.meta.dirname, 'build/compile-cache') },
     setupFiles: ['test/support/property-seed.ts'],
     projects: [
       tier('quick', {
@@ -51,9 +58,11 @@ export default defineConfig({
       tier('integration', {
         include: ['test/**/*.test.ts'],
         exclude: [...QUICK, ...E2E, ...FAULTS, ...SIMULATOR, '**/node_modules/**'],
+        // These tests often wait for a lease or a timeout, which would leave a core idle.
+        maxWorkers: availableParallelism() + 1,
       }),
       tier('e2e', { include: E2E }),
-      tier('properties', { include: PROPERTIES }),
+      tier('properties', { include: PROPERTIES, isolate: false }),
       // Each of the remaining files keeps every core busy, so they run one at a time.
       tier('faults', { include: FAULTS, maxWorkers: 1 }),
       tier('simulator', { include: SIMULATOR }),
