@@ -72,7 +72,11 @@ it.each([
   ['a register of another time', 'registers: invented', 'UPDATE register SET value = 1000000'],
   ['money that vanished', 'bank: total', 'UPDATE account SET balance = balance - 1 WHERE id = 1'],
   ['money that moved by itself', 'bank: balance', 'UPDATE account SET balance = balance + id * 4 - 22'],
-  ['a body of other bytes', '1 rows have a body that differs', "UPDATE entry SET body = x'fcfdfe' WHERE rowid = 3"],
+  [
+    'a body of other bytes',
+    '1 rows have a body that differs',
+    "UPDATE entry SET body = x'fcfdfe' WHERE rowid = 3",
+  ],
 ])('finds %s', async (_, rule, tamper) => {
   const { violations } = await judged(tamper);
   expect(violations.join('\n')).toContain(rule);
