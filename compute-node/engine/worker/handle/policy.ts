@@ -114,7 +114,7 @@ export function roleFailure(needed: Role, role: SqlRole): SqlFailure {
 }
 
 /** Returns true if `authorize` has a rule for the action. The arguments of other actions are not decoded. */
-export function isJudged(action: number, role: SqlRole): boolean {
+export function needsAuthorization(action: number, role: SqlRole): boolean {
   return (
     action === ACTION.pragma ||
     action === ACTION.attach ||

@@ -1,0 +1,67 @@
+/**
+ * SQLite's authorizer callback for one handle. It enforces the policy for the handle's role (policy.ts), and
+ * records what the client's statements use, because that decides where they may run and when their results
+ * may be sent.
+ */
+import type { SqlRole } from '../../api.ts';
+import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
+import type { FailureReasons } from './failure-reasons.ts';
+import { authorize, needsAuthorization, PRAGMA, READ, STATEMENTS_TABLE } from './policy.ts';
+
+export class Authorizer {
+  readonly #lib: SqliteLibrary;
+  readonly #role: SqlRole;
+  readonly #reasons: FailureReasons;
+  /** True while the engine runs its own SQL, as it does to set up the connection. */
+  isBypassed = true;
+  isVacuuming = false;
+  /** True if the client has left state in the connection, such as a temporary table. */
+  leavesTrace = false;
+  /** True if the client's current statement uses a PRAGMA. */
+  queriesPragma = false;
+  /** True if the statement being prepared or run reads `STATEMENTS_TABLE`. */
+  showsStatements = false;
+
+  constructor(lib: SqliteLibrary, role: SqlRole, reasons: FailureReasons) {
+    this.#lib = lib;
+    this.#role = role;
+    this.#reasons = reasons;
+  }
+
+  /** Checks one action of the statement that SQLite is preparing. A non-zero result makes the prepare fail. */
+  check(action: number, first: Pointer, second: Pointer, isStepping: boolean): number {
+    if (action === READ) return this.#checkRead(first, isStepping);
+    if (this.isBypassed || !needsAuthorization(action, this.#role)) return 0;
+    this.queriesPragma ||= action === PRAGMA;
+    const verdict = authorize(action, this.#lib.string(first), this.#lib.string(second), {
+      isVacuuming: this.isVacuuming,
+      role: this.#role,
+    });
+    if (verdict.kind === 'leaves-trace') this.leavesTrace = true;
+    if (verdict.kind !== 'denied') return 0;
+    this.#reasons.denial = verdict;
+    return 1;
+  }
+
+  /** Runs the engine's own SQL without authorization. */
+  bypass(work: () => void): void {
+    const wasBypassed = this.isBypassed;
+    this.isBypassed = true;
+    try {
+      work();
+    } finally {
+      this.isBypassed = wasBypassed;
+    }
+  }
+
+  #checkRead(table: Pointer, isStepping: boolean): number {
+    if (!this.#lib.isText(table, STATEMENTS_TABLE)) return 0;
+    this.showsStatements = true;
+    if (!isStepping) return 0;
+    // SQLite is re-preparing the statement during a step, too late to evict other clients' statements.
+    this.#reasons.denial = {
+      reason: `the schema has changed, and the statement now reads ${STATEMENTS_TABLE}: retry the statement`,
+    };
+    return 1;
+  }
+}

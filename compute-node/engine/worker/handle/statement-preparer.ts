@@ -1,0 +1,348 @@
+/**
+ * Turns a handle's SQL text into prepared statements, against the schema at the statement's read point. It
+ * also covers what SQLite cannot prepare or run as written: BEGIN CONCURRENT, ALTER COLUMN, vector indexes, a
+ * dump's entries for virtual tables, and the PRAGMAs that the engine emulates.
+ */
+import { assert } from '../../../../src/base/assert.ts';
+import type { Lsn } from '../../../../src/log/lsn.ts';
+import type { SqlFailure, SqlRole, SqlValue } from '../../api.ts';
+import { kindOf, type StatementKind } from '../../sql/text.ts';
+import { isBlank } from '../../sql/words.ts';
+import {
+  evaluatePragma,
+  type PragmaResult,
+  type PragmaSettings,
+  resultSql,
+  UNKNOWN_PRAGMA,
+} from '../sqlite/pragmas.ts';
+import { failure, noMemory } from '../sqlite/sql-errors.ts';
+import type { Pointer } from '../sqlite/sqlite-library.ts';
+import { PreparedStatement } from '../sqlite/statement.ts';
+import { mayCreateVectorIndex } from '../vectors/index-definition.ts';
+import { completeVectorIndex } from '../vectors/index-schema.ts';
+import { LOCK, type VolumeFile } from '../vfs/volume-file.ts';
+import { alterColumn, type SchemaEditor } from './alter-column.ts';
+import type { Authorizer } from './authorizer.ts';
+import { replaceConcurrentKeyword } from './begin-concurrent.ts';
+import type { ChangeCounts } from './change-counts.ts';
+import { type ColumnChange, parseColumnChange } from './column-change.ts';
+import { DumpedTables } from './dumped-tables.ts';
+import { type FailureReasons, tooBig } from './failure-reasons.ts';
+import type { ForeignKeys } from './foreign-keys.ts';
+import type { ConnectionFrame } from './open-connection.ts';
+import { roleFailure } from './policy.ts';
+import type { PreparedStatements } from './prepared-statements.ts';
+import type { CachedSchema } from './schema-versions.ts';
+
+const PREPARE_PERSISTENT = 1;
+const CODE_TOO_BIG = 18;
+/** A statement counts as a script's last if at most this many bytes of blanks and comments follow it. */
+const MAX_TRAILING_BYTES = 1_024;
+const DATA_VERSION = /^[\s;]*PRAGMA\s+(?:\w+\s*\.\s*)?data_version[\s;]*$/i;
+
+/** Runs one statement of a script. `offset` is the statement's position in the script, in bytes. */
+export type ScriptStep<Wait, Wake> = (
+  statement: PreparedStatement,
+  isLast: () => boolean,
+  offset: number,
+) => Generator<Wait, void, Wake>;
+
+interface PreparerEnvironment extends ConnectionFrame {
+  readonly changeCounts: ChangeCounts;
+}
+
+/** The part of the handle (sql-handle.ts) that the preparer uses. */
+interface OwningHandle extends SchemaEditor {
+  readonly role: SqlRole;
+  readonly file: VolumeFile;
+  readonly settings: PragmaSettings;
+  readonly seenLsn: Lsn;
+  nextReadPoint(): Lsn;
+  dataVersion(): number;
+  queryNumber(sql: string, args?: readonly SqlValue[]): number;
+  lastError(): SqlFailure;
+}
+
+/** The state that the preparer shares with its handle. */
+interface SharedParts {
+  readonly authorizer: Authorizer;
+  readonly reasons: FailureReasons;
+  readonly schema: CachedSchema;
+  readonly statements: PreparedStatements;
+  readonly foreignKeys: ForeignKeys;
+}
+
+/**
+ * Returns true if statements of this kind are worth caching. PRAGMAs take effect and produce their result at
+ * prepare time, and schema changes are rarely run twice.
+ */
+function isWorthCaching(kind: StatementKind): boolean {
+  return kind !== 'pragma' && kind !== 'schema';
+}
+
+export class StatementPreparer {
+  readonly #env: PreparerEnvironment;
+  readonly #handle: OwningHandle;
+  readonly #authorizer: Authorizer;
+  readonly #reasons: FailureReasons;
+  readonly #schema: CachedSchema;
+  readonly #statements: PreparedStatements;
+  readonly #foreignKeys: ForeignKeys;
+  readonly #dumpedTables: DumpedTables;
+  /** The current statement, if it writes a dump's entry for a virtual table. */
+  #dumpedEntry: PreparedStatement | null = null;
+  /** Maps each placeholder statement to its ALTER COLUMN, which SQLite cannot parse. */
+  readonly #columnChanges = new WeakMap<PreparedStatement, ColumnChange>();
+  /** The text of each statement that may create a vector index. */
+  readonly #vectorIndexes = new WeakMap<PreparedStatement, string>();
+  /** The engine's result for the PRAGMA that was prepared most recently. */
+  #pragmaResult: PragmaResult | null = null;
+  #isForeignKeysSet = false;
+  #hasExtension = false;
+
+  constructor(env: PreparerEnvironment, handle: OwningHandle, parts: SharedParts) {
+    this.#env = env;
+    this.#handle = handle;
+    this.#authorizer = parts.authorizer;
+    this.#reasons = parts.reasons;
+    this.#schema = parts.schema;
+    this.#statements = parts.statements;
+    this.#foreignKeys = parts.foreignKeys;
+    this.#dumpedTables = new DumpedTables(env.lib, handle);
+  }
+
+  /** Prepares the single statement in `sql`, or takes it from the cache. Release it with `finish`. */
+  prepare(sql: string): PreparedStatement {
+    this.#followSchema();
+    const kept = this.#statements.take(sql);
+    if (kept !== null) return kept;
+    const statement = this.prepareAgain(sql);
+    if (isWorthCaching(statement.kind) && statement !== this.#dumpedEntry && !this.#authorizer.showsStatements)
+      this.#statements.keep(sql, statement);
+    return statement;
+  }
+
+  /** Prepares without the cache, because a cached statement may still report outdated columns. */
+  prepareAgain(sql: string): PreparedStatement {
+    this.#followSchema();
+    const { lib } = this.#env;
+    const { statement, restBytes } = lib.withString(sql, (at, length) => {
+      const prepared = this.#prepareAt(at, length, sql);
+      const end = at + length;
+      return {
+        statement: prepared.statement,
+        restBytes: prepared.tail < end ? lib.text(prepared.tail, end - prepared.tail) : '',
+      };
+    });
+    if (statement === null) throw failure('SQL_NO_STATEMENT', 'the SQL text contains no statement');
+    if (restBytes !== '' && !isBlank(restBytes)) {
+      statement.finalize();
+      throw failure('SQL_MANY_STATEMENTS', 'the SQL text contains more than one statement');
+    }
+    const replacement = statement.kind === 'pragma' ? this.#prepareResult(sql) : null;
+    if (replacement !== null) statement.finalize();
+    this.#statements.use(replacement ?? statement);
+    return replacement ?? statement;
+  }
+
+  finish(statement: PreparedStatement): void {
+    this.#statements.finish(statement);
+    if (this.#authorizer.queriesPragma) this.#handle.file.noteVersion(this.#handle.seenLsn);
+    this.#authorizer.queriesPragma = false;
+    this.#authorizer.showsStatements = false;
+    if (statement !== this.#dumpedEntry) return;
+    this.#dumpedEntry = null;
+    this.#dumpedTables.endEntry();
+  }
+
+  /**
+   * Runs `each` on the statements of a script, in order, without caching them. The text stays in SQLite's
+   * memory throughout. This is a generator because `each` may have to wait.
+   */
+  *script<Wait, Wake>(
+    sql: string,
+    each: ScriptStep<Wait, Wake>,
+  ): Generator<Wait, void, Wake> {
+    const { lib } = this.#env;
+    const start = lib.ownedString(sql);
+    const end = start + Buffer.byteLength(sql);
+    try {
+      let at = start;
+      while (at < end) {
+        this.#followSchema();
+        const { statement, tail } = this.#prepareAt(at, end - at, null);
+        const offset = at - start;
+        at = tail;
+        if (statement === null) continue;
+        this.#statements.use(statement);
+        try {
+          yield* each(
+            statement,
+            () => end - tail <= MAX_TRAILING_BYTES && isBlank(lib.text(tail, end - tail)),
+            offset,
+          );
+        } finally {
+          this.finish(statement);
+        }
+      }
+    } finally {
+      lib.c.sqlite3_free(start);
+    }
+  }
+
+  /** Runs a schema change that SQLite cannot run as written. Returns false for any other statement. */
+  runEmulated(statement: PreparedStatement): boolean {
+    const columnChange = this.#columnChanges.get(statement);
+    if (columnChange === undefined) return this.#createVectorIndex(statement);
+    this.#alterColumn(columnChange);
+    return true;
+  }
+
+  /** Records that the statement has run to its end. */
+  noteDone(statement: PreparedStatement): void {
+    if (statement === this.#dumpedEntry) this.#dumpedTables.entryIsWritten();
+  }
+
+  /** Returns the engine's result for the PRAGMA that SQLite is preparing, or null to leave it to SQLite. */
+  pragma(name: string, argument: string | null): PragmaResult | null {
+    if (this.#authorizer.isBypassed) return null;
+    // Applications send this on close. It may run ANALYZE, which requires the schema role.
+    if (name === 'optimize' && this.#handle.role !== 'schema') return { kind: 'value', column: '', value: null };
+    this.#isForeignKeysSet ||= name === 'foreign_keys' && argument !== null;
+    this.#pragmaResult =
+      name === 'writable_schema'
+        ? this.#dumpedTables.pragma(argument)
+        : evaluatePragma(name, argument, this.#handle.settings);
+    return this.#pragmaResult;
+  }
+
+  #alterColumn(change: ColumnChange): void {
+    const { lib, changeCounts } = this.#env;
+    const changes = changeCounts.get(this.#handle.database);
+    try {
+      this.#authorizer.bypass(() => alterColumn(lib, this.#handle, change));
+    } finally {
+      // In SQLite, a schema change does not affect the change counts.
+      changeCounts.set(this.#handle.database, changes);
+    }
+  }
+
+  /**
+   * Runs a CREATE INDEX with the options that a vector index needs, or returns false if it needs none. The
+   * column is inspected only now, when no other writer can change it any more.
+   */
+  #createVectorIndex(statement: PreparedStatement): boolean {
+    const sql = this.#vectorIndexes.get(statement);
+    if (sql === undefined) return false;
+    const complete = completeVectorIndex(sql, (query, args) => this.#handle.queryRows(query, args));
+    if (complete !== null) this.#handle.queryRows(complete);
+    return complete !== null;
+  }
+
+  /** Prepares the first statement at `at`, a NUL-terminated string of `length` bytes. */
+  #prepareAt(
+    at: Pointer,
+    length: number,
+    sql: string | null,
+  ): { readonly statement: PreparedStatement | null; readonly tail: Pointer } {
+    this.#reasons.clear();
+    this.#pragmaResult = null;
+    this.#authorizer.showsStatements = false;
+    const { lib } = this.#env;
+    // Include the NUL. Otherwise SQLite copies the rest of a script for each statement, and applies its
+    // length limit to all of it.
+    const prepare = (): number =>
+      lib.c.sqlite3_prepare_v3(this.#handle.database, at, length + 1, PREPARE_PERSISTENT, lib.out, lib.out + 4);
+    let isEntry = false;
+    let code = prepare();
+    const isConcurrentBegin = code !== 0 && replaceConcurrentKeyword(lib, this.#handle.database, at);
+    if (isConcurrentBegin) code = prepare();
+    if (code !== 0) {
+      const refusal =
+        code === CODE_TOO_BIG
+          ? tooBig('the SQL text of a statement', this.#env.limits.maxSqlBytes)
+          : this.#handle.lastError();
+      const text = sql ?? lib.text(at, length);
+      const columnChange = parseColumnChange(text);
+      if (columnChange !== null) {
+        if (this.#handle.role !== 'schema') throw roleFailure('schema', this.#handle.role);
+        return this.#preparePlaceholder(columnChange, text, at, length);
+      }
+      isEntry = this.#dumpedTables.beginEntry(text);
+      if (!isEntry) throw refusal;
+      // The queries in `beginEntry` may have overwritten the scratch memory.
+      lib.heap.write(text, at, length, 'utf8');
+      lib.heap[at + length] = 0;
+      if (prepare() !== 0) {
+        this.#dumpedTables.endEntry();
+        throw this.#handle.lastError();
+      }
+    }
+    const pointer = lib.pointer(lib.out);
+    const tail = lib.pointer(lib.out + 4);
+    if (pointer === 0) return { statement: null, tail: Math.max(tail, at + 1) };
+    const text = sql ?? lib.text(at, tail - at);
+    const statement = new PreparedStatement(lib, pointer, kindOf(text));
+    statement.isConcurrentBegin = isConcurrentBegin;
+    if (isEntry) this.#dumpedEntry = statement;
+    if (statement.kind === 'schema' && mayCreateVectorIndex(text)) this.#vectorIndexes.set(statement, text);
+    if (this.#authorizer.showsStatements) this.#statements.forgetOthers();
+    if (this.#isForeignKeysSet) {
+      this.#isForeignKeysSet = false;
+      if (this.#handle.isAutocommit) this.#foreignKeys.noteSet(this.#handle.database);
+    }
+    return { statement, tail };
+  }
+
+  /** Prepares a placeholder for an ALTER COLUMN. `text` is stored at `at` and may hold more statements. */
+  #preparePlaceholder(
+    change: ColumnChange,
+    text: string,
+    at: Pointer,
+    length: number,
+  ): { readonly statement: PreparedStatement; readonly tail: Pointer } {
+    const { lib } = this.#env;
+    const { statement } = lib.withString(UNKNOWN_PRAGMA, (pragma, bytes) =>
+      this.#prepareAt(pragma, bytes, 'ALTER'),
+    );
+    assert(statement !== null, 'could not prepare a placeholder statement');
+    this.#columnChanges.set(statement, change);
+    // Preparing the placeholder may have overwritten the scratch memory.
+    lib.heap.write(text, at, length, 'utf8');
+    lib.heap[at + length] = 0;
+    return { statement, tail: at + Buffer.byteLength(text.slice(0, change.end)) };
+  }
+
+  /** Prepares the engine's answer to the PRAGMA just prepared, or returns null if SQLite handles it. */
+  #prepareResult(sql: string): PreparedStatement | null {
+    const response: PragmaResult | null = DATA_VERSION.test(sql)
+      ? { kind: 'value', column: 'data_version', value: this.#handle.dataVersion() }
+      : this.#pragmaResult;
+    if (response?.kind !== 'value') return null;
+    return this.#env.lib.withString(resultSql(response), (at, length) => this.#prepareAt(at, length, sql))
+      .statement;
+  }
+
+  /**
+   * Makes SQLite drop its cached schema if that is incomplete or differs from the schema at the next
+   * statement's read point (schema-versions.ts).
+   */
+  #followSchema(): void {
+    if (!this.#hasExtension) this.#addExtension();
+    const isReading = this.#handle.file.lock !== LOCK.none;
+    const isStale = this.#schema.isStale(isReading, () => this.#handle.nextReadPoint());
+    if (!this.#dumpedTables.takeUpdates() && !isStale) return;
+    this.#statements.forgetAll();
+    // This takes no lock, even in a transaction, so it does not fix the transaction's read point.
+    this.#authorizer.bypass(() => this.#handle.execute('PRAGMA writable_schema=RESET'));
+    this.#schema.forgotten(isReading);
+  }
+
+  /** The extension can appear while the handle is open, when the cluster's level rises. */
+  #addExtension(): void {
+    const { lib } = this.#env;
+    if (lib.extension === null) return;
+    if (!lib.extension.addTo(this.#handle.database)) throw noMemory(lib);
+    this.#hasExtension = true;
+  }
+}
