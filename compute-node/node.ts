@@ -57,7 +57,7 @@ import { OpenVolumes } from './volumes/open.ts';
 import { VolumeLocator } from './volumes/routing/locator.ts';
 import { type MovedVolume, PlannedFailovers } from './volumes/routing/planned-failovers.ts';
 import type { OpenedVolume } from './volumes/registry.ts';
-import { type HowRouted, onlyHere, RoutedConnection } from './volumes/routing/routed-connection.ts';
+import { type RoutingOptions, onlyHere, RoutedConnection } from './volumes/routing/routed-connection.ts';
 import type { TimelineContext } from './volumes/timelines/context.ts';
 import { httpPrimaryAccess } from './volumes/timelines/primary-access.ts';
 import { PageEraser } from './volumes/timelines/page-eraser.ts';
@@ -335,8 +335,8 @@ export class ComputeNode {
    * Opens a connection that routes each batch to this node or to the volume's primary. Rejects with
    * VOLUME_NOT_FOUND or NO_QUORUM, among others.
    */
-  connect(name: string, how?: HowRouted): Promise<EngineConnection> {
-    return RoutedConnection.open(this.#locator, nodeClock, name, how);
+  connect(name: string, routing?: RoutingOptions): Promise<EngineConnection> {
+    return RoutedConnection.open(this.#locator, nodeClock, name, routing);
   }
 
   /** Opens a connection to a point in time. It calls `connect` again if that point in time is evicted. */

@@ -13,10 +13,10 @@ export interface NodeToHost {
   readonly nodeId: NodeId;
   /** Starts the node. `onFatal` is as in StorageNodeConfig. */
   readonly start: (onFatal: (error: Error) => void) => Promise<RunningStorageNode>;
-  readonly tell: (happening: NodeHappening) => void;
+  readonly onEvent: (event: HostedNodeEvent) => void;
 }
 
-export type NodeHappening =
+export type HostedNodeEvent =
   /** The node failed (`ended`) or could not be started (`not-started`). */
   | {
       readonly kind: 'ended' | 'not-started';
@@ -111,7 +111,7 @@ class HostedNode {
   async #startAgain(state: Extract<State, { isUp: false }>): Promise<State> {
     const { error, ranMs } = state;
     const restartInMs = this.#pauses.next(ranMs ?? 0);
-    this.#node.tell({ kind: ranMs === null ? 'not-started' : 'ended', error, restartInMs });
+    this.#node.onEvent({ kind: ranMs === null ? 'not-started' : 'ended', error, restartInMs });
     let timer: NodeJS.Timeout | undefined;
     const pause = new Promise((resolve) => {
       timer = setTimeout(resolve, restartInMs);
@@ -120,7 +120,7 @@ class HostedNode {
     clearTimeout(timer);
     if (this.#isToEnd) return state;
     const next = await this.#start((start) => start());
-    if (next.isUp) this.#node.tell({ kind: 'restarted' });
+    if (next.isUp) this.#node.onEvent({ kind: 'restarted' });
     return next;
   }
 

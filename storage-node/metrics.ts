@@ -105,8 +105,8 @@ function storageMetricsText(readings: readonly NodeReading[], tls: Tls | null = 
       const value = status === null ? null : pick(status);
       return value === null ? [] : [[{ node: nodeId, az }, value]];
     });
-  const countOf = (isMeant: (segment: SegmentStatus) => boolean) => (status: StatusReply) =>
-    status.segments.filter(isMeant).length;
+  const countOf = (matches: (segment: SegmentStatus) => boolean) => (status: StatusReply) =>
+    status.segments.filter(matches).length;
   const sumOf = (of: (segment: SegmentStatus) => number) => (status: StatusReply) =>
     status.segments.reduce((sum, segment) => sum + of(segment), 0);
   const { user, system } = process.cpuUsage();

@@ -92,7 +92,7 @@ export class StoreFiles {
   get faults(): StoreFaults {
     return {
       findings: this.#checked.flatMap(({ findings }) => findings),
-      doubts: this.#checked.flatMap(({ doubts }) => doubts),
+      suspectRanges: this.#checked.flatMap(({ suspectRanges }) => suspectRanges),
       settle: () => {
         for (const checked of this.#checked) checked.settle();
       },

@@ -24,7 +24,7 @@ interface Held {
 
 const held: Held[] = [];
 let next = 0;
-const pillow = new Int32Array(new SharedArrayBuffer(4));
+const sleepCell = new Int32Array(new SharedArrayBuffer(4));
 
 /** Queues a delivery. All have the same delay, so the queue is in order of due time. */
 function hold(deliver: () => void): void {
@@ -44,7 +44,7 @@ function look(): void {
     held.splice(0, next);
     next = 0;
   }
-  Atomics.wait(pillow, 0, 0, Math.min(NAP_MS, held[next]!.dueMs - nowMs));
+  Atomics.wait(sleepCell, 0, 0, Math.min(NAP_MS, held[next]!.dueMs - nowMs));
   setImmediate(look);
 }
 

@@ -1,11 +1,11 @@
 /** Builds the error for a failed connection to a compute node, with a next step that fits the cause. */
-import { isAnsweredInPlain } from '../../src/adapters/tls/connect.ts';
+import { isPlaintextResponse } from '../../src/adapters/tls/connect.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 
 export function unreachable(origin: string, why: string, cause?: unknown): TidemarkError {
   const error = (message: string, nextStep: string): TidemarkError =>
     new TidemarkError('UNAVAILABLE', message, { cause, nextStep });
-  if (cause instanceof Error && isAnsweredInPlain(cause)) {
+  if (cause instanceof Error && isPlaintextResponse(cause)) {
     return error(
       `${origin} does not use TLS`,
       'Connect with http://, or start the compute node with --tls-cert and --tls-key.',

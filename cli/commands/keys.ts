@@ -87,11 +87,11 @@ export function addKeysCommand(program: Command, context: CliContext): void {
 }
 
 function refuseUnlessAllRespond(nodes: readonly NodeReport[]): void {
-  const unheard = nodes.filter(({ status }) => status === null).map(({ nodeId }) => nodeId);
-  if (unheard.length > 0) {
+  const unreachable = nodes.filter(({ status }) => status === null).map(({ nodeId }) => nodeId);
+  if (unreachable.length > 0) {
     throw new TidemarkError(
       'UNAVAILABLE',
-      `cannot determine which master key is needed by ${unheard.join(', ')}`,
+      `cannot determine which master key is needed by ${unreachable.join(', ')}`,
       {
         nextStep: 'Start these storage nodes, or remove them from the cluster, and try again.',
       },

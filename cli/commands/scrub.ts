@@ -62,9 +62,9 @@ function progressText(nodes: readonly NodeScrub[]): string {
   const sum = (of: (scrub: NonNullable<NodeScrub['scrub']>) => number): number =>
     nodes.reduce((all, { scrub }) => all + (scrub === null ? 0 : of(scrub)), 0);
   const [checked, total] = [sum((scrub) => scrub.checkedPages), sum((scrub) => scrub.totalPages)];
-  const inDoubt = sum((scrub) => scrub.pagesInDoubt);
+  const suspect = sum((scrub) => scrub.pagesInDoubt);
   const share = total === 0 ? 100 : Math.floor((100 * checked) / total);
-  const repairing = inDoubt > 0 ? `, ${inDoubt} pages being repaired` : '';
+  const repairing = suspect > 0 ? `, ${suspect} pages being repaired` : '';
   const silent = nodes.filter(({ error }) => error !== null).map(({ nodeId }) => nodeId);
   const waiting = silent.length > 0 ? `, waiting for ${silent.join(', ')}` : '';
   return `${share} %  ${checked} of ${total} pages${repairing}${waiting}`;

@@ -5,7 +5,7 @@ import type { Logger } from '../../src/adapters/logger.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
-import type { NodeHappening } from '../../storage-node/host.ts';
+import type { HostedNodeEvent } from '../../storage-node/host.ts';
 import type { StorageNodeConfig } from '../../storage-node/config.ts';
 import { parseAz, parseHostPort, parseNodeId, parseNodeList } from '../../src/register/node-list.ts';
 import { notifyParent } from '../../client/local-cluster/notices.ts';
@@ -196,7 +196,7 @@ async function serveSeveral(
         return {
           nodeId,
           start: (onFatal) => startStorageNode({ ...config, onFatal }),
-          tell: (happening) => reportEvent(nodeId, happening, own),
+          onEvent: (event) => reportEvent(nodeId, event, own),
         };
       }),
     );
@@ -235,13 +235,13 @@ function configOf(
   };
 }
 
-function reportEvent(nodeId: NodeId, happening: NodeHappening, logger: Logger): void {
-  if (happening.kind === 'restarted') {
+function reportEvent(nodeId: NodeId, event: HostedNodeEvent, logger: Logger): void {
+  if (event.kind === 'restarted') {
     logger.log('info', 'the storage node restarted');
-    notifyParent({ nodeId, notice: happening });
+    notifyParent({ nodeId, notice: event });
     return;
   }
-  const { kind, error, restartInMs } = happening;
+  const { kind, error, restartInMs } = event;
   if (kind === 'not-started') logger.log('error', 'could not start', { error });
   notifyParent({ nodeId, notice: { kind, error: errorBody(error), restartInMs } });
 }

@@ -242,7 +242,7 @@ class Reporter {
   private directory = '';
   private nodeIds: readonly string[] = [];
   private readonly notices = new ClusterNotices();
-  private toldReadingMs = performance.now();
+  private progressShownAtMs = performance.now();
 
   constructor(output: CliContext['stdout'], context: CliContext) {
     this.output = output;
@@ -335,8 +335,8 @@ class Reporter {
     if (!this.isStarting) return;
     const text = `Storage nodes are reading their stores  ${this.notices.percentRead} %`;
     const nowMs = performance.now();
-    const isDue = nowMs - this.toldReadingMs >= READING_INTERVAL_MS;
-    if (isDue) this.toldReadingMs = nowMs;
+    const isDue = nowMs - this.progressShownAtMs >= READING_INTERVAL_MS;
+    if (isDue) this.progressShownAtMs = nowMs;
     this.progress(text, isDue);
   }
 

@@ -30,12 +30,12 @@ export async function nodesToJoin(cluster: Target, self: ClusterNode): Promise<r
   const nodes = [...known.filter((node) => node.bootstrap), ...known.filter((node) => !node.bootstrap)].map(
     ({ nodeId, az, address }): ClusterNode => ({ nodeId, az, address }),
   );
-  const namesake = nodes.find(({ nodeId }) => nodeId === self.nodeId);
-  if (namesake === undefined) return [...nodes, self];
-  if (namesake.az === self.az && namesake.address === self.address) return nodes;
+  const withSameId = nodes.find(({ nodeId }) => nodeId === self.nodeId);
+  if (withSameId === undefined) return [...nodes, self];
+  if (withSameId.az === self.az && withSameId.address === self.address) return nodes;
   throw new TidemarkError(
     'BAD_REQUEST',
-    `the cluster has ${self.nodeId} registered in ${namesake.az} at ${namesake.address}, not in ${self.az} at ${self.address}`,
+    `the cluster has ${self.nodeId} registered in ${withSameId.az} at ${withSameId.address}, not in ${self.az} at ${self.address}`,
     { nextStep: 'Give this node a different id, or start it with the registered zone and address.' },
   );
 }

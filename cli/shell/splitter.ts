@@ -31,7 +31,7 @@ const CLOSING: Readonly<Record<Exclude<Inside, 'code' | 'block-comment'>, string
  * Unicode spaces from web pages and word processors, and the byte-order marks of concatenated files. SQLite
  * would read them as part of a name, so the splitter replaces them with spaces.
  */
-const STRANGE_BLANKS = '\u00a0\u2007\u202f\u3000\ufeff';
+const UNICODE_SPACES = '\u00a0\u2007\u202f\u3000\ufeff';
 
 const WORD = /[\p{L}\p{N}_$]+/uy;
 
@@ -56,7 +56,7 @@ export class SqlSplitter {
         continue;
       }
       const char = text[at]!;
-      if (STRANGE_BLANKS.includes(char)) {
+      if (UNICODE_SPACES.includes(char)) {
         text = `${text.slice(0, at)} ${text.slice(at + 1)}`;
         at++;
         continue;

@@ -11,7 +11,7 @@ import { formatNodeList } from '../../src/register/node-list.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { type ChildSpec, errorOf } from './child.ts';
-import { knock, readEndpoint, sendGoodbye, UP } from './keeper-protocol.ts';
+import { connectToKeeper, readEndpoint, sendGoodbye, UP } from './keeper-protocol.ts';
 import { checkDirectory, type Layout, prepareLayout } from './layout.ts';
 import { type DirectoryLock, lockDirectory } from './lock.ts';
 import type { NodeNotice, Notice } from './notices.ts';
@@ -310,7 +310,7 @@ export class LocalCluster {
  */
 async function dismissKeeper(directory: string): Promise<void> {
   const endpoint = readEndpoint(directory);
-  const keeper = endpoint === null ? null : await knock(endpoint);
+  const keeper = endpoint === null ? null : await connectToKeeper(endpoint);
   if (keeper === null) return;
   keeper.write(UP);
   await sendGoodbye(keeper);

@@ -48,7 +48,7 @@ export function readEndpoint(directory: string): KeeperEndpoint | null {
 }
 
 /** Connects and authenticates to the keeper. Returns null if it is gone or rejects the connection. */
-export function knock({ port, token }: KeeperEndpoint): Promise<Socket | null> {
+export function connectToKeeper({ port, token }: KeeperEndpoint): Promise<Socket | null> {
   return new Promise((resolve) => {
     const socket = connect({ host: '127.0.0.1', port });
     socket.setEncoding('utf8');

@@ -11,7 +11,7 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { errorOf } from './child.ts';
-import { knock, readEndpoint, sendGoodbye, YIELDS } from './keeper-protocol.ts';
+import { connectToKeeper, readEndpoint, sendGoodbye, YIELDS } from './keeper-protocol.ts';
 import { readNodes } from './layout.ts';
 import { ownerOf } from './lock.ts';
 import { parseReadyLine } from './ready-line.ts';
@@ -103,7 +103,7 @@ async function join(options: SharedDirectoryOptions): Promise<Joined> {
   const untilMs = performance.now() + OTHERS_TIMEOUT_MS;
   for (;;) {
     const endpoint = readEndpoint(directory);
-    const keeper = endpoint === null ? null : await knock(endpoint);
+    const keeper = endpoint === null ? null : await connectToKeeper(endpoint);
     if (endpoint !== null && keeper !== null) return { nodes: endpoint.nodes, keeper };
     const primary = ownerOf(directory);
     if (primary === null) {

@@ -151,7 +151,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
     const { primaries, limits } = this.#options;
     const work = this.catchUp(name)
       .catch((error: unknown) => {
-        if (error instanceof VolumeHeld) return primaries.flushBackup(error.holder, name);
+        if (error instanceof VolumeHeld) return primaries.flushBackup(error.primary, name);
         throw error;
       })
       .catch((error: unknown) => {

@@ -14,7 +14,7 @@
  */
 import type { VolumeId } from '../../src/log/lsn.ts';
 
-export interface HowToFill {
+export interface BulkLoadSettings {
   /**
    * The commit time of the loaded state, in microseconds since 1970. Points in time of the new volume,
    * including its first, are resolved against it. The default is now.
@@ -36,7 +36,7 @@ export interface BulkLoader {
    * Starts a bulk load under a name that must not exist. Until `finish`, the volume is invisible and the name
    * is not reserved. Rejects with BAD_NAME, VOLUME_EXISTS, NOT_UPGRADED or NO_QUORUM.
    */
-  open(name: string, how?: HowToFill): Promise<BulkLoad>;
+  open(name: string, settings?: BulkLoadSettings): Promise<BulkLoad>;
 }
 
 /** A bulk load in progress. Its methods must be called one at a time. */

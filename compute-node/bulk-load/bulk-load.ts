@@ -60,7 +60,7 @@ export class VolumeBulkLoad implements BulkLoad {
   #batchFirst = 1 as PageNumber;
   #batchPages = 0;
   #lastPage = 0;
-  #isGivenUp = false;
+  #isAbandoned = false;
   #finishing: Promise<BulkLoadedVolume> | null = null;
   #ending: Promise<void> | null = null;
 
@@ -110,7 +110,7 @@ export class VolumeBulkLoad implements BulkLoad {
   }
 
   async abort(): Promise<void> {
-    this.#isGivenUp = true;
+    this.#isAbandoned = true;
     // If `finish` is running it may be assigning the name, so its outcome decides whether to clean up.
     const finished = await this.#finishing?.catch(() => null);
     if (finished != null) return;
@@ -142,14 +142,14 @@ export class VolumeBulkLoad implements BulkLoad {
     const members = this.#groups.map((group) => group.members);
     const fields = { volume, epoch, pgPages, members, committedAtMicros, madeAtMicros };
     const manifest = encodeManifest(bulkLoadedManifest(fields));
-    this.#refuseIfGivenUp();
+    this.#refuseIfAbandoned();
     await Promise.all([
       registers.createVolume('manifest', volume, placeOf(named), manifest),
       settings.create(volume, { foreignKeys }),
     ]);
     const retention = await this.#retention();
     for (const group of this.#groups) await group.install({ manifest, retention });
-    this.#refuseIfGivenUp();
+    this.#refuseIfAbandoned();
     await directory.giveName(named);
     // Check again: a node that mistook the volume for an orphan may have been deleting it until now.
     await this.#retention();
@@ -176,7 +176,7 @@ export class VolumeBulkLoad implements BulkLoad {
   }
 
   async #send(): Promise<void> {
-    this.#refuseIfGivenUp();
+    this.#refuseIfAbandoned();
     if (this.#batchPages === 0) return;
     const group = await this.#groupOf(this.#batchFirst);
     const data = this.#batch.subarray(0, this.#batchPages * PAGE_SIZE_BYTES);
@@ -221,9 +221,9 @@ export class VolumeBulkLoad implements BulkLoad {
     return new GroupLoader(of, new Map(copies), crc32);
   }
 
-  #refuseIfGivenUp(): void {
-    if (this.#options.keepalive.isGivenUp) throw makingTooSlow(this.name);
-    if (!this.#isGivenUp) return;
+  #refuseIfAbandoned(): void {
+    if (this.#options.keepalive.isAbandoned) throw makingTooSlow(this.name);
+    if (!this.#isAbandoned) return;
     throw new TidemarkError('INTERRUPTED', `the bulk load of volume '${this.name}' was aborted`, {
       nextStep: 'Retry from the start; no partial data is left behind.',
     });

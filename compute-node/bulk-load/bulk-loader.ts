@@ -27,7 +27,7 @@ import {
 } from '../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
 import { placeSix } from '../cluster/placement.ts';
-import type { BulkLoad, HowToFill, BulkLoader } from './api.ts';
+import type { BulkLoad, BulkLoadSettings, BulkLoader } from './api.ts';
 import { VolumeBulkLoad } from './bulk-load.ts';
 import { bulkLoadedRetention } from './first-values.ts';
 import { Keepalive } from './keepalive.ts';
@@ -66,7 +66,7 @@ export class NodeBulkLoader implements BulkLoader {
     return this.#options.directory.level.inForce >= LEVELS.filling;
   }
 
-  async open(name: string, how: HowToFill = {}): Promise<BulkLoad> {
+  async open(name: string, settings: BulkLoadSettings = {}): Promise<BulkLoad> {
     const { directory, random, clock, timers, keepaliveMs = KEEPALIVE_MS } = this.#options;
     checkVolumeName(name);
     if (!this.isPossible) throw notUpgraded();
@@ -81,7 +81,7 @@ export class NodeBulkLoader implements BulkLoader {
     };
     const retention = bulkLoadedRetention(
       named.volume,
-      how.windowMs ?? this.#options.windowMs ?? DEFAULT_WINDOW_MS,
+      settings.windowMs ?? this.#options.windowMs ?? DEFAULT_WINDOW_MS,
     );
     const { registers } = directory;
     await directory.records.enter(named);
@@ -91,8 +91,8 @@ export class NodeBulkLoader implements BulkLoader {
       named,
       epoch: { number: 1, writerId: random.id(ID_CHARS) },
       pgPages: this.#options.pgPages ?? directory.cluster.constants.defaultPgPages,
-      committedAtMicros: how.committedAtMicros ?? clock.now().wallMicros,
-      foreignKeys: how.foreignKeys ?? true,
+      committedAtMicros: settings.committedAtMicros ?? clock.now().wallMicros,
+      foreignKeys: settings.foreignKeys ?? true,
       keepalive,
       onEnded: () => this.#open.delete(bulkLoad),
     });

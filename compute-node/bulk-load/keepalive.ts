@@ -14,7 +14,7 @@ export class Keepalive {
   readonly #named: NamedVolume;
   readonly #timer: Timer;
   #giving: Promise<void> | null = null;
-  #isGivenUp = false;
+  #isAbandoned = false;
 
   constructor(registers: Registers, timers: Timers, named: NamedVolume, intervalMs: number) {
     this.#registers = registers;
@@ -27,8 +27,8 @@ export class Keepalive {
   }
 
   /** True if the volume was deleted as an orphan despite the keepalive. It can then never get its name. */
-  get isGivenUp(): boolean {
-    return this.#isGivenUp;
+  get isAbandoned(): boolean {
+    return this.#isAbandoned;
   }
 
   /** Stops the keepalive. No write is in flight once this resolves. */
@@ -45,7 +45,7 @@ export class Keepalive {
         placeOf(this.#named),
         (current) => (current === null || decodeRetention(current).dropped ? null : current),
       );
-      this.#isGivenUp = content.value === null || decodeRetention(content.value).dropped;
+      this.#isAbandoned = content.value === null || decodeRetention(content.value).dropped;
     } catch (error) {
       // The next keepalive may succeed. If none does, the bulk load detects the deletion when it finishes.
       if (!isTidemarkError(error)) throw error;

@@ -228,7 +228,7 @@ class Search {
       side,
       batch.filter((page) => page <= size),
     );
-    const questions: { table: TableSearch; tree: Tree; page: number; key: TreeKey }[] = [];
+    const searches: { table: TableSearch; tree: Tree; page: number; key: TreeKey }[] = [];
     for (const [page, bytes] of data) {
       const kind = kindOfPage(page, bytes);
       if (page !== 1 && mayBeOverflow(bytes, kind, size)) this.#unexplained[side].add(page);
@@ -242,11 +242,11 @@ class Search {
         const known = tree.kind === 'rowid' ? rowid : undefined;
         const key = known === undefined ? await this.#readers[side].someKey(tree, page, bytes) : known;
         if (tree.kind === 'rowid') rowid = key;
-        if (key !== null) questions.push({ table, tree, page, key });
+        if (key !== null) searches.push({ table, tree, page, key });
       }
     }
-    const responses = await this.#readers[side].onTheWay(questions);
-    for (const [index, { table, tree, page }] of questions.entries()) {
+    const responses = await this.#readers[side].findOnPaths(searches);
+    for (const [index, { table, tree, page }] of searches.entries()) {
       const bytes = data.get(page);
       if (!responses.has(index) || bytes === undefined) continue;
       const node = await this.#readers[side].parse(tree, page, bytes);
@@ -386,19 +386,19 @@ class Search {
     const changed = [...this.#changedIndexPages[side]];
     for (let at = 0; at < changed.length; at += BATCH_PAGES) {
       const data = await this.#pages.read(side, changed.slice(at, at + BATCH_PAGES));
-      const questions: { tree: Tree; page: number; key: TreeKey }[] = [];
+      const searches: { tree: Tree; page: number; key: TreeKey }[] = [];
       for (const [page, bytes] of data) {
         for (const tree of trees) {
           const key = await reader.someKey(tree, page, bytes);
-          if (key !== null) questions.push({ tree, page, key });
+          if (key !== null) searches.push({ tree, page, key });
         }
       }
-      for (const index of await reader.onTheWay(questions)) {
-        const question = questions[index];
-        const bytes = question === undefined ? undefined : data.get(question.page);
-        if (question === undefined || bytes === undefined) continue;
-        this.#unexplained[side].delete(question.page);
-        const node = await reader.parse(question.tree, question.page, bytes);
+      for (const index of await reader.findOnPaths(searches)) {
+        const searched = searches[index];
+        const bytes = searched === undefined ? undefined : data.get(searched.page);
+        if (searched === undefined || bytes === undefined) continue;
+        this.#unexplained[side].delete(searched.page);
+        const node = await reader.parse(searched.tree, searched.page, bytes);
         await this.#explainBy(side, (node?.entries ?? []).map(chainOf));
       }
     }

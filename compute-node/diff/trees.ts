@@ -105,13 +105,13 @@ export class TreeReader {
    * Returns the indexes of the questions whose `page` is on the path from the root of `tree` to `key`. All
    * searches descend together, one level at a time.
    */
-  async onTheWay(
-    questions: readonly { readonly tree: Tree; readonly page: number; readonly key: TreeKey }[],
+  async findOnPaths(
+    searches: readonly { readonly tree: Tree; readonly page: number; readonly key: TreeKey }[],
   ): Promise<ReadonlySet<number>> {
     const found = new Set<number>();
-    let open = questions.map(({ tree }, index) => ({ index, at: tree.rootPage }));
+    let open = searches.map(({ tree }, index) => ({ index, at: tree.rootPage }));
     for (let depth = 0; open.length > 0 && depth < MAX_DEPTH; depth += 1) {
-      for (const { index, at } of open) if (at === questions[index]?.page) found.add(index);
+      for (const { index, at } of open) if (at === searches[index]?.page) found.add(index);
       open = open.filter(({ index }) => !found.has(index));
       const data = await this.#pages.read(
         this.#side,
@@ -120,16 +120,16 @@ export class TreeReader {
       const nodes = new Map<string, Node | null>();
       const next: typeof open = [];
       for (const { index, at } of open) {
-        const question = questions[index];
+        const search = searches[index];
         const bytes = data.get(at);
-        if (question === undefined || bytes === undefined) continue;
-        const name = `${question.tree.rootPage}/${at}`;
+        if (search === undefined || bytes === undefined) continue;
+        const name = `${search.tree.rootPage}/${at}`;
         let node = nodes.get(name);
         if (node === undefined) {
-          node = await this.parse(question.tree, at, bytes);
+          node = await this.parse(search.tree, at, bytes);
           nodes.set(name, node);
         }
-        const child = node?.childOf(question.key) ?? null;
+        const child = node?.childOf(search.key) ?? null;
         if (child !== null) next.push({ index, at: child });
       }
       open = next;
@@ -147,12 +147,12 @@ export class TreeReader {
       );
       if (open.length === 0) return found;
       for (const { index, at } of open) found[index]?.push(at);
-      const going = open.filter(({ index }) => (found[index]?.length ?? 0) < (chains[index]?.pages ?? 0));
+      const unfinished = open.filter(({ index }) => (found[index]?.length ?? 0) < (chains[index]?.pages ?? 0));
       const data = await this.#pages.read(
         this.#side,
-        going.map(({ at }) => at),
+        unfinished.map(({ at }) => at),
       );
-      open = going.map(({ index, at }) => ({ index, at: u32(data.get(at) ?? NO_PAGE, 0) }));
+      open = unfinished.map(({ index, at }) => ({ index, at: u32(data.get(at) ?? NO_PAGE, 0) }));
     }
   }
 

@@ -153,8 +153,8 @@ export class BatchRun {
     if (message.lsn > volume.vdl) {
       // Skip the group-commit delay if the client may hold the writer lock: it continues only after this
       // response, and so do the lock's waiters.
-      const isPatient = message.done?.holdsWriterLock === false;
-      await volume.whenDurable(message.lsn, isPatient);
+      const allowsDelay = message.done?.holdsWriterLock === false;
+      await volume.whenDurable(message.lsn, allowsDelay);
     }
     if (confirmation !== null) await confirmation;
     use?.awaitedQuorum(sinceMs);
@@ -164,11 +164,11 @@ export class BatchRun {
       use?.note(event);
       const taken = onEvent(event);
       if (taken === undefined) continue;
-      const givenMs = use?.nowMs() ?? 0;
+      const deliveredMs = use?.nowMs() ?? 0;
       this.#isBeingTaken = true;
       await taken;
       this.#isBeingTaken = false;
-      use?.awaitedClient(givenMs);
+      use?.awaitedClient(deliveredMs);
     }
   }
 

@@ -249,10 +249,10 @@ export class ClientConnection implements MergeConnection {
   /** Runs `wait` in call order, so that a batch that waits before it is sent also delays later batches. */
   async #inOrder(wait: () => Promise<void>): Promise<void> {
     this.#waits += 1;
-    const turn = this.#sending.then(wait);
-    this.#sending = turn.catch(() => {});
+    const waiting = this.#sending.then(wait);
+    this.#sending = waiting.catch(() => {});
     try {
-      await turn;
+      await waiting;
     } finally {
       this.#waits -= 1;
     }

@@ -154,7 +154,7 @@ export async function submitPages(
 
 async function submit(volume: VolumeLog, changes: readonly PageChange[]): Promise<Lsn> {
   for (;;) {
-    if (volume.obstacle?.isLasting) throw obstacleError(volume.obstacle);
+    if (volume.obstacle?.isPersistent) throw obstacleError(volume.obstacle);
     await volume.whenWritable(WRITABLE_TIMEOUT_MS);
     try {
       return volume.submit({ changes }).cpl;

@@ -32,7 +32,7 @@ export function postMessages<M extends Message>(
   port: { postMessage(value: Posted<M>, transfers?: readonly Transferable[]): void },
   messages: readonly M[],
 ): void {
-  if (!isNativeAccelerationEnabled || messages.some(goesAsItIs)) {
+  if (!isNativeAccelerationEnabled || messages.some(needsNoPacking)) {
     port.postMessage(
       messages,
       messages.flatMap((message) => (message.kind === 'mtr' ? [message.changes.buffer] : [])),
@@ -47,7 +47,7 @@ export function receivedMessages<M extends Message>(posted: Posted<M>): readonly
   return posted instanceof Uint8Array ? (packr.unpack(posted) as readonly M[]) : posted;
 }
 
-function goesAsItIs(message: Message): boolean {
+function needsNoPacking(message: Message): boolean {
   switch (message.kind) {
     case 'mtr':
       return message.changes.length > MAX_PACKED_BYTES;

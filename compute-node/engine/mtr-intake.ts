@@ -72,8 +72,8 @@ export class MtrIntake {
   }
 
   #reportObstacle(obstacle: WriteObstacle | null): void {
-    const { why, isLasting } = this.#reported ?? {};
-    if (obstacle?.why === why && obstacle?.isLasting === isLasting) return;
+    const { why, isPersistent } = this.#reported ?? {};
+    if (obstacle?.why === why && obstacle?.isPersistent === isPersistent) return;
     this.#reported = obstacle;
     this.#onObstacle(obstacle);
   }

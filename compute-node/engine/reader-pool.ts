@@ -12,7 +12,7 @@ import type { VolumeLog } from '../log/volume-log.ts';
 import type { SqlError } from './api.ts';
 import type { EngineThread } from './engine-thread.ts';
 import type { OutputMessage } from './batch-run.ts';
-import { type FromWorker, MAX_UNGIVEN_BYTES, type OffloadedRead, type ReadEnded } from './worker-messages.ts';
+import { type FromWorker, MAX_UNDELIVERED_BYTES, type OffloadedRead, type ReadEnded } from './worker-messages.ts';
 
 /** A thread costs some 40 MiB. */
 const USUAL_THREADS = Math.min(4, Math.max(2, availableParallelism()));
@@ -41,12 +41,12 @@ interface Job {
   readonly sinceMs: number;
   readonly onEnd: (ended: Ended) => void;
   /** The bytes of the read's output that the client has not consumed yet. */
-  ungivenBytes: number;
+  undeliveredBytes: number;
   timer: NodeJS.Timeout | null;
 }
 
 /** The output of a batch's reads that its client has not consumed yet. */
-interface Untaken {
+interface UnconsumedOutput {
   readonly connection: number;
   bytes: number;
   /** Resumes the batch. */
@@ -69,7 +69,7 @@ export class ReaderPool {
   /** Reads that wait for a thread. Those not known to be long go first; otherwise the order is FIFO. */
   readonly #waiting: Job[] = [];
   /** Unconsumed output by batch id. */
-  readonly #untaken = new Map<number, Untaken>();
+  readonly #unconsumed = new Map<number, UnconsumedOutput>();
 
   constructor(options: ReaderPoolOptions) {
     this.#options = options;
@@ -82,7 +82,7 @@ export class ReaderPool {
   /** Runs or queues a read, and calls `onEnd` after its last output. */
   async run(read: OffloadedRead, onEnd: (ended: Ended) => void): Promise<void> {
     const { volume } = this.#options;
-    const job: Job = { read, sinceMs: performance.now(), onEnd, ungivenBytes: 0, timer: null };
+    const job: Job = { read, sinceMs: performance.now(), onEnd, undeliveredBytes: 0, timer: null };
     if (this.#options.isInterrupted(read)) {
       this.#respond(job, INTERRUPTED);
       return;
@@ -109,16 +109,16 @@ export class ReaderPool {
 
   /** Cancels the read of batch `run`, or any read of the connection if `run` is null. */
   cancel(connection: number, run: number | null): void {
-    const isMeant = ({ read }: Job): boolean =>
+    const matches = ({ read }: Job): boolean =>
       read.connection === connection && (run === null || read.run === run);
-    const waiting = [...this.#early, ...this.#waiting].find(isMeant);
+    const waiting = [...this.#early, ...this.#waiting].find(matches);
     if (waiting !== undefined) this.#refuse(waiting, INTERRUPTED);
-    for (const [batch, untaken] of this.#untaken) {
-      if (untaken.connection === connection && (run === null || run === batch)) untaken.goOn?.();
+    for (const [batch, unconsumed] of this.#unconsumed) {
+      if (unconsumed.connection === connection && (run === null || run === batch)) unconsumed.goOn?.();
     }
     for (const { thread, jobs } of this.#readers) {
       const job = jobs.get(connection);
-      if (job !== undefined && isMeant(job)) thread.send({ kind: 'cancel', connection, run: job.read.run });
+      if (job !== undefined && matches(job)) thread.send({ kind: 'cancel', connection, run: job.read.run });
     }
   }
 
@@ -131,7 +131,7 @@ export class ReaderPool {
     for (const { timer } of this.#waiting) if (timer !== null) clearTimeout(timer);
     this.#waiting.length = 0;
     this.#early.clear();
-    this.#untaken.clear();
+    this.#unconsumed.clear();
     for (const { thread, idleTimer } of this.#readers) {
       if (idleTimer !== null) clearTimeout(idleTimer);
       thread.end(null);
@@ -155,7 +155,7 @@ export class ReaderPool {
   #restingReader(): Reader | null {
     for (const reader of this.#readers) {
       const jobs = [...reader.jobs.values()];
-      if (jobs.every(({ ungivenBytes }) => ungivenBytes > MAX_UNGIVEN_BYTES)) return reader;
+      if (jobs.every(({ undeliveredBytes }) => undeliveredBytes > MAX_UNDELIVERED_BYTES)) return reader;
     }
     return null;
   }
@@ -196,10 +196,10 @@ export class ReaderPool {
         const { connection, run } = message;
         const job = reader.jobs.get(connection);
         if (job === undefined) continue;
-        job.ungivenBytes += message.bytes;
+        job.undeliveredBytes += message.bytes;
         this.#given(connection, run, message.bytes);
         this.#options.onOutput(message, (bytes) => {
-          job.ungivenBytes -= bytes;
+          job.undeliveredBytes -= bytes;
           this.#taken(run, bytes);
           reader.thread.send({ kind: 'credit', connection, run, bytes });
         });
@@ -214,29 +214,29 @@ export class ReaderPool {
 
   /** Ends a read. A batch of many reads waits for its client between reads, as it would within one. */
   #end({ read, onEnd }: Job, ended: Ended): void {
-    const untaken = this.#untaken.get(read.run);
-    if (untaken === undefined || untaken.bytes <= MAX_UNGIVEN_BYTES || this.#options.isInterrupted(read)) {
+    const unconsumed = this.#unconsumed.get(read.run);
+    if (unconsumed === undefined || unconsumed.bytes <= MAX_UNDELIVERED_BYTES || this.#options.isInterrupted(read)) {
       onEnd(ended);
       return;
     }
-    untaken.goOn = () => {
-      untaken.goOn = null;
+    unconsumed.goOn = () => {
+      unconsumed.goOn = null;
       onEnd(ended);
     };
   }
 
   #given(connection: number, run: number, bytes: number): void {
-    const untaken = this.#untaken.get(run);
-    if (untaken === undefined) this.#untaken.set(run, { connection, bytes, goOn: null });
-    else untaken.bytes += bytes;
+    const unconsumed = this.#unconsumed.get(run);
+    if (unconsumed === undefined) this.#unconsumed.set(run, { connection, bytes, goOn: null });
+    else unconsumed.bytes += bytes;
   }
 
   #taken(run: number, bytes: number): void {
-    const untaken = this.#untaken.get(run);
-    if (untaken === undefined) return;
-    untaken.bytes -= bytes;
-    if (untaken.bytes <= MAX_UNGIVEN_BYTES) untaken.goOn?.();
-    if (untaken.bytes <= 0) this.#untaken.delete(run);
+    const unconsumed = this.#unconsumed.get(run);
+    if (unconsumed === undefined) return;
+    unconsumed.bytes -= bytes;
+    if (unconsumed.bytes <= MAX_UNDELIVERED_BYTES) unconsumed.goOn?.();
+    if (unconsumed.bytes <= 0) this.#unconsumed.delete(run);
   }
 
   #isFree(reader: Reader): void {

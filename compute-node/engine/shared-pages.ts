@@ -92,7 +92,7 @@ export class SharedPages {
   readonly #flags: Int32Array;
   readonly #frames: Uint8Array;
   /** The LSN of the version that `read` or `peek` last returned. */
-  givenLsn = 0;
+  returnedLsn = 0;
 
   constructor(buffers: SharedPagesBuffers) {
     this.buffers = buffers;
@@ -287,7 +287,7 @@ export class SharedPages {
   }
 
   #copyOut(slot: number, into: Uint8Array): Found {
-    this.givenLsn = this.#lsn[slot] as number;
+    this.returnedLsn = this.#lsn[slot] as number;
     if (((this.#flags[slot] as number) & EMPTY) !== 0) return 'zeros';
     const at = slot * PAGE_SIZE_BYTES;
     into.set(this.#frames.subarray(at, at + PAGE_SIZE_BYTES));

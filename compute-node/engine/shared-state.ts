@@ -32,7 +32,7 @@ const FLAG = {
   /** The main thread sets this to 1 while new write transactions may start. */
   writable: 0,
   /** The main thread counts its responses to page requests here. The worker sleeps on this cell. */
-  pageAnswers: 1,
+  pageResponses: 1,
   /** The worker sets this to 1 to request a message when VDL or mtrBytesTaken changes. */
   wantsNews: 2,
   /** The main thread sets this to 1 when the engine has ended, which ends page waits immediately. */
@@ -118,13 +118,13 @@ export class SharedState {
 
   /** Wakes the worker. The main thread calls this after it posts a response on the page port. */
   announcePageResponse(): void {
-    Atomics.add(this.#flags, FLAG.pageAnswers, 1);
-    Atomics.notify(this.#flags, FLAG.pageAnswers);
+    Atomics.add(this.#flags, FLAG.pageResponses, 1);
+    Atomics.notify(this.#flags, FLAG.pageResponses);
   }
 
-  /** Blocks the worker until pageAnswers differs from `seen` or the timeout expires. */
+  /** Blocks the worker until pageResponses differs from `seen` or the timeout expires. */
   waitForPageResponse(seen: number, timeoutMs: number): void {
-    Atomics.wait(this.#flags, FLAG.pageAnswers, seen, timeoutMs);
+    Atomics.wait(this.#flags, FLAG.pageResponses, seen, timeoutMs);
   }
 
   /**

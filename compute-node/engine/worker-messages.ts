@@ -156,7 +156,7 @@ export interface ReadEnded {
 }
 
 /** The limit on a batch's posted but undelivered output. Above it, the batch waits for its client. */
-export const MAX_UNGIVEN_BYTES = 512 * KIB;
+export const MAX_UNDELIVERED_BYTES = 512 * KIB;
 
 export type ToWorker =
   /** Creates a connection. Its SQLite handle is opened for its first batch. */

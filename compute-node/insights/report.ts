@@ -59,9 +59,9 @@ export function insightsToJson(insights: Insights, { volume, fromMs, toMs }: Ins
     statements: found.flatMap(({ name, minutes }) => {
       const sums = new Map<string, Totals>();
       for (const minute of minutes) {
-        for (const [sql, totals] of minute.totals) sumOf(sums, sql).addTotals(totals.told);
+        for (const [sql, totals] of minute.totals) sumOf(sums, sql).addTotals(totals.json);
       }
-      return [...sums].map(([sql, totals]) => ({ volume: name, sql, totals: totals.told }));
+      return [...sums].map(([sql, totals]) => ({ volume: name, sql, totals: totals.json }));
     }),
     slots: found.flatMap(({ slots }) => slots),
   };

@@ -79,7 +79,7 @@ export class Totals implements Sums {
     for (const [i, count] of others.buckets.entries()) if (i < BUCKETS) this.#buckets[i]! += count;
   }
 
-  get told(): TotalsJson {
+  get json(): TotalsJson {
     const sums = Object.fromEntries(SUMMED.map((name) => [name, this[name]])) as unknown as Sums;
     const end = this.#buckets.findLastIndex((count) => count > 0) + 1;
     return { ...sums, buckets: [...this.#buckets.subarray(0, end)] };

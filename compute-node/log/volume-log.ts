@@ -68,10 +68,10 @@ export interface VolumeLog {
    * writer can no longer make records durable. The next writer may still recover a submitted commit, so its
    * client must be informed that the outcome is unknown.
    *
-   * `isPatient` means that the wait blocks only the caller, so the records may be delayed for a group commit
+   * `allowsDelay` means that the wait blocks only the caller, so the records may be delayed for a group commit
    * (write/pacing/group-commit-delay.ts).
    */
-  whenDurable(lsn: Lsn, isPatient?: boolean): Promise<void>;
+  whenDurable(lsn: Lsn, allowsDelay?: boolean): Promise<void>;
 
   /**
    * Resolves once it is proven that no newer writer could have served before this call. Under a read lease it

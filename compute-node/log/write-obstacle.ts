@@ -7,7 +7,7 @@ export interface WriteObstacle {
   readonly why: string;
   readonly nextStep: string;
   /** True if the condition will not clear by itself, so waiting is pointless. */
-  readonly isLasting: boolean;
+  readonly isPersistent: boolean;
 }
 
 export function obstacleError({ code, why, nextStep }: WriteObstacle): TidemarkError {

@@ -86,7 +86,7 @@ export function ownLiveStatus(volume: string, sources: LiveStatusSources): LiveS
 
 interface PrimarySearch {
   /** The last known primary, or null if none is known. */
-  readonly holder: Peer | null;
+  readonly primary: Peer | null;
   readonly others: Pick<ComputeNodes, 'others'>;
   readonly credentials: Credentials;
 }
@@ -94,13 +94,13 @@ interface PrimarySearch {
 /** Returns the primary's status, or null if no primary responds in time. */
 export async function liveStatusOfPrimary(
   volume: string,
-  { holder: primary, others, credentials }: PrimarySearch,
+  { primary, others, credentials }: PrimarySearch,
 ): Promise<LiveStatus | null> {
   const path = `/-/pulse?own=true&volume=${encodeURIComponent(volume)}`;
   const request = async (peer: Peer): Promise<LiveStatus | null> => {
     try {
-      const question = { path, body: null, credentials, timeoutMs: REQUEST_TIMEOUT_MS };
-      const liveStatus = (await callComputeNode(peer, question)) as LiveStatus;
+      const nodeRequest = { path, body: null, credentials, timeoutMs: REQUEST_TIMEOUT_MS };
+      const liveStatus = (await callComputeNode(peer, nodeRequest)) as LiveStatus;
       return liveStatus.role === 'holder' ? liveStatus : null;
     } catch (error) {
       if (!isTidemarkError(error)) throw error;

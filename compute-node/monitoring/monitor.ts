@@ -53,7 +53,7 @@ export class Monitor {
       replicaLog: replicas.list().get(name) ?? null,
     });
     if (own || local.role === 'holder') return local;
-    const search = { holder: locator.primaryOf(name), others: computeNodes, credentials };
+    const search = { primary: locator.primaryOf(name), others: computeNodes, credentials };
     return (await liveStatusOfPrimary(name, search)) ?? local;
   }
 

@@ -9,54 +9,54 @@ import { pause } from '../cluster/io/pause.ts';
 /** Chosen so that a whole status request finishes within 100 ms. */
 const SOON_MS = 60;
 
-interface NodeRequest {
-  asking: Promise<unknown> | null;
-  last: { readonly answer: unknown } | null;
+interface CacheEntry {
+  pending: Promise<unknown> | null;
+  last: { readonly response: unknown } | null;
   wasLate: boolean;
 }
 
 export class StaleCache {
   readonly #clock: Clock;
   readonly #timers: Timers;
-  readonly #questions = new Map<string, NodeRequest>();
+  readonly #entries = new Map<string, CacheEntry>();
 
   constructor(clock: Clock, timers: Timers) {
     this.#clock = clock;
     this.#timers = timers;
   }
 
-  /** `key` must always identify the same request. Rejects as `ask` does, unless a cached response is used. */
+  /** `key` must always identify the same request. Rejects as `request` does, unless a cached response is used. */
   async get<T>(key: string, request: () => Promise<T>): Promise<T> {
-    let question = this.#questions.get(key);
-    if (question === undefined) {
-      question = { asking: null, last: null, wasLate: false };
-      this.#questions.set(key, question);
+    let entry = this.#entries.get(key);
+    if (entry === undefined) {
+      entry = { pending: null, last: null, wasLate: false };
+      this.#entries.set(key, entry);
     }
-    const requesting = (question.asking ?? this.#begin(question, request)) as Promise<T>;
-    const { last, wasLate } = question;
+    const requesting = (entry.pending ?? this.#begin(entry, request)) as Promise<T>;
+    const { last, wasLate } = entry;
     if (last === null || !wasLate) return requesting;
-    const known = last.answer as T;
+    const known = last.response as T;
     return Promise.race([requesting.catch(() => known), pause(this.#timers, SOON_MS).then(() => known)]);
   }
 
-  #begin<T>(question: NodeRequest, request: () => Promise<T>): Promise<T> {
+  #begin<T>(entry: CacheEntry, request: () => Promise<T>): Promise<T> {
     const startMs = this.#clock.now().monotonicMs;
     const isOver = (): void => {
-      question.asking = null;
-      question.wasLate = this.#clock.now().monotonicMs - startMs > SOON_MS;
+      entry.pending = null;
+      entry.wasLate = this.#clock.now().monotonicMs - startMs > SOON_MS;
     };
     const requesting = request().then(
-      (answer) => {
+      (response) => {
         isOver();
-        question.last = { answer };
-        return answer;
+        entry.last = { response };
+        return response;
       },
       (error: unknown) => {
         isOver();
         throw error;
       },
     );
-    question.asking = requesting;
+    entry.pending = requesting;
     // The callers may have stopped waiting.
     requesting.catch(() => undefined);
     return requesting;

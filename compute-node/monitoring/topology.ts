@@ -46,9 +46,9 @@ export async function readTopology(
     return [];
   });
   const requested = listed.map(async ({ incarnation, url, label }): Promise<TopologyNode> => {
-    const question = { path: '/-/topology?own=true', body: null, credentials, timeoutMs: REQUEST_TIMEOUT_MS };
+    const nodeRequest = { path: '/-/topology?own=true', body: null, credentials, timeoutMs: REQUEST_TIMEOUT_MS };
     try {
-      const message = (await callComputeNode({ computeId: incarnation, url }, question)) as OwnTopology;
+      const message = (await callComputeNode({ computeId: incarnation, url }, nodeRequest)) as OwnTopology;
       return { ...message, reachable: true };
     } catch (error) {
       if (!isTidemarkError(error)) throw error;

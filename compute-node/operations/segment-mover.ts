@@ -181,10 +181,10 @@ async function read(
 async function requestUnlessDropped<T>(
   options: AccessOptions,
   volume: string,
-  question: (access: MembersAccess) => Promise<T>,
+  call: (access: MembersAccess) => Promise<T>,
 ): Promise<T | 'dropped'> {
   try {
-    return await request(options, volume, question);
+    return await request(options, volume, call);
   } catch (error) {
     const isGone = isTidemarkError(error, 'VOLUME_NOT_FOUND') || isTidemarkError(error, 'VOLUME_DROPPED');
     if (!isGone) throw error;
@@ -192,15 +192,15 @@ async function requestUnlessDropped<T>(
   }
 }
 
-/** Runs `question` against the volume's current primary, and retries transient errors such as a failover. */
+/** Runs `call` against the volume's current primary, and retries transient errors such as a failover. */
 async function request<T>(
   options: AccessOptions,
   volume: string,
-  question: (access: MembersAccess) => Promise<T>,
+  call: (access: MembersAccess) => Promise<T>,
 ): Promise<T> {
   const shouldRetry = (error: unknown): boolean => isTransient(error) && !options.isAbandoned();
   const policy = { timeoutMs: ACCESS_TIMEOUT_MS, pauseMs: 5 * POLL_PAUSE_MS, shouldRetry };
-  return retryUntilDeadline(options, policy, async () => question(await options.access(volume)));
+  return retryUntilDeadline(options, policy, async () => call(await options.access(volume)));
 }
 
 function isTransient(error: unknown): boolean {

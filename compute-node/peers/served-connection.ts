@@ -14,13 +14,13 @@ import {
 import { serializeError } from './serialized-errors.ts';
 
 /** The limit on events sent but not yet consumed by the client. An event with rows has about 64 KiB. */
-const MAX_UNTAKEN_EVENTS = 16;
+const MAX_UNCONSUMED_EVENTS = 16;
 /** How often an idle write transaction is checked for blocking other writers. */
 const LOOK_MS = 250;
 
 interface ServedRun {
   readonly stopper: AbortController;
-  untaken: number;
+  unconsumed: number;
   goOn: (() => void) | null;
 }
 
@@ -61,7 +61,7 @@ export class ServedConnection {
 
   async run(request: RunRequest): Promise<void> {
     const { run: id, program: batch } = request;
-    const run: ServedRun = { stopper: new AbortController(), untaken: 0, goOn: null };
+    const run: ServedRun = { stopper: new AbortController(), unconsumed: 0, goOn: null };
     this.#runs.set(id, run);
     let end: BatchEnd;
     let hadEnded = false;
@@ -87,8 +87,8 @@ export class ServedConnection {
   taken(id: number, events: number): void {
     const run = this.#runs.get(id);
     if (run === undefined) return;
-    run.untaken -= events;
-    if (run.untaken <= MAX_UNTAKEN_EVENTS) run.goOn?.();
+    run.unconsumed -= events;
+    if (run.unconsumed <= MAX_UNCONSUMED_EVENTS) run.goOn?.();
   }
 
   stop(id: number): void {
@@ -151,8 +151,8 @@ export class ServedConnection {
 
   #give(id: number, run: ServedRun, event: BatchEvent): void | Promise<void> {
     this.#send({ kind: 'events', connection: this.#id, run: id, events: [event] });
-    run.untaken += 1;
-    if (run.untaken <= MAX_UNTAKEN_EVENTS || run.stopper.signal.aborted) return;
+    run.unconsumed += 1;
+    if (run.unconsumed <= MAX_UNCONSUMED_EVENTS || run.stopper.signal.aborted) return;
     return new Promise((resolve) => {
       run.goOn = () => {
         run.goOn = null;

@@ -37,8 +37,8 @@ export async function awaitStorage<T>(
         return typeof state === 'string' ? [] : [startingText(nodeId, state)];
       });
       // The nodes may have finished starting while this attempt failed.
-      const mayHaveCome = !isLastTry && states.includes('serves');
-      if (starting.length === 0 && !mayHaveCome) throw error;
+      const mayHaveStarted = !isLastTry && states.includes('serves');
+      if (starting.length === 0 && !mayHaveStarted) throw error;
       isLastTry = starting.length === 0;
       if (!isLastTry) onWaiting(`storage nodes are starting: ${starting.join(', ')}`);
       await sleep(PAUSE_MS);

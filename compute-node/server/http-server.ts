@@ -10,7 +10,7 @@ import { reportError, SessionError } from '../session/errors.ts';
 import type { Sessions } from '../session/sessions.ts';
 import type { ResolveVolume } from '../session/volume-sessions.ts';
 import { Auth } from './access/auth.ts';
-import { type AccessClient, ANYBODY, type Caller } from './access/caller.ts';
+import { type AccessClient, ANONYMOUS_CLIENT, type Caller } from './access/caller.ts';
 import { requireCluster } from './access/require.ts';
 import type { AuditLog } from './audit/audit-log.ts';
 import type { Tokens } from './access/tokens.ts';
@@ -243,16 +243,16 @@ class RunningServer implements HttpServer {
 
   #onClientError(error: NodeJS.ErrnoException, socket: Socket): void {
     const response = this.#responses.get(socket);
-    const isAnswering = response !== undefined && !response.writableFinished;
+    const isResponding = response !== undefined && !response.writableFinished;
     // An upload has its own inactivity timeout. (Between requests, the socket's timeout is the keep-alive
     // timeout.)
-    if (isAnswering && error.code === LATE && socket.timeout) return;
-    if (isAnswering && response.req.complete && !response.headersSent && socket.readable) {
+    if (isResponding && error.code === LATE && socket.timeout) return;
+    if (isResponding && response.req.complete && !response.headersSent && socket.readable) {
       // The previous request was complete, so it must get its response. The connection closes after that.
       response.setHeader('connection', 'close');
       return;
     }
-    if (socket.writable && !(isAnswering && response.headersSent)) refuseSocket(socket, unreadable(error));
+    if (socket.writable && !(isResponding && response.headersSent)) refuseSocket(socket, unreadable(error));
     socket.destroySoon();
   }
 
@@ -333,7 +333,7 @@ class RunningServer implements HttpServer {
       return await this.#callerOf(request, response);
     } catch (error) {
       if (request.method !== 'GET' || roleForPath('GET', path) !== null) throw error;
-      return { ...ANYBODY, grants: [], from: null, isProxied: false };
+      return { ...ANONYMOUS_CLIENT, grants: [], from: null, isProxied: false };
     }
   }
 

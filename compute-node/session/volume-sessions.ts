@@ -17,9 +17,9 @@ export interface VolumeSessions {
  * new stream, and again when a stream's engine has ended, so that streams survive a take-over. Rejects with
  * VOLUME_NOT_FOUND or any error from opening a volume.
  */
-export type ResolveVolume = (name: string, how: HowToConnect) => Promise<VolumeSessions>;
+export type ResolveVolume = (name: string, connectOptions: VolumeConnectOptions) => Promise<VolumeSessions>;
 
-export interface HowToConnect {
+export interface VolumeConnectOptions {
   /** True if this compute node should serve the reads, whichever node is the primary. */
   readonly isNearby: boolean;
   /** The client's rights, on this volume and on others. */
@@ -29,7 +29,7 @@ export interface HowToConnect {
 }
 
 /** The options for applications that embed a compute node. */
-export const ANYHOW: HowToConnect = { isNearby: false, grants: EVERYTHING };
+export const EMBEDDED_CONNECT_OPTIONS: VolumeConnectOptions = { isNearby: false, grants: EVERYTHING };
 
 /**
  * Returns the function with which a stream connects to `volume`, at first and after its engine has ended. The
@@ -38,11 +38,11 @@ export const ANYHOW: HowToConnect = { isNearby: false, grants: EVERYTHING };
 export function connector(
   resolve: ResolveVolume,
   volume: string,
-  how = ANYHOW,
+  connectOptions = EMBEDDED_CONNECT_OPTIONS,
 ): () => Promise<EngineConnection> {
   let name = volume;
   return async () => {
-    const sessions = await resolve(name, how);
+    const sessions = await resolve(name, connectOptions);
     name = sessions.name;
     return sessions.connect();
   };

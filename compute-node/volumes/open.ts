@@ -107,7 +107,7 @@ export class OpenVolumes {
   }
 
   /**
-   * Starts a takeover that runs as soon as `holder` releases the volume. Resolves once requests for the
+   * Starts a takeover that runs as soon as `primary` releases the volume. Resolves once requests for the
    * volume on this node wait for that takeover.
    */
   async takeFrom(name: string, primary: string): Promise<{ readonly opening: Promise<OpenedVolume> }> {
@@ -169,7 +169,7 @@ export class OpenVolumes {
     const { directory, clients, clock, timers } = this.#options;
     const { cluster } = directory;
     const deadlineMs = clock.now().monotonicMs + SURVEY_TIMEOUT_MS;
-    return (await surveyVolume({ name, cluster, clients, clock, timers, deadlineMs })).holder;
+    return (await surveyVolume({ name, cluster, clients, clock, timers, deadlineMs })).primary;
   }
 
   /** Returns the volume's primary if that is another compute node, otherwise null. */

@@ -30,9 +30,9 @@ function moved(last: OperationProgress): string {
 function found({ nodes }: ScrubProgress): string {
   const replies = nodes.flatMap(({ scrub: reply }) => (reply === null ? [] : [reply]));
   const damaged = replies.reduce((sum, { damagedPages }) => sum + damagedPages, 0);
-  const inDoubt = replies.reduce((sum, { pagesInDoubt }) => sum + pagesInDoubt, 0);
+  const suspect = replies.reduce((sum, { pagesInDoubt }) => sum + pagesInDoubt, 0);
   const silent = nodes.filter(({ error }) => error !== null).map(({ nodeId }) => nodeId);
-  const repaired = inDoubt === 0 ? 'all repaired' : `${inDoubt} still to be repaired`;
+  const repaired = suspect === 0 ? 'all repaired' : `${suspect} still to be repaired`;
   const damage = damaged === 0 ? 'no damage' : `${damaged} damaged pages, ${repaired}`;
   return silent.length === 0 ? damage : `${damage}; not checked: ${silent.join(', ')}`;
 }

@@ -50,7 +50,7 @@ export interface ErrorBody {
   readonly offset?: number;
 }
 
-export interface Question {
+export interface RequestOptions {
   readonly method?: 'GET' | 'POST' | 'PUT' | 'DELETE';
   /** The request body, which is sent as JSON. */
   readonly body?: unknown;
@@ -60,8 +60,8 @@ export interface Question {
 }
 
 /** Rejects with ApiError, or with AbortError if `signal` aborts. */
-export async function sendRequest(path: string, question: Question = {}): Promise<Response> {
-  const { method = 'GET', body, signal, timeoutMs } = question;
+export async function sendRequest(path: string, options: RequestOptions = {}): Promise<Response> {
+  const { method = 'GET', body, signal, timeoutMs } = options;
   const signals = [signal, timeoutMs === undefined ? undefined : AbortSignal.timeout(timeoutMs)];
   const headers: Record<string, string> = { accept: 'application/json', ...tokenHeaders() };
   if (body !== undefined) headers['content-type'] = 'application/json';
@@ -99,14 +99,14 @@ export async function committing<T>(request: Promise<T>): Promise<T> {
   }
 }
 
-export async function requestJson<T>(path: string, question?: Question): Promise<T> {
-  const response = await sendRequest(path, question);
+export async function requestJson<T>(path: string, options?: RequestOptions): Promise<T> {
+  const response = await sendRequest(path, options);
   return (await response.json()) as T;
 }
 
 /** Yields one JSON object per line as the lines arrive. Throws if a line reports an error. */
-export async function* requestLines<T>(path: string, question?: Question): AsyncGenerator<T> {
-  const response = await sendRequest(path, question);
+export async function* requestLines<T>(path: string, options?: RequestOptions): AsyncGenerator<T> {
+  const response = await sendRequest(path, options);
   const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
   let rest = '';
   try {

@@ -31,7 +31,7 @@ export interface Statement {
 }
 
 /** The outcome of a pipeline. */
-export interface Answered {
+export interface PipelineOutcome {
   readonly results: readonly Result[];
   /** The LSN of its last commit, or null if there was none. */
   readonly commitLsn: number | null;
@@ -98,9 +98,9 @@ export async function executeAll(
   place: string,
   statements: readonly Statement[],
   signal: AbortSignal,
-): Promise<Answered> {
+): Promise<PipelineOutcome> {
   const { results } = await committing(pipeline(place, null, [batchRequest(statements), CLOSE], signal));
-  return answeredBy(results[0] as BatchResult);
+  return outcomeOf(results[0] as BatchResult);
 }
 
 /** An interactive transaction. The server rolls it back if it is abandoned. */
@@ -123,10 +123,10 @@ export class Transaction {
   }
 
   /** Runs the statements and commits, atomically. */
-  async commit(statements: readonly Statement[]): Promise<Answered> {
+  async commit(statements: readonly Statement[]): Promise<PipelineOutcome> {
     const requests = [batchRequest(marked([...statements, { sql: 'COMMIT' }])), CLOSE];
     const { results } = await committing(pipeline(this.#place, this.#baton, requests));
-    return answeredBy(results[0] as BatchResult);
+    return outcomeOf(results[0] as BatchResult);
   }
 
   async rollback(): Promise<void> {
@@ -186,7 +186,7 @@ function resultsOf({ step_results, step_errors }: BatchResult): readonly Result[
   return step_results as readonly Result[];
 }
 
-function answeredBy(batch: BatchResult): Answered {
+function outcomeOf(batch: BatchResult): PipelineOutcome {
   const results = resultsOf(batch);
   return { results, commitLsn: results.findLast(({ commit_lsn }) => commit_lsn != null)?.commit_lsn ?? null };
 }

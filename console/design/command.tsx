@@ -4,7 +4,7 @@ import { root } from '../api/request.ts';
 import { notifyFailure } from '../state/notices.ts';
 import { copyText } from './clipboard.ts';
 
-const THANKED_MS = 1_500;
+const COPIED_NOTICE_MS = 1_500;
 /** The command's default URL. */
 const DEFAULT_URL = /^http:\/\/(?:127\.0\.0\.1|localhost):8080$/;
 
@@ -21,7 +21,7 @@ export function Copyable({ text, what }: { readonly text: string; readonly what:
   const copy = async (): Promise<void> => {
     await copyText(text);
     setCopied(true);
-    setTimeout(() => setCopied(false), THANKED_MS);
+    setTimeout(() => setCopied(false), COPIED_NOTICE_MS);
   };
   return (
     <div class="command">

@@ -66,11 +66,11 @@ export function usePoll(work: () => Promise<unknown>, intervalMs: number, about:
   useEffect(() => {
     let timer = 0;
     let isOver = false;
-    const turn = async (): Promise<void> => {
+    const poll = async (): Promise<void> => {
       if (!document.hidden) await work().catch(() => undefined);
-      if (!isOver) timer = window.setTimeout(turn, intervalMs);
+      if (!isOver) timer = window.setTimeout(poll, intervalMs);
     };
-    void turn();
+    void poll();
     return () => {
       isOver = true;
       clearTimeout(timer);

@@ -16,14 +16,14 @@ const SPARE_LINES = 8;
 /** `headPx` is the height of a sticky header above the lines. */
 export function useWindowed<E extends HTMLElement>(count: number, linePx: number, headPx = 0): Windowed<E> {
   const box = useRef<E>(null);
-  const [sight, setSight] = useState({ first: 0, lines: 40 });
+  const [viewport, setViewport] = useState({ first: 0, lines: 40 });
   useLayoutEffect(() => {
     const element = box.current;
     if (element === null) return;
     const look = (): void => {
       const first = Math.floor(element.scrollTop / linePx);
       const lines = Math.ceil(element.clientHeight / linePx);
-      setSight((before) => (before.first === first && before.lines === lines ? before : { first, lines }));
+      setViewport((before) => (before.first === first && before.lines === lines ? before : { first, lines }));
     };
     const observer = new ResizeObserver(look);
     observer.observe(element);
@@ -42,6 +42,6 @@ export function useWindowed<E extends HTMLElement>(count: number, linePx: number
     if (top < element.scrollTop) element.scrollTop = top;
     else if (top > element.scrollTop + room) element.scrollTop = top - room;
   };
-  const from = Math.max(0, Math.min(sight.first, count) - SPARE_LINES);
-  return { box, from, to: Math.min(count, sight.first + sight.lines + SPARE_LINES), bringIntoView };
+  const from = Math.max(0, Math.min(viewport.first, count) - SPARE_LINES);
+  return { box, from, to: Math.min(count, viewport.first + viewport.lines + SPARE_LINES), bringIntoView };
 }

@@ -8,7 +8,7 @@ import type { Role } from './roles.ts';
 /** Says which volumes a request concerns, and which role it requires on each. */
 export type Need =
   /** No token is required. */
-  | { readonly anybody: true }
+  | { readonly isPublic: true }
   /** Only compute nodes are admitted. They authenticate with the cluster secret. */
   | { readonly computeNodes: true }
   /** Any valid token is accepted. The response includes only what the token may read. */
@@ -31,17 +31,17 @@ export type Need =
 export type RouteEntry = Need & { readonly what: string };
 
 export const ROUTES = {
-  'GET /health': { anybody: true, what: 'checks liveness' },
-  'GET /livez': { anybody: true, what: 'checks liveness' },
-  'GET /readyz': { anybody: true, what: 'checks readiness' },
-  'GET /version': { anybody: true, what: 'returns the release version' },
+  'GET /health': { isPublic: true, what: 'checks liveness' },
+  'GET /livez': { isPublic: true, what: 'checks liveness' },
+  'GET /readyz': { isPublic: true, what: 'checks readiness' },
+  'GET /version': { isPublic: true, what: 'returns the release version' },
   'GET /metrics': { cluster: 'read', what: 'returns Prometheus metrics' },
 
-  'GET /VOLUME/': { anybody: true, what: 'returns a greeting' },
-  'GET /VOLUME/v1': { anybody: true, what: 'confirms support for this protocol version' },
-  'GET /VOLUME/v2': { anybody: true, what: 'confirms support for this protocol version' },
-  'GET /VOLUME/v3': { anybody: true, what: 'confirms support for this protocol version' },
-  'GET /VOLUME/v3-protobuf': { anybody: true, what: 'confirms support for this protocol version' },
+  'GET /VOLUME/': { isPublic: true, what: 'returns a greeting' },
+  'GET /VOLUME/v1': { isPublic: true, what: 'confirms support for this protocol version' },
+  'GET /VOLUME/v2': { isPublic: true, what: 'confirms support for this protocol version' },
+  'GET /VOLUME/v3': { isPublic: true, what: 'confirms support for this protocol version' },
+  'GET /VOLUME/v3-protobuf': { isPublic: true, what: 'confirms support for this protocol version' },
   'GET /VOLUME/dump': { volume: 'read', what: 'dumps the volume as SQL text' },
   'WebSocket /VOLUME/': { volume: 'read', what: 'runs SQL; each statement requires [its own role](#sql)' },
   'POST /VOLUME/': { volume: 'read', what: 'runs SQL; each statement requires [its own role](#sql)' },
@@ -65,7 +65,7 @@ export const ROUTES = {
   'POST /VOLUME/wal_log.ReplicationLog/Snapshot': { volume: 'read', what: 'streams many pages to it' },
 
   'WebSocket /-/peer': { computeNodes: true, what: 'carries traffic between compute nodes' },
-  'GET /-/': { anybody: true, what: 'serves the [console](console.md) and its files' },
+  'GET /-/': { isPublic: true, what: 'serves the [console](console.md) and its files' },
 } as const satisfies Readonly<Record<string, RouteEntry>>;
 
 type Method = 'GET' | 'POST' | 'PUT' | 'DELETE';

@@ -50,13 +50,13 @@ export async function sync(path: string): Promise<void> {
  * because its creator may have been killed before syncing.
  */
 export async function makeDirectory(path: string): Promise<void> {
-  const topMade = await mkdir(path, { recursive: true });
+  const topCreated = await mkdir(path, { recursive: true });
   let at = resolve(path);
-  if (topMade === undefined) {
+  if (topCreated === undefined) {
     await sync(dirname(at)).catch(throwIfBroken);
     return;
   }
-  for (const top = resolve(topMade); ; at = dirname(at)) {
+  for (const top = resolve(topCreated); ; at = dirname(at)) {
     await sync(dirname(at));
     if (at === top) return;
   }

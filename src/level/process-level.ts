@@ -75,7 +75,7 @@ export class ProcessLevel implements StreamPeer {
   }
 
   /** Returns an error if `other` is too old to read what this process sends, and null otherwise. */
-  whyNotWith(other: StreamPeer): TidemarkError | null {
+  whyIncompatible(other: StreamPeer): TidemarkError | null {
     return other.highest >= this.#inForce ? null : tooOld(other, this.#inForce);
   }
 

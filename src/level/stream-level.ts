@@ -8,7 +8,7 @@ import { FIRST_LEVEL } from './levels.ts';
 import type { ProcessLevel } from './process-level.ts';
 
 /** Announces the sender's level on the outgoing side of a stream. */
-export class LevelTeller {
+export class LevelAnnouncer {
   readonly #level: ProcessLevel;
   #completion = FIRST_LEVEL;
 
@@ -28,24 +28,24 @@ export class LevelTeller {
 /** Holds incoming messages until this process has reached the sender's level. */
 export class LevelGate<Message extends object> {
   readonly #level: ProcessLevel;
-  readonly #handOn: (message: Message) => void;
+  readonly #deliver: (message: Message) => void;
   readonly #refuse: (why: Error) => void;
   readonly #held: Message[] = [];
   #isWaiting = false;
 
   /** `refuse` is called if this process cannot rise to the sender's level. */
-  constructor(level: ProcessLevel, handOn: (message: Message) => void, refuse: (why: Error) => void) {
+  constructor(level: ProcessLevel, deliver: (message: Message) => void, refuse: (why: Error) => void) {
     this.#level = level;
-    this.#handOn = handOn;
+    this.#deliver = deliver;
     this.#refuse = refuse;
   }
 
   take(message: Message): void {
     this.#held.push(message);
-    this.#handOnHeld();
+    this.#deliverHeld();
   }
 
-  #handOnHeld(): void {
+  #deliverHeld(): void {
     while (!this.#isWaiting) {
       const next = this.#held[0];
       if (next === undefined) return;
@@ -55,7 +55,7 @@ export class LevelGate<Message extends object> {
         continue;
       }
       this.#held.shift();
-      this.#handOn(next);
+      this.#deliver(next);
     }
   }
 
@@ -67,7 +67,7 @@ export class LevelGate<Message extends object> {
         this.#held.length = 0;
         this.#refuse(why);
       }
-      this.#handOnHeld();
+      this.#deliverHeld();
     });
   }
 }

@@ -6,7 +6,7 @@ import type { Epoch } from '../log/epoch.ts';
 import type { PageNumber, PgIndex, VolumeId } from '../log/lsn.ts';
 import type { Refusal } from './refusal.ts';
 
-interface OfFilling {
+interface BulkLoadRequestBase {
   readonly clusterId: string;
   readonly volume: VolumeId;
   readonly pg: PgIndex;
@@ -15,14 +15,14 @@ interface OfFilling {
 }
 
 /** The node responds once it has durably marked the segment as incomplete. */
-export type BeginFillingRequest = OfFilling;
+export type BeginFillingRequest = BulkLoadRequestBase;
 
 export interface BeginFillingReply {
   readonly refusal: Refusal | null;
 }
 
 /** The node responds once the pages are stored. Requests may be reordered; the check finds missing pages. */
-export interface FillPagesRequest extends OfFilling {
+export interface FillPagesRequest extends BulkLoadRequestBase {
   readonly firstPage: PageNumber;
   /** Whole pages, concatenated. */
   readonly data: Uint8Array;
@@ -33,7 +33,7 @@ export interface FillPagesReply {
 }
 
 /** The first such request ends the load. The node responds once all received pages are durable. */
-export interface CheckFillingRequest extends OfFilling {
+export interface CheckFillingRequest extends BulkLoadRequestBase {
   /** The commit time to record for the loaded pages. */
   readonly committedAtMicros: number;
   /** The first page of the range to read back, or 0 to read none. */

@@ -273,9 +273,9 @@ export class Proposer {
     const awaited = COPIES - this.#responses.size;
     if (learned.largestGroup + awaited >= WRITE_QUORUM) return [];
     if (this.#operation.kind === 'read') return this.#request('preparing', this.#operation.ballot);
-    const answered = this.#count('yes');
-    if (answered < WRITE_QUORUM)
-      return this.#fail('NO_QUORUM', false, `only ${answered} of ${COPIES} responded`);
+    const responded = this.#count('yes');
+    if (responded < WRITE_QUORUM)
+      return this.#fail('NO_QUORUM', false, `only ${responded} of ${COPIES} responded`);
     return this.#fail('UNDECIDED', false, 'fewer than four acceptors agree');
   }
 

@@ -36,14 +36,14 @@ export function parsePointInTime(text: string): PointInTime {
   const lsn = LSN.exec(text);
   if (lsn !== null) {
     const value = Number(lsn[1]);
-    if (!Number.isSafeInteger(value)) throw notAMoment(text);
+    if (!Number.isSafeInteger(value)) throw notAPointInTime(text);
     return { kind: 'lsn', lsn: toLsn(value) };
   }
   if (AGO.test(text)) return { kind: 'ago', micros: agoMicros(text) };
   const time = TIME.exec(text);
   if (time !== null) return { kind: 'time', micros: timeMicros(text, time) };
   if (VOLUME_NAME_PATTERN.test(text)) return { kind: 'snapshot', name: text };
-  throw notAMoment(text);
+  throw notAPointInTime(text);
 }
 
 /** Splits `name@moment`. `pointInTime` is null if the text has no `@`. The name is not validated. */
@@ -92,10 +92,10 @@ function timeMicros(text: string, parts: RegExpExecArray): number {
   // Date.parse rolls 31 February over into March, so a date is valid only if it survives a round trip.
   const isReal =
     !Number.isNaN(utc) && new Date(utc).toISOString().startsWith(`${year}-${month}-${day}T${hour}:`);
-  if (!isReal) throw notAMoment(text);
+  if (!isReal) throw notAPointInTime(text);
   const micros =
     utc * 1_000 + Number(fraction.padEnd(6, '0').slice(0, 6)) - zoneSeconds(zone) * MICROS_PER_SECOND;
-  if (micros < 0) throw notAMoment(text);
+  if (micros < 0) throw notAPointInTime(text);
   return micros;
 }
 
@@ -106,7 +106,7 @@ function zoneSeconds(zone: string): number {
   return digits.startsWith('-') ? -seconds : seconds;
 }
 
-function notAMoment(text: string): TidemarkError {
+function notAPointInTime(text: string): TidemarkError {
   return new TidemarkError('BAD_REQUEST', `'${text.slice(0, 80)}' is not a valid point in time`, {
     nextStep: `Specify ${FORMS}.`,
   });

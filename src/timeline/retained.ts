@@ -34,9 +34,9 @@ export function newestSameLsn(runs: readonly Run[], runId: RunId, lsn: Lsn): Lsn
   if (own !== null && own.lastLsn !== null && lsn >= own.lastLsn) ends.set(own.id, own);
   for (const next of runs) {
     const before = next.parent === null ? undefined : ends.get(next.parent.run);
-    const goesOn =
+    const isContinuation =
       before !== undefined && next.parent?.lsn === before.lastLsn && next.firstLsn > before.firstLsn;
-    if (!goesOn) continue;
+    if (!isContinuation) continue;
     newest = Math.max(newest, next.firstLsn - 1) as Lsn;
     const isEmpty = next.lastLsn !== null && next.lastLsn < next.firstLsn;
     if (isEmpty) ends.set(next.id, next);

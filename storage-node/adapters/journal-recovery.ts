@@ -275,10 +275,10 @@ function mergeHardState(
   }
   if (newer !== undefined) copyInto(values, newer.values);
   apply(Math.max(base.through, newer?.through ?? 0), Number.POSITIVE_INFINITY);
-  return { values, findings: doubts(newer, older, values, written) };
+  return { values, findings: hardStateFindings(newer, older, values, written) };
 }
 
-function doubts(
+function hardStateFindings(
   newer: HardStateFile | undefined,
   older: HardStateFile | undefined,
   values: ReadonlyMap<string, Uint8Array>,

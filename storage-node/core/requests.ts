@@ -140,12 +140,12 @@ function whyForeign(ctx: NodeContext, request: NodeRequest): Refusal | null {
     return isOpen ? null : refusal('WRONG_CLUSTER', 'the request has no cluster id');
   }
   if (ctx.clusterId === '') {
-    const isLasting =
+    const isDurable =
       request.method === 'fence' ||
       request.method === 'install' ||
       request.method === 'beginFilling' ||
       request.method === 'registerAccept';
-    if (isLasting) ctx.persist(joinCluster(ctx, clusterId), []);
+    if (isDurable) ctx.persist(joinCluster(ctx, clusterId), []);
     return null;
   }
   if (clusterId === ctx.clusterId) return null;

@@ -69,7 +69,7 @@ const NO_TABLES: TableChecks = {
   checkSoon: () => undefined,
   stop: () => undefined,
 };
-const NO_FAULTS: StoreFaults = { findings: [], doubts: [], settle: () => undefined };
+const NO_FAULTS: StoreFaults = { findings: [], suspectRanges: [], settle: () => undefined };
 
 export interface OpenedJournal {
   readonly journal: Journal;
@@ -150,7 +150,7 @@ export async function assembleNode(parts: NodeParts): Promise<AssembledNode> {
     recovery: {
       ...recovery,
       findings: [...storeFaults.findings, ...recovery.findings],
-      suspectRanges: storeFaults.doubts,
+      suspectRanges: storeFaults.suspectRanges,
     },
   };
 }

@@ -65,7 +65,7 @@ export interface ReplyPort {
 export interface StoreFaults {
   readonly findings: readonly string[];
   /** The suspect key ranges. They are recorded and reported at every start until `settle` is called. */
-  readonly doubts: readonly KeyRange[];
+  readonly suspectRanges: readonly KeyRange[];
   settle(): void;
 }
 
@@ -137,7 +137,7 @@ export class StorageNodeDriver implements ServerHandlers {
     this.#options = options;
     this.#core = options.core;
     this.#reclaimer = new Reclaimer(options.reclaim, options.storeWriter);
-    this.#areFaultsKnown = options.storeFaults.doubts.length > 0;
+    this.#areFaultsKnown = options.storeFaults.suspectRanges.length > 0;
   }
 
   start(recovery: NodeRecovery, incarnationSeed: string): void {
@@ -211,7 +211,7 @@ export class StorageNodeDriver implements ServerHandlers {
         return;
       case 'write':
         this.#noteWritten(effect.ops);
-        if (effect.isLasting) void this.#writeDurably(effect.ops, effect.token);
+        if (effect.isDurable) void this.#writeDurably(effect.ops, effect.token);
         else this.#options.storeWriter.put(effect.ops, () => this.#onBackgroundWritten(effect.token));
         return;
       case 'query':
@@ -400,7 +400,7 @@ export class StorageNodeDriver implements ServerHandlers {
     }
     if (freeSpace === this.#freeSpace) return;
     this.#freeSpace = freeSpace;
-    this.#post({ kind: 'disk', room: freeSpace });
+    this.#post({ kind: 'disk', freeSpace });
     const { logger } = this.#options;
     if (freeSpace === 'enough') logger.log('info', 'the disk has free space again: accepting appends');
     else logger.log('error', 'the disk is nearly full: rejecting appends', { room: freeSpace });

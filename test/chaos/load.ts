@@ -29,7 +29,7 @@ export interface LoadOptions {
   /** Additional readers that never pause. */
   readonly eagerReaders?: number;
   /** Adds an event to the trial's log. */
-  readonly tell: (event: string) => void;
+  readonly log: (event: string) => void;
   readonly report: (violation: string) => void;
   /** Called if the history breaks a rule, because violations refer to its transactions by index. */
   readonly keepHistory?: (history: History) => void;
@@ -66,7 +66,7 @@ export class Load {
   }
 
   private constructor(options: LoadOptions) {
-    const { urls, seed, writers = 6, readers = 3, eagerReaders = 0, tell, report } = options;
+    const { urls, seed, writers = 6, readers = 3, eagerReaders = 0, log, report } = options;
     this.#options = options;
     const numbers = new Numbers();
     const optionsOf = (id: number) => ({
@@ -77,7 +77,7 @@ export class Load {
       numbers,
       recorder: this.#recorder,
       report,
-      tell,
+      log,
       countCode: (code: string) => {
         this.#codes[code] = (this.#codes[code] ?? 0) + 1;
       },

@@ -78,7 +78,7 @@ export class Stage {
 
   async kill(names: readonly ProcessName[]): Promise<void> {
     const alive = names.filter((name) => !this.#killed.has(name));
-    this.tell(`kill ${alive.join(' ')}`);
+    this.log(`kill ${alive.join(' ')}`);
     await Promise.all(
       alive.map(async (name) => {
         this.#paused.delete(name);
@@ -93,7 +93,7 @@ export class Stage {
   /** Stops a process as an operator does. It makes its pending writes durable and returns its lease. */
   async stop(name: ProcessName): Promise<void> {
     if (!this.isUp(name)) return;
-    this.tell(`stop ${name}`);
+    this.log(`stop ${name}`);
     this.#killed.add(name);
     this.stops += 1;
     const startMs = performance.now();
@@ -104,7 +104,7 @@ export class Stage {
 
   async pause(names: readonly ProcessName[]): Promise<void> {
     const alive = names.filter((name) => this.isUp(name));
-    this.tell(`pause ${alive.join(' ')}`);
+    this.log(`pause ${alive.join(' ')}`);
     for (const name of alive) {
       if (!this.cluster.isRunning(name)) continue;
       this.#paused.add(name);
@@ -114,7 +114,7 @@ export class Stage {
   }
 
   async resume(name: ProcessName): Promise<void> {
-    this.tell(`resume ${name}`);
+    this.log(`resume ${name}`);
     this.#paused.delete(name);
     if (this.cluster.isRunning(name)) await this.cluster.signal(name, 'SIGCONT');
   }
@@ -125,7 +125,7 @@ export class Stage {
    */
   async cutPower(names: readonly StorageNodeName[], options: { readonly notices: boolean }): Promise<void> {
     if (this.#power === null) throw new Error('this cluster has no power supply of its own');
-    this.tell(`cut the power of ${names.join(' ')}${options.notices ? ', disks first' : ''}`);
+    this.log(`cut the power of ${names.join(' ')}${options.notices ? ', disks first' : ''}`);
     this.powerCuts += 1;
     const ends = names
       .filter((name) => this.cluster.isRunning(name))
@@ -146,7 +146,7 @@ export class Stage {
    * Restores the power of these machines, starts their processes, and cuts the power again after `afterMs`.
    */
   async cutPowerOfStarting(names: readonly StorageNodeName[], afterMs: number): Promise<void> {
-    this.tell(`start ${names.join(' ')} for ${afterMs} ms`);
+    this.log(`start ${names.join(' ')} for ${afterMs} ms`);
     await Promise.all(names.map((name) => this.#power?.restore(name)));
     const starts = names.map((name) => this.cluster.startStorage(name).catch(() => undefined));
     await this.sleep(afterMs);
@@ -180,7 +180,7 @@ export class Stage {
   }
 
   async start(name: ProcessName): Promise<void> {
-    this.tell(`start ${name}`);
+    this.log(`start ${name}`);
     const startMs = performance.now();
     if (!isCompute(name)) await this.#power?.restore(name);
     for (let attempt = 1; ; attempt += 1) {
@@ -199,7 +199,7 @@ export class Stage {
     this.#killed.delete(name);
     const tookMs = Math.round(performance.now() - startMs);
     this.startsMs.push(tookMs);
-    if (tookMs > SLOW_START_MS) this.tell(`${name} took ${tookMs} ms to start`);
+    if (tookMs > SLOW_START_MS) this.log(`${name} took ${tookMs} ms to start`);
   }
 
   /** Resumes or restarts every process. */
@@ -211,7 +211,7 @@ export class Stage {
   }
 
   /** Adds an event to the log. */
-  tell(what: string): void {
+  log(what: string): void {
     this.story.push(`${((performance.now() - this.#startedMs) / 1_000).toFixed(2)} s: ${what}`);
   }
 }

@@ -94,7 +94,7 @@ export async function runTrial(options: TrialOptions): Promise<TrialResult> {
       urls,
       seed,
       eagerReaders,
-      tell: (event) => stage.tell(event),
+      log: (event) => stage.log(event),
       report,
       keepHistory: (history) => writeFileSync(join(cluster.directory, HISTORY_FILE), JSON.stringify(history)),
       ...(writers === undefined ? {} : { writers }),
@@ -117,11 +117,11 @@ export async function runTrial(options: TrialOptions): Promise<TrialResult> {
       },
     });
     await stage.heal();
-    stage.tell('all processes are running again');
+    stage.log('all processes are running again');
     const allServedMs = await served('all');
     if (allServedMs === null)
       report(`not every client could write ${RECOVERY_LIMIT_MS} ms after everything was repaired`);
-    stage.tell('all clients are served again');
+    stage.log('all clients are served again');
     const judgement = await load.judge();
     for (const crash of cluster.crashes) report(`a process ended by itself: ${crash}`);
     const result = {

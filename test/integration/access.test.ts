@@ -125,7 +125,7 @@ describe.each(ALL_ROUTES)('%s', (route, need) => {
     };
     for (const [what, token] of Object.entries(useless)) {
       const { status, message } = await sendRequest(route, token);
-      if ('anybody' in need) expect(status, what).toBe(200);
+      if ('isPublic' in need) expect(status, what).toBe(200);
       else expect(status, `${what}: ${message}`).toBe(401);
     }
     if ('computeNodes' in need) {
@@ -133,7 +133,7 @@ describe.each(ALL_ROUTES)('%s', (route, need) => {
       return;
     }
     const elsewhere = await sendRequest(route, await roleOn('main', 'admin'));
-    const isFree = 'anybody' in need || 'anyToken' in need;
+    const isFree = 'isPublic' in need || 'anyToken' in need;
     expect(elsewhere.status === 403, `for another volume: ${elsewhere.message}`).toBe(!isFree);
 
     const isOfCluster = 'cluster' in need;

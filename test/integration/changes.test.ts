@@ -16,7 +16,7 @@ import { inSeconds, sign, TokenMaker } from '../support/token-maker.ts';
 
 const TOKEN = 'administrator';
 const AUTH = { authorization: `Bearer ${TOKEN}` };
-const PATIENTLY = { timeout: 60_000, interval: 100 };
+const LONG_POLL = { timeout: 60_000, interval: 100 };
 const CREATE = 'create table t (id integer primary key, v)';
 const fill = (count: number, width: number) =>
   `with recursive n(i) as (select 1 union all select i + 1 from n limit ${count}) insert into t (v) select printf('%0${width}d', i) from n`;
@@ -58,7 +58,7 @@ async function admin(method: string, path: string, body?: object): Promise<void>
 async function sql(volume: string, statement: string, compute = 'compute-1'): Promise<string[]> {
   const client = createClient({ url: `${cluster.url(compute)}/${volume}/`, authToken: TOKEN });
   // A busy machine can break a link between compute nodes. The mirrors do not mind if a write runs twice.
-  const { rows } = await vi.waitFor(() => client.execute(statement), PATIENTLY).finally(() => client.close());
+  const { rows } = await vi.waitFor(() => client.execute(statement), LONG_POLL).finally(() => client.close());
   return rows.map((row) => JSON.stringify(Array.from(row))).sort();
 }
 
@@ -93,7 +93,7 @@ function consume(lines: Readable, mirror = new ChangeMirror()) {
   const expectInStep = async (volume: string, compute?: string): Promise<void> => {
     const expected = await sql(volume, 'select * from t', compute);
     const isEqual = (): void => void expect(mirror.rowsOf('t').join() === expected.join()).toBe(true);
-    expect(await Promise.race([vi.waitFor(isEqual, PATIENTLY), ended])).toBeUndefined();
+    expect(await Promise.race([vi.waitFor(isEqual, LONG_POLL), ended])).toBeUndefined();
   };
   return { events, mirror, ended, expectInStep };
 }
@@ -194,7 +194,7 @@ describe('a change stream', () => {
       ).json();
       expect(status).toMatchObject({ role: 'holder' });
     };
-    await vi.waitFor(hasReturned, PATIENTLY);
+    await vi.waitFor(hasReturned, LONG_POLL);
     await sql('idle', fill(3, 1));
     await consumer.expectInStep('idle');
   });
@@ -220,7 +220,7 @@ describe('a change stream', () => {
       ).json();
       expect((window as { floorLsn: number }).floorLsn).toBeGreaterThan(Number(lsn));
     };
-    await vi.waitFor(hasPassed, { ...PATIENTLY, interval: 500 });
+    await vi.waitFor(hasPassed, { ...LONG_POLL, interval: 500 });
     expect(await refusal('strict', `from=${cursor}`)).toBe('GONE');
 
     await admin('DELETE', 'volumes/strict?force=true');
@@ -288,7 +288,7 @@ describe('tidemark changes', () => {
     );
     const lines: string[] = [];
     createInterface({ input: child.stdout }).on('line', (line) => lines.push(line));
-    await vi.waitFor(() => expect(lines).toHaveLength(1), PATIENTLY);
+    await vi.waitFor(() => expect(lines).toHaveLength(1), LONG_POLL);
     for (const statement of ['update t set v = 2', 'drop table t']) await sql('debezium', statement);
     const { code, stderr } = await exited;
     expect(lines.map((line) => line.replace(/\t.*"op":"(\w)".*/, ' $1'))).toEqual([

@@ -294,8 +294,8 @@ describe('permission to continue a stream', () => {
     const { body } = await pipeline(one!, [execute('select 1')], null, as('a'));
     const other = await pipeline(two!, [execute('select 1')], body.baton, as('b'));
     expect(other).toMatchObject({ status: 400, body: { code: 'BATON_INVALID' } });
-    const nobody = await pipeline(two!, [execute('select 1')], body.baton);
-    expect(nobody).toMatchObject({ status: 401, body: { code: 'UNAUTHORIZED' } });
+    const anonymous = await pipeline(two!, [execute('select 1')], body.baton);
+    expect(anonymous).toMatchObject({ status: 401, body: { code: 'UNAUTHORIZED' } });
     const own = await pipeline(one!, [execute('select 1')], body.baton, as('a'));
     expect(own.status).toBe(200);
     await Promise.all([one!.close(), two!.close()]);

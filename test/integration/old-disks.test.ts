@@ -72,7 +72,7 @@ async function expectHealed(): Promise<void> {
     .toBe(true);
 }
 
-async function doubtsOf(node: StorageNodeName): Promise<number> {
+async function suspicionsOf(node: StorageNodeName): Promise<number> {
   return (await real.log(node)).split('may have lost promised or acknowledged state').length - 1;
 }
 
@@ -95,14 +95,14 @@ it('two old directory copies at once, and a lost one, are detected and repaired 
   await Promise.all((['az1-a', 'az2-b'] as const).map((node) => real.startStorage(node)));
   await insert(5);
   await expectHealed();
-  for (const node of ['az1-a', 'az2-b'] as const) expect(await doubtsOf(node)).toBe(1);
+  for (const node of ['az1-a', 'az2-b'] as const) expect(await suspicionsOf(node)).toBe(1);
 
   await real.signal('az3-a', 'SIGKILL');
   await putBack('az3-a', null);
   await real.startStorage('az3-a');
   await insert(5);
   await expectHealed();
-  expect(await doubtsOf('az3-a')).toBe(1);
+  expect(await suspicionsOf('az3-a')).toBe(1);
 
   // Only those three nodes and one more remain for a quorum, so a takeover must find everything on them.
   for (const node of ['az1-b', 'az3-b'] as const) await real.signal(node, 'SIGKILL');
@@ -124,5 +124,5 @@ it('six nodes that are killed and started together suspect no node, and continue
     await real.startAll();
     expect(await countRows()).toBe(10 * round);
   }
-  for (const node of STORAGE_NODES) expect(await doubtsOf(node)).toBe(0);
+  for (const node of STORAGE_NODES) expect(await suspicionsOf(node)).toBe(0);
 }, 120_000);

@@ -82,8 +82,8 @@ class NodeFiles {
         onFatal: fail,
       };
       const opened = await openJournal(parts);
-      const { findings, doubts } = files.faults;
-      const complaints = [...findings, ...doubts.map(() => 'keys in doubt'), ...opened.recovery.findings];
+      const { findings, suspectRanges } = files.faults;
+      const complaints = [...findings, ...suspectRanges.map(() => 'keys in doubt'), ...opened.recovery.findings];
       return new NodeFiles({ complaints, directory, disk, files, opened, failure });
     } catch (error) {
       await disk.close();

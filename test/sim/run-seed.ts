@@ -92,7 +92,7 @@ function play(world: World, cluster: SimCluster, { weights, without, faultCount 
   cluster.start();
   if (!makeVolumes(world, cluster)) return { plan: [], faults: null };
   for (const workload of cluster.workloads) workload.start();
-  cluster.onlookers.start();
+  cluster.historyReaders.start();
   const fromMs = world.nowMs;
   const plan = drawPlan(world.seed, fromMs, fromMs + CHAOS_MS * STRIKING, { weights, faultCount });
   const faults = new Faults(
@@ -214,7 +214,7 @@ function drawScenario(world: World): Scenario {
     },
     backups: drawBackups(world.chance('scenario of backups')),
     keptRuns: chance.pick([1, 1, 2, 16]),
-    patientManifestBytes: chance.pick([0, 1_000, 100_000]),
+    sealWaitManifestBytes: chance.pick([0, 1_000, 100_000]),
     peerMessageBytes: chance.pick([100, 100, 1_000_000]),
   };
 }

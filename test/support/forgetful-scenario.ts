@@ -37,7 +37,7 @@ export class ForgetfulScenario {
   readonly faults: string[] = [];
   /** How often a node was rolled back or lost its disk. */
   lapses = 0;
-  private readonly told = new Map<NodeId, Reported>();
+  private readonly reported = new Map<NodeId, Reported>();
   /** What each node reported long enough ago that its peers know it. */
   private known = new Map<NodeId, Reported>();
   private readonly images = new Map<NodeId, TestDisk[]>();
@@ -51,7 +51,7 @@ export class ForgetfulScenario {
       limits: { roundRecords: 5, roundAgeMs: 50, chainRecords: 3 },
       ringEntries: 4 + this.random.below(30),
     });
-    for (const node of this.cluster.nodeIds) this.told.set(node, nothingReported());
+    for (const node of this.cluster.nodeIds) this.reported.set(node, nothingReported());
     const value = encodeCluster({
       format: 1,
       clusterId: TEST_CLUSTER,
@@ -99,7 +99,7 @@ export class ForgetfulScenario {
 
   /** The response may be delayed by one lease term. */
   private send(node: NodeId, request: AppendRequest): void {
-    const owed = this.toldBy(node).scl;
+    const owed = this.reportedBy(node).scl;
     this.cluster.send(node, 'append', request, (reply) => {
       if (reply.refusal === null) this.noteScl(node, reply.scl, 'acknowledged an append', owed);
     });
@@ -145,8 +145,8 @@ export class ForgetfulScenario {
     // The old writer tries again. Every node that promised the new epoch must refuse.
     for (const node of this.cluster.nodeIds) {
       const late = this.cluster.call(node, 'fence', this.volume.fence(0, before));
-      if (late?.promised === true && compareEpochs(this.toldBy(node).promised, before) > 0)
-        this.fault(node, `promised epoch ${before.number} after ${this.toldBy(node).promised.number}`);
+      if (late?.promised === true && compareEpochs(this.reportedBy(node).promised, before) > 0)
+        this.fault(node, `promised epoch ${before.number} after ${this.reportedBy(node).promised.number}`);
     }
     for (const node of this.cluster.nodeIds) this.install(node);
   }
@@ -154,13 +154,13 @@ export class ForgetfulScenario {
   private fence(node: NodeId): void {
     const reply = this.cluster.call(node, 'fence', this.volume.fence());
     if (reply === null || !reply.promised) return;
-    const reported = this.toldBy(node);
+    const reported = this.reportedBy(node);
     if (reply.intact && reply.watermark <= reply.scl) this.noteScl(node, reply.scl, 'called itself intact');
     reported.promised = later(reported.promised, this.volume.epoch);
   }
 
   private install(node: NodeId): void {
-    const reported = this.toldBy(node);
+    const reported = this.reportedBy(node);
     const reply = this.cluster.call(node, 'install', this.volume.install());
     if (reply?.installed === true) reported.promised = later(reported.promised, this.volume.epoch);
   }
@@ -224,7 +224,7 @@ export class ForgetfulScenario {
 
   private putBack(node: NodeId): void {
     const image = this.random.pick([...(this.images.get(node) ?? []), undefined]);
-    this.told.set(node, copyOf(this.known.get(node) ?? nothingReported()));
+    this.reported.set(node, copyOf(this.known.get(node) ?? nothingReported()));
     this.images.delete(node);
     if (image === undefined) this.cluster.wipe(node);
     else this.cluster.putBack(node, image);
@@ -237,7 +237,7 @@ export class ForgetfulScenario {
 
   /** Sends stale requests while the node starts. None may succeed before its peers have responded. */
   private surprise(node: NodeId): void {
-    const { promised, scl } = this.toldBy(node);
+    const { promised, scl } = this.reportedBy(node);
     const old = { number: Math.max(0, promised.number - 1), writerId: 'old' };
     this.cluster.send(node, 'fence', this.volume.fence(0, old), (reply) => {
       if (reply.promised && compareEpochs(old, promised) < 0)
@@ -266,10 +266,10 @@ export class ForgetfulScenario {
 
   /** Checks everything that the node must not have forgotten. */
   private look(node: NodeId): void {
-    const reported = this.toldBy(node);
-    const scenario = incarnationCounter(this.cluster.core(node)?.incarnation ?? '');
-    if (scenario < reported.incarnation)
-      this.fault(node, `uses incarnation ${scenario} after ${reported.incarnation}`);
+    const reported = this.reportedBy(node);
+    const incarnation = incarnationCounter(this.cluster.core(node)?.incarnation ?? '');
+    if (incarnation < reported.incarnation)
+      this.fault(node, `uses incarnation ${incarnation} after ${reported.incarnation}`);
     const old = { number: reported.promised.number - 1, writerId: 'old' };
     const reply =
       reported.promised.number === 0 ? null : this.cluster.call(node, 'fence', this.volume.fence(0, old));
@@ -316,14 +316,14 @@ export class ForgetfulScenario {
 
   /** Waits until all peers have learned everything that was reported. */
   private settle(): void {
-    for (const [node, reported] of this.told)
+    for (const [node, reported] of this.reported)
       reported.incarnation = incarnationCounter(this.cluster.core(node)?.incarnation ?? '');
     this.cluster.advance(REPORTED_MS);
-    this.known = new Map([...this.told].map(([node, reported]) => [node, copyOf(reported)]));
+    this.known = new Map([...this.reported].map(([node, reported]) => [node, copyOf(reported)]));
   }
 
-  private noteScl(node: NodeId, scl: Lsn, what: string, before: Lsn = this.toldBy(node).scl): void {
-    const reported = this.toldBy(node);
+  private noteScl(node: NodeId, scl: Lsn, what: string, before: Lsn = this.reportedBy(node).scl): void {
+    const reported = this.reportedBy(node);
     const clamped = (lsn: Lsn) => clampToRuns(this.volume.runs, 0 as PgIndex, lsn);
     if (clamped(scl) < clamped(before)) this.fault(node, `${what} with SCL ${scl} after ${before}`);
     reported.scl = Math.max(clamped(reported.scl), clamped(scl)) as Lsn;
@@ -331,20 +331,20 @@ export class ForgetfulScenario {
 
   /** Returns VDL: the highest LSN that four nodes have ever acknowledged. */
   private durable(): Lsn {
-    const scls = [...this.told.values()].map(({ scl }) => clampToRuns(this.volume.runs, 0 as PgIndex, scl));
+    const scls = [...this.reported.values()].map(({ scl }) => clampToRuns(this.volume.runs, 0 as PgIndex, scl));
     this.vdl = Math.max(this.vdl, scls.sort((a, b) => b - a)[3] ?? NO_LSN) as Lsn;
     return this.vdl;
   }
 
   private registerOf(node: NodeId, key: string): { promised: Epoch; accepted: Epoch } {
-    const { registers } = this.toldBy(node);
+    const { registers } = this.reportedBy(node);
     const register = registers.get(key) ?? { promised: NO_EPOCH, accepted: NO_EPOCH };
     registers.set(key, register);
     return register;
   }
 
-  private toldBy(node: NodeId): Reported {
-    return this.told.get(node) as Reported;
+  private reportedBy(node: NodeId): Reported {
+    return this.reported.get(node) as Reported;
   }
 
   private anyNode(): NodeId {

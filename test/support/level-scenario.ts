@@ -6,7 +6,7 @@
 import { reportLevel, type ReportedLevels } from '../../compute-node/cluster/level-report.ts';
 import { FIRST_LEVEL } from '../../src/level/levels.ts';
 import { ProcessLevel, type Completion } from '../../src/level/process-level.ts';
-import { LevelGate, LevelTeller } from '../../src/level/stream-level.ts';
+import { LevelGate, LevelAnnouncer } from '../../src/level/stream-level.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import { SeededRandom } from './seeded-random.ts';
 
@@ -23,7 +23,7 @@ interface Message {
 /** One end of a stream. */
 interface End {
   readonly owner: Process;
-  readonly teller: LevelTeller;
+  readonly announcer: LevelAnnouncer;
   readonly gate: LevelGate<Message>;
   /** The messages in flight to this end. */
   readonly coming: Message[];
@@ -109,7 +109,7 @@ export class LevelScenario {
 
   #open(from: Process, to: Process): void {
     if (from === to || !to.hasDisk || from.level === null || to.level === null) return;
-    if (to.level.whyNotWith(from.level) !== null || from.level.whyNotWith(to.level) !== null) return;
+    if (to.level.whyIncompatible(from.level) !== null || from.level.whyIncompatible(to.level) !== null) return;
     this.#streams.push([this.#end(from, from.level), this.#end(to, to.level)]);
   }
 
@@ -119,7 +119,7 @@ export class LevelScenario {
       (message) => this.#take(owner, message),
       () => this.#leave((end) => end.gate === gate),
     );
-    return { owner, teller: new LevelTeller(level), gate, coming: [] };
+    return { owner, announcer: new LevelAnnouncer(level), gate, coming: [] };
   }
 
   #leave(isOf: (end: End) => boolean): void {
@@ -131,7 +131,7 @@ export class LevelScenario {
     this.#streams = this.#streams.filter((ends) => {
       const other = ends.find(({ owner }) => owner !== process)?.owner.level;
       const isOwn = ends.some(({ owner }) => owner === process);
-      return !isOwn || other == null || process.level?.whyNotWith(other) === null;
+      return !isOwn || other == null || process.level?.whyIncompatible(other) === null;
     });
   }
 
@@ -141,7 +141,7 @@ export class LevelScenario {
       [other, one],
     ] as const) {
       const writtenAt = from.owner.level?.inForce ?? FIRST_LEVEL;
-      to.coming.push(from.teller.levelled({ writtenAt }));
+      to.coming.push(from.announcer.levelled({ writtenAt }));
       if (this.#random.chance(0.7)) for (const message of to.coming.splice(0)) to.gate.take(message);
     }
   }

@@ -123,8 +123,8 @@ export class MemoryVolume implements VolumeLog {
     });
   }
 
-  async whenDurable(lsn: Lsn, isPatient = false): Promise<void> {
-    if (!isPatient) this.urgent.push(lsn);
+  async whenDurable(lsn: Lsn, allowsDelay = false): Promise<void> {
+    if (!allowsDelay) this.urgent.push(lsn);
     if (this.#deposed !== null) throw this.#deposed;
     if (this.#vdl >= lsn) return;
     await new Promise<void>((resolve, reject) => this.#waiters.push({ lsn, resolve, reject }));

@@ -102,7 +102,7 @@ export class PageScenario {
     this.isImpatient = this.chance() < 0.7;
     this.cluster = new StorageCluster({
       chance: this.chance,
-      limits: this.isImpatient ? { ...LIMITS, patientManifestBytes: 0 } : LIMITS,
+      limits: this.isImpatient ? { ...LIMITS, sealWaitManifestBytes: 0 } : LIMITS,
       ringEntries: 4 + this.pick(60),
     });
     for (const node of this.cluster.nodeIds) this.cluster.ask(node, 'install', this.volume.install());

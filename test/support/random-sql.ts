@@ -84,8 +84,8 @@ export async function compareWithPlainSqlite(seed: number): Promise<void> {
     if (pick(4) === 0) h.volume.hold();
     if (pick(3) === 0) h.volume.release();
     const writer = connections[pick(3)] as number;
-    const onlooker = connections.find((connection) => connection !== writer && pick(4) === 0);
-    if (onlooker !== undefined) h.ok(onlooker, 'BEGIN', 'SELECT count(*) FROM sqlite_schema');
+    const observer = connections.find((connection) => connection !== writer && pick(4) === 0);
+    if (observer !== undefined) h.ok(observer, 'BEGIN', 'SELECT count(*) FROM sqlite_schema');
     if (pick(3) === 0) {
       both(writer, statement(pick));
     } else {
@@ -98,12 +98,12 @@ export async function compareWithPlainSqlite(seed: number): Promise<void> {
       }
       both(writer, pick(4) === 0 ? 'ROLLBACK' : 'COMMIT');
     }
-    if (onlooker !== undefined) {
+    if (observer !== undefined) {
       // The write succeeds only if no other connection has committed since the read began. Plain SQLite then
       // runs it too.
       const sql = statement(pick);
-      const refusal = h.errorOf(onlooker, sql);
-      h.ok(onlooker, 'COMMIT');
+      const refusal = h.errorOf(observer, sql);
+      h.ok(observer, 'COMMIT');
       if (refusal === null) plain.run(sql);
     }
     if (pick(20) === 0) both(writer, 'VACUUM');

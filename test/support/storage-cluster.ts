@@ -175,7 +175,7 @@ export class StorageCluster {
   }
 
   /** Delivers an event that the driver itself would generate. */
-  tell(nodeId: NodeId, event: Extract<CoreEvent, { kind: 'disk' | 'shortage' }>): void {
+  inject(nodeId: NodeId, event: Extract<CoreEvent, { kind: 'disk' | 'shortage' }>): void {
     this.step(this.node(nodeId), event);
   }
 
@@ -318,7 +318,7 @@ export class StorageCluster {
         this.options.onDisk?.(node.nodeId, effect);
         this.task(node, 'write', () => {
           node.disk.write(effect.ops);
-          if (effect.isLasting) node.disk.sync();
+          if (effect.isDurable) node.disk.sync();
           this.step(node, { kind: 'written', token: effect.token });
         });
         return;

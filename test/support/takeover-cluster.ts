@@ -70,7 +70,7 @@ interface Timer {
   readonly run: () => void;
 }
 
-interface Life {
+interface Incarnation {
   readonly core: StorageNodeCore;
   readonly pendingReplies: Map<number, (reply: NodeReply) => void>;
   /** The persists and background writes in flight to the disk, oldest first. */
@@ -83,8 +83,8 @@ interface SimNode {
   readonly nodeId: NodeId;
   durable: MemoryKv;
   hardState: Map<string, Uint8Array>;
-  incarnation: Life | null;
-  lives: number;
+  incarnation: Incarnation | null;
+  starts: number;
 }
 
 export interface Faults {
@@ -123,7 +123,7 @@ export class SimCluster {
         durable: new MemoryKv(),
         hardState: new Map(),
         incarnation: null,
-        lives: 0,
+        starts: 0,
       });
       this.start(nodeId);
     }
@@ -249,7 +249,7 @@ export class SimCluster {
   start(nodeId: NodeId): void {
     const node = this.#node(nodeId);
     if (node.incarnation !== null) return;
-    node.lives += 1;
+    node.starts += 1;
     const { az } = NODES.find((candidate) => candidate.nodeId === nodeId) ?? { az: '' };
     const core = new StorageNodeCore({
       nodeId,
@@ -260,14 +260,14 @@ export class SimCluster {
       buildVersion: 'test',
       limits: LIMITS,
     });
-    const life: Life = {
+    const incarnation: Incarnation = {
       core,
       pendingReplies: new Map(),
       disk: [],
       isWriting: false,
       view: node.durable.copy(),
     };
-    node.incarnation = life;
+    node.incarnation = incarnation;
     const recovery = {
       hardState: new Map(node.hardState),
       entries: [],
@@ -275,26 +275,26 @@ export class SimCluster {
       findings: [],
       suspectRanges: [],
     };
-    this.#step(node, life, { kind: 'start', recovery, incarnationSeed: this.random.id(8) });
+    this.#step(node, incarnation, { kind: 'start', recovery, incarnationSeed: this.random.id(8) });
     const tick = () => {
-      if (node.incarnation !== life) return;
-      this.#step(node, life, { kind: 'tick' });
+      if (node.incarnation !== incarnation) return;
+      this.#step(node, incarnation, { kind: 'tick' });
       this.later(TICK_MS, tick);
     };
     this.later(TICK_MS * this.random.next(), tick);
   }
 
-  #step(node: SimNode, life: Life, event: CoreEvent): void {
-    if (node.incarnation !== life) return;
-    for (const effect of life.core.step(event, this.now)) this.#execute(node, life, effect);
+  #step(node: SimNode, incarnation: Incarnation, event: CoreEvent): void {
+    if (node.incarnation !== incarnation) return;
+    for (const effect of incarnation.core.step(event, this.now)) this.#execute(node, incarnation, effect);
   }
 
-  #execute(node: SimNode, life: Life, effect: CoreEffect): void {
+  #execute(node: SimNode, incarnation: Incarnation, effect: CoreEffect): void {
     switch (effect.kind) {
       case 'persist':
-        applyHome(life.view, effect.ops);
-        this.#toDisk(node, life, effect.ops, () => {
-          for (const next of effect.whenDurable) this.#execute(node, life, next);
+        applyHome(incarnation.view, effect.ops);
+        this.#toDisk(node, incarnation, effect.ops, () => {
+          for (const next of effect.whenDurable) this.#execute(node, incarnation, next);
         });
         return;
       case 'write': {
@@ -303,26 +303,26 @@ export class SimCluster {
           key: op.key,
           value: op.type === 'put' ? op.value : null,
         }));
-        applyHome(life.view, ops);
-        this.#toDisk(node, life, ops, () => this.#step(node, life, { kind: 'written', token: effect.token }));
+        applyHome(incarnation.view, ops);
+        this.#toDisk(node, incarnation, ops, () => this.#step(node, incarnation, { kind: 'written', token: effect.token }));
         return;
       }
       case 'query': {
         const results = effect.queries.map(
           (query): StoreResult =>
             query.kind === 'range'
-              ? { kind: 'range', entries: life.view.rangeNow(query) }
-              : { kind: 'getMany', values: query.keys.map((key) => life.view.getNow(key)) },
+              ? { kind: 'range', entries: incarnation.view.rangeNow(query) }
+              : { kind: 'getMany', values: query.keys.map((key) => incarnation.view.getNow(key)) },
         );
-        this.later(0.2, () => this.#step(node, life, { kind: 'query-result', token: effect.token, results }));
+        this.later(0.2, () => this.#step(node, incarnation, { kind: 'query-result', token: effect.token, results }));
         return;
       }
       case 'pause':
-        this.later(0, () => this.#step(node, life, { kind: 'resumed', token: effect.token }));
+        this.later(0, () => this.#step(node, incarnation, { kind: 'resumed', token: effect.token }));
         return;
       case 'reply': {
-        const onReply = life.pendingReplies.get(effect.to);
-        life.pendingReplies.delete(effect.to);
+        const onReply = incarnation.pendingReplies.get(effect.to);
+        incarnation.pendingReplies.delete(effect.to);
         onReply?.(effect.reply);
         return;
       }
@@ -331,7 +331,7 @@ export class SimCluster {
         const onReply = (reply: NodeReply | null) =>
           this.#step(
             node,
-            life,
+            incarnation,
             reply === null
               ? { kind: 'peer-failed', token, message: 'no answer' }
               : { kind: 'peer-reply', token, reply: reply as PeerReply },
@@ -354,19 +354,19 @@ export class SimCluster {
     }
   }
 
-  #toDisk(node: SimNode, life: Life, ops: readonly DurableOp[], then: () => void): void {
-    life.disk.push({ ops, then });
-    this.#writeNext(node, life);
+  #toDisk(node: SimNode, incarnation: Incarnation, ops: readonly DurableOp[], then: () => void): void {
+    incarnation.disk.push({ ops, then });
+    this.#writeNext(node, incarnation);
   }
 
-  #writeNext(node: SimNode, life: Life): void {
-    const next = life.disk[0];
-    if (next === undefined || life.isWriting) return;
-    life.isWriting = true;
+  #writeNext(node: SimNode, incarnation: Incarnation): void {
+    const next = incarnation.disk[0];
+    if (next === undefined || incarnation.isWriting) return;
+    incarnation.isWriting = true;
     this.later(this.random.next(), () => {
-      if (node.incarnation !== life) return;
-      life.isWriting = false;
-      life.disk.shift();
+      if (node.incarnation !== incarnation) return;
+      incarnation.isWriting = false;
+      incarnation.disk.shift();
       applyHome(node.durable, next.ops);
       for (const op of next.ops) {
         if (op.kind !== 'guard') continue;
@@ -374,7 +374,7 @@ export class SimCluster {
         else node.hardState.set(op.key, op.value.slice());
       }
       next.then();
-      this.#writeNext(node, life);
+      this.#writeNext(node, incarnation);
     });
   }
 

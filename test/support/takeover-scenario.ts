@@ -59,11 +59,11 @@ export class TakeOverScenario {
 
   /**
    * `judgesInstalls` checks that every installed manifest is already committed, even if segments would
-   * compensate. With `losesWhatWasTold`, two nodes sometimes lose what they have just acknowledged, and a
+   * compensate. With `losesAcknowledgedData`, two nodes sometimes lose what they have just acknowledged, and a
    * candidate reaches those two.
    */
-  constructor(seed: number, { judgesInstalls = false, losesWhatWasTold = false } = {}) {
-    this.#losesWhatWasReported = losesWhatWasTold;
+  constructor(seed: number, { judgesInstalls = false, losesAcknowledgedData = false } = {}) {
+    this.#losesWhatWasReported = losesAcknowledgedData;
     this.#sim = new SimCluster(seed);
     this.#sim.intercept = (node, request) => {
       if (request.method === 'install') this.#onInstall(request.body, judgesInstalls);
@@ -231,7 +231,7 @@ export class TakeOverScenario {
     }
     this.#wait(60);
     this.#deafToFences = segmentsOf(pair(4));
-    this.#takeOver({ livesOn: false });
+    this.#takeOver({ keepsRunning: false });
   }
 
   #start(): void {
@@ -242,9 +242,9 @@ export class TakeOverScenario {
   }
 
   /** The previous writer may be dead, or may not know that it is deposed. */
-  #takeOver({ livesOn = this.#sim.random.chance(0.5) } = {}): void {
+  #takeOver({ keepsRunning = this.#sim.random.chance(0.5) } = {}): void {
     const { random } = this.#sim;
-    if (!livesOn) this.#writers[0]?.stop();
+    if (!keepsRunning) this.#writers[0]?.stop();
     // It may also keep writing during the takeover.
     for (let writes = random.chance(0.5) ? 6 : 0; writes > 0; writes -= 1)
       this.#sim.later(random.int(80), () => this.#write());

@@ -73,7 +73,7 @@ function headFor(rows: readonly CsvRow[], from: number, target: Target): Head | 
     );
   }
   const row = rows[from];
-  if (row !== undefined && namesIn(row).some(isKnown)) refuseStrangeNames(row, from > 0, isKnown, target);
+  if (row !== undefined && namesIn(row).some(isKnown)) refuseUnknownColumns(row, from > 0, isKnown, target);
   return null;
 }
 
@@ -81,7 +81,7 @@ function namesIn({ fields }: CsvRow): readonly string[] {
   return fields.flatMap((field) => (field === null ? [] : [field.trim()]));
 }
 
-function refuseStrangeNames(
+function refuseUnknownColumns(
   row: CsvRow,
   isBelowTitle: boolean,
   isKnown: (name: string) => boolean,

@@ -65,7 +65,7 @@ function decimalIn(seen: FileColumn['seen']): Seen | undefined {
 }
 
 /** Warns about non-numeric values that are loaded into an existing numeric column. */
-export function strangerNote({ seen }: FileColumn, { name, type }: InsertableColumn): string[] {
+export function nonNumericNote({ seen }: FileColumn, { name, type }: InsertableColumn): string[] {
   const text = seen.get('text') ?? seen.get('comma');
   if (text === undefined) return [];
   const values =

@@ -7,7 +7,7 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import { quoteName, realText } from '../../../compute-node/dump/literals.ts';
 import type { Layout } from './layout.ts';
 import { type Kind, kindOf, numberIn, withPoint } from './numbers.ts';
-import { likelyNumber, quoted, strangerNote, textNote, thousandsNote } from './notes.ts';
+import { likelyNumber, quoted, nonNumericNote, textNote, thousandsNote } from './notes.ts';
 import type { ImportOptions } from './options.ts';
 import { type Choice, ImportQuestion } from './question.ts';
 import type { FileRow } from './records.ts';
@@ -122,7 +122,7 @@ function existingTable(request: PlanRequest): Plan {
     const isNumeric = affinity !== 'TEXT' && affinity !== 'BLOB';
     if (isNumeric) {
       refuseDecimalComma(from, to, options);
-      if (options.numbers !== true || from.firstNonNumber !== null) notes.push(...strangerNote(from, to));
+      if (options.numbers !== true || from.firstNonNumber !== null) notes.push(...nonNumericNote(from, to));
     }
     return {
       from,

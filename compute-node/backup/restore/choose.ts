@@ -39,7 +39,7 @@ export async function chooseState(
       : selection.pointInTime;
   const all = (await archive.survey(name)).filter((survey) => survey.archive.id.startsWith(id ?? ''));
   const then =
-    pointInTime?.kind === 'time' ? all.filter((survey) => wasThere(survey, pointInTime.micros)) : all;
+    pointInTime?.kind === 'time' ? all.filter((survey) => existedAt(survey, pointInTime.micros)) : all;
   const isRelative = selection.pointInTime?.kind === 'ago';
   const outcomes = (then.length > 0 ? then : all).map(
     (survey) =>
@@ -59,7 +59,7 @@ export async function chooseState(
   );
 }
 
-function wasThere({ catalogue, label }: ArchiveSurvey, micros: number): boolean {
+function existedAt({ catalogue, label }: ArchiveSurvey, micros: number): boolean {
   // The label records when the backup began, even after its first pieces are gone.
   const starts = [catalogue.spans[0]?.from.micros, label?.begunAtMicros].flatMap((start) => start ?? []);
   const sinceMicros = starts.length === 0 ? 0 : Math.min(...starts);

@@ -6,7 +6,7 @@ import { freeSpaceOf, requireFreeSpace } from '../../../src/adapters/free-space.
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { checkDatabase } from '../../engine/worker/import/check-database.ts';
 import { failThread } from '../../engine/worker/fail-thread.ts';
-import { giveWay } from '../../engine/worker/thread-priority.ts';
+import { lowerThreadPriority } from '../../engine/worker/thread-priority.ts';
 import { openArchive } from '../archive/archive.ts';
 import { chooseState, stateText } from './choose.ts';
 import { labelDamage, olderDamage } from './inspect.ts';
@@ -85,7 +85,7 @@ function failureOf(error: unknown, { path }: RebuildSetup): TidemarkError {
   });
 }
 
-giveWay();
+lowerThreadPriority();
 // No top-level await: on Node.js 22 and 24, terminating a thread during one can abort the whole process.
 rebuild(workerData as RebuildSetup)
   .then(

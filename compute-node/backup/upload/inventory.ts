@@ -84,9 +84,9 @@ export class BackupInventory implements ArchiveSurvey {
 
   /** Adds the newest log piece. */
   append(piece: Piece): void {
-    const goesOn = this.#newest?.lsn === piece.from.lsn;
+    const isContinuation = this.#newest?.lsn === piece.from.lsn;
     this.add(piece);
-    if (goesOn) this.#newest = piece.to;
+    if (isContinuation) this.#newest = piece.to;
   }
 
   async delete(pieces: readonly Piece[]): Promise<void> {

@@ -44,7 +44,7 @@ interface PageSet {
   readonly others: ReadonlySet<PageNumber>;
 }
 
-const HOLDER = 'backup';
+const READER_NAME = 'backup';
 const COPY_ID_CHARS = 12;
 /** Reads are small because they share the streams to the storage nodes with clients' reads. */
 const PAGES_PER_READ = 64;
@@ -97,13 +97,13 @@ export class PageCopies {
     const { links, clock, timers, random } = this.#context;
     const { name, past: history, members } = this.#log;
     const point = this.#pointOf(shape.to);
-    history.holdReadPoint(HOLDER, point.lsn, READER_EXPIRY_MS);
+    history.holdReadPoint(READER_NAME, point.lsn, READER_EXPIRY_MS);
     const { manifest } = history;
     const past = new PastLog({
       ...{ name, point, manifest, links, clock, timers },
       requiredScls: manifest.pgs.map(({ pg }) => history.requiredScl(pg, point.lsn)),
       readMembers: async () => members.pgs,
-      onClosed: () => history.holdReadPoint(HOLDER, point.lsn, 0),
+      onClosed: () => history.holdReadPoint(READER_NAME, point.lsn, 0),
     });
     const leave = this.#log.onEnded(() => void past.close());
     try {
@@ -123,7 +123,7 @@ export class PageCopies {
     const totalPages = through + rest.length;
     for (let donePages = 0; donePages < totalPages; donePages += partPages) {
       this.#progress = { donePages, totalPages };
-      this.#log.past.holdReadPoint(HOLDER, past.vdl, READER_EXPIRY_MS);
+      this.#log.past.holdReadPoint(READER_NAME, past.vdl, READER_EXPIRY_MS);
       const length = Math.min(partPages, totalPages - donePages);
       const pages = Array.from(
         { length },

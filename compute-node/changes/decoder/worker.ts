@@ -3,7 +3,7 @@ import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from '
 import { assert } from '../../../src/base/assert.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { SqliteLibrary } from '../../engine/worker/sqlite/sqlite-library.ts';
-import { giveWay } from '../../engine/worker/thread-priority.ts';
+import { lowerThreadPriority } from '../../engine/worker/thread-priority.ts';
 import { CatalogReader } from './catalog.ts';
 import { LineProducer } from './line-producer.ts';
 import {
@@ -47,6 +47,6 @@ function serve(port: MessagePort, { pagesPort, signal }: DecoderSetup, catalogs:
 
 if (parentPort !== null) {
   const port = parentPort;
-  giveWay();
+  lowerThreadPriority();
   void SqliteLibrary.load().then((lib) => serve(port, workerData as DecoderSetup, new CatalogReader(lib)));
 }

@@ -63,7 +63,7 @@ export class ClusterLevel {
     const found = await scanRegisters({ registers, clients, clusterId, members }, LEVEL_KEY);
     const committed = found.get(LEVEL_KEY);
     if (committed !== undefined) await this.#actAt(decodeLevel(committed));
-    if (isRaised) await this.#raiseByItself();
+    if (isRaised) await this.#raiseAutomatically();
   }
 
   /** Builds the report from status replies that the caller has just collected. */
@@ -128,7 +128,7 @@ export class ClusterLevel {
     });
   }
 
-  async #raiseByItself(): Promise<void> {
+  async #raiseAutomatically(): Promise<void> {
     const { level, timers, logger } = this.#options;
     try {
       await this.raise();
@@ -137,6 +137,6 @@ export class ClusterLevel {
       logger.log('debug', 'the cluster level cannot be raised yet', { error });
     }
     if (this.#isClosed || level.inForce === level.highest) return;
-    this.#timer = timers.after(RETRY_PAUSE_MS, () => void this.#raiseByItself());
+    this.#timer = timers.after(RETRY_PAUSE_MS, () => void this.#raiseAutomatically());
   }
 }

@@ -6,7 +6,7 @@ import type { VolumePrimary } from './primary-survey.ts';
 import type { PeerAgents } from '../../../src/adapters/tls/agents.ts';
 
 /** This header names the intended recipient, percent-encoded. */
-export const MEANT_HEADER = 'tidemark-compute-id';
+export const RECIPIENT_HEADER = 'tidemark-compute-id';
 
 /**
  * Proves that a request comes from a compute node of the same cluster. The node that received the client's
@@ -40,17 +40,17 @@ export async function callComputeNode(
     const request = credentials.agents.request(new URL(`${url}${path}`), {
       method: method ?? (body === null ? 'GET' : 'POST'),
       headers: {
-        [MEANT_HEADER]: encodeURIComponent(computeId),
+        [RECIPIENT_HEADER]: encodeURIComponent(computeId),
         ...(body === null ? {} : { 'content-type': 'application/json' }),
         ...(await inTime(credentials.headersFor(computeId), signal)),
       },
       signal,
     });
-    const answered = new Promise<IncomingMessage>((resolve, reject) => {
+    const responded = new Promise<IncomingMessage>((resolve, reject) => {
       request.on('response', resolve).on('error', reject);
     });
     request.end(body === null ? undefined : JSON.stringify(body));
-    response = await inTime(answered, signal);
+    response = await inTime(responded, signal);
     reply = await json(response);
   } catch (cause) {
     throw new TidemarkError(
@@ -86,12 +86,12 @@ function inTime<T>(wanted: Promise<T>, signal: AbortSignal): Promise<T> {
  * Throws UNAVAILABLE if the request was meant for another compute node. Otherwise this node would forward it
  * to the same address, and so to itself, in an endless loop.
  */
-export function refuseUnlessMeant({ headers }: IncomingMessage, computeId: string): void {
-  const meant = headers[MEANT_HEADER];
-  if (meant === undefined || meant === encodeURIComponent(computeId)) return;
+export function requireRecipient({ headers }: IncomingMessage, computeId: string): void {
+  const recipient = headers[RECIPIENT_HEADER];
+  if (recipient === undefined || recipient === encodeURIComponent(computeId)) return;
   throw new TidemarkError(
     'UNAVAILABLE',
-    `expected compute node ${percentDecoded(String(meant))} at ${headers.host}, but reached compute node ${computeId}`,
+    `expected compute node ${percentDecoded(String(recipient))} at ${headers.host}, but reached compute node ${computeId}`,
     {
       nextStep: 'Start each compute node with --advertise-url set to a URL at which the others can reach it.',
     },

@@ -68,7 +68,7 @@ export interface VolumeDirectory {
   readonly settings: VolumeSettingsRegisters;
   readonly skewedSpans: SkewedSpanRegisters;
   /** Creates an empty volume. Rejects with BAD_NAME, VOLUME_EXISTS or NO_QUORUM. */
-  createVolume(name: string, how?: NewVolume): Promise<NamedVolume>;
+  createVolume(name: string, settings?: NewVolume): Promise<NamedVolume>;
   /**
    * Binds the name to the volume. All other state of the volume must be committed by the time `after`
    * resolves. Rejects with VOLUME_EXISTS.
@@ -186,7 +186,7 @@ class RegisterDirectory implements VolumeDirectory {
     return this.view.value;
   }
 
-  async createVolume(name: string, how: NewVolume = {}): Promise<NamedVolume> {
+  async createVolume(name: string, settings: NewVolume = {}): Promise<NamedVolume> {
     checkVolumeName(name);
     if ((await this.lookup(name)) !== null) throw volumeExists(name);
     const volume = this.#options.random.id(VOLUME_ID_CHARS) as VolumeId;
@@ -200,7 +200,7 @@ class RegisterDirectory implements VolumeDirectory {
       registerGeneration: 0,
     };
     await this.records.enter(mine);
-    await this.giveName(mine, this.#writeFirstValues(volume, members, how));
+    await this.giveName(mine, this.#writeFirstValues(volume, members, settings));
     const { content } = await this.registers.readVolume('retention', volume, placeOf(mine));
     if (content.value !== null && decodeRetention(content.value).dropped) {
       await this.takeName(mine);

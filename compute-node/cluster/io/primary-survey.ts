@@ -33,7 +33,7 @@ export interface VolumePrimary {
 
 /** Reports that another live compute node is the volume's primary. */
 export class VolumeHeld extends TidemarkError {
-  readonly holder: VolumePrimary;
+  readonly primary: VolumePrimary;
 
   constructor(volume: string, primary: VolumePrimary) {
     const { computeId, url } = primary;
@@ -44,13 +44,13 @@ export class VolumeHeld extends TidemarkError {
         nextStep: `Connect to ${url}, or stop that compute node; its volumes become available here shortly afterwards.`,
       },
     );
-    this.holder = primary;
+    this.primary = primary;
   }
 }
 
 export interface VolumeSurvey {
   /** The primary that sends heartbeats for the volume, or null if none does or too few nodes get them. */
-  readonly holder: VolumePrimary | null;
+  readonly primary: VolumePrimary | null;
   readonly highestEpochNumber: number;
 }
 
@@ -131,7 +131,7 @@ function requestStatus(
       awaited -= 1;
       // If three nodes receive a primary's heartbeats, any four replies include one that reports it.
       const isClear =
-        replies.length >= WRITE_QUORUM && summarizeSurvey(volume, nodes.length, replies).holder === null;
+        replies.length >= WRITE_QUORUM && summarizeSurvey(volume, nodes.length, replies).primary === null;
       if (awaited === 0 || isClear) resolve({ replies, problems });
       else if (replies.length === READ_QUORUM)
         timers.after(STRAGGLER_GRACE_MS, () => resolve({ replies, problems }));
@@ -167,14 +167,14 @@ export function summarizeSurvey(
   const segmentsOf = (reply: StatusReply): readonly SegmentStatus[] =>
     reply.segments.filter((segment) => segment.volume === volume);
   const segments = replies.flatMap(segmentsOf);
-  const [newest] = segments.filter(isHeard).sort((a, b) => a.holderAgeMs - b.holderAgeMs);
-  const hears = (reply: StatusReply): boolean =>
-    segmentsOf(reply).some((segment) => isHeard(segment) && segment.holderId === newest?.holderId);
+  const [newest] = segments.filter(hasRecentHeartbeat).sort((a, b) => a.holderAgeMs - b.holderAgeMs);
+  const hasHeartbeat = (reply: StatusReply): boolean =>
+    segmentsOf(reply).some((segment) => hasRecentHeartbeat(segment) && segment.holderId === newest?.holderId);
   // A node that has just started does not count, because the primary may not have reconnected to it yet.
-  const deaf = replies.filter((reply) => reply.uptimeMs >= PRIMARY_GONE_AFTER_MS && !hears(reply));
-  const isCutOff = requested - deaf.length < READ_QUORUM;
+  const withoutHeartbeat = replies.filter((reply) => reply.uptimeMs >= PRIMARY_GONE_AFTER_MS && !hasHeartbeat(reply));
+  const isCutOff = requested - withoutHeartbeat.length < READ_QUORUM;
   return {
-    holder:
+    primary:
       newest === undefined || isCutOff
         ? null
         : { computeId: newest.holderId, url: newest.holderUrl, ageMs: newest.holderAgeMs },
@@ -182,7 +182,7 @@ export function summarizeSurvey(
   };
 }
 
-function isHeard({ holderId, holderAgeMs }: SegmentStatus): boolean {
+function hasRecentHeartbeat({ holderId, holderAgeMs }: SegmentStatus): boolean {
   return holderId !== '' && holderAgeMs < PRIMARY_GONE_AFTER_MS;
 }
 

@@ -103,10 +103,10 @@ function agreedValue(copies: readonly AcceptedRegister[]): Uint8Array | null {
   return null;
 }
 
-function tooFew(answered: number, prefix: string): TidemarkError {
+function tooFew(responded: number, prefix: string): TidemarkError {
   return new TidemarkError(
     'NO_QUORUM',
-    `only ${answered} of the three required storage nodes listed their registers ${prefix}*`,
+    `only ${responded} of the three required storage nodes listed their registers ${prefix}*`,
     {
       nextStep:
         'Start the storage nodes that did not respond, or check the network connection to them, then retry.',

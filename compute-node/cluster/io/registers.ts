@@ -77,7 +77,7 @@ export class Registers {
   /** Reads the committed value of a volume's register, following any moves. */
   readVolume(register: VolumeRegister, volume: VolumeId, from: RegisterPlace): Promise<PlacedContent> {
     return this.#follow(register, volume, from, async (key, { members }) => {
-      const seen = register === 'manifest' ? await this.#peekPatiently(key, members) : null;
+      const seen = register === 'manifest' ? await this.#peekUntilSettled(key, members) : null;
       return seen ?? this.#attempt(key, members, (ballot) => ({ kind: 'read', ballot }));
     });
   }
@@ -87,7 +87,7 @@ export class Registers {
    * read would depose the writer. Disagreement usually means that the writer is in the middle of a change and
    * will finish it. Returns null if that does not happen in time.
    */
-  async #peekPatiently(key: string, members: readonly NodeId[]): Promise<Changed | null> {
+  async #peekUntilSettled(key: string, members: readonly NodeId[]): Promise<Changed | null> {
     const { clock, timers } = this.#options;
     const untilMs = clock.now().monotonicMs + PEEK_TIMEOUT_MS;
     for (;;) {
@@ -182,7 +182,7 @@ export class Registers {
     return this.#changes.take(key, async () => {
       if (this.#options.clock.now().monotonicMs >= deadlineMs) {
         await settled;
-        throw noTurn(key);
+        throw queueTimeout(key);
       }
       const early = after === undefined ? null : await this.#changeAfter(key, members, change, after);
       if (early !== null) return early;
@@ -303,7 +303,7 @@ function failAtOnce(
   }
 }
 
-function noTurn(key: string): TidemarkError {
+function queueTimeout(key: string): TidemarkError {
   return new TidemarkError('OVERLOADED', `register ${key}: timed out because of concurrent updates`, {
     nextStep: 'Retry. If the error persists, check that the storage nodes respond.',
   });

@@ -69,13 +69,13 @@ export class VolumeRecords {
   /** Retires the record permanently. If none exists yet, it writes a tombstone, so that the creator fails. */
   async giveUp(volume: VolumeId): Promise<void> {
     await this.#change(volume, (current) => {
-      if (current === null) return encodeName(this.#neverMade(volume));
+      if (current === null) return encodeName(this.#neverCreated(volume));
       const record = decodeName(current);
       return record.volume === null ? null : encodeName({ ...record, volume: null });
     });
   }
 
-  #neverMade(volume: VolumeId): NameValue {
+  #neverCreated(volume: VolumeId): NameValue {
     const { members } = this.#options;
     return {
       format: REGISTER_FORMAT,

@@ -99,12 +99,12 @@ export class Migrator {
     const renamed = columns.flatMap(({ name, target }) =>
       target === null || target.name === name ? [] : [{ from: target.name, name }],
     );
-    const inTheWay = dropped.filter(({ name }) => columns.some((column) => isSameName(column.name, name)));
+    const clashing = dropped.filter(({ name }) => columns.some((column) => isSameName(column.name, name)));
     const rename = (from: string, to: string): Promise<void> =>
       this.#run(`ALTER TABLE ${quoted(table)} RENAME COLUMN ${quoted(from)} TO ${to}`);
     // Temporary names allow columns to exchange their names.
     for (const [index, { from }] of renamed.entries()) await rename(from, `tidemark_renamed_${index}`);
-    for (const [index, { name }] of inTheWay.entries()) await rename(name, `tidemark_dropped_${index}`);
+    for (const [index, { name }] of clashing.entries()) await rename(name, `tidemark_dropped_${index}`);
     for (const [index, { name }] of renamed.entries()) {
       const spelling = definitions.find((column) => column.name === name)?.spelling;
       await rename(`tidemark_renamed_${index}`, spelling ?? quoted(name));

@@ -35,7 +35,7 @@ import { type OffloadEnvironment, type Offloading, offload } from './offloading.
 import { Output } from './output.ts';
 import { ReadClock } from './read-clock.ts';
 import type { Wait, Wake, Work } from './scheduler.ts';
-import { asSqlFailure, failure, OUTLASTED } from './sqlite/sql-errors.ts';
+import { asSqlFailure, failure, TIME_SLICE_EXCEEDED } from './sqlite/sql-errors.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
 import { isTransactionKeyword, kindOf, looksLikeRead } from '../sql/text.ts';
 import type { PreparedStatement } from './sqlite/statement.ts';
@@ -223,15 +223,15 @@ export class BatchExecution {
     const mustStay = this.#passes?.isInTransaction === true;
     if (mustStay) yield* this.#timeSlice.untilFree();
     const offloading = mustStay ? null : this.#env.offloading;
-    const isOthersTurn = this.#env.isNested();
-    if (isOthersTurn && !looksLikeRead(sql) && !isTransactionKeyword(sql)) yield* this.#timeSlice.untilFree();
+    const isNestedRun = this.#env.isNested();
+    if (isNestedRun && !looksLikeRead(sql) && !isTransactionKeyword(sql)) yield* this.#timeSlice.untilFree();
     const handle = this.#handle();
     if (offloading === null) {
       yield* this.#statements.run(index, statement, handle, false);
       return true;
     }
     const isLong = offloading.longReads.has(sql, this.#env.nowMs());
-    if ((isLong || isOthersTurn) && looksLikeRead(sql)) {
+    if ((isLong || isNestedRun) && looksLikeRead(sql)) {
       if (!handle.hasOwnView) {
         const outcome = yield* this.#runElsewhere(index, statement, handle, offloading, isLong);
         if (outcome !== 'returned') return outcome === 'ok';
@@ -245,7 +245,7 @@ export class BatchExecution {
       yield* this.#statements.run(index, statement, handle, true);
       return true;
     } catch (thrown) {
-      if (thrown !== OUTLASTED) throw thrown;
+      if (thrown !== TIME_SLICE_EXCEEDED) throw thrown;
       this.output.takeBack();
     }
     return (yield* this.#runElsewhere(index, statement, handle, offloading, true)) === 'ok';

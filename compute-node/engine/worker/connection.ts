@@ -12,7 +12,7 @@ import { CONCURRENT_IDLE_MS, type Concurrency } from './concurrent/concurrency.t
 import type { TransactionOwner, Transcript } from './concurrent/transcript.ts';
 import type { ReadClock } from './read-clock.ts';
 import type { Task } from './scheduler.ts';
-import { failure, OUTLASTED } from './sqlite/sql-errors.ts';
+import { failure, TIME_SLICE_EXCEEDED } from './sqlite/sql-errors.ts';
 import type { HandleUser, SqlHandle } from './handle/sql-handle.ts';
 import type { WriterLock } from './writer-lock.ts';
 
@@ -212,8 +212,8 @@ export class Connection implements HandleUser, TransactionOwner {
     if (this.statementDeadlineMs !== null && nowMs >= this.statementDeadlineMs) {
       return failure('SQLITE_INTERRUPT', 'interrupted: the statement ran longer than its time limit');
     }
-    if (this.transcript?.mustStop === true) return OUTLASTED;
-    return this.readClock !== null && this.readClock.ms >= TIMEOUT_MS ? OUTLASTED : null;
+    if (this.transcript?.mustStop === true) return TIME_SLICE_EXCEEDED;
+    return this.readClock !== null && this.readClock.ms >= TIMEOUT_MS ? TIME_SLICE_EXCEEDED : null;
   }
 
   duringStep(): void {

@@ -29,7 +29,7 @@ import { HeapRenewal } from './heap-renewal.ts';
 import type { Host } from './vfs/host.ts';
 import { LongReads } from './long-reads.ts';
 import { SqliteLibrary } from './sqlite/sqlite-library.ts';
-import { giveWay } from './thread-priority.ts';
+import { lowerThreadPriority } from './thread-priority.ts';
 import { warmUp } from './sqlite/warm-up.ts';
 
 /**
@@ -94,7 +94,7 @@ class ThreadHost implements Host {
 
   nextPageResponse(timeoutMs: number): PageResponse | null {
     // Read the count before polling the port, so that a response in between ends the wait immediately.
-    const seen = this.#shared.flag('pageAnswers');
+    const seen = this.#shared.flag('pageResponses');
     const arrived = receiveMessageOnPort(this.#pagePort);
     if (arrived !== undefined) return arrived.message as PageResponse;
     if (timeoutMs === 0) return null;
@@ -138,7 +138,7 @@ function runEngine(
   setup: WorkerSetup,
   onRetired: () => void,
 ): (posted: Posted<ToWorker>) => void {
-  if (setup.role === 'reader') giveWay();
+  if (setup.role === 'reader') lowerThreadPriority();
   const shared = new SharedState(setup.shared);
   const host = new ThreadHost(port, setup.pagePort, shared);
   const core = new EngineCore(heap.library, host, {

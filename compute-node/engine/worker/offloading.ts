@@ -27,7 +27,7 @@ export function* offload(
   { inFlight, longReads }: Offloading,
   connection: Connection,
   handle: SqlHandle,
-  turns: TimeSlice,
+  timeSlice: TimeSlice,
   read: Pick<OffloadedRead, 'run' | 'step' | 'statement' | 'isLong'>,
   pass: ModelPass | null,
 ): Generator<Wait, ReadOutcome, Wake> {
@@ -50,7 +50,7 @@ export function* offload(
     },
   });
   // A cancellation also reaches the reader thread, so always wait for the read to end there first.
-  while (away.ended === null) yield* turns.waitInAnyCase(null);
+  while (away.ended === null) yield* timeSlice.waitInAnyCase(null);
   inFlight.delete(away);
   connection.offload = null;
   // The client has now seen the volume at this read point, whatever this handle has read.

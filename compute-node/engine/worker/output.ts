@@ -9,7 +9,7 @@ import type { Lsn } from '../../../src/log/lsn.ts';
 import { KIB, MIB, sizeText } from '../../../src/base/limits.ts';
 import type { BatchEvent, SqlValue } from '../api.ts';
 import { hasEscapedBytes } from '../exact-text.ts';
-import { type FromWorker, MAX_UNGIVEN_BYTES, type BatchDone } from '../worker-messages.ts';
+import { type FromWorker, MAX_UNDELIVERED_BYTES, type BatchDone } from '../worker-messages.ts';
 import { failure } from './sqlite/sql-errors.ts';
 
 const PIECE_BYTES = 64 * KIB;
@@ -25,7 +25,7 @@ export class Output {
   #events: BatchEvent[] = [];
   #rows: SqlValue[][] | null = null;
   #bytes = 0;
-  #ungivenBytes = 0;
+  #undeliveredBytes = 0;
   #isUncovered = false;
   #hasUnpackableValue = false;
   // These fields save the state at `mark`.
@@ -123,11 +123,11 @@ export class Output {
   }
 
   get mustWait(): boolean {
-    return this.#ungivenBytes > MAX_UNGIVEN_BYTES;
+    return this.#undeliveredBytes > MAX_UNDELIVERED_BYTES;
   }
 
   given(bytes: number): void {
-    this.#ungivenBytes -= bytes;
+    this.#undeliveredBytes -= bytes;
   }
 
   /** Posts the buffered output. `seenLsn` is the highest CPL that the client has written or seen. */
@@ -146,7 +146,7 @@ export class Output {
       hasUnpackableValue: this.#hasUnpackableValue,
       done,
     });
-    this.#ungivenBytes += bytes;
+    this.#undeliveredBytes += bytes;
     // Before a read is offloaded, the output that precedes the hold is posted.
     if (this.#held !== null) this.#held = { events: 0, bytes: 0 };
     this.#events = [];

@@ -19,7 +19,7 @@ import type { Connection } from './connection.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
 import type { Output } from './output.ts';
 import type { Wait, Wake, Work } from './scheduler.ts';
-import { failure, OUTLASTED } from './sqlite/sql-errors.ts';
+import { failure, TIME_SLICE_EXCEEDED } from './sqlite/sql-errors.ts';
 import type { PreparedStatement } from './sqlite/statement.ts';
 import type { TimeSlice } from './time-slice.ts';
 import { UseMeter } from './vfs/use-meter.ts';
@@ -120,7 +120,7 @@ export class StatementExecution {
         yield* this.run(index, request, handle, false, startMs);
         return;
       } catch (thrown) {
-        if (thrown !== OUTLASTED) throw thrown;
+        if (thrown !== TIME_SLICE_EXCEEDED) throw thrown;
         this.#output.takeBack();
       }
     }
@@ -189,9 +189,9 @@ export class StatementExecution {
       : null;
     const statement = run?.statement ?? prepared;
     const wantRows = options.request?.wantRows === true;
-    const isPatient = options.mayLeave && !mayWrite && statement.isQuery && !handle.hasOwnView;
+    const isOffloadable = options.mayLeave && !mayWrite && statement.isQuery && !handle.hasOwnView;
     const isConcurrent = handle.file.isPrivate;
-    this.#timeSlice.startClock(isPatient);
+    this.#timeSlice.startClock(isOffloadable);
     const heldBack = this.#output.bytes;
     const commitBefore = handle.lastCommit;
     let rows = 0;
@@ -208,8 +208,8 @@ export class StatementExecution {
           this.#output.row(row);
           run?.addRow(row);
         }
-        if (isPatient) {
-          if (this.#output.bytes - heldBack > MAX_HELD_BACK_BYTES) throw OUTLASTED;
+        if (isOffloadable) {
+          if (this.#output.bytes - heldBack > MAX_HELD_BACK_BYTES) throw TIME_SLICE_EXCEEDED;
         } else if (mayWrite && isAutocommit) this.#refuseLargeReturn();
         else if (this.#output.isPieceFull && !isConcurrent) yield* this.#postPiece(handle);
         if (rows % ROWS_PER_LOOK === 0 && this.#timeSlice.isSliceOver) yield* this.#timeSlice.yieldTurn();

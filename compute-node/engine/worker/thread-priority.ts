@@ -9,7 +9,7 @@ import { setPriority } from 'node:os';
 const NICENESS = 5;
 
 /** Lowers this thread's priority permanently, because raising it again requires a privilege. */
-export function giveWay(): void {
+export function lowerThreadPriority(): void {
   if (process.platform !== 'linux') return;
   try {
     const thread = Number(readlinkSync('/proc/thread-self').split('/').at(-1));

@@ -81,13 +81,13 @@ export class TimeSlice {
     this.#goOn();
   }
 
-  /** Starts a statement's timers. With `isPatient`, the statement throws OUTLASTED if it takes too long. */
-  startClock(isPatient: boolean): void {
+  /** Starts a statement's timers. With `isOffloadable`, the statement throws OUTLASTED if it takes too long. */
+  startClock(isOffloadable: boolean): void {
     const { statementTimeoutMs } = this.#env.limits;
     this.#connection.statementDeadlineMs =
       statementTimeoutMs === 0 ? null : this.#env.nowMs() + statementTimeoutMs;
     // The limit includes what the batch has already used of this time slice.
-    this.#connection.readClock = isPatient ? this.#slice : null;
+    this.#connection.readClock = isOffloadable ? this.#slice : null;
   }
 
   stopClock(): void {

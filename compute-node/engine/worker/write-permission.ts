@@ -103,7 +103,7 @@ export class WritePermission {
     const deadlineMs = startMs + waitMs;
     while (!this.#env.isWritable()) {
       const before = this.#env.obstacle();
-      if (before?.isLasting) throw asSqlFailure(obstacleError(before));
+      if (before?.isPersistent) throw asSqlFailure(obstacleError(before));
       const wake = yield* this.#timeSlice.wait(deadlineMs);
       if (this.#meter !== null) this.#meter.unwritableMs = this.#env.nowMs() - startMs;
       if (wake !== 'late' || this.#env.isWritable()) continue;
@@ -123,17 +123,17 @@ export class WritePermission {
     const startMs = this.#env.nowMs();
     const { busyTimeoutMs } = handle.settings;
     while (!writerLock.acquire(connection, this.#env.nowMs())) {
-      const holder = writerLock.owner;
+      const owner = writerLock.owner;
       const wake = busyTimeoutMs === 0 ? 'late' : yield* this.#timeSlice.wait(startMs + busyTimeoutMs);
       if (this.#meter !== null) this.#meter.lockMs = this.#env.nowMs() - startMs;
       if (wake !== 'late' || writerLock.owner === connection) continue;
       const nowMs = this.#env.nowMs();
       writerLock.release(connection, nowMs);
       const heldMs = Math.round(nowMs - writerLock.sinceMs);
-      const who = holder?.isAutocommit === false ? 'an open transaction' : 'a statement';
+      const who = owner?.isAutocommit === false ? 'an open transaction' : 'a statement';
       throw failure(
         'SQLITE_BUSY',
-        `database is locked: ${who} of connection ${holder?.id ?? '?'} has held the writer lock for ${heldMs} ms; waited ${Math.round(nowMs - startMs)} ms for it`,
+        `database is locked: ${who} of connection ${owner?.id ?? '?'} has held the writer lock for ${heldMs} ms; waited ${Math.round(nowMs - startMs)} ms for it`,
       );
     }
   }

@@ -46,23 +46,23 @@ export class StampProbe {
     if (log.isLastCommitListed || log.vdl < head.firstLsn) return known;
     if (this.#found?.lsn === log.vdl) return Math.max(known, this.#found.micros);
     if (this.#isRequesting) return null;
-    const holder = log.tails
+    const source = log.tails
       .flatMap((tail, position) => (tail === log.vdl ? this.#fencing.segmentsOf(position) : []))
       .filter((segment) => (segment.promise?.scl ?? NO_LSN) >= log.vdl && this.#triesOf(segment) > 0)
       .sort((a, b) => this.#triesOf(b) - this.#triesOf(a))[0];
-    if (holder === undefined) return known;
-    this.#request(holder, log.vdl);
+    if (source === undefined) return known;
+    this.#request(source, log.vdl);
     return null;
   }
 
-  #request(holder: FencedSegment, lsn: Lsn): void {
+  #request(source: FencedSegment, lsn: Lsn): void {
     const { calls, clusterId } = this.#context;
     this.#isRequesting = true;
-    this.#triesLeft.set(holder, this.#triesOf(holder) - 1);
+    this.#triesLeft.set(source, this.#triesOf(source) - 1);
     const request = {
       clusterId,
       volume: this.#manifest.volume,
-      pg: holder.pg,
+      pg: source.pg,
       afterLsn: toLsn(lsn - 1),
       throughLsn: lsn,
       // The response always has at least one chunk, and the first chunk holds the record.
@@ -70,13 +70,13 @@ export class StampProbe {
       scl: NO_LSN,
       vdl: NO_LSN,
       tail: NO_LSN,
-      configVersion: holder.configVersion,
+      configVersion: source.configVersion,
     };
-    calls.send(holder.node, 'pullRecords', request, (outcome) => {
+    calls.send(source.node, 'pullRecords', request, (outcome) => {
       this.#isRequesting = false;
       const micros = this.#stampIn(outcome, lsn);
       if (micros !== null) this.#found = { lsn, micros };
-      else if (outcome.ok) this.#triesLeft.set(holder, 0);
+      else if (outcome.ok) this.#triesLeft.set(source, 0);
     });
   }
 

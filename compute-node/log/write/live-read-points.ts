@@ -12,17 +12,17 @@ export class LiveReadPoints {
     this.#ownLowest = lowest;
   }
 
-  /** Records that the reader `holder` reads at `lsn`, replacing its previous hold. */
-  hold(holder: string, lsn: Lsn, untilMs: number): void {
-    this.#held.set(holder, { lsn, untilMs });
+  /** Records that the reader `reader` reads at `lsn`, replacing its previous hold. */
+  hold(reader: string, lsn: Lsn, untilMs: number): void {
+    this.#held.set(reader, { lsn, untilMs });
   }
 
   /** Returns the lowest read point, or null if the engine has not reported yet and may read anywhere. */
   lowest(nowMs: number): Lsn | null {
     if (this.#ownLowest === null) return null;
     let lowest = this.#ownLowest;
-    for (const [holder, { lsn, untilMs }] of [...this.#held]) {
-      if (untilMs <= nowMs) this.#held.delete(holder);
+    for (const [reader, { lsn, untilMs }] of [...this.#held]) {
+      if (untilMs <= nowMs) this.#held.delete(reader);
       else if (lsn < lowest) lowest = lsn;
     }
     return lowest;

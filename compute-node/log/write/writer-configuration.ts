@@ -132,7 +132,7 @@ export class Configuration {
     const left = sending.streams[pg]!.reconfigure(config, nodes.of(config));
     this.#installEverywhere(pg);
     for (const node of left) {
-      emit(this.#installs.farewell(node, pg));
+      emit(this.#installs.removalInstall(node, pg));
       nodes.forgetIfIdle(node);
     }
     const what = proposed === null ? 'finished a PG membership change' : 'started a PG membership change';

@@ -14,7 +14,7 @@ const MAX_PGS = 500;
 const ALL_PGS_EVERY = 50;
 
 export class HeartbeatUpdate {
-  #turn = 0;
+  #offset = 0;
 
   /**
    * `pgCount` is the number of committed PGs; planned PGs are left out. `isAll` includes unchanged PGs too,
@@ -25,7 +25,7 @@ export class HeartbeatUpdate {
     node.heartbeats += 1;
     if (isAll || node.heartbeats % ALL_PGS_EVERY === 0) node.forgetReported();
     const pgs: { pg: PgIndex; vdl: Lsn; tail: Lsn }[] = [];
-    for (const lane of this.#inTurn(node.lanes)) {
+    for (const lane of this.#rotated(node.lanes)) {
       const pg = lane.pgIndex as PgIndex;
       const tail = tracker.tailOf(pg);
       const isNew = lane.reportedVdl < vdl || lane.unackedRecords > 0 || lane.scl < tail;
@@ -38,11 +38,11 @@ export class HeartbeatUpdate {
   }
 
   /** Rotates the lanes if they do not fit in one heartbeat, keeping PG 0 first. */
-  #inTurn(lanes: readonly Lane[]): readonly Lane[] {
+  #rotated(lanes: readonly Lane[]): readonly Lane[] {
     if (lanes.length <= MAX_PGS) return lanes;
-    this.#turn = (this.#turn + MAX_PGS) % lanes.length;
+    this.#offset = (this.#offset + MAX_PGS) % lanes.length;
     const isFirst = (lane: Lane): boolean => lane.pgIndex === 0;
-    const others = [...lanes.slice(this.#turn), ...lanes.slice(0, this.#turn)].filter(
+    const others = [...lanes.slice(this.#offset), ...lanes.slice(0, this.#offset)].filter(
       (lane) => !isFirst(lane),
     );
     return [...lanes.filter(isFirst), ...others];

@@ -39,7 +39,7 @@ export class Installs {
   }
 
   /** Returns an install that informs a node promptly that it has left the PG. The response is ignored. */
-  farewell(node: NodeLink, pg: PgIndex): InstallEffect {
+  removalInstall(node: NodeLink, pg: PgIndex): InstallEffect {
     return this.#effectFor(node.nodeId, pg);
   }
 

@@ -7,13 +7,13 @@ import { listed, type Shortages, shortageText } from '../../../src/messages/shor
 import type { WriteObstacle } from '../write-obstacle.ts';
 import type { NodeLink } from './writer-lane.ts';
 
-/** Reports too many nearly full disks. `isLasting` means that the shortage is not just a compaction spike. */
-export function freeSpaceObstacle(shortages: Shortages, isLasting: boolean): WriteObstacle {
+/** Reports too many nearly full disks. `isPersistent` means that the shortage is not just a compaction spike. */
+export function freeSpaceObstacle(shortages: Shortages, isPersistent: boolean): WriteObstacle {
   return {
     code: 'DISK_FULL',
     why: shortageText(shortages),
     nextStep: 'Free up disk space on those nodes (see docs/operate.md); writes then resume automatically.',
-    isLasting,
+    isPersistent,
   };
 }
 
@@ -39,6 +39,6 @@ export function quorumObstacle(links: Iterable<NodeLink>, shortages: Shortages):
     code: isOfDisks && unreachable.length === 0 ? 'DISK_FULL' : 'NO_QUORUM',
     why: problems.join('; '),
     nextStep: 'Check `tidemark status`: writes need four of six storage nodes, and resume automatically.',
-    isLasting: false,
+    isPersistent: false,
   };
 }

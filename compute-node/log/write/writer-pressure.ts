@@ -48,8 +48,8 @@ export class Pressure {
 
   /** The known reason why records are not becoming durable, or null. */
   get obstacle(): WriteObstacle | null {
-    const { isOut, isLasting, shortages } = this.#freeSpace;
-    return isOut ? freeSpaceObstacle(shortages, isLasting) : quorumObstacle(this.#parts.nodes.all, shortages);
+    const { isOut, isPersistent, shortages } = this.#freeSpace;
+    return isOut ? freeSpaceObstacle(shortages, isPersistent) : quorumObstacle(this.#parts.nodes.all, shortages);
   }
 
   /** Throws TOO_LARGE or OVERLOADED if `count` records cannot be accepted now. */

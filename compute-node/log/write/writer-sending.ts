@@ -102,8 +102,8 @@ export class Sending {
   }
 
   onPgcl(stream: PgStream, pgcl: Lsn, nowMs: number): void {
-    const answered = stream.onPgcl(pgcl, nowMs);
-    if (answered > 0) this.#groupCommit.begin(answered, this.#pendingCommits(), stream.delayMs, nowMs);
+    const acknowledged = stream.onPgcl(pgcl, nowMs);
+    if (acknowledged > 0) this.#groupCommit.begin(acknowledged, this.#pendingCommits(), stream.delayMs, nowMs);
   }
 
   /** Releases the boxcars that are no longer needed. */

@@ -6,7 +6,7 @@ import { createHash, timingSafeEqual } from 'node:crypto';
 import { EVERYTHING } from '../../../src/access/roles.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { SessionError } from '../../session/errors.ts';
-import { type AccessClient, ANYBODY } from './caller.ts';
+import { type AccessClient, ANONYMOUS_CLIENT } from './caller.ts';
 import type { Tokens } from './tokens.ts';
 
 export class Auth {
@@ -48,14 +48,14 @@ export class Auth {
 
   /** Checks the value of the Authorization header. Throws or rejects with UNAUTHORIZED. */
   checkHeader(header: string | undefined): AccessClient | Promise<AccessClient> {
-    if (!this.isRequired) return ANYBODY;
+    if (!this.isRequired) return ANONYMOUS_CLIENT;
     const match = /^Bearer +(\S+)$/i.exec(header ?? '');
     return this.checkToken(match?.[1]);
   }
 
   /** Returns the token's client. Throws or rejects with UNAUTHORIZED. */
   checkToken(token: string | undefined | null): AccessClient | Promise<AccessClient> {
-    if (!this.isRequired) return ANYBODY;
+    if (!this.isRequired) return ANONYMOUS_CLIENT;
     if (token == null) {
       throw new SessionError(
         'UNAUTHORIZED',

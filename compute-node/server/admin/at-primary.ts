@@ -49,11 +49,11 @@ export function atPrimary(
       await work();
     } catch (error) {
       if (!(error instanceof VolumeHeld) || proxy === null || !mayRepeat(error)) throw error;
-      const { computeId: incarnation, url } = error.holder;
+      const { computeId: incarnation, url } = error.primary;
       await proxy({ incarnation, url }, bytesOf(request, body)).catch((failure: unknown) => {
         if (!(failure instanceof NodeGone)) throw failure;
         // Storage nodes report a dead primary as alive until its last heartbeat has aged, so retry.
-        throw failure.mayHaveBegun ? wentAway(failure, request) : error;
+        throw failure.mayHaveBegun ? primaryGoneError(failure, request) : error;
       });
     }
   });
@@ -64,7 +64,7 @@ function bytesOf({ method }: IncomingMessage, body: JsonObject | null): Uint8Arr
   return method === 'GET' ? new Uint8Array() : null;
 }
 
-function wentAway(cause: NodeGone, { method }: IncomingMessage): TidemarkError {
+function primaryGoneError(cause: NodeGone, { method }: IncomingMessage): TidemarkError {
   const message = "the volume's primary disconnected before it responded";
   return method === 'GET'
     ? new TidemarkError('UNAVAILABLE', message, { cause, nextStep: 'Retry the request.' })

@@ -81,10 +81,10 @@ function ownBackups({ backup }: ComputeNode): { readonly volumes: readonly Volum
 /** Collects the status from all compute nodes' memory, without reading the store. Rejects with NO_BACKUP. */
 export async function backupStatus(node: ComputeNode): Promise<BackupStatus> {
   const { destination, volumes } = backupOf(node);
-  const question = { path: '/-/backup?own=true', body: null, timeoutMs: REQUEST_TIMEOUT_MS };
+  const nodeRequest = { path: '/-/backup?own=true', body: null, timeoutMs: REQUEST_TIMEOUT_MS };
   const [listed, responses] = await Promise.all([
     node.monitor.cache.get('backed-up volumes', () => node.volumes().catch(() => null)),
-    node.monitor.cache.get('backups', () => node.requestFromOthers(question).catch(() => [])),
+    node.monitor.cache.get('backups', () => node.requestFromOthers(nodeRequest).catch(() => [])),
   ]);
   const elsewhere = responses.flatMap((response) =>
     response.status === 'fulfilled' ? (response.value as ReturnType<typeof ownBackups>).volumes : [],

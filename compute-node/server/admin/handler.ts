@@ -4,9 +4,9 @@
  * error-codes.ts.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { refuseUnlessMeant } from '../../cluster/io/compute-node-request.ts';
+import { requireRecipient } from '../../cluster/io/compute-node-request.ts';
 import type { ComputeNode } from '../../node.ts';
-import { type AccessClient, ANYBODY } from '../access/caller.ts';
+import { type AccessClient, ANONYMOUS_CLIENT } from '../access/caller.ts';
 import { requireRoles } from './access.ts';
 import { atPrimary, type ProxyToPrimary } from './at-primary.ts';
 import { parseBody } from './body.ts';
@@ -24,8 +24,8 @@ type AdminHandler = (
 
 /** Returns the handler of the admin API. The server turns its exceptions into error responses. */
 export function adminHandler(node: ComputeNode, identity: Identity): AdminHandler {
-  return async (request, response, proxy = null, client = ANYBODY) => {
-    refuseUnlessMeant(request, node.incarnation);
+  return async (request, response, proxy = null, client = ANONYMOUS_CLIENT) => {
+    requireRecipient(request, node.incarnation);
     const { declaration, name, part, search } = readCall(request);
     await requireRoles(client, declaration.need, { name, search, request });
 

@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import { toLsn } from '../../../src/log/lsn.ts';
 import { parsePointInTime } from '../../../src/timeline/point-in-time.ts';
-import { MEANT_HEADER } from '../../cluster/io/compute-node-request.ts';
+import { RECIPIENT_HEADER } from '../../cluster/io/compute-node-request.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { Commits, Timeline } from '../../volumes/timelines/history.ts';
 import type { PointInTimeJson } from '../../volumes/timelines/primary-access.ts';
@@ -64,7 +64,7 @@ async function readPointInTime(
   const at = search.get('at');
   const pointInTime = at === null ? null : parsePointInTime(at);
   // Another compute node wants the primary's own response. Forwarding the request could cause a loop.
-  if (headers[MEANT_HEADER] !== undefined || search.has('ago-from'))
+  if (headers[RECIPIENT_HEADER] !== undefined || search.has('ago-from'))
     return timelines.resolveHeld(
       volume,
       pointInTime,

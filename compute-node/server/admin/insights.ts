@@ -40,8 +40,8 @@ async function readInsights(
     to: String(toMs),
     ...(volume === null ? {} : { volume }),
   });
-  const question = { path: `/-/insights?${query}`, body: null, timeoutMs: REQUEST_TIMEOUT_MS };
-  const requesting = node.requestFromOthers(question).catch(() => []);
+  const nodeRequest = { path: `/-/insights?${query}`, body: null, timeoutMs: REQUEST_TIMEOUT_MS };
+  const requesting = node.requestFromOthers(nodeRequest).catch(() => []);
   // Without a quorum, listing the other compute nodes takes a long time.
   const reported = await Promise.race([requesting, sleep(REQUEST_TIMEOUT_MS, [], { ref: false })]);
   const others = reported.flatMap((response) =>

@@ -55,8 +55,8 @@ export async function* noted<Step extends Progress>(
 async function operationsEverywhere(
   node: Pick<ComputeNode, 'runningOperations' | 'requestFromOthers'>,
 ): Promise<readonly OperationStatus[]> {
-  const question = { path: '/-/operations?own=true', body: null, timeoutMs: REQUEST_TIMEOUT_MS };
-  const requesting = node.requestFromOthers(question).catch(() => []);
+  const nodeRequest = { path: '/-/operations?own=true', body: null, timeoutMs: REQUEST_TIMEOUT_MS };
+  const requesting = node.requestFromOthers(nodeRequest).catch(() => []);
   // Without a quorum, listing the other compute nodes takes a long time.
   const reported = await Promise.race([requesting, sleep(REQUEST_TIMEOUT_MS, [], { ref: false })]);
   const others = reported.flatMap((response) =>

@@ -45,7 +45,7 @@ export class AuditLog {
   #waitingBytes = 0;
   #lost = 0;
   #writing: Promise<void> | null = null;
-  #isTroubled = false;
+  #isFailing = false;
   #isClosed = false;
 
   /** Rejects with the operating system's error if the file cannot be opened for writing. */
@@ -77,7 +77,7 @@ export class AuditLog {
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#writing;
-    if (this.#lost > 0 && !this.#isTroubled) await this.#append([]).catch(() => undefined);
+    if (this.#lost > 0 && !this.#isFailing) await this.#append([]).catch(() => undefined);
     await this.#file?.close();
     this.#file = null;
   }
@@ -93,15 +93,15 @@ export class AuditLog {
       try {
         await this.#append(lines);
         this.#waitingBytes -= bytes;
-        this.#isTroubled = false;
+        this.#isFailing = false;
       } catch (error) {
         this.#waiting = [...lines, ...this.#waiting];
-        if (!this.#isTroubled) {
+        if (!this.#isFailing) {
           this.#options.logger.log('error', 'the audit log cannot be written; requests are still served', {
             error,
           });
         }
-        this.#isTroubled = true;
+        this.#isFailing = true;
         if (this.#isClosed) break;
         await new Promise((resolve) => setTimeout(resolve, RETRY_MS).unref());
       }

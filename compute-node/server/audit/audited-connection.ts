@@ -24,9 +24,9 @@ const MAX_TEXT_LENGTH = 4_096;
 
 /** Wraps `resolve` so that every connection is audited. */
 export function auditing(resolve: ResolveVolume, log: AuditLog): ResolveVolume {
-  return async (name, how) => {
-    const sessions = await resolve(name, how);
-    const { name: client = 'anybody', from = null } = how.client ?? {};
+  return async (name, connectOptions) => {
+    const sessions = await resolve(name, connectOptions);
+    const { name: client = 'anybody', from = null } = connectOptions.client ?? {};
     const who = { client, from, volumes: [sessions.name] };
     return {
       name: sessions.name,

@@ -54,8 +54,8 @@ export class ClientConnections {
   /** Opens a connection, which the caller must keep or discard. Throws OVERLOADED. */
   open(key: string, name: string, caller: Caller): ReplicaConnection {
     const { sessions, resolveVolume } = this.#context;
-    const how = { isNearby: false, grants: caller.grants, client: caller };
-    const stream = sessions.open(connector(resolveVolume, name, how));
+    const connectOptions = { isNearby: false, grants: caller.grants, client: caller };
+    const stream = sessions.open(connector(resolveVolume, name, connectOptions));
     // The client may have written on an earlier connection, so `last_insert_rowid()` must not return 0.
     stream.replaceAnother();
     return {

@@ -47,8 +47,8 @@ export function chooseConsistency(
   if (level != null) return withMaxStaleness(parseConsistency(level, minLsn), staleness);
   const usual = defaults.find(({ volumes }) => matchesVolume(volumes, volume))?.consistency ?? STRONG;
   // A client that picks the node to read from, or allows staleness, does not want to wait for the primary.
-  const isEased = place !== null || staleness != null;
-  if (!isEased && (minLsn == null || usual.level === 'strong')) {
+  const isRelaxed = place !== null || staleness != null;
+  if (!isRelaxed && (minLsn == null || usual.level === 'strong')) {
     return minLsn == null ? usual : parseConsistency(null, minLsn);
   }
   return withMaxStaleness({ ...usual, ...parseConsistency('session', minLsn) }, staleness);

@@ -1,7 +1,7 @@
 /** Authenticates HTTP requests from other compute nodes. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { ANSWERED_BY, CLIENT, checkPeer } from '../../peers/peer-key.ts';
-import { ANYBODY, type Caller, decodeClient } from '../access/caller.ts';
+import { ANONYMOUS_CLIENT, type Caller, decodeClient } from '../access/caller.ts';
 import type { ClusterMember } from './member.ts';
 
 /**
@@ -16,6 +16,6 @@ export function authenticatePeer(
   checkPeer(headers, secret, incarnation);
   response.setHeader(ANSWERED_BY, encodeURIComponent(incarnation));
   const client = headers[CLIENT];
-  if (client === undefined) return { ...ANYBODY, name: 'a compute node', from: null, isProxied: true };
+  if (client === undefined) return { ...ANONYMOUS_CLIENT, name: 'a compute node', from: null, isProxied: true };
   return { ...decodeClient(String(client)), isProxied: true };
 }

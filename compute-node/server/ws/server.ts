@@ -18,7 +18,7 @@ import { checkPeer, claimsToBePeer, CLIENT_ADDRESS } from '../../peers/peer-key.
 import { queryOf } from '../transport/request-target.ts';
 import { NEARBY, parseRoute } from '../http/routes.ts';
 import { noteIfBug, type ServerContext } from '../http/server-context.ts';
-import { type HranaVersion, speechOf, WEB_SOCKET_PROTOCOLS } from '../hrana/version.ts';
+import { type HranaVersion, parseSubprotocol, WEB_SOCKET_PROTOCOLS } from '../hrana/version.ts';
 import { needsVolumeInTarget, targetWithVolume } from '../http/volume-target.ts';
 import { WsConnection } from './connection.ts';
 import { recordRequest } from '../audit/audited-requests.ts';
@@ -177,7 +177,7 @@ function upgradeTarget(request: IncomingMessage, defaults: DefaultConsistencies)
       `offer one of ${WEB_SOCKET_PROTOCOLS.join(', ')}`,
     );
   }
-  return { volume, place, consistency, ...speechOf(chosen.toLowerCase()) };
+  return { volume, place, consistency, ...parseSubprotocol(chosen.toLowerCase()) };
 }
 
 /** Returns the subprotocol in the client's own spelling, because the client looks for it in its offer. */

@@ -133,8 +133,8 @@ export class VolumeLocator {
       return { connection: await engine.connect({ readonly: false, role }), isHere: true };
     } catch (error) {
       if (!(error instanceof VolumeHeld)) throw error;
-      const link = await peers.to(error.holder);
-      this.#primaries.set(name, error.holder);
+      const link = await peers.to(error.primary);
+      this.#primaries.set(name, error.primary);
       return { connection: link.connect(name, role), isHere: false };
     }
   }

@@ -18,7 +18,7 @@ export class OutputBuffer {
   #gathered: BatchEvent[] | null;
   #chunks = 0;
   /** True once output has been sent that cannot be discarded. */
-  hasGiven = false;
+  hasSent = false;
   /** True if the batch failed with a withheld error before any output reached the client. */
   isWithheld = false;
 
@@ -30,7 +30,7 @@ export class OutputBuffer {
   }
 
   readonly onEvent = (event: BatchEvent): void | Promise<void> => {
-    if (!this.hasGiven && event.kind === 'step-error' && this.#withheld?.has(event.error.code) === true) {
+    if (!this.hasSent && event.kind === 'step-error' && this.#withheld?.has(event.error.code) === true) {
       this.isWithheld = true;
     }
     if (this.isWithheld) return;
@@ -39,7 +39,7 @@ export class OutputBuffer {
       if (event.kind === 'rows') this.#chunks += 1;
       return this.#chunks > MAX_GATHERED_CHUNKS ? this.flush() : undefined;
     }
-    this.hasGiven = this.#onRestart === undefined;
+    this.hasSent = this.#onRestart === undefined;
     return this.#onEvent(event);
   };
 

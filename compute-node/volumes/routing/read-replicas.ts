@@ -20,7 +20,7 @@ import type { OpenVolumes } from '../open.ts';
 /** The pause before reopening a replica that failed to open or lost its feed. */
 const RETRY_AFTER_MS = 1_000;
 /** A replica that the primary rejects twice within this time (too slow, or too many) pauses this long. */
-const TURNED_AWAY_MS = 60_000;
+const REJECTION_BACKOFF_MS = 60_000;
 
 export interface ReadReplicasOptions {
   readonly volumes: Pick<OpenVolumes, 'openReplica'>;
@@ -37,7 +37,7 @@ export class ReadReplica {
   readonly #connect: (role: Role) => Promise<EngineConnection>;
   readonly #clock: Clock;
   /** The primary's last response. It covers every commit acknowledged before the request was sent. */
-  #answered: { readonly lsn: Lsn; readonly requestedAtMs: number } | null = null;
+  #lastResponse: { readonly lsn: Lsn; readonly requestedAtMs: number } | null = null;
   #requesting: Promise<Lsn | null> | null = null;
   #next: Promise<Lsn | null> | null = null;
 
@@ -72,10 +72,10 @@ export class ReadReplica {
 
   /** Works like `requestNewest`, but reuses a response whose request is less than `maxStalenessMs` old. */
   requestRecent(maxStalenessMs: number): Promise<Lsn | null> {
-    const answered = this.#answered;
+    const lastResponse = this.#lastResponse;
     const isRecent =
-      answered !== null && this.#clock.now().monotonicMs - answered.requestedAtMs < maxStalenessMs;
-    return isRecent ? Promise.resolve(answered.lsn) : this.requestNewest();
+      lastResponse !== null && this.#clock.now().monotonicMs - lastResponse.requestedAtMs < maxStalenessMs;
+    return isRecent ? Promise.resolve(lastResponse.lsn) : this.requestNewest();
   }
 
   #request(): Promise<Lsn | null> {
@@ -83,7 +83,7 @@ export class ReadReplica {
     const requesting = this.#feed.requestNewest();
     this.#requesting = requesting;
     void requesting.then((lsn) => {
-      if (lsn !== null) this.#answered = { lsn, requestedAtMs };
+      if (lsn !== null) this.#lastResponse = { lsn, requestedAtMs };
       if (this.#requesting === requesting) this.#requesting = null;
     });
     return requesting;
@@ -98,7 +98,7 @@ type Entry =
 export class ReadReplicas {
   readonly #options: ReadReplicasOptions;
   readonly #entries = new Map<string, Entry>();
-  readonly #turnedAwayAtMs = new Map<string, number>();
+  readonly #rejectedAtMs = new Map<string, number>();
 
   constructor(options: ReadReplicasOptions) {
     this.#options = options;
@@ -193,9 +193,9 @@ export class ReadReplicas {
     const nowMs = this.#nowMs();
     let pauseMs = RETRY_AFTER_MS;
     if (isTidemarkError(reason, 'OVERLOADED')) {
-      const lastMs = this.#turnedAwayAtMs.get(name);
-      if (lastMs !== undefined && nowMs - lastMs < TURNED_AWAY_MS) pauseMs = TURNED_AWAY_MS;
-      this.#turnedAwayAtMs.set(name, nowMs);
+      const lastMs = this.#rejectedAtMs.get(name);
+      if (lastMs !== undefined && nowMs - lastMs < REJECTION_BACKOFF_MS) pauseMs = REJECTION_BACKOFF_MS;
+      this.#rejectedAtMs.set(name, nowMs);
     }
     this.#entries.set(name, { kind: 'failed', untilMs: nowMs + pauseMs });
   }

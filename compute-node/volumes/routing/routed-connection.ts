@@ -41,7 +41,7 @@ const REPLICA_ERRORS: ReadonlySet<string> = new Set([
   'SQLITE_READONLY',
 ]);
 
-export interface HowRouted {
+export interface RoutingOptions {
   readonly isNearby: boolean;
   readonly role: Role;
 }
@@ -95,18 +95,18 @@ export class RoutedConnection implements EngineConnection {
     locator: Locator,
     clock: Clock,
     name: string,
-    how: HowRouted = { isNearby: false, role: 'admin' },
+    routing: RoutingOptions = { isNearby: false, role: 'admin' },
   ): Promise<RoutedConnection> {
-    const hasReplica = how.isNearby && locator.primaryOf(name) !== null;
-    const primary = hasReplica ? null : await locator.connect(name, how.role);
-    return new RoutedConnection(locator, clock, name, how, primary);
+    const hasReplica = routing.isNearby && locator.primaryOf(name) !== null;
+    const primary = hasReplica ? null : await locator.connect(name, routing.role);
+    return new RoutedConnection(locator, clock, name, routing, primary);
   }
 
   private constructor(
     locator: Locator,
     clock: Clock,
     name: string,
-    { isNearby, role }: HowRouted,
+    { isNearby, role }: RoutingOptions,
     primary: PrimaryConnection | null,
   ) {
     this.#locator = locator;
@@ -220,7 +220,7 @@ export class RoutedConnection implements EngineConnection {
       if (isBatch) await output.flush();
       return this.#noteSeen({ lsn, isAutocommit: true });
     } catch (error) {
-      if (output.hasGiven || !isTidemarkError(error) || isTidemarkError(error, 'INTERRUPTED')) throw error;
+      if (output.hasSent || !isTidemarkError(error) || isTidemarkError(error, 'INTERRUPTED')) throw error;
       return null;
     } finally {
       // An aborted batch may have left its transaction open, which would pin later reads to its read point.
@@ -312,7 +312,7 @@ export class RoutedConnection implements EngineConnection {
 
 /** Returns true if a retry satisfies invariant 2 and would lose no session state. */
 function mayRetry(error: unknown, batch: RoutedBatch, { hasEnded }: EngineConnection): boolean {
-  if (batch.isBound || batch.output?.hasGiven === true) return false;
+  if (batch.isBound || batch.output?.hasSent === true) return false;
   if (error instanceof NotBegun || isTidemarkError(error, 'DEPOSED')) return true;
   return hasEnded && isTidemarkError(error, 'UNAVAILABLE') && batch.isRead();
 }

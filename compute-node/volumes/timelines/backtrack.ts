@@ -116,7 +116,7 @@ export class Backtracks {
  * Throws TOO_LARGE if the manifest is too big. Undone history keeps runs from being merged
  * (src/timeline/sealed-runs.ts), and space must remain for openings, which must never be refused.
  */
-function checkRoom(name: string, manifest: ManifestValue): void {
+function checkManifestSize(name: string, manifest: ManifestValue): void {
   if (encodeManifest(manifest).length <= MAX_MANIFEST_BYTES) return;
   throw new TidemarkError('TOO_LARGE', `volume '${name}' has reached its limit of retained backtracks`, {
     nextStep: `Shorten its history window (\`tidemark window ${name} 1h\`) and reopen it later, or clone the point in time instead.`,

@@ -117,7 +117,7 @@ export class Drops {
     const { bytes, value } = await this.#markDropped(named);
     await this.#notify(named, bytes);
     if (value.pins.length > 0) {
-      await this.#unpinGivenUp(named, value.pins, standing);
+      await this.#unpinAbandoned(named, value.pins, standing);
       return;
     }
     const parent = await this.#unpinFromParent(named);
@@ -130,7 +130,7 @@ export class Drops {
    * Removes the pins of clones that have no record. A creator that stalled for long may have written its pin
    * after the clone was cleaned up, and a removed record never returns. The next sweep continues the drop.
    */
-  async #unpinGivenUp(
+  async #unpinAbandoned(
     named: NamedVolume,
     pins: readonly Pin[],
     standing: ReadonlySet<VolumeId>,

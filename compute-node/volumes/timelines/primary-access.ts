@@ -54,18 +54,18 @@ export function httpPrimaryAccess(credentials: Credentials): PrimaryAccess {
           ? ''
           : `?at=${encodeURIComponent(formatPointInTime(pointInTime))}&ago-from=${agoFrom}`;
       const path = `${pathOf(name)}/moment${at}`;
-      const question = { path, body: null, credentials, timeoutMs: RESOLVE_TIMEOUT_MS };
-      return (await callComputeNode(primary, question)) as PointInTimeJson;
+      const nodeRequest = { path, body: null, credentials, timeoutMs: RESOLVE_TIMEOUT_MS };
+      return (await callComputeNode(primary, nodeRequest)) as PointInTimeJson;
     },
     async backtrack(primary, name, to) {
       const path = `${pathOf(name)}/backtrack`;
-      const question = {
+      const nodeRequest = {
         path,
         body: { to: formatPointInTime(to) },
         credentials,
         timeoutMs: BACKTRACK_TIMEOUT_MS,
       };
-      return (await callComputeNode(primary, question)) as Backtracked;
+      return (await callComputeNode(primary, nodeRequest)) as Backtracked;
     },
     async drop(primary, name) {
       await callComputeNode(primary, {
@@ -77,13 +77,13 @@ export function httpPrimaryAccess(credentials: Credentials): PrimaryAccess {
       });
     },
     async flushBackup(primary, name) {
-      const question = {
+      const nodeRequest = {
         path: `${pathOf(name)}/backup`,
         body: {},
         credentials,
         timeoutMs: RESOLVE_TIMEOUT_MS,
       };
-      return ((await callComputeNode(primary, question)) as { readonly isCurrent: boolean }).isCurrent;
+      return ((await callComputeNode(primary, nodeRequest)) as { readonly isCurrent: boolean }).isCurrent;
     },
     async followSettings(primary, name) {
       const path = `${pathOf(name)}/settings`;

@@ -148,11 +148,11 @@ async function ownBytes({
       }
     }),
   );
-  const answered = replies.filter((segments) => segments !== null);
-  if (answered.length < WRITE_QUORUM) return null;
+  const responded = replies.filter((segments) => segments !== null);
+  if (responded.length < WRITE_QUORUM) return null;
   const bytes = new Map<VolumeId, number>();
-  for (const { volume, storedBytes, pageBytes } of answered.flat())
+  for (const { volume, storedBytes, pageBytes } of responded.flat())
     bytes.set(volume, (bytes.get(volume) ?? 0) + storedBytes + pageBytes);
-  const share = nodes.length / answered.length;
+  const share = nodes.length / responded.length;
   return new Map([...bytes].map(([volume, sum]) => [volume, Math.round(sum * share)]));
 }

@@ -2,7 +2,7 @@
  * Writes reviewed edits in one transaction, and only if the edited rows have not changed since they were
  * shown. The check runs inside the transaction, before the first write.
  */
-import { type Answered, type Statement, Transaction } from '../../api/sql.ts';
+import { type PipelineOutcome, type Statement, Transaction } from '../../api/sql.ts';
 import type { Cell } from '../../grid/cell.ts';
 import { type Edit, editSql } from './edits.ts';
 import { rowOf, rowQuery, type ShownRow } from './paging.ts';
@@ -22,7 +22,7 @@ export class RowsChanged extends Error {
 }
 
 /** Rejects with RowsChanged or with SQLite's error, in which case nothing is written. */
-export async function write(volume: string, shape: Shape, edits: readonly Edit[]): Promise<Answered> {
+export async function write(volume: string, shape: Shape, edits: readonly Edit[]): Promise<PipelineOutcome> {
   const transaction = new Transaction(volume);
   const touched = edits.flatMap(({ row }) => (row === null ? [] : [row]));
   try {

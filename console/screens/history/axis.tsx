@@ -48,8 +48,8 @@ export function Axis({ past, span, chosenMicros, onChoose }: AxisProps) {
   const x = (micros: number): number =>
     EDGE_PX + ((micros - fromMicros) / (toMicros - fromMicros)) * (width - 2 * EDGE_PX);
   const clamp = (micros: number): number => Math.max(fromMicros, Math.min(toMicros, micros));
-  const isInSight = (micros: number): boolean => micros >= fromMicros && micros <= toMicros;
-  const marks = marksOf(past).filter(({ micros }) => isInSight(micros));
+  const isInView = (micros: number): boolean => micros >= fromMicros && micros <= toMicros;
+  const marks = marksOf(past).filter(({ micros }) => isInView(micros));
   const chosenX = x(clamp(chosenMicros));
   const choose = (event: PointerEvent): void => {
     const { left } = box.current!.getBoundingClientRect();

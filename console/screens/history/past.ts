@@ -84,7 +84,7 @@ export function backtracksIn({ runs }: Pick<Timeline, 'runs'>): readonly Backtra
   return runs.flatMap(({ parent, openedAtMicros }, i) => {
     const before = runs[i - 1];
     if (before?.lastLsn == null || parent === null || openedAtMicros === 0) return [];
-    const goesOn = parent.run === before.run && parent.lsn >= before.lastLsn;
-    return goesOn ? [] : [{ micros: openedAtMicros, leftLsn: before.lastLsn }];
+    const isContinuation = parent.run === before.run && parent.lsn >= before.lastLsn;
+    return isContinuation ? [] : [{ micros: openedAtMicros, leftLsn: before.lastLsn }];
   });
 }

@@ -43,7 +43,7 @@ export function SqlScreen({ here }: { readonly here: Place }) {
   /** The statement whose plan is shown instead of the result. */
   const [planned, setPlanned] = useState<string | null>(null);
   /** Statements that may already have been committed. They run again only after confirmation. */
-  const [doubted, setDoubted] = useState<Choice | null>(null);
+  const [maybeCommitted, setMaybeCommitted] = useState<Choice | null>(null);
   /** The part of the text that the Run button would run. */
   const [nextPart, setNextPart] = useState<string | null>(null);
   const given = here.query.q;
@@ -65,12 +65,12 @@ export function SqlScreen({ here }: { readonly here: Place }) {
   const start = (choice: Choice): void => {
     const { pieces } = choice;
     if (pieces.length === 0 || ran?.kind === 'running') return;
-    const isDoubted =
+    const isMaybeCommitted =
       ran?.kind === 'failed' &&
       ran.error instanceof ApiError &&
       ran.error.code === 'OUTCOME_UNKNOWN' &&
       ran.sql === textOf(pieces);
-    if (isDoubted) setDoubted(choice);
+    if (isMaybeCommitted) setMaybeCommitted(choice);
     else void runChoice(choice);
   };
   const runChoice = async ({ pieces, part }: Choice): Promise<void> => {
@@ -171,13 +171,13 @@ export function SqlScreen({ here }: { readonly here: Place }) {
           <Shown from={from} ran={ran} />
         )}
       </section>
-      {doubted !== null && (
+      {maybeCommitted !== null && (
         <ActionDialog
           title="Run it again?"
           verb="Run again"
           isDangerous
-          onClose={() => setDoubted(null)}
-          act={async () => void runChoice(doubted)}
+          onClose={() => setMaybeCommitted(null)}
+          act={async () => void runChoice(maybeCommitted)}
         >
           <p>This statement may already have been committed. Check the data first.</p>
         </ActionDialog>

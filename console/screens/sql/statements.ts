@@ -8,14 +8,14 @@ export interface Piece {
 }
 
 /** The splitter replaces these whitespace characters with plain spaces. */
-const STRANGE_BLANKS = /[\u00a0\u2007\u202f\u3000\ufeff]/g;
+const UNICODE_SPACES = /[\u00a0\u2007\u202f\u3000\ufeff]/g;
 
 export function statementsIn(text: string): readonly Piece[] {
   const splitter = new SqlSplitter();
   const found = text.split('\n').flatMap((line) => splitter.pushLine(line));
   const rest = splitter.finish();
   const sqls = [...found, ...(rest === null ? [] : [rest.statement])].map((statement) => statement.text);
-  const plain = text.replace(STRANGE_BLANKS, ' ');
+  const plain = text.replace(UNICODE_SPACES, ' ');
   let at = 0;
   return sqls.map((sql) => {
     const from = Math.max(at, plain.indexOf(sql, at));

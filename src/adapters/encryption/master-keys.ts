@@ -49,10 +49,10 @@ export function parseMasterKeys(text: string, from: string): MasterKeys {
   const lines = text.split(/\r?\n/).map((line) => line.replace(/#.*/, '').trim());
   const [first, ...others] = lines.filter((line) => line !== '').map((line) => parseKey(line, from));
   if (first !== undefined) return new MasterKeys([first, ...others]);
-  throw new TidemarkError('BAD_REQUEST', `${from} contains no key`, { nextStep: MAKE_ONE });
+  throw new TidemarkError('BAD_REQUEST', `${from} contains no key`, { nextStep: CREATE_KEY_ADVICE });
 }
 
-const MAKE_ONE = 'Create one with `tidemark keys create FILE`, or with `openssl rand -base64 32`.';
+const CREATE_KEY_ADVICE = 'Create one with `tidemark keys create FILE`, or with `openssl rand -base64 32`.';
 
 function parseKey(line: string, from: string): MasterKey {
   const isHex = /^[0-9a-f]{64}$/i.test(line);
@@ -61,6 +61,6 @@ function parseKey(line: string, from: string): MasterKey {
   throw new TidemarkError(
     'BAD_REQUEST',
     `${from} must contain only keys of ${KEY_BYTES} bytes, in base64 or hexadecimal, one per line`,
-    { nextStep: MAKE_ONE },
+    { nextStep: CREATE_KEY_ADVICE },
   );
 }

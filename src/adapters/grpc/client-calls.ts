@@ -22,7 +22,7 @@ import {
 import { TidemarkError } from '../../base/errors.ts';
 import { FIRST_LEVEL } from '../../level/levels.ts';
 import type { ProcessLevel, StreamPeer } from '../../level/process-level.ts';
-import { LevelGate, LevelTeller } from '../../level/stream-level.ts';
+import { LevelGate, LevelAnnouncer } from '../../level/stream-level.ts';
 import type { NodeId } from '../../log/lsn.ts';
 import type { UnaryMethod } from '../../messages/methods.ts';
 import { CONNECT_TIMEOUT_MS, MAX_BODY_BYTES } from './channel-options.ts';
@@ -41,7 +41,7 @@ const NO_BODY = new Uint8Array(0);
 
 interface CallStream {
   readonly call: ClientDuplexStream<object, Decoded>;
-  readonly teller: LevelTeller;
+  readonly announcer: LevelAnnouncer;
   /** The node at the other end, or null until the stream is up. */
   node: StreamPeer | null;
   /** The requests that wait for the stream to come up. */
@@ -101,7 +101,7 @@ export class GrpcClientCalls {
     this.#stream ??= this.#open();
     const stream = this.#stream;
     if (stream.node === null && this.#level.inForce > FIRST_LEVEL) stream.unsent.push(request);
-    else stream.call.write(stream.teller.levelled(request));
+    else stream.call.write(stream.announcer.levelled(request));
   }
 
   #open(): CallStream {
@@ -112,7 +112,7 @@ export class GrpcClientCalls {
       responseDeserialize,
       headOf(this.#level),
     );
-    const stream: CallStream = { call, teller: new LevelTeller(this.#level), node: null, unsent: [] };
+    const stream: CallStream = { call, announcer: new LevelAnnouncer(this.#level), node: null, unsent: [] };
     const gate = new LevelGate<Decoded>(
       this.#level,
       (reply) => this.#onReply(stream, reply),
@@ -137,11 +137,11 @@ export class GrpcClientCalls {
     clearTimeout(this.#watchdog);
     stream.node = streamPeerOf(metadata, `storage node ${this.#nodeId}`);
     if (this.#leaveIfOlder(stream)) return;
-    for (const request of stream.unsent.splice(0)) stream.call.write(stream.teller.levelled(request));
+    for (const request of stream.unsent.splice(0)) stream.call.write(stream.announcer.levelled(request));
   }
 
   #leaveIfOlder(stream: CallStream): boolean {
-    const why = stream.node === null ? null : this.#level.whyNotWith(stream.node);
+    const why = stream.node === null ? null : this.#level.whyIncompatible(stream.node);
     if (why !== null) this.#giveUpOn(stream, statusOfError(why));
     return why !== null;
   }

@@ -13,7 +13,7 @@
 import type { Client, ClientDuplexStream, Metadata, ServiceError } from '@grpc/grpc-js';
 import { TidemarkError } from '../../base/errors.ts';
 import type { ProcessLevel, StreamPeer } from '../../level/process-level.ts';
-import { LevelGate, LevelTeller } from '../../level/stream-level.ts';
+import { LevelGate, LevelAnnouncer } from '../../level/stream-level.ts';
 import type { ClientStream, StreamHandlers } from '../../messages/transport.ts';
 import type { NodeId } from '../../log/lsn.ts';
 import type { StorageNodeMethods, StreamMethod } from '../../messages/methods.ts';
@@ -32,7 +32,7 @@ const MAX_PAUSE_MS = 1_000;
 type Call = ClientDuplexStream<object, Decoded>;
 type State =
   | { readonly kind: 'connecting'; readonly call: Call; readonly watchdog: NodeJS.Timeout }
-  | { readonly kind: 'up'; readonly call: Call; readonly node: StreamPeer; readonly teller: LevelTeller }
+  | { readonly kind: 'up'; readonly call: Call; readonly node: StreamPeer; readonly announcer: LevelAnnouncer }
   | { readonly kind: 'pausing'; readonly timer: NodeJS.Timeout }
   | { readonly kind: 'closed' };
 
@@ -65,15 +65,15 @@ export class GrpcClientStream<M extends StreamMethod> implements ClientStream<M>
         `the ${this.#method} stream to storage node ${this.#nodeId} is down`,
       );
     }
-    const { call, teller } = this.#state;
-    return call.write(teller.levelled(request));
+    const { call, announcer } = this.#state;
+    return call.write(announcer.levelled(request));
   }
 
   /** Drops the connection if the node does not support this process's new level. */
   onLevelRisen(): void {
     const state = this.#state;
     if (state.kind !== 'up') return;
-    const why = this.#level.whyNotWith(state.node);
+    const why = this.#level.whyIncompatible(state.node);
     if (why !== null) this.#leave(state.call, why);
   }
 
@@ -130,13 +130,13 @@ export class GrpcClientStream<M extends StreamMethod> implements ClientStream<M>
   #onUp(call: Call, metadata: Metadata): void {
     if (this.#state.kind !== 'connecting' || this.#state.call !== call) return;
     const node = streamPeerOf(metadata, `storage node ${this.#nodeId}`);
-    const why = this.#level.whyNotWith(node);
+    const why = this.#level.whyIncompatible(node);
     if (why !== null) {
       this.#leave(call, why);
       return;
     }
     clearTimeout(this.#state.watchdog);
-    this.#state = { kind: 'up', call, node, teller: new LevelTeller(this.#level) };
+    this.#state = { kind: 'up', call, node, announcer: new LevelAnnouncer(this.#level) };
     this.#pauseMs = MIN_PAUSE_MS;
     this.#handlers.onUp();
   }

@@ -26,7 +26,7 @@ import {
 } from '@grpc/grpc-js';
 import { type ErrorCode, TidemarkError } from '../../base/errors.ts';
 import type { ProcessLevel, StreamPeer } from '../../level/process-level.ts';
-import { LevelGate, LevelTeller } from '../../level/stream-level.ts';
+import { LevelGate, LevelAnnouncer } from '../../level/stream-level.ts';
 import { formatHostPort, parseHostPort } from '../../register/node-list.ts';
 import type { StorageNodeMethod, StorageNodeMethods } from '../../messages/methods.ts';
 import type { OlderProcess } from '../../messages/status.ts';
@@ -67,12 +67,12 @@ interface Client extends StreamPeer {
   readonly host: string;
 }
 
-type WayBack = { send(id: RequestId, body: object): void };
+type ReplyChannel = { send(id: RequestId, body: object): void };
 
 export class StorageNodeServer {
   readonly #server = new Server(SERVER_OPTIONS);
   readonly #handlers: ServerHandlers;
-  readonly #waysBack = new Map<RequestId, WayBack>();
+  readonly #replyChannels = new Map<RequestId, ReplyChannel>();
   readonly #appendStreams = new Set<StreamExchange>();
   readonly #streams = new Map<StreamExchange, Client>();
   readonly #level: ProcessLevel;
@@ -119,10 +119,10 @@ export class StorageNodeServer {
   }
 
   reply(id: RequestId, reply: OutgoingReply): void {
-    const wayBack = this.#waysBack.get(id);
-    if (wayBack === undefined) return;
-    this.#waysBack.delete(id);
-    wayBack.send(id, reply.body);
+    const replyChannel = this.#replyChannels.get(id);
+    if (replyChannel === undefined) return;
+    this.#replyChannels.delete(id);
+    replyChannel.send(id, reply.body);
   }
 
   /** Stops reading appends, so HTTP/2 flow control slows the writers. Other methods are unaffected. */
@@ -139,7 +139,7 @@ export class StorageNodeServer {
   /** Closes all streams and drops pending requests without calling `onAbandoned`. */
   async close(): Promise<void> {
     this.#stopListening();
-    this.#waysBack.clear();
+    this.#replyChannels.clear();
     this.#server.forceShutdown();
   }
 
@@ -161,7 +161,7 @@ export class StorageNodeServer {
         return;
       }
       const id = this.#nextId++;
-      this.#waysBack.set(id, { send: (_, body) => callback(null, body) });
+      this.#replyChannels.set(id, { send: (_, body) => callback(null, body) });
       call.on('cancelled', () => this.#abandon(id));
       this.#handlers.onRequest(id, { method, body: call.request } as IncomingRequest);
     };
@@ -178,7 +178,7 @@ export class StorageNodeServer {
       this.#serve(call, exchange, (message) => {
         const id = this.#nextId++;
         exchange.expect(id);
-        this.#waysBack.set(id, exchange);
+        this.#replyChannels.set(id, exchange);
         this.#handlers.onRequest(id, { method, body: message } as IncomingRequest);
       });
     };
@@ -235,7 +235,7 @@ export class StorageNodeServer {
         refuse('TOO_LARGE', `the response to ${name} is too large: ${bytes.length} bytes`);
       else exchange.write({ id: callId, body: bytes, refusal: null });
     };
-    this.#waysBack.set(id, { send });
+    this.#replyChannels.set(id, { send });
     this.#handlers.onRequest(id, { method, body: request } as IncomingRequest);
   }
 
@@ -246,7 +246,7 @@ export class StorageNodeServer {
     onMessage: (message: object) => void,
   ): void {
     const client = { ...streamPeerOf(call.metadata, ''), host: hostOf(call.getPeer()) };
-    const why = this.#level.whyNotWith(client);
+    const why = this.#level.whyIncompatible(client);
     if (why !== null) {
       exchange.fail(why);
       return;
@@ -285,31 +285,31 @@ export class StorageNodeServer {
   /** Fails the streams whose clients do not support this node's new level. */
   #leaveOlder(): void {
     for (const [exchange, client] of this.#streams) {
-      const why = this.#level.whyNotWith(client);
+      const why = this.#level.whyIncompatible(client);
       if (why !== null) exchange.fail(why);
     }
   }
 
   #abandon(id: RequestId): void {
-    if (this.#waysBack.delete(id)) this.#handlers.onAbandoned(id);
+    if (this.#replyChannels.delete(id)) this.#handlers.onAbandoned(id);
   }
 }
 
 /** Tracks one open stream: its pending requests, and whether reading from it is paused. */
-class StreamExchange implements WayBack {
+class StreamExchange implements ReplyChannel {
   readonly #call: ServerDuplexStream<Decoded, object>;
-  readonly #teller: LevelTeller;
+  readonly #announcer: LevelAnnouncer;
   readonly #isHeld: () => boolean;
   readonly #unanswered = new Set<RequestId>();
   #isOver = false;
-  #isClogged = false;
+  #isBackpressured = false;
 
   constructor(call: ServerDuplexStream<Decoded, object>, level: ProcessLevel, isHeld: () => boolean) {
     this.#call = call;
-    this.#teller = new LevelTeller(level);
+    this.#announcer = new LevelAnnouncer(level);
     this.#isHeld = isHeld;
     call.on('drain', () => {
-      this.#isClogged = false;
+      this.#isBackpressured = false;
       this.updateFlow();
     });
   }
@@ -333,14 +333,14 @@ class StreamExchange implements WayBack {
 
   write(body: object): void {
     if (this.#isOver) return;
-    if (this.#call.write(this.#teller.levelled(body)) || this.#isClogged) return;
-    this.#isClogged = true;
+    if (this.#call.write(this.#announcer.levelled(body)) || this.#isBackpressured) return;
+    this.#isBackpressured = true;
     this.updateFlow();
   }
 
   updateFlow(): void {
     if (this.#isOver) return;
-    const hold = this.#isClogged || this.#isHeld();
+    const hold = this.#isBackpressured || this.#isHeld();
     if (hold && !this.#call.isPaused()) this.#call.pause();
     if (!hold && this.#call.isPaused()) this.#call.resume();
   }

@@ -18,7 +18,7 @@ const HUNG_UP = new Set(['ECONNRESET', 'EPIPE']);
 
 export type Protocol = 'h2' | 'http/1.1';
 
-export function isAnsweredInPlain({ message }: Error): boolean {
+export function isPlaintextResponse({ message }: Error): boolean {
   return NOT_TLS.test(message);
 }
 
@@ -44,11 +44,11 @@ export async function secure(raw: Socket, tls: Tls, protocol: Protocol, late: Ab
     if (socket.authorizationError) {
       throw new Error(`its certificate is not trusted by --cluster-ca (${cause.message})`, { cause });
     }
-    const mayBePlain = isAnsweredInPlain(cause) || HUNG_UP.has(cause.code ?? '');
+    const mayBePlain = isPlaintextResponse(cause) || HUNG_UP.has(cause.code ?? '');
     if (mayBePlain && tls.allowPlain === 'all' && remoteAddress !== undefined && remotePort !== undefined) {
       return connectPlain(remoteAddress, remotePort, late);
     }
-    if (!isAnsweredInPlain(cause)) throw cause;
+    if (!isPlaintextResponse(cause)) throw cause;
     throw new Error(
       'it does not use TLS: give it a certificate, or start this process with --allow-plain all',
       { cause },

@@ -11,7 +11,7 @@ const REPORT_EVERY_BYTES = 256 * MIB;
 
 export interface CheckedStore {
   readonly findings: readonly string[];
-  readonly doubts: readonly KeyRange[];
+  readonly suspectRanges: readonly KeyRange[];
   /** Deletes the record of suspect key ranges once they are repaired, so the next start ignores them. */
   settle(): void;
 }
@@ -45,17 +45,17 @@ export async function checkedStore(
       });
     },
   });
-  const { findings, doubts, checkedBytes, isSalvaged } = repaired;
+  const { findings, suspectRanges, checkedBytes, isSalvaged } = repaired;
   logger.log(findings.length === 0 ? 'info' : 'warn', 'finished checking the store', {
     mib: Math.round(checkedBytes / MIB),
     mibPerSecond: mibPerSecond(checkedBytes),
     findings: findings.length,
-    doubts: doubts.length,
+    doubts: suspectRanges.length,
     salvaged: isSalvaged,
   });
   return {
     findings,
-    doubts,
+    suspectRanges,
     settle: () => {
       // If this fails, the next start merely finds the suspect ranges again.
       SuspectRanges.beside(directory)

@@ -29,7 +29,7 @@ const BATCH_BYTES = MIB;
 interface RepairedStore {
   readonly findings: readonly string[];
   /** The suspect key ranges from this start and earlier ones that are not yet repaired. */
-  readonly doubts: readonly KeyRange[];
+  readonly suspectRanges: readonly KeyRange[];
   readonly checkedBytes: number;
   readonly isSalvaged: boolean;
 }
@@ -44,20 +44,20 @@ interface RepairOptions {
 export async function repairStore(directory: string, options: RepairOptions): Promise<RepairedStore> {
   await finishSwap(directory);
   const survey = await surveyStore(directory, options.onProgress);
-  const doubts = SuspectRanges.beside(directory);
-  const known = await doubts.read();
+  const suspectRanges = SuspectRanges.beside(directory);
+  const known = await suspectRanges.read();
   const { findings, checkedBytes } = survey;
   if (survey.isEmpty) {
     await rm(directory, { recursive: true, force: true });
-    if (!options.isExpected) return { findings, doubts: known, checkedBytes, isSalvaged: false };
-    await doubts.write([EVERYTHING]);
-    return { findings: ['the store is missing'], doubts: [EVERYTHING], checkedBytes, isSalvaged: false };
+    if (!options.isExpected) return { findings, suspectRanges: known, checkedBytes, isSalvaged: false };
+    await suspectRanges.write([EVERYTHING]);
+    return { findings: ['the store is missing'], suspectRanges: [EVERYTHING], checkedBytes, isSalvaged: false };
   }
   const isSalvageNeeded =
     survey.isManifestLost || survey.tables.some(({ verdict }) => verdict.kind !== 'intact');
-  const all = [...known, ...survey.doubts];
+  const all = [...known, ...survey.suspectRanges];
   if (isSalvageNeeded) {
-    if (survey.doubts.length > 0) await doubts.write(all);
+    if (survey.suspectRanges.length > 0) await suspectRanges.write(all);
     await salvage(directory, survey);
   } else {
     for (const { path, keepBytes } of survey.cuts) await cutFile(path, keepBytes);
@@ -65,7 +65,7 @@ export async function repairStore(directory: string, options: RepairOptions): Pr
       await replaceFile(join(directory, 'CURRENT'), Buffer.from(`${survey.currentToWrite}\n`));
     }
   }
-  return { findings, doubts: all, checkedBytes, isSalvaged: isSalvageNeeded };
+  return { findings, suspectRanges: all, checkedBytes, isSalvaged: isSalvageNeeded };
 }
 
 async function salvage(directory: string, survey: StoreSurvey): Promise<void> {

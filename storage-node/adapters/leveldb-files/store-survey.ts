@@ -42,7 +42,7 @@ export interface StoreSurvey {
   readonly logs: readonly SurveyedLog[];
   readonly findings: readonly string[];
   /** The key ranges in which a newest value may be lost or a deleted key may have reappeared. */
-  readonly doubts: readonly KeyRange[];
+  readonly suspectRanges: readonly KeyRange[];
   readonly checkedBytes: number;
 }
 
@@ -59,11 +59,11 @@ export async function surveyStore(
   const version = found?.version ?? null;
   const tables = await surveyTables(listing, version, onProgress);
   const logs = await surveyLogs(listing, version, findings);
-  const doubts: KeyRange[] = version === null ? [EVERYTHING] : [];
+  const suspectRanges: KeyRange[] = version === null ? [EVERYTHING] : [];
   for (const { path, ref, verdict } of tables) {
     if (verdict.kind === 'intact') continue;
     findings.push(`table ${path}: ${verdict.why} damaged`);
-    if (ref !== null) doubts.push(...suspectRangesOf(ref, verdict));
+    if (ref !== null) suspectRanges.push(...suspectRangesOf(ref, verdict));
   }
   return {
     isEmpty: false,
@@ -76,7 +76,7 @@ export async function surveyStore(
     tables,
     logs,
     findings,
-    doubts: version === null ? [EVERYTHING] : doubts,
+    suspectRanges: version === null ? [EVERYTHING] : suspectRanges,
     checkedBytes: tables.reduce((sum, table) => sum + table.sizeBytes, 0),
   };
 }
@@ -89,7 +89,7 @@ const NOTHING: StoreSurvey = {
   tables: [],
   logs: [],
   findings: [],
-  doubts: [],
+  suspectRanges: [],
   checkedBytes: 0,
 };
 

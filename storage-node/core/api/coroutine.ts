@@ -17,7 +17,7 @@ export type Wait =
   | { readonly kind: 'query'; readonly queries: readonly StoreQuery[]; readonly isOfWritten: boolean }
   /** With `isBehindDisk`, the pause lasts until all earlier persists are durable. */
   | { readonly kind: 'pause'; readonly isBehindDisk: boolean }
-  | { readonly kind: 'write'; readonly ops: readonly KvOp[]; readonly isLasting: boolean }
+  | { readonly kind: 'write'; readonly ops: readonly KvOp[]; readonly isDurable: boolean }
   /** With `isBehindDisk`, the call waits for earlier persists. Calls that report local state need this. */
   | {
       readonly kind: 'call';
@@ -116,13 +116,13 @@ export function* readPortion(
 /** Writes an atomic, unjournaled background batch. It is in the store when the coroutine resumes. */
 export function* writeStore(ops: readonly KvOp[]): Coroutine<void> {
   if (ops.length === 0) return;
-  const reply = yield { kind: 'write', ops, isLasting: false };
+  const reply = yield { kind: 'write', ops, isDurable: false };
   assert(reply.kind === 'written', 'a write must resume with its completion');
 }
 
 /** Like `writeStore`, but also flushes: on return, this write and all earlier ones survive a crash. */
 export function* writeStoreDurably(ops: readonly KvOp[]): Coroutine<void> {
-  const reply = yield { kind: 'write', ops, isLasting: true };
+  const reply = yield { kind: 'write', ops, isDurable: true };
   assert(reply.kind === 'written', 'a write must resume with its completion');
 }
 
@@ -191,7 +191,7 @@ export class CoroutineRunner {
         this.#emitBehind(wait.isBehindDisk, { kind: 'pause', token });
         return;
       case 'write':
-        this.#emit({ kind: 'write', token, ops: wait.ops, isLasting: wait.isLasting });
+        this.#emit({ kind: 'write', token, ops: wait.ops, isDurable: wait.isDurable });
         return;
       case 'call':
         this.#emitBehind(wait.isBehindDisk, { kind: 'call', token, peer: wait.peer, request: wait.request });

@@ -58,14 +58,14 @@ export type CoreEffect =
     }
   /**
    * A background write (page versions, garbage collection). It is not journaled, so a crash may lose it. The
-   * `written` event follows when it is done. With `isLasting`, the event follows only when this write and all
+   * `written` event follows when it is done. With `isDurable`, the event follows only when this write and all
    * earlier ones are flushed.
    */
   | {
       readonly kind: 'write';
       readonly ops: readonly KvOp[];
       readonly token: Token;
-      readonly isLasting: boolean;
+      readonly isDurable: boolean;
     }
   /**
    * With `isOfWritten`, the query reads only data that a `written` event has confirmed and does not wait for
@@ -134,7 +134,7 @@ export type CoreEvent =
   /** The client or stream behind this request is gone; no reply is needed. */
   | { readonly kind: 'abandoned'; readonly replyTo: ReplyTo }
   /** Reports each change in the state of free disk space. The initial state is `enough`. */
-  | { readonly kind: 'disk'; readonly room: DiskFreeSpace }
+  | { readonly kind: 'disk'; readonly freeSpace: DiskFreeSpace }
   /** Reports each change in whether writers are notified that the disk is too full for new transactions. */
   | { readonly kind: 'shortage'; readonly isShort: boolean }
   /**

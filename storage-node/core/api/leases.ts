@@ -15,7 +15,7 @@ interface Lease {
   readonly untilMs: number;
 }
 
-interface Holder {
+interface Primary {
   readonly computeId: string;
   readonly computeUrl: string;
   readonly atMs: number;
@@ -24,7 +24,7 @@ interface Holder {
 export class Leases {
   readonly #termMs: number;
   readonly #leases = new Map<VolumeId, Lease>();
-  readonly #primaries = new Map<VolumeId, Holder>();
+  readonly #primaries = new Map<VolumeId, Primary>();
   readonly #forgottenUntilMs: number;
 
   constructor(termMs: number, startedAtMs: number, isFirstStart: boolean) {
@@ -56,16 +56,16 @@ export class Leases {
     return Math.max(other, this.#forgottenUntilMs);
   }
 
-  heard(volume: VolumeId, holder: Holder): void {
-    this.#primaries.set(volume, holder);
+  heard(volume: VolumeId, primary: Primary): void {
+    this.#primaries.set(volume, primary);
   }
 
   /** Forgets a primary that has left for good, so that the next status reports none. */
-  forgetHolder(volume: VolumeId, computeId: string): void {
+  forgetPrimary(volume: VolumeId, computeId: string): void {
     if (this.#primaries.get(volume)?.computeId === computeId) this.#primaries.delete(volume);
   }
 
-  holderOf(volume: VolumeId): Holder | null {
+  primaryOf(volume: VolumeId): Primary | null {
     return this.#primaries.get(volume) ?? null;
   }
 }

@@ -90,7 +90,7 @@ export interface CoreLimits {
   /** The store is also flushed when this much of a segment's log needs only a flush to be collected. */
   readonly flushAfterLogBytes: number;
   /** While a manifest is no larger than this, its runs are not sealed until absent peers have them too. */
-  readonly patientManifestBytes: number;
+  readonly sealWaitManifestBytes: number;
 }
 
 export const DEFAULT_CORE_LIMITS: CoreLimits = {
@@ -132,5 +132,5 @@ export const DEFAULT_CORE_LIMITS: CoreLimits = {
   cachedLogBytes: 8 * MIB,
   flushAfterRuns: 8,
   flushAfterLogBytes: 16 * MIB,
-  patientManifestBytes: 256 * KIB,
+  sealWaitManifestBytes: 256 * KIB,
 };

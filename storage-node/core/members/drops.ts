@@ -18,7 +18,7 @@ import type { Refusal } from '../../../src/messages/refusal.ts';
 import { decodeRetention } from '../../../src/register/codec.ts';
 import type { RetentionValue } from '../../../src/register/values.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
-import { bury } from './membership.ts';
+import { replaceWithTombstone } from './membership.ts';
 import { droppedRefusal, refusal, refusalOf, refuse } from '../api/refusals.ts';
 import type { Segment } from '../segment/segment.ts';
 
@@ -64,5 +64,5 @@ export function onTellRetention(ctx: NodeContext, { to, body }: Request<'tellRet
 /** Discards a dropped segment. The caller's proof is a committed retention value or a peer's tombstone. */
 export function letGo(ctx: NodeContext, segment: Segment): void {
   ctx.log('info', 'the volume was dropped and no clone needs it', { segment: segment.name });
-  bury(ctx, segment, { configVersion: segment.configVersion, isBase: false, isDropped: true });
+  replaceWithTombstone(ctx, segment, { configVersion: segment.configVersion, isBase: false, isDropped: true });
 }

@@ -42,7 +42,7 @@ const MAX_REPLY_BYTES = 900 * 1024;
 /** The most consecutive pulls from one peer that has more records, before moving on to the next peer. */
 const MAX_PULLS_IN_A_ROW = 64;
 /** A newcomer must remember this many peers before it counts. Every write quorum includes one of them. */
-const WITNESSED_PEERS = 3;
+const MIN_REMEMBERED_PEERS = 3;
 
 /** Starts an exchange when it is time. Called on every tick. */
 export function gossipIfDue(ctx: NodeContext, segment: Segment): void {
@@ -104,7 +104,7 @@ function noteReach(
 ): void {
   const { gossip, scl } = segment;
   if (scl !== afterLsn) {
-    gossip.noteFruit();
+    gossip.noteProgress();
     return;
   }
   if (reply.refusal !== null || reply.scl <= scl || !segment.isInEpoch) return;
@@ -161,7 +161,7 @@ function adopt(ctx: NodeContext, segment: Segment, peer: NodeId, reply: PullReco
     for (const bytes of reply.boxcars) ops.push(...takeBoxcar(ctx, segment, peer, bytes));
   }
   const { isHydrated: wasHydrated, hydration } = segment;
-  hydration?.noteComplete(ctx.rememberedOf(segment) >= WITNESSED_PEERS && areBasesWhole(ctx, segment));
+  hydration?.noteComplete(ctx.rememberedOf(segment) >= MIN_REMEMBERED_PEERS && areBasesWhole(ctx, segment));
   ops.push(...segment.notePeer(peer, reply.scl, isIntact, reply.promisedEpoch));
   if (!wasHydrated && segment.isHydrated)
     ctx.log('info', 'finished hydrating a segment', { segment: segment.name, scl: segment.scl });
@@ -224,7 +224,7 @@ function* servePull(
     const { vdl, tail, promised: promisedEpoch } = segment;
     const scl = Math.min(sclBefore, segment.scl) as Lsn;
     const manifest = mayLackManifest(segment, body) ? (segment.manifest?.bytes ?? EMPTY) : EMPTY;
-    const isIntact = !segment.isQuarantined && ctx.whyUnsure(segment) === null;
+    const isIntact = !segment.isQuarantined && ctx.whyUnverified(segment) === null;
     const lastingLsn = isIntact ? segment.flushedLsn : NO_LSN;
     const quarantined = isIntact
       ? null

@@ -64,7 +64,7 @@ export function* copyPages(ctx: NodeContext, segment: Segment, hydration: Hydrat
     }
     while (segment.hydration === hydration && !hydration.isCopied) {
       const bytes = yield* copyNext(ctx, segment, hydration, source);
-      hydration.pay(bytes, ctx.limits.copyBytesPerSecond, ctx.now.monotonicMs);
+      hydration.charge(bytes, ctx.limits.copyBytesPerSecond, ctx.now.monotonicMs);
       if (!sources.isDue(ctx.now.monotonicMs)) return;
     }
   } catch (error) {

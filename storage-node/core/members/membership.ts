@@ -200,17 +200,17 @@ export function leaveIfNoHost(ctx: NodeContext, segment: Segment, manifest: Mani
     });
     ctx.persist(segment.leave({ ...LEFT, configVersion: config.configVersion, isBase: true }), []);
   } else {
-    bury(ctx, segment, { ...LEFT, configVersion: config.configVersion });
+    replaceWithTombstone(ctx, segment, { ...LEFT, configVersion: config.configVersion });
   }
   ctx.releaseHeld();
   return true;
 }
 
 /** Replaces a segment that is no longer needed with a tombstone. Its data is deleted later. */
-export function bury(ctx: NodeContext, segment: Segment, left: NonMember): void {
+export function replaceWithTombstone(ctx: NodeContext, segment: Segment, left: NonMember): void {
   const { configVersion } = left;
   ctx.log('info', 'a segment was moved off this node; deleting it', { segment: segment.name, configVersion });
-  const { tombstone, ops } = segment.bury(left);
+  const { tombstone, ops } = segment.replaceWithTombstone(left);
   ctx.segments.put(tombstone);
   ctx.cache.dropSegment(segment.name);
   ctx.persist(ops, []);
@@ -259,6 +259,6 @@ export function keepBases(ctx: NodeContext): void {
   for (const segment of [...ctx.segments.all()]) {
     const { left } = segment;
     if (left?.isBase === true && !needed.has(segment.name))
-      bury(ctx, segment, { ...LEFT, configVersion: left.configVersion });
+      replaceWithTombstone(ctx, segment, { ...LEFT, configVersion: left.configVersion });
   }
 }

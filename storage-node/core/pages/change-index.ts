@@ -205,7 +205,7 @@ function* fromPages(
     }
     range = rest;
   }
-  if (!segment.doubts.isEmpty)
+  if (!segment.suspectPages.isEmpty)
     throw new TidemarkError('QUARANTINED', `pages of ${segment.name} are being repaired from its peers`);
   return pages;
 }

@@ -247,7 +247,7 @@ interface EntryExtent {
   readonly sizeBytes: number;
   readonly isImage: boolean;
   /** True for a permanent image, which is never thinned out. Only such an image can replace history. */
-  readonly isLasting: boolean;
+  readonly isPermanent: boolean;
 }
 
 function* collectPage(
@@ -261,7 +261,7 @@ function* collectPage(
   if (needs.visited.has(page)) return [];
   needs.visited.add(page);
   // A suspect page's marks can be deleted: its repair writes new ones with the copied entries.
-  if (segment.doubts.covers(page)) return [];
+  if (segment.suspectPages.covers(page)) return [];
   const entries: EntryExtent[] = [];
   let range: KvRange | null = segment.keys.pageEntries(page, NO_LSN, (floor - 1) as Lsn);
   while (range !== null) {
@@ -287,11 +287,11 @@ function extentOf(env: CollectEnv, { key, value }: Entries[number]): EntryExtent
   const sizeBytes = value.length;
   if (kind !== BUNDLE) {
     const { isRecord, isKept } = env.values.decodeImage(key, value);
-    return { key, firstLsn: lsn, lastLsn: lsn, sizeBytes, isImage: true, isLasting: isRecord || isKept };
+    return { key, firstLsn: lsn, lastLsn: lsn, sizeBytes, isImage: true, isPermanent: isRecord || isKept };
   }
   const { records } = env.values.decodeBundle(key, value);
   const lastLsn = records[records.length - 1]?.lsn ?? lsn;
-  return { key, firstLsn: lsn, lastLsn, sizeBytes, isImage: false, isLasting: false };
+  return { key, firstLsn: lsn, lastLsn, sizeBytes, isImage: false, isPermanent: false };
 }
 
 function unneeded(
@@ -303,7 +303,7 @@ function unneeded(
   const baseOf = (need: Need): Lsn | null => {
     const image = entries.findLast(
       (entry) =>
-        entry.isLasting && entry.firstLsn <= need.lsn && isVisible(need.path, segment.volume, entry.firstLsn),
+        entry.isPermanent && entry.firstLsn <= need.lsn && isVisible(need.path, segment.volume, entry.firstLsn),
     );
     if (image !== undefined) return image.firstLsn;
     return need.path.some(({ volume }) => volume !== segment.volume) ? NO_LSN : null;

@@ -89,7 +89,7 @@ function checkedRun(segment: Segment, { run: runId, requiredScl, throughLsn }: F
   if (segment.isQuarantined) {
     throw new TidemarkError('QUARANTINED', `${segment.name} is in quarantine and may be missing data`);
   }
-  if (segment.doubts.covers(COMMIT_INDEX)) {
+  if (segment.suspectPages.covers(COMMIT_INDEX)) {
     throw new TidemarkError(
       'QUARANTINED',
       `the commits of ${segment.name} are being repaired from its peers`,

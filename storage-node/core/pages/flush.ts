@@ -49,9 +49,9 @@ export function* flush(segments: readonly Segment[]): Coroutine<void> {
 
 /** Returns the LSN up to which runs may be sealed, as far as this segment knows. */
 export function sealableLsn(ctx: NodeContext, segment: Segment): Lsn {
-  const { manifest, pg, flushedLsn, isQuarantined, doubts } = segment;
-  if (manifest === null || isQuarantined || !doubts.isEmpty) return NO_LSN;
-  if (manifest.bytes.length > ctx.limits.patientManifestBytes) return flushedLsn;
+  const { manifest, pg, flushedLsn, isQuarantined, suspectPages } = segment;
+  if (manifest === null || isQuarantined || !suspectPages.isEmpty) return NO_LSN;
+  if (manifest.bytes.length > ctx.limits.sealWaitManifestBytes) return flushedLsn;
   const { limits, startedAtMs, now } = ctx;
   const env = { limits, startedAtMs, nowMs: now.monotonicMs };
   const peers = peersOf(manifest.value, pg, ctx.options.nodeId).filter((peer) =>

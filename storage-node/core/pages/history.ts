@@ -146,8 +146,8 @@ function* fromStore(
   });
 }
 
-function checkPagesIntact({ doubts, name }: Segment): void {
-  if (!doubts.isEmpty) throw new TidemarkError('QUARANTINED', `pages of ${name} are being repaired`);
+function checkPagesIntact({ suspectPages, name }: Segment): void {
+  if (!suspectPages.isEmpty) throw new TidemarkError('QUARANTINED', `pages of ${name} are being repaired`);
 }
 
 /** Reads consecutive rounds until a reply is full. Returns false if the index lacks the first round. */

@@ -16,12 +16,12 @@ export function* refreshHotPages(env: CoalesceEnv, segment: Segment): Coroutine<
   if (manifest === undefined) return;
   const head = headRun(manifest.runs);
   const toRead: PageNumber[] = [];
-  let freshened = 0;
+  let refreshed = 0;
   for (const page of segment.chains.long.taken()) {
-    if (segment.doubts.covers(page) || isShort(env, segment, page)) continue;
-    freshened += 1;
+    if (segment.suspectPages.covers(page) || isShort(env, segment, page)) continue;
+    refreshed += 1;
     if (!renewFromHeld(env, segment, head, page)) toRead.push(page);
-    if (freshened >= env.limits.hotPagesPerTick) break;
+    if (refreshed >= env.limits.hotPagesPerTick) break;
   }
   if (toRead.length === 0) return;
   const point = { volume: segment.volume, run: head.id, lsn: segment.settledLsn };

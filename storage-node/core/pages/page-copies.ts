@@ -92,8 +92,8 @@ function checkSource(segment: Segment, throughLsn: Lsn, range: PageRange): Lsn {
   if (segment.manifest === null) throw new TidemarkError('BEHIND', `${name} has no manifest yet`);
   if (segment.isQuarantined)
     throw new TidemarkError('QUARANTINED', `${name} is in quarantine and cannot serve a copy`);
-  const { doubts } = segment;
-  if (doubts.overlaps(range.first, range.last) || (range.withCommits && doubts.covers(COMMIT_INDEX)))
+  const { suspectPages } = segment;
+  if (suspectPages.overlaps(range.first, range.last) || (range.withCommits && suspectPages.covers(COMMIT_INDEX)))
     throw new TidemarkError('QUARANTINED', `pages of ${name} are being repaired and cannot be copied`);
   if (pagesThrough < throughLsn || coalesced < segment.log.lostThrough) {
     throw new TidemarkError(

@@ -230,7 +230,7 @@ function inStore({ segment, upToLsn }: Level): Lsn {
 }
 
 function checkSuspectPages(segment: Segment, page: PageNumber): void {
-  if (!segment.doubts.covers(page)) return;
+  if (!segment.suspectPages.covers(page)) return;
   throw new TidemarkError('QUARANTINED', `page ${page} of ${segment.name} is being repaired from its peers`);
 }
 

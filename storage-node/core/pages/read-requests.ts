@@ -48,7 +48,7 @@ function* respond(ctx: NodeContext, segment: Segment, { to, body }: Request<'rea
     }
     ctx.reply(to, {
       method: 'readPages',
-      body: { requestId: body.requestId, pages, scl: tellableScl(segment), refusal: null },
+      body: { requestId: body.requestId, pages, scl: reportableScl(segment), refusal: null },
     });
   } catch (error) {
     ctx.reply(to, refuse({ method: 'readPages', body }, whyNot(ctx, segment, body, error), ctx));
@@ -144,6 +144,6 @@ function checkFloor(segment: Segment, { volume, run, lsn }: RequestedPoint): voi
  * Returns the SCL that a page reply may report. The reply does not wait for persists in flight, so it reports
  * nothing above the VDL, up to which a write quorum holds the records anyway.
  */
-function tellableScl(segment: Segment): Lsn {
+function reportableScl(segment: Segment): Lsn {
   return Math.min(segment.scl, segment.tail) as Lsn;
 }

@@ -77,11 +77,11 @@ export class RoundPages {
   }
 
   #pagesDue(run: Run): PageNumber[] {
-    const { doubts } = this.#segment;
+    const { suspectPages } = this.#segment;
     const due: PageNumber[] = [];
     for (const [page, records] of this.#pages) {
       if (due.length >= this.#env.limits.roundImages) break;
-      if (doubts.covers(page)) continue;
+      if (suspectPages.covers(page)) continue;
       const isLong = this.#chainAfter(page, records) > this.#env.limits.chainRecords;
       if (
         (isLong && !this.#mayWait(run, page, records)) ||

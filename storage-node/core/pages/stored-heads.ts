@@ -39,7 +39,7 @@ export function* findHeads(
   const isNew = (page: PageNumber): boolean =>
     upToLsn === NO_LSN ||
     page > segment.storedPages.highest ||
-    segment.doubts.covers(page) ||
+    segment.suspectPages.covers(page) ||
     !segment.storedPages.mayHold(page);
   for (const page of pages) {
     const head = segment.chains.heads.get(page) ?? (isNew(page) ? NO_HEAD : null);

@@ -23,7 +23,7 @@ import type {
   Recollection,
 } from '../../../src/messages/memory.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
-import { type StateUpdate, OwnState, rememberersOf } from './own-state.ts';
+import { type StateUpdate, OwnState, rememberingPeersOf } from './own-state.ts';
 import { MAX_ITEMS_PER_MESSAGE, PeerMemory, itemsOf, splitItems } from './peer-memory.ts';
 import { type Coroutine, callPeer } from '../api/coroutine.ts';
 import type { RollbackDetection } from './rollback-detection.ts';
@@ -43,10 +43,10 @@ const NODE_FORM = /^[0-9A-Za-z._-]{1,64}$/;
 interface Link {
   readonly nodeId: NodeId;
   /**
-   * The peer's incarnation that received our reports, and the number of the last change reported (`told`).
+   * The peer's incarnation that received our reports, and the number of the last change reported (`reported`).
    */
   incarnation: string | null;
-  told: number;
+  reported: number;
   /** The cursor of our question to the peer, or null once it has responded in full. */
   asksAfter: string | null;
   /** The cursor of the peer's question to us, from its last reply. */
@@ -126,7 +126,7 @@ export class MemoryExchange {
     if (body.recalls !== null) this.#receive(ctx, link, body.recalls);
     if (link.incarnation !== incarnationSeed(body.incarnation)) {
       link.incarnation = null;
-      link.told = 0;
+      link.reported = 0;
     } else if (link.asksAfter === null) return;
     link.nextAtMs = ctx.now.monotonicMs;
   }
@@ -136,14 +136,14 @@ export class MemoryExchange {
     const { after, through, done } = recollection;
     if (link.asksAfter === null || after !== link.asksAfter || (!done && through <= after)) return false;
     link.asksAfter = done ? null : through;
-    if (done) this.#rollbackDetection.onAnswered(link.nodeId);
+    if (done) this.#rollbackDetection.onResponded(link.nodeId);
     return true;
   }
 
   #link(ctx: NodeContext): void {
     for (const { nodeId } of ctx.options.peers) this.#linkTo(ctx, nodeId);
     for (const segment of ctx.segments.all()) {
-      for (const nodeId of rememberersOf(ctx, segment)) this.#linkTo(ctx, nodeId);
+      for (const nodeId of rememberingPeersOf(ctx, segment)) this.#linkTo(ctx, nodeId);
     }
   }
 
@@ -153,7 +153,7 @@ export class MemoryExchange {
     this.#links.set(nodeId, {
       nodeId,
       incarnation: null,
-      told: 0,
+      reported: 0,
       asksAfter: '',
       askedAfter: null,
       isCalling: false,
@@ -165,7 +165,7 @@ export class MemoryExchange {
     for (const link of this.#links.values()) {
       if (link.isCalling || ctx.now.monotonicMs < link.nextAtMs || !this.#hasReason(ctx, link)) continue;
       link.isCalling = true;
-      ctx.run(this.#talk(ctx, link));
+      ctx.run(this.#exchangeLoop(ctx, link));
     }
   }
 
@@ -175,13 +175,13 @@ export class MemoryExchange {
   }
 
   #hasUpdates(ctx: NodeContext, link: Link): boolean {
-    if (link.told === this.#own.newest) return false;
+    if (link.reported === this.#own.newest) return false;
     if (this.#updatesFor(ctx, link).items.length > 0) return true;
-    link.told = this.#own.newest;
+    link.reported = this.#own.newest;
     return false;
   }
 
-  *#talk(ctx: NodeContext, link: Link): Coroutine<void> {
+  *#exchangeLoop(ctx: NodeContext, link: Link): Coroutine<void> {
     try {
       for (let calls = 0; calls < MAX_CALLS_IN_A_ROW; calls += 1) {
         if (!(yield* this.#call(ctx, link))) break;
@@ -198,7 +198,7 @@ export class MemoryExchange {
   /** Makes one call. Returns whether another should follow immediately. */
   *#call(ctx: NodeContext, link: Link): Coroutine<boolean> {
     const { isSettled } = this.#rollbackDetection;
-    const base = { incarnation: link.incarnation, told: link.told };
+    const base = { incarnation: link.incarnation, reported: link.reported };
     const updates = isSettled ? this.#updatesFor(ctx, link) : { items: [], through: 0 };
     const answeredAfter = link.askedAfter;
     const body: ExchangeMemoryRequest = {
@@ -228,14 +228,14 @@ export class MemoryExchange {
   #updatesFor(ctx: NodeContext, link: Link): StateUpdate {
     const isBootstrap = ctx.options.peers.some(({ nodeId }) => nodeId === link.nodeId);
     const isFor = (segment: Segment | null): boolean =>
-      segment === null ? isBootstrap : rememberersOf(ctx, segment).includes(link.nodeId);
-    return this.#own.since(link.told, isFor, MAX_ITEMS_PER_MESSAGE);
+      segment === null ? isBootstrap : rememberingPeersOf(ctx, segment).includes(link.nodeId);
+    return this.#own.since(link.reported, isFor, MAX_ITEMS_PER_MESSAGE);
   }
 
   /** Records what the peer has received. Returns whether there is more to report now. */
   #noteReported(
     link: Link,
-    base: { readonly incarnation: string | null; readonly told: number },
+    base: { readonly incarnation: string | null; readonly reported: number },
     updates: StateUpdate,
     reply: ExchangeMemoryReply,
   ): boolean {
@@ -243,9 +243,9 @@ export class MemoryExchange {
     if (link.incarnation !== base.incarnation) return true;
     const incarnation = incarnationSeed(reply.incarnation);
     // A new incarnation that received everything from the beginning is also up to date.
-    link.told = base.incarnation === incarnation || base.told === 0 ? updates.through : 0;
+    link.reported = base.incarnation === incarnation || base.reported === 0 ? updates.through : 0;
     link.incarnation = incarnation;
-    return link.told < this.#own.newest;
+    return link.reported < this.#own.newest;
   }
 }
 

@@ -74,7 +74,7 @@ export class OwnState {
 }
 
 /** Returns the peers that must remember this segment: all others that may take part in its quorums. */
-export function rememberersOf(ctx: NodeContext, segment: Segment): readonly NodeId[] {
+export function rememberingPeersOf(ctx: NodeContext, segment: Segment): readonly NodeId[] {
   const config = segment.manifest?.value.pgs.find(({ pg }) => pg === segment.pg);
   const nodes =
     config === undefined

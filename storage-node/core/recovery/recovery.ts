@@ -68,6 +68,7 @@ interface SegmentHardStates {
   distrust?: Uint8Array;
   hydration?: Uint8Array;
   left?: Uint8Array;
+  /** The suspect pages. Like the other fields, it is named after its stored key. */
   doubts?: Uint8Array;
 }
 
@@ -273,27 +274,27 @@ function loadSuspectPages(
   known: Uint8Array | undefined,
   ranges: readonly KeyRange[],
 ): void {
-  const { doubts, keys, hydration } = segment;
+  const { suspectPages, keys, hydration } = segment;
   if (hydration !== null && hydration.cursor === null && !hydration.isCopied) return;
   try {
-    if (known !== undefined) doubts.load(known);
+    if (known !== undefined) suspectPages.load(known);
   } catch (error) {
     if (!isTidemarkError(error)) throw error;
-    doubts.add(NO_PAGE, COMMIT_INDEX);
+    suspectPages.add(NO_PAGE, COMMIT_INDEX);
   }
   const ops: DurableOp[] = [];
   for (const range of ranges) {
     const pages = keys.touches('retention', range) ? ALL_PAGES : keys.pagesIn(range);
-    if (pages !== null) ops.push(...doubts.add(pages.first, pages.last));
-    if (keys.touches('commits', range)) ops.push(...doubts.add(COMMIT_INDEX, COMMIT_INDEX));
+    if (pages !== null) ops.push(...suspectPages.add(pages.first, pages.last));
+    if (keys.touches('commits', range)) ops.push(...suspectPages.add(COMMIT_INDEX, COMMIT_INDEX));
     if (keys.touches('progress', range)) segment.storedPages.reach(LAST_PAGE);
   }
   const mayLack = (kind: 'round' | 'progress') => ranges.some((range) => keys.touches(kind, range));
   // The round marks and the progress each reveal lost rounds. If both are lost, the leftovers are unknown.
-  if (mayLack('round') && mayLack('progress')) ops.push(...doubts.add(ALL_PAGES.first, ALL_PAGES.last));
+  if (mayLack('round') && mayLack('progress')) ops.push(...suspectPages.add(ALL_PAGES.first, ALL_PAGES.last));
   if (ops.length > 0) ctx.persist(ops, []);
-  if (!doubts.isEmpty) {
-    ctx.log('warn', 'found suspect pages', { segment: segment.name, intervals: doubts.intervals.length });
+  if (!suspectPages.isEmpty) {
+    ctx.log('warn', 'found suspect pages', { segment: segment.name, intervals: suspectPages.intervals.length });
   }
 }
 

@@ -27,7 +27,7 @@ import { HARD_STATE } from '../api/keys.ts';
 import { clampToRuns } from '../segment/manifests.ts';
 import { addSegment } from '../members/membership.ts';
 import { type MemoryItem, exceeds, itemName, merged } from '../registers/memory-items.ts';
-import { rememberersOf, segmentItem } from './own-state.ts';
+import { rememberingPeersOf, segmentItem } from './own-state.ts';
 import { itemsOf } from './peer-memory.ts';
 import { refusal } from '../api/refusals.ts';
 import type { Registers } from '../registers/acceptor.ts';
@@ -46,7 +46,7 @@ export class RollbackDetection {
   isSettled = false;
   readonly #registers: Registers;
   readonly #suspicion: SuspectNode;
-  readonly #answered = new Set<NodeId>();
+  readonly #responded = new Set<NodeId>();
   /** The peers that have been asked. */
   readonly #requested = new Set<NodeId>();
   /** What the peers remember, collected until the check is settled. */
@@ -75,11 +75,11 @@ export class RollbackDetection {
    */
   request(peer: NodeId): void {
     this.#requested.add(peer);
-    if (this.isSettled) this.#answered.add(peer);
+    if (this.isSettled) this.#responded.add(peer);
   }
 
-  onAnswered(peer: NodeId): void {
-    this.#answered.add(peer);
+  onResponded(peer: NodeId): void {
+    this.#responded.add(peer);
   }
 
   /** Records what a peer remembers about us, sent as a response or because we reported less than that. */
@@ -93,34 +93,34 @@ export class RollbackDetection {
   }
 
   /** Settles the check if enough peers have responded. The node's own state must be loaded by then. */
-  settleIfAnswered(ctx: NodeContext): boolean {
-    if (this.isSettled || !this.#isAnswered(ctx)) return false;
+  settleIfResponded(ctx: NodeContext): boolean {
+    if (this.isSettled || !this.#hasEnoughResponses(ctx)) return false;
     this.#judge(ctx);
     this.isSettled = true;
     return true;
   }
 
   /** Returns a refusal if the node may not yet promise or acknowledge anything (for this segment). */
-  whyUnsure(ctx: NodeContext, segment: Segment | null): Refusal | null {
-    if (!this.isSettled) return unsure(`storage node ${ctx.options.nodeId}`);
-    if (segment === null || this.#answered.size === this.#requested.size) return null;
-    return this.#countAnswered(rememberersOf(ctx, segment)) >= ENOUGH_REPLIES ? null : unsure(segment.name);
+  whyUnverified(ctx: NodeContext, segment: Segment | null): Refusal | null {
+    if (!this.isSettled) return unverified(`storage node ${ctx.options.nodeId}`);
+    if (segment === null || this.#responded.size === this.#requested.size) return null;
+    return this.#countResponded(rememberingPeersOf(ctx, segment)) >= ENOUGH_REPLIES ? null : unverified(segment.name);
   }
 
-  #isAnswered(ctx: NodeContext): boolean {
-    if (this.#answered.size === this.#requested.size) return true;
+  #hasEnoughResponses(ctx: NodeContext): boolean {
+    if (this.#responded.size === this.#requested.size) return true;
     const isLate = ctx.now.monotonicMs - this.#startedAtMs >= REPLIES_WITHIN_MS;
-    return isLate && this.#countAnswered(ctx.options.peers.map(({ nodeId }) => nodeId)) >= ENOUGH_REPLIES;
+    return isLate && this.#countResponded(ctx.options.peers.map(({ nodeId }) => nodeId)) >= ENOUGH_REPLIES;
   }
 
-  #countAnswered(peers: readonly NodeId[]): number {
-    return peers.filter((peer) => this.#answered.has(peer)).length;
+  #countResponded(peers: readonly NodeId[]): number {
+    return peers.filter((peer) => this.#responded.has(peer)).length;
   }
 
   #judge(ctx: NodeContext): void {
     const ops: DurableOp[] = [];
     const claims = [...this.#claims.values()].map((claim) => standing(ctx, claim));
-    const lapses = claims.filter((claim) => isLapse(ctx, this.#registers, claim) && this.#isNew(claim));
+    const lapses = claims.filter((claim) => revealsLostState(ctx, this.#registers, claim) && this.#isNew(claim));
     this.#claims.clear();
     const known = this.isSettled ? incarnationCounter(ctx.incarnation) : this.#lastCounter;
     const isOldImage = this.#highestCounter > known;
@@ -154,7 +154,7 @@ export class RollbackDetection {
   }
 }
 
-function unsure(who: string): Refusal {
+function unverified(who: string): Refusal {
   return refusal('UNAVAILABLE', `${who} is checking with its peers whether it lost state`);
 }
 
@@ -171,7 +171,7 @@ function standing(ctx: NodeContext, claim: MemoryItem): MemoryItem {
 }
 
 /** Returns whether the claim includes state that this node lacks. */
-function isLapse(ctx: NodeContext, registers: Registers, claim: MemoryItem): boolean {
+function revealsLostState(ctx: NodeContext, registers: Registers, claim: MemoryItem): boolean {
   if (claim.kind === 'register') return exceeds(claim, registers.itemOf(claim.key));
   const segment = ctx.segments.known(claim.volume, claim.pg);
   const own =

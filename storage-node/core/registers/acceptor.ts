@@ -258,8 +258,8 @@ function whyNot(ctx: NodeContext, registers: Registers, key: string): Refusal | 
 }
 
 function whyNoVote(ctx: NodeContext, registers: Registers): Refusal | null {
-  const unsure = ctx.whyUnsure(null);
-  if (unsure !== null) return unsure;
+  const unverified = ctx.whyUnverified(null);
+  if (unverified !== null) return unverified;
   return registers.isTrusted
     ? null
     : refusal(

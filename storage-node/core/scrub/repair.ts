@@ -25,11 +25,11 @@ import { type Coroutine, callPeer, writeStore, writeStoreDurably } from '../api/
 import type { Segment } from '../segment/segment.ts';
 
 /** A pass ends after this many replies, once it has completed at least one page. */
-const REPLIES_PER_SITTING = 4;
+const REPLIES_PER_PASS = 4;
 const RETRY_PAUSE_MS = 200;
 
 export function isRepairDue(segment: Segment, nowMs: number): boolean {
-  if (segment.doubts.isEmpty || segment.manifest === null || !segment.isHydrated) return false;
+  if (segment.suspectPages.isEmpty || segment.manifest === null || !segment.isHydrated) return false;
   return !segment.isAtWork && segment.repairs.isDue(nowMs);
 }
 
@@ -41,7 +41,7 @@ export function* repairPages(ctx: NodeContext, segment: Segment): Coroutine<void
   try {
     const copied = yield* copyFrom(ctx, segment, peer, interval);
     yield* writeStoreDurably([]);
-    ctx.persist([segment.doubts.settle(copied.first, copied.last)], []);
+    ctx.persist([segment.suspectPages.settle(copied.first, copied.last)], []);
     ctx.cache.clear();
     // Heads that rounds computed while the pages were suspect assumed an empty history.
     segment.chains.heads.dropBetween(copied.first, copied.last);
@@ -63,8 +63,8 @@ function wantedOf(segment: Segment): PageInterval | null {
   const { manifest, pg } = segment;
   if (manifest === null) return null;
   const { pgPages } = manifest.value;
-  segment.doubts.keepTo(pg * pgPages + 1, (pg + 1) * pgPages);
-  return segment.doubts.lowest;
+  segment.suspectPages.keepTo(pg * pgPages + 1, (pg + 1) * pgPages);
+  return segment.suspectPages.lowest;
 }
 
 /** Copies pages from the peer and returns the interval that is now complete. */
@@ -90,7 +90,7 @@ function* copyFrom(
     yield* writeStore([...(yield* batch.replaced()), ...batch.ops]);
     if (reply.cursor === null) return { first, last };
     cursor = reply.cursor;
-    if (replies >= REPLIES_PER_SITTING && cursor.page > first)
+    if (replies >= REPLIES_PER_PASS && cursor.page > first)
       return { first, last: (cursor.page - 1) as PageNumber };
   }
 }

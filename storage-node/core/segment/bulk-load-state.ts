@@ -9,7 +9,7 @@ export class BulkLoadState {
   #lastPage = 0;
   #bytes = 0;
   #isClosed = false;
-  #isLasting = false;
+  #isFlushed = false;
   #writing = 0;
 
   /** Returns whether a load by this epoch is in progress. */
@@ -31,8 +31,8 @@ export class BulkLoadState {
     return this.#isClosed;
   }
   /** True once all received pages are flushed. */
-  get isLasting(): boolean {
-    return this.#isLasting;
+  get isFlushed(): boolean {
+    return this.#isFlushed;
   }
   /** True while page writes to the store are in flight. */
   get isWriting(): boolean {
@@ -58,7 +58,7 @@ export class BulkLoadState {
   }
 
   noteFlushed(): void {
-    this.#isLasting = true;
+    this.#isFlushed = true;
   }
 
   /** Ends the load. Its pages now belong to the segment, or never will. */

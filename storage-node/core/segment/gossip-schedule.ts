@@ -33,7 +33,7 @@ export class GossipSchedule {
    * The number of exchanges since one last advanced the SCL, and the peers whose logs were found to start
    * above the SCL in that time.
    */
-  #fruitless = 0;
+  #exchangesWithoutProgress = 0;
   readonly #unreached = new Set<NodeId>();
 
   /** Updates the schedule. It is called on every tick. */
@@ -62,7 +62,7 @@ export class GossipSchedule {
     const peer = peers[this.#cursor % Math.max(1, peers.length)];
     if (peer === undefined) return null;
     this.#cursor += 1;
-    this.#fruitless += 1;
+    this.#exchangesWithoutProgress += 1;
     this.#isRunning = true;
     return peer;
   }
@@ -75,8 +75,8 @@ export class GossipSchedule {
   }
 
   /** Records that an exchange advanced the SCL. */
-  noteFruit(): void {
-    this.#fruitless = 0;
+  noteProgress(): void {
+    this.#exchangesWithoutProgress = 0;
     this.#unreached.clear();
   }
 
@@ -86,7 +86,7 @@ export class GossipSchedule {
    */
   isOutOfReach(peer: NodeId, peers: readonly NodeId[]): boolean {
     this.#unreached.add(peer);
-    if (this.#unreached.size < UNREACHED_PEERS || this.#fruitless < peers.length) return false;
+    if (this.#unreached.size < UNREACHED_PEERS || this.#exchangesWithoutProgress < peers.length) return false;
     this.#unreached.clear();
     return true;
   }

@@ -27,7 +27,7 @@ export class Hydration {
   #promised: Epoch = NO_EPOCH;
   #startedAtMs: number | null = null;
   /** The time at which the bytes copied so far are within the rate limit. */
-  #paidUntilMs = 0;
+  #throttledUntilMs = 0;
 
   constructor(id: string) {
     this.id = id;
@@ -106,9 +106,9 @@ export class Hydration {
   }
 
   /** Charges copied bytes to the rate limiter, which delays the next request accordingly. */
-  pay(bytes: number, bytesPerSecond: number, nowMs: number): void {
-    this.#paidUntilMs = Math.max(this.#paidUntilMs, nowMs - BURST_MS) + (1_000 * bytes) / bytesPerSecond;
-    this.sources.waitUntil(this.#paidUntilMs);
+  charge(bytes: number, bytesPerSecond: number, nowMs: number): void {
+    this.#throttledUntilMs = Math.max(this.#throttledUntilMs, nowMs - BURST_MS) + (1_000 * bytes) / bytesPerSecond;
+    this.sources.waitUntil(this.#throttledUntilMs);
   }
 
   endCopy(): void {

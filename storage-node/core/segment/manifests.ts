@@ -55,8 +55,8 @@ export function whyNotExtends(known: ManifestValue, next: ManifestValue, durable
 function whyCuts(runs: readonly Run[], { pg, vdl, tail, coalesced }: Durable): string | null {
   // Sealed runs no longer record which LSNs were cut, only which record is their last.
   const openFrom = runs.find((run) => !isSealed(run))?.firstLsn ?? Number.POSITIVE_INFINITY;
-  const lastThere = sealedTail(runs, pg);
-  const isCut = (lsn: Lsn): boolean => (lsn < openFrom ? lsn > lastThere : runOf(runs, lsn) === null);
+  const sealedEnd = sealedTail(runs, pg);
+  const isCut = (lsn: Lsn): boolean => (lsn < openFrom ? lsn > sealedEnd : runOf(runs, lsn) === null);
   if (isCut(coalesced)) return `it cuts the coalesced record ${coalesced}`;
   if (vdl < openFrom) return isCut(tail) ? `it cuts the durable record ${tail}` : null;
   const isAtRunsStart = runs.some((run) => run.firstLsn === vdl + 1);

@@ -76,7 +76,7 @@ export class Segment {
   readonly storedPages = new StoredPages();
   readonly collection = new CollectionState();
   readonly chains: PageChains;
-  readonly doubts: SuspectPages;
+  readonly suspectPages: SuspectPages;
   readonly bulkLoad = new BulkLoadState();
   readonly peers = new PeerReports();
   readonly gossip = new GossipSchedule();
@@ -112,7 +112,7 @@ export class Segment {
     this.#limits = limits;
     this.#hardStates = new SegmentHardStates(volume, pg);
     this.chains = new PageChains(this.#held, limits);
-    this.doubts = new SuspectPages(this.#hardStates);
+    this.suspectPages = new SuspectPages(this.#hardStates);
   }
 
   // Role in the volume
@@ -393,7 +393,7 @@ export class Segment {
     this.#trust.hydrate(id);
     this.#flushedLsn = NO_LSN;
     // All pages will be copied, so none remains suspect.
-    return [this.#hardStates.put('hydration', encodeText(id)), ...this.doubts.clear()];
+    return [this.#hardStates.put('hydration', encodeText(id)), ...this.suspectPages.clear()];
   }
 
   /** Continues the log from `throughLsn`, once all pages as of that LSN are copied and durable. */
@@ -428,7 +428,7 @@ export class Segment {
   fill(lsn: Lsn): DurableOp[] {
     const { hydration, bulkLoad } = this;
     assert(
-      hydration !== null && bulkLoad.isLasting,
+      hydration !== null && bulkLoad.isFlushed,
       'a bulk load requires a hydrating segment and flushed pages',
     );
     const { lastPage: highestPage, bytes: copiedBytes } = bulkLoad;
@@ -459,7 +459,7 @@ export class Segment {
    * Returns a tombstone to replace a segment that is no longer needed. The tombstone keeps the promise and
    * watermark and drops the membership state. The data is deleted once no task writes to it any more.
    */
-  bury(left: NonMember): { readonly tombstone: Segment; readonly ops: readonly DurableOp[] } {
+  replaceWithTombstone(left: NonMember): { readonly tombstone: Segment; readonly ops: readonly DurableOp[] } {
     const tombstone = new Segment(this.volume, this.pg, this.#crc32, this.#limits);
     tombstone.#promised = this.#promised;
     tombstone.#watermark = this.#watermark;

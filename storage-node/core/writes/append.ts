@@ -30,12 +30,12 @@ export function onAppend(ctx: NodeContext, { to, body }: Request<'append'>): voi
     );
     return;
   }
-  const unauthorized = ctx.whyUnsure(segment) ?? whyNoAuthority(segment, body);
+  const unauthorized = ctx.whyUnverified(segment) ?? whyNoAuthority(segment, body);
   if (unauthorized !== null) {
     refuseWith(unauthorized);
     return;
   }
-  const unable = whyUnable(ctx, segment, body);
+  const unable = whyCannotAppend(ctx, segment, body);
   if (unable !== null) {
     refuseWith(unable);
     return;
@@ -100,7 +100,7 @@ export function whyWrongConfig(segment: Segment, configVersion: number): Refusal
     : refusal('BEHIND', `${segment.name} does not know configuration ${configVersion} yet`, segment.promised);
 }
 
-function whyUnable(ctx: NodeContext, segment: Segment, body: AppendRequest): Refusal | null {
+function whyCannotAppend(ctx: NodeContext, segment: Segment, body: AppendRequest): Refusal | null {
   if (segment.quarantine?.kind === 'conflict') {
     return refusal('QUARANTINED', `${segment.name} is in quarantine: ${segment.quarantine.reason}`);
   }

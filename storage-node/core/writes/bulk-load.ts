@@ -48,7 +48,7 @@ export function onBeginFilling(ctx: NodeContext, { to, body }: Request<'beginFil
   const { volume, pg, epoch } = body;
   const known = ctx.segments.known(volume, pg);
   const because =
-    ctx.whyUnsure(known) ??
+    ctx.whyUnverified(known) ??
     whyDropped(ctx, volume) ??
     whyNoSpace(ctx) ??
     (known === null
@@ -97,7 +97,7 @@ export function onCheckFilling(ctx: NodeContext, { to, body }: Request<'checkFil
 function* check(ctx: NodeContext, segment: Segment, { to, body }: Request<'checkFilling'>): Coroutine<void> {
   try {
     segment.bulkLoad.close();
-    if (!segment.bulkLoad.isLasting) yield* flush(ctx, segment, body);
+    if (!segment.bulkLoad.isFlushed) yield* flush(ctx, segment, body);
     const digest = body.firstPage === 0 ? 0 : yield* digestOfStored(ctx, segment, body);
     ctx.reply(to, { method: 'checkFilling', body: { digest, refusal: null } });
   } catch (error) {
@@ -116,7 +116,7 @@ export function endBulkLoad(ctx: NodeContext, segment: Segment, epoch: Epoch): r
   const isTheirs = bulkLoad.isOf(epoch) && sameEpoch(manifest.epoch, epoch) && sameEpoch(promised, epoch);
   // The segment may have learned the manifest from a peer and begun to copy pages.
   const isCopying = segment.isAtWork || hydration === null || hydration.throughLsn !== null;
-  if (!isTheirs || !bulkLoad.isLasting || isCopying) {
+  if (!isTheirs || !bulkLoad.isFlushed || isCopying) {
     bulkLoad.end();
     return [];
   }
@@ -130,7 +130,7 @@ function beingBulkLoaded(
   { volume, pg, epoch }: Pick<FillPagesRequest, 'volume' | 'pg' | 'epoch'>,
 ): Segment | Refusal {
   const segment = ctx.segments.get(volume, pg);
-  const because = ctx.whyUnsure(segment) ?? whyDropped(ctx, volume);
+  const because = ctx.whyUnverified(segment) ?? whyDropped(ctx, volume);
   if (because !== null) return because;
   if (segment === null) return refusal('NO_SEGMENT', `this node has no segment of ${volume}/${pg}`);
   if (!sameEpoch(segment.promised, epoch)) return stale(segment);

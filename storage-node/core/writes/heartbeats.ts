@@ -47,27 +47,27 @@ function onVolume(
   if (dropped !== null) return refused(dropped);
   const segments = ctx.segments.ofVolume(volume);
   if (segments.length === 0) return refused(refusal('NO_SEGMENT', `this node has no segment of ${volume}`));
-  const unsure = segments.map((segment) => ctx.whyUnsure(segment)).find((why) => why !== null);
+  const unverified = segments.map((segment) => ctx.whyUnverified(segment)).find((why) => why !== null);
   const newer = segments.find((segment) => compareEpochs(epoch, segment.promised) < 0);
   // A primary that gets no lease yet is still alive, so other compute nodes have no reason to take over.
-  if (unsure !== undefined && newer === undefined && !heartbeat.release)
+  if (unverified !== undefined && newer === undefined && !heartbeat.release)
     ctx.leases.heard(volume, { computeId, computeUrl, atMs: ctx.now.monotonicMs });
-  if (unsure !== undefined) return refused(unsure);
+  if (unverified !== undefined) return refused(unverified);
   if (heartbeat.release) {
     ctx.leases.release(volume, epoch);
-    ctx.leases.forgetHolder(volume, computeId);
+    ctx.leases.forgetPrimary(volume, computeId);
     ctx.releaseHeld();
   }
   // Earlier leases stand until they expire, as the old primary may rely on them until it gets this reply.
   if (newer !== undefined) return refused(stale(newer));
-  const inTerm = segments.filter(
+  const inEpoch = segments.filter(
     (segment) => sameEpoch(segment.promised, epoch) && isInstalledAt(segment.manifest?.value ?? null, epoch),
   );
-  if (inTerm.length === 0)
+  if (inEpoch.length === 0)
     return refused(refusal('BEHIND', `that epoch of ${volume} is not installed on this node yet`));
 
-  learn(ctx, heartbeat, inTerm, ops);
-  const pgs = inTerm.map((segment) => ({
+  learn(ctx, heartbeat, inEpoch, ops);
+  const pgs = inEpoch.map((segment) => ({
     pg: segment.pg,
     scl: segment.scl,
     verified: !segment.isQuarantined && segment.isHydrated,
@@ -76,26 +76,26 @@ function onVolume(
   }));
   if (heartbeat.release) return { volume, epoch, granted: false, pgs, refusal: null };
   ctx.leases.heard(volume, { computeId, computeUrl, atMs: ctx.now.monotonicMs });
-  const granted = inTerm.length === segments.length && ctx.leases.grant(volume, epoch, ctx.now.monotonicMs);
+  const granted = inEpoch.length === segments.length && ctx.leases.grant(volume, epoch, ctx.now.monotonicMs);
   return { volume, epoch, granted, pgs, refusal: null };
 }
 
 function learn(
   ctx: NodeContext,
   heartbeat: HeartbeatVolume,
-  inTerm: readonly NonNullable<ReturnType<NodeContext['segments']['get']>>[],
+  inEpoch: readonly NonNullable<ReturnType<NodeContext['segments']['get']>>[],
   ops: DurableOp[],
 ): void {
   for (const { pg, vdl, tail } of heartbeat.pgs) {
-    inTerm.find((segment) => segment.pg === pg)?.learnVdl(vdl, tail);
+    inEpoch.find((segment) => segment.pg === pg)?.learnVdl(vdl, tail);
   }
-  if (heartbeat.keep) ops.push(...inTerm.map((segment) => segment.marks()));
+  if (heartbeat.keep) ops.push(...inEpoch.map((segment) => segment.marks()));
   if (heartbeat.retention.length === 0) return;
   try {
     const retention = decodeRetention(heartbeat.retention);
     if (retention.volume !== heartbeat.volume) return;
     const bytes = new Uint8Array(heartbeat.retention);
-    for (const segment of inTerm) ops.push(...segment.learnRetention(retention, bytes));
+    for (const segment of inEpoch) ops.push(...segment.learnRetention(retention, bytes));
   } catch (error) {
     if (!isTidemarkError(error)) throw error;
     ctx.log('warn', 'a heartbeat carried an unreadable retention value', { volume: heartbeat.volume });

@@ -31,9 +31,9 @@ export function onFence(ctx: NodeContext, { to, body }: Request<'fence'>): void 
   const refuseWith = (because: Refusal) => ctx.reply(to, refuse({ method: 'fence', body }, because, ctx));
   const { volume, pg, configVersion } = body;
   const known = ctx.segments.known(volume, pg);
-  const unsure = ctx.whyUnsure(known) ?? whyDropped(ctx, volume);
-  if (unsure !== null) {
-    refuseWith(unsure);
+  const unverified = ctx.whyUnverified(known) ?? whyDropped(ctx, volume);
+  if (unverified !== null) {
+    refuseWith(unverified);
     return;
   }
   const staleConfig =
@@ -88,9 +88,9 @@ export function onInventory(ctx: NodeContext, { to, body }: Request<'inventory'>
     refuseWith(refusal('NO_SEGMENT', `this node has no segment of ${body.volume}/${body.pg}`));
     return;
   }
-  const unsure = ctx.whyUnsure(segment);
-  if (unsure !== null) {
-    refuseWith(unsure);
+  const unverified = ctx.whyUnverified(segment);
+  if (unverified !== null) {
+    refuseWith(unverified);
     return;
   }
   const order = compareEpochs(body.epoch, segment.promised);
@@ -124,9 +124,9 @@ export function onInstall(ctx: NodeContext, { to, body }: Request<'install'>): v
   const request = { method: 'install', body } as const;
   const refuseWith = (because: Refusal) => ctx.reply(to, refuse(request, because, ctx));
   const known = ctx.segments.known(body.volume, body.pg);
-  const unsure = ctx.whyUnsure(known) ?? whyDropped(ctx, body.volume);
-  if (unsure !== null) {
-    refuseWith(unsure);
+  const unverified = ctx.whyUnverified(known) ?? whyDropped(ctx, body.volume);
+  if (unverified !== null) {
+    refuseWith(unverified);
     return;
   }
   if (known !== null && compareEpochs(body.epoch, known.promised) < 0) {
@@ -144,7 +144,7 @@ export function onInstall(ctx: NodeContext, { to, body }: Request<'install'>): v
     return;
   }
   const fault =
-    whyNotInstall(ctx, known, body, manifest) ?? (retention === null ? null : whyOther(body, retention));
+    whyNotInstall(ctx, known, body, manifest) ?? (retention === null ? null : whyWrongVolume(body, retention));
   if (fault !== null) {
     refuseWith(fault);
     return;
@@ -211,7 +211,7 @@ function whyNotInstall(
   return refusal('NO_SEGMENT', `the manifest does not list this node as a member of ${name}`);
 }
 
-function whyOther(body: Request<'install'>['body'], retention: { readonly volume: string }): Refusal | null {
+function whyWrongVolume(body: Request<'install'>['body'], retention: { readonly volume: string }): Refusal | null {
   return retention.volume === body.volume
     ? null
     : refusal('BAD_REQUEST', `the retention value belongs to another volume, ${retention.volume}`);

@@ -185,7 +185,7 @@ async function writeFiles(live: string, copy: string, effects: readonly DiskEffe
   for (const effect of effects) {
     writer.put(effect.kind === 'persist' ? homeOps(effect.ops) : effect.ops);
     if (effect.kind === 'write') {
-      if (effect.isLasting) await flushStore();
+      if (effect.isDurable) await flushStore();
       continue;
     }
     journal.append(effect.ops, () => undefined);

@@ -34,7 +34,7 @@ export async function startFromFiles(directory: string): Promise<Started> {
         await readMarker(store),
       );
       const entries = await store.range(EVERYTHING);
-      const found = { entries, recovery: state.recovery, suspectRanges: repaired.doubts };
+      const found = { entries, recovery: state.recovery, suspectRanges: repaired.suspectRanges };
       const findings = [...repaired.findings, ...state.recovery.findings];
       return { found, findings, name: nameOf(found) };
     } finally {

@@ -195,9 +195,9 @@ class Trial {
   private stateText(): string {
     const core = this.cluster.core(NODE);
     const segments = [...(core?.segments.all() ?? [])].map(
-      ({ name, scl, watermark, quarantine, doubts, manifest, coalesced }) =>
+      ({ name, scl, watermark, quarantine, suspectPages, manifest, coalesced }) =>
         `${name} SCL ${scl} of ${watermark}, in page form ${coalesced}, ${quarantine?.kind ?? 'no quarantine'}, ` +
-        `${doubts.intervals.length} suspect intervals, head ${manifest === null ? 'none' : headRun(manifest.value.runs).id}`,
+        `${suspectPages.intervals.length} suspect intervals, head ${manifest === null ? 'none' : headRun(manifest.value.runs).id}`,
     );
     const lines = this.cluster.logs
       .filter(({ node }) => node === NODE)

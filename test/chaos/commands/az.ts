@@ -63,7 +63,7 @@ export async function runZones(context: CommandContext, rounds: number): Promise
       if (longestGapMs > READ_GAP_LIMIT_MS)
         report(`with three nodes alive no read succeeded for ${longestGapMs} ms`);
 
-      stage.tell(`repair ${one}`);
+      stage.log(`repair ${one}`);
       if (stage.paused.includes(one)) await stage.resume(one);
       else await stage.start(one);
       repairedMs.push((await trial.served('all')) ?? Number.POSITIVE_INFINITY);
@@ -94,7 +94,7 @@ async function takeAway(
     case 'stop':
       return stage.pause(nodes);
     case 'unplug':
-      stage.tell(`unplug ${nodes.join(' ')}`);
+      stage.log(`unplug ${nodes.join(' ')}`);
       for (const node of nodes) await networks?.unplug(node);
   }
 }

@@ -57,7 +57,7 @@ export async function runCutOff(context: CommandContext, rounds: number): Promis
 async function cutOff(trial: Trial, probe: Probe, networks: Networks, isUnplugged: boolean): Promise<number> {
   const { stage, urls } = trial;
   const { name, url } = await writerOf(urls);
-  stage.tell(isUnplugged ? `${name} is unplugged` : `${name} reaches only clients`);
+  stage.log(isUnplugged ? `${name} is unplugged` : `${name} reaches only clients`);
   const cutAtMs = performance.now();
   if (isUnplugged) await networks.unplug(name);
   else await Promise.all(ALL.filter((other) => other !== name).map((other) => networks.cut(name, other)));
@@ -65,7 +65,7 @@ async function cutOff(trial: Trial, probe: Probe, networks: Networks, isUnplugge
   try {
     await writeAt(trial, urls.find((other) => other !== url) as string);
     const pauseMs = performance.now() - cutAtMs;
-    stage.tell(`written again after ${Math.round(pauseMs)} ms`);
+    stage.log(`written again after ${Math.round(pauseMs)} ms`);
     await stage.sleep(AFTERWARDS_MS);
     return pauseMs;
   } finally {

@@ -63,7 +63,7 @@ export async function runDisks(context: CommandContext, rounds: number): Promise
           round: async (trial, round) => {
             const scene = scenes[round % scenes.length] as Scene;
             counts[scene.name] = (counts[scene.name] ?? 0) + 1;
-            trial.stage.tell(`${scene.name}:`);
+            trial.stage.log(`${scene.name}:`);
             await scene(trial, disks);
           },
         },
@@ -136,13 +136,13 @@ function syncFails(trial: Trial): Promise<void> {
 }
 
 async function fill({ stage }: Trial, disks: SmallDisks, nodes: readonly StorageNodeName[]): Promise<void> {
-  stage.tell(`fill the disks of ${nodes.join(' ')}`);
+  stage.log(`fill the disks of ${nodes.join(' ')}`);
   for (const node of nodes) await disks.fill(node);
   await stage.sleep(NOTICE_MS);
 }
 
 async function empty({ stage }: Trial, disks: SmallDisks, nodes: readonly StorageNodeName[]): Promise<void> {
-  stage.tell('the disks have free space again');
+  stage.log('the disks have free space again');
   for (const node of nodes) await disks.empty(node);
   await stage.sleep(NOTICE_MS);
 }
@@ -169,7 +169,7 @@ async function failing(
 ): Promise<void> {
   const node = random.pick(STORAGE_NODES);
   const what = `${calls} of ${node} fails with ${error}`;
-  stage.tell(what);
+  stage.log(what);
   const pid = stage.cluster.pid(node);
   const paths =
     files === undefined ? {} : { files: (await openFiles(pid)).filter((file) => files.test(file)) };
@@ -182,7 +182,7 @@ async function failing(
       }
       return false;
     });
-    stage.tell(`${node}: ${end}`);
+    stage.log(`${node}: ${end}`);
     if (end === 'would not end') report(`${node} went on for ${END_LIMIT_MS} ms although ${what}`);
   } finally {
     await failing.stop();

@@ -106,12 +106,12 @@ interface Move {
 async function move(trial: Trial, what: Move): Promise<number> {
   const { stage, random, urls, report } = trial;
   const { leaver, newcomer, way, disturbance } = what;
-  stage.tell(`${disturbance}:`);
+  stage.log(`${disturbance}:`);
   const request = async (...words: string[]) => {
     const { url } = await writerOf(urls);
-    stage.tell(`node ${words.join(' ')}`);
+    stage.log(`node ${words.join(' ')}`);
     const end = await tidemark('node', ...words, '--url', url);
-    stage.tell(`node ${words.join(' ')}: ${end.isDone ? 'done' : end.said.split('\n')[0]}`);
+    stage.log(`node ${words.join(' ')}: ${end.isDone ? 'done' : end.said.split('\n')[0]}`);
     return end;
   };
   const words = way === 'replace' ? ['replace', leaver, newcomer] : ['drain', leaver];

@@ -34,12 +34,12 @@ export async function runNetwork(context: CommandContext, rounds: number): Promi
           round: async ({ stage, random }, round, networks) => {
             const scene = SCENES[round % SCENES.length] as Scene;
             counts[scene.name] = (counts[scene.name] ?? 0) + 1;
-            stage.tell(`${scene.name}:`);
+            stage.log(`${scene.name}:`);
             await scene({ stage, random, networks: networks as Networks });
             // Sometimes a process also dies during the cut.
             if (random.chance(0.25)) await stage.kill([random.pick(ALL)]);
             await stage.sleep(random.pick(CUTS_MS));
-            stage.tell('all links and routes are restored');
+            stage.log('all links and routes are restored');
           },
         });
   return {
@@ -71,7 +71,7 @@ const SCENES: readonly Scene[] = [
 ];
 
 async function unplug({ stage, networks }: Scenery, names: readonly ProcessName[]): Promise<void> {
-  stage.tell(`unplug ${names.join(' ')}`);
+  stage.log(`unplug ${names.join(' ')}`);
   for (const name of names) await networks.unplug(name);
 }
 
@@ -80,7 +80,7 @@ async function cut(
   from: readonly ProcessName[],
   to: readonly ProcessName[],
 ): Promise<void> {
-  stage.tell(`nothing from ${from.join(' ')} reaches ${to.join(' ')}`);
+  stage.log(`nothing from ${from.join(' ')} reaches ${to.join(' ')}`);
   for (const sender of from)
     for (const receiver of to) if (sender !== receiver) await networks.cut(sender, receiver);
 }

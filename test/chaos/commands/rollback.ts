@@ -50,7 +50,7 @@ export async function runRollbacks(context: CommandContext, rounds: number): Pro
       const pointInTime = pointsInTime[Math.floor(round / 2) % pointsInTime.length] as PointInTime;
       const what = `${pointInTime.name}, ${victims.length}`;
       counts[what] = (counts[what] ?? 0) + 1;
-      stage.tell(`${what}: images of ${victims.join(' ')}`);
+      stage.log(`${what}: images of ${victims.join(' ')}`);
       await stage.kill(victims);
       for (const node of victims) await copy(trial, node, 'take');
       for (const node of victims) await stage.start(node);
@@ -59,7 +59,7 @@ export async function runRollbacks(context: CommandContext, rounds: number): Pro
       await stage.sleep(AGE_MS + random.below(1_500));
       await stage.kill(victims);
       for (const node of victims) await copy(trial, node, 'put back');
-      stage.tell(`${victims.join(' ')} have their old disks`);
+      stage.log(`${victims.join(' ')} have their old disks`);
       await pointInTime(trial, victims);
       await stage.heal();
       await trial.recovered();

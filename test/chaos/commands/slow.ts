@@ -98,7 +98,7 @@ function shortcomings(phases: readonly PhaseMetrics[]): string[] {
 }
 
 async function crawl(stage: Stage, nodes: readonly StorageNodeName[], durationMs: number): Promise<void> {
-  stage.tell(`${nodes.join(' ')} crawl`);
+  stage.log(`${nodes.join(' ')} crawl`);
   const endMs = performance.now() + durationMs;
   while (performance.now() < endMs) {
     for (const node of nodes) await stage.cluster.signal(node, 'SIGSTOP');

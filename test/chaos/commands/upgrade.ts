@@ -68,7 +68,7 @@ async function exchangeAll(trial: Trial, upgraded: Set<ProcessName>, pausesMs: n
     const name = random.pick(goesBack ? [...upgraded] : missing());
     if (goesBack) upgraded.delete(name);
     else upgraded.add(name);
-    stage.tell(`${name} becomes ${goesBack ? 'this' : 'the next'} release`);
+    stage.log(`${name} becomes ${goesBack ? 'this' : 'the next'} release`);
     const pause = served('one');
     await stage.stop(name);
     if (random.chance(KILLS)) await stage.kill([random.pick(ALL.filter((other) => other !== name))]);
@@ -83,6 +83,6 @@ async function exchangeAll(trial: Trial, upgraded: Set<ProcessName>, pausesMs: n
 async function raiseLevel({ stage, urls, report }: Trial, next: string): Promise<void> {
   const { url } = await writerOf(urls);
   const { isDone, said } = await tidemarkOf(next, 'upgrade', '--yes', '--url', url);
-  stage.tell(said);
+  stage.log(said);
   if (!isDone || !said.includes(`level ${NEXT_LEVEL}`)) report(`the level was not raised: ${said}`);
 }

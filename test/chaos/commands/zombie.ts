@@ -40,7 +40,7 @@ export async function runZombies(context: CommandContext, rounds: number): Promi
     },
     round: async (trial, round, networks) => {
       const scene = scenes[round % scenes.length] as Scene;
-      trial.stage.tell(`${scene.name}:`);
+      trial.stage.log(`${scene.name}:`);
       await scene(trial, probe as Probe, networks);
     },
     conclude: async () => {
@@ -89,7 +89,7 @@ async function succeeded({ stage, random, urls }: Trial, probe: Probe): Promise<
   for (let i = 0; i < PLANNED_FAILOVERS; i += 1) {
     const { name, url } = await writerOf(urls);
     probe.ask(url, 2);
-    stage.tell(`${name} starts a planned failover`);
+    stage.log(`${name} starts a planned failover`);
     const handedOver = failOver(url);
     if (random.chance(0.5)) {
       await stage.sleep(random.below(60));
@@ -99,7 +99,7 @@ async function succeeded({ stage, random, urls }: Trial, probe: Probe): Promise<
       await stage.sleep(random.pick(SLEEPS_MS));
       await stage.resume(still);
     }
-    stage.tell(`planned failover: ${await handedOver}`);
+    stage.log(`planned failover: ${await handedOver}`);
     probe.ask(url, QUESTIONS);
   }
   await stage.sleep(300);
@@ -125,7 +125,7 @@ async function deaf({ stage, random, urls }: Trial, probe: Probe, networks: Netw
   const { name, url } = await writerOf(urls);
   // Cut four storage nodes or all six, so that the writer hears no quorum or no storage node at all.
   const nodes = random.chance(0.5) ? STORAGE_NODES : STORAGE_NODES.slice(0, 4);
-  stage.tell(`${name} does not hear ${nodes.join(' ')}`);
+  stage.log(`${name} does not hear ${nodes.join(' ')}`);
   for (const node of nodes) await networks?.cut(node, name);
   const endMs = performance.now() + random.pick([1_000, 4_000, 8_000]);
   let silentMs = 0;
@@ -134,8 +134,8 @@ async function deaf({ stage, random, urls }: Trial, probe: Probe, networks: Netw
     await stage.sleep(100);
     silentMs = Math.max(silentMs, Math.round(probe.silentMs));
   }
-  stage.tell(`meanwhile no client could write for ${silentMs} ms`);
-  stage.tell(`${name} hears again`);
+  stage.log(`meanwhile no client could write for ${silentMs} ms`);
+  stage.log(`${name} hears again`);
   await networks?.heal();
   probe.ask(url, QUESTIONS);
   await stage.sleep(500);

@@ -31,7 +31,7 @@ export interface ClientOptions {
   readonly numbers: Numbers;
   readonly recorder: HistoryRecorder;
   /** Adds an event to the trial's log. */
-  readonly tell: (event: string) => void;
+  readonly log: (event: string) => void;
   readonly countCode: (code: string) => void;
   /** Reports a broken rule. */
   readonly report: (violation: string) => void;
@@ -40,7 +40,7 @@ export interface ClientOptions {
 
 abstract class WorkloadClient {
   protected readonly options: ClientOptions;
-  protected readonly wishes: RequestPlanner;
+  protected readonly planner: RequestPlanner;
   readonly #connections: readonly Connection[];
   #turn: number;
   /** The session's token: the highest LSN that the client has received. */
@@ -51,7 +51,7 @@ abstract class WorkloadClient {
   constructor(options: ClientOptions) {
     this.options = options;
     const { urls, usesSockets, random, numbers, name } = options;
-    this.wishes = new RequestPlanner(random, numbers, name);
+    this.planner = new RequestPlanner(random, numbers, name);
     this.#connections = urls.map(
       (url) => new Connection({ url: usesSockets ? url.replace(/^http/, 'ws') : url }),
     );
@@ -59,14 +59,14 @@ abstract class WorkloadClient {
   }
 
   async run(): Promise<void> {
-    const { isOver, tell, name, urls, random } = this.options;
+    const { isOver, log, name, urls, random } = this.options;
     while (!isOver()) {
       if (random.chance(HOPS)) this.#turn += 1;
       const [startMs, turn] = [performance.now(), this.#turn];
       await this.act();
       const tookMs = performance.now() - startMs;
       if (tookMs >= SLOW_MS)
-        tell(`client ${name} waited ${Math.round(tookMs)} ms at ${urls[turn % urls.length]}`);
+        log(`client ${name} waited ${Math.round(tookMs)} ms at ${urls[turn % urls.length]}`);
     }
     for (const connection of this.#connections) connection.close();
   }
@@ -112,21 +112,21 @@ abstract class WorkloadClient {
 
   /** Sends all statements in one request. */
   protected async inBatch(
-    planner: readonly PlannedRequest[],
+    plan: readonly PlannedRequest[],
     mode: 'read' | 'write',
     { noted, connection, last }: { noted: OpenTransaction; connection: Connection; last?: InStatement },
   ): Promise<Outcome> {
-    const statements = planner.map(statementsOf);
+    const statements = plan.map(statementsOf);
     const all = last === undefined ? statements.flat() : [...statements.flat(), last];
     let results: readonly ResultSet[];
     try {
       results = await connection.within(connection.db.batch(all, mode));
     } catch (error) {
-      for (const planned of planner) if (planned.kind === 'write') noted.did(planned.operation);
+      for (const planned of plan) if (planned.kind === 'write') noted.did(planned.operation);
       throw error;
     }
     let next = 0;
-    for (const [place, planned] of planner.entries()) {
+    for (const [place, planned] of plan.entries()) {
       next += statements[place]?.length ?? 0;
       if (planned.kind === 'write') noted.did(planned.operation);
       else if (planned.kind === 'read') noted.did(answered(planned.wanted, results[next - 1] as ResultSet));
@@ -136,7 +136,7 @@ abstract class WorkloadClient {
 
   /** Sends the statements one after another, each in its own request. */
   protected async stepByStep(
-    planner: readonly PlannedRequest[],
+    plan: readonly PlannedRequest[],
     mode: 'read' | 'write' | 'deferred' | 'concurrent',
     { noted, connection, isTaken }: { noted: OpenTransaction; connection: Connection; isTaken: boolean },
   ): Promise<Outcome> {
@@ -149,7 +149,7 @@ abstract class WorkloadClient {
       );
       if (mode === 'concurrent')
         await connection.within(transaction.batch(['ROLLBACK', 'BEGIN CONCURRENT', 'SELECT 1']));
-      for (const planned of planner) {
+      for (const planned of plan) {
         if (planned.kind === 'write') noted.did(planned.operation);
         let result: ResultSet | null = null;
         for (const statement of statementsOf(planned))
@@ -191,19 +191,19 @@ export class Writer extends WorkloadClient {
     const { random } = this.options;
     const kind = random.below(12);
     await this.transaction('strong', (noted, connection) => {
-      if (kind < 6) return this.inBatch(this.wishes.changes(), 'write', { noted, connection });
+      if (kind < 6) return this.inBatch(this.planner.changes(), 'write', { noted, connection });
       if (kind === 6) return this.#impossible(noted, connection);
       if (kind < 9) return this.#alone(noted, connection);
       const mode = random.pick(['write', 'write', 'deferred', 'concurrent', 'concurrent'] as const);
       const isTaken = random.chance(0.75);
-      return this.stepByStep(this.wishes.changes(), mode, { noted, connection, isTaken });
+      return this.stepByStep(this.planner.changes(), mode, { noted, connection, isTaken });
     });
     if (random.chance(0.1)) await sleep(random.below(50));
   }
 
   /** Runs a transaction whose last statement breaks a constraint. */
   async #impossible(noted: OpenTransaction, connection: Connection): Promise<Outcome> {
-    const outcome = await this.inBatch(this.wishes.changes(), 'write', {
+    const outcome = await this.inBatch(this.planner.changes(), 'write', {
       noted,
       connection,
       last: IMPOSSIBLE,
@@ -216,7 +216,7 @@ export class Writer extends WorkloadClient {
 
   /** Runs one statement in autocommit mode. */
   async #alone(noted: OpenTransaction, connection: Connection): Promise<Outcome> {
-    const planned = this.wishes.change();
+    const planned = this.planner.change();
     noted.did(planned.operation);
     for (const statement of statementsOf(planned)) await connection.within(connection.db.execute(statement));
     return 'ok';
@@ -234,14 +234,14 @@ export class Reader extends WorkloadClient {
         : 'strong';
     await this.transaction(isolation, (noted, connection) => {
       if (kind < 7) return this.#alone(noted, connection);
-      if (kind < 9) return this.inBatch(this.wishes.looks(), 'read', { noted, connection });
-      return this.stepByStep(this.wishes.looks(), 'read', { noted, connection, isTaken: true });
+      if (kind < 9) return this.inBatch(this.planner.looks(), 'read', { noted, connection });
+      return this.stepByStep(this.planner.looks(), 'read', { noted, connection, isTaken: true });
     });
     await sleep(random.below(40));
   }
 
   async #alone(noted: OpenTransaction, connection: Connection): Promise<Outcome> {
-    const planned = this.wishes.look();
+    const planned = this.planner.look();
     const [statement] = statementsOf(planned) as [InStatement];
     noted.did(answered(planned.wanted, await connection.within(connection.db.execute(statement))));
     return 'ok';
@@ -262,7 +262,7 @@ export class EagerReader extends WorkloadClient {
 
   protected act(): Promise<void> {
     return this.transaction('strong', async (noted, connection) => {
-      const planned = this.wishes.look();
+      const planned = this.planner.look();
       const [statement] = statementsOf(planned) as [InStatement];
       noted.did(answered(planned.wanted, await connection.within(this.#request(connection.url, statement))));
       return 'ok';

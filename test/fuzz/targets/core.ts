@@ -27,22 +27,22 @@ export const core: Target = {
   weight: 12,
   concurrency: 1,
   open: async () => {
-    let life = new Life();
+    let nodeRun = new NodeRun();
     return {
       input: (random) => {
-        if (life.inputs >= INPUTS_PER_INSTANCE) {
-          life.check();
-          life = new Life();
+        if (nodeRun.inputs >= INPUTS_PER_INSTANCE) {
+          nodeRun.check();
+          nodeRun = new NodeRun();
         }
-        life.input(random);
+        nodeRun.input(random);
       },
-      check: () => life.check(),
+      check: () => nodeRun.check(),
       close: async () => {},
     };
   },
 };
 
-class Life {
+class NodeRun {
   inputs = 0;
   private readonly cluster = new StorageCluster({ limits: LIMITS });
   private readonly volume = new TestVolume('vol00000', { pgPages: PAGES });

@@ -53,7 +53,7 @@ function whatLags(cluster: SimCluster): string | null {
         const segment = core?.segments.get(volume, pg);
         const name = `${member} ${volume}/${pg}`;
         if (core === null || !core.isReady) return `${member} is not ready`;
-        if (!core.isIntact) return `${member} is not repaired yet${doubtsOf(core)}`;
+        if (!core.isIntact) return `${member} is not repaired yet${suspicionsOf(core)}`;
         if (segment == null) return `${name} has no segment`;
         if (segment.quarantine !== null) return `${name} is in quarantine: ${segment.quarantine.kind}`;
         if (segment.vdl !== vdl) return `${name} knows VDL ${segment.vdl} of ${vdl}`;
@@ -67,7 +67,7 @@ function whatLags(cluster: SimCluster): string | null {
   return null;
 }
 
-function doubtsOf({ segments }: StorageNodeCore): string {
+function suspicionsOf({ segments }: StorageNodeCore): string {
   const doubtful = [...segments.all()].filter(({ quarantine }) => quarantine !== null);
   return doubtful.map(({ name, quarantine }) => `: ${name} ${quarantine?.kind}`).join('');
 }

@@ -4,7 +4,7 @@ import type { World } from '../world/world.ts';
 
 interface Backtrack {
   readonly closedAt: Lsn;
-  readonly toldAtMs: number;
+  readonly reportedAtMs: number;
 }
 
 export class Heads {
@@ -16,15 +16,15 @@ export class Heads {
   }
 
   /** Records that the run that ended at `closedAt` is no longer the head. */
-  onBacktracked(volume: VolumeId, closedAt: Lsn, toldAtMs: number): void {
+  onBacktracked(volume: VolumeId, closedAt: Lsn, reportedAtMs: number): void {
     const backtracks = this.#backtracks.get(volume) ?? [];
-    this.#backtracks.set(volume, [...backtracks, { closedAt, toldAtMs }]);
+    this.#backtracks.set(volume, [...backtracks, { closedAt, reportedAtMs }]);
   }
 
   /** Checks the response to a strong read or a commit. */
   onResponse(who: string, volume: VolumeId, invokedAtMs: number, lsn: Lsn): void {
-    for (const { closedAt, toldAtMs } of this.#backtracks.get(volume) ?? []) {
-      if (invokedAtMs > toldAtMs && lsn <= closedAt)
+    for (const { closedAt, reportedAtMs } of this.#backtracks.get(volume) ?? []) {
+      if (invokedAtMs > reportedAtMs && lsn <= closedAt)
         this.#world.violate(
           'undone',
           `${who} was shown lsn:${lsn} after ${volume} had been backtracked at lsn:${closedAt}`,

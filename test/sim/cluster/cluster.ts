@@ -12,7 +12,7 @@ import { Links, type NetworkShape } from '../world/links.ts';
 import type { World } from '../world/world.ts';
 import { Workload, type WorkloadShape } from './client.ts';
 import { BulkLoadOperators, type BulkLoadShape } from './bulk-load-operators.ts';
-import { Onlookers } from './onlookers.ts';
+import { HistoryReaders } from './onlookers.ts';
 import { type ClusterShape, primaryAmong, SimComputeNode } from './compute-node.ts';
 import { Batches } from './model-connection.ts';
 import { SimStorageNode } from './storage-node.ts';
@@ -35,7 +35,7 @@ export interface Scenario extends ClusterShape {
   /**
    * A storage node limit. Above this manifest size, runs are sealed although some nodes have not caught up.
    */
-  readonly patientManifestBytes: number;
+  readonly sealWaitManifestBytes: number;
 }
 
 const CLONE_CLIENTS = 2;
@@ -69,7 +69,7 @@ export class SimCluster {
   isQuiet = false;
   readonly scenario: Scenario;
   readonly backups: BackupChecks | null;
-  readonly onlookers: Onlookers;
+  readonly historyReaders: HistoryReaders;
   readonly messageListeners = new Set<MessageListener>();
 
   constructor(world: World, scenario: Scenario) {
@@ -101,7 +101,7 @@ export class SimCluster {
           tap,
           durability,
           slowestDisk: scenario.slowestDisk,
-          limits: { patientManifestBytes: scenario.patientManifestBytes },
+          limits: { sealWaitManifestBytes: scenario.sealWaitManifestBytes },
           onExchange: (node, request, reply) => {
             oracle.filled.onExchange(request, reply);
             chosen.onExchange(node, request, reply);
@@ -139,7 +139,7 @@ export class SimCluster {
     for (let i = 0; i < scenario.volumes; i += 1) this.#addWorkload(`vol${i}`, scenario.workload, 0);
     this.operators = new TimelineOperators(world, this, scenario.timelines);
     this.fillers = new BulkLoadOperators(world, this, scenario.bulkLoads);
-    this.onlookers = new Onlookers(world, this);
+    this.historyReaders = new HistoryReaders(world, this);
   }
 
   /** Adds the clients of a new clone. */

@@ -58,7 +58,7 @@ export interface EngineResult {
   /** True if the snapshot was stale when the transaction tried to write, so nothing was changed. */
   readonly isStale: boolean;
   /** Set if a page could not be read. SQLite would report this as an error of the statement. */
-  readonly trouble: TidemarkError | null;
+  readonly problem: TidemarkError | null;
 }
 
 /** What one client has seen in this engine. */
@@ -235,7 +235,7 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
     if (this.#ended !== null) throw this.#ended;
     const done: MicroOperation[] = [];
     let isStale = false;
-    let trouble: TidemarkError | null = null;
+    let problem: TidemarkError | null = null;
     const run: BatchRun = new BatchRun({
       volume: this.volume,
       isStrong: isolation === 'strong',
@@ -271,7 +271,7 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
       (error: unknown) => {
         work.leave();
         if (error instanceof PageProblem || error instanceof Cancelled) {
-          if (error instanceof PageProblem) trouble = error.error;
+          if (error instanceof PageProblem) problem = error.error;
           output.post(session.seenLsn, DONE);
         } else if (isTidemarkError(error)) run.abandon(error);
         else this.#process.world.fail(`the engine of ${this.volume.name}`, error);
@@ -279,7 +279,7 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
     );
     try {
       const { lsn } = await run.finished;
-      return { volume: this.volume.volume, lsn, operations: done, isStale, trouble };
+      return { volume: this.volume.volume, lsn, operations: done, isStale, problem };
     } finally {
       signal?.removeEventListener('abort', onAbort);
       this.#runs.delete(run);
@@ -370,13 +370,13 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
   #read(page: number, at: Lsn): Uint8Array {
     const data = this.#cache.get(page, at);
     if (data === null) throw new PageMiss(page, at);
-    this.#replica?.onUsed(at, { page: toPageNumber(page), lsn: toLsn(this.#cache.givenLsn), data });
+    this.#replica?.onUsed(at, { page: toPageNumber(page), lsn: toLsn(this.#cache.returnedLsn), data });
     return data;
   }
 
   #peek(page: number, at: Lsn): PageVersion | null {
     const data = this.#cache.peek(page, at);
-    return data === null ? null : { page: toPageNumber(page), lsn: toLsn(this.#cache.givenLsn), data };
+    return data === null ? null : { page: toPageNumber(page), lsn: toLsn(this.#cache.returnedLsn), data };
   }
 
   #submit(changes: readonly PageChange[], frames: readonly Uint8Array[]): Lsn {

@@ -61,7 +61,7 @@ export class Reported {
   result({ lsn }: BatchResult): EngineResult {
     if (this.#problem !== null) throw this.#problem;
     if (this.#end === null) throw new Error('the batch reported no result');
-    return { ...this.#end, lsn, operations: this.#operations, trouble: null };
+    return { ...this.#end, lsn, operations: this.#operations, problem: null };
   }
 }
 
@@ -96,12 +96,12 @@ export class ModelConnection implements EngineConnection {
     if (this.#isClosed) throw new TidemarkError('UNAVAILABLE', 'the connection was closed');
     if (signal?.aborted === true) throw new TidemarkError('INTERRUPTED', 'the batch was interrupted');
     const transaction = { ...this.#batches.of(steps), isolation: consistency, minLsn };
-    const { lsn, operations, volume, isStale, trouble } = await this.#perform(transaction, signal);
-    if (trouble === null) {
+    const { lsn, operations, volume, isStale, problem } = await this.#perform(transaction, signal);
+    if (problem === null) {
       const rows: readonly Row[] = [...operations, { kind: 'end', volume, isStale }];
       for (const row of rows) await onEvent({ kind: 'rows', rows: [[row as unknown as SqlValue]] });
     } else {
-      const { code, message } = trouble;
+      const { code, message } = problem;
       await onEvent({
         kind: 'step-error',
         step: 0,

@@ -13,7 +13,7 @@ import type { SimCluster } from './cluster.ts';
 const LOOK_EVERY_MS = 40;
 const MAX_PAGES = 3;
 
-export class Onlookers {
+export class HistoryReaders {
   readonly #world: World;
   readonly #cluster: SimCluster;
   readonly #chance: Chance;

@@ -176,7 +176,7 @@ export class SimStorageNode implements Host {
     const { stores, dividedFromMs } = this.files;
     const onDurable = (ops: readonly KvOp[]): void => durability.onStoreSynced(nodeId, ops);
     for (const files of stores) {
-      files.mend();
+      files.repair();
       // Before it serves anything, LevelDB rewrites its log into a synced table. Everything that survived a
       // kill or a power cut is therefore durable.
       files.flush(onDurable);
@@ -235,10 +235,10 @@ export class SimStorageNode implements Host {
       onFatal: (error) => this.#onFatal(error),
       onStoreFault: (error) => this.#onFatal(error),
       storeFaults: {
-        findings: stores.flatMap(({ doubts }) => doubts.map(() => 'a table of the store was damaged')),
-        doubts: stores.flatMap(({ doubts }) => doubts),
+        findings: stores.flatMap(({ suspectRanges }) => suspectRanges.map(() => 'a table of the store was damaged')),
+        suspectRanges: stores.flatMap(({ suspectRanges }) => suspectRanges),
         settle: () => {
-          for (const files of stores) files.doubts = [];
+          for (const files of stores) files.suspectRanges = [];
         },
       },
     });

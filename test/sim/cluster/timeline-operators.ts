@@ -136,18 +136,18 @@ export class TimelineOperators {
     if (response.kind !== 'ok') return;
     const { volume, from } = response.result;
     this.#check(requested, from);
-    const { chosen, onlookers } = this.#cluster;
+    const { chosen, historyReaders } = this.#cluster;
     const pin = clonePin(volume);
     if (chosen.retentionOf(from.point.volume)?.pins.some((each) => each.name === pin) !== true)
       this.#world.violate('pin', `clone ${name} was there before its point in ${workload.name} was pinned`);
-    if (!workload.isDropped) onlookers.pinned(pin, from.point);
+    if (!workload.isDropped) historyReaders.pinned(pin, from.point);
     const clone = this.#cluster.addClone(workload, name, volume);
     if (this.#isStopped) clone.stop();
     else clone.start();
   }
 
   async drop(compute: SimComputeNode, which: Workload | null = null): Promise<void> {
-    const { workloads, onlookers } = this.#cluster;
+    const { workloads, historyReaders } = this.#cluster;
     const choices = workloads.filter((workload) => workload.volume !== null && !workload.isDropped);
     // Drop a volume only if another one remains.
     if (choices.length < 2) return;
@@ -155,9 +155,9 @@ export class TimelineOperators {
     const force = this.#chance.chance(0.7);
     this.#cluster.retire(workload);
     this.#dropping.push(workload);
-    for (const [name, point] of onlookers.pins) {
+    for (const [name, point] of historyReaders.pins) {
       if (name === clonePin(workload.volume as string) || point.volume === workload.volume)
-        onlookers.unpinned(name);
+        historyReaders.unpinned(name);
     }
     const volume = workload.volume as VolumeId;
     const lsn = this.#cluster.oracle.vdlOf(volume);
@@ -192,7 +192,7 @@ export class TimelineOperators {
     const [old] = this.#chance.some(this.#snapshots, 1);
     if (old !== undefined && this.#chance.chance(0.4)) {
       this.#snapshots.splice(this.#snapshots.indexOf(old), 1);
-      this.#cluster.onlookers.unpinned(`${old.workload.name} ${old.name}`);
+      this.#cluster.historyReaders.unpinned(`${old.workload.name} ${old.name}`);
       await this.#request(compute, `drop snapshot ${old.name}`, (timelines) =>
         timelines.dropSnapshot(old.workload.name, old.name),
       );
@@ -209,7 +209,7 @@ export class TimelineOperators {
     if (made.kind !== 'ok') return;
     this.#check(requested, made.result);
     this.#snapshots.push({ workload, name });
-    if (!workload.isDropped) this.#cluster.onlookers.pinned(`${workload.name} ${name}`, made.result.point);
+    if (!workload.isDropped) this.#cluster.historyReaders.pinned(`${workload.name} ${name}`, made.result.point);
   }
 
   /** Reads a point in time, keeps it open for a while, and reads it again. */
@@ -263,7 +263,7 @@ export class TimelineOperators {
     const plan = { isolation: 'strong', operations, isDeferred: false, thinkMs: 0, minLsn: null } as const;
     const response = await this.#request(compute, `read ${workload.name}@lsn:${past.point.lsn}`, async () => {
       const result = await engine.run({ ...plan, onCommit: () => {} }, { seenLsn: past.point.lsn });
-      if (result.trouble !== null) throw result.trouble;
+      if (result.problem !== null) throw result.problem;
       return result;
     });
     if (response.kind === 'refused') return response.code;

@@ -45,7 +45,7 @@ export class KvFiles {
   /**
    * Key ranges in which tables were damaged and repaired. Every start reports them until they are recovered.
    */
-  doubts: KeyRange[] = [];
+  suspectRanges: KeyRange[] = [];
   /** Unreadable blocks. A read detects them, and they are repaired before the next start. */
   unreadable: KeyRange[] = [];
 
@@ -55,7 +55,7 @@ export class KvFiles {
     copy.entries = [...this.entries];
     copy.unsynced = [...this.unsynced];
     copy.stale = [...this.stale];
-    copy.doubts = [...this.doubts];
+    copy.suspectRanges = [...this.suspectRanges];
     return copy;
   }
 
@@ -145,7 +145,7 @@ export class KvFiles {
       if (old.text < first.text || old.text > last.text || !chance.chance(0.4)) continue;
       if (this.get(old.text) === null) this.entries.splice(this.find(old.text), 0, old);
     }
-    this.doubts.push(range);
+    this.suspectRanges.push(range);
     return true;
   }
 
@@ -172,11 +172,11 @@ export class KvFiles {
   }
 
   /** Drops and reports unreadable blocks, as a starting node does before it opens the store. */
-  mend(): void {
+  repair(): void {
     for (const range of this.unreadable) {
       const [from, to] = [textOf(range.gte), textOf(range.lt)];
       this.entries = this.entries.filter(({ text }) => text < from || text >= to);
-      this.doubts.push(range);
+      this.suspectRanges.push(range);
     }
     if (this.unreadable.length > 0) this.sync();
     this.unreadable = [];

@@ -51,7 +51,7 @@ export const OPERATIONS: readonly FaultKind[] = [
         fault.hit(`${volume} at ${point.lsn}`);
         // If the volume was dropped in the meantime, only the pins of clones count.
         if (fault.cluster.workloads.some((workload) => workload.name === volume))
-          fault.cluster.onlookers.pinned(name, pin.point);
+          fault.cluster.historyReaders.pinned(name, pin.point);
       });
     },
   },
@@ -59,12 +59,12 @@ export const OPERATIONS: readonly FaultKind[] = [
     name: 'unpin',
     weight: 1,
     strike(fault) {
-      const { onlookers, workloads } = fault.cluster;
-      const own = [...onlookers.pins.keys()].filter((pin) => pin.startsWith(PIN_PREFIX));
+      const { historyReaders, workloads } = fault.cluster;
+      const own = [...historyReaders.pins.keys()].filter((pin) => pin.startsWith(PIN_PREFIX));
       const [name] = fault.chance.some(own, 1);
       const by = fault.anyCompute;
       if (name === undefined || !by.process.isUp) return;
-      onlookers.unpinned(name);
+      historyReaders.unpinned(name);
       fault.hit(name);
       for (const { name: volume } of workloads) {
         attempt(fault, by, 'unpin', async () => {

@@ -6,7 +6,7 @@ import type { Fault, FaultKind } from './fault.ts';
 
 const DOWN_MS = [20, 3_000] as const;
 /** The methods during which a crash is most likely to expose a bug. */
-const MOMENTS = [
+const CRASH_POINTS = [
   'fence',
   'install',
   'inventory',
@@ -141,7 +141,7 @@ export const PROCESS_FAULTS: readonly FaultKind[] = [
     weight: 5,
     strike(fault) {
       const node = fault.anyNode;
-      const method = fault.chance.pick(MOMENTS);
+      const method = fault.chance.pick(CRASH_POINTS);
       const how = fault.chance.pick(['kill', 'power'] as const);
       atMessage(
         fault,
@@ -168,7 +168,7 @@ export const PROCESS_FAULTS: readonly FaultKind[] = [
     weight: 5,
     strike(fault) {
       const compute = fault.anyCompute;
-      const method = fault.chance.pick(MOMENTS);
+      const method = fault.chance.pick(CRASH_POINTS);
       const phase = fault.chance.pick(['request', 'reply'] as const);
       atMessage(
         fault,

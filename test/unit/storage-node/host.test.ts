@@ -1,7 +1,7 @@
 /** Tests several storage nodes in one process, and what happens to the others when one fails. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { NodeId } from '../../../src/log/lsn.ts';
-import { hostStorageNodes, type NodeHappening, type NodeToHost } from '../../../storage-node/host.ts';
+import { hostStorageNodes, type HostedNodeEvent, type NodeToHost } from '../../../storage-node/host.ts';
 
 let happenings: string[] = [];
 beforeEach(() => {
@@ -28,10 +28,10 @@ class ScriptedNode implements NodeToHost {
     return { nodeId: this.nodeId, address: `${this.nodeId}:1`, close };
   };
 
-  readonly tell = (happening: NodeHappening): void => {
+  readonly onEvent = (event: HostedNodeEvent): void => {
     const more =
-      happening.kind === 'restarted' ? '' : `: ${happening.error.message}, ${happening.restartInMs}`;
-    happenings.push(`${this.nodeId} ${happening.kind}${more}`);
+      event.kind === 'restarted' ? '' : `: ${event.error.message}, ${event.restartInMs}`;
+    happenings.push(`${this.nodeId} ${event.kind}${more}`);
   };
 }
 

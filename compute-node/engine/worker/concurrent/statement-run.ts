@@ -4,7 +4,7 @@
  */
 import type { SqlValue, Statement } from '../../api.ts';
 import type { SqlHandle } from '../handle/sql-handle.ts';
-import { asSqlFailure, OUTLASTED } from '../sqlite/sql-errors.ts';
+import { asSqlFailure, TIME_SLICE_EXCEEDED } from '../sqlite/sql-errors.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
 import type { Concurrency } from './concurrency.ts';
 import { outcomeOf } from './replay.ts';
@@ -74,7 +74,7 @@ export class StatementRun {
     if (this.#connection.transcript?.mustStop === true) {
       // The statement will run again, so its changes must be undone. The replay restores the earlier ones.
       if (!this.statement.isQuery) this.#handle.rollbackTransaction();
-      throw OUTLASTED;
+      throw TIME_SLICE_EXCEEDED;
     }
     this.#checkLimits();
     this.#record(outcomeOf(this.#handle, this.statement));
@@ -82,7 +82,7 @@ export class StatementRun {
 
   fail(thrown: unknown): void {
     const { transcript } = this.#connection;
-    if (thrown !== OUTLASTED) this.#record({ kind: 'error', error: asSqlFailure(thrown).error });
+    if (thrown !== TIME_SLICE_EXCEEDED) this.#record({ kind: 'error', error: asSqlFailure(thrown).error });
     else transcript?.discardStatement();
     if (transcript?.isConcurrent === false) this.#checkLimits();
   }
@@ -94,7 +94,7 @@ export class StatementRun {
   #checkLimits(): void {
     const { transcript } = this.#connection;
     if (transcript?.isOverLimit !== true) return;
-    if (transcript.isConcurrent) throw OUTLASTED;
+    if (transcript.isConcurrent) throw TIME_SLICE_EXCEEDED;
     this.#connection.endTranscript();
   }
 

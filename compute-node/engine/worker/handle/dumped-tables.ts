@@ -63,7 +63,7 @@ export class DumpedTables {
   beginEntry(sql: string): boolean {
     const [, name, table, definition] = (this.#isOn ? ENTRY.exec(sql) : null) ?? [];
     if (name === undefined || definition === undefined || table !== name) return false;
-    this.#refuseUnlessMakeable(unquoted(name), unquoted(definition));
+    this.#requireCreatable(unquoted(name), unquoted(definition));
     this.#setWritable(true);
     return true;
   }
@@ -85,7 +85,7 @@ export class DumpedTables {
   }
 
   /** Tries the definition in an empty database. The entry must be exactly what SQLite would have written. */
-  #refuseUnlessMakeable(name: string, definition: string): void {
+  #requireCreatable(name: string, definition: string): void {
     const isTaken = this.#reader.queryNumber(
       'SELECT count(*) FROM sqlite_schema WHERE name = ?1 COLLATE NOCASE',
       [name],

@@ -104,7 +104,7 @@ class Check {
         for (const { table, because } of unsearched)
           notes.push(`table ${table} can be read, but not searched or written to: ${because}`);
         const standIns = new StandIns(this.#lib, db);
-        const rowWarnings = this.#refuseUnsound(db, standIns, new Set(unsearched.map(({ table }) => table)));
+        const rowWarnings = this.#refuseDamaged(db, standIns, new Set(unsearched.map(({ table }) => table)));
         notes.push(...rowWarnings);
         notes.push(...(this.#setup.isReadWhole ? reportBrokenKeys(db, standIns) : [NOT_READ_WHOLE]));
         const isConverted = convertTo !== null && rebuilt === null;
@@ -146,12 +146,12 @@ class Check {
       const standIns = new StandIns(this.#lib, db);
       standIns.isOrdered = false;
       let notes: readonly string[] = [];
-      const reason = said(() => {
+      const reason = resultOrError(() => {
         notes = new Utf16Rebuild(this.#lib, db, standIns, utf16).run();
         return 'ok';
       });
       if (target.failure !== null) throw target.failure;
-      if (reason === 'ok' && standIns.asked === 0) return notes;
+      if (reason === 'ok' && standIns.calls === 0) return notes;
       throw new Refused(
         'UNSUPPORTED',
         `is encoded as UTF-16 and cannot be converted to UTF-8: ${reason === 'ok' ? NEEDS_ITS_OWN : reason}`,
@@ -203,14 +203,14 @@ class Check {
   /**
    * Refuses a damaged file and returns warnings about rows. Skips `except`, whose checks need missing parts.
    */
-  #refuseUnsound(db: PlainDatabase, standIns: StandIns, except: ReadonlySet<string>): readonly string[] {
+  #refuseDamaged(db: PlainDatabase, standIns: StandIns, except: ReadonlySet<string>): readonly string[] {
     if (!this.#setup.isReadWhole) return [];
     const tables =
       except.size === 0 ? [null] : db.query("SELECT name FROM sqlite_schema WHERE type = 'table'").flat();
     const warnings: string[] = [];
     for (const table of tables) {
       if (except.has(String(table))) continue;
-      const reason = said(() =>
+      const reason = resultOrError(() =>
         standIns.during(() => {
           // A stub cannot verify an index, which is ordered by the real collation or function.
           const check = this.#setup.isThorough && !standIns.isAnyNeeded ? 'integrity_check' : 'quick_check';
@@ -226,10 +226,10 @@ class Check {
 
   /** Writes the converted copy and returns its page count. */
   #convert(db: PlainDatabase, standIns: StandIns, to: NonNullable<CheckSetup['convertTo']>): number {
-    standIns.asked = 0;
+    standIns.calls = 0;
     const target = new NewFile(to.path, to.key);
     try {
-      const reason = said(() =>
+      const reason = resultOrError(() =>
         standIns.during(() => {
           target.truncate(0);
           this.#vfs.expectPlain(target);
@@ -238,7 +238,7 @@ class Check {
         }),
       );
       if (target.failure !== null) throw target.failure;
-      if (reason !== 'ok' || standIns.asked > 0) {
+      if (reason !== 'ok' || standIns.calls > 0) {
         throw new Refused(
           'UNSUPPORTED',
           `cannot be converted to ${PAGE_SIZE_BYTES}-byte pages: ${reason === 'ok' ? NEEDS_ITS_OWN : reason}`,
@@ -282,7 +282,7 @@ function isAboutFile(error: unknown): error is SqlFailure {
 }
 
 /** Returns the result of `request`, or SQLite's error message if the file makes it fail. */
-function said(request: () => string): string {
+function resultOrError(request: () => string): string {
   try {
     return request();
   } catch (error) {

@@ -34,7 +34,7 @@ export function missingModules(db: PlainDatabase): readonly MissingModule[] {
   );
   return tables.flatMap(([name]) => {
     const table = String(name);
-    const because = objection(db, `SELECT * FROM ${quoted(table)}`);
+    const because = missingExtensionError(db, `SELECT * FROM ${quoted(table)}`);
     return because === null ? [] : [{ table, because }];
   });
 }
@@ -47,7 +47,7 @@ export function missingTokenizers(db: PlainDatabase): readonly MissingModule[] {
   return tables.flatMap(([name]) => {
     const table = String(name);
     // SQLite looks up the tokenizer only when a search starts.
-    const because = objection(
+    const because = missingExtensionError(
       db,
       `SELECT 1 FROM ${quoted(table)} WHERE ${quoted(table)} MATCH 'a' LIMIT 1`,
       true,
@@ -103,7 +103,7 @@ export function reportMissingExtensions(db: PlainDatabase): readonly string[] {
       WHERE s.type = 'index' AND l.name = s.name AND l.origin = 'c' AND NOT l."unique" ORDER BY s.rowid`,
   );
   for (const [name, table] of indexes) {
-    const because = objection(db, `REINDEX main.${quoted(String(name))}`);
+    const because = missingExtensionError(db, `REINDEX main.${quoted(String(name))}`);
     if (because === null) continue;
     db.execute(`DROP INDEX ${quoted(String(name))}`);
     if (because.includes(INDEX_FUNCTION)) dropVectorShadowTables(db, String(name));
@@ -126,13 +126,13 @@ export function isMissingExtension({ message }: SqlFailure): boolean {
 
 function tableNote(db: PlainDatabase, table: string): string | null {
   const name = quoted(table);
-  const unread = objection(db, `SELECT * FROM ${name}`);
+  const unread = missingExtensionError(db, `SELECT * FROM ${name}`);
   if (unread !== null) return `table ${table} cannot be fully read or written to: ${unread}`;
   const [column] = db.query('SELECT name FROM pragma_table_info(?1) LIMIT 1', [table])[0] ?? [];
   const unwritten =
-    objection(db, `INSERT INTO ${name} DEFAULT VALUES`) ??
-    objection(db, `DELETE FROM ${name}`) ??
-    objection(db, `UPDATE ${name} SET ${quoted(String(column))} = NULL`);
+    missingExtensionError(db, `INSERT INTO ${name} DEFAULT VALUES`) ??
+    missingExtensionError(db, `DELETE FROM ${name}`) ??
+    missingExtensionError(db, `UPDATE ${name} SET ${quoted(String(column))} = NULL`);
   if (unwritten !== null) {
     const [trigger] =
       db.query(
@@ -142,7 +142,7 @@ function tableNote(db: PlainDatabase, table: string): string | null {
     const by = trigger === undefined ? '' : ` (trigger ${trigger})`;
     return `table ${table} can be read, but some writes to it will fail: ${unwritten}${by}`;
   }
-  const unordered = objection(db, `SELECT DISTINCT * FROM ${name}`);
+  const unordered = missingExtensionError(db, `SELECT DISTINCT * FROM ${name}`);
   return unordered === null
     ? null
     : `some columns of table ${table} cannot be compared or sorted: ${unordered}`;
@@ -151,7 +151,7 @@ function tableNote(db: PlainDatabase, table: string): string | null {
 /**
  * Returns SQLite's message if `sql` needs a missing part, or null if it works or fails for another reason.
  */
-function objection(db: PlainDatabase, sql: string, isRun = false): string | null {
+function missingExtensionError(db: PlainDatabase, sql: string, isRun = false): string | null {
   try {
     if (isRun) db.query(sql);
     else db.prepare(sql).finalize();
@@ -177,7 +177,7 @@ export class StandIns {
    * The number of calls that needed the real implementation: any function call, and any comparison of rows
    * that are not already sorted.
    */
-  asked = 0;
+  calls = 0;
   /** True if rows arrive sorted, so that an existing row always compares less than a new one. */
   isOrdered = true;
 
@@ -185,11 +185,11 @@ export class StandIns {
     this.#lib = lib;
     this.#db = db;
     this.#compare = lib.callback('i(pipip)', () => {
-      if (!this.isOrdered) this.asked += 1;
+      if (!this.isOrdered) this.calls += 1;
       return -1;
     });
     this.#response = lib.callback('v(pip)', () => {
-      this.asked += 1;
+      this.calls += 1;
       return 0;
     });
   }

@@ -119,10 +119,10 @@ export class Utf16Rebuild {
    * be omitted, so it leaves `standIns.asked` raised, which makes the caller refuse the file.
    */
   #index({ name, table }: Entry, sql: string): void {
-    const before = this.#standIns.asked;
+    const before = this.#standIns.calls;
     this.#make(sql);
-    if (this.#standIns.asked === before || /^create\s+unique/i.test(sql)) return;
-    this.#standIns.asked = before;
+    if (this.#standIns.calls === before || /^create\s+unique/i.test(sql)) return;
+    this.#standIns.calls = before;
     this.#db.execute(`DROP INDEX ${quoted(name)}`);
     this.#notes.push(
       `index ${name} of table ${table} was skipped: it needs a function or collation that is not available`,

@@ -39,7 +39,7 @@ export function failure(
  * An internal signal that the statement must restart: a read in a reader thread, or a statement of a
  * concurrent transaction under the writer lock. Clients never see it.
  */
-export const OUTLASTED = failure('SQLITE_INTERRUPT', 'the read exceeded its time slice');
+export const TIME_SLICE_EXCEEDED = failure('SQLITE_INTERRUPT', 'the read exceeded its time slice');
 
 export const CODE_NO_MEMORY = 7;
 

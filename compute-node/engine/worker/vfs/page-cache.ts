@@ -42,7 +42,7 @@ export class PageCache {
   hits = 0;
   misses = 0;
   /** The LSN of the version that `get` or `peek` last returned. */
-  givenLsn = 0;
+  returnedLsn = 0;
 
   constructor(
     limitBytes: number,
@@ -168,7 +168,7 @@ export class PageCache {
     for (let i = versions.length - 1; i >= 0; i -= 1) {
       const version = versions[i] as WrittenVersion;
       if (version.lsn > at) continue;
-      this.givenLsn = version.lsn;
+      this.returnedLsn = version.lsn;
       return version.data;
     }
     return null;
@@ -176,7 +176,7 @@ export class PageCache {
 
   #copied(found: Found): Uint8Array | null {
     if (found === 'nothing') return null;
-    this.givenLsn = this.#shared.givenLsn;
+    this.returnedLsn = this.#shared.returnedLsn;
     return found === 'zeros' ? ZERO_PAGE : this.#copy;
   }
 }

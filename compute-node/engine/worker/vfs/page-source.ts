@@ -74,7 +74,7 @@ export class PageSource {
     reader.taken.pages += 1;
     const cached = this.#cache.get(page, at);
     const data = cached ?? this.#fetch(page, at, reader);
-    reader.noteVersion(this.#cache.givenLsn);
+    reader.noteVersion(this.#cache.returnedLsn);
     reader.readAhead.noteRead(page, isInteriorPage(page, data));
     return data;
   }

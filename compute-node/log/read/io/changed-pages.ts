@@ -21,13 +21,13 @@ export async function changedPages(
   abovePage = 0 as PageNumber,
 ): Promise<ReadonlySet<PageNumber>> {
   const pages = new Set<PageNumber>();
-  const questions = stretches.flatMap((stretch) =>
+  const requests = stretches.flatMap((stretch) =>
     pgs.flatMap((config) => {
       const scl = requiredScl(config.pg, stretch);
       return scl <= stretch.afterLsn ? [] : [queryPg(options, config, stretch, scl, abovePage, pages)];
     }),
   );
-  await Promise.all(questions);
+  await Promise.all(requests);
   return pages;
 }
 

@@ -56,7 +56,7 @@ interface ReplicaLogOptions {
 
 interface Waiter {
   readonly lsn: Lsn;
-  readonly settle: (hasCome: boolean) => void;
+  readonly settle: (isReached: boolean) => void;
 }
 
 export class ReplicaLog implements VolumeLog, OthersChanges {
@@ -165,10 +165,10 @@ export class ReplicaLog implements VolumeLog, OthersChanges {
       const timer = this.#options.timers.after(timeoutMs, () => waiter.settle(false));
       const waiter: Waiter = {
         lsn,
-        settle: (hasCome) => {
+        settle: (isReached) => {
           timer.cancel();
           this.#waiters.delete(waiter);
-          resolve(hasCome);
+          resolve(isReached);
         },
       };
       this.#waiters.add(waiter);

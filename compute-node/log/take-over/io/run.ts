@@ -109,10 +109,10 @@ export async function takeOverVolume(options: TakeOverVolumeOptions): Promise<Ta
     if (!isFirst || ownLastEpoch === null) {
       const survey = await surveyVolume({ ...options, name: options.name, deadlineMs });
       const silenceMs = options.force ? 0 : await missingSilence(options, survey);
-      if (silenceMs > 0 && survey.holder !== null) {
+      if (silenceMs > 0 && survey.primary !== null) {
         // A primary that keeps sending heartbeats is alive, whatever the probe of its address showed.
-        const isEnough = survey.holder.computeId === options.awaits ? RELEASE_TIMEOUT_MS : ENDED_AFTER_MS;
-        if (awaitedMs > isEnough) throw new VolumeHeld(name.name, survey.holder);
+        const isEnough = survey.primary.computeId === options.awaits ? RELEASE_TIMEOUT_MS : ENDED_AFTER_MS;
+        if (awaitedMs > isEnough) throw new VolumeHeld(name.name, survey.primary);
         awaitedMs += silenceMs;
         await pause(options.timers, silenceMs);
         continue;
@@ -177,7 +177,7 @@ function pauseBefore(error: TidemarkError, random: Random): number | null {
  * Probing its address is not enough: another process may have that address while the primary is still
  * reachable another way.
  */
-async function missingSilence(options: Options, { holder: primary }: VolumeSurvey): Promise<number> {
+async function missingSilence(options: Options, { primary }: VolumeSurvey): Promise<number> {
   const { name, computeId, awaits } = options;
   if (primary === null || primary.computeId === computeId) return 0;
   if (primary.computeId === awaits) return RELEASE_LOOK_MS;

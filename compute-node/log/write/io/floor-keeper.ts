@@ -109,8 +109,8 @@ export class FloorKeeper {
   }
 
   /** Records the read point of a reader other than the engine. */
-  holdReadPoint(holder: string, lsn: Lsn, untilMs: number): void {
-    this.#readers.hold(holder, lsn, untilMs);
+  holdReadPoint(reader: string, lsn: Lsn, untilMs: number): void {
+    this.#readers.hold(reader, lsn, untilMs);
   }
 
   /** Records a new length of the history window. */

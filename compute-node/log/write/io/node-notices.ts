@@ -33,7 +33,7 @@ interface NodeNoticesOptions {
 export class NodeNotices {
   readonly #options: NodeNoticesOptions;
   /** The newest heartbeat that each node has answered without a refusal. */
-  readonly #answered = new Map<NodeId, number>();
+  readonly #responded = new Map<NodeId, number>();
   /** The nodes that have answered a heartbeat that released their promise. */
   readonly #released = new Set<NodeId>();
   /** The number of announcements in progress. */
@@ -50,12 +50,12 @@ export class NodeNotices {
   }
 
   /** True while heartbeats must carry the state of every PG, not only the changes. */
-  get saysAll(): boolean {
+  get reportsAllPgs(): boolean {
     return this.isReleasing || this.#announcements > 0;
   }
 
   onResponse(node: NodeId, sequence: number, refusal: Refusal | null): void {
-    if (refusal === null) this.#answered.set(node, sequence);
+    if (refusal === null) this.#responded.set(node, sequence);
     if (this.#firstRelease === null) return;
     const hasReleased =
       refusal === null ? sequence >= this.#firstRelease : !isHigher(refusal.promised, this.#options.epoch);
@@ -68,7 +68,7 @@ export class NodeNotices {
     const after = heartbeats.lastSequence;
     this.#announcements += 1;
     heartbeats.requestRound();
-    await this.#wait(ANNOUNCE_TIMEOUT_MS, (node) => (this.#answered.get(node) ?? 0) > after);
+    await this.#wait(ANNOUNCE_TIMEOUT_MS, (node) => (this.#responded.get(node) ?? 0) > after);
     this.#announcements -= 1;
   }
 

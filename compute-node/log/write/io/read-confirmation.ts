@@ -27,7 +27,7 @@ export class ReadConfirmation {
   readonly #heartbeats: Heartbeats;
   readonly #readClocks: () => ClockReading;
   readonly #timeoutMs: number;
-  #turn: Promise<void> | null = null;
+  #scheduled: Promise<void> | null = null;
   #waiters: ConfirmationWaiter[] = [];
   #ended: TidemarkError | null = null;
 
@@ -51,11 +51,11 @@ export class ReadConfirmation {
   }
 
   confirm(): Promise<void> {
-    this.#turn ??= Promise.resolve().then(() => {
-      this.#turn = null;
+    this.#scheduled ??= Promise.resolve().then(() => {
+      this.#scheduled = null;
       return this.#check();
     });
-    return this.#turn;
+    return this.#scheduled;
   }
 
   onGrant(node: NodeId, sent: SentHeartbeat, grant: HeartbeatGrant): void {

@@ -169,7 +169,7 @@ class WrittenLog implements AdministeredLog {
     this.past = new WrittenPast({
       writer: this.#writer,
       floor: this.#floor,
-      told: this.#reported,
+      notices: this.#reported,
       openedAt: placeOf(name),
       links,
       clock,
@@ -247,11 +247,11 @@ class WrittenLog implements AdministeredLog {
     return this.#writableWaiters.wait(timeoutMs, this.#nowMs());
   }
 
-  whenDurable(lsn: Lsn, isPatient = false): Promise<void> {
+  whenDurable(lsn: Lsn, allowsDelay = false): Promise<void> {
     if (lsn <= this.#writer.vdl) return Promise.resolve();
     if (this.#ended !== null) return Promise.reject(this.#ended);
     const durable = this.#durability.wait(lsn, this.#nowMs());
-    if (!isPatient) this.#step({ kind: 'hurry' });
+    if (!allowsDelay) this.#step({ kind: 'hurry' });
     return durable;
   }
 
@@ -424,7 +424,7 @@ class WrittenLog implements AdministeredLog {
 
   #heartbeatFor(node: NodeId, sequence: number): HeartbeatVolume | null {
     const retention = this.#floor.retentionFor(node, sequence);
-    return this.#writer.heartbeatFor(node, this.#reported.isReleasing, retention, this.#reported.saysAll);
+    return this.#writer.heartbeatFor(node, this.#reported.isReleasing, retention, this.#reported.reportsAllPgs);
   }
 
   #onGrant(node: NodeId, sent: SentHeartbeat, incarnation: string, grant: HeartbeatGrant): void {

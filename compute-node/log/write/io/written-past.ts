@@ -14,7 +14,7 @@ import type { NodeNotices } from './node-notices.ts';
 interface WrittenPastOptions {
   readonly writer: VolumeWriter;
   readonly floor: FloorKeeper;
-  readonly told: NodeNotices;
+  readonly notices: NodeNotices;
   /** The location of the volume's registers at opening. */
   readonly openedAt: RegisterPlace;
   readonly links: StorageLinks;
@@ -44,12 +44,12 @@ export class WrittenPast implements VolumePast {
     return this.#options.writer.requiredScl(pg, at);
   }
 
-  holdReadPoint(holder: string, lsn: Lsn, forMs: number): void {
-    this.#options.floor.holdReadPoint(holder, lsn, this.#nowMs() + forMs);
+  holdReadPoint(reader: string, lsn: Lsn, forMs: number): void {
+    this.#options.floor.holdReadPoint(reader, lsn, this.#nowMs() + forMs);
   }
 
   async announce(): Promise<void> {
-    if (this.manifest.pgs.length > 1) await this.#options.told.announce();
+    if (this.manifest.pgs.length > 1) await this.#options.notices.announce();
   }
 
   noteRetention({ windowMs }: RetentionValue): void {

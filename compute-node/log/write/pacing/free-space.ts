@@ -35,7 +35,7 @@ export class FreeSpace {
   }
 
   /** True if the shortage has persisted, so an operator must free space. */
-  get isLasting(): boolean {
+  get isPersistent(): boolean {
     return this.#isForLong;
   }
 

@@ -12,9 +12,9 @@ export class GroupCommit {
   #expected = 0;
   #untilMs = 0;
 
-  /** Starts a wait after `answered` commits have reached a quorum while `pending` commits are queued. */
-  begin(answered: number, pending: number, timeoutMs: number, nowMs: number): void {
-    this.#expected = answered + pending;
+  /** Starts a wait after `acknowledged` commits have reached a quorum while `pending` commits are queued. */
+  begin(acknowledged: number, pending: number, timeoutMs: number, nowMs: number): void {
+    this.#expected = acknowledged + pending;
     this.#untilMs = nowMs + timeoutMs;
   }
 

@@ -179,7 +179,7 @@ export class TimelineConnection implements EngineConnection {
       statement,
       condition: condition === null ? null : rebase(condition, from, outcomes),
     }));
-    const came: StepOutcome[] = piece.map(() => 'skipped');
+    const stepOutcomes: StepOutcome[] = piece.map(() => 'skipped');
     const inner = await this.#connected(options);
     const result = await inner.run(piece, {
       ...options,
@@ -187,12 +187,12 @@ export class TimelineConnection implements EngineConnection {
       onRestart: undefined,
       onEvent: (event) => {
         if (event.kind === 'rows') return options.onEvent(event);
-        if (event.kind === 'step-end') came[event.step] = 'ok';
-        if (event.kind === 'step-error') came[event.step] = 'error';
+        if (event.kind === 'step-end') stepOutcomes[event.step] = 'ok';
+        if (event.kind === 'step-error') stepOutcomes[event.step] = 'error';
         return options.onEvent({ ...event, step: event.step + from });
       },
     });
-    outcomes.push(...came);
+    outcomes.push(...stepOutcomes);
     return result;
   }
 

@@ -21,4 +21,4 @@ function arenaWith(options: ConstructorParameters<typeof TakeOverScenario>[1]): 
 
 export const takeOver = arenaWith({});
 export const installs = arenaWith({ judgesInstalls: true });
-export const losses = arenaWith({ losesWhatWasTold: true });
+export const losses = arenaWith({ losesAcknowledgedData: true });

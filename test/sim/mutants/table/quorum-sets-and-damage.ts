@@ -81,6 +81,6 @@ export const QUORUM_SETS_AND_DAMAGE: readonly Mutant[] = [
     name: 'damaged-pages-trusted',
     rule: 'Pages whose newest version the store may have lost are copied from peers before they are served.',
     arena: 'pages',
-    edits: [{ file: PAGE_READ, find: 'if (!segment.doubts.covers(page)) return;', replace: 'return;' }],
+    edits: [{ file: PAGE_READ, find: 'if (!segment.suspectPages.covers(page)) return;', replace: 'return;' }],
   },
 ];

@@ -130,7 +130,7 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
         file: COLLECT,
         find: 'for (const need of needs.oldestOfRuns) keepFrom = Math.min(keepFrom, baseOf(need) ?? keepFrom) as Lsn;',
         replace:
-          'keepFrom = Math.min(keepFrom, entries.findLast((entry) => entry.isLasting)?.firstLsn ?? keepFrom) as Lsn;',
+          'keepFrom = Math.min(keepFrom, entries.findLast((entry) => entry.isPermanent)?.firstLsn ?? keepFrom) as Lsn;',
       },
     ],
   },
@@ -218,7 +218,7 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
     edits: [
       {
         file: BATCH_RUN,
-        find: 'await volume.whenDurable(message.lsn, isPatient);',
+        find: 'await volume.whenDurable(message.lsn, allowsDelay);',
         replace: '',
       },
     ],

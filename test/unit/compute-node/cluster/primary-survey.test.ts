@@ -30,7 +30,7 @@ function reply({ holderId = '', ageMs = 0, uptimeMs = 60_000 }: Seen): StatusRep
 }
 
 function primaryBy(...seen: readonly Seen[]): string | null {
-  return summarizeSurvey(VOLUME, 6, seen.map(reply)).holder?.computeId ?? null;
+  return summarizeSurvey(VOLUME, 6, seen.map(reply)).primary?.computeId ?? null;
 }
 
 const hears: Seen = { holderId: 'a', ageMs: FRESH_MS };

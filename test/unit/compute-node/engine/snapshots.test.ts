@@ -242,7 +242,7 @@ describe('a volume that takes no writes', () => {
     code: 'DISK_FULL',
     why: 'az1-a has 1 B left on the disk of /data',
     nextStep: 'Free space.',
-    isLasting: true,
+    isPersistent: true,
   } as const;
 
   it('refuses writes immediately when waiting cannot help, says why, and still serves reads', async () => {
@@ -268,7 +268,7 @@ describe('a volume that takes no writes', () => {
   it('names the obstacle after a wait times out', async () => {
     const { h, a } = await withRows();
     h.writable = false;
-    const passing = { ...obstacle, code: 'NO_QUORUM', isLasting: false } as const;
+    const passing = { ...obstacle, code: 'NO_QUORUM', isPersistent: false } as const;
     h.core.accept({ kind: 'obstacle', obstacle: passing });
     expect(h.errorOf(a, 'DELETE FROM t')).toMatchObject({
       code: 'NO_QUORUM',

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 import { expect, it } from 'vitest';
-import { ANYBODY } from '../../../../compute-node/server/access/caller.ts';
+import { ANONYMOUS_CLIENT } from '../../../../compute-node/server/access/caller.ts';
 import { RequestProxy } from '../../../../compute-node/server/peers/proxy-request.ts';
 
 it('sends no request for a client that has already disconnected', async () => {
@@ -22,7 +22,7 @@ it('sends no request for a client that has already disconnected', async () => {
   await once(response, 'close');
   const to = { incarnation: 'two', url: `http://127.0.0.1:${portOf(other)}` };
   for (const body of [new Uint8Array(1), null]) {
-    await requestProxy.pass({ to, client: { ...ANYBODY, from: null }, body, request, response });
+    await requestProxy.pass({ to, client: { ...ANONYMOUS_CLIENT, from: null }, body, request, response });
   }
   // An exception thrown outside the call would have surfaced by now.
   await new Promise((resolve) => setTimeout(resolve, 50));
@@ -46,7 +46,7 @@ it('survives when the other node closes the connection during an upload', async 
   const { socket } = request;
   const to = { incarnation: 'two', url: `http://127.0.0.1:${portOf(other)}` };
   await expect(
-    requestProxy.pass({ to, client: { ...ANYBODY, from: null }, body: null, request, response }),
+    requestProxy.pass({ to, client: { ...ANONYMOUS_CLIENT, from: null }, body: null, request, response }),
   ).rejects.toMatchObject({ name: 'NodeGone' });
   await expect.poll(() => socket.timeout, { timeout: 10_000 }).toBe(0);
   client.destroy();

@@ -14,7 +14,7 @@ import { ALL_ROUTES } from '../../../support/routes.ts';
 const path = join(resolve(import.meta.dirname, '../../../..'), 'docs/access.md');
 
 function roleText(need: RouteEntry): string {
-  if ('anybody' in need) return 'no token';
+  if ('isPublic' in need) return 'no token';
   if ('anyToken' in need) return 'any token';
   if ('computeNodes' in need) return 'compute nodes only';
   if ('cluster' in need) return `\`${need.cluster}\` on \`*\``;

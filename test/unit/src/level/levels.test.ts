@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import { FIRST_LEVEL } from '../../../../src/level/levels.ts';
 import { ProcessLevel, type Completion } from '../../../../src/level/process-level.ts';
-import { LevelGate, LevelTeller } from '../../../../src/level/stream-level.ts';
+import { LevelGate, LevelAnnouncer } from '../../../../src/level/stream-level.ts';
 
 interface Message {
   readonly text: string;
@@ -67,22 +67,22 @@ describe('the level of a process', () => {
 
   it('rejects processes that do not support it', () => {
     const level = new ProcessLevel({ who: 'c', highest: 2, inForce: 2 });
-    expect(level.whyNotWith({ who: 'old', highest: FIRST_LEVEL })?.message).toContain(
+    expect(level.whyIncompatible({ who: 'old', highest: FIRST_LEVEL })?.message).toContain(
       'old supports only level 1',
     );
-    expect(level.whyNotWith({ who: 'newer', highest: 3 })).toBe(null);
+    expect(level.whyIncompatible({ who: 'newer', highest: 3 })).toBe(null);
   });
 });
 
 describe('levels on a stream', () => {
   it('are announced in the first message after they rose', () => {
     const level = new ProcessLevel({ who: 'c', highest: 3 });
-    const teller = new LevelTeller(level);
-    expect(teller.levelled({ text: 'a' })).toEqual({ text: 'a' });
+    const announcer = new LevelAnnouncer(level);
+    expect(announcer.levelled({ text: 'a' })).toEqual({ text: 'a' });
     level.rise(3, () => {});
-    expect(teller.levelled({ text: 'b' })).toEqual({ text: 'b', level: 3 });
-    expect(teller.levelled({ text: 'c' })).toEqual({ text: 'c' });
-    expect(new LevelTeller(level).levelled({ text: 'd' })).toEqual({ text: 'd', level: 3 });
+    expect(announcer.levelled({ text: 'b' })).toEqual({ text: 'b', level: 3 });
+    expect(announcer.levelled({ text: 'c' })).toEqual({ text: 'c' });
+    expect(new LevelAnnouncer(level).levelled({ text: 'd' })).toEqual({ text: 'd', level: 3 });
   });
 
   it('hold messages back, in their order, until this process acts at them', () => {

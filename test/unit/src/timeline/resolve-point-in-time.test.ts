@@ -30,7 +30,7 @@ interface Commit {
 }
 
 /** A volume's history, and the diary of what it showed. */
-class Life {
+class VolumeHistory {
   runs: Run[] = [];
   readonly commits: Commit[] = [];
   readonly diary: { readonly micros: number; readonly seen: readonly number[] }[] = [];
@@ -155,27 +155,27 @@ const events = fc.array(
 
 type Event = { records: number; after: number } | { takeOver: number } | { backTo: number; after: number };
 
-function lived(story: readonly Event[]): Life {
-  const life = new Life();
+function lived(story: readonly Event[]): VolumeHistory {
+  const volumeHistory = new VolumeHistory();
   for (const event of story) {
-    if ('records' in event) life.commit(event.records, event.after);
-    else if ('takeOver' in event) life.takeOver(event.takeOver, null);
+    if ('records' in event) volumeHistory.commit(event.records, event.after);
+    else if ('takeOver' in event) volumeHistory.takeOver(event.takeOver, null);
     else {
-      const micros = Math.floor(BORN + event.backTo * (life.now - BORN));
-      life.takeOver(event.after, point(life.resolve({ kind: 'time', micros })));
+      const micros = Math.floor(BORN + event.backTo * (volumeHistory.now - BORN));
+      volumeHistory.takeOver(event.after, point(volumeHistory.resolve({ kind: 'time', micros })));
     }
   }
-  return life;
+  return volumeHistory;
 }
 
 describe('a point in time', () => {
   it('that is a timestamp shows what a reader saw then, across writers and backtracks', () => {
     fc.assert(
       fc.property(events, (story) => {
-        const life = lived(story);
-        for (let micros = BORN; micros <= life.now; micros += 1) {
-          const seen = life.diary.findLast((entry) => entry.micros <= micros)?.seen;
-          expect(life.seenAt(point(life.resolve({ kind: 'time', micros })))).toEqual(seen);
+        const volumeHistory = lived(story);
+        for (let micros = BORN; micros <= volumeHistory.now; micros += 1) {
+          const seen = volumeHistory.diary.findLast((entry) => entry.micros <= micros)?.seen;
+          expect(volumeHistory.seenAt(point(volumeHistory.resolve({ kind: 'time', micros })))).toEqual(seen);
         }
       }),
       { numRuns: scaledRuns(60) },
@@ -185,24 +185,24 @@ describe('a point in time', () => {
   it('that is an LSN shows its run up to the newest commit at or below it, on rewound runs too', () => {
     fc.assert(
       fc.property(events, (story) => {
-        const life = lived(story);
-        for (const { run, lsn } of life.commits) {
-          expect(life.resolve({ kind: 'lsn', lsn: toLsn(lsn) })).toEqual({ volume: V, run, lsn });
+        const volumeHistory = lived(story);
+        for (const { run, lsn } of volumeHistory.commits) {
+          expect(volumeHistory.resolve({ kind: 'lsn', lsn: toLsn(lsn) })).toEqual({ volume: V, run, lsn });
         }
-        for (const run of life.runs) {
+        for (const run of volumeHistory.runs) {
           // From its start, a run shows the point that it continues from, then its commits. Nothing lies
           // beyond its end.
-          const last = run.lastLsn ?? life.durable;
+          const last = run.lastLsn ?? volumeHistory.durable;
           for (let lsn = run.firstLsn - 1; lsn <= last; lsn += 1) {
-            const newest = life.commits.findLast((commit) => commit.run === run.id && commit.lsn <= lsn);
-            expect(life.resolve({ kind: 'lsn', lsn: toLsn(lsn) })).toEqual({
+            const newest = volumeHistory.commits.findLast((commit) => commit.run === run.id && commit.lsn <= lsn);
+            expect(volumeHistory.resolve({ kind: 'lsn', lsn: toLsn(lsn) })).toEqual({
               volume: V,
               run: run.id,
               lsn: newest?.lsn ?? run.firstLsn - 1,
             });
           }
           for (let lsn = last + 1; lsn < last + LAL; lsn += 7) {
-            const code = codeOf(() => life.resolve({ kind: 'lsn', lsn: toLsn(lsn) }));
+            const code = codeOf(() => volumeHistory.resolve({ kind: 'lsn', lsn: toLsn(lsn) }));
             expect(code).toMatch(run.lastLsn === null ? /^IN_FUTURE: / : /^CUT: /);
           }
         }
@@ -214,15 +214,15 @@ describe('a point in time', () => {
   it('never lies below a GC horizon that was the newest point at some earlier time', () => {
     fc.assert(
       fc.property(events, fc.double({ min: 0, max: 1, noNaN: true }), (story, share) => {
-        const life = lived(story);
-        const from = Math.floor(BORN + share * (life.now - BORN));
-        const floor = point(life.resolve({ kind: 'time', micros: from })).lsn;
-        const known = life.known({ retention: { floor, pins: [] } });
-        for (let micros = from; micros <= life.now; micros += 1) {
-          requireRetained(known, point(life.resolve({ kind: 'time', micros })), null);
+        const volumeHistory = lived(story);
+        const from = Math.floor(BORN + share * (volumeHistory.now - BORN));
+        const floor = point(volumeHistory.resolve({ kind: 'time', micros: from })).lsn;
+        const known = volumeHistory.known({ retention: { floor, pins: [] } });
+        for (let micros = from; micros <= volumeHistory.now; micros += 1) {
+          requireRetained(known, point(volumeHistory.resolve({ kind: 'time', micros })), null);
         }
-        expect(life.seenAt(floorPoint(known))).toEqual(
-          life.seenAt(point(life.resolve({ kind: 'time', micros: from }))),
+        expect(volumeHistory.seenAt(floorPoint(known))).toEqual(
+          volumeHistory.seenAt(point(volumeHistory.resolve({ kind: 'time', micros: from }))),
         );
       }),
       { numRuns: scaledRuns(60) },
@@ -230,99 +230,99 @@ describe('a point in time', () => {
   });
 
   it('in a run with no known writer is not resolved while a commit of that time may still appear', () => {
-    const life = lived([{ records: 2, after: 5 }, { takeOver: 5 }, { records: 3, after: 5 }]);
-    const head = headRun(life.runs);
+    const volumeHistory = lived([{ records: 2, after: 5 }, { takeOver: 5 }, { records: 3, after: 5 }]);
+    const head = headRun(volumeHistory.runs);
     const fields = { isNewest: false, durableLsn: toLsn(head.firstLsn - 1) };
-    expect(life.resolve({ kind: 'time', micros: head.openedAtMicros }, fields)).toBe('unknown');
-    expect(life.resolve(null, fields)).toBe('unknown');
-    expect(life.resolve({ kind: 'lsn', lsn: head.firstLsn }, fields)).toBe('unknown');
-    expect(life.resolve({ kind: 'time', micros: head.openedAtMicros - 1 }, fields)).toMatchObject({
+    expect(volumeHistory.resolve({ kind: 'time', micros: head.openedAtMicros }, fields)).toBe('unknown');
+    expect(volumeHistory.resolve(null, fields)).toBe('unknown');
+    expect(volumeHistory.resolve({ kind: 'lsn', lsn: head.firstLsn }, fields)).toBe('unknown');
+    expect(volumeHistory.resolve({ kind: 'time', micros: head.openedAtMicros - 1 }, fields)).toMatchObject({
       run: 0,
       lsn: 2,
     });
-    expect(life.resolve({ kind: 'lsn', lsn: toLsn(1) }, fields)).toMatchObject({ run: 0, lsn: 0 });
+    expect(volumeHistory.resolve({ kind: 'lsn', lsn: toLsn(1) }, fields)).toMatchObject({ run: 0, lsn: 0 });
   });
 
   it('for now is the newest durable point', () => {
-    const life = lived([{ records: 2, after: 5 }, { takeOver: 5 }]);
-    expect(life.resolve(null)).toEqual({ volume: V, run: 1, lsn: life.durable });
+    const volumeHistory = lived([{ records: 2, after: 5 }, { takeOver: 5 }]);
+    expect(volumeHistory.resolve(null)).toEqual({ volume: V, run: 1, lsn: volumeHistory.durable });
   });
 
   it('that is relative counts from the current instant, so that no acknowledged commit is left out', () => {
-    const life = lived([
+    const volumeHistory = lived([
       { records: 2, after: 5 },
       { records: 2, after: 900_000 },
       { records: 1, after: 900_000 },
     ]);
-    expect(life.resolve(parsePointInTime('-0s'))).toMatchObject({ lsn: 5 });
-    expect(life.resolve(parsePointInTime('-1s'), { nowMicros: 3_900_000 })).toMatchObject({ lsn: 5 });
-    expect(life.resolve(parsePointInTime('-1s'), { nowMicros: 3_800_004 })).toMatchObject({ lsn: 4 });
+    expect(volumeHistory.resolve(parsePointInTime('-0s'))).toMatchObject({ lsn: 5 });
+    expect(volumeHistory.resolve(parsePointInTime('-1s'), { nowMicros: 3_900_000 })).toMatchObject({ lsn: 5 });
+    expect(volumeHistory.resolve(parsePointInTime('-1s'), { nowMicros: 3_800_004 })).toMatchObject({ lsn: 4 });
   });
 
   it('that is pinned below the GC horizon is found by its LSN after its commit has been collected', () => {
-    const life = lived([
+    const volumeHistory = lived([
       { records: 2, after: 5 },
       { records: 2, after: 5 },
       { records: 2, after: 5 },
     ]);
-    const at = point(life.resolve({ kind: 'lsn', lsn: toLsn(2) }));
+    const at = point(volumeHistory.resolve({ kind: 'lsn', lsn: toLsn(2) }));
     const retention = { floor: toLsn(6), pins: [{ name: 'snapshot:old', point: at }] };
-    life.commits.splice(0, 2);
-    expect(life.resolve({ kind: 'lsn', lsn: toLsn(2) }, { retention })).toEqual(at);
-    expect(life.resolve({ kind: 'lsn', lsn: toLsn(4) }, { retention })).toMatchObject({ lsn: 0 });
+    volumeHistory.commits.splice(0, 2);
+    expect(volumeHistory.resolve({ kind: 'lsn', lsn: toLsn(2) }, { retention })).toEqual(at);
+    expect(volumeHistory.resolve({ kind: 'lsn', lsn: toLsn(4) }, { retention })).toMatchObject({ lsn: 0 });
   });
 
   it('that is relative counts from the whole second if readers should share it', () => {
-    const life = lived([
+    const volumeHistory = lived([
       { records: 2, after: 5 },
       { records: 2, after: 900_000 },
       { records: 1, after: 900_000 },
     ]);
-    const at = (nowMicros: number) => life.resolve(parsePointInTime('-1s'), { nowMicros }, 'second');
+    const at = (nowMicros: number) => volumeHistory.resolve(parsePointInTime('-1s'), { nowMicros }, 'second');
     expect(at(4_000_000)).toMatchObject({ lsn: 5 });
     expect(at(3_999_999)).toMatchObject({ lsn: 4 });
     expect(at(3_000_000)).toMatchObject({ lsn: 4 });
   });
 
   it('in the future or before the volume is refused', () => {
-    const life = lived([{ records: 2, after: 5 }]);
-    expect(codeOf(() => life.resolve({ kind: 'time', micros: life.now + 1 }))).toMatch(
+    const volumeHistory = lived([{ records: 2, after: 5 }]);
+    expect(codeOf(() => volumeHistory.resolve({ kind: 'time', micros: volumeHistory.now + 1 }))).toMatch(
       /^IN_FUTURE: .*future/,
     );
-    expect(codeOf(() => life.resolve({ kind: 'time', micros: BORN - 1 }))).toMatch(
+    expect(codeOf(() => volumeHistory.resolve({ kind: 'time', micros: BORN - 1 }))).toMatch(
       /^BEFORE_CREATION: .*before main was made/,
     );
-    const unborn = life.runs.map((run) => ({ ...run, openedAtMicros: 0 }));
-    expect(codeOf(() => life.resolve({ kind: 'time', micros: BORN }, { runs: unborn }))).toMatch(
+    const unborn = volumeHistory.runs.map((run) => ({ ...run, openedAtMicros: 0 }));
+    expect(codeOf(() => volumeHistory.resolve({ kind: 'time', micros: BORN }, { runs: unborn }))).toMatch(
       /^BEFORE_CREATION/,
     );
-    expect(life.resolve({ kind: 'time', micros: BORN }, { runs: unborn, isNewest: false })).toBe('unknown');
+    expect(volumeHistory.resolve({ kind: 'time', micros: BORN }, { runs: unborn, isNewest: false })).toBe('unknown');
   });
 
   it('on an LSN that does not exist names those near it', () => {
-    const life = lived([{ records: 7, after: 5 }, { takeOver: 5 }]);
-    expect(codeOf(() => life.resolve({ kind: 'lsn', lsn: toLsn(50) }))).toBe(
+    const volumeHistory = lived([{ records: 7, after: 5 }, { takeOver: 5 }]);
+    expect(codeOf(() => volumeHistory.resolve({ kind: 'lsn', lsn: toLsn(50) }))).toBe(
       'CUT: lsn:50 does not exist: main never had a record with that LSN Nearest valid LSNs: lsn:7 and lsn:107.',
     );
   });
 
   it('below the GC horizon is gone and the error names the window, unless it is pinned', () => {
-    const life = lived([
+    const volumeHistory = lived([
       { records: 2, after: 5 },
       { records: 2, after: 5 },
       { records: 2, after: 5 },
     ]);
-    const at = point(life.resolve({ kind: 'lsn', lsn: toLsn(2) }));
-    const gone = life.known({ retention: { floor: toLsn(4), pins: [] } });
+    const at = point(volumeHistory.resolve({ kind: 'lsn', lsn: toLsn(2) }));
+    const gone = volumeHistory.known({ retention: { floor: toLsn(4), pins: [] } });
     expect(codeOf(() => requireRetained(gone, at, 1_500_000))).toMatch(
       /^GONE: main can be read back to lsn:4, 1970-01-01T00:00:01.5Z/,
     );
     expect(codeOf(() => requireRetained(gone, at, null))).toMatch(/^GONE: main can be read back to lsn:4;/);
     const pins = [{ name: 'snapshot:before', point: at }];
     const pinned = { retention: { floor: toLsn(4), pins } };
-    expect(life.resolve(parsePointInTime('before'), pinned)).toEqual(at);
-    requireRetained(life.known(pinned), at, null);
-    expect(codeOf(() => life.resolve(parsePointInTime('after'), pinned))).toMatch(
+    expect(volumeHistory.resolve(parsePointInTime('before'), pinned)).toEqual(at);
+    requireRetained(volumeHistory.known(pinned), at, null);
+    expect(codeOf(() => volumeHistory.resolve(parsePointInTime('after'), pinned))).toMatch(
       /^SNAPSHOT_NOT_FOUND: main has no snapshot 'after' Available snapshots: before\./,
     );
   });

@@ -20,7 +20,7 @@ const LAL = 20;
 
 type Retention = Pick<RetentionValue, 'floor' | 'pins'>;
 
-class Life {
+class VolumeHistory {
   /** The manifest with every run that ever existed, and the manifest after sealing. */
   plain: ManifestValue = manifestOf([run(0, 1, null)]);
   sealed: ManifestValue = this.plain;
@@ -114,47 +114,47 @@ const acts: fc.Arbitrary<Act[]> = fc.array(
   { minLength: 10, maxLength: 30, size: 'max' },
 );
 
-function perform(life: Life, act: Act): void {
-  const { retention } = life;
+function perform(volumeHistory: VolumeHistory, act: Act): void {
+  const { retention } = volumeHistory;
   const pick = <Item>(items: readonly Item[], at: number): Item | undefined =>
     items[Math.floor(at * items.length)];
-  if ('write' in act) life.write(act.write);
-  else if ('open' in act) life.open(null);
+  if ('write' in act) volumeHistory.write(act.write);
+  else if ('open' in act) volumeHistory.open(null);
   else if ('back' in act) {
-    const head = headRun(life.plain.runs).id;
-    const targets = life.namedPoints().filter((point) => point.run !== head && !life.isEndNoMore(point));
-    life.open(pick(targets, act.back) ?? null);
-  } else if ('seal' in act) life.seal(act.seal);
+    const head = headRun(volumeHistory.plain.runs).id;
+    const targets = volumeHistory.namedPoints().filter((point) => point.run !== head && !volumeHistory.isEndNoMore(point));
+    volumeHistory.open(pick(targets, act.back) ?? null);
+  } else if ('seal' in act) volumeHistory.seal(act.seal);
   else if ('floor' in act) {
     // A GC horizon is a record or the start of a run, given the runs at the time when it is raised.
-    const starts = life.sealed.runs.map(({ firstLsn }) => (firstLsn - 1) as Lsn);
-    const higher = [...life.records, ...starts].filter((lsn) => lsn > retention.floor).sort((a, b) => a - b);
-    life.retention = { ...retention, floor: pick(higher, act.floor) ?? retention.floor };
+    const starts = volumeHistory.sealed.runs.map(({ firstLsn }) => (firstLsn - 1) as Lsn);
+    const higher = [...volumeHistory.records, ...starts].filter((lsn) => lsn > retention.floor).sort((a, b) => a - b);
+    volumeHistory.retention = { ...retention, floor: pick(higher, act.floor) ?? retention.floor };
   } else if ('pin' in act) {
-    const point = pick(life.namedPoints(), act.pin);
+    const point = pick(volumeHistory.namedPoints(), act.pin);
     const pin = { name: `snapshot:${retention.pins.length}`, point: point as ReadPoint };
-    life.retention = { ...retention, pins: [...retention.pins, pin] };
+    volumeHistory.retention = { ...retention, pins: [...retention.pins, pin] };
   } else {
     const gone = pick(retention.pins, act.unpin);
-    life.retention = { ...retention, pins: retention.pins.filter((pin) => pin !== gone) };
+    volumeHistory.retention = { ...retention, pins: retention.pins.filter((pin) => pin !== gone) };
   }
 }
 
-function check(life: Life): void {
-  const { plain, sealed, retention } = life;
-  for (const point of life.keptPoints()) {
+function check(volumeHistory: VolumeHistory): void {
+  const { plain, sealed, retention } = volumeHistory;
+  for (const point of volumeHistory.keptPoints()) {
     const where = `(${point.run}, ${point.lsn})`;
     expect(isRetained(sealed.runs, retention, point), `${where} is kept`).toBe(true);
-    expect(life.seenBy(sealed.runs, point), `what ${where} shows`).toEqual(life.seenBy(plain.runs, point));
+    expect(volumeHistory.seenBy(sealed.runs, point), `what ${where} shows`).toEqual(volumeHistory.seenBy(plain.runs, point));
   }
   // The same must hold under the current names.
   for (const now of sealed.runs) {
-    for (const lsn of life.records.filter((each) => each >= now.firstLsn && each <= (now.lastLsn ?? each))) {
+    for (const lsn of volumeHistory.records.filter((each) => each >= now.firstLsn && each <= (now.lastLsn ?? each))) {
       const point = { volume: VOLUME, run: now.id, lsn };
       const then = plain.runs.find((each) => lsn >= each.firstLsn && lsn <= (each.lastLsn ?? lsn));
       const known = { ...point, run: then?.id as RunId };
       if (isRetained(plain.runs, retention, known))
-        expect(life.seenBy(sealed.runs, point), `${now.id}: ${lsn}`).toEqual(life.seenBy(plain.runs, known));
+        expect(volumeHistory.seenBy(sealed.runs, point), `${now.id}: ${lsn}`).toEqual(volumeHistory.seenBy(plain.runs, known));
     }
   }
   const closed = plain.runs.findLast((each) => each.id === sealed.runs.findLast(isSealed)?.id);
@@ -165,10 +165,10 @@ describe('sealed runs', () => {
   test('show each kept read point what it showed', () => {
     fc.assert(
       fc.property(fc.noBias(acts), (story) => {
-        const life = new Life();
+        const volumeHistory = new VolumeHistory();
         for (const act of story) {
-          perform(life, act);
-          check(life);
+          perform(volumeHistory, act);
+          check(volumeHistory);
         }
       }),
       { numRuns: scaledRuns(250) },

@@ -25,31 +25,31 @@ function opened() {
 test('with low space, records are not pulled and pages not copied, but reads are served', () => {
   const { cluster, volume, append, segment } = opened();
   append();
-  cluster.tell(NODE, { kind: 'disk', room: 'short' });
+  cluster.inject(NODE, { kind: 'disk', freeSpace: 'short' });
   append(cluster.nodeIds.filter((node) => node !== NODE));
   cluster.advance(3_000);
   expect(segment()?.scl).toBe(10);
   cluster.core(NODE)?.markPagesSuspect(segment() as never, 2 as PageNumber, 2 as PageNumber, 'test');
   cluster.advance(2_000);
-  expect(segment()?.doubts.isEmpty).toBe(false);
+  expect(segment()?.suspectPages.isEmpty).toBe(false);
   const read = cluster.ask(NODE, 'readPages', volume.readPages([1], { lsn: 10 as Lsn }));
   expect(read.refusal).toBeNull();
 
-  cluster.tell(NODE, { kind: 'disk', room: 'enough' });
+  cluster.inject(NODE, { kind: 'disk', freeSpace: 'enough' });
   cluster.advance(3_000);
   expect(segment()?.scl).toBe(20);
-  expect(segment()?.doubts.isEmpty).toBe(true);
+  expect(segment()?.suspectPages.isEmpty).toBe(true);
 });
 
 test('with no space, nothing is coalesced', () => {
   const { cluster, append, segment } = opened();
   append();
   const { coalesced } = segment() ?? {};
-  cluster.tell(NODE, { kind: 'disk', room: 'gone' });
+  cluster.inject(NODE, { kind: 'disk', freeSpace: 'gone' });
   append();
   append();
   expect(segment()?.coalesced).toBe(coalesced);
-  cluster.tell(NODE, { kind: 'disk', room: 'short' });
+  cluster.inject(NODE, { kind: 'disk', freeSpace: 'short' });
   cluster.advance(500);
   expect(segment()?.coalesced).toBeGreaterThan(coalesced ?? 0);
 });

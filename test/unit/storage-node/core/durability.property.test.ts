@@ -29,7 +29,7 @@ class OneNode {
   readonly chance: () => number;
   readonly cluster: StorageCluster;
   readonly volume = new TestVolume('vol00000', { pgPages: 6 });
-  readonly told: Reported = {
+  readonly reported: Reported = {
     scl: NO_LSN,
     promised: NO_EPOCH,
     installed: NO_EPOCH,
@@ -81,7 +81,7 @@ class OneNode {
     this.cluster.send(NODE, 'append', this.volume.append(records, { vdl: this.vdl }), (reply) => {
       expect(['STALE_EPOCH', 'CUT', 'BEHIND', 'QUARANTINED', undefined]).toContain(reply.refusal?.code);
       if (reply.refusal !== null || compareEpochs(epoch, this.volume.epoch) !== 0) return;
-      this.told.scl = Math.max(this.told.scl, reply.scl) as Lsn;
+      this.reported.scl = Math.max(this.reported.scl, reply.scl) as Lsn;
       if (this.chance() < 0.7) this.vdl = Math.max(this.vdl, reply.scl) as Lsn;
     });
   }
@@ -89,12 +89,12 @@ class OneNode {
   private register(): void {
     const key = KEYS[Math.floor(this.chance() * KEYS.length)] as string;
     const ballot = { number: this.ballot++, writerId: 'p' };
-    const known = this.told.registers.get(key) ?? {
+    const known = this.reported.registers.get(key) ?? {
       promised: NO_EPOCH,
       acceptedBallot: NO_EPOCH,
       acceptedVersion: 0,
     };
-    this.told.registers.set(key, known);
+    this.reported.registers.set(key, known);
     this.cluster.send(NODE, 'registerPrepare', { clusterId: TEST_CLUSTER, key, ballot }, (reply) => {
       if (reply.promised && compareEpochs(ballot, known.promised) > 0) known.promised = ballot;
     });
@@ -116,13 +116,13 @@ class OneNode {
   private takeOver(): void {
     // Every earlier request has been answered or never will be, so that all responses belong to one epoch.
     this.cluster.pump();
-    this.volume.takeOver(`w${this.volume.epoch.number + 1}`, Math.max(this.vdl, this.told.scl) as Lsn);
+    this.volume.takeOver(`w${this.volume.epoch.number + 1}`, Math.max(this.vdl, this.reported.scl) as Lsn);
     this.vdl = this.volume.lastLsn;
     this.sent.length = 0;
     const { epoch } = this.volume;
     this.cluster.send(NODE, 'fence', this.volume.fence(), (reply) => {
-      if (reply.promised && compareEpochs(epoch, this.told.promised) > 0) this.told.promised = epoch;
-      expect(reply.refusal === null ? reply.scl : this.told.scl).toBeGreaterThanOrEqual(this.told.scl);
+      if (reply.promised && compareEpochs(epoch, this.reported.promised) > 0) this.reported.promised = epoch;
+      expect(reply.refusal === null ? reply.scl : this.reported.scl).toBeGreaterThanOrEqual(this.reported.scl);
     });
     this.install();
   }
@@ -131,9 +131,9 @@ class OneNode {
     const { epoch } = this.volume;
     this.cluster.send(NODE, 'install', this.volume.install(), (reply) => {
       if (!reply.installed) return;
-      if (compareEpochs(epoch, this.told.installed) > 0) this.told.installed = epoch;
-      if (compareEpochs(epoch, this.told.promised) > 0) this.told.promised = epoch;
-      this.told.clusterId = TEST_CLUSTER;
+      if (compareEpochs(epoch, this.reported.installed) > 0) this.reported.installed = epoch;
+      if (compareEpochs(epoch, this.reported.promised) > 0) this.reported.promised = epoch;
+      this.reported.clusterId = TEST_CLUSTER;
     });
   }
 
@@ -150,16 +150,16 @@ class OneNode {
   check(): void {
     const core = this.cluster.core(NODE);
     const segment = core?.segments.get(this.volume.volume, 0 as never) ?? null;
-    const { told } = this;
-    if (compareEpochs(told.installed, NO_EPOCH) > 0) expect(segment).not.toBeNull();
+    const { reported } = this;
+    if (compareEpochs(reported.installed, NO_EPOCH) > 0) expect(segment).not.toBeNull();
     if (core === null || segment === null) return;
-    expect(core.clusterId.length >= told.clusterId.length).toBe(true);
-    expect(compareEpochs(segment.promised, told.promised)).toBeGreaterThanOrEqual(0);
-    expect(compareEpochs(segment.installedEpoch ?? NO_EPOCH, told.installed)).toBeGreaterThanOrEqual(0);
+    expect(core.clusterId.length >= reported.clusterId.length).toBe(true);
+    expect(compareEpochs(segment.promised, reported.promised)).toBeGreaterThanOrEqual(0);
+    expect(compareEpochs(segment.installedEpoch ?? NO_EPOCH, reported.installed)).toBeGreaterThanOrEqual(0);
     const runs = segment.manifest?.value.runs ?? [];
-    expect(segment.scl).toBeGreaterThanOrEqual(clampToRuns(runs, segment.pg, told.scl));
+    expect(segment.scl).toBeGreaterThanOrEqual(clampToRuns(runs, segment.pg, reported.scl));
     expect(segment.isQuarantined).toBe(false);
-    for (const [key, known] of told.registers) {
+    for (const [key, known] of reported.registers) {
       const peek = this.cluster.ask(NODE, 'registerPrepare', {
         clusterId: TEST_CLUSTER,
         key,
@@ -180,7 +180,7 @@ describe('acknowledged state', () => {
         for (let i = 0; i < 120; i += 1) node.act();
         node.cluster.pump();
         node.check();
-        highest = Math.max(highest, node.told.installed.number);
+        highest = Math.max(highest, node.reported.installed.number);
       }),
       { numRuns: scaledRuns(60), seed: Number(process.env.SEED ?? 5), endOnFailure: true },
     );

@@ -160,7 +160,7 @@ async function rig(
     clock: nodeClock,
     timers: nodeTimers,
     logger: createLogger({ format: 'text', write: (line) => lines.push(line) }),
-    storeFaults: { findings: [], doubts: [], settle: () => undefined },
+    storeFaults: { findings: [], suspectRanges: [], settle: () => undefined },
     tables: {
       checkedBytes: 0,
       totalBytes: 0,
@@ -252,7 +252,7 @@ describe('storage node driver', () => {
               kind: 'write',
               ops: [{ type: 'put', key: key(2), value: Buffer.from('written') }],
               token: 5,
-              isLasting: false,
+              isDurable: false,
             },
             {
               kind: 'query',
@@ -263,7 +263,7 @@ describe('storage node driver', () => {
               ],
               isOfWritten: false,
             },
-            { kind: 'write', ops: [{ type: 'del', key: key(1) }], token: 7, isLasting: false },
+            { kind: 'write', ops: [{ type: 'del', key: key(1) }], token: 7, isDurable: false },
           ]
         : [];
     list(1, driver);
@@ -295,7 +295,7 @@ describe('storage node driver', () => {
               kind: 'write',
               ops: [{ type: 'put', key: key(1), value: Buffer.from('a') }],
               token: 5,
-              isLasting: false,
+              isDurable: false,
             },
             { kind: 'query', token: 6, queries: [{ kind: 'getMany', keys: [key(1)] }], isOfWritten: true },
           ]
@@ -459,7 +459,7 @@ describe('storage node driver', () => {
     expect(core.kinds()).toEqual(['start', 'request', 'request', 'request']);
     gauges.freeSpace = 'short';
     await vi.waitFor(() => expect(lines.join('')).toMatch(/nearly full/));
-    expect(core.events.at(-1)).toEqual({ kind: 'disk', room: 'short' });
+    expect(core.events.at(-1)).toEqual({ kind: 'disk', freeSpace: 'short' });
   });
 
   it('fills the sizes into a status', async () => {

@@ -57,7 +57,7 @@ describe('SharedState', () => {
 
   it('does not sleep when the response has already arrived', () => {
     const state = SharedState.create(1);
-    const seen = state.flag('pageAnswers');
+    const seen = state.flag('pageResponses');
     state.announcePageResponse();
     const wait = vi.spyOn(Atomics, 'wait');
     state.waitForPageResponse(seen, 5_000);

@@ -105,7 +105,7 @@ class World {
     this.sim.intercept = () => null;
   }
 
-  holdersOf(takenOver: TakenOver): number[] {
+  copyCountsOf(takenOver: TakenOver): number[] {
     const surviving = this.ledger.surviving(takenOver.manifest);
     const disks = NODE_IDS.map(
       (node) => new Set(PGS.flatMap((pg) => [...this.sim.onDisk(node, VOLUME, pg)])),
@@ -196,7 +196,7 @@ describe('a later takeover', () => {
     world.isolate(E, F);
     const takenOver = world.takeOver();
     expect(takenOver.closedAtLsn).toBe(writer.headLsn);
-    expect(Math.min(...world.holdersOf(takenOver))).toBeGreaterThanOrEqual(4);
+    expect(Math.min(...world.copyCountsOf(takenOver))).toBeGreaterThanOrEqual(4);
   });
 
   it('does not commit while a record is at fewer than four', () => {

@@ -71,7 +71,7 @@ function opened(fields: Partial<RetentionValue> = {}, aheadAtOpeningMs = 0) {
     keeper,
     tick,
     asked,
-    isTold: () => isReported,
+    isReported: () => isReported,
     change: (next: Partial<RetentionValue>) => (retention = { ...retention, ...next }),
     fail: (error: TidemarkError | null) => (failure = error),
   };
@@ -118,15 +118,15 @@ describe('the GC horizon', () => {
   });
 
   it('follows a window that another node has set, and the writer learns that another node dropped the volume', async () => {
-    const { keeper, tick, change, isTold } = opened({ windowMs: 6 * HOUR_MS });
+    const { keeper, tick, change, isReported } = opened({ windowMs: 6 * HOUR_MS });
     keeper.reportReadPoint(1_000 as Lsn);
     change({ windowMs: 600_000 });
     await tick(120_000);
     expect(await tick(240_000)).toBe(1_000 - 360);
-    expect(isTold()).toBe(false);
+    expect(isReported()).toBe(false);
     change({ dropped: true });
     await tick(360_000);
-    expect(isTold()).toBe(true);
+    expect(isReported()).toBe(true);
   });
 
   it('is not raised before readers have had time to report to a new writer', async () => {

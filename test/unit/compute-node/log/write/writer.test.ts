@@ -90,16 +90,16 @@ describe('free disk space', () => {
     expect(net.writer.isWritable).toBe(true);
     print(net, c, shortage);
     expect(net.writer.isWritable).toBe(false);
-    expect(net.writer.obstacle).toMatchObject({ code: 'DISK_FULL', isLasting: false });
+    expect(net.writer.obstacle).toMatchObject({ code: 'DISK_FULL', isPersistent: false });
     for (let i = 0; i < 100; i++) net.tick();
-    expect(net.writer.obstacle).toMatchObject({ code: 'DISK_FULL', isLasting: true });
+    expect(net.writer.obstacle).toMatchObject({ code: 'DISK_FULL', isPersistent: true });
     // MTRs that were submitted earlier are still sent.
     const cpl = net.commit(1);
     net.deliverAll();
     expect(net.writer.vdl).toBe(cpl);
     print(net, c, null);
     expect(net.writer.isWritable).toBe(true);
-    expect(net.writer.obstacle).toMatchObject({ isLasting: false });
+    expect(net.writer.obstacle).toMatchObject({ isPersistent: false });
   });
 
   it('is unknown for a node that is down', () => {
@@ -334,7 +334,7 @@ describe('a higher epoch', () => {
   const newer = refusalOf('STALE_EPOCH', NEWER_EPOCH);
 
   it("ends the writer's epoch permanently, whichever node reports it", () => {
-    const tellers: ((net: WriterNet) => void)[] = [
+    const reporters: ((net: WriterNet) => void)[] = [
       (net) => {
         net.node(a).refusal = newer;
         net.deliver(a);
@@ -350,7 +350,7 @@ describe('a higher epoch', () => {
         }),
       (net) => net.step({ kind: 'manifest-refused', promised: NEWER_EPOCH }),
     ];
-    for (const notify of tellers) {
+    for (const notify of reporters) {
       const net = new WriterNet();
       net.upAll();
       net.commit(1);

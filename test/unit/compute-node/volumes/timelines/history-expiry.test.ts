@@ -20,10 +20,10 @@ function closedVolume({ aheadMs = 0, isHeld = false, laggard = '' } = {}) {
   const base = test.manifest();
   const manifest = { ...base, runs: base.runs.map((run) => ({ ...run, openedAtMicros: stampOf(0) })) };
   let retention = encodeRetention({ ...test.retention(0), windowMs: HOUR_MS });
-  const told = new Map<string, number>();
+  const reported = new Map<string, number>();
   const clientOf = (nodeId: string) => ({
     call: async (method: string, request: FindCommitRequest & { readonly retention: Uint8Array }) => {
-      if (method === 'tellRetention') told.set(nodeId, decodeRetention(request.retention).floor);
+      if (method === 'tellRetention') reported.set(nodeId, decodeRetention(request.retention).floor);
       const installedEpoch = nodeId === laggard ? { ...epoch, number: 0 } : epoch;
       const lsn = Math.min(VDL, Math.floor((request.throughMicros - stampOf(0)) / 60_000_000));
       const segments = [{ volume, vdl: VDL, installedEpoch, isBase: false }];
@@ -74,16 +74,16 @@ function closedVolume({ aheadMs = 0, isHeld = false, laggard = '' } = {}) {
     await new Promise((resolve) => setImmediate(resolve));
     return decodeRetention(retention).floor;
   };
-  return { floorAfter, told };
+  return { floorAfter, reported };
 }
 
 describe('the history of a volume that is not open', () => {
   it.each([0, 400 * 24 * HOUR_MS])('expires with its window, with the clock %d ms ahead', async (aheadMs) => {
-    const { floorAfter, told } = closedVolume({ aheadMs });
+    const { floorAfter, reported } = closedVolume({ aheadMs });
     expect(await floorAfter(1)).toBe(VDL - 60);
     expect(await floorAfter(31)).toBe(VDL - 30);
     expect(await floorAfter(61)).toBe(VDL);
-    expect([...told.values()]).toEqual(TEST_NODES.map(() => VDL));
+    expect([...reported.values()]).toEqual(TEST_NODES.map(() => VDL));
   });
 
   it('expires with a clock that is behind once it was watched for a whole window', async () => {
@@ -96,8 +96,8 @@ describe('the history of a volume that is not open', () => {
   });
 
   it('is not released on a storage node that lacks the newest manifest', async () => {
-    const { floorAfter, told } = closedVolume({ laggard: 'az2-a' });
+    const { floorAfter, reported } = closedVolume({ laggard: 'az2-a' });
     await floorAfter(1);
-    expect([told.size, told.has('az2-a')]).toEqual([5, false]);
+    expect([reported.size, reported.has('az2-a')]).toEqual([5, false]);
   });
 });

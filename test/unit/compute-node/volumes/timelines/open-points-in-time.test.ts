@@ -65,11 +65,11 @@ function opened() {
     clock,
     open: () => pointsInTime.open(resolved),
     volumes,
-    takeTold: async () => {
+    takeReported: async () => {
       await new Promise((resolve) => setImmediate(resolve));
       return reported.splice(0);
     },
-    tellAll: () => reportAll(),
+    flushReports: () => reportAll(),
     begin: (next: string | null) => {
       term = next;
     },
@@ -80,19 +80,19 @@ describe('an open point in time', () => {
   it('is reported to the writer before it is read, again to a new epoch, and once more when it closes', async () => {
     const pointsInTime = opened();
     const { release } = await pointsInTime.open();
-    expect(await pointsInTime.takeTold()).toEqual(['first term: 5 for 15 min']);
+    expect(await pointsInTime.takeReported()).toEqual(['first term: 5 for 15 min']);
     pointsInTime.begin(null);
-    pointsInTime.tellAll();
-    expect(await pointsInTime.takeTold()).toEqual([]);
+    pointsInTime.flushReports();
+    expect(await pointsInTime.takeReported()).toEqual([]);
     pointsInTime.begin('second term');
     pointsInTime.clock.advance(5 * MINUTE_MS);
-    pointsInTime.tellAll();
-    expect(await pointsInTime.takeTold()).toEqual(['second term: 5 for 10 min']);
+    pointsInTime.flushReports();
+    expect(await pointsInTime.takeReported()).toEqual(['second term: 5 for 10 min']);
     release();
     await pointsInTime.volumes.endPointsInTime(VOLUME, new TidemarkError('VOLUME_DROPPED', 'it was dropped'));
-    expect((await pointsInTime.takeTold())[0]).toMatch(/^second term: 5 for -/);
-    pointsInTime.tellAll();
-    expect(await pointsInTime.takeTold()).toEqual([]);
+    expect((await pointsInTime.takeReported())[0]).toMatch(/^second term: 5 for -/);
+    pointsInTime.flushReports();
+    expect(await pointsInTime.takeReported()).toEqual([]);
   });
 
   it('holds back the GC horizon for a limited time after each use', async () => {
@@ -100,14 +100,14 @@ describe('an open point in time', () => {
     await pointsInTime.open();
     pointsInTime.clock.advance(14 * MINUTE_MS);
     await pointsInTime.open();
-    await pointsInTime.takeTold();
+    await pointsInTime.takeReported();
     pointsInTime.clock.advance(14 * MINUTE_MS);
-    pointsInTime.tellAll();
-    expect(await pointsInTime.takeTold()).toEqual(['first term: 5 for 1 min']);
+    pointsInTime.flushReports();
+    expect(await pointsInTime.takeReported()).toEqual(['first term: 5 for 1 min']);
     pointsInTime.clock.advance(2 * MINUTE_MS);
-    pointsInTime.tellAll();
-    expect(await pointsInTime.takeTold()).toEqual(['first term: 5 for -1 min']);
-    pointsInTime.tellAll();
-    expect(await pointsInTime.takeTold()).toEqual([]);
+    pointsInTime.flushReports();
+    expect(await pointsInTime.takeReported()).toEqual(['first term: 5 for -1 min']);
+    pointsInTime.flushReports();
+    expect(await pointsInTime.takeReported()).toEqual([]);
   });
 });

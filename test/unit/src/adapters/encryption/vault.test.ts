@@ -43,10 +43,10 @@ describe('a vault', () => {
     const wrapped = first.wrapped(keys.newest);
     // After a disk is restored from an old image, the wrapped key is all that a process knows of its
     // predecessors.
-    const lives = [first, Vault.unwrap(wrapped, keys), Vault.unwrap(wrapped, keys)];
-    const sealed = lives.flatMap((vault) => [vault.encrypt(bytes('same')), vault.encrypt(bytes('same'))]);
+    const incarnations = [first, Vault.unwrap(wrapped, keys), Vault.unwrap(wrapped, keys)];
+    const sealed = incarnations.flatMap((vault) => [vault.encrypt(bytes('same')), vault.encrypt(bytes('same'))]);
     expect(new Set(sealed.map(nonceOf)).size).toBe(sealed.length);
-    for (const vault of lives)
+    for (const vault of incarnations)
       expect(sealed.map((value) => vault.decrypt(value))).toEqual(sealed.map(() => Buffer.from('same')));
   });
 

@@ -136,7 +136,7 @@ async function check(scenario: StoreScenario, image: DiskImage, phase: number): 
   await writeImage(image, copy);
   const alone = await shownByLevelDb(join(copy, STORE));
   const repaired = await repairStore(join(left, STORE), { isExpected: phase > 0 });
-  expect(repaired).toMatchObject({ findings: [], doubts: [], isSalvaged: false });
+  expect(repaired).toMatchObject({ findings: [], suspectRanges: [], isSalvaged: false });
   const found = await shownBy(await LevelStore.open(join(left, STORE)));
   expect(possible).toContain(found);
   if (alone !== null)

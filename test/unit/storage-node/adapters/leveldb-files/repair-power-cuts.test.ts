@@ -39,18 +39,18 @@ function put(key: string) {
 
 interface Repaired {
   readonly keys: readonly string[];
-  readonly doubts: readonly string[];
+  readonly suspectRanges: readonly string[];
 }
 
 async function repair(home: string): Promise<Repaired> {
   const directory = join(home, STORE);
-  const { doubts } = await repairStore(directory, { isExpected: true });
+  const { suspectRanges } = await repairStore(directory, { isExpected: true });
   const store = await LevelStore.open(directory);
   const entries = await store.range({ gte: Buffer.from('a'), lt: Buffer.from('z') });
   await store.close();
   return {
     keys: entries.map(({ key }) => Buffer.from(key).toString()),
-    doubts: [...new Set(doubts.map(({ gte, lt }) => `${Buffer.from(gte)} to ${Buffer.from(lt)}`))].sort(),
+    suspectRanges: [...new Set(suspectRanges.map(({ gte, lt }) => `${Buffer.from(gte)} to ${Buffer.from(lt)}`))].sort(),
   };
 }
 
@@ -62,7 +62,7 @@ it.each<
   readonly [
     string,
     (home: string) => Promise<void>,
-    { readonly keys: readonly string[]; readonly doubts: number },
+    { readonly keys: readonly string[]; readonly suspectRanges: number },
   ]
 >([
   [
@@ -74,7 +74,7 @@ it.each<
       await rename(join(home, STORE, 'CURRENT'), join(home, STORE, temporary));
       await cp(join(before, 'CURRENT'), join(home, STORE, 'CURRENT'));
     },
-    { keys: ['both', 'first', 'logged', 'second'], doubts: 0 },
+    { keys: ['both', 'first', 'logged', 'second'], suspectRanges: 0 },
   ],
   [
     'with a damaged table',
@@ -86,27 +86,27 @@ it.each<
       bytes[20] = (bytes[20] as number) ^ 1;
       await writeFile(path, bytes);
     },
-    { keys: ['both', 'logged', 'second'], doubts: 1 },
+    { keys: ['both', 'logged', 'second'], suspectRanges: 1 },
   ],
   [
     'put aside for a new one that is lost',
     (home) => cp(before, join(home, 'store.damaged'), { recursive: true }),
-    { keys: ['both', 'first', 'logged', 'second'], doubts: 0 },
+    { keys: ['both', 'first', 'logged', 'second'], suspectRanges: 0 },
   ],
-  ['that is gone', async () => undefined, { keys: [], doubts: 1 }],
+  ['that is gone', async () => undefined, { keys: [], suspectRanges: 1 }],
 ])('a store %s', async (_, damage, expected) => {
   const home = join(root, 'home');
   await rm(home, { recursive: true, force: true });
   await mkdir(home);
   await damage(home);
-  const { steps, from, mended } = await DiskWitness.watch(home, { stores: STORES }, async (witness) => {
+  const { steps, from, repaired } = await DiskWitness.watch(home, { stores: STORES }, async (witness) => {
     const adopted = witness.steps.length;
-    return { steps: witness.steps, from: adopted, mended: await repair(home) };
+    return { steps: witness.steps, from: adopted, repaired: await repair(home) };
   });
-  expect({ ...mended, doubts: mended.doubts.length }).toEqual(expected);
+  expect({ ...repaired, suspectRanges: repaired.suspectRanges.length }).toEqual(expected);
   const left = join(root, 'left');
   await cutPowerAtEach(steps, { from, phaseOf: () => 0 }, async (image) => {
     await writeImage(image, left);
-    expect(await repair(left)).toEqual(mended);
+    expect(await repair(left)).toEqual(repaired);
   });
 });

@@ -72,15 +72,15 @@ async function shown(directory: string): Promise<Map<string, string>> {
   }
 }
 
-function isDoubted(doubts: readonly KeyRange[], key: string): boolean {
+function isSuspect(suspectRanges: readonly KeyRange[], key: string): boolean {
   const bytes = Buffer.from(key);
-  return doubts.some(({ gte, lt }) => compareKeys(gte, bytes) <= 0 && compareKeys(bytes, lt) < 0);
+  return suspectRanges.some(({ gte, lt }) => compareKeys(gte, bytes) <= 0 && compareKeys(bytes, lt) < 0);
 }
 
-function judge(found: Map<string, string>, doubts: readonly KeyRange[]): string | null {
+function judge(found: Map<string, string>, suspectRanges: readonly KeyRange[]): string | null {
   const faults = states.map((state) => {
     for (const key of new Set([...state.keys(), ...found.keys()])) {
-      if (state.get(key) !== found.get(key) && !isDoubted(doubts, key)) return key;
+      if (state.get(key) !== found.get(key) && !isSuspect(suspectRanges, key)) return key;
     }
     return null;
   });
@@ -101,7 +101,7 @@ async function checkRepaired(damage: (directory: string) => Promise<void>): Prom
   const repaired = await repairStore(directory, { isExpected: true });
   const survey = await surveyStore(directory);
   expect(survey.findings).toEqual([]);
-  expect(judge(await shown(directory), repaired.doubts)).toBeNull();
+  expect(judge(await shown(directory), repaired.suspectRanges)).toBeNull();
   return repaired.findings;
 }
 
@@ -112,7 +112,7 @@ describe('a store as it was written', () => {
     const directory = await damaged(async () => undefined);
     const before = await readdir(directory);
     const repaired = await repairStore(directory, { isExpected: true });
-    expect(repaired).toMatchObject({ findings: [], doubts: [], isSalvaged: false });
+    expect(repaired).toMatchObject({ findings: [], suspectRanges: [], isSalvaged: false });
     expect(await readdir(directory)).toEqual(before);
     expect(judge(await shown(directory), [])).toBeNull();
     expect(await shown(directory)).toEqual(states.at(-1));
@@ -141,12 +141,12 @@ describe('one flipped bit', () => {
     const directory = await damaged((copy) => flip(join(copy, table), 10, 3));
     const repaired = await repairStore(directory, { isExpected: true });
     expect(repaired.isSalvaged).toBe(true);
-    expect(repaired.doubts).toHaveLength(1);
+    expect(repaired.suspectRanges).toHaveLength(1);
     const read = await SuspectRanges.beside(directory).read();
     expect(read.map(({ gte }) => Buffer.from(gte))).toEqual(
-      repaired.doubts.map(({ gte }) => Buffer.from(gte)),
+      repaired.suspectRanges.map(({ gte }) => Buffer.from(gte)),
     );
-    expect(read.map(({ lt }) => Buffer.from(lt))).toEqual(repaired.doubts.map(({ lt }) => Buffer.from(lt)));
+    expect(read.map(({ lt }) => Buffer.from(lt))).toEqual(repaired.suspectRanges.map(({ lt }) => Buffer.from(lt)));
   });
 });
 
@@ -161,8 +161,8 @@ describe('files that are gone', () => {
 
   it('all of them: every key is suspect, if there was a store', async () => {
     const directory = await damaged(async (copy) => rm(copy, { recursive: true }));
-    expect((await repairStore(directory, { isExpected: false })).doubts).toEqual([]);
-    expect((await repairStore(directory, { isExpected: true })).doubts).toHaveLength(1);
+    expect((await repairStore(directory, { isExpected: false })).suspectRanges).toEqual([]);
+    expect((await repairStore(directory, { isExpected: true })).suspectRanges).toHaveLength(1);
   });
 
   it.each(['.ldb', '.log', 'MANIFEST'])('the end of %s', async (kind) => {

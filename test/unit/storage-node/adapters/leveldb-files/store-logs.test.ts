@@ -42,7 +42,7 @@ it.each([
   await writeFile(join(directory, log), bytesOf(first));
   await writeFile(join(directory, '000099.log'), bytesOf(second));
   const repaired = await repairStore(directory, { isExpected: true });
-  expect(repaired).toMatchObject({ findings: [], doubts: [], isSalvaged: false });
+  expect(repaired).toMatchObject({ findings: [], suspectRanges: [], isSalvaged: false });
   const store = await LevelStore.open(directory);
   const entries = await store.range({ gte: Buffer.from('a'), lt: Buffer.from('z') });
   await store.close();

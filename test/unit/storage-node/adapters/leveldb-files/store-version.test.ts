@@ -34,7 +34,7 @@ async function manifestOf(store: string): Promise<string> {
 
 async function expectWhole(value: string | undefined): Promise<void> {
   const repaired = await repairStore(directory, { isExpected: value !== undefined });
-  expect(repaired).toMatchObject({ findings: [], doubts: [], isSalvaged: false });
+  expect(repaired).toMatchObject({ findings: [], suspectRanges: [], isSalvaged: false });
   const store = await LevelStore.open(directory);
   const found = await store.get(KEY);
   await store.close();

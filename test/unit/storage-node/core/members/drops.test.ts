@@ -31,7 +31,7 @@ function setUp() {
     ...volume.retention(MAX_LSN, pins),
     dropped: true,
   });
-  const tell = (node: NodeId, value: RetentionValue) =>
+  const notify = (node: NodeId, value: RetentionValue) =>
     cluster.ask(node, 'tellRetention', {
       clusterId: TEST_CLUSTER,
       volume: volume.volume,
@@ -61,15 +61,15 @@ function setUp() {
     cluster.ask(node, 'install', volume.install(0, null, { number: 9, writerId: 'w9' })).refusal?.code,
     heartbeat(node),
   ];
-  return { cluster, volume, everywhere, dropped, tell, heartbeat, codes };
+  return { cluster, volume, everywhere, dropped, notify, heartbeat, codes };
 }
 
 const ALL_DROPPED = ['VOLUME_DROPPED', 'VOLUME_DROPPED', 'VOLUME_DROPPED', 'VOLUME_DROPPED'];
 
 describe('a dropped volume', () => {
   test('is deleted on a node that was notified, and accepts nothing from any sender, even after a restart', () => {
-    const { cluster, volume, dropped, tell, codes } = setUp();
-    expect(tell(A, dropped())).toEqual({ segments: 0, refusal: null });
+    const { cluster, volume, dropped, notify, codes } = setUp();
+    expect(notify(A, dropped())).toEqual({ segments: 0, refusal: null });
     expect(codes(A)).toEqual(ALL_DROPPED);
     cluster.advance(1_000);
     expect([...cluster.disk(A).entries()]).toEqual([]);
@@ -83,12 +83,12 @@ describe('a dropped volume', () => {
   });
 
   test('stays readable for its clones, accepts no writes, and is deleted with its last pin', () => {
-    const { cluster, volume, everywhere, dropped, tell, codes } = setUp();
+    const { cluster, volume, everywhere, dropped, notify, codes } = setUp();
     const at = { run: 0 as RunId, lsn: 21 as Lsn };
     const clone = new TestVolume('clone000', { pgPages: 8, cloneOf: { of: volume, ...at } });
     everywhere(clone);
     const pins = [{ name: 'clone:clone000', point: { volume: volume.volume, ...at } }];
-    expect(tell(A, dropped(pins)).segments).toBe(1);
+    expect(notify(A, dropped(pins)).segments).toBe(1);
     cluster.advance(2_000);
     expect(codes(A)).toEqual(ALL_DROPPED);
     const read = () => {
@@ -108,23 +108,23 @@ describe('a dropped volume', () => {
     expect(codes(A)).toEqual(ALL_DROPPED);
     read();
     // A value from before the drop arrives late.
-    expect(tell(A, volume.retention(MAX_LSN)).segments).toBe(1);
+    expect(notify(A, volume.retention(MAX_LSN)).segments).toBe(1);
     expect(codes(A)).toEqual(ALL_DROPPED);
-    expect(tell(A, dropped()).segments).toBe(0);
+    expect(notify(A, dropped()).segments).toBe(0);
     cluster.advance(1_000);
     const kept = [...cluster.disk(A).entries()].filter(([key]) => parseKey(key)?.volume === volume.volume);
     expect(kept).toEqual([]);
   });
 
   test('keeps only the pages that its clones need, and a scrub does not report the rest as damage', () => {
-    const { cluster, volume, everywhere, dropped, tell } = setUp();
+    const { cluster, volume, everywhere, dropped, notify } = setUp();
     const at = { run: 0 as RunId, lsn: 21 as Lsn };
     const clone = new TestVolume('clone000', { pgPages: 8, cloneOf: { of: volume, ...at } });
     everywhere(clone);
     const later = [7, 8, 1, 2].map((page) => volume.write(page, page, { image: true }));
     for (const { nodeId } of TEST_NODES) {
       cluster.ask(nodeId, 'append', volume.append(later, { vdl: volume.lastLsn }));
-      tell(nodeId, dropped([{ name: 'clone:clone000', point: { volume: volume.volume, ...at } }]));
+      notify(nodeId, dropped([{ name: 'clone:clone000', point: { volume: volume.volume, ...at } }]));
     }
     cluster.advance(12_000);
     const kept = [...cluster.disk(A).entries()]
@@ -143,7 +143,7 @@ describe('a dropped volume', () => {
   });
 
   test('keeps its pages on a node that does not yet know the run that a clone depends on', () => {
-    const { cluster, volume, dropped, tell } = setUp();
+    const { cluster, volume, dropped, notify } = setUp();
     const others = cluster.nodeIds.filter((node) => node !== A);
     for (const node of others) cluster.cut(A, node);
     volume.takeOver('w2');
@@ -153,7 +153,7 @@ describe('a dropped volume', () => {
       cluster.call(node, 'append', volume.append(records, { vdl: volume.lastLsn }));
     }
     const point = { volume: volume.volume, run: volume.headRun, lsn: volume.lastLsn };
-    tell(A, dropped([{ name: 'clone:clone000', point }]));
+    notify(A, dropped([{ name: 'clone:clone000', point }]));
     cluster.advance(8_000);
     cluster.heal();
     cluster.advance(8_000);
@@ -164,10 +164,10 @@ describe('a dropped volume', () => {
   });
 
   test('is learned from peers by a node that missed the notification or was restored from an older disk image', () => {
-    const { cluster, volume, dropped, tell } = setUp();
+    const { cluster, volume, dropped, notify } = setUp();
     const before = cluster.disk(A).copy();
     cluster.crash(A);
-    for (const { nodeId } of TEST_NODES) if (nodeId !== A) expect(tell(nodeId, dropped()).segments).toBe(0);
+    for (const { nodeId } of TEST_NODES) if (nodeId !== A) expect(notify(nodeId, dropped()).segments).toBe(0);
     const comesBack = () => {
       expect(cluster.core(A)?.segments.get(volume.volume, PG)).not.toBeNull();
       cluster.advance(10_000);
@@ -182,7 +182,7 @@ describe('a dropped volume', () => {
   });
 
   test('is learned by a node that has only remnants of it because its hard state was damaged', () => {
-    const { cluster, volume, dropped, tell } = setUp();
+    const { cluster, volume, dropped, notify } = setUp();
     const other = new TestVolume('gone0000', { pgPages: 8 });
     cluster.ask(A, 'fence', other.fence(0));
     for (const { nodeId } of TEST_NODES.slice(1)) {
@@ -190,7 +190,7 @@ describe('a dropped volume', () => {
       const retention = encodeRetention({ ...dropped(), volume: other.volume });
       cluster.ask(nodeId, 'tellRetention', { clusterId: TEST_CLUSTER, volume: other.volume, retention });
     }
-    tell(A, volume.retention(0));
+    notify(A, volume.retention(0));
     cluster.restart(A, { loseDurableEntries: 1 });
     cluster.pump();
     expect(cluster.core(A)?.segments.get(other.volume, PG)).toMatchObject({
@@ -203,8 +203,8 @@ describe('a dropped volume', () => {
   });
 
   test('is not dropped by a value that belongs to another volume', () => {
-    const { cluster, volume, dropped, tell } = setUp();
-    expect(tell(A, { ...dropped(), volume: 'other000' as typeof volume.volume }).refusal?.code).toBe(
+    const { cluster, volume, dropped, notify } = setUp();
+    expect(notify(A, { ...dropped(), volume: 'other000' as typeof volume.volume }).refusal?.code).toBe(
       'BAD_REQUEST',
     );
     expect(cluster.core(A)?.segments.get(volume.volume, PG)).not.toBeNull();
@@ -237,9 +237,9 @@ describe('the durable LSN of an idle part of a volume', () => {
   });
 
   test('is persisted when the volume is dropped, because no writer would report it again', () => {
-    const vdls = afterPowerCut(({ volume, tell, dropped }) => {
+    const vdls = afterPowerCut(({ volume, notify, dropped }) => {
       const point = { volume: volume.volume, run: 0 as RunId, lsn: BEYOND };
-      for (const { nodeId } of TEST_NODES) tell(nodeId, dropped([{ name: 'clone:clone000', point }]));
+      for (const { nodeId } of TEST_NODES) notify(nodeId, dropped([{ name: 'clone:clone000', point }]));
     });
     expect(new Set(vdls)).toEqual(new Set([BEYOND]));
   });

@@ -230,7 +230,7 @@ describe('garbage collection', () => {
     cluster.restart(NODE);
     cluster.advance(3_000);
     expect(cluster.reclaimed).toEqual([]);
-    cluster.tell(NODE, { kind: 'shortage', isShort: true });
+    cluster.inject(NODE, { kind: 'shortage', isShort: true });
     cluster.advance(1_000);
     expect(cluster.reclaimed.map(({ gte }) => gte[0])).toEqual([KIND.page]);
   });

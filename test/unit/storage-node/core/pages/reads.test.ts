@@ -21,8 +21,8 @@ function opened(limits: ConstructorParameters<typeof StorageCluster>[0] = {}) {
 }
 
 /** Clears the suspect pages as if they had been repaired. The tests undo their damage themselves. */
-function forgetDoubts(cluster: StorageCluster): void {
-  for (const segment of cluster.core(NODE)?.segments.all() ?? []) segment.doubts.clear();
+function clearSuspectPages(cluster: StorageCluster): void {
+  for (const segment of cluster.core(NODE)?.segments.all() ?? []) segment.suspectPages.clear();
 }
 
 describe('page reads', () => {
@@ -284,7 +284,7 @@ describe('damage', () => {
       if (reply.refusal !== null) {
         expect(reply.refusal.code).toBe('CORRUPT');
         refused += 1;
-        forgetDoubts(cluster);
+        clearSuspectPages(cluster);
         return;
       }
       const expected = volume.replay({ volume: volume.volume, run: 0 as RunId, lsn }, page);
@@ -334,20 +334,20 @@ describe('damage', () => {
     for (const [key, value] of ones) {
       disk.delete(key);
       expect(code(1), `without the entry at ${parsePageKey(key).lsn}`).toBe('CORRUPT');
-      forgetDoubts(cluster);
+      clearSuspectPages(cluster);
       disk.put(key, value);
     }
     const [one, two] = [entries(1)[0], entries(2)[0]];
     if (one === undefined || two === undefined) throw new Error('no entries');
     disk.put(one[0], two[1]);
     expect(code(1)).toBe('CORRUPT');
-    forgetDoubts(cluster);
+    clearSuspectPages(cluster);
     disk.put(one[0], one[1]);
     expect(code(1)).toBe('served');
     // Even without the page's head in memory, the backlinks reveal a gap in the middle.
     cluster.restart(NODE);
     cluster.pump();
-    forgetDoubts(cluster);
+    clearSuspectPages(cluster);
     const [middle] = ones[2] ?? [];
     disk.delete(middle as Uint8Array);
     expect(code(1)).toBe('CORRUPT');

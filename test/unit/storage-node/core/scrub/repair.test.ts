@@ -74,14 +74,14 @@ describe('found suspect pages', () => {
     // The newest entries of pages 3 to 5 are gone, as with a lost block.
     for (const page of [3, 4, 5])
       for (const key of pageEntries(world, page).slice(-3)) cluster.disk(NODE).delete(key);
-    const doubts = {
+    const suspectPages = {
       gte: keys.bundle(3 as PageNumber, 0 as Lsn),
       lt: keys.image(5 as PageNumber, 9_999 as Lsn),
     };
     for (const peer of cluster.nodeIds) if (peer !== NODE) cluster.cut(NODE, peer);
-    cluster.restart(NODE, { suspectRanges: [doubts] });
+    cluster.restart(NODE, { suspectRanges: [suspectPages] });
     cluster.advance(500);
-    expect(segmentOf(world).doubts.intervals).toEqual([{ first: 3, last: 5 }]);
+    expect(segmentOf(world).suspectPages.intervals).toEqual([{ first: 3, last: 5 }]);
     const code = (page: number) =>
       cluster.ask(NODE, 'readPages', volume.readPages([page], { lsn: volume.lastLsn })).refusal?.code ??
       'served';
@@ -101,12 +101,12 @@ describe('found suspect pages', () => {
 
     cluster.heal();
     cluster.advance(2_000);
-    expect(segmentOf(world).doubts.isEmpty).toBe(true);
+    expect(segmentOf(world).suspectPages.isEmpty).toBe(true);
     expect(cluster.core(NODE)?.isIntact).toBe(true);
     expect(readAll(world)).toBe(0);
     cluster.restart(NODE);
     cluster.advance(500);
-    expect(segmentOf(world).doubts.isEmpty).toBe(true);
+    expect(segmentOf(world).suspectPages.isEmpty).toBe(true);
     expect(readAll(world)).toBe(0);
   });
 
@@ -134,7 +134,7 @@ describe('found suspect pages', () => {
     // Images that were shortcuts are thinned out.
     for (let i = 0; i < 6; i += 1) append(29);
     cluster.advance(2_000);
-    expect(segmentOf(world).doubts.isEmpty).toBe(true);
+    expect(segmentOf(world).suspectPages.isEmpty).toBe(true);
     expect(readAll(world)).toBe(0);
   });
 
@@ -154,7 +154,7 @@ describe('found suspect pages', () => {
     cluster.advance(550);
     for (let i = 0; i < 10; i += 1) world.append(30);
     cluster.advance(4_000);
-    expect(segmentOf(world).doubts.isEmpty).toBe(true);
+    expect(segmentOf(world).suspectPages.isEmpty).toBe(true);
     expect(cluster.core(NODE)?.isIntact).toBe(true);
     expect(readAll(world)).toBe(0);
   });
@@ -217,7 +217,7 @@ describe('damage found', () => {
       true,
     );
     cluster.advance(1_000);
-    expect(segmentOf(world).doubts.isEmpty).toBe(true);
+    expect(segmentOf(world).suspectPages.isEmpty).toBe(true);
     expect(readAll(world)).toBe(0);
   });
 
@@ -408,9 +408,9 @@ test('suspect store keys of a segment other than its pages', () => {
   // Without the newest retention value, the node cannot know which history is complete.
   world.cluster.restart(NODE, { suspectRanges: [at(keys.retention)] });
   world.cluster.pump();
-  expect(segmentOf(world).doubts.covers(1 as PageNumber)).toBe(true);
+  expect(segmentOf(world).suspectPages.covers(1 as PageNumber)).toBe(true);
   world.cluster.advance(1_000);
-  expect(segmentOf(world).doubts.isEmpty).toBe(true);
+  expect(segmentOf(world).suspectPages.isEmpty).toBe(true);
   // Without the newest manifest, the node may not vouch for what it lacks until its peers have responded.
   world.cluster.restart(NODE, { suspectRanges: [at(keys.manifest)] });
   world.cluster.pump();

@@ -12,36 +12,36 @@ describe('suspect pages', () => {
   test('behave as a set, whatever is added and resolved, and the hard state has them all', () => {
     const random = new SeededRandom(3);
     for (let round = 0; round < 50; round += 1) {
-      const doubts = new SuspectPages(HARD_STATES);
+      const suspectPages = new SuspectPages(HARD_STATES);
       const twin = new Set<number>();
       let kept = new Uint8Array(0);
       for (let step = 0; step < 40; step += 1) {
         const first = random.below(60);
         const last = first + random.below(8);
         const isAdded = random.chance(0.6);
-        const ops = isAdded ? doubts.add(page(first), page(last)) : [doubts.settle(page(first), page(last))];
+        const ops = isAdded ? suspectPages.add(page(first), page(last)) : [suspectPages.settle(page(first), page(last))];
         for (const { value } of ops) kept = new Uint8Array(value ?? []);
         for (let at = first; at <= last; at += 1) {
           if (isAdded) twin.add(at);
           else twin.delete(at);
         }
-        for (let at = 0; at < 70; at += 1) expect(doubts.covers(page(at))).toBe(twin.has(at));
+        for (let at = 0; at < 70; at += 1) expect(suspectPages.covers(page(at))).toBe(twin.has(at));
       }
       const loaded = new SuspectPages(HARD_STATES);
       if (kept.length > 0) loaded.load(kept);
-      expect(loaded.intervals).toEqual(doubts.intervals);
-      for (const [index, interval] of doubts.intervals.entries()) {
-        const next = doubts.intervals[index + 1];
+      expect(loaded.intervals).toEqual(suspectPages.intervals);
+      for (const [index, interval] of suspectPages.intervals.entries()) {
+        const next = suspectPages.intervals[index + 1];
         if (next !== undefined) expect(next.first).toBeGreaterThan(interval.last + 1);
       }
     }
   });
 
   test('are kept in few intervals, even if that includes extra pages', () => {
-    const doubts = new SuspectPages(HARD_STATES);
-    for (let at = 0; at < 5_000; at += 1) doubts.add(page(at * 3), page(at * 3));
-    expect(doubts.intervals.length).toBeLessThanOrEqual(512);
-    for (let at = 0; at < 5_000; at += 1) expect(doubts.covers(page(at * 3))).toBe(true);
+    const suspectPages = new SuspectPages(HARD_STATES);
+    for (let at = 0; at < 5_000; at += 1) suspectPages.add(page(at * 3), page(at * 3));
+    expect(suspectPages.intervals.length).toBeLessThanOrEqual(512);
+    for (let at = 0; at < 5_000; at += 1) expect(suspectPages.covers(page(at * 3))).toBe(true);
   });
 });
 

@@ -27,7 +27,7 @@ function stamp(data: Uint8Array | null): number | null {
 function seenAt(...points: readonly number[]): IsSeen {
   return (lsn, through) => points.some((point) => lsn <= point && point <= through);
 }
-const nobody = seenAt();
+const noReaders = seenAt();
 
 describe('PageCache', () => {
   it('finds the version of a read point', () => {
@@ -47,11 +47,11 @@ describe('PageCache', () => {
     for (let i = 0; i < 10; i += 1) cache.putSubmitted(i + 1, 11 + i, frame(cache, 11 + i));
     for (let i = 0; i < 10; i += 1) expect(stamp(cache.peek(i + 1, 20))).toBe(11 + i);
     expect(cache.isWaiting).toBe(true);
-    cache.advance(15, nobody);
+    cache.advance(15, noReaders);
     for (let i = 5; i < 10; i += 1) expect(stamp(cache.peek(i + 1, 20))).toBe(11 + i);
     expect([1, 2, 3, 4, 5].map((page) => stamp(other.peek(page, 15)))).toContain(15);
     expect(other.peek(6, 20)).toBe(null);
-    cache.advance(20, nobody);
+    cache.advance(20, noReaders);
     expect(cache.bytes).toBeLessThanOrEqual(4 * PAGE);
     expect(cache.isWaiting).toBe(false);
   });
@@ -62,7 +62,7 @@ describe('PageCache', () => {
     cache.advance(6, seenAt(3));
     const found = [2, 3, 4, 5, 6, 10].map((at) => stamp(cache.peek(1, at)));
     expect(found).toEqual([null, 3, null, null, 6, 10]);
-    cache.advance(10, nobody);
+    cache.advance(10, noReaders);
     expect(stamp(cache.peek(1, 10))).toBe(10);
     expect(cache.bytes).toBe(PAGE);
   });
@@ -82,7 +82,7 @@ describe('PageCache', () => {
     const cache = new PageCache(1 * PAGE);
     // The page was requested at 10. Meanwhile version 12 was written, became durable, and was evicted.
     cache.putSubmitted(1, 12, frame(cache, 12));
-    cache.advance(12, nobody);
+    cache.advance(12, noReaders);
     cache.putFetched(3, 1, 13, fetched(1), false);
     expect(cache.peek(1, 12)).toBe(null);
     cache.putFetched(1, 5, 10, fetched(5), true);
@@ -92,7 +92,7 @@ describe('PageCache', () => {
   it('refuses a response older than what it knows for that read point', () => {
     const cache = new PageCache(100 * PAGE);
     cache.putSubmitted(1, 12, frame(cache, 12));
-    cache.advance(12, nobody);
+    cache.advance(12, noReaders);
     expect(() => cache.putFetched(1, 5, 12, fetched(5), false)).toThrow(
       expect.objectContaining({ code: 'CORRUPT' }),
     );
@@ -220,7 +220,7 @@ describe('PageCache', () => {
               step satisfies never;
           }
         }
-        cache.advance(head, nobody);
+        cache.advance(head, noReaders);
         expect(cache.bytes).toBeLessThanOrEqual(limit * PAGE);
       }),
       { numRuns: scaledRuns(1_000) },
