@@ -1,22 +1,22 @@
-# One image for both kinds of process; docker-compose.yml says which it is. Built in two stages: the compiler and the tests'
-# dependencies stay in the first. Nothing in the second runs as root.
+# One image for both kinds of process; the command selects the kind. The build has two stages: the compiler and the
+# tests' dependencies stay in the first, and nothing in the second runs as root.
 FROM node:24.16.0-bookworm-slim AS build
 WORKDIR /app
 COPY package.json package-lock.json .npmrc ./
 RUN npm ci --ignore-scripts
-# All that .dockerignore lets through: what the build needs, and no more.
+# .dockerignore limits this to the files that the build needs.
 COPY . .
 RUN npm run build && npm prune --omit=dev --ignore-scripts
 
 FROM node:24.16.0-bookworm-slim
-# Two malloc arenas instead of eight per core: a storage node keeps a third less resident.
+# With two malloc arenas instead of eight per core, a storage node uses a third less resident memory.
 ENV NODE_ENV=production MALLOC_ARENA_MAX=2
 WORKDIR /app
 COPY --from=build /app/package.json ./
 COPY --from=build /app/node_modules node_modules
 COPY --from=build /app/dist dist
 RUN mkdir /data /certs /backups && chown 1000:1000 /data /certs /backups
-# Data goes where a volume is mounted at /data. None is declared: every container that mounts none would leave one behind.
+# Mount a volume at /data. The image declares none, because every container without a mount would leave an anonymous volume behind.
 USER 1000:1000
 ENTRYPOINT ["node", "dist/cli/main.js"]
 CMD ["--help"]

@@ -1,20 +1,20 @@
 # A whole Tidemark cluster on one machine: six storage nodes, two in each of three availability zones, and two compute nodes.
 #
-#   docker compose up -d --build --wait       start it; clients then speak to http://127.0.0.1:8080 or 8081: each serves every volume
-#   docker compose ps                         health of every process
-#   docker compose run --rm shell             a SQL shell
+#   docker compose up -d --build --wait       start it; http://127.0.0.1:8080 and :8081 both serve every volume
+#   docker compose ps                         show the health of every process
+#   docker compose run --rm shell             open a SQL shell
 #   docker compose down                       stop it; the named volumes keep the data (add -v to delete them)
 #
-# Networks: every AZ has a network of its own, between its two storage nodes; `backbone` joins the AZs and the compute nodes. To cut
-# an AZ off, as a failed link would, take its nodes off the backbone:
+# Networks: each zone has its own network for its two storage nodes, and `backbone` connects the zones and the compute nodes. To cut
+# a zone off, as a failed link would, disconnect its nodes from the backbone:
 #
-#   docker network disconnect tidemark_backbone $(docker compose ps -q az1-a)                  and az1-b
-#   docker network connect --alias az1-a tidemark_backbone $(docker compose ps -q az1-a)       brings it back
+#   docker network disconnect tidemark_backbone $(docker compose ps -q az1-a)                  repeat for az1-b
+#   docker network connect --alias az1-a tidemark_backbone $(docker compose ps -q az1-a)       reconnects the node
 #
 # (`tidemark_` comes from the name of this folder.)
 #
-# TLS: the processes speak mutual TLS to each other, with a certificate that `certs` makes at the first start. The same ports serve https:// and
-# wss://. Plain connections are accepted too, until .env says TIDEMARK_ALLOW_PLAIN=no. Clients get the CA with
+# TLS: the processes use mutual TLS, with a certificate that the service `certs` creates at the first start. The same ports serve https:// and
+# wss://. Plain connections are accepted too, unless .env sets TIDEMARK_ALLOW_PLAIN=no. To get the CA certificate for clients, run
 #
 #   docker compose exec -T compute cat /certs/ca.crt > ca.crt
 #
@@ -26,10 +26,10 @@ x-storage-node: &storage-node
   command: ["storage-node"]
   restart: unless-stopped
   init: true
-  # A clean stop syncs LevelDB and writes the guard; a killed node recovers from its journal all the same.
+  # A clean stop syncs LevelDB and writes the hard state. A killed node recovers from its journal instead.
   stop_grace_period: 30s
-  # It listens at once, and says how far it is while it reads its store. (`tidemark health` asks for more, and takes half a second of processor time
-  # each time.)
+  # A node listens at once, and reports its progress while it reads its store. This check only connects, because `tidemark health` takes half
+  # a second of CPU time per run.
   healthcheck:
     test: ["CMD", "bash", "-c", "</dev/tcp/127.0.0.1/7100"]
     interval: 5s
@@ -53,7 +53,7 @@ x-storage-environment: &storage-environment
   TIDEMARK_NODES: &nodes az1-a=az1@az1-a:7100,az1-b=az1@az1-b:7100,az2-a=az2@az2-a:7100,az2-b=az2@az2-b:7100,az3-a=az3@az3-a:7100,az3-b=az3@az3-b:7100
 
 services:
-  # Runs before the others, and ends. No other container sees the CA's key. Ten years, as nothing renews a certificate here but this.
+  # Runs once before the other services. No other container sees the CA's key. The certificate lasts ten years, because only this service renews it.
   certs:
     image: tidemark:${TIDEMARK_VERSION:-0.3.0}
     build: .
@@ -101,10 +101,10 @@ services:
     stop_grace_period: 30s
     environment: &compute-environment
       <<: *tls-environment
-      # MiB for what was made just now: with thousands of clients all of it is in use still when it is collected.
+      # The size of V8's young generation, in MiB. With thousands of clients, most objects in a smaller one are still in use when it is collected.
       NODE_OPTIONS: --max-semi-space-size=64
       TIDEMARK_COMPUTE_ID: compute-1
-      # Where the other compute node reaches it: by mutual TLS, whatever the scheme.
+      # The address at which the other compute node reaches this one. It uses mutual TLS regardless of the scheme.
       TIDEMARK_ADVERTISE_URL: http://compute:8080
       TIDEMARK_HOST: 0.0.0.0
       TIDEMARK_PORT: "8080"
@@ -124,7 +124,7 @@ services:
       interval: 5s
       timeout: 4s
       retries: 12
-      # It waits for storage nodes that read their stores, however long that takes; one that cannot start ends, and is started again.
+      # The node waits while storage nodes read their stores, however long that takes. If it cannot start, it exits and is restarted.
       start_period: 24h
     depends_on:
       az1-a: { condition: service_started }
@@ -134,7 +134,7 @@ services:
       az3-a: { condition: service_started }
       az3-b: { condition: service_started }
 
-  # When one dies, the other takes its volumes over; a client that knows both addresses goes on.
+  # When one compute node dies, the other takes its volumes over. A client that knows both addresses can continue.
   compute-2:
     <<: *compute-node
     environment:

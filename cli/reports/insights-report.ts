@@ -37,7 +37,7 @@ export function insightsText({ statements }: InsightsReport, limit: number, styl
 /** Lists where a statement's time went, largest share first. */
 function waitsText({ totalMs, cpuMs, storageMs, lockMs, quorumMs, clientMs }: StatementReport): string {
   const shares = [
-    ['processor', cpuMs],
+    ['CPU', cpuMs],
     ['storage', storageMs],
     ['lock', lockMs],
     ['quorum', quorumMs],

@@ -1,6 +1,6 @@
 /**
  * What a request does to its transaction, judged by its text. The session needs this only when SQLite cannot
- * answer, because the transaction or the engine is gone. In doubt, the transaction counts as open.
+ * answer, because the transaction or the engine is gone. If unclear, the transaction counts as open.
  */
 import type { Step } from '../engine/api.ts';
 import { tokensOf } from '../engine/sql/tokens.ts';

@@ -2,7 +2,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata: { name: tidemark }
 data:
-  # Pod N of the StatefulSet of each zone.
+  # Node azX-N is pod N of zone X's StatefulSet.
   TIDEMARK_NODES: az1-0=az1@az1-0.storage:7100,az1-1=az1@az1-1.storage:7100,az2-0=az2@az2-0.storage:7100,az2-1=az2@az2-1.storage:7100,az3-0=az3@az3-0.storage:7100,az3-1=az3@az3-1.storage:7100
   TIDEMARK_TLS_CERT: /certs/tls.crt
   TIDEMARK_TLS_KEY: /certs/tls.key
@@ -13,7 +13,7 @@ kind: Service
 metadata: { name: storage }
 spec:
   clusterIP: None
-  # A storage node votes only once three others have answered it: they must find each other before they are ready.
+  # A storage node votes only after three others have responded to it, so the nodes must find each other before they are ready.
   publishNotReadyAddresses: true
   selector: { app: tidemark-storage }
   ports: [{ name: grpc, port: 7100 }]

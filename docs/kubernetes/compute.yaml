@@ -8,7 +8,7 @@ spec:
     metadata: { labels: { app: tidemark-compute } }
     spec:
       terminationGracePeriodSeconds: 35
-      # Or Kubernetes sets TIDEMARK_PORT=tcp://… for the service named tidemark.
+      # Without this, Kubernetes sets TIDEMARK_PORT=tcp://… for the service named tidemark.
       enableServiceLinks: false
       topologySpreadConstraints:
         - maxSkew: 1
@@ -24,13 +24,13 @@ spec:
             - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
             - { name: TIDEMARK_COMPUTE_ID, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: TIDEMARK_HOST, value: "0.0.0.0" }
-            # Of this very pod: the others forward to it.
+            # This must be the pod's own address, because other compute nodes forward requests to it.
             - { name: TIDEMARK_ADVERTISE_URL, value: "https://$(POD_IP):8080" }
           ports: [{ containerPort: 8080 }]
-          # 503 while it starts, and from the moment it is told to stop.
+          # The node responds with 503 while it starts, and as soon as it begins to stop.
           readinessProbe: { httpGet: { path: /readyz, port: 8080 }, periodSeconds: 2 }
           livenessProbe: { httpGet: { path: /livez, port: 8080 }, failureThreshold: 6 }
-          # It serves on until every machine has taken it out of the service.
+          # The pod keeps serving until every machine has removed it from the service.
           lifecycle: { preStop: { exec: { command: [sleep, "5"] } } }
           volumeMounts: [{ name: certs, mountPath: /certs, readOnly: true }]
       volumes: [{ name: certs, secret: { secretName: tidemark-tls } }]

@@ -1,4 +1,4 @@
-# Where Prometheus finds a cluster. Storage nodes tell their figures when started with --metrics-listen.
+# Scrapes a Tidemark cluster. Storage nodes serve metrics only if they were started with --metrics-listen.
 global:
   scrape_interval: 15s
 
@@ -7,7 +7,7 @@ rule_files:
 
 scrape_configs:
   - job_name: tidemark-compute
-    # With TLS. server_name: a name that the certificates have, as those of `tidemark certs` have localhost.
+    # With TLS. server_name must be in the certificates; those of `tidemark certs` always include localhost.
     # scheme: https
     # tls_config: { ca_file: /etc/prometheus/tidemark-ca.crt, server_name: localhost }
     # With --auth-token: the token, in a file that Prometheus can read.

@@ -9,9 +9,9 @@ import type { Violation } from '../checkers/violation.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { EagerReader, Reader, Writer } from './workload/client.ts';
 import { connect } from './workload/connection.ts';
-import { lookAtEverything } from './workload/last-look.ts';
+import { lookAtEverything } from './workload/final-read.ts';
 import { OPENING_BALANCES, SCHEMA } from './workload/objects.ts';
-import { Numbers } from './workload/wishes.ts';
+import { Numbers } from './workload/request-planner.ts';
 
 /**
  * Time for abandoned requests that may still take effect. They have ended by then, or end with their

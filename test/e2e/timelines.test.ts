@@ -355,11 +355,11 @@ describe('an invalid request', () => {
         });
       }
       const requests = [
-        [['clone', 'nobody', 'new'], 'CREATE CLONE new FROM nobody', 'VOLUME_NOT_FOUND'],
-        [['drop', 'nobody', '--yes'], 'DROP VOLUME nobody', 'VOLUME_NOT_FOUND'],
-        [['backtrack', 'nobody', '--to', '-1s'], "BACKTRACK nobody TO '-1s'", 'VOLUME_NOT_FOUND'],
-        [['snapshot', 'create', 'nobody', 's'], 'CREATE SNAPSHOT s OF nobody', 'VOLUME_NOT_FOUND'],
-        [['snapshot', 'list', 'nobody'], 'SHOW SNAPSHOTS OF nobody', 'VOLUME_NOT_FOUND'],
+        [['clone', 'nosuch', 'new'], 'CREATE CLONE new FROM nosuch', 'VOLUME_NOT_FOUND'],
+        [['drop', 'nosuch', '--yes'], 'DROP VOLUME nosuch', 'VOLUME_NOT_FOUND'],
+        [['backtrack', 'nosuch', '--to', '-1s'], "BACKTRACK nosuch TO '-1s'", 'VOLUME_NOT_FOUND'],
+        [['snapshot', 'create', 'nosuch', 's'], 'CREATE SNAPSHOT s OF nosuch', 'VOLUME_NOT_FOUND'],
+        [['snapshot', 'list', 'nosuch'], 'SHOW SNAPSHOTS OF nosuch', 'VOLUME_NOT_FOUND'],
         [['snapshot', 'drop', 'main', 'missing'], 'DROP SNAPSHOT missing', 'SNAPSHOT_NOT_FOUND'],
         [['clone', 'main', 'other'], 'CREATE CLONE other', 'VOLUME_EXISTS'],
         [['clone', 'main', 'main'], 'CREATE CLONE main FROM main', 'CYCLE'],

@@ -60,16 +60,16 @@ it.each([
   ['an element that is lost', 'ledger: lost', 'DELETE FROM entry WHERE rowid = 3'],
   ['a text that is cut short', 'ledger: lost', "UPDATE text_list SET elements = ''"],
   [
-    'an element that is there twice',
+    'a duplicated element',
     'ledger: twice',
     'INSERT INTO entry SELECT * FROM entry WHERE rowid = 3',
   ],
   [
-    'an element nobody appended',
+    'an element that was never appended',
     'ledger: invented',
     "INSERT INTO entry SELECT key, 1000, 1000000, x'' FROM entry",
   ],
-  ['a register of another time', 'registers: invented', 'UPDATE register SET value = 1000000'],
+  ['a register value that was never written', 'registers: invented', 'UPDATE register SET value = 1000000'],
   ['money that vanished', 'bank: total', 'UPDATE account SET balance = balance - 1 WHERE id = 1'],
   ['money that moved by itself', 'bank: balance', 'UPDATE account SET balance = balance + id * 4 - 22'],
   [

@@ -149,7 +149,7 @@ describe('the diff of two points in time', () => {
 
   it('is refused with an explanation for an invalid point in time', async () => {
     expect((await post('diff', { from: 'main@lsn:999999999', to: 'main' })).status).not.toBe(200);
-    expect(await (await post('diff', { from: 'nobody', to: 'main' })).json()).toMatchObject({
+    expect(await (await post('diff', { from: 'nosuch', to: 'main' })).json()).toMatchObject({
       code: 'VOLUME_NOT_FOUND',
     });
   });

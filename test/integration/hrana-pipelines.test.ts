@@ -174,7 +174,7 @@ describe('pipelines', () => {
       },
     ],
     ['a baton of another type', { baton: 5, requests: [] }],
-    ['a baton of nobody', { baton: 'AAAA', requests: [] }],
+    ['a baton of no stream', { baton: 'AAAA', requests: [] }],
   ])('answer 400 to %s', async (_name, body) => {
     const response = await postJson(`${url}/v2/pipeline`, body);
     expect(response.status).toBe(400);

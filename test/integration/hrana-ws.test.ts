@@ -248,7 +248,7 @@ describe('requests', () => {
     ['no request id', { type: 'request', request: { type: 'open_stream', stream_id: 1 } }, 1007],
     ['an unknown request', { type: 'request', request_id: 1, request: { type: 'what' } }, 1007],
     [
-      'a stream that is not there',
+      'an unknown stream',
       { type: 'request', request_id: 1, request: { type: 'close_stream', stream_id: 9 } },
       1008,
     ],
@@ -258,12 +258,12 @@ describe('requests', () => {
       1008,
     ],
     [
-      'a cursor that is not there',
+      'an unknown cursor',
       { type: 'request', request_id: 1, request: { type: 'fetch_cursor', cursor_id: 9, max_count: 1 } },
       1008,
     ],
     [
-      'an execute on no stream',
+      'an execute on an unknown stream',
       { type: 'request', request_id: 1, request: { type: 'execute', stream_id: 9, stmt: { sql: '' } } },
       1008,
     ],
@@ -420,7 +420,7 @@ describe('cursors', () => {
     raw.close();
   });
 
-  it('on a stream that failed to open are refused, and the connection lives', async () => {
+  it('on a stream that failed to open are refused, and the connection stays open', async () => {
     const own = await startTestServer({ sessionLimits: { maxStreams: 1 } });
     const raw = await RawWs.open(own.wsUrl);
     await raw.ask({ type: 'open_stream', stream_id: 1 });

@@ -179,7 +179,7 @@ describe('a clone merged into its source', () => {
     const codeOf = async (body: object) => (await merge(body)).code;
     expect(await codeOf({ from: 'dev', into: 'main@-1s' })).toBe('BAD_REQUEST');
     expect(await codeOf({ from: 'dev', into: 'main', policy: 'mine' })).toBe('BAD_REQUEST');
-    expect(await codeOf({ from: 'nobody', into: 'main' })).toBe('VOLUME_NOT_FOUND');
+    expect(await codeOf({ from: 'nosuch', into: 'main' })).toBe('VOLUME_NOT_FOUND');
     const dev = client('dev');
     await dev.execute('alter table note add column more text');
     dev.close();

@@ -141,7 +141,7 @@ describe('the past of a volume', () => {
     });
     expect(await refusal('main@yesterday')).toMatchObject({ code: 'SNAPSHOT_NOT_FOUND' });
     expect(await refusal('main@-15')).toMatchObject({ code: 'BAD_REQUEST' });
-    expect(await refusal('nobody@lsn:1')).toMatchObject({ code: 'VOLUME_NOT_FOUND' });
+    expect(await refusal('nosuch@lsn:1')).toMatchObject({ code: 'VOLUME_NOT_FOUND' });
   });
 
   it('goes back over writers that were killed, and is read at a compute node that has just taken over', async () => {

@@ -147,10 +147,10 @@ describe('a read ends with its client', () => {
 
   it.each([
     ['a pipeline', '/v2/pipeline', execute],
-    ['the oldest interface', '/', { statements: [COUNTED] }],
+    ['the legacy interface', '/', { statements: [COUNTED] }],
     ['v1/execute', '/v1/execute', { stmt: { sql: COUNTED } }],
     ['a cursor that computes', '/v3/cursor', batch(COUNTED)],
-    ['a cursor whose rows nobody took', '/v3/cursor', batch(LISTED)],
+    ['a cursor whose rows were not fetched', '/v3/cursor', batch(LISTED)],
   ])('over HTTP: %s', async (_, path, body) => {
     const socket = await post(path, body);
     await running(({ ageMs }) => ageMs > 20);
@@ -161,7 +161,7 @@ describe('a read ends with its client', () => {
     ['execute', { type: 'execute', stmt: { sql: COUNTED } }],
     ['a script', { type: 'sequence', sql: COUNTED }],
     ['a cursor that computes', { type: 'open_cursor', cursor_id: 1, ...batch(COUNTED) }],
-    ['a cursor whose rows nobody took', { type: 'open_cursor', cursor_id: 1, ...batch(LISTED) }],
+    ['a cursor whose rows were not fetched', { type: 'open_cursor', cursor_id: 1, ...batch(LISTED) }],
   ])('over WebSocket: %s', async (_, request) => {
     const ws = await RawWs.open(server.wsUrl);
     await ws.ask({ type: 'open_stream', stream_id: 1 });

@@ -38,7 +38,7 @@ export async function startBlankPeers(nodes: readonly ClusterNode[], self: NodeI
             id,
             request.method === 'exchangeMemory'
               ? { method: 'exchangeMemory', body: REMEMBERS_NOTHING }
-              : refuse(request, refusal('UNAVAILABLE', 'there is nobody here'), refuser),
+              : refuse(request, refusal('UNAVAILABLE', 'the node does not exist'), refuser),
           ),
         onAbandoned: () => {},
       },

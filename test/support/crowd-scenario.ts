@@ -7,7 +7,7 @@ import { strict as assert } from 'node:assert';
 import type { BatchSource } from '../../compute-node/engine/worker-messages.ts';
 import { LongReads } from '../../compute-node/engine/worker/long-reads.ts';
 import { CoreHarness, resultsOf, type StepResult, stepOf } from './core-harness.ts';
-import { ReaderBeside } from './reader-beside.ts';
+import { ReaderBeside } from './inline-reader.ts';
 import { SeededRandom } from './seeded-random.ts';
 
 /** Each writing batch adds one group of this many rows. */
@@ -179,7 +179,7 @@ export class CrowdScenario {
     assert.ok(isThere === 0n || isThere === BigInt(GROUP), `${isThere} rows of a group`);
     if (isThere > 0n) this.#kept.add(group);
     const isFine = output.done?.error === null && results.every(({ error }) => error === null);
-    if (isFine && !isStopped) assert.ok(isThere > 0n, 'a commit that was told is not there');
+    if (isFine && !isStopped) assert.ok(isThere > 0n, 'an acknowledged commit is missing');
   }
 
   #check(results: readonly StepResult[]): void {

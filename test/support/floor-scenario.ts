@@ -78,7 +78,7 @@ export class FloorScenario {
       now: { monotonicMs: OPENED_MS, wallMicros: OPENED_MS * 1_000 },
       logger: silentLogger,
       stateAt: async (micros) => {
-        if (this.#random.chance(0.2)) throw new TidemarkError('NO_QUORUM', 'nobody can say');
+        if (this.#random.chance(0.2)) throw new TidemarkError('NO_QUORUM', 'no node responds');
         return { lsn: this.#vdlAt(micros / 1_000), micros };
       },
       onCommitted: () => {},
@@ -243,7 +243,7 @@ export class FloorScenario {
         this.#arrive = resolve;
       });
       this.#arrive = null;
-      if (this.#random.chance(0.1)) throw new TidemarkError('NO_QUORUM', 'nobody answers');
+      if (this.#random.chance(0.1)) throw new TidemarkError('NO_QUORUM', 'no node responds');
       if (this.#register !== before) continue;
       this.#judge(decodeRetention(before), decodeRetention(next));
       this.#commit(decodeRetention(next));

@@ -185,7 +185,7 @@ export class MemoryTimelines implements Timelines {
         : pointInTime.kind === 'ago'
           ? head - Math.round(pointInTime.micros / SECOND)
           : Math.floor(pointInTime.micros / SECOND);
-    if (lsn > 1_000) throw new TidemarkError('IN_FUTURE', 'that moment lies in the future');
+    if (lsn > 1_000) throw new TidemarkError('IN_FUTURE', 'the requested time is in the future');
     if (lsn < this.floor)
       throw new TidemarkError('GONE', `history begins at LSN ${this.floor}`, {
         nextStep: 'Name a later one.',

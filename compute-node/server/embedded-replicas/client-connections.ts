@@ -22,11 +22,11 @@ export interface ReplicaConnection {
   readonly name: string;
   readonly subject: string;
   readonly stream: SessionStream;
-  /** True if the client was last told that it has an open transaction. */
+  /** True if the last response reported an open transaction to the client. */
   isInTransaction: boolean;
   /** True if the client may have set session state other than `PRAGMA foreign_keys`. */
   mayHaveOtherState: boolean;
-  /** Stops watching the socket on which the client was told that its transaction had begun. */
+  /** Stops watching the socket that carried the response to the BEGIN. */
   stopWatching: (() => void) | null;
 }
 

@@ -2,7 +2,7 @@
  * The service `proxy.Proxy`, to which embedded replicas send their writes and transactions.
  *
  * Invariants
- * 1. A client is listed (client-register.ts) before it is told that its transaction is open, and stays listed
+ * 1. A client is listed (client-register.ts) before it learns that its transaction is open, and stays listed
  *    until it has ended that transaction itself.
  * 2. A listed client whose connection is lost runs nothing until it sends ROLLBACK, COMMIT (which fails) or
  *    BEGIN. The loss is committed to the listing before it is reported, because the connection may be alive

@@ -88,7 +88,7 @@ export class VolumeLocator {
     return primary === undefined ? null : this.#options.replicas.peek(name, primary);
   }
 
-  /** Works like `follower`, but waits for a replica that is being opened. */
+  /** Works like `replica`, but waits for a replica that is being opened. */
   async whenReplicaOpen(name: string): Promise<ReadReplica | null> {
     const primary = this.#primaries.get(name);
     return primary === undefined ? null : this.#options.replicas.whenOpen(name, primary, FOLLOW_TIMEOUT_MS);

@@ -1,6 +1,6 @@
 /** Lists commits, newest first, with what each one did. Each expands to its changed rows. */
 import { useState } from 'preact/hooks';
-import { bringBack, type PickedRow, selectsOf } from '../../actions/bring-back.ts';
+import { bringBack, type PickedRow, selectsOf } from '../../actions/restore-deleted-rows.ts';
 import { ChangesView, nameOfChange } from '../../actions/changes-view.tsx';
 import { around, undo } from '../../actions/committed.ts';
 import type { Commit } from '../../api/admin.ts';

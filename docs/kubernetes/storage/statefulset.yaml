@@ -5,7 +5,7 @@ metadata: { name: az }
 spec:
   serviceName: storage
   replicas: 2
-  # One after the other they would wait for each other for ever.
+  # Pods that started one after another would wait for each other forever.
   podManagementPolicy: Parallel
   selector: { matchLabels: { app: tidemark-storage } }
   template:
@@ -17,7 +17,7 @@ spec:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
-          # An expression, because kustomize adds the zone to matchLabels, and all six pods must keep apart.
+          # This is an expression because kustomize adds the zone to matchLabels, and the rule must spread all six pods.
           labelSelector: { matchExpressions: [{ key: app, operator: In, values: [tidemark-storage] }] }
       securityContext: { runAsUser: 1000, fsGroup: 1000, fsGroupChangePolicy: OnRootMismatch }
       containers:
@@ -30,7 +30,7 @@ spec:
             - { name: TIDEMARK_LISTEN, value: "0.0.0.0:7100" }
             - { name: TIDEMARK_DATA_DIR, value: /data }
           ports: [{ containerPort: 7100 }]
-          # The port is open at once; this succeeds when the node has read its store, for which it has a day.
+          # The port opens at once. This probe succeeds when the node has read its store, which may take up to a day.
           startupProbe:
             exec: { command: [node, dist/cli/main.js, health, --storage-node, "127.0.0.1:7100"] }
             periodSeconds: 10

@@ -7,7 +7,7 @@
  *
  *     encrypted value                           wrapped key
  *      0  u8  version 1                          0  u8  version 1
- *      1  12  salt (life)                        1   8  id of the master key
+ *      1  12  salt (per process)                 1   8  id of the master key
  *     13  u48 count, big-endian                  9  12  nonce
  *     19      ciphertext (AES-256-GCM)          21  32  ciphertext (AES-256-GCM)
  *     -16     tag                               53  16  tag

@@ -1,5 +1,5 @@
 /**
- * Tracks a suspect node ("in doubt"): its journal was damaged, or its peers remember more about it than it
+ * Tracks a suspect node: its journal was damaged, or its peers remember more about it than it
  * knows (an old disk image or an empty disk). It has lost an unknown part of its promises and
  * acknowledgements.
  *

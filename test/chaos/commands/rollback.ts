@@ -35,32 +35,32 @@ const HEALING_LIMIT_MS = 30_000;
 const FORGOTTEN = 'may have lost promised or acknowledged state';
 const REPAIRED = 'recovered lost state from peers';
 
-type PointInTime = (trial: Trial, victims: readonly StorageNodeName[]) => Promise<void>;
+type RoundKind = (trial: Trial, victims: readonly StorageNodeName[]) => Promise<void>;
 
 export async function runRollbacks(context: CommandContext, rounds: number): Promise<Report> {
   const counts: Record<string, number> = {};
   const healingMs: number[] = [];
-  const pointsInTime = [withLaggards, simply, withTakeOver, withAllRestarted, withOthersGone];
+  const roundKinds = [withLaggards, simply, withTakeOver, withAllRestarted, withOthersGone];
   const trials = await runSeries(context, {
     rounds,
     roundsPerTrial: ROUNDS_PER_TRIAL,
     round: async (trial, round) => {
       const { stage, random } = trial;
       const victims = [...STORAGE_NODES].sort(() => random.next() - 0.5).slice(0, 1 + (round % 2));
-      const pointInTime = pointsInTime[Math.floor(round / 2) % pointsInTime.length] as PointInTime;
-      const what = `${pointInTime.name}, ${victims.length}`;
+      const roundKind = roundKinds[Math.floor(round / 2) % roundKinds.length] as RoundKind;
+      const what = `${roundKind.name}, ${victims.length}`;
       counts[what] = (counts[what] ?? 0) + 1;
       stage.log(`${what}: images of ${victims.join(' ')}`);
       await stage.kill(victims);
       for (const node of victims) await copy(trial, node, 'take');
       for (const node of victims) await stage.start(node);
       await trial.recovered();
-      if (pointInTime === withLaggards) await stage.pause(othersThan(victims).slice(0, 2));
+      if (roundKind === withLaggards) await stage.pause(othersThan(victims).slice(0, 2));
       await stage.sleep(AGE_MS + random.below(1_500));
       await stage.kill(victims);
       for (const node of victims) await copy(trial, node, 'put back');
       stage.log(`${victims.join(' ')} have their old disks`);
-      await pointInTime(trial, victims);
+      await roundKind(trial, victims);
       await stage.heal();
       await trial.recovered();
       healingMs.push(await areWhole(trial, victims));

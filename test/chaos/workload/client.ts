@@ -12,7 +12,7 @@ import type { HistoryRecorder, Isolation, OpenTransaction, Outcome } from '../..
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import { Connection, codeOf, isRefusal } from './connection.ts';
 import { answered, IMPOSSIBLE, statementsOf, type PlannedRequest } from './objects.ts';
-import { type Numbers, RequestPlanner } from './wishes.ts';
+import { type Numbers, RequestPlanner } from './request-planner.ts';
 
 /** Longer than a paused process or a missing quorum can explain. */
 const SLOW_MS = 7_000;

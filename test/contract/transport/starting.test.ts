@@ -48,7 +48,7 @@ it('does not let any stream connect', async () => {
 it('is waited for by compute nodes, unlike one that is down', async () => {
   await start();
   const nodes = [{ nodeId, az: 'az1', address: server!.address }];
-  const noQuorum = new TidemarkError('NO_QUORUM', 'nobody answers');
+  const noQuorum = new TidemarkError('NO_QUORUM', 'no node responds');
   const waited: string[] = [];
   let attempts = 0;
   const attempt = async (): Promise<string> => {

@@ -150,7 +150,7 @@ describe('output', () => {
     const { volume, connect } = await open();
     const a = await connect();
     await rows(a, 'CREATE TABLE t (x)');
-    volume.confirmation = Promise.reject(new TidemarkError('NO_QUORUM', 'nobody answers'));
+    volume.confirmation = Promise.reject(new TidemarkError('NO_QUORUM', 'no node responds'));
     volume.confirmation.catch(() => {});
     const read = start(a, 'SELECT count(*) FROM t');
     await expect(read.finished).rejects.toMatchObject({ code: 'NO_QUORUM' });

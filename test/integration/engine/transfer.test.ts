@@ -262,9 +262,9 @@ describe.runIf(hasStockSqlite)('import', () => {
     volume.hold();
     const importing = expect(
       importFile(engine, stockFile('a.sqlite', FILL), () => {
-        throw new Error('nobody listens any more');
+        throw new Error('the client has disconnected');
       }),
-    ).rejects.toThrow('nobody listens');
+    ).rejects.toThrow('has disconnected');
     await vi.waitUntil(() => volume.mtrs.length > 0, { timeout: 60_000 });
     await engine.close();
     volume.release();

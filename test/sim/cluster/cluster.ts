@@ -12,7 +12,7 @@ import { Links, type NetworkShape } from '../world/links.ts';
 import type { World } from '../world/world.ts';
 import { Workload, type WorkloadShape } from './client.ts';
 import { BulkLoadOperators, type BulkLoadShape } from './bulk-load-operators.ts';
-import { HistoryReaders } from './onlookers.ts';
+import { HistoryReaders } from './history-readers.ts';
 import { type ClusterShape, primaryAmong, SimComputeNode } from './compute-node.ts';
 import { Batches } from './model-connection.ts';
 import { SimStorageNode } from './storage-node.ts';

@@ -12,7 +12,7 @@ const BANK = { p: 10, q: 10 };
 describe('good histories', () => {
   it.each([
     ['nothing', ''],
-    ['one append, looked at', 'a 0..1 append x 1 \n z 9..10 list x 1'],
+    ['one append and a read of it', 'a 0..1 append x 1 \n z 9..10 list x 1'],
     [
       'a read that overlaps an append and misses it',
       'a 0..5 append x 1 \n b 1..6 list x \n z 9..10 list x 1',
@@ -21,12 +21,12 @@ describe('good histories', () => {
       'a read that sees an append before it is acknowledged',
       'a 0..9 append x 1 \n b 1..2 list x 1 \n z 10..11 list x 1',
     ],
-    ['an unknown append that nobody finds', 'a 0..5 unknown append x 1 \n z 9..10 list x'],
+    ['an unknown append that no read finds', 'a 0..5 unknown append x 1 \n z 9..10 list x'],
     [
       'an unknown append that comes late',
       'a 0..1 unknown append x 1 \n b 2..3 list x \n b 4..5 list x 1 \n z 9..10 list x 1',
     ],
-    ['a rejected append that nobody finds', 'a 0..1 failed append x 1 \n z 9..10 list x'],
+    ['a rejected append that no read finds', 'a 0..1 failed append x 1 \n z 9..10 list x'],
     [
       'a rejected transaction that sees its own append',
       'a 0..1 failed append x 1; list x 1 \n z 9..10 list x',
@@ -36,7 +36,7 @@ describe('good histories', () => {
       'a 0..1 append x 1; list x 1; append x 2; append y 3 \n b 2..3 append x 4; list x 1 2 4; list y 3 \n z 9..10 list x 1 2 4; list y 3',
     ],
     [
-      'a session that knows nothing yet, after a strong read that failed',
+      'a session without an LSN, after a strong read that failed',
       'a 0..1 append x 1 \n b 2..3 failed append x 2 \n b 4..5 level=session list x \n z 9..10 list x 1',
     ],
     ['an old snapshot', 'a 0..1 append x 1 \n b 2..3 level=snapshot list x \n z 9..10 list x 1'],
@@ -57,7 +57,7 @@ describe('good histories', () => {
       'a 0..5 find r -; write r 1 \n b 0..6 find r 1; write r 2 \n z 9..10 find r 2',
     ],
     [
-      'an unknown write that is written over',
+      'an unknown write that is overwritten',
       'a 0..1 unknown write r 1 \n b 2..3 write r 2 \n z 9..10 find r 2',
     ],
     [
@@ -71,7 +71,7 @@ describe('good histories', () => {
   it.each([
     ['a transfer', 'a 0..1 transfer p q 3 \n z 9..10 balances p=7 q=13'],
     [
-      'a transfer half way through a look',
+      'a transfer in the middle of a read',
       'a 0..5 transfer p q 3 \n b 1..2 balances p=7 q=13 \n c 1..2 balances p=10 q=10 \n z 9..10 balances p=7 q=13',
     ],
     ['an unknown transfer', 'a 0..1 unknown transfer p q 3 \n z 9..10 balances p=10 q=10'],

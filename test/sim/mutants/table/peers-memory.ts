@@ -18,7 +18,7 @@ export const PEERS_MEMORY: readonly Mutant[] = [
     edits: [
       {
         file: ROLLBACK_DETECTION,
-        find: 'if (this.isSettled || !this.#isAnswered(ctx)) return false;',
+        find: 'if (this.isSettled || !this.#hasEnoughResponses(ctx)) return false;',
         replace: 'if (this.isSettled) return false;',
       },
     ],
@@ -30,7 +30,7 @@ export const PEERS_MEMORY: readonly Mutant[] = [
     edits: [
       {
         file: ROLLBACK_DETECTION,
-        find: 'if (!this.isSettled) return unsure(`storage node ${ctx.options.nodeId}`);',
+        find: 'if (!this.isSettled) return unverified(`storage node ${ctx.options.nodeId}`);',
         replace: '',
       },
     ],

@@ -60,7 +60,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'fetch-under-way-outlives-a-change',
+    name: 'fetch-in-flight-outlives-a-change',
     rule: 'A reported change also invalidates a fetch in flight, which returns the old page.',
     arena: 'cluster',
     hint: REPLICAS_IN_PEACE,

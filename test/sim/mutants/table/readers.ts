@@ -80,7 +80,7 @@ export const READERS: readonly Mutant[] = [
     edits: [
       {
         file: BATCH,
-        find: 'if (this.#output.bytes - heldBack > MAX_HELD_BACK_BYTES) throw OUTLASTED;',
+        find: 'if (this.#output.bytes - heldBack > MAX_HELD_BACK_BYTES) throw TIME_SLICE_EXCEEDED;',
         replace: 'if (this.#output.isPieceFull) yield* this.#postPiece(handle);',
       },
     ],

@@ -177,13 +177,13 @@ export const STORAGE: readonly Mutant[] = [
     ],
   },
   {
-    name: 'store-divided-before-its-copy-lasts',
+    name: 'store-divided-before-its-copy-is-durable',
     rule: 'Data that moves to another part of the store is flushed there before the original is deleted.',
     arena: 'journal',
     edits: [{ file: DIVIDED_STORE, find: '    await log.flush();\n', replace: '' }],
   },
   {
-    name: 'log-collected-before-its-rounds-last',
+    name: 'log-collected-before-its-rounds-are-flushed',
     rule: 'Log records are deleted only when no crash can lose the rounds that replace them.',
     arena: 'pages',
     edits: [

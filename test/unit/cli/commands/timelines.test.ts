@@ -128,7 +128,7 @@ describe('commands', () => {
       'concurrently',
     );
     expect(await run(['volumes'])).toMatch(/concurrent transactions\n.*main .*on/);
-    await expect(run(['volumes', 'set', 'nobody', '--foreign-keys', 'on'])).rejects.toEqual(
+    await expect(run(['volumes', 'set', 'nosuch', '--foreign-keys', 'on'])).rejects.toEqual(
       code('VOLUME_NOT_FOUND'),
     );
   });

@@ -28,7 +28,7 @@ describe('completion', () => {
     expect(at('select cities.l').candidates).toEqual(['lat', 'lng']);
     expect(at('from cities as x where x.na').candidates).toEqual(['name']);
     expect(at('where x.co', 'select * from country x').candidates).toEqual(['code']);
-    expect(at('select nobody.x').candidates).toEqual([]);
+    expect(at('select nosuch.x').candidates).toEqual([]);
   });
 
   it('offers columns of the named tables, then keywords, in the typed case', () => {

@@ -18,7 +18,7 @@ function setUp(timeoutMs: number, isDead = false) {
       let state: AcceptorState = EMPTY_ACCEPTOR;
       const call = async (method: string, request: RegisterPrepareRequest | RegisterAcceptRequest) => {
         await new Promise((resolve) => setTimeout(resolve, i % 3));
-        if (isDead) throw new Error('nobody there');
+        if (isDead) throw new Error('the node is down');
         if (method === 'registerPrepare') prepares += 1;
         const next =
           method === 'registerPrepare'

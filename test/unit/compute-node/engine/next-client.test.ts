@@ -37,7 +37,7 @@ const LOOKS = [
 
 const HABITS: readonly (readonly [string, ...string[]])[] = [
   ['changes rows', 'INSERT INTO t VALUES (1), (2), (3)', 'DELETE FROM t'],
-  ['asks for something confidential', "SELECT * FROM t WHERE a = 'confidential'"],
+  ['queries confidential data', "SELECT * FROM t WHERE a = 'confidential'"],
   ['makes a temporary table', 'CREATE TEMP TABLE mine (a)'],
   ['… from rows', 'CREATE TEMP TABLE mine AS SELECT * FROM t'],
   ['… by its schema', 'CREATE TABLE temp.mine (a)'],

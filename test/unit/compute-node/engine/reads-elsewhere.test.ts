@@ -2,7 +2,7 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { BatchEvent, SqlValue } from '../../../../compute-node/engine/api.ts';
 import { CoreHarness } from '../../../support/core-harness.ts';
-import { AllReadsAreLong, ReaderBeside } from '../../../support/reader-beside.ts';
+import { AllReadsAreLong, ReaderBeside } from '../../../support/inline-reader.ts';
 
 type Statement = string | readonly [string, ...SqlValue[]];
 

@@ -40,8 +40,8 @@ describe('a batch that any compute node can run', () => {
 
 describe('a batch whose outcome can no longer be queried', () => {
   it.each([
-    ['a write of its own', ofSteps('INSERT INTO t VALUES (1)'), true, true],
-    ['a write in a transaction that goes on', ofSteps('INSERT INTO t VALUES (1)'), false, false],
+    ['a write in autocommit mode', ofSteps('INSERT INTO t VALUES (1)'), true, true],
+    ['a write in a transaction that stays open', ofSteps('INSERT INTO t VALUES (1)'), false, false],
     ['a whole transaction', ofSteps('BEGIN', 'DELETE FROM t', 'COMMIT'), true, true],
     ['one that was only begun', ofSteps('BEGIN', 'DELETE FROM t'), true, false],
     ['a write after a rollback', ofSteps('ROLLBACK', 'DELETE FROM t'), false, true],

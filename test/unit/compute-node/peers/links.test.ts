@@ -90,7 +90,7 @@ class FakeConnection implements EngineConnection {
   }
 
   describe(): never {
-    throw new Error('nobody asks');
+    throw new Error('unexpected call');
   }
 
   renew(): void {}
@@ -137,7 +137,7 @@ class Linked {
       channel: this.back,
       volumes: {
         peek: () => (isHeld ? held : null),
-        takeFrom: () => Promise.reject(new Error('nobody asks')),
+        takeFrom: () => Promise.reject(new Error('unexpected call')),
       },
       feeds: new ServedFeeds(),
       nextPrimary: () => null,

@@ -80,7 +80,7 @@ describe('a stream whose commit has an unknown outcome', () => {
     await expect(requested).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
   });
 
-  it('keeps the connection when the engine lives', async () => {
+  it('keeps the connection when the engine keeps running', async () => {
     const one = connectionThat(unknownAfter('NO_QUORUM'));
     expect((await twoRequests(one, ['INSERT INTO t VALUES (1)']))[2]).toBe(1);
   });

@@ -134,7 +134,7 @@ describe('open volumes', () => {
     expect(await other.primaryElsewhere(named)).toMatchObject({ computeId: 'c1', url: 'http://here' });
     expect(await holding.primaryElsewhere(named)).toBe(null);
     await expect(other.get('main')).rejects.toMatchObject({ code: 'VOLUME_HELD' });
-    await expect(other.get('nobody')).rejects.toMatchObject({ code: 'VOLUME_NOT_FOUND' });
+    await expect(other.get('nosuch')).rejects.toMatchObject({ code: 'VOLUME_NOT_FOUND' });
   });
 
   it('go on from an older point in place, in a run of their own', async () => {

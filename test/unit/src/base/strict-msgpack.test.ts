@@ -67,7 +67,7 @@ describe('strict MessagePack', () => {
     ['an array that claims four billion elements', [0xdd, 0xff, 0xff, 0xff, 0xff, 0x01]],
     ['a byte string longer than the input', [0xc6, 0x7f, 0xff, 0xff, 0xff, 0x00]],
     ['a string longer than the input', [0xd9, 0xff, 0x61]],
-    ['arrays nested past any format of ours', new Array(40).fill(0x91).concat([0x01])],
+    ['arrays nested too deeply', new Array(40).fill(0x91).concat([0x01])],
     ['a map', [0x81, 0xa1, 0x61, 0x01]],
     ['an extension', [0xd4, 0x01, 0x00]],
     ['a timestamp', [0xd6, 0xff, 0, 0, 0, 0]],

@@ -113,7 +113,7 @@ describe('WriterLock', () => {
     lock.release('d', 8);
     lock.release('e', 9);
     expect([granted, lock.owner]).toEqual([['b', 'd', 'e'], null]);
-    lock.release('nobody', 10);
+    lock.release('nosuch', 10);
   });
 });
 

@@ -14,7 +14,7 @@ import { ManualClock } from '../../../../support/manual-clock.ts';
 import { ManualTimers } from '../../../../support/manual-timers.ts';
 
 const START = 50 as Lsn;
-const GONE = new TidemarkError('UNAVAILABLE', 'the holder is gone');
+const GONE = new TidemarkError('UNAVAILABLE', 'the primary is gone');
 
 function follow() {
   const manual = new ManualTimers();

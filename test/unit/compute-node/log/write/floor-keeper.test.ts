@@ -146,7 +146,7 @@ describe('the GC horizon', () => {
   it('stays below a historical reader until that reader expires', async () => {
     const { keeper, tick } = opened({ windowMs: 120_000 });
     keeper.reportReadPoint(1_000 as Lsn);
-    keeper.holdReadPoint('a moment', 300 as Lsn, OPENED_MS + 90_000);
+    keeper.holdReadPoint('a point in time', 300 as Lsn, OPENED_MS + 90_000);
     keeper.holdReadPoint('another', 500 as Lsn, OPENED_MS + 200_000);
     expect(await tick(60_000)).toBe(300);
     expect(await tick(100_000)).toBe(500);
@@ -159,7 +159,7 @@ describe('the GC horizon', () => {
   it('waits when storage cannot answer, and uses a window that was extended meanwhile', async () => {
     const { keeper, tick, fail, change } = opened({ windowMs: 600_000 });
     keeper.reportReadPoint(1_000 as Lsn);
-    fail(new TidemarkError('NO_QUORUM', 'nobody can say'));
+    fail(new TidemarkError('NO_QUORUM', 'no node responds'));
     expect(await tick(60_000)).toBe(0);
     fail(null);
     change({ windowMs: 660_000 });

@@ -226,7 +226,7 @@ describe('a change of members', () => {
       (members: readonly string[], pg = PG) =>
       () =>
         net.writer.proposeMembers(pg, members as NodeId[]);
-    expect(propose([a, b, c, d, e, 'nobody'])).toThrow(/not part of this cluster/);
+    expect(propose([a, b, c, d, e, 'nosuch'])).toThrow(/not part of this cluster/);
     expect(propose([a, b, c, d, e, SPARES[0]!])).toThrow(/two nodes in each/);
     expect(propose([SPARES[0]!, b, SPARES[1]!, d, SPARES[2]!, f])).toThrow(/would keep only 3/);
     expect(propose(FOLLOWING, 7 as PgIndex)).toThrow(/no PG 7/);

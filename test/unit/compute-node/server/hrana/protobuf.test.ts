@@ -148,11 +148,11 @@ describe('requests in Protobuf', () => {
   it.each([
     ['ends in a field', '1210'],
     ['ends in a number', '08ff'],
-    ['has a number without an end', `08${'ff'.repeat(11)}`],
+    ['has an unterminated number', `08${'ff'.repeat(11)}`],
     ['has a field of another type', '0801'],
     ['has groups', '0b0c'],
     ['has a string in another encoding', '0a040a02e9e9'],
-    ['is nested without an end', nestedNots(200)],
+    ['is nested too deeply', nestedNots(200)],
   ])('are refused when the message %s', (_what, hex) => {
     const read = () =>
       hex.startsWith('n')

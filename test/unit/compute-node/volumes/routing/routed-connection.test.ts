@@ -159,7 +159,7 @@ describe('a connection to a volume that fails over', () => {
     let closed = 0;
     const failing = {
       run: async (_: readonly Step[], { onEvent }: RunOptions) => {
-        await onEvent({ kind: 'rows', rows: [['of the follower']] });
+        await onEvent({ kind: 'rows', rows: [['of the replica']] });
         throw GONE;
       },
       close: async () => {

@@ -22,7 +22,7 @@ function opened() {
   const clock = new ManualClock();
   const reported: string[] = [];
   let reportAll = (): void => {};
-  let term: string | null = 'first term';
+  let term: string | null = 'first epoch';
   const timers: Pick<Timers, 'every'> = {
     every: (_intervalMs, run) => {
       reportAll = run;
@@ -84,7 +84,7 @@ describe('an open point in time', () => {
     pointsInTime.begin(null);
     pointsInTime.flushReports();
     expect(await pointsInTime.takeReported()).toEqual([]);
-    pointsInTime.begin('second term');
+    pointsInTime.begin('second epoch');
     pointsInTime.clock.advance(5 * MINUTE_MS);
     pointsInTime.flushReports();
     expect(await pointsInTime.takeReported()).toEqual(['second term: 5 for 10 min']);

@@ -89,7 +89,7 @@ it.each<
     { keys: ['both', 'logged', 'second'], suspectRanges: 1 },
   ],
   [
-    'put aside for a new one that is lost',
+    'that was renamed for a replacement that is lost',
     (home) => cp(before, join(home, 'store.damaged'), { recursive: true }),
     { keys: ['both', 'first', 'logged', 'second'], suspectRanges: 0 },
   ],

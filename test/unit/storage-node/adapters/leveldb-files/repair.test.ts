@@ -24,7 +24,7 @@ let original = '';
 const states: Map<string, string>[] = [];
 
 beforeAll(async () => {
-  root = await mkdtemp(join(tmpdir(), 'tidemark-mend-'));
+  root = await mkdtemp(join(tmpdir(), 'tidemark-repair-'));
   original = join(root, 'original');
   const state = new Map<string, string>();
   const store = await LevelStore.open(original, { writeBufferBytes: 64 * 1024 });

@@ -33,7 +33,7 @@ beforeEach(async () => {
 afterEach(() => rm(directory, { recursive: true, force: true }));
 
 it.each([
-  ['all of it is there', [0, 1], [2], 'abc'],
+  ['nothing is lost', [0, 1], [2], 'abc'],
   ['the first has lost its end', [0], [2], 'a'],
   ['the first has lost everything', [], [2], ''],
 ])('shows a state that the store had: %s', async (_, first, second, shown) => {

@@ -14,7 +14,7 @@ const STEPS = 70;
 
 describe('page reads of clones', () => {
   test.each([
-    ['sound stores', false],
+    ['intact stores', false],
     ['stores with damaged tables', true],
   ])('equal plain replay through branches, rounds and crashes, from %s', (_, damagesTables) => {
     let answered = 0;

@@ -112,7 +112,7 @@ describe('found suspect pages', () => {
 
   test.each([
     ['the newest rounds', 3, false],
-    ['the newest rounds and how far they went', 3, true],
+    ['the newest rounds and the progress record', 3, true],
   ])('marks of %s that are gone leave nothing behind that is read', (_, count, isProgressGone) => {
     const world = opened({ chainRecords: 3 });
     const { cluster, volume, append } = world;

@@ -26,7 +26,7 @@ describe('queued writers', () => {
   });
 
   it.each([
-    ['whoever has the writer lock', true],
+    ['the owner of the writer lock', true],
     ['a commit', false],
   ])('are held up by %s: %s', async (_, holdsWriterLock) => {
     const volume = new MemoryVolume();

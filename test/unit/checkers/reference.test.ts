@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import type { History, MicroOperation } from '../../checkers/history.ts';
 import { judge } from '../../checkers/judge.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { hasSerialOrder } from './dumb-twin.ts';
+import { hasSerialOrder } from './reference.ts';
 import { serialHistory } from './serial-executor.ts';
 import { fullRuns } from '../../support/property-runs.ts';
 
