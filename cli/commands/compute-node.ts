@@ -141,7 +141,7 @@ const SETTINGS = {
   busyTimeoutMs: {
     key: 'busyTimeoutMs',
     placeholder: 'MS',
-    help: 'how long a writer waits for the write lock; default 5000',
+    help: 'how long a writer waits for the writer lock; default 5000',
     parse: wholeNumber(0),
   },
   maxTransactionBytes: {

@@ -316,7 +316,7 @@ export class SessionStream {
         ...runOptions(this.#needsStrongRead ? STRONG : consistency, signal),
       }),
     );
-    if (result === null) await simulateStep(onEvent);
+    if (result === null) await pretendStep(onEvent);
     return result ?? this.#pretended();
   }
 
@@ -510,7 +510,7 @@ function engineEnd(error: unknown): TidemarkError | null {
   return isTidemarkError(cause) && ENGINE_ENDED.has(cause.code) ? cause : null;
 }
 
-async function simulateStep(onEvent: (event: BatchEvent) => void | Promise<void>): Promise<void> {
+async function pretendStep(onEvent: (event: BatchEvent) => void | Promise<void>): Promise<void> {
   await onEvent({ kind: 'step-begin', step: 0, columns: [] });
   await onEvent(NOTHING_DONE);
 }

@@ -268,7 +268,7 @@ describe('SQL', () => {
     );
     expect(begun.body.results[0].type).toBe('ok');
     expect(await run(ADMINISTRATOR, 'CREATE TABLE IF NOT EXISTS free(a)')).toBeNull();
-    // If it had held the write lock, the writer would have got it only by rolling this transaction back.
+    // If it had held the writer lock, the writer would have got it only by rolling this transaction back.
     const committed = await postJson(
       `${server.url}/v2/pipeline`,
       { baton: begun.body.baton, requests: [{ type: 'execute', stmt: { sql: 'COMMIT' } }] },

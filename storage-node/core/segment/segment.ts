@@ -6,18 +6,18 @@
  *
  * Self-contained parts have their own files and methods:
  *
- *     part         tracks                            file                 changed by
- *     log          the log in the store              stored-log.ts        pages/coalesce, pages/collect
- *     storedPages  the pages in the store            stored-pages.ts      pages/, members/hydration
- *     chains       pages with long record chains     page-chains.ts       pages/
- *     collection   pending sweeps and compactions    collection-state.ts  pages/collect
- *     doubts       suspect pages                     suspect-pages.ts       node, scrub/repair
- *     hydration    progress of the page copy         hydration-state.ts   members/hydration, /gossip
- *     filling      progress of a bulk load           bulk-load-state.ts     members/filling
- *     peers        what peers have reported          peer-reports.ts       members/gossip
- *     gossip       the next gossip peer and time     gossip-schedule.ts      members/gossip
- *     repairs      the next repair source            peer-rotation.ts        scrub/repair
- *     work         running background tasks          background-work.ts   background
+ *     part          tracks                           file                 changed by
+ *     log           the log in the store             stored-log.ts        pages/coalesce, pages/collect
+ *     storedPages   the pages in the store           stored-pages.ts      pages/, members/hydration
+ *     chains        pages with long record chains    page-chains.ts       pages/
+ *     collection    pending sweeps and compactions   collection-state.ts  pages/collect
+ *     suspectPages  pages that may be damaged        suspect-pages.ts     node, scrub/repair
+ *     hydration     progress of the page copy        hydration-state.ts   members/hydration, /gossip
+ *     bulkLoad      progress of a bulk load          bulk-load-state.ts   writes/bulk-load
+ *     peers         what peers have reported         peer-reports.ts      members/gossip
+ *     gossip        the next gossip peer and time    gossip-schedule.ts   members/gossip
+ *     repairs       the next repair source           peer-rotation.ts     scrub/repair
+ *     work          running background tasks         background-work.ts   background
  *
  * Invariants (asserted by `check`)
  * 1. promised ≥ installed: a manifest is installed only under an epoch that is promised by then.

@@ -16,7 +16,7 @@ const LONG_REST_MS = 5_500;
 
 const entry = sqliteTable('entry', { txn: integer().notNull(), part: integer().notNull() });
 
-/** Scenarios that hold the write lock only briefly. */
+/** Scenarios that hold the writer lock only briefly. */
 export function quickScenarios(clientOf: ClientOf): Scenario[] {
   const single: Scenario = (worker, volume) =>
     worker.transaction(volume, 'one statement', ({ id, parts, committing }) => {

@@ -80,7 +80,7 @@ const LIMITS: Readonly<Record<string, string>> = {
   ),
   'duration of a transaction (`--transaction-timeout-ms`)': duration(ENGINE.transactionTimeoutMs),
   'idle time in a write transaction while other writers wait': duration(SESSIONS.writeTransactionIdleMs),
-  'wait for the write lock (`--busy-timeout-ms`)': duration(ENGINE.busyTimeoutMs),
+  'wait for the writer lock (`--busy-timeout-ms`)': duration(ENGINE.busyTimeoutMs),
   'wait for a commit quorum (`--commit-timeout-ms`)': duration(DEFAULT_COMMIT_TIMEOUT_MS),
   'size of a request body or WebSocket message': sizeText(HTTP.maxRequestBytes),
   'time to receive a request': duration(HTTP.receiveRequestMs),

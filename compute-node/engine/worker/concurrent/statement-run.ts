@@ -63,13 +63,13 @@ export class StatementRun {
     return this.#concurrency.inputs.step(this.#handle, this.statement, this.#inputs);
   }
 
-  /** Throws OUTLASTED if a concurrent transaction has exceeded a limit. */
+  /** Throws TIME_SLICE_EXCEEDED if a concurrent transaction has exceeded a limit. */
   addRow(row: readonly SqlValue[]): void {
     this.#connection.transcript?.addRow(row);
     this.#checkLimits();
   }
 
-  /** Throws OUTLASTED if a concurrent transaction has exceeded a limit. */
+  /** Throws TIME_SLICE_EXCEEDED if a concurrent transaction has exceeded a limit. */
   succeed(): void {
     if (this.#connection.transcript?.mustStop === true) {
       // The statement will run again, so its changes must be undone. The replay restores the earlier ones.

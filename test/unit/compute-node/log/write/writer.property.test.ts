@@ -17,7 +17,7 @@ interface Report {
 }
 
 /** The reference model, which uses only the definitions. */
-class DumbTwin {
+class ReferenceWriter {
   private readonly records: { readonly pg: number; readonly isCpl: boolean }[] = [];
   private readonly reports = new Map<string, Report>();
   private readonly pgcl = new Map<number, number>();
@@ -116,16 +116,16 @@ describe('the writer, at random', () => {
               maxHardeningBytes: 5_000,
             },
           });
-          const twin = new DumbTwin();
-          for (const nodeId of NODES) for (const pg of [0, 1]) twin.heard(pg, nodeId, '1', CLOSED_AT - pg);
+          const reference = new ReferenceWriter();
+          for (const nodeId of NODES) for (const pg of [0, 1]) reference.heard(pg, nodeId, '1', CLOSED_AT - pg);
           net.upAll();
-          crowd(net, twin);
+          crowd(net, reference);
           for (const op of script) {
-            run(net, twin, op);
-            check(net, twin);
+            run(net, reference, op);
+            check(net, reference);
           }
-          heal(net, twin);
-          check(net, twin);
+          heal(net, reference);
+          check(net, reference);
           expect(net.writer.vdl).toBe(net.writer.headLsn);
           expect(net.writer.isWritable).toBe(true);
         },
@@ -136,16 +136,16 @@ describe('the writer, at random', () => {
 });
 
 /** Makes boxcars contend, so that waiting for other commits pays off. */
-function crowd(net: WriterNet, twin: DumbTwin): void {
+function crowd(net: WriterNet, reference: ReferenceWriter): void {
   for (let i = 0; i < CROWDED; i++) {
-    run(net, twin, { kind: 'commit', pages: [1], inLine: 30 });
-    run(net, twin, { kind: 'pass', ms: i === 0 ? 1 : 9 });
-    run(net, twin, { kind: 'hurry' });
-    for (const nodeId of NODES) while (net.node(nodeId).takeOne()) respond(net, twin, nodeId);
+    run(net, reference, { kind: 'commit', pages: [1], inLine: 30 });
+    run(net, reference, { kind: 'pass', ms: i === 0 ? 1 : 9 });
+    run(net, reference, { kind: 'hurry' });
+    for (const nodeId of NODES) while (net.node(nodeId).takeOne()) respond(net, reference, nodeId);
   }
 }
 
-function run(net: WriterNet, twin: DumbTwin, op: Op): void {
+function run(net: WriterNet, reference: ReferenceWriter, op: Op): void {
   switch (op.kind) {
     case 'commit':
       net.inLine = op.inLine;
@@ -155,25 +155,25 @@ function run(net: WriterNet, twin: DumbTwin, op: Op): void {
         expect(error).toMatchObject({ code: 'OVERLOADED' });
         return;
       }
-      twin.handedOver(op.pages, PG_PAGES);
+      reference.handedOver(op.pages, PG_PAGES);
       return;
     case 'take':
       net.node(NODES[op.node]!).takeOne();
       return;
     case 'answer':
-      respond(net, twin, NODES[op.node]!);
+      respond(net, reference, NODES[op.node]!);
       return;
     case 'install': {
       const target = net.node(NODES[op.node]!);
       for (const { request } of target.installs) {
         const { pg } = request;
-        twin.heard(pg, target.nodeId, String(target.incarnation), target.segment(pg).scl);
+        reference.heard(pg, target.nodeId, String(target.incarnation), target.segment(pg).scl);
       }
       net.install(target.nodeId);
       return;
     }
     case 'heartbeat':
-      heartbeat(net, twin, NODES[op.node]!);
+      heartbeat(net, reference, NODES[op.node]!);
       return;
     case 'flap': {
       const nodeId = NODES[op.node]!;
@@ -211,15 +211,15 @@ function run(net: WriterNet, twin: DumbTwin, op: Op): void {
   }
 }
 
-function respond(net: WriterNet, twin: DumbTwin, nodeId: NodeId): boolean {
+function respond(net: WriterNet, reference: ReferenceWriter, nodeId: NodeId): boolean {
   const reply = net.node(nodeId).outbox[0];
-  if (reply !== undefined) twin.heard(reply.pg, nodeId, reply.incarnation, reply.scl);
+  if (reply !== undefined) reference.heard(reply.pg, nodeId, reply.incarnation, reply.scl);
   return net.answer(nodeId);
 }
 
-function heartbeat(net: WriterNet, twin: DumbTwin, nodeId: NodeId): void {
+function heartbeat(net: WriterNet, reference: ReferenceWriter, nodeId: NodeId): void {
   const target = net.node(nodeId);
-  for (const [pg, { scl }] of target.segments) twin.heard(pg, nodeId, String(target.incarnation), scl);
+  for (const [pg, { scl }] of target.segments) reference.heard(pg, nodeId, String(target.incarnation), scl);
   net.heartbeat(nodeId);
 }
 
@@ -232,8 +232,8 @@ function gossip(net: WriterNet, from: NodeId, to: NodeId): void {
   }
 }
 
-function check(net: WriterNet, twin: DumbTwin): void {
-  expect(net.writer.vdl).toBe(twin.vdl);
+function check(net: WriterNet, reference: ReferenceWriter): void {
+  expect(net.writer.vdl).toBe(reference.vdl);
   expect(net.writer.vcl).toBeGreaterThanOrEqual(net.writer.vdl);
   expect(net.writer.headLsn).toBeGreaterThanOrEqual(net.writer.vcl);
   const named = net.writer.manifest.pgs.length;
@@ -246,16 +246,16 @@ function check(net: WriterNet, twin: DumbTwin): void {
 }
 
 /** Brings all nodes up, and lets them install, respond and gossip until nothing changes. */
-function heal(net: WriterNet, twin: DumbTwin): void {
+function heal(net: WriterNet, reference: ReferenceWriter): void {
   for (const nodeId of NODES) if (!net.node(nodeId).isUp) net.up(nodeId);
   for (let round = 0; round < 60; round++) {
-    run(net, twin, { kind: 'grow' });
+    run(net, reference, { kind: 'grow' });
     for (const [i, nodeId] of NODES.entries()) {
-      run(net, twin, { kind: 'install', node: i });
-      while (net.node(nodeId).takeOne()) respond(net, twin, nodeId);
-      while (respond(net, twin, nodeId));
+      run(net, reference, { kind: 'install', node: i });
+      while (net.node(nodeId).takeOne()) respond(net, reference, nodeId);
+      while (respond(net, reference, nodeId));
       for (const other of NODES) gossip(net, other, nodeId);
-      heartbeat(net, twin, nodeId);
+      heartbeat(net, reference, nodeId);
     }
     net.tick(500);
     net.step({ kind: 'flush' });
