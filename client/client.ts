@@ -16,7 +16,7 @@ import { beginStep, plainStep, requireStep, resultsOf, transactionSteps } from '
 import { changeEvents } from './changes.ts';
 import { libsqlError, toClientError } from './convert-errors.ts';
 import { resultSetOf, runBatch } from './run-batch.ts';
-import { clientClosed, leavesNothing, Streams } from './streams.ts';
+import { clientClosed, leavesNoSessionState, Streams } from './streams.ts';
 import { StreamTransaction } from './transaction.ts';
 import type {
   ChangesOptions,
@@ -115,7 +115,7 @@ export class InProcessClient implements Client {
           ({ isAutocommit } = ran);
           return ran;
         },
-        () => isAutocommit && leavesNothing(statement.sql),
+        () => isAutocommit && leavesNoSessionState(statement.sql),
       );
       this.#note(outcome.lsn);
       const [step] = outcome.steps;
@@ -256,7 +256,7 @@ export class InProcessClient implements Client {
           ({ isAutocommit } = ran);
           return ran;
         },
-        () => isAutocommit && !withoutForeignKeys && statements.every(({ sql }) => leavesNothing(sql)),
+        () => isAutocommit && !withoutForeignKeys && statements.every(({ sql }) => leavesNoSessionState(sql)),
       );
       this.#note(outcome.lsn);
       requireStep(outcome, first.length - 1);

@@ -91,7 +91,7 @@ export class Streams {
 }
 
 /** Returns true if `sql` leaves no session state when it runs outside of a transaction. */
-export function leavesNothing(sql: string): boolean {
+export function leavesNoSessionState(sql: string): boolean {
   return LEAVES_NOTHING.has(firstWords(sql, 1)[0] ?? '');
 }
 

@@ -11,7 +11,7 @@ import { beginStep, plainStep, requireStep, resultsOf, statementSteps } from './
 import { toClientError } from './convert-errors.ts';
 import { LibsqlError } from './errors.ts';
 import { type BatchOutcome, runBatch } from './run-batch.ts';
-import { leavesNothing } from './streams.ts';
+import { leavesNoSessionState } from './streams.ts';
 import type { InStatement, IntMode, ResultSet, Transaction, TransactionMode } from './types.ts';
 
 export interface TransactionOptions {
@@ -51,7 +51,7 @@ export class StreamTransaction implements Transaction {
     this.#requireOpen('execute statements');
     try {
       const statements = stmts.map((stmt) => toStatement(stmt));
-      this.#isClean &&= statements.every(({ sql }) => leavesNothing(sql));
+      this.#isClean &&= statements.every(({ sql }) => leavesNoSessionState(sql));
       const before = await this.#run(statements);
       return resultsOf(before.outcome, before.first, statements.length, this.#options.intMode);
     } catch (error) {

@@ -57,7 +57,7 @@ import { OpenVolumes } from './volumes/open.ts';
 import { VolumeLocator } from './volumes/routing/locator.ts';
 import { type MovedVolume, PlannedFailovers } from './volumes/routing/planned-failovers.ts';
 import type { OpenedVolume } from './volumes/registry.ts';
-import { type RoutingOptions, onlyHere, RoutedConnection } from './volumes/routing/routed-connection.ts';
+import { type RoutingOptions, localLocator, RoutedConnection } from './volumes/routing/routed-connection.ts';
 import type { TimelineContext } from './volumes/timelines/context.ts';
 import { httpPrimaryAccess } from './volumes/timelines/primary-access.ts';
 import { PageEraser } from './volumes/timelines/page-eraser.ts';
@@ -341,7 +341,7 @@ export class ComputeNode {
 
   /** Opens a connection to a point in time. It calls `connect` again if that point in time is evicted. */
   reconnecting(name: string, connect: () => Promise<EngineConnection>): Promise<EngineConnection> {
-    return RoutedConnection.open(onlyHere(connect), nodeClock, name);
+    return RoutedConnection.open(localLocator(connect), nodeClock, name);
   }
 
   /**

@@ -100,11 +100,11 @@ async function create(
   const expiryMs = Math.min(Date.now() + days * DAY_MS, ca.expiryMs);
   for (const name of names) {
     const paths = pathsOf(name);
-    const isThere = existsSync(paths.cert);
-    const hosts = [...new Set([...(wanted ?? (isThere ? formerHosts(paths.cert) : [])), ...LOOPBACK])];
+    const exists = existsSync(paths.cert);
+    const hosts = [...new Set([...(wanted ?? (exists ? formerHosts(paths.cert) : [])), ...LOOPBACK])];
     const isKept = flags.ifNeeded === true && (await isStillGood(paths, caPaths.cert, hosts));
     if (!isKept) writePair(paths, issueCertificate(ca, name, hosts, expiryMs));
-    print(`${isKept ? 'Kept' : isThere ? 'Renewed' : 'Created'} ${describe(paths.cert)}`);
+    print(`${isKept ? 'Kept' : exists ? 'Renewed' : 'Created'} ${describe(paths.cert)}`);
   }
   const { cert, key } = pathsOf(names.length === 1 ? String(names[0]) : 'NAME');
   print(`\nProcesses:  --tls-cert ${cert} --tls-key ${key} --cluster-ca ${caPaths.cert}`);

@@ -145,13 +145,13 @@ async function writeNew(file: string, text: string): Promise<void> {
     await sync(dirname(file));
   } catch (cause) {
     const { code, syscall } = cause as NodeJS.ErrnoException;
-    const isThere = code === 'EEXIST' && syscall === 'open';
+    const exists = code === 'EEXIST' && syscall === 'open';
     throw new TidemarkError(
       'IO_ERROR',
-      isThere ? `${file} already exists` : `cannot write ${file}: ${(cause as Error).message}`,
+      exists ? `${file} already exists` : `cannot write ${file}: ${(cause as Error).message}`,
       {
         cause,
-        nextStep: isThere
+        nextStep: exists
           ? 'To rotate its key, run `tidemark keys rotate FILE`.'
           : 'Choose another location.',
       },

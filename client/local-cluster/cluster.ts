@@ -15,7 +15,7 @@ import { connectToKeeper, readEndpoint, sendGoodbye, UP } from './keeper-protoco
 import { checkDirectory, type Layout, prepareLayout } from './layout.ts';
 import { type DirectoryLock, lockDirectory } from './lock.ts';
 import type { NodeNotice, Notice } from './notices.ts';
-import { isPortFreeBy } from './ports.ts';
+import { waitForFreePort } from './ports.ts';
 import type { ReadyLine } from './ready-line.ts';
 import { DEFAULT_STORAGE_PROCESSES, type StorageProcess, storageProcesses } from './storage-processes.ts';
 import { Supervisor, type SupervisorEvent } from './supervisor.ts';
@@ -339,7 +339,7 @@ async function requireFreePorts(options: LocalClusterOptions, mayBeEnding: boole
 }
 
 async function requireFreePort(host: string, port: number, deadlineMs: number): Promise<void> {
-  if (await isPortFreeBy(deadlineMs, host, port)) return;
+  if (await waitForFreePort(deadlineMs, host, port)) return;
   throw new TidemarkError('IN_USE', `port ${port} on ${host} is already in use`, {
     nextStep: 'Stop the process that uses it, or choose another port with --port N (0 for any free port).',
   });

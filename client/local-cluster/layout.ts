@@ -13,7 +13,7 @@ import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from '
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { freePorts, isPortFreeBy } from './ports.ts';
+import { freePorts, waitForFreePort } from './ports.ts';
 
 const FORMAT = 1;
 const FILE = 'cluster.json';
@@ -114,7 +114,7 @@ async function refreshPorts(
 ): Promise<LocalNode[]> {
   const untilMs = performance.now() + portWaitMs;
   const usable = await Promise.all(
-    kept.map(async ({ port }) => !avoidPorts.has(port) && (await isPortFreeBy(untilMs, host, port))),
+    kept.map(async ({ port }) => !avoidPorts.has(port) && (await waitForFreePort(untilMs, host, port))),
   );
   const missing = usable.filter((isUsable) => !isUsable).length;
   const fresh = await freePorts(host, missing, new Set([...avoidPorts, ...kept.map(({ port }) => port)]));

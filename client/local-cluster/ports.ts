@@ -15,7 +15,7 @@ export async function isPortFree(host: string, port: number): Promise<boolean> {
 }
 
 /** Waits for the port to become free until `untilMs`, a `performance.now()` time. */
-export async function isPortFreeBy(untilMs: number, host: string, port: number): Promise<boolean> {
+export async function waitForFreePort(untilMs: number, host: string, port: number): Promise<boolean> {
   for (;;) {
     if (await isPortFree(host, port)) return true;
     if (performance.now() >= untilMs) return false;

@@ -30,7 +30,7 @@ export interface BackupStatus {
   readonly volumes: readonly VolumeBackupStatus[];
 }
 
-export function statusOfHeld({ log, survey, lagMs, copying, error }: VolumeBackup): VolumeBackupStatus {
+export function statusOfOpen({ log, survey, lagMs, copying, error }: VolumeBackup): VolumeBackupStatus {
   return {
     name: log.name,
     state: error === null ? 'running' : 'failing',

@@ -20,7 +20,7 @@ import { placeOf } from '../../src/register/place.ts';
 import { FIRST_CONFIG_VERSION } from '../../src/register/values.ts';
 import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
-import { makingTooSlow } from '../cluster/io/volume-records.ts';
+import { creationTimedOut } from '../cluster/io/volume-records.ts';
 import { checkPgFits, planPgs } from '../log/write/writer-growth.ts';
 import type { BulkLoadedVolume, BulkLoad } from './api.ts';
 import { CopyLoader } from './copy-loader.ts';
@@ -159,7 +159,7 @@ export class VolumeBulkLoad implements BulkLoad {
   async #retention(): Promise<Uint8Array> {
     const { named, directory } = this.#options;
     const { content } = await directory.registers.readVolume('retention', named.volume, placeOf(named));
-    if (content.value === null || decodeRetention(content.value).dropped) throw makingTooSlow(named.name);
+    if (content.value === null || decodeRetention(content.value).dropped) throw creationTimedOut(named.name);
     return content.value;
   }
 
@@ -222,7 +222,7 @@ export class VolumeBulkLoad implements BulkLoad {
   }
 
   #refuseIfAbandoned(): void {
-    if (this.#options.keepalive.isAbandoned) throw makingTooSlow(this.name);
+    if (this.#options.keepalive.isAbandoned) throw creationTimedOut(this.name);
     if (!this.#isAbandoned) return;
     throw new TidemarkError('INTERRUPTED', `the bulk load of volume '${this.name}' was aborted`, {
       nextStep: 'Retry from the start; no partial data is left behind.',

@@ -79,8 +79,8 @@ export class Lineage {
    */
   async asBranchOf(clones: readonly ResolvedPoint[], point: ReadPoint): Promise<ResolvedPoint | null> {
     const named = await this.#named(point.volume).catch(() => null);
-    const isThere = named !== null && !(await readRetention(this.#directory.registers, named)).dropped;
-    if (isThere) return null;
+    const exists = named !== null && !(await readRetention(this.#directory.registers, named)).dropped;
+    if (exists) return null;
     for (const clone of clones) {
       const [first] = clone.manifest.runs;
       const parent = first?.parent;

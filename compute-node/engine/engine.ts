@@ -15,7 +15,7 @@ import { HIGHEST_LEVEL } from '../../src/level/levels.ts';
 import type { ProcessLevel } from '../../src/level/process-level.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import { toLsn } from '../../src/log/lsn.ts';
-import type { OthersChanges, VolumeLog } from '../log/volume-log.ts';
+import type { RemoteChanges, VolumeLog } from '../log/volume-log.ts';
 import type {
   ConnectOptions,
   Engine,
@@ -56,7 +56,7 @@ export interface OpenEngineOptions {
   /** Makes the engine read-only, and is the error message for attempted writes. */
   readonly readonlyReason?: string;
   /** The changes made by another compute node that writes to the volume. Absent if there is none. */
-  readonly others?: OthersChanges;
+  readonly others?: RemoteChanges;
   /** The default for connections that have not set `PRAGMA foreign_keys`. True if absent. */
   readonly enforcesForeignKeys?: boolean;
   /** The cluster's level, which decides what a schema may use. The highest if absent. */

@@ -103,7 +103,7 @@ export interface VolumeLog {
 }
 
 /** The change notifications of a volume that another compute node writes to. */
-export interface OthersChanges {
+export interface RemoteChanges {
   /** Calls `listener` with changed pages before the VDL covers them. */
   onChanges(listener: (changed: PagesChanged) => void): () => void;
 }

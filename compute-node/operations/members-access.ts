@@ -12,7 +12,7 @@ import type { VolumePrimary } from '../cluster/io/primary-survey.ts';
 import type { VolumeMembers } from '../log/volume-log.ts';
 import type { VolumeDirectory } from '../cluster/io/directory.ts';
 import { MOVED, retryWhileMoving } from '../cluster/io/retry-while-moving.ts';
-import { leadName } from '../log/write/io/register-mover.ts';
+import { pointNameAt } from '../log/write/io/register-mover.ts';
 
 const REQUEST_TIMEOUT_MS = 30_000;
 
@@ -32,7 +32,7 @@ export function accessMembers(name: string, sources: MembersSources): Promise<Me
       const { log } = await sources.open();
       return localMembers(
         () => log.members,
-        (place) => leadName(sources.directory, name, place),
+        (place) => pointNameAt(sources.directory, name, place),
       );
     } catch (error) {
       if (!isTidemarkError(error, 'VOLUME_HELD')) throw error;

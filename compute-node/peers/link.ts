@@ -39,7 +39,7 @@ export interface ReplicaFeed {
 }
 
 /** A planned failover to another compute node. Both promises reject if it does not get the volume. */
-export interface Taking {
+export interface PendingFailover {
   /** Resolves once the other node makes requests for the volume wait for the failover. */
   readonly hasBegun: Promise<void>;
   readonly isOver: Promise<void>;
@@ -120,7 +120,7 @@ export class PeerLink {
   }
 
   /** Requests that the other node take the volume over as soon as this node (`from`) has released it. */
-  take(volume: string, from: string): Taking {
+  take(volume: string, from: string): PendingFailover {
     const question = this.#nextNumber();
     const taking: PendingTaking = { hasBegun: promised(), isOver: promised() };
     taking.isOver.promise.catch(() => undefined);

@@ -13,7 +13,7 @@ export const CLIENT = 'tidemark-client';
 /** The header with the client's address, for a WebSocket that is proxied before a token was presented. */
 export const CLIENT_ADDRESS = 'tidemark-client-address';
 /** The response header that names the responding compute node's incarnation, percent-encoded. */
-export const ANSWERED_BY = 'tidemark-answered-by';
+export const RESPONDER_HEADER = 'tidemark-answered-by';
 
 export function peerHeaders(secret: string, incarnation: string): Readonly<Record<string, string>> {
   return { [HEADER]: hmacFor(secret, incarnation).toString('base64url') };

@@ -33,7 +33,7 @@ export interface RemoteEnd {
 }
 
 /** The error for a batch that did not start, so that it can be retried at the current primary. */
-export class NotBegun extends TidemarkError {
+export class BatchNotStarted extends TidemarkError {
   /** The next primary, or null if it is unknown. */
   readonly next: Peer | null;
 
@@ -183,7 +183,7 @@ export class RemoteConnection implements EngineConnection {
 
   #run(batch: ForwardedBatch, options: Consistency, onEvent: RunOptions['onEvent']): Promise<Finished> {
     const { consistency, minLsn = null, signal } = options;
-    if (this.#ended !== null) return Promise.reject(new NotBegun(this.#ended));
+    if (this.#ended !== null) return Promise.reject(new BatchNotStarted(this.#ended));
     if (signal?.aborted === true) return Promise.reject(interrupted());
     this.#lastRun += 1;
     const run = this.#lastRun;
@@ -265,7 +265,7 @@ export class RemoteConnection implements EngineConnection {
 }
 
 function settle({ program: batch, wasAutocommit, failure, resolve, reject }: RemoteRun, end: BatchEnd): void {
-  if (end.kind === 'refused') reject(new NotBegun(deserializeError(end.error), end.next));
+  if (end.kind === 'refused') reject(new BatchNotStarted(deserializeError(end.error), end.next));
   else if (end.kind === 'failed')
     reject(failure === null || isUnknown(end) ? deserializeError(end.error) : failure.error);
   else if (failure === null) resolve(end);

@@ -9,7 +9,7 @@ import { action, closeAction, openAction, type Action } from '../state/actions.t
 import { refreshVolumes, volumes } from '../state/cluster.ts';
 import { notify } from '../state/notices.ts';
 import { go, place } from '../state/place.ts';
-import { readAgain } from '../state/revision.ts';
+import { reloadData } from '../state/revision.ts';
 import { useStore } from '../state/store.ts';
 import { ChangesView } from './changes-view.tsx';
 import { ConnectDialog } from './connect-dialog.tsx';
@@ -153,7 +153,7 @@ function TakeSnapshot({ volume, at }: Of<'snapshot'>) {
       onClose={closeAction}
       act={async () => {
         await admin.createSnapshot(volume, name, at);
-        readAgain();
+        reloadData();
         notify(`Created snapshot ${volume}@${name}. It is kept until you drop it`);
       }}
     >
@@ -176,7 +176,7 @@ function DropSnapshot({ volume, name }: Of<'drop-snapshot'>) {
       onClose={closeAction}
       act={async () => {
         await admin.dropSnapshot(volume, name);
-        readAgain();
+        reloadData();
       }}
     >
       <p>Its point in time is then kept only while it is in the history window of {volume}.</p>
@@ -193,7 +193,7 @@ function FailOver({ volume, to }: Of<'failover'>) {
       onClose={closeAction}
       act={async () => {
         await admin.failOver(volume, to);
-        readAgain();
+        reloadData();
       }}
     >
       <p>
@@ -215,7 +215,7 @@ function Backtrack({ volume, to, isForward = false }: Of<'backtrack'>) {
       onClose={closeAction}
       act={async () => {
         const { undo } = await admin.backtrack(volume, to);
-        readAgain();
+        reloadData();
         go({ ...place.value, pointInTime: null });
         notify(`${volume} now has its state as of ${to}`, [
           {
@@ -266,7 +266,7 @@ function ChangeWindow({ volume }: Of<'window'>) {
       onClose={closeAction}
       act={async () => {
         await admin.setWindow(volume, Math.round((hours ?? 0) * HOUR_MS));
-        readAgain();
+        reloadData();
         notify(`${volume} now keeps ${hours} hours of history`);
       }}
     >

@@ -3,17 +3,17 @@ import { admin } from '../api/admin.ts';
 import { ApiError } from '../api/request.ts';
 import { openAction } from '../state/actions.ts';
 import { notify, notifyFailure } from '../state/notices.ts';
-import { readAgain } from '../state/revision.ts';
+import { reloadData } from '../state/revision.ts';
 import { currentRights } from '../state/rights.ts';
 
 /** `lsn` is the commit's LSN, or null if nothing had to be written. */
 export function notifyCommit(volume: string, text: string, lsn: number | null): void {
-  readAgain();
+  reloadData();
   if (lsn === null) {
     notify(text);
     return;
   }
-  const [from, to] = around(volume, lsn);
+  const [from, to] = pointsAround(volume, lsn);
   notify(text, [
     {
       label: 'What changed',
@@ -27,13 +27,13 @@ export function notifyCommit(volume: string, text: string, lsn: number | null): 
 }
 
 /** Returns the points in time just before and at the commit. */
-export function around(volume: string, lsn: number): readonly [string, string] {
+export function pointsAround(volume: string, lsn: number): readonly [string, string] {
   return [`${volume}@lsn:${lsn - 1}`, `${volume}@lsn:${lsn}`];
 }
 
 /** Reverts only this commit. Later commits are kept; the undo fails if they changed the same rows. */
 export async function undo(volume: string, lsn: number): Promise<void> {
-  const [before, with_] = around(volume, lsn);
+  const [before, with_] = pointsAround(volume, lsn);
   const outcome = await admin.merge({ from: before, base: with_, into: volume }).catch((error) => {
     if (!(error instanceof ApiError) || error.code !== 'MERGE_CONFLICT') throw error;
     throw new ApiError(error.status, {

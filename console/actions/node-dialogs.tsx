@@ -6,7 +6,7 @@ import { ErrorNotice } from '../design/error-notice.tsx';
 import type { NodeQuestion } from '../state/actions.ts';
 import { useRequest } from '../state/use-request.ts';
 import { notify } from '../state/notices.ts';
-import { readAgain } from '../state/revision.ts';
+import { reloadData } from '../state/revision.ts';
 import { drain, replace, scrub } from './node-work.ts';
 
 interface NodeDialogProps {
@@ -49,7 +49,7 @@ function AddNode({ onClose }: { readonly onClose: () => void }) {
       onClose={onClose}
       act={async () => {
         await admin.addNode(node);
-        readAgain();
+        reloadData();
         notify(`Added ${node.replace(/=.*/, '')} to the cluster`);
       }}
     >

@@ -3,6 +3,6 @@ import { Store } from './store.ts';
 
 export const revision = new Store(0);
 
-export function readAgain(): void {
+export function reloadData(): void {
   revision.set(revision.value + 1);
 }

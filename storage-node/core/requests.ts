@@ -30,7 +30,7 @@ import type { NodeContext } from './segment/context.ts';
 import { statusOf } from './status.ts';
 
 /** The parts of the node that handle requests, apart from its segments. */
-export interface Replying {
+export interface RequestHandlers {
   readonly registers: Registers;
   readonly exchange: MemoryExchange;
   readonly scrub: Scrub;
@@ -38,7 +38,7 @@ export interface Replying {
 
 export function serve(
   ctx: NodeContext,
-  { registers, exchange, scrub }: Replying,
+  { registers, exchange, scrub }: RequestHandlers,
   to: ReplyTo,
   request: NodeRequest,
 ): void {

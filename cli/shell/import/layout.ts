@@ -27,7 +27,7 @@ export interface TableLayout {
   readonly title: string | null;
 }
 
-export interface Look {
+export interface LayoutOptions {
   readonly path: string;
   readonly read: ReadText;
   readonly options: ImportOptions;
@@ -36,7 +36,7 @@ export interface Look {
   readonly target: Target;
 }
 
-export async function layoutOf({ path, read, options, separator, target }: Look): Promise<Layout> {
+export async function layoutOf({ path, read, options, separator, target }: LayoutOptions): Promise<Layout> {
   const extension = /\.([^./\\]*)$/.exec(path)?.[1]?.toLowerCase() ?? '';
   if ((options.format ?? formatOf(extension)) === 'json') return { kind: 'json' };
   const { text, isCut } = await beginning(read, options);

@@ -39,7 +39,7 @@ import { type ClusterSettings, joinCluster } from './directory-cluster.ts';
 import { ClusterIntroducer } from './directory-introducer.ts';
 import { scanRegisters } from './register-scan.ts';
 import { Registers, type StorageNodeClients } from './registers.ts';
-import { makingTooSlow, type NamedVolume, VolumeRecords } from './volume-records.ts';
+import { creationTimedOut, type NamedVolume, VolumeRecords } from './volume-records.ts';
 import { SkewedSpanRegisters } from './skewed-spans.ts';
 import { VolumeSettingsRegisters } from './volume-settings.ts';
 
@@ -204,7 +204,7 @@ class RegisterDirectory implements VolumeDirectory {
     const { content } = await this.registers.readVolume('retention', volume, placeOf(mine));
     if (content.value !== null && decodeRetention(content.value).dropped) {
       await this.takeName(mine);
-      throw makingTooSlow(name);
+      throw creationTimedOut(name);
     }
     return mine;
   }

@@ -41,7 +41,7 @@ export class VolumeRecords {
     const { registers, members } = this.#options;
     const { content } = await registers.create(PREFIX + volume.volume, members, encodeName(volume));
     if (content.value !== null && decodeName(content.value).volume === volume.volume) return;
-    throw makingTooSlow(volume.name);
+    throw creationTimedOut(volume.name);
   }
 
   /** Returns the record, or null if the volume never existed or has been fully cleaned up. */
@@ -100,7 +100,7 @@ export class VolumeRecords {
  * Returns the error for a volume that was cleaned up as an orphan while it was still being created. Its name
  * is cleaned up in the same way (timelines/drops.ts).
  */
-export function makingTooSlow(name: string): TidemarkError {
+export function creationTimedOut(name: string): TidemarkError {
   return new TidemarkError('UNAVAILABLE', `creating volume '${name}' timed out`, {
     nextStep: 'Retry the request.',
   });

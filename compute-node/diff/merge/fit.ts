@@ -12,7 +12,7 @@ import type { TableShape } from '../schema.ts';
  * `there` holds the target's tables, including those that the merge has just created, and `made` names the
  * created ones. Throws MERGE_CONFLICT or UNSUPPORTED.
  */
-export function refuseMisfits(
+export function refuseIncompatibleTables(
   tables: Iterable<ComparedTable>,
   there: ReadonlyMap<string, TableShape>,
   made: ReadonlySet<string>,
@@ -21,16 +21,16 @@ export function refuseMisfits(
   for (const table of tables) {
     const shape = there.get(table.name);
     if (shape === undefined) {
-      throw misfit(`table '${table.name}' changed, but no longer exists in '${into}'`);
+      throw incompatibleSchema(`table '${table.name}' changed, but no longer exists in '${into}'`);
     }
     if (!table.columns.every((name, index) => name === shape.columns[index]?.name)) {
-      throw misfit(`table '${table.name}' has different columns in '${into}'`);
+      throw incompatibleSchema(`table '${table.name}' has different columns in '${into}'`);
     }
     if (JSON.stringify(table.keyColumns) !== JSON.stringify(shape.keyColumns)) {
-      throw misfit(`table '${table.name}' has a different primary key in '${into}'`);
+      throw incompatibleSchema(`table '${table.name}' has a different primary key in '${into}'`);
     }
     if (shape.keyColumns.length === 0 && shape.columns.some(({ name }) => name.toLowerCase() === '_rowid_')) {
-      throw misfit(`table '${table.name}' has no primary key, and a column named _rowid_ in '${into}'`);
+      throw incompatibleSchema(`table '${table.name}' has no primary key, and a column named _rowid_ in '${into}'`);
     }
     const clause = made.has(table.name) ? null : conflictClause(shape.sql);
     if (clause !== null) {
@@ -57,7 +57,7 @@ function conflictClause(sql: string): string | null {
   return null;
 }
 
-function misfit(message: string): TidemarkError {
+function incompatibleSchema(message: string): TidemarkError {
   return new TidemarkError('MERGE_CONFLICT', message, {
     nextStep: 'Give both volumes the same schema, then merge again.',
   });

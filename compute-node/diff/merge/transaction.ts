@@ -15,7 +15,7 @@ import type { DiffSide, Row } from '../side.ts';
 import { type AppliedRows, applyChanges } from './apply-rows.ts';
 import type { MergeChanges } from './changes.ts';
 import { danglingRows, newDanglingRows, without } from './dangling-rows.ts';
-import { refuseMisfits } from './fit.ts';
+import { refuseIncompatibleTables } from './fit.ts';
 import { mergeNumbers } from './numbers.ts';
 import { type MergeOutcome, danglingConflict, numberConflict, reassignedConflict } from './outcome.ts';
 import { type ContestedReference, contestedReferences, reassignedRows } from './reassigned-rows.ts';
@@ -58,7 +58,7 @@ export async function mergeInTransaction(
     await migrator.beforeRows(changedTables);
     const loose =
       plan.changes.length === 0 && !plan.altersTables ? plan.schemas.target : await readSchema(side);
-    refuseMisfits(changes.tables.keys(), loose.tables, migrator.created, plan.into);
+    refuseIncompatibleTables(changes.tables.keys(), loose.tables, migrator.created, plan.into);
     const rows = await applyChanges(connection, changes, policy);
     const violations = await migrator.afterRows(changes.numbers);
     const schema = loose === plan.schemas.target ? loose : await readSchema(side);

@@ -27,7 +27,7 @@ import { needsLockForScript } from './concurrent/lock-rules.ts';
 import { holds, type StepOutcome } from './conditions.ts';
 import type { Connection, ReadSource } from './connection.ts';
 import { beginsForLibrary, endsLater, isLoneBegin } from './library-transactions.ts';
-import { isAnsweredAsLost, isRequested, loseTransaction, lossBy } from './lost-transactions.ts';
+import { handleLostTransaction, isRequested, loseTransaction, transactionLossOf } from './lost-transactions.ts';
 import { modelPassesOf } from './model-host.ts';
 import { ModelFunctions } from './models/functions.ts';
 import type { ModelPasses } from './models/passes.ts';
@@ -110,7 +110,7 @@ export class BatchExecution {
       this.output.touch();
       this.#noteSchemaSeen();
       // Preparing a statement reads the schema, and a failed read can roll back the transaction.
-      this.#connection.lost ??= lossBy(this.#connection, 'other', error);
+      this.#connection.lost ??= transactionLossOf(this.#connection, 'other', error);
       this.#afterStatement();
     }
     this.#connection.startIdleTimer();
@@ -165,7 +165,7 @@ export class BatchExecution {
         if (this.#statements.meter === null) this.#noteSchemaSeen();
         const failed = asSqlFailure(thrown);
         this.#passes?.noteError(failed.error);
-        const lost = lossBy(connection, kindOf(statement.sql), failed);
+        const lost = transactionLossOf(connection, kindOf(statement.sql), failed);
         if (!hasBegun || !isRequested(failed)) connection.lost ??= lost;
         else if (lost !== null && !endsLater(steps, i)) lostAfterBatch = lost;
       } finally {
@@ -208,7 +208,7 @@ export class BatchExecution {
     this.#statements.meter = null;
     if (this.#passes?.isRepeating !== true) this.#env.countStatement();
     this.#refuseStopped(sql);
-    if (isAnsweredAsLost(this.#connection, sql)) {
+    if (handleLostTransaction(this.#connection, sql)) {
       this.output.event({ kind: 'step-begin', step: index, columns: [] });
       this.output.event({ ...NOTHING_DONE, step: index });
       return true;
@@ -307,7 +307,7 @@ export class BatchExecution {
     yield* this.#timeSlice.untilFree();
     const connection = this.#connection;
     const statements = this.#statements;
-    let isAnswered = isAnsweredAsLost(connection, sql);
+    let isAnswered = handleLostTransaction(connection, sql);
     const handle = this.#handle();
     statements.meter ??= new UseMeter(handle.file.taken);
     const self = this;
@@ -327,7 +327,7 @@ export class BatchExecution {
           self.#passes?.beforeScriptStatement(statement.sql, offset, handle);
           yield* statements.runInScript(handle, statement, isLast);
         } catch (thrown) {
-          connection.lost ??= lossBy(connection, statement.kind, asSqlFailure(thrown));
+          connection.lost ??= transactionLossOf(connection, statement.kind, asSqlFailure(thrown));
           throw thrown;
         } finally {
           self.output.touch();

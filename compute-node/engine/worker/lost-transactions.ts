@@ -12,7 +12,7 @@ import { failure } from './sqlite/sql-errors.ts';
  * Returns the error for the statements that follow one that has just failed, or null if they may run. Call
  * it before the connection's `settle`, which forgets the transaction.
  */
-export function lossBy(connection: Connection, kind: StatementKind, failed: SqlFailure): SqlFailure | null {
+export function transactionLossOf(connection: Connection, kind: StatementKind, failed: SqlFailure): SqlFailure | null {
   const { transactionSinceMs, isAutocommit, openedBy } = connection;
   if (transactionSinceMs === null || !isAutocommit || kind === 'commit') return null;
   if (isRequested(failed) && openedBy !== 'library') return null;
@@ -28,7 +28,7 @@ export function lossBy(connection: Connection, kind: StatementKind, failed: SqlF
  * it. This lasts until the client ends or begins a transaction. Returns true for a ROLLBACK, which has
  * nothing left to do.
  */
-export function isAnsweredAsLost(connection: Connection, sql: string): boolean {
+export function handleLostTransaction(connection: Connection, sql: string): boolean {
   // SQLite has already rolled back a suspended transaction.
   if (connection.isSuspended && kindOf(sql) === 'rollback') {
     connection.endTranscript();

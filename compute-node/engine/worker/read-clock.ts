@@ -30,7 +30,7 @@ export class ReadClock {
   }
 
   /** Excludes the time since `others` was started, during which other batches ran. */
-  leaveOut(others: ReadClock): void {
+  exclude(others: ReadClock): void {
     this.#startMs += this.#env.nowMs() - others.#startMs;
     this.#waitsBeforeMs += this.#env.pageWaitsMs() - others.#waitsBeforeMs;
   }

@@ -35,7 +35,7 @@ const MAX_HELD_BACK_BYTES = MIB;
 interface ExecuteOptions {
   /** The client's statement, or null for a statement of a script. */
   readonly request: Statement | null;
-  readonly mayLeave: boolean;
+  readonly mayOffload: boolean;
   /** Called once the statement's columns are certain. */
   readonly begin: (statement: PreparedStatement) => void;
   /** Returns true if the client sends the rest of the transaction in later requests. */
@@ -68,12 +68,12 @@ export class StatementExecution {
     this.#endsLater = endsLater;
   }
 
-  /** Runs a step. With `mayLeave`, a long read may throw TIME_SLICE_EXCEEDED instead. */
+  /** Runs a step. With `mayOffload`, a long read may throw TIME_SLICE_EXCEEDED instead. */
   *run(
     index: number,
     request: Statement,
     handle: SqlHandle,
-    mayLeave: boolean,
+    mayOffload: boolean,
     startMs = this.#env.nowMs(),
   ): Work {
     const meter = this.meter ?? new UseMeter(handle.file.taken);
@@ -86,7 +86,7 @@ export class StatementExecution {
       statement.bind(request);
       const rows = yield* this.#execute(handle, statement, {
         request,
-        mayLeave,
+        mayOffload,
         begin: (running) =>
           this.#output.event({ kind: 'step-begin', step: index, columns: running.columns() }),
         isInteractive: () => !this.#endsLater(index),
@@ -133,7 +133,7 @@ export class StatementExecution {
     statement.bind(NO_ARGUMENTS);
     yield* this.#execute(handle, statement, {
       request: null,
-      mayLeave: false,
+      mayOffload: false,
       begin: () => {},
       isInteractive: isLast,
     });
@@ -189,7 +189,7 @@ export class StatementExecution {
       : null;
     const statement = run?.statement ?? prepared;
     const wantRows = options.request?.wantRows === true;
-    const isOffloadable = options.mayLeave && !mayWrite && statement.isQuery && !handle.hasOwnView;
+    const isOffloadable = options.mayOffload && !mayWrite && statement.isQuery && !handle.hasOwnView;
     const isConcurrent = handle.file.isPrivate;
     this.#timeSlice.startClock(isOffloadable);
     const heldBack = this.#output.bytes;

@@ -51,7 +51,7 @@ export class TimeSlice {
     yield TURN;
     yield* this.untilFree();
     this.#goOn();
-    this.#connection.readClock?.leaveOut(others);
+    this.#connection.readClock?.exclude(others);
   }
 
   /** Waits until SQLite is no longer in the middle of another batch's statement. */

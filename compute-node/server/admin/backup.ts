@@ -7,7 +7,7 @@ import { summaryOf } from '../../backup/archive/summary.ts';
 import type { RestoreSelection } from '../../backup/restore/choose.ts';
 import type { RebuiltState, RestoreProgress } from '../../backup/restore/messages.ts';
 import { withRebuilt } from '../../backup/restore/rebuild.ts';
-import { type BackupStatus, statusOfHeld, type VolumeBackupStatus } from '../../backup/status.ts';
+import { type BackupStatus, statusOfOpen, type VolumeBackupStatus } from '../../backup/status.ts';
 import { checkVolumeName } from '../../cluster/io/directory.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { Timeline } from '../../volumes/timelines/history.ts';
@@ -75,7 +75,7 @@ export const BACKUP_ROUTES = {
 
 /** Returns the backup status of this node's own volumes, which other compute nodes request. */
 function ownBackups({ backup }: ComputeNode): { readonly volumes: readonly VolumeBackupStatus[] } {
-  return { volumes: backup?.volumes.held.map(statusOfHeld) ?? [] };
+  return { volumes: backup?.volumes.held.map(statusOfOpen) ?? [] };
 }
 
 /** Collects the status from all compute nodes' memory, without reading the store. Rejects with NO_BACKUP. */

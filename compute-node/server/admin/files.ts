@@ -109,7 +109,7 @@ async function importDatabase(
   response: ServerResponse,
 ): Promise<void> {
   const foreignKeys = flagParameter(options, 'foreign-keys');
-  const isThere = await refuseUnlessEmpty(node, name);
+  const exists = await refuseUnlessEmpty(node, name);
   const folder = await mkdtemp(join(tmpdir(), 'tidemark-import-'));
   let source: ImportSource | null = null;
   try {
@@ -124,7 +124,7 @@ async function importDatabase(
       isPartial: options.get('partial') === 'true',
     });
     const opened = source;
-    const into = { name, isThere, foreignKeys, signal: closingOf(response) };
+    const into = { name, exists, foreignKeys, signal: closingOf(response) };
     await reportProgress(node.runningOperations.begin('import', name), response, async (notify) => {
       const { pages, lsn } = await loadDatabase(node, into, opened, (progress) =>
         notify(progress, progress.doneBytes, progress.totalBytes),
@@ -140,7 +140,7 @@ async function importDatabase(
 interface LoadedInto {
   readonly name: string;
   /** True if the volume already exists, in which case it is empty. */
-  readonly isThere: boolean;
+  readonly exists: boolean;
   /** If undefined, the volume keeps its setting, and a new one gets the default. */
   readonly foreignKeys: boolean | undefined;
   /** Aborts a bulk load when the client disconnects, since it would not know that the volume exists. */
@@ -150,16 +150,16 @@ interface LoadedInto {
 /** Loads the database by bulk load if possible, and otherwise through the log. */
 export async function loadDatabase(
   node: ComputeNode,
-  { name, isThere, foreignKeys, signal }: LoadedInto,
+  { name, exists, foreignKeys, signal }: LoadedInto,
   source: ImportSource,
   onProgress: (progress: TransferProgress) => void,
 ): Promise<{ readonly pages: number; readonly lsn: number }> {
-  if (isThere || !node.bulkLoader.isPossible || source.pages === 0) {
-    if (!isThere) await node.ensureVolume(name);
+  if (exists || !node.bulkLoader.isPossible || source.pages === 0) {
+    if (!exists) await node.ensureVolume(name);
     if (foreignKeys !== undefined) await node.timelines.changeSettings(name, { foreignKeys });
     const { engine } = await node.volume(name);
     return engine.importDatabase(source, onProgress).catch((error: unknown) => {
-      throw isThere ? error : withEmptyVolume(error, name);
+      throw exists ? error : withEmptyVolume(error, name);
     });
   }
   const bulkLoad = await node.bulkLoader.open(name, { foreignKeys });

@@ -22,7 +22,7 @@ export function readJson(request: IncomingMessage): Promise<JsonObject> {
 }
 
 /** Returns the cached body, or null if it was never read. */
-export function knownJson(request: IncomingMessage): Promise<JsonObject> | null {
+export function cachedJson(request: IncomingMessage): Promise<JsonObject> | null {
   return bodies.get(request) ?? null;
 }
 

@@ -9,7 +9,7 @@ import { parseNodeId, parseNodeList } from '../../../src/register/node-list.ts';
 import type { OperationProgress } from '../../operations/nodes.ts';
 import { count, offByDefault, text } from './body.ts';
 import { bad } from './http.ts';
-import { noted } from './operations.ts';
+import { asOperation } from './operations.ts';
 import { jsonLines, route, type Streamed } from './route.ts';
 
 const nodeId = v.string('must be the id of a storage node');
@@ -47,7 +47,7 @@ export const NODE_ROUTES = {
       return progressLines((isAbandoned) =>
         body.cancel
           ? once(operations.revert(id))
-          : noted(runningOperations.begin('drain', id), operations.drain(id, isAbandoned)),
+          : asOperation(runningOperations.begin('drain', id), operations.drain(id, isAbandoned)),
       );
     },
   }),
@@ -60,7 +60,7 @@ export const NODE_ROUTES = {
       return progressLines((isAbandoned) =>
         body.revert
           ? once(operations.revert(id))
-          : noted(runningOperations.begin('replace', id), operations.replace(id, replacement, isAbandoned)),
+          : asOperation(runningOperations.begin('replace', id), operations.replace(id, replacement, isAbandoned)),
       );
     },
   }),
@@ -100,7 +100,7 @@ export const NODE_ROUTES = {
     handle: ({ node, body: { volume = null, node: id } }) => {
       const only = id === undefined ? null : parseNodeId(id);
       return jsonLines((isAbandoned) =>
-        noted(
+        asOperation(
           node.runningOperations.begin('scrub', volume ?? only ?? ''),
           node.scrub(volume, only, isAbandoned),
         ),

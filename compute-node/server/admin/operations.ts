@@ -21,7 +21,7 @@ export const OPERATION_ROUTES = {
   }),
 };
 
-export async function* noted<Step extends Progress>(
+export async function* asOperation<Step extends Progress>(
   operation: RunningOperation,
   progress: AsyncIterable<Step>,
 ): AsyncGenerator<Step> {

@@ -7,7 +7,7 @@ import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { AuditLog } from './audit-log.ts';
 import type { Caller } from '../access/caller.ts';
 import { type AdminCall, readCall } from '../admin/call.ts';
-import { knownJson } from '../admin/http.ts';
+import { cachedJson } from '../admin/http.ts';
 
 /** What is known about a request so far. */
 export interface Requested {
@@ -58,7 +58,7 @@ async function volumesOf(
   if ('volume' in need) return [name];
   if ('query' in need) return Object.keys(need.query).flatMap((field) => search.getAll(field));
   if (!('body' in need)) return [];
-  const body = await knownJson(request)?.catch(() => null);
+  const body = await cachedJson(request)?.catch(() => null);
   const fields = Object.keys({ ...need.body, ...need.optional });
   return fields.map((field) => body?.[field]).filter((volume) => typeof volume === 'string');
 }

@@ -21,7 +21,7 @@ export function decodeValue(json: unknown): SqlValue {
     case 'float': {
       const { value } = object;
       if (typeof value !== 'number') throw mismatch('a float value', 'a number', value);
-      if (!Number.isFinite(value)) throw beyondFloats();
+      if (!Number.isFinite(value)) throw floatOutOfRange();
       return value;
     }
     case 'text':
@@ -57,7 +57,7 @@ export function int64(digits: string): bigint | null {
   return integer > INT64_MAX || integer < INT64_MIN ? null : integer;
 }
 
-export function beyondFloats(): MalformedError {
+export function floatOutOfRange(): MalformedError {
   return new MalformedError('a float is outside the 64-bit range, or is not a number');
 }
 

@@ -5,7 +5,7 @@
  */
 import type { BatchEvent, SqlValue, Statement, Step, StepEnd } from '../../engine/api.ts';
 import { reportSqlError, SessionError } from '../../session/errors.ts';
-import { beyondFloats, decodeBlob, int64 } from './decode-value.ts';
+import { floatOutOfRange, decodeBlob, int64 } from './decode-value.ts';
 import { encodeError } from './encode-result.ts';
 import { encodeBase64, encodeFloat } from './encode-value.ts';
 import { JsonNumber } from './exact-json.ts';
@@ -64,7 +64,7 @@ function legacyValue(json: unknown, what: string): SqlValue {
  */
 function numberAsWritten({ digits }: JsonNumber, what: string): SqlValue {
   const real = Number(digits);
-  if (!Number.isFinite(real)) throw beyondFloats();
+  if (!Number.isFinite(real)) throw floatOutOfRange();
   if (/[.eE]/.test(digits) || digits === '-0') return real;
   const integer = int64(digits);
   if (integer !== null) return integer;

@@ -15,7 +15,7 @@ import type { VolumeCall } from './volume-call.ts';
  * has not been read yet. Rejects with UNAVAILABLE if no node with the label responds, or with
  * OUTCOME_UNKNOWN.
  */
-export async function passToLabel(
+export async function proxyToLabel(
   { findLabelled, requestProxy, limits }: ServerContext,
   { place, caller }: VolumeCall,
   body: Uint8Array | null,
@@ -32,8 +32,8 @@ export async function passToLabel(
   );
 }
 
-/** Works like `passToLabel`, for a WebSocket upgrade. */
-export async function passSocketToLabel(
+/** Works like `proxyToLabel`, for a WebSocket upgrade. */
+export async function proxySocketToLabel(
   { findLabelled, member, tls }: ServerContext,
   label: string,
   request: IncomingMessage,

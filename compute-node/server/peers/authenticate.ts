@@ -1,6 +1,6 @@
 /** Authenticates HTTP requests from other compute nodes. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { ANSWERED_BY, CLIENT, checkPeer } from '../../peers/peer-key.ts';
+import { RESPONDER_HEADER, CLIENT, checkPeer } from '../../peers/peer-key.ts';
 import { ANONYMOUS_CLIENT, type Caller, decodeClient } from '../access/caller.ts';
 import type { ClusterMember } from './member.ts';
 
@@ -14,7 +14,7 @@ export function authenticatePeer(
   response: ServerResponse,
 ): Caller {
   checkPeer(headers, secret, incarnation);
-  response.setHeader(ANSWERED_BY, encodeURIComponent(incarnation));
+  response.setHeader(RESPONDER_HEADER, encodeURIComponent(incarnation));
   const client = headers[CLIENT];
   if (client === undefined) return { ...ANONYMOUS_CLIENT, name: 'a compute node', from: null, isProxied: true };
   return { ...decodeClient(String(client)), isProxied: true };

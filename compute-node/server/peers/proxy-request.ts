@@ -11,7 +11,7 @@ import { nameOfIncarnation } from '../../cluster/incarnation.ts';
 import { type AccessClient, type Caller, encodeClient } from '../access/caller.ts';
 import { CONSISTENCY_WORDS } from '../../session/consistency.ts';
 import type { ClusterMember } from './member.ts';
-import { ANSWERED_BY, CLIENT, peerHeaders } from '../../peers/peer-key.ts';
+import { RESPONDER_HEADER, CLIENT, peerHeaders } from '../../peers/peer-key.ts';
 import type { Tls } from '../../../src/adapters/tls/tls.ts';
 import { PeerAgents } from '../../../src/adapters/tls/agents.ts';
 import { canSendTrailers } from '../transport/http-response.ts';
@@ -28,7 +28,7 @@ const PASSED_HEADERS = ['content-type', 'x-session-token', ...CONSISTENCY_WORDS]
 /** These are also proxied if the body is streamed. */
 const BODY_HEADERS = ['content-length', 'content-encoding'] as const;
 /** The response headers that are not copied to the client. */
-const KEPT_BACK = new Set([ANSWERED_BY, 'connection', 'keep-alive', 'transfer-encoding', 'date']);
+const KEPT_BACK = new Set([RESPONDER_HEADER, 'connection', 'keep-alive', 'transfer-encoding', 'date']);
 
 /**
  * Calls `onLost` when the other compute node is gone, and returns a function to stop watching. The socket
@@ -146,7 +146,7 @@ export class RequestProxy {
       const stop = this.#watch(to, () => requested.destroy(new Error('it stopped responding')));
       requested.once('close', stop);
       requested.on('response', (response) => {
-        if (response.headers[ANSWERED_BY] === encodeURIComponent(to.incarnation)) return resolve(response);
+        if (response.headers[RESPONDER_HEADER] === encodeURIComponent(to.incarnation)) return resolve(response);
         response.destroy();
         reject(new NodeGone(to, isAgain, new Error('a different process responds at that address')));
       });

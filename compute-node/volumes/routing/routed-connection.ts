@@ -21,7 +21,7 @@ import type {
 } from '../../engine/api.ts';
 import { isReadBatch, isReadRequest } from '../../peers/classify-batch.ts';
 import type { Peer } from '../../peers/messages.ts';
-import { NotBegun } from '../../peers/remote-connection.ts';
+import { BatchNotStarted } from '../../peers/remote-connection.ts';
 import type { ReadReplica } from './read-replicas.ts';
 import { OutputBuffer } from './output-buffer.ts';
 import type { PrimaryConnection, VolumeLocator } from './locator.ts';
@@ -54,7 +54,7 @@ export type Locator = Pick<
 /**
  * Routes to a point in time, which is always read locally and may be closed while its connections are idle.
  */
-export function onlyHere(connect: () => Promise<EngineConnection>): Locator {
+export function localLocator(connect: () => Promise<EngineConnection>): Locator {
   return {
     connect: async () => ({ connection: await connect(), isHere: true }),
     hasMoved: () => undefined,
@@ -280,7 +280,7 @@ export class RoutedConnection implements EngineConnection {
         batch.output?.discard();
         if (attempt > 1) await this.#locator.rest();
         // Older releases send outdated hints. After one hint, the storage nodes are asked for the primary.
-        this.#leavePrimary(connection, attempt === 1 && error instanceof NotBegun ? error.next : null);
+        this.#leavePrimary(connection, attempt === 1 && error instanceof BatchNotStarted ? error.next : null);
       }
     }
   }
@@ -313,6 +313,6 @@ export class RoutedConnection implements EngineConnection {
 /** Returns true if a retry satisfies invariant 2 and would lose no session state. */
 function mayRetry(error: unknown, batch: RoutedBatch, { hasEnded }: EngineConnection): boolean {
   if (batch.isBound || batch.output?.hasSent === true) return false;
-  if (error instanceof NotBegun || isTidemarkError(error, 'DEPOSED')) return true;
+  if (error instanceof BatchNotStarted || isTidemarkError(error, 'DEPOSED')) return true;
   return hasEnded && isTidemarkError(error, 'UNAVAILABLE') && batch.isRead();
 }

@@ -24,7 +24,7 @@ import { MOVED, retryWhileMoving } from '../../cluster/io/retry-while-moving.ts'
 import type { Backtracked } from './api.ts';
 import type { TimelineContext } from './context.ts';
 import type { PointInTimeResolver } from './point-in-time-resolver.ts';
-import { backtrackPin, pinInstead, unpin } from './pins.ts';
+import { backtrackPin, replaceBacktrackPin, unpin } from './pins.ts';
 
 const ATTEMPT_CHARS = 16;
 /** This size allows a few thousand backtracks within the window. */
@@ -71,7 +71,7 @@ export class Backtracks {
     const mode = await this.#context.readMode?.(named.volume);
     if (mode !== undefined) requireWritable(name, mode, 'be backtracked');
     const pin = { name: backtrackPin(random.id(ATTEMPT_CHARS)), point };
-    await pinInstead(registers, named, manifest, pin);
+    await replaceBacktrackPin(registers, named, manifest, pin);
     let leftAtLsn: Lsn;
     try {
       const reason = backtracked(name, to);

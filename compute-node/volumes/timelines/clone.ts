@@ -18,7 +18,7 @@ import { placeOf } from '../../../src/register/place.ts';
 import { REGISTER_FORMAT, type RetentionValue } from '../../../src/register/values.ts';
 import type { PointInTime } from '../../../src/timeline/point-in-time.ts';
 import { checkVolumeName, type NamedVolume, volumeExists } from '../../cluster/io/directory.ts';
-import { makingTooSlow } from '../../cluster/io/volume-records.ts';
+import { creationTimedOut } from '../../cluster/io/volume-records.ts';
 import { cloneManifest } from '../../cluster/manifests.ts';
 import { placeSix } from '../../cluster/placement.ts';
 import type { Clone } from './api.ts';
@@ -79,7 +79,7 @@ export async function cloneVolume(options: CloneOptions, source: CloneSource, na
     const pinned = pinPoint(directory.registers, from.named, from.manifest, pin, entered);
     await directory.giveName(child, pinned);
     const isQuick = elapsedMs(startedAt, context.clock.now()) < ORPHANS_ARE_OLDER_MS;
-    if (!isQuick && (await readRetention(directory.registers, child)).dropped) throw makingTooSlow(name);
+    if (!isQuick && (await readRetention(directory.registers, child)).dropped) throw creationTimedOut(name);
   } catch (error) {
     await options.giveUp(child).catch((cause: unknown) => {
       if (!isTidemarkError(cause)) throw cause;

@@ -67,7 +67,7 @@ export async function pinPoint(
 }
 
 /** Adds a backtrack's pin and removes any that crashed backtracks left, since only one runs at a time. */
-export async function pinInstead(
+export async function replaceBacktrackPin(
   registers: Registers,
   named: NamedVolume,
   { runs }: Pick<ManifestValue, 'runs'>,

@@ -4,7 +4,7 @@ import { ErrorNotice } from '../../design/error-notice.tsx';
 import { openAction } from '../../state/actions.ts';
 import { useRequest } from '../../state/use-request.ts';
 import { formatPlace, go, type Place, placeWith, source } from '../../state/place.ts';
-import { readAgain } from '../../state/revision.ts';
+import { reloadData } from '../../state/revision.ts';
 import { useRights } from '../../state/rights.ts';
 import { type Table, useSchema } from '../../state/schema.ts';
 import { readShape } from './shape.ts';
@@ -18,7 +18,7 @@ export function DataScreen({ here }: { readonly here: Place }) {
   if (known.error !== null) {
     return (
       <div class="empty">
-        <ErrorNotice error={known.error} again={readAgain} />
+        <ErrorNotice error={known.error} again={reloadData} />
       </div>
     );
   }

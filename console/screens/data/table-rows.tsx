@@ -8,7 +8,7 @@ import { ErrorNotice } from '../../design/error-notice.tsx';
 import { type CellLink, Grid, type Selection, type Spot } from '../../grid/grid.tsx';
 import { openAction } from '../../state/actions.ts';
 import { formatPlace, go, type Place, placeWith } from '../../state/place.ts';
-import { readAgain, revision } from '../../state/revision.ts';
+import { reloadData, revision } from '../../state/revision.ts';
 import { useRights } from '../../state/rights.ts';
 import { useStore } from '../../state/store.ts';
 import { type CopySource, copySelection } from '../../transfer/copy.ts';
@@ -238,7 +238,7 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
         >
           SQL
         </a>
-        <button type="button" class="button icon" title="Reload" aria-label="Reload" onClick={readAgain}>
+        <button type="button" class="button icon" title="Reload" aria-label="Reload" onClick={reloadData}>
           <Icon name="again" />
         </button>
       </div>
@@ -311,7 +311,7 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
           onWrite={save}
           onReadAgain={() => {
             setEdits(NO_EDITS);
-            readAgain();
+            reloadData();
             setReviewing(false);
           }}
         />
@@ -361,7 +361,7 @@ function Foot({
   if (rows.error !== null) {
     return (
       <div class="grid-foot">
-        <ErrorNotice error={rows.error} again={readAgain} />
+        <ErrorNotice error={rows.error} again={reloadData} />
       </div>
     );
   }

@@ -1,8 +1,8 @@
 /** Lists commits, newest first, with what each one did. Each expands to its changed rows. */
 import { useState } from 'preact/hooks';
-import { bringBack, type PickedRow, selectsOf } from '../../actions/restore-deleted-rows.ts';
+import { restoreDeletedRows, type PickedRow, selectsOf } from '../../actions/restore-deleted-rows.ts';
 import { ChangesView, nameOfChange } from '../../actions/changes-view.tsx';
-import { around, undo } from '../../actions/committed.ts';
+import { pointsAround, undo } from '../../actions/committed.ts';
 import type { Commit } from '../../api/admin.ts';
 import { Command, quoted } from '../../design/command.tsx';
 import { ErrorNotice } from '../../design/error-notice.tsx';
@@ -157,7 +157,7 @@ function CommitRows({ volume, commit, mayWrite, mayUndo: mayBranch }: CommitRows
   const isBacktrack = cause === 'backtrack';
   const [from, to] = isBacktrack
     ? [`${volume}@lsn:${previousLsn}`, `${volume}@lsn:${lsn}`]
-    : around(volume, lsn);
+    : pointsAround(volume, lsn);
   const mayUndo = mayBranch && !isBacktrack && isUndone !== true;
   const act = async (work: () => Promise<void>): Promise<void> => {
     setBusy(true);
@@ -211,7 +211,7 @@ function CommitRows({ volume, commit, mayWrite, mayUndo: mayBranch }: CommitRows
               disabled={isBusy}
               onClick={() =>
                 act(async () => {
-                  await bringBack(volume, from, [...picked.values()]);
+                  await restoreDeletedRows(volume, from, [...picked.values()]);
                   setPicked(new Map());
                 })
               }

@@ -12,7 +12,7 @@ import { Grid, type Selection } from '../../grid/grid.tsx';
 import { WholeValue } from '../../grid/whole-value.tsx';
 import { refreshVolumes } from '../../state/cluster.ts';
 import { go, type Place, source } from '../../state/place.ts';
-import { readAgain } from '../../state/revision.ts';
+import { reloadData } from '../../state/revision.ts';
 import { useSchema } from '../../state/schema.ts';
 import { useStore } from '../../state/store.ts';
 import { type CopySource, copySelection } from '../../transfer/copy.ts';
@@ -94,7 +94,7 @@ export function SqlScreen({ here }: { readonly here: Place }) {
           outcome.changedRows === 0 ? 'Written' : `Written: ${rows}`,
           outcome.commitLsn,
         );
-      else readAgain();
+      else reloadData();
       void refreshVolumes();
     } catch (error) {
       setRan({

@@ -63,7 +63,7 @@ export function areBasesWhole(ctx: NodeContext, segment: Segment): boolean {
  * Returns whether a base has everything that local clones see of it. The clones may refer to runs that are
  * newer than the base's manifest.
  */
-export function isBaseEnough(base: Segment, { throughLsn, newestRun }: NeededBase): boolean {
+export function isBaseSufficient(base: Segment, { throughLsn, newestRun }: NeededBase): boolean {
   const runs = base.manifest?.value.runs;
   return runs !== undefined && headRun(runs).id >= newestRun && base.pagesThrough >= throughLsn;
 }
@@ -72,6 +72,6 @@ export function isNeededAsBase(ctx: NodeContext, segment: Segment): boolean {
   return neededBases(ctx).has(segment.name);
 }
 
-export function neededOf(ctx: NodeContext, base: Segment): NeededBase | null {
+export function neededBaseOf(ctx: NodeContext, base: Segment): NeededBase | null {
   return neededBases(ctx).get(base.name) ?? null;
 }

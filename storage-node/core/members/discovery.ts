@@ -7,7 +7,7 @@ import { isTidemarkError } from '../../../src/base/errors.ts';
 import { compareEpochs } from '../../../src/log/epoch.ts';
 import { NO_LSN, type NodeId } from '../../../src/log/lsn.ts';
 import type { NodeContext } from '../segment/context.ts';
-import { letGo } from './drops.ts';
+import { discardSegment } from './drops.ts';
 import type { DurableOp } from '../api/effects.ts';
 import { type Coroutine, callPeer } from '../api/coroutine.ts';
 import { configOf, hostsOf } from '../segment/manifests.ts';
@@ -88,7 +88,7 @@ function* adoptFrom(
   if (reply.method !== 'pullRecords') return false;
   if (reply.body.refusal?.code === 'VOLUME_DROPPED') {
     const remains = ctx.segments.get(volume, pg);
-    if (remains !== null) letGo(ctx, remains);
+    if (remains !== null) discardSegment(ctx, remains);
     return true;
   }
   if (reply.body.refusal !== null && reply.body.refusal.code !== 'QUARANTINED') return false;

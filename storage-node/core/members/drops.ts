@@ -53,7 +53,7 @@ export function onTellRetention(ctx: NodeContext, { to, body }: Request<'tellRet
   for (const segment of ctx.segments.knownOf(body.volume)) {
     if (segment.left !== null && !segment.left.isBase) continue;
     ctx.persist(segment.learnRetention(retention, bytes), []);
-    if (segment.retention !== null && isOver(segment.retention)) letGo(ctx, segment);
+    if (segment.retention !== null && isOver(segment.retention)) discardSegment(ctx, segment);
   }
   ctx.releaseHeld();
   const kept = ctx.segments.knownOf(body.volume).filter(({ left }) => left === null || left.isBase);
@@ -62,7 +62,7 @@ export function onTellRetention(ctx: NodeContext, { to, body }: Request<'tellRet
 }
 
 /** Discards a dropped segment. The caller's proof is a committed retention value or a peer's tombstone. */
-export function letGo(ctx: NodeContext, segment: Segment): void {
+export function discardSegment(ctx: NodeContext, segment: Segment): void {
   ctx.log('info', 'the volume was dropped and no clone needs it', { segment: segment.name });
   replaceWithTombstone(ctx, segment, { configVersion: segment.configVersion, isBase: false, isDropped: true });
 }

@@ -26,7 +26,7 @@ import { headRun } from '../../../src/timeline/visibility.ts';
 import { areBasesWhole } from './bases.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
 import type { DurableOp } from '../api/effects.ts';
-import { letGo } from './drops.ts';
+import { discardSegment } from './drops.ts';
 import { beginHydration } from './hydration.ts';
 import { compareManifests, peersOf } from '../segment/manifests.ts';
 import { adoptManifest, readManifest } from './membership.ts';
@@ -146,7 +146,7 @@ function pullFor(ctx: NodeContext, segment: Segment, wantsRecords: boolean): Pul
 
 function adopt(ctx: NodeContext, segment: Segment, peer: NodeId, reply: PullRecordsReply): void {
   if (reply.refusal?.code === 'VOLUME_DROPPED') {
-    letGo(ctx, segment);
+    discardSegment(ctx, segment);
     return;
   }
   // A quarantined peer still supplies valid records; only its SCL proves nothing.

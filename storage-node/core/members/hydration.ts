@@ -24,7 +24,7 @@ import type { KvOp } from '../../../src/env/env.ts';
 import { type Lsn, NO_LSN, type NodeId, type PageNumber } from '../../../src/log/lsn.ts';
 import type { PullPagesReply } from '../../../src/messages/pages.ts';
 import { decodeRetention } from '../../../src/register/codec.ts';
-import { neededOf } from './bases.ts';
+import { neededBaseOf } from './bases.ts';
 import type { NodeContext } from '../segment/context.ts';
 import type { Hydration } from '../segment/hydration-state.ts';
 import { COMMIT_INDEX } from '../api/keys.ts';
@@ -82,7 +82,7 @@ export function* copyPages(ctx: NodeContext, segment: Segment, hydration: Hydrat
 
 /** Returns the nodes that may have the data that this segment lacks. */
 export function sourcesOf(ctx: NodeContext, segment: Segment): readonly NodeId[] {
-  if (!segment.isInForce) return neededOf(ctx, segment)?.peers ?? [];
+  if (!segment.isInForce) return neededBaseOf(ctx, segment)?.peers ?? [];
   return segment.manifest === null ? [] : peersOf(segment.manifest.value, segment.pg, ctx.options.nodeId);
 }
 
@@ -92,7 +92,7 @@ export function sourcesOf(ctx: NodeContext, segment: Segment): readonly NodeId[]
  * node later becomes a member.
  */
 function wantedLsn(ctx: NodeContext, segment: Segment): Lsn {
-  return segment.isInForce ? NO_LSN : (neededOf(ctx, segment)?.throughLsn ?? NO_LSN);
+  return segment.isInForce ? NO_LSN : (neededBaseOf(ctx, segment)?.throughLsn ?? NO_LSN);
 }
 
 /** Fetches and stores one reply and returns its size. Throws if the source cannot be used now. */

@@ -24,7 +24,7 @@ import type { Refusal } from '../../../src/messages/refusal.ts';
 import { sameBytes } from '../../../src/register/bytes.ts';
 import { decodeManifest } from '../../../src/register/codec.ts';
 import { FIRST_CONFIG_VERSION, type ManifestValue } from '../../../src/register/values.ts';
-import { isBaseEnough, isNeededAsBase, neededBases } from './bases.ts';
+import { isBaseSufficient, isNeededAsBase, neededBases } from './bases.ts';
 import type { NodeContext } from '../segment/context.ts';
 import type { DurableOp } from '../api/effects.ts';
 import { InstalledManifest } from '../segment/installed-manifest.ts';
@@ -247,7 +247,7 @@ export function keepBases(ctx: NodeContext): void {
   for (const wanted of needed.values()) {
     const { volume, pg, throughLsn } = wanted;
     const known = ctx.segments.known(volume, pg);
-    if (known?.isInForce === true || (known?.left?.isBase === true && isBaseEnough(known, wanted))) continue;
+    if (known?.isInForce === true || (known?.left?.isBase === true && isBaseSufficient(known, wanted))) continue;
     // The clone that depends on this base was dropped too, but this node has not learned that yet.
     if (known?.left?.isDropped === true) continue;
     if (known !== null && !known.isHydrated) continue;

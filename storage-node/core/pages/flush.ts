@@ -23,7 +23,7 @@ import { isWaitedFor } from './collect.ts';
 export function isFlushDue(segment: Segment, { flushAfterRuns, flushAfterLogBytes }: CoreLimits): boolean {
   const { manifest, hydration, coalesced, flushedLsn, sealedTail, pg, log } = segment;
   if (manifest === null || hydration !== null || coalesced === flushedLsn) return false;
-  if (sealedTail > flushedLsn || log.unsparedBytes >= flushAfterLogBytes) return true;
+  if (sealedTail > flushedLsn || log.unflushedGarbageBytes >= flushAfterLogBytes) return true;
   const { runs } = manifest.value;
   let count = 0;
   for (let index = runs.length - 1; index >= 0 && count < flushAfterRuns; index -= 1) {

@@ -74,7 +74,7 @@ export interface PageReadEnv {
 }
 
 /** Returns limits under which reads add no pages to the cache. */
-export function keepingNoPage(limits: CoreLimits): CoreLimits {
+export function withoutPageCaching(limits: CoreLimits): CoreLimits {
   return { ...limits, cacheFromRecords: Number.POSITIVE_INFINITY };
 }
 

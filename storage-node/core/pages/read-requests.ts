@@ -51,7 +51,7 @@ function* respond(ctx: NodeContext, segment: Segment, { to, body }: Request<'rea
       body: { requestId: body.requestId, pages, scl: reportableScl(segment), refusal: null },
     });
   } catch (error) {
-    ctx.reply(to, refuse({ method: 'readPages', body }, whyNot(ctx, segment, body, error), ctx));
+    ctx.reply(to, refuse({ method: 'readPages', body }, readRefusal(ctx, segment, body, error), ctx));
   }
 }
 
@@ -59,7 +59,7 @@ function* respond(ctx: NodeContext, segment: Segment, { to, body }: Request<'rea
  * Converts a read error into a refusal and marks damaged pages as suspect. If the GC horizon has passed the
  * read point, the missing data was collected and nothing is damaged.
  */
-export function whyNot(ctx: NodeContext, segment: Segment, body: RequestedPoint, error: unknown): Refusal {
+export function readRefusal(ctx: NodeContext, segment: Segment, body: RequestedPoint, error: unknown): Refusal {
   if (!(error instanceof PageDamage)) return refusalOf(error);
   try {
     checkFloor(segment, body);

@@ -14,7 +14,7 @@ import type { PageHead } from '../segment/page-memory.ts';
 import type { PageStretch } from '../segment/page-stretch.ts';
 import type { Segment } from '../segment/segment.ts';
 import { type CoalesceEnv, levels, noteDamage } from './coalesce-env.ts';
-import { keepingNoPage, type PageReadEnv, readPages } from './page-read.ts';
+import { withoutPageCaching, type PageReadEnv, readPages } from './page-read.ts';
 import { NO_HEAD } from './stored-heads.ts';
 
 /** One slice is about a millisecond of work, so that requests are handled in between. */
@@ -47,7 +47,7 @@ export class RoundPages {
     isDeep: boolean,
   ) {
     this.#env = env;
-    this.#readEnv = { limits: keepingNoPage(env.limits), values: env.values, cache: env.cache };
+    this.#readEnv = { limits: withoutPageCaching(env.limits), values: env.values, cache: env.cache };
     this.#segment = segment;
     this.#pages = pages;
     this.#heads = heads;

@@ -134,7 +134,7 @@ export function onRegisterPrepare(
   registers: Registers,
   { to, body }: Request<'registerPrepare'>,
 ): void {
-  const fault = whyNot(ctx, registers, body.key);
+  const fault = registerRefusal(ctx, registers, body.key);
   if (fault !== null) {
     ctx.reply(to, refuse({ method: 'registerPrepare', body }, fault, ctx));
     return;
@@ -154,7 +154,7 @@ export function onRegisterAccept(
 ): void {
   const refuseWith = (because: ReturnType<typeof refusal>) =>
     ctx.reply(to, refuse({ method: 'registerAccept', body }, because, ctx));
-  const fault = whyNot(ctx, registers, body.key);
+  const fault = registerRefusal(ctx, registers, body.key);
   if (fault !== null) {
     refuseWith(fault);
     return;
@@ -251,7 +251,7 @@ export function isRegisterKey(key: string): boolean {
   return KEY_FORM.test(key);
 }
 
-function whyNot(ctx: NodeContext, registers: Registers, key: string): Refusal | null {
+function registerRefusal(ctx: NodeContext, registers: Registers, key: string): Refusal | null {
   if (!isRegisterKey(key))
     return refusal('BAD_REQUEST', `invalid register key ${JSON.stringify(key.slice(0, 100))}`);
   return whyNoVote(ctx, registers);

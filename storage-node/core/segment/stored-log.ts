@@ -48,7 +48,7 @@ export class StoredLog {
     return this.#spareThrough;
   }
   /** The size of the log that no round needs but that cannot be deleted before a flush. */
-  get unsparedBytes(): number {
+  get unflushedGarbageBytes(): number {
     return logBytesOf(this.#pastRounds.filter(({ endLsn }) => endLsn > this.#spareThrough));
   }
   /**

@@ -23,7 +23,7 @@ import type { Engine } from '../../../compute-node/engine/api.ts';
 import { takeOverVolume } from '../../../compute-node/log/take-over/io/run.ts';
 import type { ReplicaLog } from '../../../compute-node/log/replica/io/replica-log.ts';
 import type { AdministeredLog, VolumeLog } from '../../../compute-node/log/volume-log.ts';
-import { leadName } from '../../../compute-node/log/write/io/register-mover.ts';
+import { pointNameAt } from '../../../compute-node/log/write/io/register-mover.ts';
 import { localMembers } from '../../../compute-node/operations/members-access.ts';
 import { NodeOperations } from '../../../compute-node/operations/nodes.ts';
 import type { MembersAccess } from '../../../compute-node/operations/segment-mover.ts';
@@ -358,7 +358,7 @@ export class SimComputeNode implements LinkAcceptor {
     const { directory } = await this.#ready();
     return localMembers(
       () => engine.volume.members,
-      (place) => leadName(directory, name, place),
+      (place) => pointNameAt(directory, name, place),
     );
   }
 

@@ -18,7 +18,7 @@ import { LOCK, VolumeFile, type VolumeView } from '../../../compute-node/engine/
 import { WriterLock } from '../../../compute-node/engine/worker/writer-lock.ts';
 import type {
   AdministeredLog,
-  OthersChanges,
+  RemoteChanges,
   SubmittedMtr,
   VolumeLog,
 } from '../../../compute-node/log/volume-log.ts';
@@ -129,7 +129,7 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
     readonly onRead: (at: Lsn, version: PageVersion) => void;
     readonly onEnded: (reason: Error) => void;
     /** Set if another compute node is the primary. */
-    readonly replicas?: { readonly others: OthersChanges; readonly watch: ReplicaWatch };
+    readonly replicas?: { readonly others: RemoteChanges; readonly watch: ReplicaWatch };
   }) {
     const { volume, process, oracle, replicas } = options;
     this.volume = volume;

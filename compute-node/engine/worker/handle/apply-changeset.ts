@@ -110,11 +110,11 @@ export class ChangesetApplier {
         ? []
         : ofEach((index) => this.#value(c.sqlite3changeset_new, change, index));
     const ours = hasRow ? ofEach((index) => this.#value(c.sqlite3changeset_conflict, change, index)) : null;
-    const isThere =
+    const exists =
       ours !== null &&
       operation !== OPERATION.delete &&
       after.every((value, index) => value === undefined || isSame(value, ours[index]));
-    if (isThere) return RESPONSE.omit;
+    if (exists) return RESPONSE.omit;
     const row = operation === OPERATION.insert ? after : before;
     this.#report(applying, {
       kind: NAME_OF[kind as keyof typeof NAME_OF] ?? 'constraint',

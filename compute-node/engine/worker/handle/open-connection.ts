@@ -25,7 +25,7 @@ const DBCONFIG_DQS_DDL = 1014;
 const LIMIT = { length: 0, sqlLength: 1, attached: 7 } as const;
 const MAX_LENGTH_BYTES = 1_000_000_000;
 
-export interface ConnectionFrame {
+export interface ConnectionSetup {
   readonly lib: SqliteLibrary;
   readonly vfs: Vfs;
   readonly limits: EngineLimits;
@@ -39,7 +39,7 @@ export interface ConnectionFrame {
  * holds SQLite's error and must still be closed.
  */
 export function openConnection(
-  { lib, vfs, limits, databaseName, authorizerCallback, progressCallback }: ConnectionFrame,
+  { lib, vfs, limits, databaseName, authorizerCallback, progressCallback }: ConnectionSetup,
   client: VfsClient & { readonly id: number; readonly readonly: boolean },
 ): Pointer {
   const { c } = lib;

@@ -24,7 +24,7 @@ import { type ChangeCounts, NO_CHANGES } from './change-counts.ts';
 import { FailureReasons } from './failure-reasons.ts';
 import { ForeignKeys } from './foreign-keys.ts';
 import {
-  type ConnectionFrame,
+  type ConnectionSetup,
   CONNECTION_SETTINGS,
   openConnection,
   protectDatabase,
@@ -37,7 +37,7 @@ const ROW = 100;
 const DONE = 101;
 const CODE_INTERRUPT = 9;
 
-export interface HandleEnvironment extends ConnectionFrame {
+export interface HandleEnvironment extends ConnectionSetup {
   readonly view: VolumeView;
   readonly schemas: SchemaHistory;
   readonly readonlyReason: string | null;

@@ -29,7 +29,7 @@ import { type ColumnChange, parseColumnChange } from './column-change.ts';
 import { DumpedTables } from './dumped-tables.ts';
 import { type FailureReasons, tooBig } from './failure-reasons.ts';
 import type { ForeignKeys } from './foreign-keys.ts';
-import type { ConnectionFrame } from './open-connection.ts';
+import type { ConnectionSetup } from './open-connection.ts';
 import { roleFailure } from './policy.ts';
 import type { PreparedStatements } from './prepared-statements.ts';
 import type { CachedSchema } from './schema-versions.ts';
@@ -47,7 +47,7 @@ export type ScriptStep<Wait, Wake> = (
   offset: number,
 ) => Generator<Wait, void, Wake>;
 
-interface PreparerEnvironment extends ConnectionFrame {
+interface PreparerEnvironment extends ConnectionSetup {
   readonly changeCounts: ChangeCounts;
 }
 

@@ -14,7 +14,7 @@ import type { CheckResult, CheckSetup } from '../../worker-messages.ts';
 import {
   missingModules,
   missingTokenizers,
-  leaveOut,
+  omitVirtualTables,
   StandIns,
   reportMissingExtensions,
 } from './missing-extensions.ts';
@@ -24,7 +24,7 @@ import type { PatchedFile } from './patched-file.ts';
 import { PlainDatabase } from '../sqlite/plain-database.ts';
 import { openRecovered } from './recovered-file.ts';
 import { SqliteLibrary } from '../sqlite/sqlite-library.ts';
-import { takeForUtf8, type Utf16, Utf16Rebuild } from './utf16-database.ts';
+import { relabelAsUtf8, type Utf16, Utf16Rebuild } from './utf16-database.ts';
 import { rebuildVectorIndexes } from './vector-indexes.ts';
 import { enableVectors } from '../vectors/extension.ts';
 import type { PlainFile } from '../vfs/plain-file.ts';
@@ -87,7 +87,7 @@ class Check {
   run(): CheckResult {
     const { filePath, convertTo } = this.#setup;
     const file = this.#settled(filePath);
-    const utf16 = takeForUtf8(file);
+    const utf16 = relabelAsUtf8(file);
     const rebuilt = utf16 === null || convertTo === null ? null : new NewFile(convertTo.path, convertTo.key);
     try {
       const reported = rebuilt === null || utf16 === null ? [] : this.#rebuild(file, utf16, rebuilt);
@@ -191,7 +191,7 @@ class Check {
   #leaveOutModules(db: PlainDatabase): readonly string[] {
     const absent = missingModules(db);
     if (absent.length === 0) return [];
-    if (this.#setup.isPartial) return leaveOut(db, absent);
+    if (this.#setup.isPartial) return omitVirtualTables(db, absent);
     const list = absent.map(({ table, because }) => `${table} (${because})`).join(', ');
     throw new Refused(
       'UNSUPPORTED',

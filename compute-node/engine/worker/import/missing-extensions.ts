@@ -60,7 +60,7 @@ export function missingTokenizers(db: PlainDatabase): readonly MissingModule[] {
  * Removes the virtual tables from the schema and returns notes for the user. The shadow tables that hold
  * their text remain as ordinary tables.
  */
-export function leaveOut(db: PlainDatabase, modules: readonly MissingModule[]): readonly string[] {
+export function omitVirtualTables(db: PlainDatabase, modules: readonly MissingModule[]): readonly string[] {
   const notes = modules.map(({ table, because }) => `virtual table ${table} was skipped: ${because}`);
   db.execute('PRAGMA writable_schema=ON');
   for (const { table } of modules) {

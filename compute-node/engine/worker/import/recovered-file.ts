@@ -11,7 +11,7 @@ import { PatchedFile } from './patched-file.ts';
 import { PlainDatabase } from '../sqlite/plain-database.ts';
 import type { SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { PlainFile } from '../vfs/plain-file.ts';
-import { type Companions, type Vfs, VFS_NAME } from '../vfs/vfs.ts';
+import { type SidecarFiles, type Vfs, VFS_NAME } from '../vfs/vfs.ts';
 
 /** The size limit for a journal or write-ahead log, which is read into memory. */
 const MAX_COMPANION_BYTES = 512 * MIB;
@@ -41,7 +41,7 @@ export function openRecovered(
   }
 }
 
-function companionsOf(path: string): Companions {
+function companionsOf(path: string): SidecarFiles {
   return { journal: companion(`${path}-journal`), wal: companion(`${path}-wal`) };
 }
 

@@ -40,7 +40,7 @@ interface Entry {
  * Returns the file's UTF-16 byte order, or null if it is UTF-8 or empty. Relabels a UTF-16 file as UTF-8,
  * because SQLite would not open it otherwise.
  */
-export function takeForUtf8(file: PlainFile): Utf16 | null {
+export function relabelAsUtf8(file: PlainFile): Utf16 | null {
   const header = new Uint8Array(HEADER_BYTES);
   file.read(header, 0);
   const encoding = u32(header, ENCODING_AT);

@@ -15,7 +15,7 @@ import { isInteriorPage } from './btree-page.ts';
 import type { Host } from './host.ts';
 import type { PageCache } from './page-cache.ts';
 import type { Plan, ReadAhead } from './read-ahead.ts';
-import type { PagesTaken } from './use-meter.ts';
+import type { PageCounters } from './use-meter.ts';
 
 /**
  * Storage reads hedge and time out on their own, with a better error. This timeout only guards against a bug
@@ -44,7 +44,7 @@ export interface Reader {
   isInterrupted(): boolean;
   /** Records that the reader received a page version with this LSN. */
   noteVersion(lsn: number): void;
-  readonly taken: PagesTaken;
+  readonly taken: PageCounters;
 }
 
 export class PageSource {

@@ -2,7 +2,7 @@
 import type { ThreadUse } from '../../api.ts';
 
 /** The cumulative page counters of one connection. */
-export interface PagesTaken {
+export interface PageCounters {
   pages: number;
   fetched: number;
   /** The time that the thread was blocked waiting for pages. */
@@ -10,14 +10,14 @@ export interface PagesTaken {
 }
 
 export class UseMeter {
-  readonly #taken: PagesTaken;
+  readonly #taken: PageCounters;
   readonly #pages: number;
   readonly #fetched: number;
   readonly #waitedMs: number;
   lockMs = 0;
   unwritableMs = 0;
 
-  constructor(taken: PagesTaken) {
+  constructor(taken: PageCounters) {
     this.#taken = taken;
     this.#pages = taken.pages;
     this.#fetched = taken.fetched;

@@ -47,18 +47,18 @@ export interface VfsClient {
  * The files beside a database that SQLite needs to read it: the journal of an interrupted transaction, and a
  * write-ahead log with commits that are not in the database file yet.
  */
-export interface Companions {
+export interface SidecarFiles {
   readonly journal: PlainFile | null;
   readonly wal: PlainFile | null;
 }
 
-const ALONE: Companions = { journal: null, wal: null };
+const ALONE: SidecarFiles = { journal: null, wal: null };
 
 export interface Vfs {
   /** Makes the next open of a main database use this client's volume file. */
   expect(client: VfsClient): void;
   /** Makes the next open of a main database use `file`. `companions` apply until the next call. */
-  expectPlain(file: PlainFile, companions?: Companions): void;
+  expectPlain(file: PlainFile, companions?: SidecarFiles): void;
 }
 
 // These are the C structs' sizes in 32-bit WebAssembly (sqlite3.h: sqlite3_vfs, sqlite3_io_methods).
@@ -121,7 +121,7 @@ export function installVfs(lib: SqliteLibrary, onBug: (error: unknown) => void):
   let beside = ALONE;
 
   const plainFile = (file: Pointer): PlainFile => plain.get(file) as PlainFile;
-  const isCompanion = (name: Pointer, kind: keyof Companions): boolean =>
+  const isCompanion = (name: Pointer, kind: keyof SidecarFiles): boolean =>
     beside[kind] !== null && lib.string(name)?.endsWith(`-${kind}`) === true;
 
   /** Runs one file call and converts any exception into a result code, by default `code`. */

@@ -29,7 +29,7 @@ import { readPointAt } from '../../read-point.ts';
 import { PageReader } from '../../read/io/page-reader.ts';
 import { readStatus } from '../../read/read-status.ts';
 import { ServedSegments } from '../../read/served-segments.ts';
-import type { OthersChanges, SubmittedMtr, VolumeLog, VolumeLogStatus } from '../../volume-log.ts';
+import type { RemoteChanges, SubmittedMtr, VolumeLog, VolumeLogStatus } from '../../volume-log.ts';
 
 /** A replica reports its read point more often than the primary expires it (floor-keeper.ts). */
 const REPORT_READ_POINT_MS = 5_000;
@@ -59,7 +59,7 @@ interface Waiter {
   readonly settle: (isReached: boolean) => void;
 }
 
-export class ReplicaLog implements VolumeLog, OthersChanges {
+export class ReplicaLog implements VolumeLog, RemoteChanges {
   readonly volume: VolumeId;
   readonly name: string;
   readonly epoch: Epoch;

@@ -51,7 +51,7 @@ export async function moveRegisters(
 }
 
 /** Points the volume's name at the registers' new location. */
-export async function leadName(
+export async function pointNameAt(
   directory: VolumeDirectory,
   name: string,
   place: RegisterPlace,

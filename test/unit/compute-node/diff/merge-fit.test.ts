@@ -2,7 +2,7 @@
  * A merge is refused before anything is applied if SQLite would skip changes or resolve conflicts by itself.
  */
 import { describe, expect, test } from 'vitest';
-import { refuseMisfits } from '../../../../compute-node/diff/merge/fit.ts';
+import { refuseIncompatibleTables } from '../../../../compute-node/diff/merge/fit.ts';
 import { type TableShape, readSchema } from '../../../../compute-node/diff/schema.ts';
 import type { ComparedTable } from '../../../../compute-node/diff/rows.ts';
 import { PlainDatabase } from '../../../support/diff-database.ts';
@@ -39,7 +39,7 @@ function changed(shape: TableShape): ComparedTable {
 /** Checks only whether the schemas allow the changes of `theirs` to be merged into `ours`. */
 async function merged(theirs: string, ours: string, made: readonly string[] = []): Promise<void> {
   const tables = [...(await tablesOf(theirs)).values()].map(changed);
-  refuseMisfits(tables, await tablesOf(ours), new Set(made), 'main');
+  refuseIncompatibleTables(tables, await tablesOf(ours), new Set(made), 'main');
 }
 
 const conflict = { code: 'MERGE_CONFLICT' };

@@ -15,7 +15,7 @@ import type {
 import type { AdministeredLog } from '../../../../compute-node/log/volume-log.ts';
 import { PeerLink } from '../../../../compute-node/peers/link.ts';
 import type { FromPrimary, PeerChannel, ToPrimary } from '../../../../compute-node/peers/messages.ts';
-import { NotBegun } from '../../../../compute-node/peers/remote-connection.ts';
+import { BatchNotStarted } from '../../../../compute-node/peers/remote-connection.ts';
 import { MAX_REPLICAS, ServedFeeds, ServedLink } from '../../../../compute-node/peers/served-link.ts';
 import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import type { Timers } from '../../../../src/env/env.ts';
@@ -219,7 +219,7 @@ describe('a batch on another compute node', () => {
               batch(sql, 1),
               strong(() => undefined),
             ),
-          ).rejects.toThrow(NotBegun);
+          ).rejects.toThrow(BatchNotStarted);
         },
       ),
       { numRuns: scaledRuns(60) },
@@ -331,7 +331,7 @@ describe('a batch on another compute node', () => {
       batch('INSERT 1', 1),
       strong(() => undefined),
     );
-    const refused = expect(outcome).rejects.toThrow(NotBegun);
+    const refused = expect(outcome).rejects.toThrow(BatchNotStarted);
     await linked.carryAll();
     await refused;
     expect(linked.engine.begun).toBe(0);

@@ -7,7 +7,7 @@ import { describe, expect, it, vi } from 'vitest';
 import type { BatchResult, RunOptions, Step } from '../../../../../compute-node/engine/api.ts';
 import { outcomeUnknown } from '../../../../../compute-node/engine/outcome.ts';
 import type { Peer } from '../../../../../compute-node/peers/messages.ts';
-import { NotBegun } from '../../../../../compute-node/peers/remote-connection.ts';
+import { BatchNotStarted } from '../../../../../compute-node/peers/remote-connection.ts';
 import type { ReadReplica } from '../../../../../compute-node/volumes/routing/read-replicas.ts';
 import type {
   PrimaryConnection,
@@ -47,7 +47,7 @@ class Volume implements Pick<VolumeLocator, 'connect' | 'hasMoved' | 'rest' | 'r
         const { sql } = (step as Step).statement;
         const fate = connection.hasEnded ? 'refused' : (this.fates.shift() ?? 'done');
         if (fate !== 'done') connection.hasEnded = true;
-        if (fate === 'refused') throw new NotBegun(GONE);
+        if (fate === 'refused') throw new BatchNotStarted(GONE);
         if (fate === 'deposed') throw new TidemarkError('DEPOSED', 'another one has it');
         const isWrite = sql.startsWith('INSERT');
         if (isWrite && fate !== 'lost before') this.written.push(sql);
@@ -208,7 +208,7 @@ describe('hints about the next primary', () => {
       close: async () => undefined,
       run: async () => {
         refusals += 1;
-        throw refusals > 10 ? new Error('the request goes in circles') : new NotBegun(GONE, outdated);
+        throw refusals > 10 ? new Error('the request goes in circles') : new BatchNotStarted(GONE, outdated);
       },
     } as unknown as PrimaryConnection['connection'];
     const places = {
