@@ -196,33 +196,33 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
 class StopSignal {
   readonly requested: Promise<void>;
   exitCode: number | null = null;
-  private readonly onSignal: (signal: NodeJS.Signals) => void;
-  private hasScript = false;
+  readonly #onSignal: (signal: NodeJS.Signals) => void;
+  #hasScript = false;
 
   constructor(endNow: () => void) {
     let resolve: () => void = () => {};
     this.requested = new Promise((done) => {
       resolve = done;
     });
-    this.onSignal = (signal) => {
+    this.#onSignal = (signal) => {
       // The script's own handler ends the script on Ctrl-C, which then stops the cluster.
-      if (this.hasScript && signal === 'SIGINT') return;
+      if (this.#hasScript && signal === 'SIGINT') return;
       if (this.exitCode !== null) {
         endNow();
         process.exit(EXIT_INTERRUPTED);
       }
-      this.exitCode = signal === 'SIGINT' || this.hasScript ? EXIT_INTERRUPTED : EXIT_OK;
+      this.exitCode = signal === 'SIGINT' || this.#hasScript ? EXIT_INTERRUPTED : EXIT_OK;
       resolve();
     };
-    for (const signal of SIGNALS) process.on(signal, this.onSignal);
+    for (const signal of SIGNALS) process.on(signal, this.#onSignal);
   }
 
   leavesScriptToInterrupt(): void {
-    this.hasScript = true;
+    this.#hasScript = true;
   }
 
   dispose(): void {
-    for (const signal of SIGNALS) process.removeListener(signal, this.onSignal);
+    for (const signal of SIGNALS) process.removeListener(signal, this.#onSignal);
   }
 }
 
@@ -233,53 +233,53 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 /** Prints the progress and events of `up`. On a terminal, startup progress updates a single line. */
 class Reporter {
-  private readonly output: CliContext['stdout'];
-  private readonly context: CliContext;
-  private readonly startedMs = performance.now();
-  private isStarting = true;
-  private hasLine = false;
-  private isStopping = false;
-  private directory = '';
-  private nodeIds: readonly string[] = [];
-  private readonly notices = new ClusterNotices();
-  private progressShownAtMs = performance.now();
+  readonly #output: CliContext['stdout'];
+  readonly #context: CliContext;
+  readonly #startedMs = performance.now();
+  #isStarting = true;
+  #hasLine = false;
+  #isStopping = false;
+  #directory = '';
+  #nodeIds: readonly string[] = [];
+  readonly #notices = new ClusterNotices();
+  #progressShownAtMs = performance.now();
 
   constructor(output: CliContext['stdout'], context: CliContext) {
-    this.output = output;
-    this.context = context;
+    this.#output = output;
+    this.#context = context;
   }
 
   onEvent(event: LocalClusterEvent): void {
-    if (this.isStopping) return;
-    const { yellow, red, green } = this.context.style;
+    if (this.#isStopping) return;
+    const { yellow, red, green } = this.#context.style;
     switch (event.kind) {
       case 'prepared': {
         const { directory, nodes, isNew, movedNodes } = event.layout;
-        this.directory = directory;
-        this.nodeIds = nodes.map(({ nodeId }) => nodeId);
-        this.say(
+        this.#directory = directory;
+        this.#nodeIds = nodes.map(({ nodeId }) => nodeId);
+        this.#say(
           `${isNew ? 'New cluster' : 'Cluster'} in ${directory}: ${nodes.length} storage nodes in 3 zones`,
         );
         if (movedNodes.length > 0)
-          this.say(`Some ports were in use; assigned new ports to ${movedNodes.join(', ')}`);
+          this.#say(`Some ports were in use; assigned new ports to ${movedNodes.join(', ')}`);
         return;
       }
       case 'storage-node-ready':
-        this.progress(
+        this.#progress(
           `Starting storage nodes  ${event.ready} of ${event.total}`,
           event.ready === event.total,
         );
-        if (event.ready === event.total) this.progress('Starting the compute node', false);
+        if (event.ready === event.total) this.#progress('Starting the compute node', false);
         return;
       case 'compute-node-ready':
         return;
       case 'notice':
-        this.notices.take(event.nodeId, event.notice);
-        if (event.notice.kind === 'starting') this.reading();
-        else if (!this.isStarting) this.disks();
+        this.#notices.take(event.nodeId, event.notice);
+        if (event.notice.kind === 'starting') this.#reading();
+        else if (!this.#isStarting) this.#disks();
         return;
       case 'died':
-        this.say(
+        this.#say(
           yellow(
             `${event.name} exited (${event.reason}); restarting it in ${formatDuration(event.restartInMs)}`,
           ),
@@ -287,94 +287,94 @@ class Reporter {
         return;
       case 'restart-failed': {
         const { code, message } = errorBody(event.error);
-        this.say(red(`${event.name} failed to start: ${printable(message)} (${code})`));
-        this.say(`retrying in ${formatDuration(event.restartInMs)}`);
+        this.#say(red(`${event.name} failed to start: ${printable(message)} (${code})`));
+        this.#say(`retrying in ${formatDuration(event.restartInMs)}`);
         return;
       }
       case 'restarted':
-        this.say(green(`${event.name} is running again`));
+        this.#say(green(`${event.name} is running again`));
         return;
     }
   }
 
   /** Looks at the directories, because the compute node may require a token that this command does not have. */
   warnUnlessEncrypted(): void {
-    const folder = join(this.directory, 'nodes');
-    const plain = this.nodeIds.filter((id) => !KEY_FILES.some((name) => existsSync(join(folder, id, name))));
+    const folder = join(this.#directory, 'nodes');
+    const plain = this.#nodeIds.filter((id) => !KEY_FILES.some((name) => existsSync(join(folder, id, name))));
     const warning = unusedKeyWarning(plain, folder);
     if (warning === null) return;
-    this.clearLine();
-    this.context.stderr.write(`${this.context.errorStyle.yellow(warning)}\n`);
+    this.#clearLine();
+    this.#context.stderr.write(`${this.#context.errorStyle.yellow(warning)}\n`);
   }
 
   /** Prints how to connect. `ca` is the CA file that clients must trust. */
   ready(urls: readonly string[], hasShell: boolean, ca: string | undefined): void {
-    this.clearLine();
-    this.isStarting = false;
-    const { bold, dim } = this.context.style;
-    const seconds = ((performance.now() - this.startedMs) / 1000).toFixed(1);
+    this.#clearLine();
+    this.#isStarting = false;
+    const { bold, dim } = this.#context.style;
+    const seconds = ((performance.now() - this.#startedMs) / 1000).toFixed(1);
     const [connect = '', ...others] = urls.map(connectUrl);
-    this.output.write(`\n  ${bold(connect)}\n`);
-    for (const other of others) this.output.write(`  ${other}\n`);
-    this.output.write('\n');
-    this.output.write(`  ${dim(`import { createClient } from '@libsql/client'`)}\n`);
-    this.output.write(`  ${dim(`const db = createClient({ url: '${connect}' })`)}\n\n`);
-    this.output.write(`  Console: ${connect}/-/\n\n`);
+    this.#output.write(`\n  ${bold(connect)}\n`);
+    for (const other of others) this.#output.write(`  ${other}\n`);
+    this.#output.write('\n');
+    this.#output.write(`  ${dim(`import { createClient } from '@libsql/client'`)}\n`);
+    this.#output.write(`  ${dim(`const db = createClient({ url: '${connect}' })`)}\n\n`);
+    this.#output.write(`  Console: ${connect}/-/\n\n`);
     if (ca !== undefined)
-      this.output.write(`  To trust the certificate in Node.js, set NODE_EXTRA_CA_CERTS=${ca}\n\n`);
+      this.#output.write(`  To trust the certificate in Node.js, set NODE_EXTRA_CA_CERTS=${ca}\n\n`);
     const trust = ca === undefined ? '' : ` --tls-ca ${ca}`;
     const hint = hasShell ? '' : ` Shell: tidemark sql ${connect}${trust}. Ctrl-C stops.`;
-    this.output.write(`Ready in ${seconds} s. Logs: ${join(this.directory, 'logs')}.${hint}\n`);
-    this.disks(true);
+    this.#output.write(`Ready in ${seconds} s. Logs: ${join(this.#directory, 'logs')}.${hint}\n`);
+    this.#disks(true);
   }
 
   /**
    * Shows startup progress. A storage node reads its whole store before it serves, which can take minutes.
    */
-  private reading(): void {
-    if (!this.isStarting) return;
-    const text = `Storage nodes are reading their stores  ${this.notices.percentRead} %`;
+  #reading(): void {
+    if (!this.#isStarting) return;
+    const text = `Storage nodes are reading their stores  ${this.#notices.percentRead} %`;
     const nowMs = performance.now();
-    const isDue = nowMs - this.progressShownAtMs >= READING_INTERVAL_MS;
-    if (isDue) this.progressShownAtMs = nowMs;
-    this.progress(text, isDue);
+    const isDue = nowMs - this.#progressShownAtMs >= READING_INTERVAL_MS;
+    if (isDue) this.#progressShownAtMs = nowMs;
+    this.#progress(text, isDue);
   }
 
-  private disks(isFirstLook = false): void {
-    const news = this.notices.news(isFirstLook);
-    const { red, green } = this.context.style;
-    if (news !== null) this.say((news.isShort ? red : green)(news.text));
+  #disks(isFirstLook = false): void {
+    const news = this.#notices.news(isFirstLook);
+    const { red, green } = this.#context.style;
+    if (news !== null) this.#say((news.isShort ? red : green)(news.text));
   }
 
   stopping(): void {
-    this.isStopping = true;
-    this.clearLine();
-    this.output.write('Stopping…\n');
+    this.#isStopping = true;
+    this.#clearLine();
+    this.#output.write('Stopping…\n');
   }
 
   stopped(): void {
-    this.output.write('Stopped.\n');
+    this.#output.write('Stopped.\n');
   }
 
-  private progress(text: string, isFinal: boolean): void {
-    if (this.output.isTTY === true) {
-      this.output.write(`\r\u001b[2K${text}`);
-      this.hasLine = true;
+  #progress(text: string, isFinal: boolean): void {
+    if (this.#output.isTTY === true) {
+      this.#output.write(`\r\u001b[2K${text}`);
+      this.#hasLine = true;
     } else if (isFinal) {
-      this.output.write(`${text}\n`);
+      this.#output.write(`${text}\n`);
     }
   }
 
-  private say(text: string): void {
-    this.clearLine();
+  #say(text: string): void {
+    this.#clearLine();
     // The shell's prompt may be on the current line, so the line is erased first.
-    const lead = this.isStarting || this.output.isTTY !== true ? '' : '\r\u001b[2K';
-    this.output.write(`${lead}${text}\n`);
+    const lead = this.#isStarting || this.#output.isTTY !== true ? '' : '\r\u001b[2K';
+    this.#output.write(`${lead}${text}\n`);
   }
 
-  private clearLine(): void {
-    if (this.hasLine) this.output.write('\r\u001b[2K');
-    this.hasLine = false;
+  #clearLine(): void {
+    if (this.#hasLine) this.#output.write('\r\u001b[2K');
+    this.#hasLine = false;
   }
 }
 

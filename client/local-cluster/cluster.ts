@@ -74,12 +74,12 @@ interface ComputeProcess {
 export class LocalCluster {
   readonly layout: Layout;
   readonly nodes: readonly ClusterNode[];
-  private readonly options: LocalClusterOptions;
-  private readonly lock: DirectoryLock;
-  private readonly storage: readonly Supervisor[];
-  private hasStarted = false;
-  private readonly compute: ComputeProcess[] = [];
-  private isStopped = false;
+  readonly #options: LocalClusterOptions;
+  readonly #lock: DirectoryLock;
+  readonly #storage: readonly Supervisor[];
+  #hasStarted = false;
+  readonly #compute: ComputeProcess[] = [];
+  #isStopped = false;
 
   /**
    * Starts the cluster. It calls `whenStarted` before any process runs, so that a signal can stop a cluster
@@ -97,7 +97,7 @@ export class LocalCluster {
     }
   }
 
-  private static async startIn(
+  static async #startIn(
     directory: string,
     options: LocalClusterOptions,
     whenStarted: (cluster: LocalCluster) => void,
@@ -119,7 +119,7 @@ export class LocalCluster {
       const cluster = new LocalCluster(options, layout, lock);
       whenStarted(cluster);
       try {
-        await cluster.startAll();
+        await cluster.#startAll();
       } catch (error) {
         await cluster.stop();
         throw error;
@@ -132,16 +132,16 @@ export class LocalCluster {
   }
 
   private constructor(options: LocalClusterOptions, layout: Layout, lock: DirectoryLock) {
-    this.options = options;
+    this.#options = options;
     this.layout = layout;
-    this.lock = lock;
+    this.#lock = lock;
     this.nodes = layout.nodes.map(({ nodeId, az, port }) => ({
       nodeId: nodeId as NodeId,
       az,
       address: `${STORAGE_HOST}:${port}`,
     }));
     const processes = storageProcesses(this.nodes, options.storageProcesses ?? DEFAULT_STORAGE_PROCESSES);
-    this.storage = processes.map((each) => new Supervisor(this.storageSpec(each), options.onEvent));
+    this.#storage = processes.map((each) => new Supervisor(this.#storageSpec(each), options.onEvent));
   }
 
   /** The URL of the first compute node. */
@@ -151,80 +151,80 @@ export class LocalCluster {
 
   /** The URLs of all compute nodes. */
   get urls(): readonly string[] {
-    return this.compute.map(({ url }) => url);
+    return this.#compute.map(({ url }) => url);
   }
 
   /** The process ids by process name (storage-processes.ts), for tests and reports. */
   get pids(): ReadonlyMap<string, number | undefined> {
-    const all = [...this.storage, ...this.compute.map(({ supervisor }) => supervisor)];
+    const all = [...this.#storage, ...this.#compute.map(({ supervisor }) => supervisor)];
     return new Map(all.map((child) => [child.spec.name, child.pid]));
   }
 
   /** Restarts the compute nodes on the same storage nodes and ports, which discards their in-memory state. */
   async restartCompute(): Promise<void> {
     const ports = this.urls.map((url) => Number(new URL(url).port));
-    await this.stopCompute();
-    await Promise.all(ports.map((port, i) => this.startCompute(i, port, Promise.resolve())));
+    await this.#stopCompute();
+    await Promise.all(ports.map((port, i) => this.#startCompute(i, port, Promise.resolve())));
   }
 
   /** Restarts dead compute nodes immediately, without waiting for the backoff. */
   reviveCompute(): void {
-    for (const { supervisor } of this.compute) supervisor.hurry();
+    for (const { supervisor } of this.#compute) supervisor.hurry();
   }
 
   /** Stops the compute nodes first, so that they can make pending commits durable, then the storage nodes. */
   async stop(): Promise<void> {
-    if (this.isStopped) return;
-    this.isStopped = true;
-    await this.stopCompute();
-    await Promise.all(this.storage.map((node) => node.stop(STORAGE_STOP_MS)));
-    this.lock.release();
+    if (this.#isStopped) return;
+    this.#isStopped = true;
+    await this.#stopCompute();
+    await Promise.all(this.#storage.map((node) => node.stop(STORAGE_STOP_MS)));
+    this.#lock.release();
   }
 
   /** Kills all processes immediately, whatever they are doing. */
   kill(): void {
-    this.isStopped = true;
-    for (const { supervisor } of this.compute) supervisor.kill();
-    for (const node of this.storage) node.kill();
-    this.lock.release();
+    this.#isStopped = true;
+    for (const { supervisor } of this.#compute) supervisor.kill();
+    for (const node of this.#storage) node.kill();
+    this.#lock.release();
   }
 
-  private async startAll(): Promise<void> {
-    const storage = this.startStorage();
+  async #startAll(): Promise<void> {
+    const storage = this.#startStorage();
     // The compute nodes are spawned now, so that they load their code while the storage nodes start.
-    const compute = Promise.all(portsOf(this.options).map((port, i) => this.startCompute(i, port, storage)));
+    const compute = Promise.all(portsOf(this.#options).map((port, i) => this.#startCompute(i, port, storage)));
     compute.catch(() => undefined);
     await storage;
-    if (this.isStopped) throw new TidemarkError('INTERRUPTED', 'the cluster was stopped during startup');
+    if (this.#isStopped) throw new TidemarkError('INTERRUPTED', 'the cluster was stopped during startup');
     await compute;
   }
 
-  private async startStorage(): Promise<void> {
+  async #startStorage(): Promise<void> {
     let ready = 0;
     const total = this.nodes.length;
     await Promise.all(
-      this.storage.map(async (supervisor) => {
+      this.#storage.map(async (supervisor) => {
         for (const nodeId of startedNodes(await supervisor.start())) {
           ready++;
-          this.options.onEvent({ kind: 'storage-node-ready', nodeId, ready, total });
+          this.#options.onEvent({ kind: 'storage-node-ready', nodeId, ready, total });
         }
       }),
     );
-    this.hasStarted = true;
+    this.#hasStarted = true;
   }
 
   /** Stops all compute nodes together and without failover, because none remains to take over a volume. */
-  private async stopCompute(): Promise<void> {
-    await Promise.all(this.compute.map(({ supervisor }) => supervisor.stop(COMPUTE_STOP_MS, true)));
+  async #stopCompute(): Promise<void> {
+    await Promise.all(this.#compute.map(({ supervisor }) => supervisor.stop(COMPUTE_STOP_MS, true)));
   }
 
-  private async startCompute(index: number, port: number, startsAfter: Promise<void>): Promise<void> {
+  async #startCompute(index: number, port: number, startsAfter: Promise<void>): Promise<void> {
     const supervisor = new Supervisor(
-      { ...this.computeSpec(index, port), startsAfter },
-      this.options.onEvent,
+      { ...this.#computeSpec(index, port), startsAfter },
+      this.#options.onEvent,
     );
     const compute: ComputeProcess = { supervisor, url: '' };
-    this.compute[index] = compute;
+    this.#compute[index] = compute;
     const ready = await supervisor.start();
     if (ready.kind !== 'compute-node')
       throw new TidemarkError('INTERNAL', 'the compute node reported the wrong process kind at startup');
@@ -238,13 +238,13 @@ export class LocalCluster {
         args: spec.args.map((arg) => (arg === '--port=0' ? `--port=${chosen}` : arg)),
       });
     }
-    this.options.onEvent({ kind: 'compute-node-ready', url: ready.url });
+    this.#options.onEvent({ kind: 'compute-node-ready', url: ready.url });
   }
 
-  private storageSpec({ name, nodes }: StorageProcess): ChildSpec {
+  #storageSpec({ name, nodes }: StorageProcess): ChildSpec {
     const directory = join(this.layout.directory, 'nodes');
     const [only] = nodes.length === 1 ? nodes : [];
-    const spec = this.spec(name, [
+    const spec = this.#spec(name, [
       'storage-node',
       `--node-id=${nodes.map(({ nodeId }) => nodeId).join(',')}`,
       `--data=${only === undefined ? directory : join(directory, only.nodeId)}`,
@@ -256,41 +256,41 @@ export class LocalCluster {
       : { ...spec, env: { ...spec.env, ...storageTlsVariables(null) } };
   }
 
-  private computeSpec(index: number, port: number): ChildSpec {
+  #computeSpec(index: number, port: number): ChildSpec {
     const suffix = index === 0 ? '' : `-${index + 1}`;
     const args = [
       'compute-node',
       `--compute-id=compute${suffix}`,
-      `--host=${this.options.host}`,
+      `--host=${this.#options.host}`,
       `--port=${port}`,
       `--nodes=${formatNodeList(this.nodes)}`,
       // All processes of a local cluster run this release.
       '--auto-upgrade=yes',
-      ...(this.options.computeArgs ?? []),
+      ...(this.#options.computeArgs ?? []),
     ];
-    return this.spec(`compute${suffix}`, args, COMPUTE_NODE_ARGS);
+    return this.#spec(`compute${suffix}`, args, COMPUTE_NODE_ARGS);
   }
 
-  private spec(name: string, args: readonly string[], nodeArgs: readonly string[] = []): ChildSpec {
+  #spec(name: string, args: readonly string[], nodeArgs: readonly string[] = []): ChildSpec {
     return {
       name,
-      commandPath: this.options.commandPath,
+      commandPath: this.#options.commandPath,
       args,
       nodeArgs,
-      env: this.options.env,
+      env: this.#options.env,
       logPath: join(this.layout.directory, 'logs', `${name}.log`),
-      onNotice: (notice) => this.onNotice(notice),
+      onNotice: (notice) => this.#onNotice(notice),
     };
   }
 
-  private onNotice({ nodeId, notice }: NodeNotice): void {
-    const { onEvent } = this.options;
+  #onNotice({ nodeId, notice }: NodeNotice): void {
+    const { onEvent } = this.#options;
     if (notice.kind === 'starting' || notice.kind === 'shortage') {
       onEvent({ kind: 'notice', nodeId, notice });
       return;
     }
     // A failure during the first start fails the start of the whole cluster, which reports it.
-    if (!this.hasStarted || this.isStopped) return;
+    if (!this.#hasStarted || this.#isStopped) return;
     if (notice.kind === 'restarted') {
       onEvent({ kind: 'restarted', name: nodeId });
       return;

@@ -114,7 +114,7 @@ async function restoreBackup(
     pointInTime: at === null ? null : parsePointInTime(at),
     id,
   };
-  const isThere = await refuseUnlessEmpty(node, name);
+  const exists = await refuseUnlessEmpty(node, name);
   checkVolumeName(options.name);
   const isCurrent = await volumes.catchUpAnywhere(options.name);
   const behind = isCurrent ? [] : [`the backup of ${options.name} is behind: see \`tidemark backup status\``];
@@ -125,7 +125,7 @@ async function restoreBackup(
       { ...destination.rebuildOf(options, signal), isChecked: check, onProgress },
       async (rebuilt, source) => {
         const { foreignKeys, sizeBytes: total } = rebuilt;
-        await loadDatabase(node, { name, isThere, foreignKeys, signal }, source, ({ doneBytes: done }) =>
+        await loadDatabase(node, { name, exists, foreignKeys, signal }, source, ({ doneBytes: done }) =>
           onProgress({ phase: 'writing', done, total }),
         );
         return rebuilt;

@@ -15,7 +15,7 @@ import type { VolumeCall } from './volume-call.ts';
  * has not been read yet. Rejects with UNAVAILABLE if no node with the label responds, or with
  * OUTCOME_UNKNOWN.
  */
-export async function proxyToLabel(
+export async function passToLabel(
   { findLabelled, requestProxy, limits }: ServerContext,
   { place, caller }: VolumeCall,
   body: Uint8Array | null,
@@ -32,8 +32,8 @@ export async function proxyToLabel(
   );
 }
 
-/** Works like `proxyToLabel`, for a WebSocket upgrade. */
-export async function proxySocketToLabel(
+/** Works like `passToLabel`, for a WebSocket upgrade. */
+export async function passSocketToLabel(
   { findLabelled, member, tls }: ServerContext,
   label: string,
   request: IncomingMessage,

@@ -4,7 +4,7 @@ import { roleForPath, type VolumePath } from '../../../src/access/needs.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import { SessionError } from '../../session/errors.ts';
 import { mayRead, requireVolume } from '../access/require.ts';
-import { proxyToLabel } from './at-label.ts';
+import { passToLabel } from './at-label.ts';
 import { JSON_ENCODING } from '../hrana/json-encoding.ts';
 import { PROTOBUF_ENCODING } from '../hrana/protobuf/encoding.ts';
 import { HttpError } from '../hrana/protocol-error.ts';
@@ -97,7 +97,7 @@ export async function handleVolumeRequest(
     const role = roleForPath(method, path);
     if (role !== null) requireVolume(call.caller, role, call.volume);
     const isWhole = role !== null && !mayGoOn(path);
-    if (isWhole && (await proxyToLabel(context, call, null, request, response))) return;
+    if (isWhole && (await passToLabel(context, call, null, request, response))) return;
     return endpoint(context, call, request, response);
   }
   if (method === 'GET' && path === 'info') refuseWithoutRole(context, call);

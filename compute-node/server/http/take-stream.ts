@@ -11,7 +11,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { SessionError } from '../../session/errors.ts';
 import { onlyReads, transactionEffect } from '../../session/transaction-effect.ts';
 import { connector } from '../../session/volume-sessions.ts';
-import { proxyToLabel } from './at-label.ts';
+import { passToLabel } from './at-label.ts';
 import type { BatonClaim } from './baton.ts';
 import { asString, type JsonObject } from '../hrana/json-read.ts';
 import type { HttpStream } from './streams.ts';
@@ -53,7 +53,7 @@ export async function takeStream(
       throw streamLost();
     }
   }
-  if (await proxyToLabel(context, call, bytes, request, response)) return null;
+  if (await passToLabel(context, call, bytes, request, response)) return null;
   const connect = connector(context.resolveVolume, volume, {
     isNearby: place !== null,
     grants: caller.grants,

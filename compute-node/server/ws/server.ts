@@ -6,7 +6,7 @@ import { WebSocket, WebSocketServer } from 'ws';
 import { sizeText } from '../../../src/base/limits.ts';
 import type { Consistency } from '../../session/consistency.ts';
 import { reportError, SessionError } from '../../session/errors.ts';
-import { proxySocketToLabel } from '../http/at-label.ts';
+import { passSocketToLabel } from '../http/at-label.ts';
 import { encodeError } from '../hrana/encode-result.ts';
 import { statusOf } from '../transport/error-codes.ts';
 import type { Part } from '../hrana/encoding.ts';
@@ -75,7 +75,7 @@ export class WsServer {
         const { secret, incarnation } = await this.#context.member();
         checkPeer(request.headers, secret, incarnation);
       } else if (place !== null && place !== NEARBY) {
-        if (await proxySocketToLabel(this.#context, place, request, socket, head))
+        if (await passSocketToLabel(this.#context, place, request, socket, head))
           return this.#keepProxied(socket);
       }
     } catch (error) {

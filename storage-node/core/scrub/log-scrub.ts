@@ -22,75 +22,76 @@ const CHUNKS_PER_STEP = 8;
 const MAX_PULLS = 16;
 
 export class LogWalk {
-  private readonly segment: Segment;
+  readonly #segment: Segment;
   /** The coalesced LSN when the walk was planned. The walk ends there, however fast the log grows. */
-  private readonly throughLsn: Lsn;
+  readonly #throughLsn: Lsn;
   /** The end of the last readable chunk. It is null at first, as earlier chunks may have been collected. */
-  private before: Lsn | null = null;
-  private nextLsn: Lsn = NO_LSN;
+  #before: Lsn | null = null;
+  #nextLsn: Lsn = NO_LSN;
 
   constructor(segment: Segment) {
-    this.segment = segment;
-    this.throughLsn = segment.coalesced;
+    this.#segment = segment;
+    this.#throughLsn = segment.coalesced;
   }
 
   /** Checks and repairs the next few chunks. Returns the findings, or null at the end of the walk. */
   *step(ctx: NodeContext): Coroutine<readonly string[] | null> {
-    const { segment, throughLsn } = this;
-    this.nextLsn = Math.max(this.nextLsn, segment.sealedTail) as Lsn;
-    if (this.nextLsn >= throughLsn) return null;
+    const segment = this.#segment;
+    const throughLsn = this.#throughLsn;
+    this.#nextLsn = Math.max(this.#nextLsn, segment.sealedTail) as Lsn;
+    if (this.#nextLsn >= throughLsn) return null;
     const chunks = yield* readRange({
-      ...segment.keys.chunksAfter(this.nextLsn, throughLsn),
+      ...segment.keys.chunksAfter(this.#nextLsn, throughLsn),
       limit: CHUNKS_PER_STEP,
     });
     if (chunks.length === 0) return null;
     const findings: string[] = [];
-    for (const chunk of chunks) findings.push(...(yield* this.look(ctx, chunk)));
-    this.nextLsn = trailingLsn(chunks[chunks.length - 1]?.key as Uint8Array);
+    for (const chunk of chunks) findings.push(...(yield* this.#check(ctx, chunk)));
+    this.#nextLsn = trailingLsn(chunks[chunks.length - 1]?.key as Uint8Array);
     return findings;
   }
 
-  private *look(ctx: NodeContext, { key, value }: Entries[number]): Coroutine<readonly string[]> {
+  *#check(ctx: NodeContext, { key, value }: Entries[number]): Coroutine<readonly string[]> {
     const endLsn = trailingLsn(key);
     const boxcar = decoded(ctx, value);
     // Chunks that were collected or sealed since the last step are not lost.
-    const { log, sealedTail } = this.segment;
-    const before = (this.before ?? NO_LSN) < Math.max(log.collected, sealedTail) ? null : this.before;
+    const { log, sealedTail } = this.#segment;
+    const before = (this.#before ?? NO_LSN) < Math.max(log.collected, sealedTail) ? null : this.#before;
     if (boxcar === null) {
-      const isRepaired = yield* this.pull(ctx, before ?? ((endLsn - 1) as Lsn), endLsn);
-      if (isRepaired !== 'not') this.before = endLsn;
+      const isRepaired = yield* this.#pull(ctx, before ?? ((endLsn - 1) as Lsn), endLsn);
+      if (isRepaired !== 'not') this.#before = endLsn;
       if (isRepaired === 'under other keys') yield* writeStore([{ type: 'del', key }]);
       return [
-        `the log of ${this.segment.name} cannot be read up to ${endLsn}${afterwards(isRepaired !== 'not')}`,
+        `the log of ${this.#segment.name} cannot be read up to ${endLsn}${afterwards(isRepaired !== 'not')}`,
       ];
     }
-    this.before = Math.max(endLsn, before ?? NO_LSN) as Lsn;
+    this.#before = Math.max(endLsn, before ?? NO_LSN) as Lsn;
     const { prevLsn } = boxcar.records;
     if (before === null || prevLsn <= before) return [];
-    const isRepaired = (yield* this.pull(ctx, before, prevLsn)) !== 'not';
-    return [`the log of ${this.segment.name} is missing records up to ${prevLsn}${afterwards(isRepaired)}`];
+    const isRepaired = (yield* this.#pull(ctx, before, prevLsn)) !== 'not';
+    return [`the log of ${this.#segment.name} is missing records up to ${prevLsn}${afterwards(isRepaired)}`];
   }
 
   /** Pulls (afterLsn, throughLsn] from the first peer that has it. */
-  private *pull(
+  *#pull(
     ctx: NodeContext,
     afterLsn: Lsn,
     throughLsn: Lsn,
   ): Coroutine<'not' | 'under its key' | 'under other keys'> {
-    const { manifest, pg } = this.segment;
+    const { manifest, pg } = this.#segment;
     if (manifest === null) return 'not';
     for (const peer of peersOf(manifest.value, pg, ctx.options.nodeId)) {
       const ops: KvOp[] = [];
       let reached = afterLsn;
       for (let pulls = 0; pulls < MAX_PULLS && reached < throughLsn; pulls += 1) {
-        const boxcars = yield* this.request(ctx, peer, reached, throughLsn);
+        const boxcars = yield* this.#request(ctx, peer, reached, throughLsn);
         const before = reached;
         for (const bytes of boxcars) {
           if (reached >= throughLsn) break;
-          const records = this.admitted(ctx, bytes)?.records;
+          const records = this.#admitted(ctx, bytes)?.records;
           if (records === undefined || records.prevLsn > reached) break;
           const { lastLsn } = records;
-          ops.push({ type: 'put', key: this.segment.keys.chunk(lastLsn), value: new Uint8Array(bytes) });
+          ops.push({ type: 'put', key: this.#segment.keys.chunk(lastLsn), value: new Uint8Array(bytes) });
           reached = Math.max(reached, lastLsn) as Lsn;
         }
         if (reached === before) break;
@@ -102,13 +103,13 @@ export class LogWalk {
     return 'not';
   }
 
-  private *request(
+  *#request(
     ctx: NodeContext,
     peer: NodeId,
     afterLsn: Lsn,
     throughLsn: Lsn,
   ): Coroutine<readonly Uint8Array[]> {
-    const { volume, pg, scl, vdl, tail, configVersion } = this.segment;
+    const { volume, pg, scl, vdl, tail, configVersion } = this.#segment;
     const { clusterId, limits } = ctx;
     const body = {
       clusterId,
@@ -132,8 +133,8 @@ export class LogWalk {
   }
 
   /** Decodes a peer's boxcar if it belongs to this segment and all its records exist and are coalesced. */
-  private admitted(ctx: NodeContext, bytes: Uint8Array): PackedBoxcar | null {
-    const { volume, pg, manifest, coalesced } = this.segment;
+  #admitted(ctx: NodeContext, bytes: Uint8Array): PackedBoxcar | null {
+    const { volume, pg, manifest, coalesced } = this.#segment;
     const boxcar = decoded(ctx, bytes);
     if (boxcar === null || manifest === null || boxcar.volume !== volume || boxcar.pg !== pg) return null;
     for (const { lsn } of boxcar.records)

@@ -237,8 +237,8 @@ export function installVfs(lib: SqliteLibrary, onBug: (error: unknown) => void):
     },
     xAccess: (_vfs: Pointer, name: Pointer, _flags: number, out: Pointer): number => {
       // A volume never has a journal or write-ahead log file.
-      const isThere = isCompanion(name, 'journal') || isCompanion(name, 'wal');
-      lib.view.setInt32(out, isThere ? 1 : 0, true);
+      const exists = isCompanion(name, 'journal') || isCompanion(name, 'wal');
+      lib.view.setInt32(out, exists ? 1 : 0, true);
       return OK;
     },
     xFullPathname: (_vfs: Pointer, name: Pointer, length: number, out: Pointer): number => {
