@@ -151,9 +151,7 @@ async function writeNew(file: string, text: string): Promise<void> {
       exists ? `${file} already exists` : `cannot write ${file}: ${(cause as Error).message}`,
       {
         cause,
-        nextStep: exists
-          ? 'To rotate its key, run `tidemark keys rotate FILE`.'
-          : 'Choose another location.',
+        nextStep: exists ? 'To rotate its key, run `tidemark keys rotate FILE`.' : 'Choose another location.',
       },
     );
   }

@@ -91,7 +91,7 @@ export class LocalCluster {
   ): Promise<LocalCluster> {
     const directory = resolve(options.directory);
     try {
-      return await LocalCluster.startIn(directory, options, whenStarted);
+      return await LocalCluster.#startIn(directory, options, whenStarted);
     } catch (error) {
       throw isFileError(error) ? fileError('cannot use the data directory', directory, error) : error;
     }
@@ -192,7 +192,9 @@ export class LocalCluster {
   async #startAll(): Promise<void> {
     const storage = this.#startStorage();
     // The compute nodes are spawned now, so that they load their code while the storage nodes start.
-    const compute = Promise.all(portsOf(this.#options).map((port, i) => this.#startCompute(i, port, storage)));
+    const compute = Promise.all(
+      portsOf(this.#options).map((port, i) => this.#startCompute(i, port, storage)),
+    );
     compute.catch(() => undefined);
     await storage;
     if (this.#isStopped) throw new TidemarkError('INTERRUPTED', 'the cluster was stopped during startup');

@@ -147,7 +147,9 @@ export class TreeReader {
       );
       if (open.length === 0) return found;
       for (const { index, at } of open) found[index]?.push(at);
-      const unfinished = open.filter(({ index }) => (found[index]?.length ?? 0) < (chains[index]?.pages ?? 0));
+      const unfinished = open.filter(
+        ({ index }) => (found[index]?.length ?? 0) < (chains[index]?.pages ?? 0),
+      );
       const data = await this.#pages.read(
         this.#side,
         unfinished.map(({ at }) => at),

@@ -12,7 +12,12 @@ import type { VolumeLog } from '../log/volume-log.ts';
 import type { SqlError } from './api.ts';
 import type { EngineThread } from './engine-thread.ts';
 import type { OutputMessage } from './batch-run.ts';
-import { type FromWorker, MAX_UNDELIVERED_BYTES, type OffloadedRead, type ReadEnded } from './worker-messages.ts';
+import {
+  type FromWorker,
+  MAX_UNDELIVERED_BYTES,
+  type OffloadedRead,
+  type ReadEnded,
+} from './worker-messages.ts';
 
 /** A thread costs some 40 MiB. */
 const USUAL_THREADS = Math.min(4, Math.max(2, availableParallelism()));
@@ -215,7 +220,11 @@ export class ReaderPool {
   /** Ends a read. A batch of many reads waits for its client between reads, as it would within one. */
   #end({ read, onEnd }: Job, ended: Ended): void {
     const unconsumed = this.#unconsumed.get(read.run);
-    if (unconsumed === undefined || unconsumed.bytes <= MAX_UNDELIVERED_BYTES || this.#options.isInterrupted(read)) {
+    if (
+      unconsumed === undefined ||
+      unconsumed.bytes <= MAX_UNDELIVERED_BYTES ||
+      this.#options.isInterrupted(read)
+    ) {
       onEnd(ended);
       return;
     }

@@ -25,7 +25,7 @@ export class StaleCache {
     this.#timers = timers;
   }
 
-  /** `key` must always identify the same request. Rejects as `request` does, unless a cached response is used. */
+  /** `key` always identifies the same request. Rejects as `request` does, unless a cached response is used. */
   async get<T>(key: string, request: () => Promise<T>): Promise<T> {
     let entry = this.#entries.get(key);
     if (entry === undefined) {

@@ -46,7 +46,12 @@ export async function readTopology(
     return [];
   });
   const requested = listed.map(async ({ incarnation, url, label }): Promise<TopologyNode> => {
-    const nodeRequest = { path: '/-/topology?own=true', body: null, credentials, timeoutMs: REQUEST_TIMEOUT_MS };
+    const nodeRequest = {
+      path: '/-/topology?own=true',
+      body: null,
+      credentials,
+      timeoutMs: REQUEST_TIMEOUT_MS,
+    };
     try {
       const message = (await callComputeNode({ computeId: incarnation, url }, nodeRequest)) as OwnTopology;
       return { ...message, reachable: true };

@@ -13,7 +13,11 @@ export interface PickedRow {
 }
 
 /** `from` is a point in time (VOLUME@WHEN) at which the rows still existed. */
-export async function restoreDeletedRows(volume: string, from: string, rows: readonly PickedRow[]): Promise<void> {
+export async function restoreDeletedRows(
+  volume: string,
+  from: string,
+  rows: readonly PickedRow[],
+): Promise<void> {
   for (const sql of selectsOf(rows)) {
     const { inserted, table, lsn, applied, different } = await admin.restoreRows(from, sql, false);
     if (!applied && different > 0)

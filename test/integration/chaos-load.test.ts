@@ -31,7 +31,7 @@ async function judged(tamper: string | null): Promise<{ judgement: Judgement; vi
   const load = await Load.start({
     urls: [server.url],
     seed: 1,
-    tell: () => undefined,
+    log: () => undefined,
     report: (violation) => violations.push(violation),
   });
   while (
@@ -59,11 +59,7 @@ it('finds no violation in a healthy run', async () => {
 it.each([
   ['an element that is lost', 'ledger: lost', 'DELETE FROM entry WHERE rowid = 3'],
   ['a text that is cut short', 'ledger: lost', "UPDATE text_list SET elements = ''"],
-  [
-    'a duplicated element',
-    'ledger: twice',
-    'INSERT INTO entry SELECT * FROM entry WHERE rowid = 3',
-  ],
+  ['a duplicated element', 'ledger: twice', 'INSERT INTO entry SELECT * FROM entry WHERE rowid = 3'],
   [
     'an element that was never appended',
     'ledger: invented',

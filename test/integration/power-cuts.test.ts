@@ -83,7 +83,11 @@ class NodeFiles {
       };
       const opened = await openJournal(parts);
       const { findings, suspectRanges } = files.faults;
-      const complaints = [...findings, ...suspectRanges.map(() => 'suspect keys'), ...opened.recovery.findings];
+      const complaints = [
+        ...findings,
+        ...suspectRanges.map(() => 'suspect keys'),
+        ...opened.recovery.findings,
+      ];
       return new NodeFiles({ complaints, directory, disk, files, opened, failure });
     } catch (error) {
       await disk.close();

@@ -331,7 +331,9 @@ export class ForgetfulScenario {
 
   /** Returns VDL: the highest LSN that four nodes have ever acknowledged. */
   private durable(): Lsn {
-    const scls = [...this.reported.values()].map(({ scl }) => clampToRuns(this.volume.runs, 0 as PgIndex, scl));
+    const scls = [...this.reported.values()].map(({ scl }) =>
+      clampToRuns(this.volume.runs, 0 as PgIndex, scl),
+    );
     this.vdl = Math.max(this.vdl, scls.sort((a, b) => b - a)[3] ?? NO_LSN) as Lsn;
     return this.vdl;
   }

@@ -109,7 +109,8 @@ export class LevelScenario {
 
   #open(from: Process, to: Process): void {
     if (from === to || !to.hasDisk || from.level === null || to.level === null) return;
-    if (to.level.whyIncompatible(from.level) !== null || from.level.whyIncompatible(to.level) !== null) return;
+    if (to.level.whyIncompatible(from.level) !== null || from.level.whyIncompatible(to.level) !== null)
+      return;
     this.#streams.push([this.#end(from, from.level), this.#end(to, to.level)]);
   }
 

@@ -304,7 +304,9 @@ export class SimCluster {
           value: op.type === 'put' ? op.value : null,
         }));
         applyHome(incarnation.view, ops);
-        this.#toDisk(node, incarnation, ops, () => this.#step(node, incarnation, { kind: 'written', token: effect.token }));
+        this.#toDisk(node, incarnation, ops, () =>
+          this.#step(node, incarnation, { kind: 'written', token: effect.token }),
+        );
         return;
       }
       case 'query': {
@@ -314,7 +316,9 @@ export class SimCluster {
               ? { kind: 'range', entries: incarnation.view.rangeNow(query) }
               : { kind: 'getMany', values: query.keys.map((key) => incarnation.view.getNow(key)) },
         );
-        this.later(0.2, () => this.#step(node, incarnation, { kind: 'query-result', token: effect.token, results }));
+        this.later(0.2, () =>
+          this.#step(node, incarnation, { kind: 'query-result', token: effect.token, results }),
+        );
         return;
       }
       case 'pause':

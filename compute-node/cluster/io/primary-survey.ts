@@ -171,7 +171,9 @@ export function summarizeSurvey(
   const hasHeartbeat = (reply: StatusReply): boolean =>
     segmentsOf(reply).some((segment) => hasRecentHeartbeat(segment) && segment.holderId === newest?.holderId);
   // A node that has just started does not count, because the primary may not have reconnected to it yet.
-  const withoutHeartbeat = replies.filter((reply) => reply.uptimeMs >= PRIMARY_GONE_AFTER_MS && !hasHeartbeat(reply));
+  const withoutHeartbeat = replies.filter(
+    (reply) => reply.uptimeMs >= PRIMARY_GONE_AFTER_MS && !hasHeartbeat(reply),
+  );
   const isCutOff = requested - withoutHeartbeat.length < READ_QUORUM;
   return {
     primary:

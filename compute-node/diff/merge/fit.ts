@@ -30,7 +30,9 @@ export function refuseIncompatibleTables(
       throw incompatibleSchema(`table '${table.name}' has a different primary key in '${into}'`);
     }
     if (shape.keyColumns.length === 0 && shape.columns.some(({ name }) => name.toLowerCase() === '_rowid_')) {
-      throw incompatibleSchema(`table '${table.name}' has no primary key, and a column named _rowid_ in '${into}'`);
+      throw incompatibleSchema(
+        `table '${table.name}' has no primary key, and a column named _rowid_ in '${into}'`,
+      );
     }
     const clause = made.has(table.name) ? null : conflictClause(shape.sql);
     if (clause !== null) {

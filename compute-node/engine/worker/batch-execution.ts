@@ -27,7 +27,12 @@ import { needsLockForScript } from './concurrent/lock-rules.ts';
 import { holds, type StepOutcome } from './conditions.ts';
 import type { Connection, ReadSource } from './connection.ts';
 import { beginsForLibrary, endsLater, isLoneBegin } from './library-transactions.ts';
-import { handleLostTransaction, isRequested, loseTransaction, transactionLossOf } from './lost-transactions.ts';
+import {
+  handleLostTransaction,
+  isRequested,
+  loseTransaction,
+  transactionLossOf,
+} from './lost-transactions.ts';
 import { modelPassesOf } from './model-host.ts';
 import { ModelFunctions } from './models/functions.ts';
 import type { ModelPasses } from './models/passes.ts';

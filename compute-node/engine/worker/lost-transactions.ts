@@ -12,7 +12,11 @@ import { failure } from './sqlite/sql-errors.ts';
  * Returns the error for the statements that follow one that has just failed, or null if they may run. Call
  * it before the connection's `settle`, which forgets the transaction.
  */
-export function transactionLossOf(connection: Connection, kind: StatementKind, failed: SqlFailure): SqlFailure | null {
+export function transactionLossOf(
+  connection: Connection,
+  kind: StatementKind,
+  failed: SqlFailure,
+): SqlFailure | null {
   const { transactionSinceMs, isAutocommit, openedBy } = connection;
   if (transactionSinceMs === null || !isAutocommit || kind === 'commit') return null;
   if (isRequested(failed) && openedBy !== 'library') return null;

@@ -6,7 +6,7 @@
  * 2. A transaction whose snapshot is older than the newest commit cannot write (SQLITE_BUSY_SNAPSHOT), as in
  *    SQLite's WAL mode, unless a replay moves it to the newest state (concurrent/replay.ts).
  * 3. The rows that a writing autocommit statement returns are posted after its commit, not while it runs.
- * 4. A statement that can throw TIME_SLICE_EXCEEDED posts no output while it runs, because it may have to run again.
+ * 4. A statement that can throw TIME_SLICE_EXCEEDED posts no output while it runs, since it may run again.
  */
 import { MIB } from '../../../src/base/limits.ts';
 import type { Statement } from '../api.ts';

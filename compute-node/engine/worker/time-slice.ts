@@ -81,7 +81,7 @@ export class TimeSlice {
     this.#goOn();
   }
 
-  /** Starts a statement's timers. With `isOffloadable`, the statement throws TIME_SLICE_EXCEEDED if it takes too long. */
+  /** Starts a statement's timers. An offloadable statement throws TIME_SLICE_EXCEEDED if it takes too long. */
   startClock(isOffloadable: boolean): void {
     const { statementTimeoutMs } = this.#env.limits;
     this.#connection.statementDeadlineMs =

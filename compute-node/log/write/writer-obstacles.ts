@@ -7,7 +7,7 @@ import { listed, type Shortages, shortageText } from '../../../src/messages/shor
 import type { WriteObstacle } from '../write-obstacle.ts';
 import type { NodeLink } from './writer-lane.ts';
 
-/** Reports too many nearly full disks. `isPersistent` means that the shortage is not just a compaction spike. */
+/** Reports too many nearly full disks. `isPersistent` means that the shortage outlasts a compaction spike. */
 export function freeSpaceObstacle(shortages: Shortages, isPersistent: boolean): WriteObstacle {
   return {
     code: 'DISK_FULL',

@@ -49,7 +49,9 @@ export class Pressure {
   /** The known reason why records are not becoming durable, or null. */
   get obstacle(): WriteObstacle | null {
     const { isOut, isPersistent, shortages } = this.#freeSpace;
-    return isOut ? freeSpaceObstacle(shortages, isPersistent) : quorumObstacle(this.#parts.nodes.all, shortages);
+    return isOut
+      ? freeSpaceObstacle(shortages, isPersistent)
+      : quorumObstacle(this.#parts.nodes.all, shortages);
   }
 
   /** Throws TOO_LARGE or OVERLOADED if `count` records cannot be accepted now. */

@@ -103,7 +103,8 @@ export class Sending {
 
   onPgcl(stream: PgStream, pgcl: Lsn, nowMs: number): void {
     const acknowledged = stream.onPgcl(pgcl, nowMs);
-    if (acknowledged > 0) this.#groupCommit.begin(acknowledged, this.#pendingCommits(), stream.delayMs, nowMs);
+    if (acknowledged > 0)
+      this.#groupCommit.begin(acknowledged, this.#pendingCommits(), stream.delayMs, nowMs);
   }
 
   /** Releases the boxcars that are no longer needed. */

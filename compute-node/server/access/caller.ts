@@ -22,7 +22,12 @@ export interface Caller extends AccessClient {
 }
 
 /** The client of a server that requires no token. */
-export const ANONYMOUS_CLIENT: AccessClient = { subject: '', name: 'anybody', grants: EVERYTHING, expiresAtMs: null };
+export const ANONYMOUS_CLIENT: AccessClient = {
+  subject: '',
+  name: 'anybody',
+  grants: EVERYTHING,
+  expiresAtMs: null,
+};
 
 type ForwardedClient = AccessClient & Pick<Caller, 'from'>;
 

@@ -60,7 +60,10 @@ export const NODE_ROUTES = {
       return progressLines((isAbandoned) =>
         body.revert
           ? once(operations.revert(id))
-          : asOperation(runningOperations.begin('replace', id), operations.replace(id, replacement, isAbandoned)),
+          : asOperation(
+              runningOperations.begin('replace', id),
+              operations.replace(id, replacement, isAbandoned),
+            ),
       );
     },
   }),

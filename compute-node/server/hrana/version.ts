@@ -6,7 +6,10 @@ export type HranaVersion = 1 | 2 | 3;
 /** The subprotocols in order of preference. A client that offers Protobuf prefers it. */
 export const WEB_SOCKET_PROTOCOLS = ['hrana3-protobuf', 'hrana3', 'hrana2', 'hrana1'] as const;
 
-export function parseSubprotocol(protocol: string): { readonly version: HranaVersion; readonly isProtobuf: boolean } {
+export function parseSubprotocol(protocol: string): {
+  readonly version: HranaVersion;
+  readonly isProtobuf: boolean;
+} {
   const isProtobuf = protocol === 'hrana3-protobuf';
   return { version: isProtobuf || protocol === 'hrana3' ? 3 : protocol === 'hrana2' ? 2 : 1, isProtobuf };
 }

@@ -16,6 +16,7 @@ export function authenticatePeer(
   checkPeer(headers, secret, incarnation);
   response.setHeader(RESPONDER_HEADER, encodeURIComponent(incarnation));
   const client = headers[CLIENT];
-  if (client === undefined) return { ...ANONYMOUS_CLIENT, name: 'a compute node', from: null, isProxied: true };
+  if (client === undefined)
+    return { ...ANONYMOUS_CLIENT, name: 'a compute node', from: null, isProxied: true };
   return { ...decodeClient(String(client)), isProxied: true };
 }

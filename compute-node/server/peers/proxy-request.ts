@@ -146,7 +146,8 @@ export class RequestProxy {
       const stop = this.#watch(to, () => requested.destroy(new Error('it stopped responding')));
       requested.once('close', stop);
       requested.on('response', (response) => {
-        if (response.headers[RESPONDER_HEADER] === encodeURIComponent(to.incarnation)) return resolve(response);
+        if (response.headers[RESPONDER_HEADER] === encodeURIComponent(to.incarnation))
+          return resolve(response);
         response.destroy();
         reject(new NodeGone(to, isAgain, new Error('a different process responds at that address')));
       });

@@ -32,7 +32,12 @@ const MAX_PAUSE_MS = 1_000;
 type Call = ClientDuplexStream<object, Decoded>;
 type State =
   | { readonly kind: 'connecting'; readonly call: Call; readonly watchdog: NodeJS.Timeout }
-  | { readonly kind: 'up'; readonly call: Call; readonly node: StreamPeer; readonly announcer: LevelAnnouncer }
+  | {
+      readonly kind: 'up';
+      readonly call: Call;
+      readonly node: StreamPeer;
+      readonly announcer: LevelAnnouncer;
+    }
   | { readonly kind: 'pausing'; readonly timer: NodeJS.Timeout }
   | { readonly kind: 'closed' };
 

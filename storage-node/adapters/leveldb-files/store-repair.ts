@@ -51,7 +51,12 @@ export async function repairStore(directory: string, options: RepairOptions): Pr
     await rm(directory, { recursive: true, force: true });
     if (!options.isExpected) return { findings, suspectRanges: known, checkedBytes, isSalvaged: false };
     await suspectRanges.write([EVERYTHING]);
-    return { findings: ['the store is missing'], suspectRanges: [EVERYTHING], checkedBytes, isSalvaged: false };
+    return {
+      findings: ['the store is missing'],
+      suspectRanges: [EVERYTHING],
+      checkedBytes,
+      isSalvaged: false,
+    };
   }
   const isSalvageNeeded =
     survey.isManifestLost || survey.tables.some(({ verdict }) => verdict.kind !== 'intact');

@@ -274,7 +274,7 @@ export const HARD_STATE = {
 /**
  * The hard-state keys of one segment. `marks` holds the SCL watermark, the VDL and its tail. `distrust` holds
  * the reason why the segment distrusts its own data. `hydration` names the hydration that it must complete.
- * `left` names the configuration that removed it from this node. `suspectPages` lists the suspect pages, which must
+ * `left` names the configuration that removed it from this node. `doubts` lists the suspect pages, which must
  * be copied from peers (suspect-pages.ts).
  */
 export type SegmentHardState =

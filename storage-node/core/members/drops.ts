@@ -64,5 +64,9 @@ export function onTellRetention(ctx: NodeContext, { to, body }: Request<'tellRet
 /** Discards a dropped segment. The caller's proof is a committed retention value or a peer's tombstone. */
 export function discardSegment(ctx: NodeContext, segment: Segment): void {
   ctx.log('info', 'the volume was dropped and no clone needs it', { segment: segment.name });
-  replaceWithTombstone(ctx, segment, { configVersion: segment.configVersion, isBase: false, isDropped: true });
+  replaceWithTombstone(ctx, segment, {
+    configVersion: segment.configVersion,
+    isBase: false,
+    isDropped: true,
+  });
 }

@@ -247,7 +247,8 @@ export function keepBases(ctx: NodeContext): void {
   for (const wanted of needed.values()) {
     const { volume, pg, throughLsn } = wanted;
     const known = ctx.segments.known(volume, pg);
-    if (known?.isInForce === true || (known?.left?.isBase === true && isBaseSufficient(known, wanted))) continue;
+    if (known?.isInForce === true || (known?.left?.isBase === true && isBaseSufficient(known, wanted)))
+      continue;
     // The clone that depends on this base was dropped too, but this node has not learned that yet.
     if (known?.left?.isDropped === true) continue;
     if (known !== null && !known.isHydrated) continue;

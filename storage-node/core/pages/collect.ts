@@ -303,7 +303,9 @@ function unneeded(
   const baseOf = (need: Need): Lsn | null => {
     const image = entries.findLast(
       (entry) =>
-        entry.isPermanent && entry.firstLsn <= need.lsn && isVisible(need.path, segment.volume, entry.firstLsn),
+        entry.isPermanent &&
+        entry.firstLsn <= need.lsn &&
+        isVisible(need.path, segment.volume, entry.firstLsn),
     );
     if (image !== undefined) return image.firstLsn;
     return need.path.some(({ volume }) => volume !== segment.volume) ? NO_LSN : null;

@@ -93,7 +93,10 @@ function checkSource(segment: Segment, throughLsn: Lsn, range: PageRange): Lsn {
   if (segment.isQuarantined)
     throw new TidemarkError('QUARANTINED', `${name} is in quarantine and cannot serve a copy`);
   const { suspectPages } = segment;
-  if (suspectPages.overlaps(range.first, range.last) || (range.withCommits && suspectPages.covers(COMMIT_INDEX)))
+  if (
+    suspectPages.overlaps(range.first, range.last) ||
+    (range.withCommits && suspectPages.covers(COMMIT_INDEX))
+  )
     throw new TidemarkError('QUARANTINED', `pages of ${name} are being repaired and cannot be copied`);
   if (pagesThrough < throughLsn || coalesced < segment.log.lostThrough) {
     throw new TidemarkError(

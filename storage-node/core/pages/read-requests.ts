@@ -59,7 +59,12 @@ function* respond(ctx: NodeContext, segment: Segment, { to, body }: Request<'rea
  * Converts a read error into a refusal and marks damaged pages as suspect. If the GC horizon has passed the
  * read point, the missing data was collected and nothing is damaged.
  */
-export function readRefusal(ctx: NodeContext, segment: Segment, body: RequestedPoint, error: unknown): Refusal {
+export function readRefusal(
+  ctx: NodeContext,
+  segment: Segment,
+  body: RequestedPoint,
+  error: unknown,
+): Refusal {
   if (!(error instanceof PageDamage)) return refusalOf(error);
   try {
     checkFloor(segment, body);

@@ -43,7 +43,7 @@ const NODE_FORM = /^[0-9A-Za-z._-]{1,64}$/;
 interface Link {
   readonly nodeId: NodeId;
   /**
-   * The peer's incarnation that received our reports, and the number of the last change reported (`reported`).
+   * The peer's incarnation that received our reports, and the number of the last change in them.
    */
   incarnation: string | null;
   reported: number;

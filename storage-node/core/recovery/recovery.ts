@@ -294,7 +294,10 @@ function loadSuspectPages(
   if (mayLack('round') && mayLack('progress')) ops.push(...suspectPages.add(ALL_PAGES.first, ALL_PAGES.last));
   if (ops.length > 0) ctx.persist(ops, []);
   if (!suspectPages.isEmpty) {
-    ctx.log('warn', 'found suspect pages', { segment: segment.name, intervals: suspectPages.intervals.length });
+    ctx.log('warn', 'found suspect pages', {
+      segment: segment.name,
+      intervals: suspectPages.intervals.length,
+    });
   }
 }
 

@@ -104,7 +104,9 @@ export class RollbackDetection {
   whyUnverified(ctx: NodeContext, segment: Segment | null): Refusal | null {
     if (!this.isSettled) return unverified(`storage node ${ctx.options.nodeId}`);
     if (segment === null || this.#responded.size === this.#requested.size) return null;
-    return this.#countResponded(rememberingPeersOf(ctx, segment)) >= ENOUGH_REPLIES ? null : unverified(segment.name);
+    return this.#countResponded(rememberingPeersOf(ctx, segment)) >= ENOUGH_REPLIES
+      ? null
+      : unverified(segment.name);
   }
 
   #hasEnoughResponses(ctx: NodeContext): boolean {
@@ -120,7 +122,9 @@ export class RollbackDetection {
   #judge(ctx: NodeContext): void {
     const ops: DurableOp[] = [];
     const claims = [...this.#claims.values()].map((claim) => standing(ctx, claim));
-    const lapses = claims.filter((claim) => revealsLostState(ctx, this.#registers, claim) && this.#isNew(claim));
+    const lapses = claims.filter(
+      (claim) => revealsLostState(ctx, this.#registers, claim) && this.#isNew(claim),
+    );
     this.#claims.clear();
     const known = this.isSettled ? incarnationCounter(ctx.incarnation) : this.#lastCounter;
     const isOldImage = this.#highestCounter > known;

@@ -107,7 +107,8 @@ export class Hydration {
 
   /** Charges copied bytes to the rate limiter, which delays the next request accordingly. */
   charge(bytes: number, bytesPerSecond: number, nowMs: number): void {
-    this.#throttledUntilMs = Math.max(this.#throttledUntilMs, nowMs - BURST_MS) + (1_000 * bytes) / bytesPerSecond;
+    this.#throttledUntilMs =
+      Math.max(this.#throttledUntilMs, nowMs - BURST_MS) + (1_000 * bytes) / bytesPerSecond;
     this.sources.waitUntil(this.#throttledUntilMs);
   }
 

@@ -144,7 +144,8 @@ export function onInstall(ctx: NodeContext, { to, body }: Request<'install'>): v
     return;
   }
   const fault =
-    whyNotInstall(ctx, known, body, manifest) ?? (retention === null ? null : whyWrongVolume(body, retention));
+    whyNotInstall(ctx, known, body, manifest) ??
+    (retention === null ? null : whyWrongVolume(body, retention));
   if (fault !== null) {
     refuseWith(fault);
     return;
@@ -211,7 +212,10 @@ function whyNotInstall(
   return refusal('NO_SEGMENT', `the manifest does not list this node as a member of ${name}`);
 }
 
-function whyWrongVolume(body: Request<'install'>['body'], retention: { readonly volume: string }): Refusal | null {
+function whyWrongVolume(
+  body: Request<'install'>['body'],
+  retention: { readonly volume: string },
+): Refusal | null {
   return retention.volume === body.volume
     ? null
     : refusal('BAD_REQUEST', `the retention value belongs to another volume, ${retention.volume}`);

@@ -104,7 +104,8 @@ class Surface implements OpenTarget {
     ok(!response.includes('"INTERNAL"'), `an internal error at ${shown}`);
     ok(client.seesSecrets || !SECRET.test(response), `a secret was shown by ${shown}`);
     const isSuccess = /^HTTP\/1\.1 20[01]/m.test(response);
-    const isPublic = request.need === null || 'isPublic' in request.need || request.head.includes('websocket');
+    const isPublic =
+      request.need === null || 'isPublic' in request.need || request.head.includes('websocket');
     ok(client.isValid || isPublic || !isSuccess, `no token was needed at ${shown}`);
     this.#inputs += 1;
     if (isSuccess && !isPublic) this.#successes += 1;

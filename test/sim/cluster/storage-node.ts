@@ -235,7 +235,9 @@ export class SimStorageNode implements Host {
       onFatal: (error) => this.#onFatal(error),
       onStoreFault: (error) => this.#onFatal(error),
       storeFaults: {
-        findings: stores.flatMap(({ suspectRanges }) => suspectRanges.map(() => 'a table of the store was damaged')),
+        findings: stores.flatMap(({ suspectRanges }) =>
+          suspectRanges.map(() => 'a table of the store was damaged'),
+        ),
         suspectRanges: stores.flatMap(({ suspectRanges }) => suspectRanges),
         settle: () => {
           for (const files of stores) files.suspectRanges = [];

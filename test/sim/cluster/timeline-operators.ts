@@ -209,7 +209,8 @@ export class TimelineOperators {
     if (made.kind !== 'ok') return;
     this.#check(requested, made.result);
     this.#snapshots.push({ workload, name });
-    if (!workload.isDropped) this.#cluster.historyReaders.pinned(`${workload.name} ${name}`, made.result.point);
+    if (!workload.isDropped)
+      this.#cluster.historyReaders.pinned(`${workload.name} ${name}`, made.result.point);
   }
 
   /** Reads a point in time, keeps it open for a while, and reads it again. */

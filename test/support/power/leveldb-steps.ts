@@ -116,7 +116,8 @@ class Steps {
       this.#make(name);
       if (name === log) continue;
       const bytes = this.#after.get(name);
-      if (bytes === undefined) throw new Error(`table ${name} was created and deleted before it could be read`);
+      if (bytes === undefined)
+        throw new Error(`table ${name} was created and deleted before it could be read`);
       this.#write(name, bytes);
       this.#sync(name);
     }

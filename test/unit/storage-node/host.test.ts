@@ -29,8 +29,7 @@ class ScriptedNode implements NodeToHost {
   };
 
   readonly onEvent = (event: HostedNodeEvent): void => {
-    const more =
-      event.kind === 'restarted' ? '' : `: ${event.error.message}, ${event.restartInMs}`;
+    const more = event.kind === 'restarted' ? '' : `: ${event.error.message}, ${event.restartInMs}`;
     happenings.push(`${this.nodeId} ${event.kind}${more}`);
   };
 }

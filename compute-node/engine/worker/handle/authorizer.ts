@@ -28,7 +28,7 @@ export class Authorizer {
     this.#reasons = reasons;
   }
 
-  /** Checks one action of the statement that SQLite is preparing. A non-zero result makes the prepare fail. */
+  /** Checks one action of the statement being prepared. A non-zero result makes the prepare fail. */
   check(action: number, first: Pointer, second: Pointer, isStepping: boolean): number {
     if (action === READ) return this.#checkRead(first, isStepping);
     if (this.isBypassed || !needsAuthorization(action, this.#role)) return 0;

@@ -169,7 +169,9 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   /** True if the client has temporary objects or settings that a new connection would lack. */
   get hasState(): boolean {
     const { busyTimeoutMs, maxBusyTimeoutMs } = this.settings;
-    return this.#authorizer.leavesTrace || this.#foreignKeys.own !== null || busyTimeoutMs !== maxBusyTimeoutMs;
+    return (
+      this.#authorizer.leavesTrace || this.#foreignKeys.own !== null || busyTimeoutMs !== maxBusyTimeoutMs
+    );
   }
 
   get memory(): ClientMemory {
@@ -243,7 +245,9 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
    */
   get shownLsn(): Lsn {
     const { newestVersion } = this.file;
-    return this.#authorizer.queriesPragma || newestVersion >= this.#seenLsn ? this.#seenLsn : toLsn(newestVersion);
+    return this.#authorizer.queriesPragma || newestVersion >= this.#seenLsn
+      ? this.#seenLsn
+      : toLsn(newestVersion);
   }
 
   /** The CPL of the newest MTR made on this handle. */

@@ -117,7 +117,11 @@ export class StatementPreparer {
     const kept = this.#statements.take(sql);
     if (kept !== null) return kept;
     const statement = this.prepareAgain(sql);
-    if (isWorthCaching(statement.kind) && statement !== this.#dumpedEntry && !this.#authorizer.showsStatements)
+    if (
+      isWorthCaching(statement.kind) &&
+      statement !== this.#dumpedEntry &&
+      !this.#authorizer.showsStatements
+    )
       this.#statements.keep(sql, statement);
     return statement;
   }
@@ -159,10 +163,7 @@ export class StatementPreparer {
    * Runs `each` on the statements of a script, in order, without caching them. The text stays in SQLite's
    * memory throughout. This is a generator because `each` may have to wait.
    */
-  *script<Wait, Wake>(
-    sql: string,
-    each: ScriptStep<Wait, Wake>,
-  ): Generator<Wait, void, Wake> {
+  *script<Wait, Wake>(sql: string, each: ScriptStep<Wait, Wake>): Generator<Wait, void, Wake> {
     const { lib } = this.#env;
     const start = lib.ownedString(sql);
     const end = start + Buffer.byteLength(sql);
@@ -207,7 +208,8 @@ export class StatementPreparer {
   pragma(name: string, argument: string | null): PragmaResult | null {
     if (this.#authorizer.isBypassed) return null;
     // Applications send this on close. It may run ANALYZE, which requires the schema role.
-    if (name === 'optimize' && this.#handle.role !== 'schema') return { kind: 'value', column: '', value: null };
+    if (name === 'optimize' && this.#handle.role !== 'schema')
+      return { kind: 'value', column: '', value: null };
     this.#isForeignKeysSet ||= name === 'foreign_keys' && argument !== null;
     this.#pragmaResult =
       name === 'writable_schema'
@@ -252,7 +254,14 @@ export class StatementPreparer {
     // Include the NUL. Otherwise SQLite copies the rest of a script for each statement, and applies its
     // length limit to all of it.
     const prepare = (): number =>
-      lib.c.sqlite3_prepare_v3(this.#handle.database, at, length + 1, PREPARE_PERSISTENT, lib.out, lib.out + 4);
+      lib.c.sqlite3_prepare_v3(
+        this.#handle.database,
+        at,
+        length + 1,
+        PREPARE_PERSISTENT,
+        lib.out,
+        lib.out + 4,
+      );
     let isEntry = false;
     let code = prepare();
     const isConcurrentBegin = code !== 0 && replaceConcurrentKeyword(lib, this.#handle.database, at);

@@ -424,7 +424,12 @@ class WrittenLog implements AdministeredLog {
 
   #heartbeatFor(node: NodeId, sequence: number): HeartbeatVolume | null {
     const retention = this.#floor.retentionFor(node, sequence);
-    return this.#writer.heartbeatFor(node, this.#reported.isReleasing, retention, this.#reported.reportsAllPgs);
+    return this.#writer.heartbeatFor(
+      node,
+      this.#reported.isReleasing,
+      retention,
+      this.#reported.reportsAllPgs,
+    );
   }
 
   #onGrant(node: NodeId, sent: SentHeartbeat, incarnation: string, grant: HeartbeatGrant): void {

@@ -6,7 +6,11 @@
 import { type Role, roleAt } from '../../../../src/access/roles.ts';
 import { splitPointInTime } from '../../../../src/timeline/point-in-time.ts';
 import type { EngineConnection } from '../../../engine/api.ts';
-import { EMBEDDED_CONNECT_OPTIONS, type VolumeConnectOptions, type VolumeSessions } from '../../../session/volume-sessions.ts';
+import {
+  EMBEDDED_CONNECT_OPTIONS,
+  type VolumeConnectOptions,
+  type VolumeSessions,
+} from '../../../session/volume-sessions.ts';
 import { noRole } from '../../../session/errors.ts';
 import { volumeDropped } from '../../../log/write/writer-errors.ts';
 import type { OpenedPointInTime } from '../api.ts';
@@ -15,7 +19,10 @@ import type { TimelinesOnNode } from '../timelines.ts';
 
 interface SessionSource {
   readonly timelines: TimelinesOnNode;
-  connect(name: string, routing: { readonly isNearby: boolean; readonly role: Role }): Promise<EngineConnection>;
+  connect(
+    name: string,
+    routing: { readonly isNearby: boolean; readonly role: Role },
+  ): Promise<EngineConnection>;
   reconnecting(name: string, connect: () => Promise<EngineConnection>): Promise<EngineConnection>;
 }
 

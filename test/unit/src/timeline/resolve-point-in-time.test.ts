@@ -194,7 +194,9 @@ describe('a point in time', () => {
           // beyond its end.
           const last = run.lastLsn ?? volumeHistory.durable;
           for (let lsn = run.firstLsn - 1; lsn <= last; lsn += 1) {
-            const newest = volumeHistory.commits.findLast((commit) => commit.run === run.id && commit.lsn <= lsn);
+            const newest = volumeHistory.commits.findLast(
+              (commit) => commit.run === run.id && commit.lsn <= lsn,
+            );
             expect(volumeHistory.resolve({ kind: 'lsn', lsn: toLsn(lsn) })).toEqual({
               volume: V,
               run: run.id,
@@ -255,8 +257,12 @@ describe('a point in time', () => {
       { records: 1, after: 900_000 },
     ]);
     expect(volumeHistory.resolve(parsePointInTime('-0s'))).toMatchObject({ lsn: 5 });
-    expect(volumeHistory.resolve(parsePointInTime('-1s'), { nowMicros: 3_900_000 })).toMatchObject({ lsn: 5 });
-    expect(volumeHistory.resolve(parsePointInTime('-1s'), { nowMicros: 3_800_004 })).toMatchObject({ lsn: 4 });
+    expect(volumeHistory.resolve(parsePointInTime('-1s'), { nowMicros: 3_900_000 })).toMatchObject({
+      lsn: 5,
+    });
+    expect(volumeHistory.resolve(parsePointInTime('-1s'), { nowMicros: 3_800_004 })).toMatchObject({
+      lsn: 4,
+    });
   });
 
   it('that is pinned below the GC horizon is found by its LSN after its commit has been collected', () => {
@@ -296,7 +302,9 @@ describe('a point in time', () => {
     expect(codeOf(() => volumeHistory.resolve({ kind: 'time', micros: BORN }, { runs: unborn }))).toMatch(
       /^BEFORE_CREATION/,
     );
-    expect(volumeHistory.resolve({ kind: 'time', micros: BORN }, { runs: unborn, isNewest: false })).toBe('unknown');
+    expect(volumeHistory.resolve({ kind: 'time', micros: BORN }, { runs: unborn, isNewest: false })).toBe(
+      'unknown',
+    );
   });
 
   it('on an LSN that does not exist names those near it', () => {

@@ -122,13 +122,17 @@ function perform(volumeHistory: VolumeHistory, act: Act): void {
   else if ('open' in act) volumeHistory.open(null);
   else if ('back' in act) {
     const head = headRun(volumeHistory.plain.runs).id;
-    const targets = volumeHistory.namedPoints().filter((point) => point.run !== head && !volumeHistory.isEndNoMore(point));
+    const targets = volumeHistory
+      .namedPoints()
+      .filter((point) => point.run !== head && !volumeHistory.isEndNoMore(point));
     volumeHistory.open(pick(targets, act.back) ?? null);
   } else if ('seal' in act) volumeHistory.seal(act.seal);
   else if ('floor' in act) {
     // A GC horizon is a record or the start of a run, given the runs at the time when it is raised.
     const starts = volumeHistory.sealed.runs.map(({ firstLsn }) => (firstLsn - 1) as Lsn);
-    const higher = [...volumeHistory.records, ...starts].filter((lsn) => lsn > retention.floor).sort((a, b) => a - b);
+    const higher = [...volumeHistory.records, ...starts]
+      .filter((lsn) => lsn > retention.floor)
+      .sort((a, b) => a - b);
     volumeHistory.retention = { ...retention, floor: pick(higher, act.floor) ?? retention.floor };
   } else if ('pin' in act) {
     const point = pick(volumeHistory.namedPoints(), act.pin);
@@ -145,16 +149,22 @@ function check(volumeHistory: VolumeHistory): void {
   for (const point of volumeHistory.keptPoints()) {
     const where = `(${point.run}, ${point.lsn})`;
     expect(isRetained(sealed.runs, retention, point), `${where} is kept`).toBe(true);
-    expect(volumeHistory.seenBy(sealed.runs, point), `what ${where} shows`).toEqual(volumeHistory.seenBy(plain.runs, point));
+    expect(volumeHistory.seenBy(sealed.runs, point), `what ${where} shows`).toEqual(
+      volumeHistory.seenBy(plain.runs, point),
+    );
   }
   // The same must hold under the current names.
   for (const now of sealed.runs) {
-    for (const lsn of volumeHistory.records.filter((each) => each >= now.firstLsn && each <= (now.lastLsn ?? each))) {
+    for (const lsn of volumeHistory.records.filter(
+      (each) => each >= now.firstLsn && each <= (now.lastLsn ?? each),
+    )) {
       const point = { volume: VOLUME, run: now.id, lsn };
       const then = plain.runs.find((each) => lsn >= each.firstLsn && lsn <= (each.lastLsn ?? lsn));
       const known = { ...point, run: then?.id as RunId };
       if (isRetained(plain.runs, retention, known))
-        expect(volumeHistory.seenBy(sealed.runs, point), `${now.id}: ${lsn}`).toEqual(volumeHistory.seenBy(plain.runs, known));
+        expect(volumeHistory.seenBy(sealed.runs, point), `${now.id}: ${lsn}`).toEqual(
+          volumeHistory.seenBy(plain.runs, known),
+        );
     }
   }
   const closed = plain.runs.findLast((each) => each.id === sealed.runs.findLast(isSealed)?.id);

@@ -122,7 +122,9 @@ class OneNode {
     const { epoch } = this.volume;
     this.cluster.send(NODE, 'fence', this.volume.fence(), (reply) => {
       if (reply.promised && compareEpochs(epoch, this.reported.promised) > 0) this.reported.promised = epoch;
-      expect(reply.refusal === null ? reply.scl : this.reported.scl).toBeGreaterThanOrEqual(this.reported.scl);
+      expect(reply.refusal === null ? reply.scl : this.reported.scl).toBeGreaterThanOrEqual(
+        this.reported.scl,
+      );
     });
     this.install();
   }

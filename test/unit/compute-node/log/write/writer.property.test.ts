@@ -117,7 +117,8 @@ describe('the writer, at random', () => {
             },
           });
           const reference = new ReferenceWriter();
-          for (const nodeId of NODES) for (const pg of [0, 1]) reference.heard(pg, nodeId, '1', CLOSED_AT - pg);
+          for (const nodeId of NODES)
+            for (const pg of [0, 1]) reference.heard(pg, nodeId, '1', CLOSED_AT - pg);
           net.upAll();
           crowd(net, reference);
           for (const op of script) {

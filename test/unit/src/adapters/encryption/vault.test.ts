@@ -44,7 +44,10 @@ describe('a vault', () => {
     // After a disk is restored from an old image, the wrapped key is all that a process knows of its
     // predecessors.
     const incarnations = [first, Vault.unwrap(wrapped, keys), Vault.unwrap(wrapped, keys)];
-    const sealed = incarnations.flatMap((vault) => [vault.encrypt(bytes('same')), vault.encrypt(bytes('same'))]);
+    const sealed = incarnations.flatMap((vault) => [
+      vault.encrypt(bytes('same')),
+      vault.encrypt(bytes('same')),
+    ]);
     expect(new Set(sealed.map(nonceOf)).size).toBe(sealed.length);
     for (const vault of incarnations)
       expect(sealed.map((value) => vault.decrypt(value))).toEqual(sealed.map(() => Buffer.from('same')));

@@ -50,7 +50,9 @@ async function repair(home: string): Promise<Repaired> {
   await store.close();
   return {
     keys: entries.map(({ key }) => Buffer.from(key).toString()),
-    suspectRanges: [...new Set(suspectRanges.map(({ gte, lt }) => `${Buffer.from(gte)} to ${Buffer.from(lt)}`))].sort(),
+    suspectRanges: [
+      ...new Set(suspectRanges.map(({ gte, lt }) => `${Buffer.from(gte)} to ${Buffer.from(lt)}`)),
+    ].sort(),
   };
 }
 

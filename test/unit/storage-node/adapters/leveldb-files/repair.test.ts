@@ -146,7 +146,9 @@ describe('one flipped bit', () => {
     expect(read.map(({ gte }) => Buffer.from(gte))).toEqual(
       repaired.suspectRanges.map(({ gte }) => Buffer.from(gte)),
     );
-    expect(read.map(({ lt }) => Buffer.from(lt))).toEqual(repaired.suspectRanges.map(({ lt }) => Buffer.from(lt)));
+    expect(read.map(({ lt }) => Buffer.from(lt))).toEqual(
+      repaired.suspectRanges.map(({ lt }) => Buffer.from(lt)),
+    );
   });
 });
 

@@ -19,7 +19,9 @@ describe('suspect pages', () => {
         const first = random.below(60);
         const last = first + random.below(8);
         const isAdded = random.chance(0.6);
-        const ops = isAdded ? suspectPages.add(page(first), page(last)) : [suspectPages.settle(page(first), page(last))];
+        const ops = isAdded
+          ? suspectPages.add(page(first), page(last))
+          : [suspectPages.settle(page(first), page(last))];
         for (const { value } of ops) kept = new Uint8Array(value ?? []);
         for (let at = first; at <= last; at += 1) {
           if (isAdded) twin.add(at);

@@ -48,7 +48,10 @@ describe('the change counter', () => {
   it.each([
     ['a replaced row', ["INSERT OR REPLACE INTO t VALUES (1, 'first')"]],
     ['a pragma that changes nothing', ['PRAGMA user_version = 0']],
-    ['changes that were rolled back', ['BEGIN IMMEDIATE', 'SAVEPOINT s', 'DELETE FROM t', 'ROLLBACK TO s', 'COMMIT']],
+    [
+      'changes that were rolled back',
+      ['BEGIN IMMEDIATE', 'SAVEPOINT s', 'DELETE FROM t', 'ROLLBACK TO s', 'COMMIT'],
+    ],
   ])(
     'hides nothing after a commit that changed nothing, nor holds up a snapshot: %s',
     async (_, nothingNew) => {
