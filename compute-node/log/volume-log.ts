@@ -68,7 +68,7 @@ export interface VolumeLog {
    * writer can no longer make records durable. The next writer may still recover a submitted commit, so its
    * client must be informed that the outcome is unknown.
    *
-   * `allowsDelay` means that the wait blocks only the caller, so the records may be delayed for a group commit
+   * `allowsDelay` means that the wait blocks only the caller, so the records may wait for a group commit
    * (write/pacing/group-commit-delay.ts).
    */
   whenDurable(lsn: Lsn, allowsDelay?: boolean): Promise<void>;

@@ -12,7 +12,7 @@ export class LiveReadPoints {
     this.#ownLowest = lowest;
   }
 
-  /** Records that the reader `reader` reads at `lsn`, replacing its previous hold. */
+  /** Records that `reader` reads at `lsn`, replacing its previous hold. */
   hold(reader: string, lsn: Lsn, untilMs: number): void {
     this.#held.set(reader, { lsn, untilMs });
   }
