@@ -67,7 +67,7 @@ export class Backtracks {
     const { registers } = directory;
     const resolved = await this.#resolver.resolve(name, to);
     const { named, manifest, point, committedAtMicros } = resolved;
-    checkRoom(name, manifest);
+    checkManifestSize(name, manifest);
     const mode = await this.#context.readMode?.(named.volume);
     if (mode !== undefined) requireWritable(name, mode, 'be backtracked');
     const pin = { name: backtrackPin(random.id(ATTEMPT_CHARS)), point };
