@@ -7,7 +7,7 @@ import type { ToDecoder } from '../../../../compute-node/changes/decoder/message
 import { type DecoderThread, DecoderThreads } from '../../../../compute-node/changes/decoder-threads.ts';
 import { formatCursor } from '../../../../compute-node/changes/format/cursor.ts';
 import type { ComputeNode } from '../../../../compute-node/node.ts';
-import { ANYBODY } from '../../../../compute-node/server/access/caller.ts';
+import { ANONYMOUS_CLIENT } from '../../../../compute-node/server/access/caller.ts';
 import { adminHandler } from '../../../../compute-node/server/admin/handler.ts';
 import { nodeClock } from '../../../../src/adapters/clock.ts';
 import { nodeTimers } from '../../../../src/adapters/timers.ts';
@@ -117,7 +117,9 @@ test('the route ends a stream with an error line when its token expires', async 
   const identity = { computeId: 'c1', version: '0', url: '', uptimeMs: 0 };
   const admin = adminHandler({ changes: streams } as ComputeNode, identity);
   const server = createServer((request, response) => {
-    admin(request, response, null, { ...ANYBODY, expiresAtMs: Date.now() + 20 }).catch(() => response.end());
+    admin(request, response, null, { ...ANONYMOUS_CLIENT, expiresAtMs: Date.now() + 20 }).catch(() =>
+      response.end(),
+    );
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   onTestFinished(() => void server.close().closeAllConnections());
