@@ -7,6 +7,10 @@ import type { Caller } from '../access/caller.ts';
 import type { MessageReader } from '../hrana/protobuf/reader.ts';
 import type { ServerContext } from '../http/server-context.ts';
 import { NodeGone } from '../peers/proxy-request.ts';
+import { SOCKET } from './client-socket.ts';
+
+/** The query parameter of a proxied request that holds the id of the listing that its sender saw. */
+export const LISTING = 'listing';
 
 export interface ReplicaCall {
   readonly context: ServerContext;
@@ -17,6 +21,8 @@ export interface ReplicaCall {
   readonly hasPointInTime: boolean;
   /** SERVICE/METHOD. */
   readonly path: string;
+  /** Identifies the client's TCP connection. It is null behind an HTTP proxy. */
+  readonly socketId: string | null;
   readonly body: Buffer;
   readonly message: MessageReader;
   readonly request: IncomingMessage;
@@ -34,8 +40,16 @@ export function requireCurrentState({ hasPointInTime }: ReplicaCall): void {
 }
 
 /** Proxies the call. Returns null if the other node has responded, and otherwise the reason why not. */
-export async function proxyTo(to: NodeAddress, call: ReplicaCall): Promise<NodeGone | null> {
-  const { context, caller, body, request, response } = call;
+export async function proxyTo(
+  to: NodeAddress,
+  call: ReplicaCall,
+  listingId?: string,
+): Promise<NodeGone | null> {
+  const { context, caller, socketId, body, request, response } = call;
+  const query = new URLSearchParams();
+  if (socketId !== null) query.set(SOCKET, socketId);
+  if (listingId !== undefined) query.set(LISTING, listingId);
+  request.url = `/${call.name}/${call.path}?${query}`;
   try {
     await context.requestProxy.pass({ to, client: caller, body, request, response });
     return null;

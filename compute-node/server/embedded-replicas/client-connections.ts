@@ -11,6 +11,8 @@ import type { SessionStream } from '../../session/session-stream.ts';
 import { connector } from '../../session/volume-sessions.ts';
 import type { Caller } from '../access/caller.ts';
 import { noteIfBug, type ServerContext } from '../http/server-context.ts';
+import { BeginReceipts, type Receipt } from './begin-receipts.ts';
+import { LateStatements } from './late-statements.ts';
 
 /** Above this many connections, the one that has been idle longest outside a transaction is closed. */
 const MAX_CONNECTIONS = 1_000;
@@ -28,6 +30,8 @@ export interface ReplicaConnection {
   mayHaveOtherState: boolean;
   /** Stops watching the socket that carried the response to the BEGIN. */
   stopWatching: (() => void) | null;
+  /** Shows whether the client knows that its transaction has begun. It is null after the next statement. */
+  receipt: Receipt | null;
 }
 
 export function newId(): string {
@@ -35,6 +39,8 @@ export function newId(): string {
 }
 
 export class ClientConnections {
+  readonly receipts: BeginReceipts;
+  readonly lateStatements = new LateStatements();
   readonly #context: ServerContext;
   /** The idle connections by key, in the order in which they became idle. */
   readonly #idle = new Map<string, { readonly connection: ReplicaConnection; readonly timer: Timer }>();
@@ -42,6 +48,7 @@ export class ClientConnections {
 
   constructor(context: ServerContext, source: ReplicaSource) {
     this.#context = context;
+    this.receipts = new BeginReceipts(context.sessions.timers);
     source.closeIdleConnections = (name) =>
       this.#closeAll((connection) => connection.name === name && connection.stream.hasNothingToLose);
   }
@@ -67,6 +74,7 @@ export class ClientConnections {
       isInTransaction: false,
       mayHaveOtherState: false,
       stopWatching: null,
+      receipt: null,
     };
   }
 
@@ -94,6 +102,7 @@ export class ClientConnections {
   async discard(connection: ReplicaConnection): Promise<void> {
     if (this.#idle.get(connection.key)?.connection === connection) this.take(connection.key);
     connection.stopWatching?.();
+    connection.receipt?.cancel();
     await connection.stream
       .close()
       .catch((error: unknown) => noteIfBug(this.#context, error, 'closing a stream'));

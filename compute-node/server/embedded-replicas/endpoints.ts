@@ -12,6 +12,7 @@ import type { ServerContext } from '../http/server-context.ts';
 import type { VolumeCall } from '../http/volume-call.ts';
 import type { ReplicaCall } from './call.ts';
 import { ClientConnections } from './client-connections.ts';
+import { socketIdOf } from './client-socket.ts';
 import { readMessage } from './grpc-web.ts';
 import { handleDescribe, handleExecute } from './statements.ts';
 import { handleFrames, handleHello } from './sync.ts';
@@ -49,12 +50,15 @@ export class ReplicaEndpoints {
       name,
       hasPointInTime: pointInTime !== null,
       path,
+      socketId: socketIdOf(request, caller),
       body,
       message: readMessage(body),
       request,
       response,
     };
     this.#connections ??= new ClientConnections(context, source);
+    this.#connections.receipts.note(call);
+    if (path !== 'proxy.Proxy/Execute') this.#connections.lateStatements.noteRequest(call);
     switch (path) {
       case 'wal_log.ReplicationLog/Hello':
         return handleHello(call);

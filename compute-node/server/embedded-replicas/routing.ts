@@ -8,7 +8,8 @@
  * 2. A request whose client has disconnected does not start, and neither does one that was proxied for a
  *    listing that has changed since. Its transaction may have ended, and it would commit on its own.
  * 3. A client without a listing can be served anywhere. The primary is preferred, because its connection
- *    keeps `last_insert_rowid()` and `changes()` from one request to the next.
+ *    keeps `last_insert_rowid()` and `changes()` from one request to the next, and because one node should
+ *    see a statement both prepared and executed (late-statements.ts).
  */
 import {
   digestOf,
@@ -18,11 +19,8 @@ import {
 } from '../../embedded-replicas/client-register.ts';
 import { SessionError } from '../../session/errors.ts';
 import { queryOf } from '../transport/request-target.ts';
-import { proxyTo, type ReplicaCall } from './call.ts';
+import { LISTING, proxyTo, type ReplicaCall } from './call.ts';
 import type { ReplicaConnection, ClientConnections } from './client-connections.ts';
-
-/** The query parameter of a proxied request that holds the id of the listing that its sender saw. */
-const LISTING = 'listing';
 
 /** A client whose request runs on this compute node. */
 export interface LocalClient {
@@ -50,16 +48,15 @@ export async function routeRequest(
   const unreachable = new Set<string>();
 
   /** Serves the request here and returns null, or returns the node that should serve it. */
-  const attempt = async (): Promise<NodeAddress | null> => {
+  const attempt = async (): Promise<{ to: NodeAddress; listing: Listing | null } | null> => {
     const listing = await source.clients.find(name, clientId);
     checkListing(call, listing);
     const owner = listing?.owner ?? null;
-    const prefersPrimary = listing === null && mayWrite && !caller.isProxied && unreachable.size === 0;
+    const prefersPrimary = listing === null && !caller.isProxied && unreachable.size === 0;
     const target = prefersPrimary ? await source.primaryElsewhere(name) : owner;
     if (target !== null && target.incarnation !== incarnation && !unreachable.has(target.incarnation)) {
       if (caller.isProxied) throw listingChanged();
-      request.url = `/${name}/${call.path}${listing === null ? '' : `?${LISTING}=${listing.id}`}`;
-      return target;
+      return { to: target, listing };
     }
     if (!request.socket.writable) throw new SessionError('STREAM_CLOSED', 'the client has disconnected');
     let connection = connections.take(key);
@@ -73,10 +70,10 @@ export async function routeRequest(
 
   for (;;) {
     const target = await connections.exclusively(key, attempt);
-    const failure = target === null ? null : await proxyTo(target, call);
+    const failure = target === null ? null : await proxyTo(target.to, call, target.listing?.id);
     if (target === null || failure === null) return;
     if (failure.mayHaveBegun && mayWrite) throw failure.asUnknown();
-    unreachable.add(target.incarnation);
+    unreachable.add(target.to.incarnation);
   }
 }
 

@@ -7,8 +7,8 @@
  * 2. A listed client whose connection is lost runs nothing until it sends ROLLBACK, COMMIT (which fails) or
  *    BEGIN. The loss is committed to the listing before it is reported, because the connection may be alive
  *    on an unreachable node, where a later COMMIT would commit the transaction without the refused statement.
- * 3. A transaction is lost if its client may have missed the response to BEGIN. That client would send its
- *    next write as a transaction of its own, and take the acknowledgement for a commit.
+ * 3. A transaction is lost if its client may have missed the response to BEGIN (begin-receipts.ts).
+ * 4. A statement that may have been delayed past its ROLLBACK does not run (late-statements.ts).
  */
 import { covers, roleAt } from '../../../src/access/roles.ts';
 import { NO_LSN } from '../../../src/log/lsn.ts';
@@ -38,6 +38,12 @@ import { runSteps } from './run-steps.ts';
 const SETS_FOREIGN_KEYS = /^\s*PRAGMA\s+foreign_keys\s*=\s*(?:(on|true|yes|1)|off|false|no|0)[\s;]*$/i;
 const MAY_SET_STATE = /\b(?:PRAGMA|TEMP|TEMPORARY)\b/i;
 
+const CONNECTION_LOST =
+  'the transaction has lost its connection, and was rolled back unless an earlier COMMIT had ended it';
+const BEGIN_UNCONFIRMED =
+  'the transaction was rolled back, because the client may have missed the response to BEGIN ' +
+  '(an HTTP proxy must set X-Forwarded-For, and its clients need readYourWrites)';
+
 export async function handleDescribe(call: ReplicaCall, connections: ClientConnections): Promise<void> {
   const { context, caller, name, response } = call;
   const { clientId, sql } = readDescribe(call.message);
@@ -50,7 +56,9 @@ export async function handleDescribe(call: ReplicaCall, connections: ClientConne
   await routeRequest(call, connections, { clientId, mayWrite: false }, async (client) => {
     const connection = client.connection ?? connections.open(client.key, name, caller);
     try {
-      replyMessage(response, PROXY_ENCODING.description(await connection.stream.describe(sql)));
+      const description = await connection.stream.describe(sql);
+      connections.lateStatements.notePrepared(call, clientId, sql);
+      replyMessage(response, PROXY_ENCODING.description(description));
     } catch (error) {
       noteIfBug(context, error, 'a statement of an embedded replica');
       replyMessage(response, encodeDescribeError(reportError(error)));
@@ -66,13 +74,23 @@ export async function handleExecute(call: ReplicaCall, connections: ClientConnec
   const { clientId, steps } = readExecute(call.message, context.limits.maxConditionDepth);
   requireCurrentState(call);
   call.source.requireLevel();
+  connections.lateStatements.checkSocket(call, clientId, steps);
   await routeRequest(call, connections, { clientId, mayWrite: true }, async (client) => {
+    const { listing, connection } = client;
+    try {
+      connections.lateStatements.checkText(call, clientId, steps);
+    } catch (error) {
+      if (connection !== null) connections.keep(connection);
+      throw error;
+    }
+    const isUnconfirmed = connection !== null && !knowsOfBegin(connection, steps);
+    if (isUnconfirmed) await connections.discard(connection);
     const account = context.budget.account();
     try {
-      const { listing, connection } = client;
-      const isLost = listing !== null && connection === null;
-      const report = isLost ? await reportLoss(call, client, listing, steps) : null;
-      const served = isLost ? { ...client, listing: null } : client;
+      const isLost = listing !== null && (connection === null || isUnconfirmed);
+      const reason = isUnconfirmed ? BEGIN_UNCONFIRMED : CONNECTION_LOST;
+      const report = isLost ? await reportLoss(call, client, listing, steps, reason) : null;
+      const served = isLost ? { ...client, listing: null, connection: null } : client;
       const executed = report ?? (await execute(call, connections, served, steps, account));
       releaseWhenTaken(context, response, account);
       replyMessage(response, encodeExecuted(executed));
@@ -83,17 +101,21 @@ export async function handleExecute(call: ReplicaCall, connections: ClientConnec
   });
 }
 
+/** Invariant 3. The client sends COMMIT and ROLLBACK only in a transaction that it knows of. */
+function knowsOfBegin({ receipt }: ReplicaConnection, steps: readonly Step[]): boolean {
+  if (receipt === null || receipt.hasArrived) return true;
+  return ['commit', 'rollback'].includes(transactionEffect(steps[0]?.statement.sql ?? ''));
+}
+
 /** Responds for a lost connection (invariant 2). Returns null, after unlisting, if the steps may run. */
 async function reportLoss(
   { source, name }: ReplicaCall,
   { clientId }: LocalClient,
   listing: Listing,
   steps: readonly Step[],
+  reason: string,
 ): Promise<Executed | null> {
-  const lost = new LostTransaction(
-    'TRANSACTION_LOST',
-    'the transaction has lost its connection, and was rolled back unless an earlier COMMIT had ended it',
-  );
+  const lost = new LostTransaction('TRANSACTION_LOST', reason);
   const lostError = lost.report();
   const verdict = listing.isInTransaction ? lost.judge(steps) : 'run';
   const isInTransaction = verdict === 'refuse' && lost.isOpen;
@@ -116,6 +138,8 @@ async function execute(
   const connection = client.connection ?? connections.open(client.key, name, caller);
   const discard = (): void => void connections.discard(connection);
   connection.stopWatching?.();
+  connection.receipt?.cancel();
+  connection.receipt = null;
   response.once('close', () => response.writableFinished || discard());
   if (response.closed) discard();
   try {
@@ -128,6 +152,7 @@ async function execute(
     const isNeeded = isListed || (connection.stream.hasNothingToLose && source.isPrimary(name));
     if (outcome.isRolledBack || !isNeeded) discard();
     else connections.keep(connection);
+    if (hasBegun && connection.stream.isOpen) connection.receipt = connections.receipts.expect(call);
     if (hasBegun && caller.isProxied) watchProxy(call, connection, discard);
     return outcome;
   } catch (error) {

@@ -6,6 +6,7 @@ import {
   decodeListings,
   encodeListings,
 } from '../../../../../compute-node/embedded-replicas/client-register.ts';
+import { SYNC_WITHIN_MS } from '../../../../../compute-node/server/embedded-replicas/begin-receipts.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../../../compute-node/session/limits.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import { postJson, startTestServer, type TestServer } from '../../../../support/hrana-server.ts';
@@ -75,8 +76,18 @@ afterEach(async () => {
   expect([...a.logged, ...b.logged]).toEqual([]);
 });
 
-/** Returns the error code or `ok`, then `open` if the client is told that it is in a transaction. */
+const sync = (server: TestServer, volume = 'main') =>
+  callGrpc(`${server.url}/${volume}/${HELLO}`, positionBody(0));
+
+/** Executes a script. The client syncs after every script, but that matters only after BEGIN. */
 async function send(server: TestServer, script: string, init: RequestInit = {}): Promise<string> {
+  const outcome = await execute(server, script, init);
+  if (script.startsWith('BEGIN')) await sync(server);
+  return outcome;
+}
+
+/** Returns the error code or `ok`, then `open` if the client is told that it is in a transaction. */
+async function execute(server: TestServer, script: string, init: RequestInit = {}): Promise<string> {
   const { error, messages } = await callGrpc(
     `${server.url}/${EXECUTE}`,
     executeBody('client', script.split('; ')),
@@ -100,7 +111,7 @@ async function committed(): Promise<unknown[]> {
 /** A write that met one of the other node's stale sockets would have an unknown outcome, so a read goes first. */
 async function endPrimary(): Promise<void> {
   await a.close();
-  await callGrpc(`${b.url}/${HELLO}`, positionBody(0));
+  await sync(b);
 }
 
 /** Holds back the register read with this number, counting from now. */
@@ -217,10 +228,26 @@ describe('the transaction of an embedded replica', () => {
   });
 
   it('is lost if the node that relays the response to BEGIN ends', async () => {
-    await send(b, 'BEGIN');
+    await execute(b, 'BEGIN');
     await b.close();
     await vi.waitFor(() => expect(a.sessions.count).toBe(0), 30_000);
     expect(await send(a, put(1))).toBe('TRANSACTION_LOST open');
+  });
+
+  it.each([
+    ['of another volume', () => sync(b, 'other')],
+    ['that comes late', () => timers.pass(SYNC_WITHIN_MS).then(() => sync(b))],
+  ])('is lost if BEGIN is followed only by a sync %s', async (_which, otherSync) => {
+    await execute(b, 'BEGIN');
+    await otherSync();
+    expect(await send(b, put(1))).toBe('TRANSACTION_LOST open');
+    expect(await send(b, 'COMMIT')).toBe('TRANSACTION_LOST');
+  });
+
+  it('can be committed without a sync, because COMMIT shows that the client knows of it', async () => {
+    await execute(b, `BEGIN; ${put(1)}`);
+    expect(await send(b, 'COMMIT')).toBe('ok');
+    expect(await committed()).toEqual([1]);
   });
 
   it('does not begin unless it is listed', async () => {

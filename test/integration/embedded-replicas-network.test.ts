@@ -1,0 +1,166 @@
+/** libSQL's real clients on a network that loses and delays messages. Two servers share an engine in memory. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, afterEach, beforeEach, describe, expect, it } from 'vitest';
+import type { CurrentState, ReplicaSource } from '../../compute-node/embedded-replicas/api.ts';
+import { toPageNumber } from '../../src/log/lsn.ts';
+import type { ReadPoint } from '../../src/log/run.ts';
+import { type FaultyNetwork, startFaultyNetwork } from '../support/faulty-network.ts';
+import { postJson, startTestServer, type TestServer } from '../support/hrana-server.ts';
+import { ManualTimers } from '../support/manual-timers.ts';
+import { MemoryEngine } from '../support/memory-engine.ts';
+import { MemoryRegisters, memoryReplicaSource } from '../support/memory-replica-source.ts';
+import { type RemoteObject, startReplicaProcess } from '../support/replica-process.ts';
+
+/** These tests only write, so the replicas stay empty. */
+const EMPTY_VOLUME: CurrentState = {
+  point: { volume: 'volume-1', run: 0, lsn: 1 } as ReadPoint,
+  updateFrom: async () => ({
+    databasePages: 1,
+    pageCount: 1,
+    async *read() {
+      yield [{ page: toPageNumber(1), data: new Uint8Array() }];
+    },
+    close: () => {},
+  }),
+};
+const BEGIN = /Execute.*BEGIN/s;
+const put = (n: number): string => `INSERT INTO t VALUES (${n})`;
+const executing = (n: number): RegExp => new RegExp(`Execute.*VALUES \\(${n}\\)`, 's');
+
+const directory = mkdtempSync(join(tmpdir(), 'tidemark-replicas-'));
+const child = startReplicaProcess();
+let files = 0;
+let engine: MemoryEngine;
+let primary: TestServer;
+let other: TestServer;
+let network: FaultyNetwork;
+
+afterAll(async () => {
+  await child.stop();
+  rmSync(directory, { recursive: true, force: true });
+});
+
+const newPath = (): string => join(directory, `${files++}.db`);
+const openClient = (): Promise<RemoteObject> =>
+  child.clients.make('createClient', { url: `file:${newPath()}`, syncUrl: `${network.url}/main/` });
+const openDatabase = (options = {}): Promise<RemoteObject> =>
+  child.clients.make('database', newPath(), { syncUrl: `${network.url}/main/`, ...options });
+
+async function committed(): Promise<unknown[]> {
+  const { body } = await postJson(primary.url, { statements: ['SELECT n FROM t ORDER BY n'] });
+  return body[0].results.rows.flat();
+}
+
+describe.each([
+  { route: 'to the primary', isPrimary: true, isHttpProxy: false },
+  { route: 'to another node', isPrimary: false, isHttpProxy: false },
+  { route: 'through an HTTP proxy', isPrimary: false, isHttpProxy: true },
+])('an embedded replica that connects $route', ({ isPrimary, isHttpProxy }) => {
+  beforeEach(async () => {
+    engine = new MemoryEngine();
+    const registers = new MemoryRegisters();
+    const start = (incarnation: string, own: Partial<ReplicaSource>): Promise<TestServer> => {
+      const source = memoryReplicaSource(registers, { currentState: async () => EMPTY_VOLUME, ...own });
+      const member = { incarnation, secret: 'of the cluster' };
+      return startTestServer({ engine, member, timers: new ManualTimers(), replicaSource: () => source });
+    };
+    primary = await start('primary', {});
+    other = await start('other', {
+      isPrimary: () => false,
+      primaryElsewhere: async () => ({ incarnation: 'primary', url: primary.url }),
+    });
+    network = await startFaultyNetwork((isPrimary ? primary : other).url, isHttpProxy);
+    await postJson(primary.url, { statements: ['CREATE TABLE t(n)'] });
+  });
+
+  afterEach(async () => {
+    await network.close();
+    await Promise.all([primary.close(), other.close()]);
+    await engine.close();
+    expect([...primary.logged, ...other.logged]).toEqual([]);
+  });
+
+  it('gets no acknowledgement for a write after it has missed the response to BEGIN', async () => {
+    const client = await openClient();
+    network.dropResponse(BEGIN);
+    await expect(client.call('batch', [put(1)], 'write')).rejects.toThrow(/WriteDelegation/);
+    await expect(client.call('execute', put(2))).rejects.toThrow(/missed the response to BEGIN/);
+    await client.call('execute', put(3));
+    expect(await committed()).toEqual([3]);
+  });
+
+  it('can repeat a transaction after it has missed the response to BEGIN', async () => {
+    const client = await openClient();
+    network.dropResponse(BEGIN);
+    await expect(client.call('batch', [put(1)], 'write')).rejects.toThrow(/WriteDelegation/);
+    await client.call('batch', [put(1)], 'write');
+    expect(await committed()).toEqual([1]);
+  });
+
+  it('does not commit a statement that arrives after its ROLLBACK', async () => {
+    const client = await openClient();
+    const deliver = network.delayRequest(executing(2));
+    await expect(client.call('batch', [put(1), put(2)], 'write')).rejects.toThrow(/WriteDelegation/);
+    await client.call('execute', put(3));
+    await deliver();
+    expect(await committed()).toEqual([3]);
+  });
+
+  it('does not run a late statement as part of the repeated transaction', async () => {
+    const db = await openDatabase();
+    const insert = async (): Promise<unknown> => (await db.make('prepare', put(1))).call('run');
+    const deliver = network.delayRequest(executing(1));
+    await db.call('exec', 'BEGIN');
+    await expect(insert()).rejects.toThrow(/WriteDelegation/);
+    for (const sql of ['ROLLBACK', 'BEGIN']) await db.call('exec', sql);
+    await insert();
+    await deliver();
+    await db.call('exec', 'COMMIT');
+    expect(await committed()).toEqual([1]);
+  });
+
+  it('writes normally after transactions that end either way', async () => {
+    const db = await openDatabase();
+    const statement = await db.make('prepare', 'INSERT INTO t VALUES (?)');
+    for (let n = 0; n < 10; n++) {
+      await db.call('exec', 'BEGIN');
+      await statement.call('run', 1);
+      await db.call('exec', n % 2 === 0 ? 'ROLLBACK' : 'COMMIT');
+      await statement.call('run', 2);
+    }
+    expect((await committed()).join('')).toBe('1'.repeat(5) + '2'.repeat(10));
+  });
+
+  if (isHttpProxy) {
+    it('is told that its transactions need readYourWrites', async () => {
+      const db = await openDatabase({ readYourWrites: false });
+      for (const sql of [put(1), `BEGIN; ${put(2)}; COMMIT`, 'BEGIN']) await db.call('exec', sql);
+      await expect(db.call('exec', put(3))).rejects.toThrow(/TRANSACTION_LOST.*readYourWrites/);
+      expect(await committed()).toEqual([1, 2]);
+    });
+    return;
+  }
+
+  it("does not take another replica's sync for a sign that it has received the response to BEGIN", async () => {
+    const [db, neighbor] = [await openDatabase(), await openDatabase()];
+    network.dropResponse(BEGIN);
+    await expect(db.call('exec', 'BEGIN')).rejects.toThrow(/WriteDelegation/);
+    for (const replica of [neighbor, db]) await replica.call('sync');
+    await expect(db.call('exec', put(1))).rejects.toThrow(/TRANSACTION_LOST/);
+  });
+
+  it.each([true, false])(
+    'does not commit a late statement that it has not prepared, with readYourWrites %s',
+    async (readYourWrites) => {
+      const db = await openDatabase({ readYourWrites });
+      const deliver = network.delayRequest(executing(2));
+      for (const sql of ['BEGIN', put(1)]) await db.call('exec', sql);
+      await expect(db.call('exec', put(2))).rejects.toThrow(/WriteDelegation/);
+      for (const sql of ['ROLLBACK', put(3), 'BEGIN', put(4), 'ROLLBACK']) await db.call('exec', sql);
+      await deliver();
+      expect(await committed()).toEqual([3]);
+    },
+  );
+});
