@@ -8,9 +8,11 @@ import type { BatchEvent, Step } from '../../engine/api.ts';
 import type { Consistency } from '../../session/consistency.ts';
 import { reportError } from '../../session/errors.ts';
 import type { SessionStream } from '../../session/session-stream.ts';
+import type { StoredSql } from '../../session/stored-sql.ts';
 import { decodeBatch } from '../hrana/decode-stmt.ts';
 import type { HttpEncoding, Part } from '../hrana/encoding.ts';
 import { readBody } from '../hrana/http-body.ts';
+import type { StreamRequest } from '../hrana/stream-request.ts';
 import { consistencyOf } from './consistency.ts';
 import { writeBody } from '../transport/http-reply.ts';
 import { canSendTrailers } from '../transport/http-response.ts';
@@ -28,15 +30,14 @@ export async function handleCursor<T extends Part>(
   const bytes = await readBody(request, context.limits.maxRequestBytes);
   const body = encoding.readCursorRequest(bytes);
   const consistency = consistencyOf(request, call, context.defaultConsistency);
-  const taken = await takeStream(context, call, { bytes, read: body }, request, response);
+  const decode = (sqls: StoredSql): readonly Step[] =>
+    decodeBatch(body.batch, { version: 3, sqls, maxConditionDepth: context.limits.maxConditionDepth });
+  const decodeFirst = (sqls: StoredSql): StreamRequest => ({ kind: 'batch', steps: decode(sqls) });
+  const taken = await takeStream(context, call, { bytes, baton: body.baton, decodeFirst }, request, response);
   if (taken === null) return;
   let steps: readonly Step[];
   try {
-    steps = decodeBatch(body.batch, {
-      version: 3,
-      sqls: taken.sqls,
-      maxConditionDepth: context.limits.maxConditionDepth,
-    });
+    steps = decode(taken.sqls);
     response.writeHead(200, {
       'content-type': encoding.cursorType,
       ...(canSendTrailers(response) ? { trailer: 'tidemark-lsn' } : {}),

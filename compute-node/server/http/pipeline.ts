@@ -6,6 +6,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import { reportError, SessionError } from '../../session/errors.ts';
+import type { StoredSql } from '../../session/stored-sql.ts';
 import type { DecodeContext } from '../hrana/decode-stmt.ts';
 import type { HttpEncoding, Part, PlainResponse } from '../hrana/encoding.ts';
 import { releaseWhenTaken } from './account.ts';
@@ -47,7 +48,12 @@ export async function handlePipeline<T extends Part>(
   const bytes = await readBody(request, context.limits.maxRequestBytes);
   const body = encoding.readPipeline(bytes);
   const consistency = consistencyOf(request, call, context.defaultConsistency);
-  const taken = await takeStream(context, call, { bytes, read: body }, request, response);
+  const { maxConditionDepth } = context.limits;
+  const decodeFirst = (sqls: StoredSql): StreamRequest | null => {
+    const first = asObject(asArray(body.requests, 'requests')[0], 'requests[0]');
+    return decodeStreamRequest(first.type, first, { version, sqls, maxConditionDepth });
+  };
+  const taken = await takeStream(context, call, { bytes, baton: body.baton, decodeFirst }, request, response);
   if (taken === null) return;
   // Only this response carries the next baton, so the stream is useless if the client disconnects.
   const onGone = () => {
@@ -56,7 +62,7 @@ export async function handlePipeline<T extends Part>(
   response.once('close', onGone);
   const account = context.budget.account();
   try {
-    const decode = { version, sqls: taken.sqls, maxConditionDepth: context.limits.maxConditionDepth };
+    const decode = { version, sqls: taken.sqls, maxConditionDepth };
     const { requests, closes } = decodePipeline(body.requests, decode);
     const results: T[] = [];
     let resultBytes = 0;

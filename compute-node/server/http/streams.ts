@@ -8,17 +8,24 @@ import { assert } from '../../../src/base/assert.ts';
 import type { EngineConnection, Step } from '../../engine/api.ts';
 import { firstWords } from '../../engine/sql/words.ts';
 import { isReadRequest } from '../../peers/classify-batch.ts';
-import { SessionError } from '../../session/errors.ts';
 import type { Timer } from '../../../src/env/env.ts';
 import type { Sessions } from '../../session/sessions.ts';
 import type { SessionStream } from '../../session/session-stream.ts';
 import { StoredSql } from '../../session/stored-sql.ts';
 import { type BatonClaim, Batons, invalidBaton } from './baton.ts';
+import {
+  addBounded,
+  BatonRecovery,
+  batonReused,
+  MAX_REMEMBERED_STREAMS,
+  type Replacement,
+  type StreamLoss,
+} from './baton-recovery.ts';
+import type { StreamRequest } from '../hrana/stream-request.ts';
 import type { ClusterMember } from '../peers/member.ts';
 
 /** How long an expired stream is remembered, so that its client gets STREAM_EXPIRED. */
 const REMEMBER_EXPIRED_MS = 10 * 60_000;
-const MAX_CACHED = 10_000;
 /** Outside a transaction, these statements leave nothing on a connection but its write counts. */
 const STATELESS = new Set(['SELECT', 'VALUES', 'WITH', 'INSERT', 'REPLACE', 'UPDATE', 'DELETE']);
 
@@ -49,12 +56,12 @@ export class HttpStreams {
    * Streams that a request has ended, oldest first. A repeat of that request must not run on a new stream.
    */
   readonly #ended = new Set<bigint>();
-  /** Batons that this node has refused because their client cannot continue the stream, oldest first. */
-  readonly #reportedLost = new Set<bigint>();
+  readonly #recovery: BatonRecovery;
 
   constructor(sessions: Sessions, member: () => Promise<ClusterMember>) {
     this.#sessions = sessions;
     this.#member = member;
+    this.#recovery = new BatonRecovery(sessions.limits.streamIdleMs);
     sessions.makeRoom = () => this.#expireOne();
   }
 
@@ -97,37 +104,17 @@ export class HttpStreams {
     return this.#readyBatons.read(baton, subject);
   }
 
-  /**
-   * Takes the claimed stream. Returns null if the client cannot continue it and a new one may replace it.
-   * `acceptsLoss` says that the request may run without the stream's transaction and state. Throws
-   * BATON_INVALID, BATON_REUSED or STREAM_EXPIRED.
-   */
-  take(volume: string, claim: BatonClaim, acceptsLoss = false): HttpStream | null {
+  /** Takes the claimed stream, or returns why it is lost. Throws BATON_INVALID or BATON_REUSED. */
+  take(volume: string, claim: BatonClaim): HttpStream | StreamLoss {
     const entry = this.#entries.get(claim.stream);
     if (entry === undefined) {
-      if (acceptsLoss) return null;
-      // Refused only once: a client that missed the last response has no other baton to send.
-      if (claim.isReplaceable && !this.#ended.delete(claim.stream)) return null;
-      if (!this.#expired.has(claim.stream)) throw invalidBaton();
-      this.noteReportedLost(claim);
-      throw this.#streamExpired();
+      // Reported only once: a client that missed the last response has no other baton to send.
+      if (claim.isReplaceable && this.#ended.delete(claim.stream)) return 'ended';
+      return this.#expired.has(claim.stream) ? 'expired' : 'unknown';
     }
     if (entry.volume !== volume) throw invalidBaton();
-    // A proxy can lose a response, and with it the only baton that continues the stream.
-    if (entry.status === 'resting' && entry.turn === claim.turn + 1n) {
-      if (this.wasReportedLost(claim) && (claim.isReplaceable || acceptsLoss)) {
-        this.end(entry).catch(() => undefined);
-        return null;
-      }
-      this.noteReportedLost(claim);
-    }
-    if (entry.status === 'taken' || entry.turn !== claim.turn) {
-      throw new SessionError(
-        'BATON_REUSED',
-        'the baton has already been used',
-        'wait for each response, which contains the baton for the next request',
-      );
-    }
+    if (entry.status === 'resting' && entry.turn === claim.turn + 1n) return 'missed-response';
+    if (entry.status === 'taken' || entry.turn !== claim.turn) throw batonReused();
     entry.status = 'taken';
     entry.turn += 1n;
     entry.timer?.cancel();
@@ -135,12 +122,12 @@ export class HttpStreams {
     return entry;
   }
 
-  noteReportedLost(claim: BatonClaim): void {
-    addBounded(this.#reportedLost, batonId(claim));
-  }
-
-  wasReportedLost(claim: BatonClaim): boolean {
-    return this.#reportedLost.has(batonId(claim));
+  /** Gives up a lost stream for a new one, or throws the reason why not (baton-recovery.ts). */
+  replace(claim: BatonClaim, loss: StreamLoss, first: StreamRequest | null): Replacement {
+    const replacement = this.#recovery.decide(claim, loss, first);
+    const entry = loss === 'missed-response' ? this.#entries.get(claim.stream) : undefined;
+    if (entry !== undefined) this.end(entry).catch(() => undefined);
+    return replacement;
   }
 
   /**
@@ -209,7 +196,7 @@ export class HttpStreams {
 
   #expire(entry: KeptStream): void {
     this.#entries.delete(entry.id);
-    if (this.#expired.size < MAX_CACHED) {
+    if (this.#expired.size < MAX_REMEMBERED_STREAMS) {
       this.#expired.set(
         entry.id,
         this.#sessions.timers.after(REMEMBER_EXPIRED_MS, () => this.#expired.delete(entry.id)),
@@ -226,14 +213,6 @@ export class HttpStreams {
   #entryOf(taken: HttpStream): KeptStream {
     return taken as KeptStream;
   }
-
-  #streamExpired(): SessionError {
-    return new SessionError(
-      'STREAM_EXPIRED',
-      `the stream expired: it was idle for ${this.#sessions.limits.streamIdleMs} ms, or was evicted to admit other streams`,
-      'send a request without a baton to open a new stream; any transaction on the old stream was rolled back',
-    );
-  }
 }
 
 function isStateless(steps: readonly Step[]): boolean {
@@ -241,13 +220,4 @@ function isStateless(steps: readonly Step[]): boolean {
     steps.every(({ statement }) => STATELESS.has(firstWords(statement.sql, 1)[0] ?? '')) ||
     isReadRequest(steps)
   );
-}
-
-function addBounded(ids: Set<bigint>, id: bigint): void {
-  ids.add(id);
-  if (ids.size > MAX_CACHED) ids.delete(ids.values().next().value as bigint);
-}
-
-function batonId({ stream, turn }: BatonClaim): bigint {
-  return (stream << 64n) | turn;
 }

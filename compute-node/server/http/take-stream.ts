@@ -1,19 +1,16 @@
 /**
  * Finds the stream for an HTTP request: the one that its baton names, on this or another compute node, or a
  * new one. Behind a load balancer each request may reach a different node.
- *
- * A stream that is gone and had nothing to lose is replaced by a new one, because libSQL's native client
- * keeps sending its last baton, even after an error. For the same reason any other stream that is gone is
- * replaced when the client sends ROLLBACK, or a read or BEGIN after its baton was refused. The new
- * stream refuses writes until the client has ended its lost transaction.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { SessionError } from '../../session/errors.ts';
-import { onlyReads, transactionEffect } from '../../session/transaction-effect.ts';
+import { StoredSql } from '../../session/stored-sql.ts';
 import { connector } from '../../session/volume-sessions.ts';
 import { passToLabel } from './at-label.ts';
 import type { BatonClaim } from './baton.ts';
-import { asString, type JsonObject } from '../hrana/json-read.ts';
+import type { Replacement, StreamLoss } from './baton-recovery.ts';
+import { asString } from '../hrana/json-read.ts';
+import type { StreamRequest } from '../hrana/stream-request.ts';
 import type { HttpStream } from './streams.ts';
 import { NodeGone } from '../peers/proxy-request.ts';
 import { noteIfBug, type ServerContext } from './server-context.ts';
@@ -22,36 +19,42 @@ import type { VolumeCall } from './volume-call.ts';
 interface StreamRequestBody {
   /** The decompressed body, which is sent on if the request is proxied. */
   readonly bytes: Uint8Array;
-  readonly read: JsonObject;
+  readonly baton: unknown;
+  /** Decodes the first request for a stream with this stored SQL. Returns null if it needs no database. */
+  decodeFirst(sqls: StoredSql): StreamRequest | null;
 }
 
 /** Returns null if the request was proxied. A new stream is already connected, so its volume exists. */
 export async function takeStream(
   context: ServerContext,
   call: VolumeCall,
-  { bytes, read }: StreamRequestBody,
+  body: StreamRequestBody,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<HttpStream | null> {
   const { httpStreams } = context;
   const { volume, caller, place } = call;
   if (!httpStreams.isReady) await httpStreams.getReady();
-  const claim = read.baton == null ? null : httpStreams.claim(asString(read.baton, 'baton'), caller.subject);
-  const isReported = claim !== null && httpStreams.wasReportedLost(claim);
-  const acceptsLoss = claim?.isReplaceable === false && acceptsLostStream(read, isReported);
-  if (claim?.elsewhere === null) {
-    const taken = httpStreams.take(volume, claim, acceptsLoss);
-    // The baton came with the last response, so the client has received that response.
-    taken?.stream.acknowledge();
-    if (taken !== null) return taken;
-  } else if (claim !== null) {
-    if (!caller.isProxied && (await proxy(context, call, claim.elsewhere, bytes, request, response)))
-      return null;
-    // A request is forwarded with another node's baton only to replace its stream at a labeled node.
-    if (!(claim.isReplaceable || acceptsLoss) || (caller.isProxied && place === null)) {
-      httpStreams.noteReportedLost(claim);
-      throw streamLost();
+  const { bytes, baton } = body;
+  const claim = baton == null ? null : httpStreams.claim(asString(baton, 'baton'), caller.subject);
+  let replacement: Replacement | null = null;
+  if (claim !== null) {
+    let loss: StreamLoss;
+    if (claim.elsewhere === null) {
+      const found = httpStreams.take(volume, claim);
+      if (typeof found !== 'string') {
+        // The baton came with the last response, so the client has received that response.
+        found.stream.acknowledge();
+        return found;
+      }
+      loss = found;
+    } else {
+      if (!caller.isProxied && (await proxy(context, call, claim.elsewhere, bytes, request, response)))
+        return null;
+      // A request is forwarded with another node's baton only to replace its stream at a labeled node.
+      loss = caller.isProxied && place === null ? 'misrouted' : 'node-gone';
     }
+    replacement = httpStreams.replace(claim, loss, firstRequestOf(context, body));
   }
   if (await passToLabel(context, call, bytes, request, response)) return null;
   const connect = connector(context.resolveVolume, volume, {
@@ -60,7 +63,7 @@ export async function takeStream(
     client: caller,
   });
   const taken = httpStreams.open(volume, caller.subject, connect);
-  if (claim !== null) taken.stream.replaceAnother({ hadTransaction: acceptsLoss, isReported });
+  if (replacement !== null) taken.stream.replaceAnother(replacement);
   try {
     await taken.stream.open();
   } catch (error) {
@@ -94,24 +97,12 @@ async function proxy(
   }
 }
 
-/** Looks at the first statement of a cursor or a pipeline. The body has not been validated yet. */
-function acceptsLostStream(body: JsonObject, isReported: boolean): boolean {
-  type Statement = { readonly sql?: unknown };
-  type Request = Statement & {
-    readonly stmt?: Statement;
-    readonly batch?: { readonly steps?: readonly { readonly stmt?: Statement }[] };
-  };
-  const first = (Array.isArray(body.requests) ? body.requests[0] : body) as Request | null | undefined;
-  const sql = (first?.batch?.steps?.[0]?.stmt ?? first?.stmt ?? first)?.sql;
-  if (typeof sql !== 'string') return false;
-  const effect = transactionEffect(sql);
-  return effect === 'rollback' || (isReported && (effect === 'begin' || onlyReads(sql)));
-}
-
-function streamLost(): SessionError {
-  return new SessionError(
-    'STREAM_EXPIRED',
-    'the stream was lost with the compute node that owned it; any open transaction was rolled back',
-    'send a request without a baton to open a new stream, and retry the transaction',
-  );
+/** Returns the first request that a new stream would run, or null if that request would be refused. */
+function firstRequestOf({ sessions }: ServerContext, body: StreamRequestBody): StreamRequest | null {
+  try {
+    return body.decodeFirst(new StoredSql(sessions.limits));
+  } catch (error) {
+    if (error instanceof SessionError) return null;
+    throw error;
+  }
 }

@@ -107,7 +107,14 @@ describe('HttpStreams', () => {
   const member = () => Promise.resolve(alone);
   const streams = new HttpStreams(sessions, member);
   const open = () => streams.open('main', '', () => engine.connect({ readonly: false }));
-  const take = (volume: string, baton: string, among = streams) => among.take(volume, among.claim(baton, ''));
+  /** Returns null if a new stream replaces the baton's. */
+  const take = (volume: string, baton: string, among = streams, sql = 'delete from t') => {
+    const claim = among.claim(baton, '');
+    const found = among.take(volume, claim);
+    if (typeof found !== 'string') return found;
+    among.replace(claim, found, { kind: 'sequence', sql });
+    return null;
+  };
   beforeAll(() => streams.getReady());
   afterEach(() => sessions.closeAll());
 
@@ -136,7 +143,7 @@ describe('HttpStreams', () => {
     expect(take('main', plainBaton!)).toBe(null);
     expect(() => take('main', transactionBaton!)).toThrow(code('BATON_REUSED'));
     expect(inTransaction.stream.isOpen).toBe(true);
-    expect(streams.take('main', streams.claim(transactionBaton!, ''), true)).toBe(null);
+    expect(take('main', transactionBaton!, streams, 'rollback')).toBe(null);
     expect([plain.stream.isOpen, inTransaction.stream.isOpen]).toEqual([false, false]);
   });
 
