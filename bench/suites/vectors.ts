@@ -8,6 +8,7 @@ import { MIB, PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import { median } from '../contest.ts';
 import { WsConnection } from '../drivers/ws.ts';
 import { installAdvice, isInstalled } from '../optional-package.ts';
+import { untilAtRest } from '../process-io.ts';
 import type { Suite, SuiteContext } from '../suite.ts';
 import { ratio } from '../target.ts';
 
@@ -102,13 +103,15 @@ async function measureTidemark(
   context: SuiteContext,
   size: Size,
 ): Promise<{ build: Build; search: Searches; scan: Searches }> {
-  const { target } = await context.cluster();
+  const { own, target } = await context.cluster();
   if (target === null) throw new TidemarkError('INTERNAL', 'the cluster has no compute node');
   const connection = await WsConnection.open(target);
   context.closeLater(() => connection.close());
   const run: Run = async (sql) => (await connection.execute(sql)).map((row) => Number(row[0]?.value));
   context.say(`loading and indexing ${size.rows} vectors…`);
   const build = await loadAndIndex(run, size.rows);
+  // The storage nodes are still applying the load's log, and would take the CPU from a reader thread.
+  if (own !== null) await untilAtRest(own.storagePids);
   context.say('searching…');
   const search = await timeSearches(
     run,
@@ -117,6 +120,8 @@ async function measureTidemark(
   );
   const scan = await timeSearches(run, size, scanSql);
   await run(DROP_TABLE);
+  // libSQL is measured next, and needs the same quiet machine.
+  if (own !== null) await untilAtRest(own.storagePids);
   return { build, search, scan };
 }
 

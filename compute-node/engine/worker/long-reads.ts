@@ -10,6 +10,10 @@ const LONG_MS = 20;
 const CACHED_MS = 60_000;
 const MAX_TEXTS = 256;
 const MAX_TEXT_LENGTH = 16_384;
+/** A text may be this long with its long literals: a vector of 3,072 dimensions has about 64,000 characters. */
+const MAX_LENGTH_WITH_LITERALS = 131_072;
+/** Texts that differ only in literals of this length, such as the vectors that they search for, count as one. */
+const LONG_LITERAL_LENGTH = 256;
 
 export class LongReads {
   /** Each text with its expiry time, oldest first. */
@@ -17,19 +21,27 @@ export class LongReads {
 
   has(sql: string, nowMs: number): boolean {
     if (this.#texts.size === 0) return false;
-    const endMs = this.#texts.get(sql);
+    const text = withoutLongLiterals(sql);
+    const endMs = this.#texts.get(text);
     if (endMs === undefined) return false;
     if (nowMs < endMs) return true;
-    this.#texts.delete(sql);
+    this.#texts.delete(text);
     return false;
   }
 
   /** Records how long a statement took in a reader thread. */
   note(sql: string, tookMs: number, nowMs: number): void {
-    this.#texts.delete(sql);
-    if (tookMs < LONG_MS || sql.length > MAX_TEXT_LENGTH) return;
-    this.#texts.set(sql, nowMs + CACHED_MS);
+    const text = withoutLongLiterals(sql);
+    this.#texts.delete(text);
+    if (tookMs < LONG_MS || text.length > MAX_TEXT_LENGTH) return;
+    this.#texts.set(text, nowMs + CACHED_MS);
     const oldest = this.#texts.keys().next();
     if (this.#texts.size > MAX_TEXTS && oldest.done !== true) this.#texts.delete(oldest.value);
   }
+}
+
+/** A quote in a comment or a name can mislead this, which only affects the choice of a thread. */
+function withoutLongLiterals(sql: string): string {
+  if (sql.length < LONG_LITERAL_LENGTH || sql.length > MAX_LENGTH_WITH_LITERALS) return sql;
+  return sql.replace(/'[^']*'/g, (literal) => (literal.length < LONG_LITERAL_LENGTH ? literal : '?'));
 }
