@@ -3,10 +3,10 @@
  * the one that became idle last, and abandons one that has failed. Its choice of connection is therefore the
  * only sign of which responses it has received.
  */
+import { randomUUID } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import type { Caller } from '../access/caller.ts';
 import { queryOf } from '../transport/request-target.ts';
-import { newId } from './client-connections.ts';
 
 /** The query parameter of a proxied request that holds the id. */
 export const SOCKET = 'socket';
@@ -20,7 +20,7 @@ export function socketIdOf({ url = '', headers, socket }: IncomingMessage, calle
   if (caller.isProxied) return queryOf(url).get(SOCKET);
   // The client sends `TE`, which most proxies remove.
   if (headers.te === undefined || PROXY_HEADERS.some((name) => name in headers)) return null;
-  const id = ids.get(socket) ?? newId();
+  const id = ids.get(socket) ?? randomUUID();
   ids.set(socket, id);
   return id;
 }
