@@ -13,7 +13,7 @@ import { type Lsn, NO_LSN, toLsn } from '../../../../src/log/lsn.ts';
 import type { ChangesetOutcome, ConflictPolicy, SqlFailure, SqlRole, SqlValue } from '../../api.ts';
 import type { ClientMemory } from '../../client-memory.ts';
 import type { PragmaResult, PragmaSettings } from '../sqlite/pragmas.ts';
-import { CODE_NO_MEMORY, failure } from '../sqlite/sql-errors.ts';
+import { explainChangesetFailure, CODE_NO_MEMORY, failure } from '../sqlite/sql-errors.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
 import type { VfsClient } from '../vfs/vfs.ts';
@@ -339,7 +339,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   applyChangeset(changeset: Uint8Array, policy: ConflictPolicy): ChangesetOutcome {
     this.#reasons.clear();
     const applied = this.#env.changesets.apply(this.#db, changeset, policy);
-    if (applied.code !== 0) throw this.lastError();
+    if (applied.code !== 0) throw explainChangesetFailure(this.lastError());
     return { conflicts: applied.conflicts, conflictCount: applied.conflictCount };
   }
 

@@ -282,3 +282,19 @@ describe('text that is not UTF-8', () => {
     expect(await rowsOf('ours', BYTES)).toEqual(await rowsOf('base', BYTES));
   });
 });
+
+it.each([
+  ['libsql_vector_idx(v)', "vector('[1,2,3]')"],
+  ["v ->> 'a'", "'not JSON'"],
+])("says why nothing was merged if the target's index on %s fails for a row", async (expression, value) => {
+  await branch(
+    'CREATE TABLE t (id INTEGER PRIMARY KEY, v F32_BLOB(2))',
+    `CREATE INDEX i ON t (${expression})`,
+    `INSERT INTO t VALUES (1, NULL), (2, ${value})`,
+  );
+  await expect(merged('abort')).rejects.toMatchObject({
+    code: 'MERGE_CONFLICT',
+    message: expect.stringContaining('an index, a CHECK constraint or a generated column cannot be computed'),
+  });
+  expect(await rowsOf('ours', 'SELECT * FROM t')).toEqual([]);
+});
