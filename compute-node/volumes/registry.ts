@@ -329,13 +329,15 @@ export class VolumeRegistry {
   #onEnded<T extends OpenedPast>(entries: Entries<T>, key: string, entry: OpenEntry<T>, reason: Error): void {
     if (entries.get(key) !== entry) return;
     const isDeposed = isTidemarkError(reason, 'DEPOSED') || isTidemarkError(reason, 'VOLUME_DROPPED');
-    this.#options.logger.log(
-      isDeposed ? 'warn' : 'error',
-      isDeposed
-        ? 'this compute node is no longer the primary of a volume; the volume reopens on its next use'
-        : 'the SQL engine of a volume crashed; the volume reopens on its next use',
-      { volume: key, error: reason },
-    );
+    const log = (level: 'info' | 'warn' | 'error', what: string): void =>
+      this.#options.logger.log(level, `${what}; the volume reopens on its next use`, {
+        volume: key,
+        error: reason,
+      });
+    if (!isDeposed) log('error', 'the SQL engine of a volume crashed');
+    // A read replica ends whenever its primary closes the volume, which is routine.
+    else if (this.#pointsInTime.has(key)) log('info', 'a read replica or a point in time has closed');
+    else log('warn', 'this compute node is no longer the primary of a volume');
     this.#startClosing(entries, key, entry);
   }
 
