@@ -22,7 +22,7 @@ function opened() {
   const clock = new ManualClock();
   const reported: string[] = [];
   let reportAll = (): void => {};
-  let term: string | null = 'first epoch';
+  let epoch: string | null = 'first epoch';
   const timers: Pick<Timers, 'every'> = {
     every: (_intervalMs, run) => {
       reportAll = run;
@@ -31,7 +31,7 @@ function opened() {
   };
   const past = {
     holdReadPoint: (_primary: string, lsn: Lsn, forMs: number) =>
-      reported.push(`${term}: ${lsn} for ${Math.round(forMs / MINUTE_MS)} min`),
+      reported.push(`${epoch}: ${lsn} for ${Math.round(forMs / MINUTE_MS)} min`),
   };
   const engine = { status: () => ({ connections: 0, transfers: 0 }), close: async () => {} };
   const volumes = new OpenVolumes({
@@ -40,7 +40,8 @@ function opened() {
     timers: { every: () => ({ cancel: () => {} }) },
     logger: silentLogger,
   } as unknown as OpenVolumesOptions);
-  volumes.peek = () => (term === null ? null : Promise.resolve({ log: { past } } as unknown as OpenedVolume));
+  volumes.peek = () =>
+    epoch === null ? null : Promise.resolve({ log: { past } } as unknown as OpenedVolume);
   const context = {
     clock,
     timers,
@@ -71,7 +72,7 @@ function opened() {
     },
     flushReports: () => reportAll(),
     begin: (next: string | null) => {
-      term = next;
+      epoch = next;
     },
   };
 }
@@ -80,17 +81,17 @@ describe('an open point in time', () => {
   it('is reported to the writer before it is read, again to a new epoch, and once more when it closes', async () => {
     const pointsInTime = opened();
     const { release } = await pointsInTime.open();
-    expect(await pointsInTime.takeReported()).toEqual(['first term: 5 for 15 min']);
+    expect(await pointsInTime.takeReported()).toEqual(['first epoch: 5 for 15 min']);
     pointsInTime.begin(null);
     pointsInTime.flushReports();
     expect(await pointsInTime.takeReported()).toEqual([]);
     pointsInTime.begin('second epoch');
     pointsInTime.clock.advance(5 * MINUTE_MS);
     pointsInTime.flushReports();
-    expect(await pointsInTime.takeReported()).toEqual(['second term: 5 for 10 min']);
+    expect(await pointsInTime.takeReported()).toEqual(['second epoch: 5 for 10 min']);
     release();
     await pointsInTime.volumes.endPointsInTime(VOLUME, new TidemarkError('VOLUME_DROPPED', 'it was dropped'));
-    expect((await pointsInTime.takeReported())[0]).toMatch(/^second term: 5 for -/);
+    expect((await pointsInTime.takeReported())[0]).toMatch(/^second epoch: 5 for -/);
     pointsInTime.flushReports();
     expect(await pointsInTime.takeReported()).toEqual([]);
   });
@@ -103,10 +104,10 @@ describe('an open point in time', () => {
     await pointsInTime.takeReported();
     pointsInTime.clock.advance(14 * MINUTE_MS);
     pointsInTime.flushReports();
-    expect(await pointsInTime.takeReported()).toEqual(['first term: 5 for 1 min']);
+    expect(await pointsInTime.takeReported()).toEqual(['first epoch: 5 for 1 min']);
     pointsInTime.clock.advance(2 * MINUTE_MS);
     pointsInTime.flushReports();
-    expect(await pointsInTime.takeReported()).toEqual(['first term: 5 for -1 min']);
+    expect(await pointsInTime.takeReported()).toEqual(['first epoch: 5 for -1 min']);
     pointsInTime.flushReports();
     expect(await pointsInTime.takeReported()).toEqual([]);
   });

@@ -134,7 +134,7 @@ describe('one flipped bit', () => {
         await checkRepaired((directory) => flip(join(directory, name), at, Math.floor(random.next() * 8)));
       }
     }
-  }, 60_000);
+  });
 
   it('in a table always marks lost keys as suspect', async () => {
     const table = (await readdir(original)).find((name) => name.endsWith('.ldb')) as string;
