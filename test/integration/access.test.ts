@@ -392,6 +392,44 @@ describe('a token for some volumes', () => {
     expect(text).not.toContain('main');
   });
 
+  it.each(['log', 'changes'])('gets no rows of another volume from the route %s', async (route) => {
+    const [parent, clone] = [`${route}-parent`, `${route}-clone`];
+    await node.ensureVolume(parent);
+    const write = async (volume: string, sql: string) =>
+      expect(await run(ADMINISTRATOR, sql, `/${volume}/v2/pipeline`)).toBeNull();
+    await write(parent, 'CREATE TABLE secret AS SELECT 1');
+    const { point, committedAtMicros } = await node.timelines.resolve(parent, null);
+    await write(parent, 'DROP TABLE secret');
+    await node.timelines.clone({ name: parent, pointInTime: null }, clone);
+    await write(clone, 'CREATE TABLE own(a)');
+    const read = (volume: string, query: string, token: string) =>
+      get(`/-/volumes/${volume}/${route}?${query}`, token);
+
+    const token = await roleOn(clone, 'read');
+    for (const volume of [parent, `${parent}@lsn:${point.lsn}`, `${clone}%2F..%2F${parent}`])
+      expect((await read(volume, `volume=${clone}`, token)).status, volume).toBe(403);
+    expect((await read(clone, '', await maker.token([]))).status).toBe(403);
+    const byTable = await sign(maker.keys, { a: 'ro', id: clone, perm: [{ t: ['own'], a: ['data_read'] }] });
+    expect((await read(clone, 'table=own', byTable)).status).toBe(401);
+
+    // A clone shares pages with its parent, but its history begins at the branch point.
+    const earlier =
+      route === 'log'
+        ? [`at=lsn:${point.lsn}`]
+        : [`snapshot=true&from=lsn:${point.lsn}`, `from=${point.volume}.${point.lsn}.${committedAtMicros}.s`];
+    for (const query of earlier) {
+      const { status, text } = await read(clone, query, token);
+      expect(status, text).toBeGreaterThanOrEqual(400);
+      expect(status, text).toBeLessThan(500);
+    }
+    if (route !== 'log') return;
+    const { text } = await read(clone, 'since=lsn:1', token);
+    const summaries = text
+      .split('\n')
+      .flatMap((line) => (line === '' ? [] : (JSON.parse(line).summary ?? [])));
+    expect(summaries, text).toEqual(['table own created', 'Volume cloned']);
+  });
+
   it('does not learn the names of clones or parents that it may not read', async () => {
     await node.ensureVolume('hidden-parent');
     await run(ADMINISTRATOR, 'CREATE TABLE t(a)', '/hidden-parent/v2/pipeline');

@@ -212,6 +212,8 @@ class Search {
   /** Returns -1 if there is no lower limit, or if it lies before all retained history. */
   async #sinceLsn(): Promise<number> {
     const { since } = this.#request;
+    // An LSN from before a clone's branch point would not resolve.
+    if (since?.kind === 'lsn' && since.lsn < this.#oldestLsn()) return -1;
     try {
       return since === null ? -1 : await this.#resolve(since);
     } catch (error) {

@@ -1,5 +1,6 @@
 /** What the change stream says about single commits. */
 import { beforeEach, describe, expect, test } from 'vitest';
+import { ChangeDecoder } from '../../../../compute-node/changes/decoder/decoder.ts';
 import { formatCursor, parseCursor } from '../../../../compute-node/changes/format/cursor.ts';
 import type { ChangeEvent, CommitSummary } from '../../../../compute-node/changes/format/events.ts';
 import { parseLines } from '../../../../compute-node/changes/format/parse-lines.ts';
@@ -189,6 +190,8 @@ describe('schema changes', () => {
       { before: { k: 1, z: 'a', b: 'b' }, after: { k: 1, b: 'b' } },
       { before: { k: 2, z: 'c', b: 'd' }, after: { k: 2, b: 'd' } },
     ]);
+    volume.commit('ALTER TABLE t ADD last DEFAULT 1');
+    expect(kinds(changesOf('ALTER TABLE t DROP COLUMN last'))).toEqual(['altered t', 'update', 'update']);
   });
 
   test('a renamed table is dropped and created with its rows, and a dropped one sends no deletes', () => {
@@ -241,6 +244,12 @@ describe('records', () => {
 
   test('an integer in a REAL column is a real', () => {
     expect(inserted('CREATE TABLE t (v REAL)', '(1152921504606846976)')).toEqual([{ v: 2 ** 60 }]);
+    // SQLite stores only small whole numbers as integers, and JSON shows those like reals.
+    const { catalogs, fetch, cursor } = volume;
+    const decoder = new ChangeDecoder({ catalogs, fetch, lsn: cursor.lsn, tables: null });
+    expect([...decoder.commit(volume.commit('UPDATE t SET v = 3'))]).toMatchObject([
+      { after: { values: [3] } },
+    ]);
   });
 
   test.each(['', 'WITHOUT ROWID'])(
