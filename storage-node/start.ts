@@ -16,7 +16,7 @@ import { nodeRandom } from '../src/adapters/random.ts';
 import { nodeTimers } from '../src/adapters/timers.ts';
 import { TidemarkError } from '../src/base/errors.ts';
 import { LEVELS } from '../src/level/levels.ts';
-import { ProcessLevel } from '../src/level/process-level.ts';
+import { ProcessLevel, storageNodeName } from '../src/level/process-level.ts';
 import type { NodeId } from '../src/log/lsn.ts';
 import { type DataDirectory, openDataDirectory, raiseFormat } from './adapters/data-directory.ts';
 import { FileJournalDisk } from './adapters/journal-disk.ts';
@@ -188,7 +188,7 @@ class RestartingNode {
  */
 function levelOf(directory: DataDirectory, { nodeId, logger }: CheckedConfig): ProcessLevel {
   return new ProcessLevel({
-    who: `storage node ${nodeId}`,
+    who: storageNodeName(nodeId),
     inForce: directory.format,
     keep: (level, then) => {
       raiseFormat(directory, level).then(

@@ -3,7 +3,6 @@ import type { Command } from 'commander';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { parseHostPort } from '../../src/register/node-list.ts';
 import { incarnationCounter } from '../../src/log/incarnation.ts';
-import type { NodeId } from '../../src/log/lsn.ts';
 import type { StatusReply } from '../../src/messages/status.ts';
 import { AdminClient } from '../client/admin.ts';
 import type { CliContext } from '../terminal/context.ts';
@@ -64,7 +63,7 @@ async function storageHealth(
   const { GrpcStorageNodeClient } = await import('../../src/adapters/grpc/client.ts');
   const { startProgressOf } = await import('../../src/adapters/grpc/starting-server.ts');
   const tls = await openMutualTls(settings, silentLogger);
-  const client = new GrpcStorageNodeClient({ nodeId: address as NodeId, address }, undefined, tls);
+  const client = new GrpcStorageNodeClient({ address }, undefined, tls);
   try {
     const status = await client.call('status', { clusterId: '' }, { timeoutMs: TIMEOUT_MS });
     if (mustVote) requireVoting(status);

@@ -104,3 +104,15 @@ function tooOld({ who, highest }: StreamPeer, level: number): TidemarkError {
     { nextStep: 'Start it with the release that the other processes run, or a newer one.' },
   );
 }
+
+const STORAGE_NODE = 'storage node ';
+
+/** Returns the name with which a storage node starts every stream. Clients check it, so it must not change. */
+export function storageNodeName(nodeId: string): string {
+  return STORAGE_NODE + nodeId;
+}
+
+/** Returns the node id in a process's name, or null if the name is not a storage node's. */
+export function storageNodeOf(who: string): string | null {
+  return who.startsWith(STORAGE_NODE) ? who.slice(STORAGE_NODE.length) : null;
+}

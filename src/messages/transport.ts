@@ -3,6 +3,7 @@
  * src/adapters/grpc, and the in-memory one is with the tests. Each unary call has a deadline and is never
  * retried here. Streams stay open and report when they go down.
  */
+import { TidemarkError } from '../base/errors.ts';
 import type { NodeId } from '../log/lsn.ts';
 import type { StorageNodeMethods, StreamMethod, UnaryMethod } from './methods.ts';
 
@@ -17,6 +18,18 @@ export interface StorageNodeClient {
   /** Opens a stream that connects automatically, and reconnects with backoff until it is closed. */
   openStream<M extends StreamMethod>(method: M, handlers: StreamHandlers<M>): ClientStream<M>;
   close(): void;
+}
+
+/** A node's address leads to another node. To the protocol, the expected node is unreachable. */
+export class WrongNodeError extends TidemarkError {
+  readonly found: string;
+
+  constructor(expected: NodeId, address: string, found: string) {
+    super('UNAVAILABLE', `storage node ${expected}: its address ${address} leads to storage node ${found}`, {
+      nextStep: 'If this lasts, correct the list of storage nodes or their DNS records.',
+    });
+    this.found = found;
+  }
 }
 
 export interface StreamHandlers<M extends StreamMethod> {

@@ -116,10 +116,23 @@ async function count(): Promise<number> {
   return Number(result.rows[0]?.n);
 }
 
+/** The last byte of each disconnected service's former address. */
+const formerHosts = new Map<string, number>();
+
+/** The engine assigns the lowest free address, so the services return with each other's addresses. */
 async function setBackbone(connected: boolean, services: readonly string[]): Promise<void> {
-  for (const service of services) {
-    const verb = connected ? ['connect', '--alias', service] : ['disconnect'];
-    await run('docker', ['network', ...verb, `${project}_backbone`, await containerOf(service)]);
+  const network = `${project}_backbone`;
+  const hostOf = (service: string): number => formerHosts.get(service) ?? 0;
+  for (const service of [...services].sort((a, b) => hostOf(b) - hostOf(a))) {
+    const container = await containerOf(service);
+    if (connected) {
+      await run('docker', ['network', 'connect', '--alias', service, network, container]);
+      continue;
+    }
+    const template = `{{(index .NetworkSettings.Networks "${network}").IPAddress}}`;
+    const address = await run('docker', ['inspect', '-f', template, container]);
+    formerHosts.set(service, Number(address.split('.').at(-1)));
+    await run('docker', ['network', 'disconnect', network, container]);
   }
 }
 

@@ -229,6 +229,8 @@ describe('the storage nodes of a cluster', () => {
     expect(await refused('replace', 'az1-a', 'az2-a')).toMatch(/az2-a is in az2/);
     expect(await refused('add', 'az1-z=az1@127.0.0.1:1')).toMatch(/no storage node responds at 127.0.0.1:1/);
     const six = own.listEntry('az1-a');
-    expect(await refused('add', six.replace('az1-a=az1', 'az1-x=az1'))).toMatch(/is az1-a in az1/);
+    expect(await refused('add', six.replace('az1-a=az1', 'az1-x=az1'))).toMatch(
+      /the storage node at .* is az1-a/,
+    );
   }, 60_000);
 });

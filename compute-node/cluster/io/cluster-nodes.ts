@@ -3,7 +3,7 @@
  * compare-and-set.
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import type { StorageNodeClient } from '../../../src/messages/transport.ts';
+import { type StorageNodeClient, WrongNodeError } from '../../../src/messages/transport.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { ClusterNode, ClusterValue } from '../../../src/register/values.ts';
 import { bootstrapSix, zoneOf } from '../placement.ts';
@@ -52,24 +52,21 @@ async function checkResponses(
   { nodeId, az, address }: ClusterNode,
   client: StorageNodeClient,
 ): Promise<void> {
+  const isAnother = (found: string): TidemarkError =>
+    new TidemarkError('BAD_REQUEST', `the storage node at ${address} is ${found}`, {
+      nextStep: 'Specify the node id and zone that the node was started with.',
+    });
   const status = await client
     .call('status', { clusterId: '' }, { timeoutMs: STATUS_TIMEOUT_MS })
     .catch((cause: unknown) => {
       if (isTidemarkError(cause, 'WRONG_FORMAT')) throw cause;
+      if (cause instanceof WrongNodeError) throw isAnother(cause.found);
       throw new TidemarkError('UNAVAILABLE', `no storage node responds at ${address}`, {
         nextStep: `Start it first: tidemark storage-node --node-id ${nodeId} --az ${az} …, then add it.`,
         cause,
       });
     });
-  if (status.nodeId !== nodeId || status.az !== az) {
-    throw new TidemarkError(
-      'BAD_REQUEST',
-      `the storage node at ${address} is ${status.nodeId} in ${status.az}`,
-      {
-        nextStep: 'Specify the node id and zone that the node was started with.',
-      },
-    );
-  }
+  if (status.nodeId !== nodeId || status.az !== az) throw isAnother(`${status.nodeId} in ${status.az}`);
   if (status.clusterId !== '' && status.clusterId !== clusterId) {
     throw new TidemarkError('WRONG_CLUSTER', `${nodeId} belongs to cluster ${status.clusterId}`, {
       nextStep: 'Start it with an empty data directory to add it to this cluster.',

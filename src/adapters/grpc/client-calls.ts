@@ -12,19 +12,14 @@
  * 4. A process above the first level sends nothing until the node has announced support for that level
  *    (src/level).
  */
-import {
-  type Client,
-  type ClientDuplexStream,
-  type Metadata,
-  type ServiceError,
-  status,
-} from '@grpc/grpc-js';
+import { type ClientDuplexStream, type Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { TidemarkError } from '../../base/errors.ts';
 import { FIRST_LEVEL } from '../../level/levels.ts';
-import type { ProcessLevel, StreamPeer } from '../../level/process-level.ts';
+import { type ProcessLevel, type StreamPeer, storageNodeName } from '../../level/process-level.ts';
 import { LevelGate, LevelAnnouncer } from '../../level/stream-level.ts';
 import type { NodeId } from '../../log/lsn.ts';
 import type { UnaryMethod } from '../../messages/methods.ts';
+import type { NodeChannel } from './channel.ts';
 import { CONNECT_TIMEOUT_MS, MAX_BODY_BYTES } from './channel-options.ts';
 import { headOf, streamPeerOf } from './handshake.ts';
 import { errorOfStatus, statusOfError } from './statuses.ts';
@@ -56,7 +51,7 @@ interface Waiting {
 }
 
 export class GrpcClientCalls {
-  readonly #client: Client;
+  readonly #channel: NodeChannel;
   readonly #nodeId: NodeId;
   readonly #level: ProcessLevel;
   readonly #waiting = new Map<number, Waiting>();
@@ -65,8 +60,8 @@ export class GrpcClientCalls {
   #watchdog: NodeJS.Timeout | undefined;
   #lastId = 0;
 
-  constructor(client: Client, nodeId: NodeId, level: ProcessLevel) {
-    this.#client = client;
+  constructor(channel: NodeChannel, nodeId: NodeId, level: ProcessLevel) {
+    this.#channel = channel;
     this.#nodeId = nodeId;
     this.#level = level;
   }
@@ -106,7 +101,7 @@ export class GrpcClientCalls {
 
   #open(): CallStream {
     const { path, requestSerialize, responseDeserialize } = callsDefinition();
-    const call = this.#client.makeBidiStreamRequest<object, Decoded>(
+    const call = this.#channel.client.makeBidiStreamRequest<object, Decoded>(
       path,
       requestSerialize,
       responseDeserialize,
@@ -135,7 +130,12 @@ export class GrpcClientCalls {
   #onUp(stream: CallStream, metadata: Metadata): void {
     if (this.#stream !== stream) return;
     clearTimeout(this.#watchdog);
-    stream.node = streamPeerOf(metadata, `storage node ${this.#nodeId}`);
+    stream.node = streamPeerOf(metadata, storageNodeName(this.#nodeId));
+    const wrongNode = this.#channel.rejectOtherNode(stream.node);
+    if (wrongNode !== null) {
+      this.#giveUpOn(stream, wrongNode);
+      return;
+    }
     if (this.#leaveIfOlder(stream)) return;
     for (const request of stream.unsent.splice(0)) stream.call.write(stream.announcer.levelled(request));
   }
@@ -160,16 +160,17 @@ export class GrpcClientCalls {
     else waiting.reject(new TidemarkError(refusal.code, `storage node ${this.#nodeId}: ${refusal.message}`));
   }
 
-  #giveUpOn(stream: CallStream, reason: Partial<ServiceError>): void {
+  #giveUpOn(stream: CallStream, reason: Partial<ServiceError> | TidemarkError): void {
     this.#onLost(stream, reason);
     stream.call.cancel();
   }
 
-  #onLost(stream: CallStream, reason: Partial<ServiceError>): void {
+  #onLost(stream: CallStream, reason: Partial<ServiceError> | TidemarkError): void {
     if (this.#stream !== stream) return;
     this.#stream = null;
     clearTimeout(this.#watchdog);
-    for (const id of [...this.#waiting.keys()]) this.#take(id)?.reject(errorOfStatus(this.#nodeId, reason));
+    for (const id of [...this.#waiting.keys()])
+      this.#take(id)?.reject(reason instanceof TidemarkError ? reason : errorOfStatus(this.#nodeId, reason));
   }
 
   #giveUp(id: number, timeoutMs: number): void {

@@ -10,13 +10,14 @@
  * 3. A watchdog cancels an attempt that does not come up in time, because a black hole never responds.
  * 4. The stream is up only if the node supports the level at which this process operates (src/level).
  */
-import type { Client, ClientDuplexStream, Metadata, ServiceError } from '@grpc/grpc-js';
+import type { ClientDuplexStream, Metadata, ServiceError } from '@grpc/grpc-js';
 import { TidemarkError } from '../../base/errors.ts';
-import type { ProcessLevel, StreamPeer } from '../../level/process-level.ts';
+import { type ProcessLevel, type StreamPeer, storageNodeName } from '../../level/process-level.ts';
 import { LevelGate, LevelAnnouncer } from '../../level/stream-level.ts';
 import type { ClientStream, StreamHandlers } from '../../messages/transport.ts';
 import type { NodeId } from '../../log/lsn.ts';
 import type { StorageNodeMethods, StreamMethod } from '../../messages/methods.ts';
+import type { NodeChannel } from './channel.ts';
 import { CONNECT_TIMEOUT_MS } from './channel-options.ts';
 import { headOf, streamPeerOf } from './handshake.ts';
 import { errorOfStatus } from './statuses.ts';
@@ -42,7 +43,7 @@ type State =
   | { readonly kind: 'closed' };
 
 export class GrpcClientStream<M extends StreamMethod> implements ClientStream<M> {
-  readonly #client: Client;
+  readonly #channel: NodeChannel;
   readonly #nodeId: NodeId;
   readonly #level: ProcessLevel;
   readonly #method: M;
@@ -50,8 +51,14 @@ export class GrpcClientStream<M extends StreamMethod> implements ClientStream<M>
   #state: State;
   #pauseMs = MIN_PAUSE_MS;
 
-  constructor(client: Client, nodeId: NodeId, level: ProcessLevel, method: M, handlers: StreamHandlers<M>) {
-    this.#client = client;
+  constructor(
+    channel: NodeChannel,
+    nodeId: NodeId,
+    level: ProcessLevel,
+    method: M,
+    handlers: StreamHandlers<M>,
+  ) {
+    this.#channel = channel;
     this.#nodeId = nodeId;
     this.#level = level;
     this.#method = method;
@@ -104,7 +111,7 @@ export class GrpcClientStream<M extends StreamMethod> implements ClientStream<M>
 
   #connect(): State {
     const definition = methodDefinition(this.#method);
-    const call: Call = this.#client.makeBidiStreamRequest<object, Decoded>(
+    const call: Call = this.#channel.client.makeBidiStreamRequest<object, Decoded>(
       definition.path,
       definition.requestSerialize,
       definition.responseDeserialize,
@@ -134,8 +141,8 @@ export class GrpcClientStream<M extends StreamMethod> implements ClientStream<M>
 
   #onUp(call: Call, metadata: Metadata): void {
     if (this.#state.kind !== 'connecting' || this.#state.call !== call) return;
-    const node = streamPeerOf(metadata, `storage node ${this.#nodeId}`);
-    const why = this.#level.whyIncompatible(node);
+    const node = streamPeerOf(metadata, storageNodeName(this.#nodeId));
+    const why = this.#channel.rejectOtherNode(node) ?? this.#level.whyIncompatible(node);
     if (why !== null) {
       this.#leave(call, why);
       return;

@@ -5,7 +5,6 @@
  *
  * The client never retries. A malformed reply fails with CORRUPT and never reaches the caller.
  */
-import { Client } from '@grpc/grpc-js';
 import { assert } from '../../base/assert.ts';
 import { TidemarkError } from '../../base/errors.ts';
 import { ProcessLevel } from '../../level/process-level.ts';
@@ -17,13 +16,11 @@ import type {
   StreamMethod,
   UnaryMethod,
 } from '../../messages/methods.ts';
-import type { ClusterNode } from '../../register/values.ts';
 import { noteMaintenance } from '../guest.ts';
-import { CLIENT_OPTIONS } from './channel-options.ts';
+import { type ChannelTarget, NodeChannel } from './channel.ts';
 import { GrpcClientCalls } from './client-calls.ts';
 import { GrpcClientStream } from './client-stream.ts';
 import type { Tls } from '../tls/tls.ts';
-import { credentialsOf } from './mutual-tls.ts';
 
 const BULK_METHODS: ReadonlySet<StorageNodeMethod> = new Set([
   'readPages',
@@ -33,13 +30,13 @@ const BULK_METHODS: ReadonlySet<StorageNodeMethod> = new Set([
 ]);
 
 interface Connection {
-  readonly client: Client;
+  readonly channel: NodeChannel;
   readonly calls: GrpcClientCalls;
 }
 
 export class GrpcStorageNodeClient implements StorageNodeClient {
   readonly nodeId: NodeId;
-  readonly #address: string;
+  readonly #node: ChannelTarget;
   readonly #tls: Tls | null;
   readonly #prompt: Connection;
   /** The bulk connection is created on first use, because admin commands never need it. */
@@ -54,12 +51,12 @@ export class GrpcStorageNodeClient implements StorageNodeClient {
    * a read-only tool can omit it.
    */
   constructor(
-    node: Pick<ClusterNode, 'nodeId' | 'address'>,
+    node: ChannelTarget,
     level: ProcessLevel = new ProcessLevel({ who: `process ${process.pid}` }),
     tls: Tls | null = null,
   ) {
-    this.nodeId = node.nodeId;
-    this.#address = node.address;
+    this.nodeId = node.nodeId ?? (node.address as NodeId);
+    this.#node = node;
     this.#level = level;
     this.#tls = tls;
     noteMaintenance(node.address);
@@ -81,7 +78,7 @@ export class GrpcStorageNodeClient implements StorageNodeClient {
   openStream<M extends StreamMethod>(method: M, handlers: StreamHandlers<M>): ClientStream<M> {
     assert(!this.#isClosed, `openStream on the closed client of ${this.nodeId}`);
     const stream = new GrpcClientStream(
-      this.#connection(method).client,
+      this.#connection(method).channel,
       this.nodeId,
       this.#level,
       method,
@@ -98,7 +95,7 @@ export class GrpcStorageNodeClient implements StorageNodeClient {
     for (const stream of this.#streams) stream.close();
     for (const connection of [this.#prompt, this.#bulk]) {
       connection?.calls.close();
-      connection?.client.close();
+      connection?.channel.close();
     }
   }
 
@@ -114,8 +111,8 @@ export class GrpcStorageNodeClient implements StorageNodeClient {
   }
 
   #connect(): Connection {
-    const client = new Client(this.#address, credentialsOf(this.#tls), CLIENT_OPTIONS);
-    return { client, calls: new GrpcClientCalls(client, this.nodeId, this.#level) };
+    const channel = new NodeChannel(this.#node, this.#tls);
+    return { channel, calls: new GrpcClientCalls(channel, this.nodeId, this.#level) };
   }
 
   #closedError(): TidemarkError {
