@@ -11,6 +11,7 @@ import type { Command } from 'commander';
 import { type RestoreSelection, stateText } from '../../compute-node/backup/restore/choose.ts';
 import type { RebuiltState, RestoreProgress } from '../../compute-node/backup/restore/messages.ts';
 import { rebuildFile, withRebuilt } from '../../compute-node/backup/restore/rebuild.ts';
+import { restoreConcurrency } from '../../compute-node/backup/restore/settings.ts';
 import type { ImportSource } from '../../compute-node/engine/api.ts';
 import { parseLocation } from '../../src/adapters/object-store/location.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -19,6 +20,7 @@ import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { AdminClient } from '../client/admin.ts';
 import { BackupClient } from '../client/backups.ts';
 import { checkVolume } from '../client/target.ts';
+import { TimelinesClient } from '../client/timelines.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { formatDuration } from '../terminal/progress.ts';
 import { printable, printableJson } from '../terminal/width.ts';
@@ -140,7 +142,9 @@ async function toVolume(
       );
       // The compute node abandons the import when this process exits.
       await Promise.race([importing, once(signal, 'abort')]);
-      return rebuilt;
+      if (signal.aborted) return rebuilt;
+      const timelines = new TimelinesClient(targetOf(flags, context));
+      return restoreConcurrency(rebuilt, (settings) => timelines.changeSettings(volume, settings));
     }),
   );
 }

@@ -254,7 +254,8 @@ export class Backups implements VolumeWatcher, BackupHooks {
       readManifest(directory.registers, named),
       readFacts(directory, named),
     ]);
-    return label.epoch === epoch.number && isDeepStrictEqual({ ...label, ...facts }, label);
+    const stored = { concurrentTransactions: false, ...label };
+    return label.epoch === epoch.number && isDeepStrictEqual({ ...stored, ...facts }, stored);
   }
 
   /** Returns `otherwise` on timeout. The work is not cancelled. */

@@ -4,7 +4,18 @@
  */
 import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { copyFile, cp, mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import {
+  copyFile,
+  cp,
+  mkdir,
+  mkdtemp,
+  readdir,
+  readFile,
+  rename,
+  rm,
+  symlink,
+  writeFile,
+} from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -121,6 +132,7 @@ it(
       'CREATE CLONE dev FROM main',
       'CREATE CLONE scratch FROM main',
       'ALTER VOLUME dev SET foreign_keys = OFF',
+      'ALTER VOLUME dev SET concurrent_transactions = ON',
     );
     await expect(tidemark('backup')).rejects.toThrow(/backups are not enabled.*--backup/s);
     await real.killAll();
@@ -147,6 +159,12 @@ it(
     await tidemark('restore', store, 'dev', 'again');
     expect(await sql('again', 'SELECT a FROM t')).toEqual([1, 2, SECRET]);
     expect(await sql('again', 'PRAGMA foreign_keys')).toEqual([0]);
+    expect(await request('volumes/again/settings')).toMatchObject({ concurrentTransactions: true });
+    expect(await request('volumes/as-early/settings')).toMatchObject({ concurrentTransactions: false });
+    // Under another path, the command reads the store itself, and sends the result as an import.
+    await symlink(store, join(folder, 'link'));
+    await tidemark('restore', 'link', 'dev', 'imported');
+    expect(await request('volumes/imported/settings')).toMatchObject({ concurrentTransactions: true });
 
     await sql('main', 'INSERT INTO t VALUES (3)');
     await caughtUp('main');
@@ -158,7 +176,7 @@ it(
     await expect(tidemark('restore', store, 'main', '--file', 'no.db')).rejects.toThrow(
       /is damaged.*Nearest/s,
     );
-    expect((await readdir(folder)).sort()).toEqual(['disks', 'store']);
+    expect((await readdir(folder)).sort()).toEqual(['disks', 'link', 'store']);
     await expect(tidemark('backup', 'verify')).rejects.toThrow(/main: .*is damaged/);
     expect(await (await fetch(`${real.url()}/metrics`)).text()).toContain(
       'tidemark_backup_failing_volumes 1',

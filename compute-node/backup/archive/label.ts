@@ -5,6 +5,8 @@ import type { SkewedSpan } from '../../../src/register/values.ts';
 /** The metadata that is copied from the volume's registers. */
 export interface VolumeFacts {
   readonly foreignKeys: boolean;
+  /** Absent in the labels of older releases, which means false. */
+  readonly concurrentTransactions?: boolean;
   readonly snapshots: readonly { readonly name: string; readonly lsn: Lsn }[];
   /** The periods in which the clock was wrong. Absent if none was detected. */
   readonly skewedSpans?: readonly SkewedSpan[];

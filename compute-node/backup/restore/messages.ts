@@ -30,6 +30,8 @@ export interface RebuiltState {
   readonly state: State;
   readonly sizeBytes: number;
   readonly foreignKeys: boolean;
+  /** Absent in the responses of older releases. */
+  readonly concurrentTransactions?: boolean;
   /** Warnings for the user, as sentences. */
   readonly notes: readonly string[];
 }

@@ -48,7 +48,8 @@ async function rebuild(setup: RebuildSetup): Promise<RebuiltState> {
     const sizeBytes = file.finish();
     if (setup.isChecked && sizeBytes > 0) notes.push(...(await check(setup, sizeBytes)));
     if (isPastEnd) notes.push(`the backup has no commit after ${stateText(state)}`);
-    return { id: survey.archive.id, state, sizeBytes, foreignKeys: survey.label?.foreignKeys ?? true, notes };
+    const { foreignKeys = true, concurrentTransactions = false } = survey.label ?? {};
+    return { id: survey.archive.id, state, sizeBytes, foreignKeys, concurrentTransactions, notes };
   } finally {
     file.close();
   }

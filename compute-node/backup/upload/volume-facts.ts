@@ -9,16 +9,23 @@ import type { VolumeFacts } from '../archive/label.ts';
 
 /** Rejects with VOLUME_DROPPED after a drop, which removes snapshots that the backup must keep. */
 export async function readFacts(directory: VolumeDirectory, named: NamedVolume): Promise<VolumeFacts> {
-  const [{ pins, dropped }, { foreignKeys }, skewedSpans] = await Promise.all([
-    readRetention(directory.registers, named),
-    directory.settings.read(named.volume),
-    directory.skewedSpans.read(named.volume),
-  ]);
+  const [{ pins, dropped }, { foreignKeys, concurrentTransactions = false }, skewedSpans] = await Promise.all(
+    [
+      readRetention(directory.registers, named),
+      directory.settings.read(named.volume),
+      directory.skewedSpans.read(named.volume),
+    ],
+  );
   if (dropped) throw volumeDropped(named.name);
   const snapshots = pins
     .filter(({ name }) => name.startsWith(SNAPSHOT_PIN_PREFIX))
     .map(({ name, point }) => ({ name: name.slice(SNAPSHOT_PIN_PREFIX.length), lsn: point.lsn }));
-  return { foreignKeys, snapshots, ...(skewedSpans.length === 0 ? {} : { skewedSpans }) };
+  return {
+    foreignKeys,
+    concurrentTransactions,
+    snapshots,
+    ...(skewedSpans.length === 0 ? {} : { skewedSpans }),
+  };
 }
 
 export function namedOf({ name, volume, members }: AdministeredLog): NamedVolume {
