@@ -18,34 +18,41 @@ interface Database {
   guest: { id: Generated<number>; name: string; seat: number };
 }
 
-const engine = await openEngine({ volume: new MemoryVolume(), workerUrl: engineWorkerUrl, limits: testLimits });
+const engine = await openEngine({
+  volume: new MemoryVolume(),
+  workerUrl: engineWorkerUrl,
+  limits: testLimits,
+});
 // This is the effect of the volume setting.
 engine.beginConcurrently(true);
 
 afterAll(() => engine.close());
 
-it.each(['url', 'wsUrl'] as const)("overlaps Kysely's transactions at the server's %s, and retries conflicts", async (url) => {
-  const server = await startTestServer({ engine });
-  const db = new Kysely<Database>({ dialect: new LibsqlDialect({ url: server[url] }) });
-  onTestFinished(async () => {
-    await db.destroy();
-    await server.close();
-  });
-  await sql`DROP TABLE IF EXISTS guest`.execute(db);
-  await sql`CREATE TABLE guest (id INTEGER PRIMARY KEY, name, seat)`.execute(db);
-  const takeNextSeat = (name: string, beforeCommit?: () => Promise<void>): Promise<void> =>
-    db.transaction().execute(async (trx) => {
-      const guests = await trx.selectFrom('guest').select('id').execute();
-      await trx.insertInto('guest').values({ name, seat: guests.length }).returning('id').execute();
-      await beforeCommit?.();
+it.each(['url', 'wsUrl'] as const)(
+  "overlaps Kysely's transactions at the server's %s, and retries conflicts",
+  async (url) => {
+    const server = await startTestServer({ engine });
+    const db = new Kysely<Database>({ dialect: new LibsqlDialect({ url: server[url] }) });
+    onTestFinished(async () => {
+      await db.destroy();
+      await server.close();
     });
-  // With the writer lock, the inner transaction could never begin.
-  expect(await takeNextSeat('outer', () => takeNextSeat('inner')).catch(isConflict)).toBe(true);
-  await Promise.all(['a', 'b', 'c', 'd'].map((name) => retryOnConflict(() => takeNextSeat(name))));
-  const guests = await db.selectFrom('guest').selectAll().execute();
-  expect(guests.map(({ name }) => name).sort()).toEqual(['a', 'b', 'c', 'd', 'inner']);
-  expect(guests.map(({ seat }) => seat).sort()).toEqual([0, 1, 2, 3, 4]);
-});
+    await sql`DROP TABLE IF EXISTS guest`.execute(db);
+    await sql`CREATE TABLE guest (id INTEGER PRIMARY KEY, name, seat)`.execute(db);
+    const takeNextSeat = (name: string, beforeCommit?: () => Promise<void>): Promise<void> =>
+      db.transaction().execute(async (trx) => {
+        const guests = await trx.selectFrom('guest').select('id').execute();
+        await trx.insertInto('guest').values({ name, seat: guests.length }).returning('id').execute();
+        await beforeCommit?.();
+      });
+    // With the writer lock, the inner transaction could never begin.
+    expect(await takeNextSeat('outer', () => takeNextSeat('inner')).catch(isConflict)).toBe(true);
+    await Promise.all(['a', 'b', 'c', 'd'].map((name) => retryOnConflict(() => takeNextSeat(name))));
+    const guests = await db.selectFrom('guest').selectAll().execute();
+    expect(guests.map(({ name }) => name).sort()).toEqual(['a', 'b', 'c', 'd', 'inner']);
+    expect(guests.map(({ seat }) => seat).sort()).toEqual([0, 1, 2, 3, 4]);
+  },
+);
 
 it('audits each statement of a replayed transaction once, and a conflict as the outcome of COMMIT', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'tidemark-audit-'));
@@ -75,5 +82,7 @@ it('audits each statement of a replayed transaction once, and a conflict as the 
   await audit.close();
   expect(last).toMatchObject({ response: { result: { rows: [[{ value: '2' }]] } } });
   const lines = (await readFile(path, 'utf8')).trim().split('\n');
-  expect(lines.map((line) => JSON.parse(line))).toMatchObject(schedule.map(([, text, outcome]) => ({ sql: text, outcome })));
+  expect(lines.map((line) => JSON.parse(line))).toMatchObject(
+    schedule.map(([, text, outcome]) => ({ sql: text, outcome })),
+  );
 });
