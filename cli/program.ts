@@ -39,6 +39,7 @@ const COMMANDS: readonly CommandModule[] = [
     names: ['clone', 'drop', 'backtrack', 'window'],
     load: async () => (await import('./commands/timelines.ts')).addTimelineCommands,
   },
+  { names: ['deploy'], load: async () => (await import('./commands/deploy.ts')).addDeployCommand },
   { names: ['snapshot'], load: async () => (await import('./commands/snapshot.ts')).addSnapshotCommand },
   { names: ['node'], load: async () => (await import('./commands/node.ts')).addNodeCommand },
   { names: ['keys'], load: async () => (await import('./commands/keys.ts')).addKeysCommand },

@@ -1,5 +1,5 @@
 /** Adapts a change stream of the in-process compute node to an iterator of events. */
-import type { ChangeStream } from '../compute-node/changes/change-stream.ts';
+import type { ContinuedStream } from '../compute-node/changes/switches.ts';
 import type { ChangeEvent } from '../compute-node/changes/format/events.ts';
 import { parseLines } from '../compute-node/changes/format/parse-lines.ts';
 import { awaited } from '../src/adapters/guest.ts';
@@ -7,7 +7,7 @@ import { toClientError } from './convert-errors.ts';
 
 /** Opens the stream at the first `next`. The iteration ends without an error when one of `signals` aborts. */
 export function changeEvents(
-  open: () => Promise<ChangeStream>,
+  open: () => Promise<ContinuedStream>,
   signals: readonly AbortSignal[],
 ): AsyncIterableIterator<ChangeEvent> {
   const left = new AbortController();
@@ -26,11 +26,11 @@ export function changeEvents(
 }
 
 async function* eventsOf(
-  open: () => Promise<ChangeStream>,
+  open: () => Promise<ContinuedStream>,
   signals: readonly AbortSignal[],
 ): AsyncGenerator<ChangeEvent, undefined> {
   const isAborted = (): boolean => signals.some(({ aborted }) => aborted);
-  let stream: ChangeStream | undefined;
+  let stream: ContinuedStream | undefined;
   const close = (): void => void stream?.close();
   for (const signal of signals) signal.addEventListener('abort', close);
   try {

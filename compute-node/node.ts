@@ -46,6 +46,7 @@ import type { LinkAcceptor } from './peers/link-acceptor.ts';
 import { PeerLinks, PeerUnreachable } from './peers/links.ts';
 import { peerHeaders } from './peers/peer-key.ts';
 import { ServedLinks } from './peers/served-links.ts';
+import { Deployments } from './deploy/deployments.ts';
 import { Differences } from './diff/differences.ts';
 import { type CatalogEntry, type NewVolumeSettings, VolumeCatalog } from './volumes/catalog.ts';
 import { SqlEngines } from './volumes/engines.ts';
@@ -101,6 +102,7 @@ export class ComputeNode {
   /** Runs diffs and merges, and restores rows. */
   readonly differences: Differences;
   readonly changes: ChangeStreams;
+  readonly deployments: Deployments;
   /** Serves libSQL's embedded replicas. */
   readonly replicaSource: ReplicaSource;
   /** The backup state, or null if backups are disabled. */
@@ -252,7 +254,10 @@ export class ComputeNode {
     this.#servedLinks = new ServedLinks({
       ...environment,
       volumes: this.#volumes,
-      nextPrimary: (volume) => this.#locator.nextPrimary(volume),
+      // While its mode changes, a volume briefly has no primary. Other nodes must not take it over then.
+      nextPrimary: (volume) =>
+        this.#locator.nextPrimary(volume) ??
+        (this.#volumes.isManagedHere(volume) ? { computeId, url: options.advertiseUrl } : null),
     });
     const serve: LinkAcceptor['serve'] = (channel) => this.#servedLinks.serve(channel);
     this.linkAcceptor = { incarnation: computeId, secret, serve, logger };
@@ -308,6 +313,14 @@ export class ComputeNode {
       locator: this.#locator,
       peers: this.#peers,
       workerUrl: options.workerUrl,
+    });
+    const backups = this.backup?.volumes;
+    this.deployments = new Deployments({
+      ...context,
+      modes: this.modes,
+      timelines: this.timelines,
+      changes: this.changes,
+      catchUpBackup: backups && ((name) => backups.catchUpAnywhere(name)),
     });
   }
 
@@ -451,6 +464,7 @@ export class ComputeNode {
 
   /** Moves the open volumes to other compute nodes, if there are any. Call it before `close`. */
   async leave(): Promise<void> {
+    await this.deployments.close();
     await this.changes.close();
     await this.backup?.volumes.stop(0);
     await this.#failovers.leave();
@@ -459,6 +473,7 @@ export class ComputeNode {
   /** Waits a bounded time for submitted commits to become durable, releases the leases, and disconnects. */
   async close(): Promise<void> {
     this.#eraser.stop();
+    await this.deployments.close();
     await this.changes.close();
     await this.bulkLoader.close();
     await Promise.all([this.timelines.close(), this.#computeNodes.leave()]);

@@ -5,11 +5,13 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { mayBeStandby } from '../../src/register/deployment.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import { VolumeHeld } from '../cluster/io/primary-survey.ts';
 import { pause } from '../cluster/io/pause.ts';
 import type { AdministeredLog } from '../log/volume-log.ts';
 import type { OpenVolumes, VolumeWatcher } from '../volumes/open.ts';
+import type { OpenedVolume } from '../volumes/registry.ts';
 import type { BackupHooks } from '../volumes/timelines/context.ts';
 import type { PrimaryAccess } from '../volumes/timelines/primary-access.ts';
 import { readManifest } from '../volumes/timelines/volume-registers.ts';
@@ -22,7 +24,7 @@ import { statusOfClosed, type VolumeBackupStatus } from './status.ts';
 import { BackgroundTask } from './upload/background-task.ts';
 import type { BackupContext } from './upload/context.ts';
 import { VolumeBackup } from './upload/volume-backup.ts';
-import { readFacts } from './upload/volume-facts.ts';
+import { backupNameOf, readFacts } from './upload/volume-facts.ts';
 
 export interface BackupsOptions extends Omit<BackupContext, 'retention'> {
   readonly volumes: OpenVolumes;
@@ -76,15 +78,24 @@ export class Backups implements VolumeWatcher, BackupHooks {
 
   /** Returns the cached status without contacting the store. */
   statusOfClosed({ name, volume }: { readonly name: string; readonly volume: string }): VolumeBackupStatus {
-    if (!this.#options.isIncluded(name)) return statusOfClosed(name, 'excluded');
+    if (!this.#options.isIncluded(name) && !this.#seen.has(volume)) return statusOfClosed(name, 'excluded');
     const { summary, isComplete, error } = this.#seen.get(volume) ?? UNSEEN;
     if (error !== null) return statusOfClosed(name, 'failing', summary, error);
     return statusOfClosed(name, isComplete ? 'complete' : 'waiting', summary);
   }
 
   onOpened(log: AdministeredLog): void {
-    if (!this.#options.isIncluded(log.name)) return;
-    const backup = new VolumeBackup(this.#options, log);
+    if (!mayBeStandby(log.name)) this.#begin(log, log.name);
+  }
+
+  /** Only the mode shows under which name a standby is backed up. */
+  onReady({ name, log, mode }: OpenedVolume): void {
+    if (mayBeStandby(name)) this.#begin(log, backupNameOf(name, mode));
+  }
+
+  #begin(log: AdministeredLog, backupName: string): void {
+    if (!this.#options.isIncluded(backupName)) return;
+    const backup = new VolumeBackup(this.#options, log, backupName);
     this.#held.set(log.name, backup);
     this.#unfinished.add(backup);
     void backup.finished.then(() => {
@@ -117,10 +128,10 @@ export class Backups implements VolumeWatcher, BackupHooks {
     });
   }
 
-  afterDrop(name: string): Promise<void> {
+  afterDrop(name: string, backupName = name): Promise<void> {
     const mark = async (): Promise<void> => {
       await this.#held.get(name)?.finished;
-      await maintainDropped(this.#options, name);
+      await maintainDropped(this.#options, backupName);
     };
     const marking = mark().catch((error: unknown) => {
       if (!isTidemarkError(error)) throw error;
@@ -136,7 +147,8 @@ export class Backups implements VolumeWatcher, BackupHooks {
   catchUp(name: string): Promise<boolean> {
     const { volumes, limits, isIncluded } = this.#options;
     const work = async (): Promise<boolean> => {
-      if (!isIncluded(name)) return true;
+      if (!isIncluded(mayBeStandby(name) ? await this.#backupNameOf(await volumes.lookup(name)) : name))
+        return true;
       if (!this.#held.has(name)) {
         const named = await volumes.lookup(name);
         if (await this.#hasAll(named, await this.#see(named))) return true;
@@ -193,16 +205,21 @@ export class Backups implements VolumeWatcher, BackupHooks {
     const isSurveyDue = nowMs - this.#surveyedAtMs >= limits.surveyMs;
     // This one request detects a store that was emptied, replaced or is unavailable.
     const stored = new Set(await archive.names().catch(() => []));
-    const all = (await directory.list()).filter(({ name }) => isIncluded(name));
+    const backupNames = new Map<NamedVolume, string>();
+    for (const named of await directory.list())
+      backupNames.set(named, mayBeStandby(named.name) ? await this.#backupNameOf(named) : named.name);
+    const all = [...backupNames].flatMap(([named, name]) => (isIncluded(name) ? [named] : []));
     const living = new Set<string>(all.map(({ volume }) => volume));
     for (const volume of this.#seen.keys()) if (!living.has(volume)) this.#seen.delete(volume);
     for (const named of all) {
       if (this.#isStopped) return;
-      await this.#lookAfter(named, !isSurveyDue && stored.has(named.name)).catch((error: unknown) => {
-        if (!isTidemarkError(error)) throw error;
-        if (error.code === 'VOLUME_HELD') return;
-        this.#seen.set(named.volume, { ...(this.#seen.get(named.volume) ?? UNSEEN), error });
-      });
+      await this.#lookAfter(named, !isSurveyDue && stored.has(backupNames.get(named) ?? '')).catch(
+        (error: unknown) => {
+          if (!isTidemarkError(error)) throw error;
+          if (error.code === 'VOLUME_HELD') return;
+          this.#seen.set(named.volume, { ...(this.#seen.get(named.volume) ?? UNSEEN), error });
+        },
+      );
     }
     if (isSurveyDue) {
       await maintainDropped(this.#options, null);
@@ -228,7 +245,13 @@ export class Backups implements VolumeWatcher, BackupHooks {
     await volumes.visit(name, async () => this.#held.get(name)?.settle());
   }
 
-  async #see({ name, volume }: NamedVolume): Promise<Seen> {
+  async #backupNameOf({ name, volume }: NamedVolume): Promise<string> {
+    return backupNameOf(name, await this.#options.directory.settings.readMode(volume));
+  }
+
+  async #see(named: NamedVolume): Promise<Seen> {
+    const { volume } = named;
+    const name = mayBeStandby(named.name) ? await this.#backupNameOf(named) : named.name;
     const newest = (await this.#options.archive.named(name)).find(({ place }) => place.volume === volume);
     return seenIn((await newest?.survey()) ?? null);
   }

@@ -1,5 +1,7 @@
 /** Marks a backup when its volume is found to be dropped, and deletes the backup `keepMs` later. */
 import { isTidemarkError } from '../../src/base/errors.ts';
+import { deploymentOf, namingOf } from '../../src/register/deployment.ts';
+import { readRetention } from '../volumes/timelines/volume-registers.ts';
 import type { VolumeArchive } from './archive/volume-archive.ts';
 import type { BackupContext } from './upload/context.ts';
 
@@ -9,15 +11,30 @@ export async function maintainDropped(context: BackupContext, only: string | nul
   for (const name of only === null ? await archive.names() : [only]) {
     const backups = await archive.named(name);
     // The lookup must follow the listing, because a volume gets its name before it gets a backup.
-    const living = (await directory.lookup(name))?.volume;
-    for (const backup of backups) if (backup.place.volume !== living) await maintainOne(context, backup);
+    const living = await directory.lookup(name);
+    for (const backup of backups)
+      if (backup.place.volume !== living?.volume)
+        await maintainOne(context, backup, living?.move !== undefined);
   }
 }
 
+/** Returns true if the volume lacks the backup's name only because a deployment moves that name. */
+async function isDeployed({ directory }: BackupContext, { place }: VolumeArchive): Promise<boolean> {
+  const mode = await directory.settings.readMode(place.volume);
+  if (namingOf(mode) === null) return false;
+  // The deployment may have switched and finished since the name was looked up.
+  if (deploymentOf(mode)?.name !== place.name)
+    return (await directory.lookup(place.name))?.volume === place.volume;
+  const record = await directory.records.read(place.volume);
+  return record !== null && !(await readRetention(directory.registers, record)).dropped;
+}
+
 async function maintainOne(
-  { archive, links, clock, retention, logger }: BackupContext,
+  context: BackupContext,
   backup: VolumeArchive,
+  hasNameMoved: boolean,
 ): Promise<void> {
+  const { archive, links, clock, retention, logger } = context;
   const survey = await backup.survey().catch((error: unknown) => {
     // The backup belongs to another cluster, which uses a different key.
     if (isTidemarkError(error, 'WRONG_KEY')) return null;
@@ -25,6 +42,7 @@ async function maintainOne(
   });
   if (survey?.label?.clusterId !== links.clusterId) return;
   const { label, catalogue } = survey;
+  if ((hasNameMoved || label.namePeriods !== undefined) && (await isDeployed(context, backup))) return;
   // Take a reading before a drop is stamped too, so that a stamp from a slow clock does not look old.
   const horizonMicros = await retention.horizon();
   if (label.droppedAtMicros === null) {

@@ -39,8 +39,10 @@ export interface StreamParts {
   readonly isNet: boolean;
   readonly windowMs: number;
   /** The end of the log. Unless `isLive`, it never moves, and the stream ends there. */
-  readonly end: { readonly current: DurableEnd; readonly failure: unknown };
+  readonly end: { readonly current: DurableEnd; readonly failure: unknown; readonly isSwitched?: boolean };
   readonly isLive: boolean;
+  /** True if the stream ends just after a switch, where another one continues. */
+  readonly isCrossing?: boolean;
   readonly commits: Pick<CommitReader, 'position' | 'next'>;
   readonly pages: Pick<StateReader, 'read' | 'stop'>;
   readonly thread: Pick<DecoderThread, 'request'>;
@@ -69,6 +71,16 @@ export class ChangeStream implements AsyncIterable<Uint8Array>, EndWatcher {
     this.#advancedAtMs = this.#nowMs();
     const isAtEnd = this.#cursor.lsn >= parts.end.current.lsn;
     this.#currentAtMicros = isAtEnd ? parts.clock.now().wallMicros : this.#cursor.micros;
+  }
+
+  /** The position after the last complete commit. */
+  get cursor(): ChangeCursor {
+    return this.#cursor;
+  }
+
+  /** True if the end of this stream is not the end for its consumer (switches.ts). */
+  get isContinued(): boolean {
+    return this.#parts.isCrossing === true || this.#parts.end.isSwitched === true;
   }
 
   /** Reads the schema at the start. Rejects with BAD_REQUEST for an unknown table. */
@@ -128,7 +140,7 @@ export class ChangeStream implements AsyncIterable<Uint8Array>, EndWatcher {
   async #read(lastReadAtMs: number): Promise<{ advances: readonly LogAdvance[] | null; readAtMs: number }> {
     const { commits, end, isLive, isNet, timers } = this.#parts;
     while (end.current.lsn <= commits.position.lsn) {
-      if (!isLive) return { advances: null, readAtMs: 0 };
+      if (!isLive || end.isSwitched === true) return { advances: null, readAtMs: 0 };
       this.#requireOpen();
       await new Promise<void>((resolve) => {
         this.#wakeReader = resolve;

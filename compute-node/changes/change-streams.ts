@@ -1,6 +1,7 @@
 /** Opens the change streams of a compute node (docs/internals/changes.md). */
 import { TidemarkError } from '../../src/base/errors.ts';
 import { LEVELS } from '../../src/level/levels.ts';
+import type { VolumeId } from '../../src/log/lsn.ts';
 import type { PointInTime } from '../../src/timeline/point-in-time.ts';
 import { CommitReader } from '../log/read/io/commit-reader.ts';
 import type { HistoryOptions } from '../log/read/io/pull-history.ts';
@@ -9,13 +10,15 @@ import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.
 import type { TimelinesOnNode } from '../volumes/timelines/timelines.ts';
 import { ChangeStream } from './change-stream.ts';
 import { DecoderThreads } from './decoder-threads.ts';
-import type { ChangeCursor } from './format/cursor.ts';
+import { type ChangeCursor, formatCursor } from './format/cursor.ts';
 import type { ChangeFormat } from './format/encoder.ts';
 import type { CommitSummary } from './format/events.ts';
 import { parseLines } from './format/parse-lines.ts';
 import { LiveEnd, type LiveEndContext } from './live-end.ts';
+import { NetChanges } from './net-changes.ts';
 import { checkCursor, cursorAt, endOf, parseStart } from './start-position.ts';
 import { StateReader } from './state-reader.ts';
+import { ContinuedStream, type Crossing, openCrossing, switchFrom } from './switches.ts';
 
 /** The limit on live streams, and separately on bounded ones. Each has a thread and a page cache. */
 export const MAX_CHANGE_STREAMS = 16;
@@ -69,7 +72,39 @@ export class ChangeStreams {
    * The caller must iterate over the stream or close it. Rejects as `Timelines.resolve` does, and with
    * BAD_REQUEST, VOLUME_DROPPED, CUT, GONE, OVERLOADED or UNSUPPORTED.
    */
-  async open(name: string, options: ChangeStreamOptions = {}): Promise<ChangeStream> {
+  async open(name: string, options: ChangeStreamOptions = {}): Promise<ContinuedStream> {
+    const first = await this.#openPart(name, options);
+    return new ContinuedStream(first, (cursor) =>
+      this.#openPart(name, { ...options, from: formatCursor(cursor) }),
+    );
+  }
+
+  /** Opens a reader of net changes after `cursor`. It does not count as a stream. Rejects as `open` does. */
+  async openNet(name: string, cursor: ChangeCursor): Promise<NetChanges> {
+    const now = await this.#context.timelines.resolve(name, null);
+    await checkCursor(this.#historyOptions(), now, cursor);
+    const thread = this.#threads.take();
+    const changes = new NetChanges({
+      commits: new CommitReader(this.#historyOptions(), cursor),
+      pages: new StateReader(this.#context, endOf(now)),
+      thread,
+      onClosed: () => this.#threads.release(thread),
+    });
+    try {
+      const format = { kind: 'replay' } as const;
+      await changes.begin(
+        { kind: 'start', volumeName: name, cursor, tables: null, mustTablesExist: false, format },
+        endOf(now),
+      );
+      return changes;
+    } catch (error) {
+      await changes.close();
+      throw error;
+    }
+  }
+
+  /** Opens a stream of one volume. It ends at a deployment's switch, or just after it. */
+  async #openPart(name: string, options: ChangeStreamOptions): Promise<ChangeStream> {
     const { timelines } = this.#context;
     if (name.includes('@')) {
       throw new TidemarkError('BAD_REQUEST', `'${name}' is a point in time, which never changes`, {
@@ -83,9 +118,13 @@ export class ChangeStreams {
       from !== null && 'kind' in from ? cursorAt(await timelines.resolve(name, from), isSnapshot) : null;
     const now = await timelines.resolve(name, null);
     const cursor = from === null ? cursorAt(now, isSnapshot) : (atPoint ?? (from as ChangeCursor));
-    if (from !== null) await checkCursor(this.#historyOptions(), now, cursor);
+    const crossing =
+      cursor.volume === now.point.volume
+        ? null
+        : await openCrossing(this.#context, this.#historyOptions(), now, cursor);
+    if (from !== null && crossing === null) await checkCursor(this.#historyOptions(), now, cursor);
     const last = options.to == null ? now : await timelines.resolve(name, options.to);
-    const stream = this.#create(last, cursor, options);
+    const stream = this.#create(last, cursor, options, crossing);
     try {
       await stream.begin();
       return stream;
@@ -110,7 +149,12 @@ export class ChangeStreams {
     await this.#threads.close();
   }
 
-  #create(last: ResolvedPoint, cursor: ChangeCursor, options: ChangeStreamOptions): ChangeStream {
+  #create(
+    last: ResolvedPoint,
+    cursor: ChangeCursor,
+    options: ChangeStreamOptions,
+    crossing: Crossing | null,
+  ): ChangeStream {
     const { clock, timers } = this.#context;
     const isLive = options.to === undefined;
     const streams = isLive ? this.#live : this.#bounded;
@@ -124,7 +168,7 @@ export class ChangeStreams {
         },
       );
     }
-    const live = isLive ? this.#liveEndOf(last) : null;
+    const live = isLive && crossing === null ? this.#liveEndOf(last) : null;
     const thread = this.#threads.take();
     const { tables = [], format = { kind: 'tidemark' } } = options;
     const stream: ChangeStream = new ChangeStream({
@@ -139,10 +183,13 @@ export class ChangeStreams {
       },
       isNet: options.net === true,
       windowMs: last.retention.windowMs,
-      end: live ?? { current: endOf(last), failure: null },
-      isLive,
-      commits: new CommitReader(this.#historyOptions(), cursor),
-      pages: new StateReader(this.#context, endOf(last)),
+      isLive: live !== null,
+      isCrossing: crossing !== null,
+      ...(crossing ?? {
+        end: live ?? { current: endOf(last), failure: null },
+        commits: new CommitReader(this.#historyOptions(), cursor),
+        pages: new StateReader(this.#context, endOf(last)),
+      }),
       thread,
       clock,
       timers,
@@ -160,8 +207,12 @@ export class ChangeStreams {
 
   #liveEndOf(now: ResolvedPoint): LiveEnd {
     let end = this.#ends.get(now.point.volume);
-    if (end === undefined || end.failure !== null) {
-      end = new LiveEnd(this.#context, now.name, endOf(now));
+    if (end === undefined || end.failure !== null || end.isSwitched) {
+      const wasSwitched = async (name: string, volume: VolumeId): Promise<boolean> => {
+        const named = await this.#context.directory.lookup(name);
+        return named !== null && (await switchFrom(this.#context, named.volume, volume)) !== null;
+      };
+      end = new LiveEnd({ ...this.#context, wasSwitched }, now.name, endOf(now));
       this.#ends.set(now.point.volume, end);
     }
     end.learn(endOf(now));

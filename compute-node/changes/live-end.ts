@@ -34,7 +34,14 @@ export function isTransient(error: unknown): boolean {
   return isTidemarkError(error) && TRANSIENT.includes(error.code);
 }
 
+export function durableEndOf({ vdl, past }: AdministeredLog): DurableEnd {
+  const { manifest } = past;
+  return { manifest, lsn: vdl, requiredScls: manifest.pgs.map(({ pg }) => past.requiredScl(pg, vdl)) };
+}
+
 export interface LiveEndContext {
+  /** Returns true if a deployment's switch has taken the name from the volume. */
+  readonly wasSwitched?: (name: string, volume: VolumeId) => Promise<boolean>;
   readonly volumes: Pick<OpenVolumes, 'peek' | 'keepOpen'>;
   readonly locator: Pick<VolumeLocator, 'connect' | 'primaryOf' | 'hasMoved'>;
   readonly peers: Pick<PeerLinks, 'to'>;
@@ -59,6 +66,8 @@ interface Subscription {
 export class LiveEnd {
   /** Set once the volume cannot be followed any longer. */
   failure: unknown = null;
+  /** Set once the name has moved to another volume. `current` may still be short of this one's end. */
+  isSwitched = false;
   readonly watchers = new Set<EndWatcher>();
   readonly #context: LiveEndContext;
   readonly #name: string;
@@ -76,6 +85,15 @@ export class LiveEnd {
     this.#reports = context.timers.every(REPORT_INTERVAL_MS, () => this.reportHolds());
     context.volumes
       .keepOpen(name, () => this.#follow())
+      .catch(async (error: unknown) => {
+        if (
+          !isTidemarkError(error, 'VOLUME_DROPPED') ||
+          (await context.wasSwitched?.(name, this.#volume)) !== true
+        )
+          throw error;
+        this.isSwitched = true;
+        this.#notify();
+      })
       .catch((error: unknown) => {
         this.failure = error;
         this.#notify();
@@ -145,11 +163,7 @@ export class LiveEnd {
         resolve();
       };
       const subscriptions = [log.onVdl(() => this.#notify()), log.onEnded(() => queueMicrotask(cancel))];
-      const current = (): DurableEnd => {
-        const { vdl, past } = log;
-        const { manifest } = past;
-        return { manifest, lsn: vdl, requiredScls: manifest.pgs.map(({ pg }) => past.requiredScl(pg, vdl)) };
-      };
+      const current = (): DurableEnd => durableEndOf(log);
       const hold = (lsn: Lsn | null): void =>
         log.past.holdReadPoint('change streams', lsn ?? log.vdl, lsn === null ? 0 : 3 * REPORT_INTERVAL_MS);
       this.#subscribe({ current, hold, cancel }, reject);

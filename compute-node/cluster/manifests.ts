@@ -135,6 +135,8 @@ export interface NewEpoch {
    * instead of from the end of the closed run.
    */
   readonly rewindTo: Omit<RunParent, 'volume'> | null;
+  /** If set, the new run's opening lies above this LSN. The gap before it stays a multiple of LAL. */
+  readonly openAboveLsn?: Lsn | undefined;
 }
 
 /**
@@ -181,7 +183,9 @@ export function nextManifest(before: ManifestValue, found: FoundLog, tenure: New
     firstLsn: toLsn(found.vdl + lal + 1),
     parent: { volume: before.volume, ...from },
   };
-  return { ...before, epoch, runs: [...runs, opened] };
+  const shortfall = (tenure.openAboveLsn ?? NO_LSN) + 2 - opened.firstLsn;
+  const firstLsn = toLsn(opened.firstLsn + Math.max(0, Math.ceil(shortfall / lal)) * lal);
+  return { ...before, epoch, runs: [...runs, { ...opened, firstLsn }] };
 }
 
 /** Returns the point under its run's current id. Throws CUT if the point is not on that run. */

@@ -51,7 +51,7 @@ export class Differences implements Comparer {
   ): AsyncGenerator<DiffEvent> {
     const points = [left, right] as const;
     const [pages, ...opened] = await Promise.all([
-      this.#changedPages(lineage, left, right),
+      pagesBetween(this.context, lineage, left, right),
       ...points.map((point) => this.openSide(point)),
     ]);
     const [a, b] = opened;
@@ -85,24 +85,25 @@ export class Differences implements Comparer {
       restoreRows(this, request),
     );
   }
+}
 
-  /** Returns the pages that have a record visible at only one of the two read points. */
-  async #changedPages(
-    lineage: Lineage,
-    left: ResolvedPoint,
-    right: ResolvedPoint,
-  ): Promise<ReadonlySet<number>> {
-    const { clients, clock, timers, directory } = this.context;
-    const options = { clients, clock, timers, clusterId: directory.cluster.clusterId };
-    const [path, other] = [await lineage.pathOf(left), await lineage.pathOf(right)];
-    const [ofLeft, ofRight] = await Promise.all([
-      changedPages(options, left.manifest, seenOnlyBy(path, other), (pg, stretch) =>
-        lineage.requiredScl(left, pg, stretch),
-      ),
-      changedPages(options, right.manifest, seenOnlyBy(other, path), (pg, stretch) =>
-        lineage.requiredScl(right, pg, stretch),
-      ),
-    ]);
-    return new Set<number>([...ofLeft, ...ofRight]);
-  }
+/** Returns the pages that have a record visible at only one of the two read points. */
+export async function pagesBetween(
+  context: TimelineContext,
+  lineage: Lineage,
+  left: ResolvedPoint,
+  right: ResolvedPoint,
+): Promise<ReadonlySet<number>> {
+  const { clients, clock, timers, directory } = context;
+  const options = { clients, clock, timers, clusterId: directory.cluster.clusterId };
+  const [path, other] = [await lineage.pathOf(left), await lineage.pathOf(right)];
+  const [ofLeft, ofRight] = await Promise.all([
+    changedPages(options, left.manifest, seenOnlyBy(path, other), (pg, stretch) =>
+      lineage.requiredScl(left, pg, stretch),
+    ),
+    changedPages(options, right.manifest, seenOnlyBy(other, path), (pg, stretch) =>
+      lineage.requiredScl(right, pg, stretch),
+    ),
+  ]);
+  return new Set<number>([...ofLeft, ...ofRight]);
 }

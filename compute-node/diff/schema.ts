@@ -12,6 +12,7 @@ export interface TableColumn {
   readonly defaultSql: string | null;
   /** The column's 1-based position in the primary key, or 0 if it is not a key column. */
   readonly keyPlace: number;
+  readonly isNotNull?: boolean;
 }
 
 /** How a row is found in its table's tree. */
@@ -131,6 +132,7 @@ async function readShapes(
         declaredType: text(row[2] ?? ''),
         defaultSql: row[4] === null || row[4] === undefined ? null : text(row[4]),
         keyPlace: Number(row[5]),
+        isNotNull: row[3] === 1n,
       }));
     refuseUnwritableNames([name, ...columns.map((column) => column.name)]);
     const keyColumns = columns

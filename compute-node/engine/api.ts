@@ -263,6 +263,8 @@ export interface ConnectOptions {
   readonly role?: Role;
   /** True if Tidemark itself runs the statements, for example for a diff. Insights does not list them. */
   readonly isInternal?: boolean;
+  /** True for a deployment's applier: only TEMP triggers fire, and shadow tables are writable. */
+  readonly isApplier?: boolean;
 }
 
 /** The SQL engine of one open volume. */

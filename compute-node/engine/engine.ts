@@ -211,7 +211,12 @@ class VolumeEngine implements Engine {
     return this.#connect({ readonly: false, isInternal: true });
   }
 
-  async #connect({ readonly, role = 'admin', isInternal }: ConnectOptions): Promise<ClientConnection> {
+  async #connect({
+    readonly,
+    role = 'admin',
+    isInternal,
+    isApplier,
+  }: ConnectOptions): Promise<ClientConnection> {
     this.#refuseEnded();
     if (this.#connections.size >= this.#options.limits.maxConnections) {
       throw new TidemarkError(
@@ -241,6 +246,7 @@ class VolumeEngine implements Engine {
       readonly: readonly || role === 'read' || this.#options.readonlyReason !== undefined,
       role: sqlRoleOf(role),
       ...(models === undefined ? null : { models }),
+      ...(isApplier === true ? { isApplier } : null),
     });
     return connection;
   }

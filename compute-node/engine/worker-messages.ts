@@ -168,6 +168,7 @@ export type ToWorker =
       readonly role: SqlRole;
       /** Absent if no model is declared or the connection is not a client's. */
       readonly models?: readonly ModelAccess[];
+      readonly isApplier?: boolean;
     }
   | {
       readonly kind: 'run';

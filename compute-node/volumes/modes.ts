@@ -11,7 +11,7 @@
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Random } from '../../src/env/env.ts';
 import { DEFAULT_MODE, type VolumeMode } from '../../src/register/mode.ts';
-import type { VolumeDirectory } from '../cluster/io/directory.ts';
+import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
 import type { OpenVolumes } from './open.ts';
 import type { OpenedVolume } from './registry.ts';
 
@@ -62,7 +62,7 @@ export class VolumeModes {
         throw new TidemarkError(
           'IN_USE',
           `a transaction or statement on volume '${name}' did not end within ${DRAIN_MS} ms`,
-          { nextStep: 'Nothing was changed. Retry when it has ended; `tidemark top` lists what is running.' },
+          { nextStep: 'Nothing was changed. Retry when it has ended.' },
         );
       }
       await this.#commit(opened, next);
@@ -78,6 +78,19 @@ export class VolumeModes {
     });
   }
 
+  /**
+   * Commits the mode of a volume that is not open here. The caller must take it over afterwards, or know that
+   * `expected` allows no writes. Rejects with DEPOSED if the stored mode is another.
+   */
+  async swap({ name, volume }: NamedVolume, expected: VolumeMode, next: NextMode): Promise<void> {
+    if (!(await this.#options.directory.settings.swapMode(volume, expected, this.withId(next))))
+      throw modeChanged(name);
+  }
+
+  withId(next: NextMode): VolumeMode {
+    return { ...next, id: this.#options.random.id(MODE_ID_CHARS) };
+  }
+
   /** The caller computed its change from the mode at the time of the call, so that mode must still hold. */
   #ifCurrent<T>(opened: OpenedVolume, work: () => Promise<T>): Promise<T> {
     const { volumes } = this.#options;
@@ -90,8 +103,8 @@ export class VolumeModes {
   }
 
   async #commit(opened: OpenedVolume, next: NextMode): Promise<VolumeMode> {
-    const { directory, volumes, random } = this.#options;
-    const mode = { ...next, id: random.id(MODE_ID_CHARS) };
+    const { directory, volumes } = this.#options;
+    const mode = this.withId(next);
     try {
       if (await directory.settings.swapMode(opened.log.volume, modeOf(opened), mode)) return mode;
       throw modeChanged(opened.name);

@@ -62,8 +62,14 @@ export interface VolumeWatcher {
    * result, so it must not depend on a change of the mode.
    */
   onMode?(opened: OpenedVolume): void | Promise<void>;
+  /** Called when the volume has been opened, with or without a mode, and still before any MTR. */
+  onReady?(opened: OpenedVolume): void;
   /** Returns true if the volume must stay open even when idle. */
   needs(name: string): boolean;
+}
+
+interface Adoption extends Pick<TakeOverVolumeOptions, 'openAboveLsn'> {
+  readonly beforeOpening?: (takenOver: TakenOver) => Promise<void>;
 }
 
 const IDLE_POINTS_IN_TIME_INTERVAL_MS = 30_000;
@@ -76,6 +82,7 @@ export class OpenVolumes {
   readonly #recentClones = new RecentClones();
   readonly #idleTimers: Timer[];
   readonly #watchers: VolumeWatcher[] = [];
+  readonly #reopening = new Set<string>();
   readonly #exclusive = new KeyedMutex();
 
   constructor(options: OpenVolumesOptions) {
@@ -248,7 +255,32 @@ export class OpenVolumes {
       if (named.volume !== log.volume) throw reason;
       return this.#takeOver(named, { ownLastEpoch: ownLastEpoch(), force: true });
     };
-    return this.#registry.replace(name, reason, (onEnded) => this.#open(takeOver, onEnded));
+    return this.#replace(name, reason, takeOver);
+  }
+
+  /**
+   * Takes the given volume over, even from another primary, and serves it under `named.name` in place of
+   * whatever is open here under that name. Requests for the name wait, also while `beforeOpening` runs.
+   */
+  adopt(named: NamedVolume, reason: TidemarkError, how: Adoption = {}): Promise<OpenedVolume> {
+    const takeOver = async (): Promise<TakenOver> => {
+      const takenOver = await this.#takeOver(named, { force: true, openAboveLsn: how.openAboveLsn });
+      await how.beforeOpening?.(takenOver);
+      return takenOver;
+    };
+    return this.#replace(named.name, reason, takeOver);
+  }
+
+  /** Returns true if the volume is open here with a mode, or is being reopened here to change its mode. */
+  isManagedHere(name: string): boolean {
+    return (
+      this.#reopening.has(name) || this.opened().some((one) => one.name === name && one.mode !== undefined)
+    );
+  }
+
+  /** Resolves once the next volume can be opened without waiting for a thread. */
+  whenReady(): Promise<void> {
+    return this.#options.engines.whenReady();
   }
 
   /**
@@ -296,6 +328,13 @@ export class OpenVolumes {
     await this.#registry.close();
   }
 
+  #replace(name: string, reason: TidemarkError, takeOver: () => Promise<TakenOver>): Promise<OpenedVolume> {
+    this.#reopening.add(name);
+    return this.#registry
+      .replace(name, reason, (onEnded) => this.#open(takeOver, onEnded))
+      .finally(() => this.#reopening.delete(name));
+  }
+
   #closeIdle(idleCloseMs: number): void {
     const nowMs = this.#options.clock.now().monotonicMs;
     for (const name of this.#registry.idleSince(nowMs - idleCloseMs, nowMs))
@@ -320,7 +359,9 @@ export class OpenVolumes {
       });
       const log = await opening;
       const opened = { name: log.name, log, engine };
-      return mode === null ? opened : await this.#applyMode(opened, mode);
+      const ready = mode === null ? opened : await this.#applyMode(opened, mode);
+      for (const watcher of this.#watchers) watcher.onReady?.(ready);
+      return ready;
     } catch (error) {
       const log = await opening.catch(() => null);
       await log?.close();
@@ -382,7 +423,9 @@ export class OpenVolumes {
 
   #takeOver(
     name: NamedVolume,
-    how: Partial<Pick<TakeOverVolumeOptions, 'rewindTo' | 'ownLastEpoch' | 'awaits' | 'force'>>,
+    how: Partial<
+      Pick<TakeOverVolumeOptions, 'rewindTo' | 'ownLastEpoch' | 'awaits' | 'force' | 'openAboveLsn'>
+    >,
   ): Promise<TakenOver> {
     const { computeId, directory, clients, random, clock, timers, crc32, logger } = this.#options;
     const { takeOver = takeOverVolume, hasEnded } = this.#options;

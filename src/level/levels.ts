@@ -24,6 +24,8 @@ export const LEVELS = {
   embeddedReplicas: 5,
   /** A volume's settings may hold a mode (src/register/mode.ts). */
   modes: 5,
+  /** Names may be reserved and moved (compute-node/cluster/io/name-moves.ts). */
+  deployments: 5,
 } as const satisfies Readonly<Record<string, number>>;
 
 export const FIRST_LEVEL: number = LEVELS.first;

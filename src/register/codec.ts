@@ -33,6 +33,8 @@ import {
 
 const CLUSTER: Format = { what: 'cluster value', tag: 0x10, version: REGISTER_FORMAT };
 const NAME: Format = { what: 'name value', tag: 0x11, version: REGISTER_FORMAT };
+/** From level 5 on. It is written only for a name that a deployment has reserved or moved. */
+const NAME_V2: Format = { ...NAME, version: 2 };
 const MANIFEST: Format = { what: 'manifest', tag: 0x12, version: REGISTER_FORMAT };
 const RETENTION: Format = { what: 'retention value', tag: 0x13, version: REGISTER_FORMAT };
 const SETTINGS: Format = { what: 'volume settings', tag: 0x16, version: REGISTER_FORMAT };
@@ -93,21 +95,26 @@ export function decodeCluster(bytes: Uint8Array): ClusterValue {
 }
 
 export function encodeName(value: NameValue): Uint8Array {
-  return encodeEnvelope(
-    NAME,
-    [value.name, value.volume, value.registerMembers, value.registerGeneration],
-    softCrc32,
-  );
+  const { name, volume, registerMembers, registerGeneration, move } = value;
+  const fields = [name, volume, registerMembers, registerGeneration];
+  if (move === undefined) return encodeEnvelope(NAME, fields, softCrc32);
+  return encodeEnvelope(NAME_V2, [...fields, move.generation, move.reservedFor], softCrc32);
 }
 
 export function decodeName(bytes: Uint8Array): NameValue {
-  const fields = new FieldReader(NAME.what, openEnvelope(NAME, bytes, softCrc32));
+  const format = bytes[0] === NAME_V2.version ? NAME_V2 : NAME;
+  const fields = new FieldReader(format.what, openEnvelope(format, bytes, softCrc32));
+  const readMove = (): NonNullable<NameValue['move']> => ({
+    generation: fields.int('generation', 0),
+    reservedFor: fields.nullable('reserved for', readId) as VolumeId | null,
+  });
   const value: NameValue = {
     format: REGISTER_FORMAT,
     name: fields.string('name', MAX_NAME_CHARS),
     volume: fields.nullable('volume', readId) as VolumeId | null,
     registerMembers: fields.list('register member', readId) as NodeId[],
     registerGeneration: fields.int('register generation', 0),
+    ...(format === NAME_V2 ? { move: readMove() } : {}),
   };
   fields.end();
   fields.check(areMembers(value.registerMembers), `expected ${COPIES} distinct register members`);

@@ -94,6 +94,7 @@ describe('the command line', () => {
       'diff',
       'merge',
       'restore-rows',
+      'deploy',
       'node',
       'import',
       'export',

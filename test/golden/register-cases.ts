@@ -24,7 +24,12 @@ import {
   encodeSettings,
 } from '../../src/register/codec.ts';
 import { decodeMoved, encodeMoved } from '../../src/register/place.ts';
-import { type ManifestValue, REGISTER_FORMAT, type SettingsValue } from '../../src/register/values.ts';
+import {
+  type ManifestValue,
+  type NameValue,
+  REGISTER_FORMAT,
+  type SettingsValue,
+} from '../../src/register/values.ts';
 import { PAGE_BYTES, VOLUME, OTHER_VOLUME, EPOCH, LSN, STAMP, MEMBERS, NEXT_MEMBERS } from './fixed.ts';
 import type { GoldenCase } from './golden-case.ts';
 
@@ -111,6 +116,24 @@ const COMPUTE_NODES = [
 ];
 const SKEWED_SPANS = [{ afterMicros: 1_790_000_000_000_000, beforeMicros: 1_790_007_200_000_000 }];
 const SETTINGS: SettingsValue = { format: REGISTER_FORMAT, volume: VOLUME, foreignKeys: true };
+const WITH_MODE: SettingsValue = {
+  ...SETTINGS,
+  concurrentTransactions: false,
+  mode: {
+    id: 'm1',
+    kind: 'frozen',
+    manager: { role: 'is being switched', nextStep: 'Retry.' },
+    features: { a: [1] },
+  },
+};
+const RESERVED_NAME: NameValue = {
+  format: REGISTER_FORMAT,
+  name: 'main-old',
+  volume: null,
+  registerMembers: MEMBERS,
+  registerGeneration: 0,
+  move: { generation: 2, reservedFor: VOLUME },
+};
 
 /**
  * Every cluster above level 1 stores its level, and every release must read it. Volume settings are also
@@ -248,5 +271,17 @@ export const LEVEL_5_CASES: readonly GoldenCase[] = [
     encode: () => encodeSettings({ ...SETTINGS, concurrentTransactions: true }),
     decode: decodeSettings,
     value: { ...SETTINGS, concurrentTransactions: true },
+  },
+  {
+    name: 'register-settings-mode',
+    encode: () => encodeSettings(WITH_MODE),
+    decode: decodeSettings,
+    value: WITH_MODE,
+  },
+  {
+    name: 'register-name-reserved',
+    encode: () => encodeName(RESERVED_NAME),
+    decode: decodeName,
+    value: RESERVED_NAME,
   },
 ];

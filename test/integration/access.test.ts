@@ -147,7 +147,10 @@ describe.each(ALL_ROUTES)('%s', (route, need) => {
             ? Object.values({ ...need.body, ...need.optional })
             : [];
     for (const role of ROLES) {
-      const response = await sendRequest(route, await roleOn(isOfCluster ? '*' : NOWHERE, role));
+      const response = await sendRequest(
+        route,
+        await roleOn(isOfCluster ? '*' : 'suffixes' in need ? `${NOWHERE}*` : NOWHERE, role),
+      );
       const missing = wanted.find((one) => !covers(role, one));
       const reported = `${role}: ${response.status} ${response.message}`;
       if (missing === undefined) {
@@ -158,6 +161,8 @@ describe.each(ALL_ROUTES)('%s', (route, need) => {
         expect(response.message, reported).toContain(`this operation requires the role '${missing}' on `);
       }
     }
+    if ('suffixes' in need)
+      expect((await sendRequest(route, await roleOn(NOWHERE, 'admin'))).status).toBe(403);
     expect([401, 403]).not.toContain((await sendRequest(route, ADMINISTRATOR)).status);
   });
 });

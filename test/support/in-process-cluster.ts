@@ -22,7 +22,7 @@ import type { ComputeNodeOptions } from '../../compute-node/node-options.ts';
 import { createLogger } from '../../src/adapters/logger.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { MIB } from '../../src/base/limits.ts';
-import type { NodeId } from '../../src/log/lsn.ts';
+import type { NodeId, VolumeId } from '../../src/log/lsn.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { type RunningStorageNode, startStorageNode } from '../../storage-node/start.ts';
 import { testLimits } from './core-harness.ts';
@@ -144,6 +144,7 @@ export class InProcessCluster {
       directory,
       clients: mortal.clients,
       volumes,
+      readMode: (volume: VolumeId) => directory.settings.readMode(volume),
     } as unknown as TimelineContext;
     const resolver = new PointInTimeResolver(context);
     const drops = new Drops(context, 0);

@@ -10,6 +10,11 @@ export interface VolumeFacts {
   readonly snapshots: readonly { readonly name: string; readonly lsn: Lsn }[];
   /** The periods in which the clock was wrong. Absent if none was detected. */
   readonly skewedSpans?: readonly SkewedSpan[];
+  /**
+   * When the volume had the backup's name, if a deployment made it share the name with another. `toMicros` is
+   * null while it still has it.
+   */
+  readonly namePeriods?: readonly { readonly fromMicros: number; readonly toMicros: number | null }[];
 }
 
 /** The result of a trial restore. */

@@ -39,7 +39,11 @@ export async function chooseState(
       : selection.pointInTime;
   const all = (await archive.survey(name)).filter((survey) => survey.archive.id.startsWith(id ?? ''));
   const then =
-    pointInTime?.kind === 'time' ? all.filter((survey) => existedAt(survey, pointInTime.micros)) : all;
+    pointInTime?.kind === 'time'
+      ? all.filter((survey) => existedAt(survey, pointInTime.micros))
+      : pointInTime === null
+        ? all.filter(hasName)
+        : all;
   const isRelative = selection.pointInTime?.kind === 'ago';
   const outcomes = (then.length > 0 ? then : all).map(
     (survey) =>
@@ -59,7 +63,16 @@ export async function chooseState(
   );
 }
 
+/** Returns false for the side of a deployment that clients did not use when the backup was last written. */
+function hasName({ label }: ArchiveSurvey): boolean {
+  return label?.namePeriods === undefined || label.namePeriods.at(-1)?.toMicros === null;
+}
+
 function existedAt({ catalogue, label }: ArchiveSurvey, micros: number): boolean {
+  const hadName = label?.namePeriods?.some(
+    ({ fromMicros, toMicros }) => fromMicros <= micros && micros < (toMicros ?? micros + 1),
+  );
+  if (hadName === false) return false;
   // The label records when the backup began, even after its first pieces are gone.
   const starts = [catalogue.spans[0]?.from.micros, label?.begunAtMicros].flatMap((start) => start ?? []);
   const sinceMicros = starts.length === 0 ? 0 : Math.min(...starts);

@@ -24,8 +24,8 @@ export class BackupInventory implements ArchiveSurvey {
   #newest: State | null = null;
 
   /** Opens the backup that matches the volume's history, or starts a new generation if none does. */
-  static async open(context: BackupContext, log: AdministeredLog): Promise<BackupInventory> {
-    const { name, volume } = log;
+  static async open(context: BackupContext, log: AdministeredLog, name = log.name): Promise<BackupInventory> {
+    const { volume } = log;
     await context.archive.codec.prepare();
     const known = (await context.archive.named(name)).filter(({ place }) => place.volume === volume);
     for (const archive of known) {

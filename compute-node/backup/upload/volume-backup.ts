@@ -34,6 +34,7 @@ export class VolumeBackup {
   /** Resolves when the epoch has ended and the backlog has been uploaded or abandoned. */
   readonly finished: Promise<void>;
   readonly #context: BackupContext;
+  readonly #backupName: string;
   readonly #backlog: Backlog;
   readonly #shipping: BackgroundTask;
   readonly #maintaining: BackgroundTask;
@@ -49,7 +50,8 @@ export class VolumeBackup {
   #behindSinceMs: number | null;
 
   /** Must be called before any commit is submitted to `log`. */
-  constructor(context: BackupContext, log: AdministeredLog) {
+  constructor(context: BackupContext, log: AdministeredLog, backupName = log.name) {
+    this.#backupName = backupName;
     this.#context = context;
     this.log = log;
     this.#behindSinceMs = this.#nowMs();
@@ -132,7 +134,7 @@ export class VolumeBackup {
   #open(): Promise<BackupTenure> {
     const { log } = this;
     const context = this.#context;
-    this.#opening ??= BackupInventory.open(context, log).then(
+    this.#opening ??= BackupInventory.open(context, log, this.#backupName).then(
       (inventory) => {
         const copies = new PageCopies(context, log, inventory.archive);
         this.#epoch = { context, log, backlog: this.#backlog, inventory, copies };

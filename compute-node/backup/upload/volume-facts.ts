@@ -1,5 +1,7 @@
 /** Reads the metadata that a backup needs from its volume's registers. */
 import { SNAPSHOT_PIN_PREFIX } from '../../../src/timeline/resolve-point-in-time.ts';
+import { deploymentOf, namingOf } from '../../../src/register/deployment.ts';
+import type { VolumeMode } from '../../../src/register/mode.ts';
 import { REGISTER_FORMAT } from '../../../src/register/values.ts';
 import type { NamedVolume, VolumeDirectory } from '../../cluster/io/directory.ts';
 import type { AdministeredLog } from '../../log/volume-log.ts';
@@ -9,23 +11,33 @@ import type { VolumeFacts } from '../archive/label.ts';
 
 /** Rejects with VOLUME_DROPPED after a drop, which removes snapshots that the backup must keep. */
 export async function readFacts(directory: VolumeDirectory, named: NamedVolume): Promise<VolumeFacts> {
-  const [{ pins, dropped }, { foreignKeys, concurrentTransactions = false }, skewedSpans] = await Promise.all(
-    [
-      readRetention(directory.registers, named),
-      directory.settings.read(named.volume),
-      directory.skewedSpans.read(named.volume),
-    ],
-  );
+  const [{ pins, dropped }, settings, skewedSpans] = await Promise.all([
+    readRetention(directory.registers, named),
+    directory.settings.read(named.volume),
+    directory.skewedSpans.read(named.volume),
+  ]);
   if (dropped) throw volumeDropped(named.name);
   const snapshots = pins
     .filter(({ name }) => name.startsWith(SNAPSHOT_PIN_PREFIX))
     .map(({ name, point }) => ({ name: name.slice(SNAPSHOT_PIN_PREFIX.length), lsn: point.lsn }));
+  const { foreignKeys, concurrentTransactions = false, mode } = settings;
+  const periods = namingOf(mode)?.periods;
+  // A green that was kept as an ordinary volume has a backup of its own.
+  const isShared = periods !== undefined && (periods.length > 0 || deploymentOf(mode) !== null);
+  const namePeriods =
+    periods?.map(({ from, to }) => ({ fromMicros: from?.micros ?? 0, toMicros: to?.micros ?? null })) ?? [];
   return {
     foreignKeys,
     concurrentTransactions,
     snapshots,
     ...(skewedSpans.length === 0 ? {} : { skewedSpans }),
+    ...(isShared ? { namePeriods } : {}),
   };
+}
+
+/** Both volumes of a deployment are backed up under the name that clients use. */
+export function backupNameOf(name: string, mode: VolumeMode | undefined): string {
+  return deploymentOf(mode)?.name ?? name;
 }
 
 export function namedOf({ name, volume, members }: AdministeredLog): NamedVolume {

@@ -8,6 +8,7 @@ import type { Step } from '../../../src/backup/steps.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { applyChange } from '../../../src/log/page-diff.ts';
+import { CURSOR_TABLE } from '../../../src/register/deployment.ts';
 import { noSuchTable } from '../../diff/missing-table.ts';
 import { HEADER_BYTES, SCHEMA_COOKIE_AT, u32 } from '../../engine/database-file/sqlite-header.ts';
 import type { SnapshotPath } from '../format/cursor.ts';
@@ -34,6 +35,8 @@ export interface DecoderOptions {
   readonly lsn: number;
   /** The tables to stream, or null for all except shadow tables. */
   readonly tables: readonly string[] | null;
+  /** If true, shadow tables are streamed too, and every row that has a rowid is identified by it. */
+  readonly isPhysical?: boolean;
   readonly maxMovedBytes?: number;
 }
 
@@ -174,12 +177,18 @@ export class ChangeDecoder {
 
   #streamed(catalog: Catalog): StreamedSchema {
     const named = this.#options.tables?.map((name) => name.toLowerCase()) ?? null;
+    const { isPhysical = false } = this.#options;
     const isStreamed = (name: string): boolean =>
       !isInternalTable(name) &&
-      (named?.includes(name.toLowerCase()) ?? catalog.tables.get(name)?.isShadow !== true);
+      name !== CURSOR_TABLE &&
+      (named?.includes(name.toLowerCase()) ?? (isPhysical || catalog.tables.get(name)?.isShadow !== true));
     const tables = [...catalog.tables]
       .filter(([name]) => isStreamed(name))
-      .sort(([a], [b]) => (a < b ? -1 : 1));
+      .sort(([a], [b]) => (a < b ? -1 : 1))
+      .map(
+        ([name, table]) =>
+          [name, isPhysical && table.tree.kind === 'rowid' ? { ...table, key: [] } : table] as const,
+      );
     return {
       catalog,
       objects: catalog.objects.filter(({ table }) => isStreamed(table)),

@@ -5,6 +5,7 @@ import { KIB } from '../../../src/base/limits.ts';
 import type { ChangeCursor, SnapshotPath } from '../format/cursor.ts';
 import { DebeziumEncoder } from '../format/debezium.ts';
 import type { ChangeEncoder, CommitStart, DecodedChange } from '../format/encoder.ts';
+import { ReplayEncoder } from '../format/replay.ts';
 import { SummaryEncoder } from '../format/summary.ts';
 import { TidemarkEncoder } from '../format/tidemark.ts';
 import type { CatalogReader } from './catalog.ts';
@@ -27,7 +28,13 @@ export class LineProducer {
     const { cursor, tables, volumeName } = start;
     this.#cursor = cursor;
     this.#encoder = encoderFor(start);
-    this.#decoder = new ChangeDecoder({ catalogs, fetch, lsn: cursor.lsn, tables });
+    this.#decoder = new ChangeDecoder({
+      catalogs,
+      fetch,
+      lsn: cursor.lsn,
+      tables,
+      isPhysical: start.format.kind === 'replay',
+    });
     if (start.mustTablesExist) this.#decoder.requireTables(volumeName);
     if (cursor.snapshot !== null) this.#decoder.requirePath(cursor.snapshot);
   }
@@ -42,7 +49,12 @@ export class LineProducer {
       Array.from(decoder.jump(task.state.lsn, new Set()));
       this.#cursor = this.#cursorAt(task.state);
     } else if (task.kind === 'jump') {
-      yield* this.#commit(task.cause, task.state, decoder.jump(task.state.lsn, new Set(task.pages)));
+      yield* this.#commit(
+        task.cause,
+        task.state,
+        decoder.jump(task.state.lsn, new Set(task.pages)),
+        task.volume,
+      );
     } else if (task.kind === 'commits') {
       const steps = [...readSteps(task.steps)];
       for (const [index, step] of steps.entries()) {
@@ -59,13 +71,14 @@ export class LineProducer {
     cause: CommitStart['cause'],
     state: State,
     changes: Iterable<DecodedChange>,
+    volume = this.#cursor.volume,
   ): Generator<DecoderOutput> {
     this.#encoder.begin({ cause, lsn: state.lsn, micros: state.micros });
     for (const change of changes) {
       if (this.#text.length >= CHUNK_LENGTH) yield this.#output(true, true);
       this.#text += this.#encoder.change(change);
     }
-    this.#end(this.#cursorAt(state));
+    this.#end({ ...this.#cursorAt(state), volume });
   }
 
   *#snapshot(from: SnapshotPath): Generator<DecoderOutput> {
@@ -103,5 +116,6 @@ export class LineProducer {
 
 function encoderFor({ format, volumeName, cursor }: StreamStart): ChangeEncoder {
   if (format.kind === 'debezium') return new DebeziumEncoder(format, volumeName, cursor);
+  if (format.kind === 'replay') return new ReplayEncoder();
   return format.kind === 'summary' ? new SummaryEncoder() : new TidemarkEncoder();
 }

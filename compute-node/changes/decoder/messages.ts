@@ -31,7 +31,9 @@ export type DecoderTask =
   | { readonly kind: 'opening'; readonly state: State }
   | {
       readonly kind: 'jump';
-      readonly cause: 'write' | 'backtrack';
+      readonly cause: 'write' | 'backtrack' | 'switch';
+      /** The volume that has the name after a switch. */
+      readonly volume?: ChangeCursor['volume'];
       readonly state: State;
       readonly pages: Uint32Array;
     };

@@ -55,6 +55,8 @@ export type ChangeFormat =
   | { readonly kind: 'tidemark' }
   /** One `CommitSummary` per commit, even if it changed nothing. */
   | { readonly kind: 'summary' }
+  /** For a deployment's applier (replay.ts). */
+  | { readonly kind: 'replay' }
   | {
       readonly kind: 'debezium';
       readonly withSchema: boolean;

@@ -66,7 +66,7 @@ export interface CommitEvent {
   readonly kind: 'commit';
   readonly cursor: string;
   readonly lsn: number;
-  readonly cause: 'write' | 'backtrack' | 'snapshot';
+  readonly cause: 'write' | 'backtrack' | 'switch' | 'snapshot';
   readonly committedAtMicros: number;
 }
 

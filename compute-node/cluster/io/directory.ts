@@ -28,6 +28,7 @@ import { placeOf, type RegisterPlace } from '../../../src/register/place.ts';
 import {
   type ClusterNode,
   type ClusterValue,
+  type NameValue,
   REGISTER_FORMAT,
   type RetentionValue,
 } from '../../../src/register/values.ts';
@@ -37,6 +38,7 @@ import { ClusterLevel } from './cluster-level.ts';
 import { ClusterView } from './cluster-view.ts';
 import { type ClusterSettings, joinCluster } from './directory-cluster.ts';
 import { ClusterIntroducer } from './directory-introducer.ts';
+import { NAME_PREFIX, NameMoves } from './name-moves.ts';
 import { scanRegisters } from './register-scan.ts';
 import { Registers, type StorageNodeClients } from './registers.ts';
 import { creationTimedOut, type NamedVolume, VolumeRecords } from './volume-records.ts';
@@ -45,7 +47,6 @@ import { VolumeSettingsRegisters } from './volume-settings.ts';
 
 const CALL_TIMEOUT_MS = 1_000;
 const VOLUME_ID_CHARS = 16;
-const NAME_PREFIX = 'name/';
 
 export type { NamedVolume };
 
@@ -64,6 +65,7 @@ export interface VolumeDirectory {
   readonly view: ClusterView;
   readonly level: ClusterLevel;
   readonly registers: Registers;
+  readonly names: NameMoves;
   readonly records: VolumeRecords;
   readonly settings: VolumeSettingsRegisters;
   readonly skewedSpans: SkewedSpanRegisters;
@@ -157,6 +159,7 @@ class RegisterDirectory implements VolumeDirectory {
   readonly #options: DirectoryOptions;
   readonly #members: readonly NodeId[];
   readonly #introducer: ClusterIntroducer;
+  readonly names: NameMoves;
   readonly records: VolumeRecords;
   readonly settings: VolumeSettingsRegisters;
   readonly skewedSpans: SkewedSpanRegisters;
@@ -177,6 +180,7 @@ class RegisterDirectory implements VolumeDirectory {
     this.level = level;
     const { clients } = options;
     const kept = { registers, clients, clusterId: view.value.clusterId, members };
+    this.names = new NameMoves(kept);
     this.records = new VolumeRecords(kept);
     this.settings = new VolumeSettingsRegisters(kept, level);
     this.skewedSpans = new SkewedSpanRegisters(kept);
@@ -213,10 +217,15 @@ class RegisterDirectory implements VolumeDirectory {
     const { content } = await this.registers.change(
       NAME_PREFIX + mine.name,
       this.#members,
-      (current) => (current === null || decodeName(current).volume === null ? encodeName(mine) : null),
+      (current) => (current === null || isFree(decodeName(current)) ? encodeName(mine) : null),
       after,
     );
     const winner = content.value === null ? null : decodeName(content.value).volume;
+    if (winner === null) {
+      throw new TidemarkError('VOLUME_EXISTS', `the name '${mine.name}' is reserved by a deployment`, {
+        nextStep: 'Choose another name, or finish the deployment.',
+      });
+    }
     if (winner !== mine.volume) throw volumeExists(mine.name);
   }
 
@@ -319,6 +328,10 @@ class RegisterDirectory implements VolumeDirectory {
     );
     return avoidDraining(this.cluster, new Map(loads));
   }
+}
+
+function isFree({ volume, move }: NameValue): boolean {
+  return volume === null && move?.reservedFor == null;
 }
 
 export function volumeExists(name: string): TidemarkError {

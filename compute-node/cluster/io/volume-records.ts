@@ -66,6 +66,15 @@ export class VolumeRecords {
     });
   }
 
+  /** Records the name that a deployment's switch gives the volume. It never undoes a later switch. */
+  async rename(volume: VolumeId, name: string, generation: number): Promise<void> {
+    await this.#change(volume, (current) => {
+      const record = current === null ? null : standing(decodeName(current));
+      if (record === null || (record.move?.generation ?? -1) >= generation) return null;
+      return encodeName({ ...record, name, move: { generation, reservedFor: null } });
+    });
+  }
+
   /** Retires the record permanently. If none exists yet, it writes a tombstone, so that the creator fails. */
   async giveUp(volume: VolumeId): Promise<void> {
     await this.#change(volume, (current) => {

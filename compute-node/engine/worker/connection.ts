@@ -64,6 +64,7 @@ interface ConnectionKind {
   readonly readonly: boolean;
   readonly role: SqlRole;
   readonly models?: readonly ModelAccess[] | undefined;
+  readonly isApplier?: boolean;
 }
 
 export class Connection implements HandleUser, TransactionOwner {
@@ -75,6 +76,7 @@ export class Connection implements HandleUser, TransactionOwner {
   readonly models: readonly ModelAccess[] | null;
   readonly queue: QueuedBatch[] = [];
   readonly #env: ConnectionEnvironment;
+  readonly #isApplier: boolean;
   #handle: SqlHandle | null = null;
   #memory: ClientMemory | null = null;
   /** True if the connection's previous handle had session state. */
@@ -110,7 +112,7 @@ export class Connection implements HandleUser, TransactionOwner {
     env: ConnectionEnvironment,
     id: number,
     slot: number,
-    { readonly, role, models }: ConnectionKind,
+    { readonly, role, models, isApplier = false }: ConnectionKind,
   ) {
     this.#env = env;
     this.id = id;
@@ -118,6 +120,7 @@ export class Connection implements HandleUser, TransactionOwner {
     this.readonly = readonly;
     this.role = role;
     this.models = models ?? null;
+    this.#isApplier = isApplier;
   }
 
   /** Returns the SQLite handle, leasing one on first use. May throw SqlFailure. */
@@ -125,6 +128,7 @@ export class Connection implements HandleUser, TransactionOwner {
     if (this.#handle === null) {
       this.#handle = this.#env.leaseHandle(this);
       this.#handle.lendTo(this, this.#memory);
+      if (this.#isApplier) this.#handle.serveApplier();
     }
     this.#handle.followSettings();
     return this.#handle;

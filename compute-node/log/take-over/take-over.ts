@@ -55,6 +55,7 @@ export interface TakeOverOptions {
   readonly origin: ManifestValue;
   /** The backtrack target that the new run continues from, or null to continue from the newest commit. */
   readonly rewindTo: NewEpoch['rewindTo'];
+  readonly openAboveLsn?: NewEpoch['openAboveLsn'];
   readonly crc32: Crc32;
   /** How long the takeover waits for storage nodes before it gives up. */
   readonly timeoutMs: number;
@@ -206,10 +207,16 @@ export class TakeOver {
     const isReplicated = this.#replication.decide(log);
     const lastCommitTimeMicros = this.#stamp.decide(log);
     if (!isReplicated || lastCommitTimeMicros === null || retention === null) return null;
-    const { epoch, cluster, rewindTo } = this.#options;
+    const { epoch, cluster, rewindTo, openAboveLsn } = this.#options;
     if (rewindTo !== null) checkKept(base, rewindTo, retention);
     const found = { vdl: log.vdl, tails: log.tails, lastCommitTimeMicros };
-    const tenure = { epoch, lal: cluster.constants.lal, wallMicros: this.#wallMicros, rewindTo };
+    const tenure = {
+      epoch,
+      lal: cluster.constants.lal,
+      wallMicros: this.#wallMicros,
+      rewindTo,
+      openAboveLsn,
+    };
     return {
       manifest: this.#withOldRunsSealed(nextManifest(base, found, tenure), retention),
       log,

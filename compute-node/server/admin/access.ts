@@ -22,6 +22,8 @@ export async function requireRoles(
 ): Promise<void> {
   if ('cluster' in need) requireCluster(client, need.cluster);
   if ('volume' in need) requireVolume(client, need.volume, name);
+  if ('volume' in need)
+    for (const suffix of need.suffixes ?? []) requireVolume(client, need.volume, name + suffix);
   if ('query' in need) requireNamed(client, need.query, Object.fromEntries(search));
   if (!('body' in need) || covers(roleAt(client.grants, EVERY_VOLUME), 'admin')) return;
   const body = await readJson(request);

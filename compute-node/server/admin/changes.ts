@@ -2,7 +2,7 @@
 import type { ServerResponse } from 'node:http';
 import { nodeTimers } from '../../../src/adapters/timers.ts';
 import type { Timer } from '../../../src/env/env.ts';
-import type { ChangeStream } from '../../changes/change-stream.ts';
+import type { ContinuedStream } from '../../changes/switches.ts';
 import type { ChangeStreamOptions } from '../../changes/change-streams.ts';
 import type { ChangeFormat } from '../../changes/format/encoder.ts';
 import type { ChangeEvent } from '../../changes/format/events.ts';
@@ -56,7 +56,7 @@ function formatOf(search: URLSearchParams): ChangeFormat {
 
 /** A stream never completes, so its last line is an error, unless the connection breaks. */
 async function sendChanges(
-  stream: ChangeStream,
+  stream: ContinuedStream,
   response: ServerResponse,
   expiresAtMs: number | null,
 ): Promise<void> {

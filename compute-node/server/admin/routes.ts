@@ -8,6 +8,7 @@
 import { ACCESS_ROUTES } from './access.ts';
 import { BACKUP_ROUTES } from './backup.ts';
 import { CHANGE_ROUTES } from './changes.ts';
+import { DEPLOYMENT_ROUTES } from './deployments.ts';
 import { DIFF_ROUTES } from './diff.ts';
 import { FILE_ROUTES } from './files.ts';
 import { HISTORY_ROUTES } from './history.ts';
@@ -30,6 +31,7 @@ export const ADMIN_ROUTES = {
   ...LOG_ROUTES,
   ...DIFF_ROUTES,
   ...CHANGE_ROUTES,
+  ...DEPLOYMENT_ROUTES,
   ...STATUS_ROUTES,
   ...INSIGHT_ROUTES,
   ...STATEMENT_ROUTES,

@@ -127,6 +127,21 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
     meaning: 'The volume takes part in replication, and its current mode forbids the operation.',
     advice: 'The message names the role of the volume, and the command that ends it.',
   },
+  DEPLOYMENT_NOT_FOUND: {
+    status: 404,
+    meaning: 'The volume has no blue/green deployment.',
+    advice: 'Use the name that clients use, or begin a deployment with `tidemark deploy create`.',
+  },
+  DEPLOYMENT_NOT_READY: {
+    status: 409,
+    meaning: 'The state of the deployment does not allow this step. Nothing was changed.',
+    advice: 'The message says what is missing, for example a passed verification.',
+  },
+  DEPLOYMENT_HALTED: {
+    status: 409,
+    meaning: 'A change cannot be applied to the standby of a deployment. The live volume is not affected.',
+    advice: 'Repair the row that the message names; the deployment then continues.',
+  },
   NOT_EMPTY: {
     status: 409,
     meaning: 'The operation requires an empty volume, but this one has data.',

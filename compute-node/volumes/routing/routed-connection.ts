@@ -279,8 +279,10 @@ export class RoutedConnection implements EngineConnection {
         }
         batch.output?.discard();
         if (attempt > 1) await this.#locator.rest();
-        // Older releases send outdated hints. After one hint, the storage nodes are asked for the primary.
-        this.#leavePrimary(connection, attempt === 1 && error instanceof BatchNotStarted ? error.next : null);
+        // Older releases send outdated hints. After one hint, only a node that names itself is believed.
+        const hint = error instanceof BatchNotStarted ? error.next : null;
+        const isSameNode = hint !== null && hint.computeId === this.#locator.primaryOf(this.#name)?.computeId;
+        this.#leavePrimary(connection, attempt === 1 || isSameNode ? hint : null);
       }
     }
   }

@@ -14,6 +14,7 @@ import type { Now } from '../../../src/env/env.ts';
 import type { Epoch } from '../../../src/log/epoch.ts';
 import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
 import { encodeManifest, encodeRetention } from '../../../src/register/codec.ts';
+import type { VolumeMode } from '../../../src/register/mode.ts';
 import { placeOf } from '../../../src/register/place.ts';
 import { REGISTER_FORMAT, type RetentionValue } from '../../../src/register/values.ts';
 import type { PointInTime } from '../../../src/timeline/point-in-time.ts';
@@ -39,12 +40,14 @@ export interface CloneSource {
 interface CloneOptions {
   readonly context: TimelineContext;
   readonly resolver: PointInTimeResolver;
+  /** The clone's first mode. It never inherits its parent's. */
+  readonly mode?: VolumeMode | undefined;
   /** Cleans up the remains of a clone whose creation failed. */
   readonly giveUp: (volume: NamedVolume) => Promise<void>;
 }
 
 export async function cloneVolume(options: CloneOptions, source: CloneSource, name: string): Promise<Clone> {
-  const { context, resolver } = options;
+  const { context, resolver, mode } = options;
   const { directory, random } = context;
   checkVolumeName(name);
   if (name === source.name) {
@@ -74,7 +77,9 @@ export async function cloneVolume(options: CloneOptions, source: CloneSource, na
     const entered = settled([
       directory.records.enter(child),
       ...firstValues(context, child, epoch, from),
-      settings.then(({ mode: _, ...ofParent }) => directory.settings.create(child.volume, ofParent)),
+      settings.then(({ mode: _, ...ofParent }) =>
+        directory.settings.create(child.volume, { ...ofParent, ...(mode && { mode }) }),
+      ),
     ]);
     const pinned = pinPoint(directory.registers, from.named, from.manifest, pin, entered);
     await directory.giveName(child, pinned);

@@ -14,7 +14,8 @@ export interface BackupHooks {
   /** Called when a volume is created, or its snapshots or settings change. */
   onChanged(name: string): void;
   beforeDrop(name: string): Promise<void>;
-  afterDrop(name: string): Promise<void>;
+  /** `backupName` is given for the standby of a deployment. */
+  afterDrop(name: string, backupName?: string): Promise<void>;
 }
 
 export interface TimelineContext {

@@ -14,11 +14,14 @@
  * 3. A nameless volume that is not marked as dropped may still be in creation. It is left alone for
  *    ORPHAN_AGE_MS after it was first seen nameless, or after its creator last wrote its retention register.
  *    Its name register is then read again, because a listing alone never justifies removing a name.
+ * 4. A volume is never cleaned up while a deployment may be moving its name, or because of a name that it had
+ *    before a switch.
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { Timer } from '../../../src/env/env.ts';
 import type { Lsn, NodeId, VolumeId } from '../../../src/log/lsn.ts';
 import { decodeManifest, decodeRetention, encodeRetention } from '../../../src/register/codec.ts';
+import { deploymentOf, namingOf } from '../../../src/register/deployment.ts';
 import { modeRefusal } from '../../../src/register/mode.ts';
 import { placeOf } from '../../../src/register/place.ts';
 import { REGISTER_FORMAT, type RetentionValue } from '../../../src/register/values.ts';
@@ -113,6 +116,7 @@ export class Drops {
    * known to have a record.
    */
   async clearAway(named: NamedVolume, standing: ReadonlySet<VolumeId> = new Set()): Promise<void> {
+    if (await this.#isDeployed(named)) return;
     await this.#context.directory.takeName(named);
     const { bytes, value } = await this.#markDropped(named);
     await this.#notify(named, bytes);
@@ -279,6 +283,17 @@ export class Drops {
     const { content } = await registers.readVolume('retention', named.volume, placeOf(named));
     const isDropped = content.value !== null && decodeRetention(content.value).dropped;
     return { isDropped, version: content.version };
+  }
+
+  /** Returns true if invariant 4 protects the volume, whose name in `named` may be outdated. */
+  async #isDeployed(named: NamedVolume): Promise<boolean> {
+    const { readMode } = this.#context;
+    const mode = await readMode?.(named.volume);
+    const naming = namingOf(mode);
+    if (naming === null || deploymentOf(mode)?.role === 'draft') return false;
+    if (deploymentOf(mode) !== null || (await this.#isNamed({ ...named, name: naming.name }))) return true;
+    // Another deployment may have moved the name between the two reads.
+    return (await readMode?.(named.volume))?.id !== mode?.id;
   }
 
   async #isNamed({ name, volume }: NamedVolume): Promise<boolean> {

@@ -11,6 +11,14 @@
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn, PgIndex, VolumeId } from '../../../src/log/lsn.ts';
 import {
+  deploymentOf,
+  namingOf,
+  otherSide,
+  precedesSwitch,
+  standbyName,
+} from '../../../src/register/deployment.ts';
+import type { VolumeMode } from '../../../src/register/mode.ts';
+import {
   type ManifestValue,
   REGISTER_FORMAT,
   type RetentionValue,
@@ -18,7 +26,7 @@ import {
 } from '../../../src/register/values.ts';
 import { clockBehindError, skewedTimeError, stampLeadMicros } from '../../../src/timeline/clock-skew.ts';
 import { isRetained } from '../../../src/timeline/retained.ts';
-import type { PointInTime } from '../../../src/timeline/point-in-time.ts';
+import { formatPointInTime, formatTime, type PointInTime } from '../../../src/timeline/point-in-time.ts';
 import {
   type AgoFrom,
   ANY_TIME,
@@ -138,7 +146,15 @@ export class PointInTimeResolver {
   }
 
   async #fromWriter(
-    { name, log }: OpenedVolume,
+    opened: OpenedVolume,
+    pointInTime: PointInTime | null,
+    agoFrom: AgoFrom,
+  ): Promise<ResolvedPoint> {
+    return sinceSwitch(this.#fromLog(opened, pointInTime, agoFrom), pointInTime, opened.mode);
+  }
+
+  async #fromLog(
+    { name, log, mode }: OpenedVolume,
     pointInTime: PointInTime | null,
     agoFrom: AgoFrom,
   ): Promise<ResolvedPoint> {
@@ -155,6 +171,8 @@ export class PointInTimeResolver {
     reading.catch(() => undefined);
     const [named] = await Promise.all([volumes.lookup(name), log.confirmReadable()]);
     if (named.volume !== log.volume) {
+      if (deploymentOf(mode)?.role === 'live')
+        throw new TidemarkError('DEPOSED', `volume '${name}' was switched`);
       throw new TidemarkError('VOLUME_DROPPED', `volume '${name}' was dropped and recreated`, {
         nextStep: 'Retry the request.',
       });
@@ -195,8 +213,21 @@ export class PointInTimeResolver {
     pointInTime: PointInTime | null,
     agoFrom: AgoFrom,
   ): Promise<ResolvedPoint> {
-    const { clock, primaries, volumes } = this.#context;
+    const { volumes, readMode } = this.#context;
     const named = await volumes.lookup(name);
+    const isPast = pointInTime !== null && pointInTime.kind !== 'snapshot';
+    // Only a name that a deployment has moved has a past in another volume.
+    const mode = isPast && named.move !== undefined ? await readMode?.(named.volume) : undefined;
+    return sinceSwitch(this.#fromNamed(named, pointInTime, agoFrom), pointInTime, mode);
+  }
+
+  async #fromNamed(
+    named: NamedVolume,
+    pointInTime: PointInTime | null,
+    agoFrom: AgoFrom,
+  ): Promise<ResolvedPoint> {
+    const { clock, primaries, volumes } = this.#context;
+    const { name } = named;
     const known = await this.#knownOfRegisters(named, clock.now().wallMicros);
     await this.#requireRightClock(known, pointInTime, agoFrom);
     const plan = planPointInTime(known.history, pointInTime, agoFrom);
@@ -335,6 +366,38 @@ export class PointInTimeResolver {
       tailOf(pg, bounds.throughLsn),
     );
   }
+}
+
+/** Rejects with GONE if clients of the name used another volume at that point in time. */
+async function sinceSwitch(
+  resolving: Promise<ResolvedPoint>,
+  pointInTime: PointInTime | null,
+  mode: VolumeMode | undefined,
+): Promise<ResolvedPoint> {
+  const naming = namingOf(mode);
+  const last = naming?.periods.at(-1);
+  if (naming === null || last?.from == null || last.to !== null) return resolving;
+  if (pointInTime === null || pointInTime.kind === 'snapshot') return resolving;
+  const resolved = await resolving.catch((error: unknown) => {
+    const isOfOther =
+      pointInTime.kind === 'lsn' && isTidemarkError(error, 'CUT') && precedesSwitch(naming, pointInTime.lsn);
+    if (isOfOther || (isTidemarkError(error, 'BEFORE_CREATION') && naming.periods[0]?.from !== null))
+      return null;
+    throw error;
+  });
+  if (resolved !== null && !precedesSwitch(naming, resolved.point.lsn)) return resolved;
+  const when = formatPointInTime(pointInTime);
+  const member = deploymentOf(mode);
+  throw new TidemarkError(
+    'GONE',
+    `${when} is before the switch of a deployment at ${formatTime(last.from.micros)}, when '${naming.name}' was another volume`,
+    {
+      nextStep:
+        member?.role === 'live' && member.hasSwitched
+          ? `Use ${standbyName(naming.name, otherSide(member.side))}@${when}.`
+          : 'That volume was dropped when the deployment finished. Restore the point in time from a backup.',
+    },
+  );
 }
 
 /**

@@ -1,4 +1,5 @@
 /** Implements Timelines for the volumes that this compute node can reach. Each operation has its own file. */
+import type { VolumeMode } from '../../../src/register/mode.ts';
 import type { PointInTime } from '../../../src/timeline/point-in-time.ts';
 import type { AgoFrom } from '../../../src/timeline/resolve-point-in-time.ts';
 import type {
@@ -76,10 +77,10 @@ export class TimelinesOnNode implements Timelines {
     return this.#pointsInTime.open(resolved);
   }
 
-  clone(source: CloneSource, newName: string): Promise<Clone> {
+  clone(source: CloneSource, newName: string, mode?: VolumeMode): Promise<Clone> {
     const giveUp = this.#drops.clearAway.bind(this.#drops);
     const cloning = cloneVolume(
-      { context: this.#context, resolver: this.#resolver, giveUp },
+      { context: this.#context, resolver: this.#resolver, giveUp, mode },
       source,
       newName,
     );
@@ -90,6 +91,11 @@ export class TimelinesOnNode implements Timelines {
     this.#recent.forget(name);
     // A point that was resolved during the drop may have been cached again.
     return this.#drops.drop(name, options).finally(() => this.#recent.forget(name));
+  }
+
+  /** Forgets the recently resolved points in time of a name that now leads to another volume. */
+  forgetName(name: string): void {
+    this.#recent.forget(name);
   }
 
   /** Cleans up a volume whose creation failed, including its name if it has one. */

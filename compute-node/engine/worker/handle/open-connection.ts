@@ -18,6 +18,7 @@ const PROGRESS_OPS = 2_000;
 const OPEN_READWRITE_CREATE = 0x2 | 0x4;
 const OPEN_READONLY = 0x1;
 const DBCONFIG_LOOKASIDE = 1001;
+const DBCONFIG_ENABLE_TRIGGER = 1003;
 const DBCONFIG_DEFENSIVE = 1010;
 const DBCONFIG_WRITABLE_SCHEMA = 1011;
 const DBCONFIG_DQS_DML = 1013;
@@ -73,6 +74,13 @@ export const CONNECTION_SETTINGS = `PRAGMA hard_heap_limit=${MAX_HEAP_BYTES}; PR
 /** Enables defensive mode. Call it after the settings, or SQLite would ignore their journal_mode. */
 export function protectDatabase(lib: SqliteLibrary, database: Pointer): void {
   lib.sqlite3.capi.sqlite3_db_config(database, DBCONFIG_DEFENSIVE as never, 1, 0);
+}
+
+/** Disables all but TEMP triggers, and makes the shadow tables of virtual tables writable. */
+export function configureForApplier(lib: SqliteLibrary, database: Pointer): void {
+  const { capi } = lib.sqlite3;
+  capi.sqlite3_db_config(database, DBCONFIG_ENABLE_TRIGGER as never, 0, 0);
+  capi.sqlite3_db_config(database, DBCONFIG_DEFENSIVE as never, 0, 0);
 }
 
 /**

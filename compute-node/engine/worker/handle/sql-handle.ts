@@ -26,6 +26,7 @@ import { ForeignKeys } from './foreign-keys.ts';
 import {
   type ConnectionSetup,
   CONNECTION_SETTINGS,
+  configureForApplier,
   openConnection,
   protectDatabase,
 } from './open-connection.ts';
@@ -143,6 +144,12 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     this.#foreignKeys.lend(memory?.foreignKeys ?? null);
     this.#statements.changeClient();
     this.restoreCounts(memory);
+  }
+
+  /** Configures the handle for a deployment's applier. No other client can use it afterwards. */
+  serveApplier(): void {
+    this.#authorizer.leavesTrace = true;
+    configureForApplier(this.#env.lib, this.#db);
   }
 
   /** Sets what last_insert_rowid(), changes() and total_changes() return. */

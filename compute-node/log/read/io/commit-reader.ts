@@ -13,7 +13,7 @@ import { assert } from '../../../../src/base/assert.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { MIB } from '../../../../src/base/limits.ts';
 import { type HistoryRecord, historyRecordBytes } from '../../../../src/log/history-records.ts';
-import type { Lsn, PageNumber } from '../../../../src/log/lsn.ts';
+import type { Lsn, PageNumber, VolumeId } from '../../../../src/log/lsn.ts';
 import type { Run } from '../../../../src/log/run.ts';
 import { type LsnStretch, seenOnlyBy } from '../../../../src/timeline/ancestry.ts';
 import { ANY_TIME } from '../../../../src/timeline/resolve-point-in-time.ts';
@@ -36,7 +36,9 @@ export type LogAdvance =
   /** A state that differs from the previous one at most in `pages`: a large commit, several, or a backtrack. */
   | {
       readonly kind: 'jump';
-      readonly cause: 'write' | 'backtrack';
+      readonly cause: 'write' | 'backtrack' | 'switch';
+      /** The volume that the state belongs to after a switch, which this reader never returns. */
+      readonly volume?: VolumeId;
       readonly state: State;
       readonly pages: ReadonlySet<PageNumber>;
     };
@@ -66,12 +68,16 @@ export class CommitReader {
    * Returns what follows the position, which must be below `end`. The result is empty in the middle of a large
    * commit. With `isNet`, consecutive commits are returned as one jump. Rejects with GONE, NO_QUORUM or CORRUPT.
    */
-  async next(end: DurableEnd, isNet = false): Promise<readonly LogAdvance[]> {
+  async next(
+    end: DurableEnd,
+    isNet = false,
+    maxNetRecords = MAX_NET_RECORDS,
+  ): Promise<readonly LogAdvance[]> {
     const { run, next } = runsAround(end.manifest.runs, this.#position.lsn);
     assert(run !== undefined, 'a reader is positioned on a run');
     const throughLsn = Math.min(end.lsn, run.lastLsn ?? end.lsn) as Lsn;
     if (this.#puller.coveredLsn < throughLsn)
-      return isNet ? this.#netStep(end, run, throughLsn) : this.#commits(end, run, throughLsn);
+      return isNet ? this.#netStep(end, run, throughLsn, maxNetRecords) : this.#commits(end, run, throughLsn);
     if (this.#recordBytes > 0)
       throw new TidemarkError('CORRUPT', `the history has no commit that ends at LSN ${throughLsn}`);
     if (next !== undefined && openingOf(next).lsn <= end.lsn) return [await this.#enter(end, run, next)];
@@ -113,9 +119,14 @@ export class CommitReader {
     this.#records = [];
   }
 
-  async #netStep(end: DurableEnd, run: Run, throughLsn: Lsn): Promise<readonly LogAdvance[]> {
+  async #netStep(
+    end: DurableEnd,
+    run: Run,
+    throughLsn: Lsn,
+    maxRecords: number,
+  ): Promise<readonly LogAdvance[]> {
     const afterLsn = this.#position.lsn;
-    for (const lsn of new Set([Math.min(throughLsn, afterLsn + MAX_NET_RECORDS) as Lsn, throughLsn])) {
+    for (const lsn of new Set([Math.min(throughLsn, afterLsn + maxRecords) as Lsn, throughLsn])) {
       const bounds = { run: run.id, throughLsn: lsn, throughMicros: ANY_TIME };
       const state = await findCommit(this.#options, end.manifest, bounds, (pg) => sclFor(end, run, pg, lsn));
       if (state === null || state.lsn <= afterLsn) continue;

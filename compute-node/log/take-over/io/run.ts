@@ -73,6 +73,7 @@ export interface TakeOverVolumeOptions {
   readonly ownLastEpoch?: Epoch | null;
   /** The target of a backtrack. See TakeOverOptions. */
   readonly rewindTo?: NewEpoch['rewindTo'];
+  readonly openAboveLsn?: NewEpoch['openAboveLsn'];
   readonly random: Random;
   readonly clock: Clock;
   readonly timers: Timers;
@@ -220,6 +221,7 @@ function runAttempt(options: Options, epoch: Epoch, deadlineMs: number): Promise
       members: name.registerMembers,
     }),
     rewindTo: options.rewindTo ?? null,
+    openAboveLsn: options.openAboveLsn,
     crc32,
     timeoutMs: deadlineMs - clock.now().monotonicMs,
     ...(options.level === undefined ? {} : { level: options.level }),

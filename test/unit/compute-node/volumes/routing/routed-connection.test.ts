@@ -198,7 +198,10 @@ describe('a connection to a volume that fails over', () => {
 });
 
 describe('hints about the next primary', () => {
-  it('are followed once, so that two outdated nodes cannot send a request in circles', async () => {
+  it.each([
+    ['are followed once, so that two outdated nodes cannot send a request in circles', 0],
+    ['are followed for as long as a node that is reopening the volume names itself', 3],
+  ])('%s', async (_, reopenings) => {
     const volume = new Volume([]);
     const outdated = { computeId: 'compute-2~1', url: 'http://two' };
     let hint: Peer | null = outdated;
@@ -208,7 +211,8 @@ describe('hints about the next primary', () => {
       close: async () => undefined,
       run: async () => {
         refusals += 1;
-        throw refusals > 10 ? new Error('the request goes in circles') : new BatchNotStarted(GONE, outdated);
+        const next = refusals <= reopenings ? hint : { ...outdated, computeId: `compute-${refusals + 2}~1` };
+        throw refusals > 10 ? new Error('the request goes in circles') : new BatchNotStarted(GONE, next);
       },
     } as unknown as PrimaryConnection['connection'];
     const places = {
@@ -216,11 +220,12 @@ describe('hints about the next primary', () => {
       hasMoved: (_name: string, next: Peer | null) => {
         hint = next;
       },
+      primaryOf: () => hint,
       rest: async () => undefined,
     };
     const routed = await RoutedConnection.open(places as unknown as VolumeLocator, new ManualClock(), 'app');
     await routed.run(steps('INSERT 1'), { consistency: 'strong', onEvent: NO_LISTENER_CODES });
-    expect([refusals, volume.written]).toEqual([2, ['INSERT 1']]);
+    expect([refusals, volume.written]).toEqual([Math.max(2, reopenings + 1), ['INSERT 1']]);
   });
 });
 

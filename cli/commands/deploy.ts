@@ -1,0 +1,221 @@
+/** `tidemark deploy` migrates a copy of a live volume, keeps it current, and switches clients over to it. */
+import type { Command } from 'commander';
+import type { FollowPlan, Progress } from '../../compute-node/deploy/api.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
+import { AdminClient } from '../client/admin.ts';
+import { checkVolume, DEFAULT_VOLUME } from '../client/target.ts';
+import {
+  planText,
+  progressText,
+  statusText,
+  switchedText,
+  verificationText,
+} from '../reports/deploy-report.ts';
+import { isConfirmed } from '../terminal/confirm.ts';
+import type { CliContext } from '../terminal/context.ts';
+import { EXIT_FAILURE } from '../terminal/exit.ts';
+import { printableFields, printableJson, printableLine } from '../terminal/width.ts';
+import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+
+interface DeployFlags extends TargetFlags {
+  readonly json?: boolean;
+  readonly yes?: boolean;
+  readonly map?: readonly string[];
+  readonly mapBack?: readonly string[];
+  readonly own?: readonly string[];
+  readonly discardWrites?: boolean;
+  readonly force?: boolean;
+}
+
+type Action = (admin: AdminClient, name: string, flags: DeployFlags) => Promise<void>;
+
+/** Outside a terminal, progress is printed this often. */
+const LOGGED_PROGRESS_MS = 5_000;
+const NO_TIMEOUT = 0;
+
+export function addDeployCommand(program: Command, context: CliContext): void {
+  const deploy = program
+    .command('deploy')
+    .description('Migrate a copy of a live volume, verify it, and switch clients to it (blue/green).');
+  const sub = (word: string, description: string, action: Action): Command =>
+    addTargetOptions(deploy.command(word))
+      .description(description)
+      .argument('[VOLUME]', 'volume that clients use', DEFAULT_VOLUME)
+      .option('--json', 'print JSON')
+      .action(async (name: string, flags: DeployFlags) => {
+        checkVolume(name);
+        context.finishWithoutReader();
+        await action(new AdminClient(targetOf(flags, context)), name, flags);
+      });
+  const confirmed = (
+    word: string,
+    description: string,
+    question: (name: string) => string,
+    action: Action,
+  ): Command =>
+    sub(word, description, async (admin, name, flags) => {
+      if (flags.yes === true || (await isConfirmed(context, question(name))))
+        await action(admin, name, flags);
+      else context.stdout.write('Nothing was changed.\n');
+    }).option('-y, --yes', 'do not ask for confirmation');
+  const print = <Result>(flags: DeployFlags, result: Result, text: (result: Result) => string): void => {
+    context.stdout.write(flags.json === true ? `${printableJson(result)}\n` : text(printableFields(result)));
+  };
+  const { style } = context;
+
+  sub(
+    'create',
+    'Clone the volume as VOLUME-green, which you can then migrate.',
+    async (admin, name, flags) => {
+      const status = await admin.call('POST /-/deployments/NAME', { names: [name] });
+      print(
+        flags,
+        status,
+        ({ standby }) =>
+          `Created ${standby}. Migrate it with any tool, then run \`tidemark deploy follow ${name}\`.\n`,
+      );
+    },
+  );
+
+  sub(
+    'follow',
+    'Make green read-only, and apply all changes of the volume to it.',
+    async (admin, name, flags) => {
+      const body = {
+        maps: mapsOf('--map', flags.map),
+        mapsBack: mapsOf('--map-back', flags.mapBack),
+        own: [...(flags.own ?? [])],
+      };
+      let plan: FollowPlan | null = null;
+      const status = await resultOf(
+        context,
+        admin.lines('POST /-/deployments/NAME/follow', { names: [name], body }),
+        (given) => {
+          plan = given;
+          if (flags.json !== true) context.stdout.write(planText(printableFields(given), style));
+        },
+      );
+      print(flags, { ...status, plan }, (shown) => `\n${statusText(shown, style)}`);
+      if (status.state === 'halted') context.setExitCode(EXIT_FAILURE);
+    },
+  )
+    .option('--map <TABLE=SELECT>', 'compute a table of green from one table of blue; repeatable', collect)
+    .option(
+      '--map-back <TABLE=SELECT>',
+      'compute a table of blue from one of green, after the switch; repeatable',
+      collect,
+    )
+    .option(
+      '--own <TABLE>',
+      'table of green that does not follow, such as a list of migrations; repeatable',
+      collect,
+    );
+
+  sub('status', 'Show the state, lag and verification of the deployment.', async (admin, name, flags) => {
+    print(flags, await admin.call('GET /-/deployments/NAME', { names: [name] }), (status) =>
+      statusText(status, style),
+    );
+  });
+
+  sub('verify', 'Compare every row of both sides, without blocking either.', async (admin, name, flags) => {
+    const result = await resultOf(context, admin.lines('POST /-/deployments/NAME/verify', { names: [name] }));
+    print(flags, result, (shown) => verificationText(shown, style));
+    if (!result.hasPassed) context.setExitCode(EXIT_FAILURE);
+  });
+
+  confirmed(
+    'switch',
+    'Give the name to green; blue becomes VOLUME-old.',
+    (name) => `Switch all clients of ${name} to ${name}-green?`,
+    async (admin, name, flags) => {
+      print(
+        flags,
+        await resultOf(context, admin.lines('POST /-/deployments/NAME/switch', { names: [name] })),
+        switchedText,
+      );
+    },
+  );
+
+  confirmed(
+    'rollback',
+    'Give the name back to blue.',
+    (name) => `Switch all clients of ${name} back to ${name}-old?`,
+    async (admin, name, flags) => {
+      const body = { discardWrites: flags.discardWrites === true };
+      print(
+        flags,
+        await resultOf(context, admin.lines('POST /-/deployments/NAME/rollback', { names: [name], body })),
+        switchedText,
+      );
+    },
+  ).option('--discard-writes', 'roll back even if blue could not follow; green is kept, with the writes');
+
+  confirmed(
+    'finish',
+    'End the deployment, and drop the side that clients do not use.',
+    (name) => `End the deployment of ${name}, and drop the side that clients do not use?`,
+    async (admin, name, flags) => {
+      const body = { force: flags.force === true };
+      const finished = await admin.call(
+        'POST /-/deployments/NAME/finish',
+        { names: [name], body },
+        NO_TIMEOUT,
+      );
+      print(
+        flags,
+        finished,
+        ({ live, dropped }) => `Finished the deployment: ${name} is ${live}, and ${dropped} was dropped.\n`,
+      );
+    },
+  ).option('--force', 'drop that side even if it has snapshots');
+}
+
+function collect(value: string, earlier: readonly string[] = []): readonly string[] {
+  return [...earlier, value];
+}
+
+function mapsOf(flag: string, given: readonly string[] = []): Record<string, string> {
+  const maps = new Map<string, string>();
+  for (const text of given) {
+    const [, table, select] = /^\s*([^=]*?)\s*=\s*(SELECT\b.*|WITH\b.*)$/is.exec(text) ?? [];
+    if (!table || select === undefined || maps.has(table)) {
+      const problem =
+        table && select
+          ? `is given twice for table '${table}'`
+          : `'${text.slice(0, 80)}' is not TABLE=SELECT …`;
+      throw new TidemarkError('BAD_REQUEST', `${flag} ${problem}`, {
+        nextStep: `Give one for each table, as in ${flag} 'users=SELECT *, lower(email) AS login FROM users'.`,
+      });
+    }
+    maps.set(table, select);
+  }
+  return Object.fromEntries(maps);
+}
+
+/** Shows a long step's progress on stderr, and returns its result. */
+async function resultOf<End extends { readonly kind: 'end' }>(
+  { stderr }: CliContext,
+  lines: AsyncIterable<Progress | End>,
+  onPlan: (plan: FollowPlan) => void = () => {},
+): Promise<Omit<End, 'kind'>> {
+  let shownAtMs: number | null = null;
+  const clear = stderr.isTTY === true ? '\r\u001b[2K' : '';
+  try {
+    for await (const line of lines) {
+      if (line.kind === 'end') {
+        const { kind: _, ...result } = line;
+        return result;
+      }
+      if (line.kind === 'plan') onPlan(line.plan);
+      else if (clear !== '' || shownAtMs === null || performance.now() - shownAtMs >= LOGGED_PROGRESS_MS) {
+        stderr.write(`${clear}${printableLine(progressText(line))}${clear === '' ? '\n' : ''}`);
+        shownAtMs = performance.now();
+      }
+    }
+  } finally {
+    if (shownAtMs !== null) stderr.write(clear);
+  }
+  throw new TidemarkError('OUTCOME_UNKNOWN', 'the response from the compute node ended before its result', {
+    nextStep: 'Run `tidemark deploy status` before you retry.',
+  });
+}

@@ -1,0 +1,133 @@
+/**
+ * Carries a change stream across a deployment's switch. The stream reads the previous volume to its final state,
+ * sends the difference from the successor's first state as one commit, and continues on the successor.
+ */
+import type { State } from '../../src/backup/piece.ts';
+import { runsAround } from '../../src/backup/states.ts';
+import type { Lsn, PageNumber, VolumeId } from '../../src/log/lsn.ts';
+import type { Run } from '../../src/log/run.ts';
+import { type NameSwitch, namingOf } from '../../src/register/deployment.ts';
+import { closingTail } from '../../src/timeline/visibility.ts';
+import { pagesBetween } from '../diff/differences.ts';
+import { Lineage } from '../diff/lineage.ts';
+import { CommitReader, type LogAdvance } from '../log/read/io/commit-reader.ts';
+import type { HistoryOptions } from '../log/read/io/pull-history.ts';
+import type { TimelineContext } from '../volumes/timelines/context.ts';
+import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
+import { readManifest, readRetention } from '../volumes/timelines/volume-registers.ts';
+import type { ChangeStream, StreamParts } from './change-stream.ts';
+import type { ChangeCursor } from './format/cursor.ts';
+import { checkCursor, endOf } from './start-position.ts';
+import { StateReader } from './state-reader.ts';
+
+export type Crossing = Pick<StreamParts, 'end' | 'commits' | 'pages'>;
+
+/** Returns the latest switch that took the name from `volume`, according to the volume that has it now. */
+export async function switchFrom(
+  { readMode }: Pick<TimelineContext, 'readMode'>,
+  current: VolumeId,
+  volume: VolumeId,
+): Promise<NameSwitch | null> {
+  const naming = namingOf(await readMode?.(current));
+  return naming?.switches.findLast(({ from }) => from === volume) ?? null;
+}
+
+/**
+ * Returns the parts of a stream from `cursor` to the first state after the switch, or null if the cursor's volume
+ * did not hand the name over or has been dropped since. Rejects with CUT or GONE.
+ */
+export async function openCrossing(
+  context: TimelineContext,
+  options: HistoryOptions,
+  now: ResolvedPoint,
+  cursor: ChangeCursor,
+): Promise<Crossing | null> {
+  const move = await switchFrom(context, now.point.volume, cursor.volume);
+  if (move === null || cursor.lsn > move.end.lsn) return null;
+  const [before, after] = await Promise.all([
+    pointOf(context, now, move.from, move.end.lsn),
+    pointOf(context, now, move.to, move.start.lsn),
+  ]);
+  if (before === null || after === null) return null;
+  await checkCursor(options, before, cursor);
+  await checkCursor(options, after, { ...move.start, volume: move.to, snapshot: null });
+  const [oldEnd, newEnd] = [endOf(before), endOf(after)];
+  const [oldPages, newPages] = [new StateReader(context, oldEnd), new StateReader(context, newEnd)];
+  const reader = new CommitReader(options, cursor);
+  let isCrossed = false;
+  return {
+    end: { current: newEnd, failure: null },
+    commits: {
+      get position(): State {
+        return isCrossed ? move.start : reader.position;
+      },
+      async next(_end, isNet): Promise<readonly LogAdvance[]> {
+        if (reader.position.lsn < oldEnd.lsn) return reader.next(oldEnd, isNet);
+        const pages = await pagesBetween(context, new Lineage(context.directory), before, after);
+        isCrossed = true;
+        return [
+          {
+            kind: 'jump',
+            cause: 'switch',
+            volume: move.to,
+            state: move.start,
+            pages: pages as ReadonlySet<PageNumber>,
+          },
+        ];
+      },
+    },
+    pages: {
+      // The successor opened above every LSN of its predecessor.
+      read: (_end, lsn, numbers) =>
+        lsn > oldEnd.lsn ? newPages.read(newEnd, lsn, numbers) : oldPages.read(oldEnd, lsn, numbers),
+      stop() {
+        oldPages.stop();
+        newPages.stop();
+      },
+    },
+  };
+}
+
+/** Resolves a run's opening in a volume that may have no name. Returns null if the volume was dropped. */
+async function pointOf(
+  { directory }: TimelineContext,
+  now: ResolvedPoint,
+  volume: VolumeId,
+  lsn: Lsn,
+): Promise<ResolvedPoint | null> {
+  const named = await directory.records.read(volume);
+  const retention = named === null ? null : await readRetention(directory.registers, named);
+  if (named === null || retention === null || retention.dropped) return null;
+  const manifest = await readManifest(directory.registers, named);
+  const run = runsAround(manifest.runs, lsn).run as Run;
+  const requiredScls = manifest.pgs.map(({ pg }) => Math.min(lsn, closingTail(run, pg) ?? lsn) as Lsn);
+  const point = { volume, run: run.id, lsn };
+  return { name: now.name, named, manifest, retention, requiredScls, point, committedAtMicros: null };
+}
+
+/** A stream that consists of one `ChangeStream` for each volume that has had the name. */
+export class ContinuedStream implements AsyncIterable<Uint8Array> {
+  readonly #open: (cursor: ChangeCursor) => Promise<ChangeStream>;
+  #part: ChangeStream;
+  #closed: { readonly reason: Error | undefined } | null = null;
+
+  constructor(first: ChangeStream, open: (cursor: ChangeCursor) => Promise<ChangeStream>) {
+    this.#part = first;
+    this.#open = open;
+  }
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
+    for (;;) {
+      yield* this.#part;
+      if (!this.#part.isContinued) return;
+      this.#part = await this.#open(this.#part.cursor);
+      if (this.#closed !== null) await this.#part.close(this.#closed.reason);
+    }
+  }
+
+  /** See `ChangeStream.close`. */
+  close(reason?: Error): Promise<void> {
+    this.#closed ??= { reason };
+    return this.#part.close(reason);
+  }
+}

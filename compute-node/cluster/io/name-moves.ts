@@ -1,0 +1,80 @@
+/**
+ * Moves names between the two volumes of a deployment.
+ *
+ * Invariants
+ * 1. Every write is conditional on the volume that the name leads to, or is reserved for.
+ * 2. Every write carries the number of its switch, and never replaces a later one. Otherwise a process that
+ *    stalled during a switch could repeat it after the rollback.
+ */
+import type { VolumeId } from '../../../src/log/lsn.ts';
+import { decodeName, encodeName } from '../../../src/register/codec.ts';
+import { type NameValue, REGISTER_FORMAT } from '../../../src/register/values.ts';
+import type { NamedVolume, VolumeRecordsOptions } from './volume-records.ts';
+
+export const NAME_PREFIX = 'name/';
+
+export class NameMoves {
+  readonly #options: VolumeRecordsOptions;
+
+  constructor(options: VolumeRecordsOptions) {
+    this.#options = options;
+  }
+
+  /** Keeps a free name from being given to another volume. Returns false if the name is in use. */
+  async reserve(name: string, volume: VolumeId, generation: number): Promise<boolean> {
+    const value = await this.#change(name, (current) =>
+      current.volume !== null || current.move?.reservedFor === volume
+        ? null
+        : { ...current, move: { generation, reservedFor: volume } },
+    );
+    return value.move?.reservedFor === volume;
+  }
+
+  /** Takes the name from its volume, and reserves it for that volume. */
+  async unbind(name: string, volume: VolumeId, generation: number): Promise<void> {
+    await this.#change(name, (current) =>
+      current.volume === volume && !isLater(current, generation)
+        ? { ...current, volume: null, move: { generation, reservedFor: volume } }
+        : null,
+    );
+  }
+
+  /**
+   * Points `to.name` at `to`, if it leads to `from` or, for null, is reserved for `to`. Returns true if it leads
+   * to `to` afterwards.
+   */
+  async bind(to: NamedVolume, from: VolumeId | null, generation: number): Promise<boolean> {
+    const value = await this.#change(to.name, (current) => {
+      const isExpected =
+        current.volume === from && (from !== null || current.move?.reservedFor === to.volume);
+      return isExpected && !isLater(current, generation)
+        ? { ...to, move: { generation, reservedFor: null } }
+        : null;
+    });
+    return value.volume === to.volume;
+  }
+
+  /** Frees the name if it leads to the volume or is reserved for it. */
+  async release(name: string, volume: VolumeId): Promise<void> {
+    await this.#change(name, ({ move, ...current }) =>
+      current.volume === volume || move?.reservedFor === volume ? { ...current, volume: null } : null,
+    );
+  }
+
+  async #change(name: string, change: (current: NameValue) => NameValue | null): Promise<NameValue> {
+    const { registers, members } = this.#options;
+    const decode = (bytes: Uint8Array | null): NameValue =>
+      bytes === null
+        ? { format: REGISTER_FORMAT, name, volume: null, registerMembers: members, registerGeneration: 0 }
+        : decodeName(bytes);
+    const { content } = await registers.change(NAME_PREFIX + name, members, (bytes) => {
+      const next = change(decode(bytes));
+      return next === null ? null : encodeName(next);
+    });
+    return decode(content.value);
+  }
+}
+
+function isLater({ move }: NameValue, generation: number): boolean {
+  return move !== undefined && move.generation > generation;
+}

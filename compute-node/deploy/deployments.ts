@@ -1,0 +1,381 @@
+/**
+ * The commands of blue/green deployments (docs/deployments.md). Each runs at the primary of the live volume,
+ * and rejects with VOLUME_HELD elsewhere.
+ */
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import {
+  deploymentOf,
+  type LiveMember,
+  namingOf,
+  otherSide,
+  standbyName,
+} from '../../src/register/deployment.ts';
+import { DEFAULT_MODE, modeRefusal } from '../../src/register/mode.ts';
+import { cursorAt } from '../changes/start-position.ts';
+import { checkVolumeName, volumeExists } from '../cluster/io/directory.ts';
+import type { EngineConnection } from '../engine/api.ts';
+import { modeOf } from '../volumes/modes.ts';
+import type { OpenedVolume } from '../volumes/registry.ts';
+import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
+import type { DeploymentStatus, Finished, FollowRequest, Switched, Comparison, Observer } from './api.ts';
+import type { DeployContext } from './context.ts';
+import type { Follower } from './follower.ts';
+import {
+  holdFollowingStandby,
+  holdStandby,
+  liveOf,
+  NO_NAMING,
+  standbyNameOf,
+  updateLive,
+  withMember,
+} from './members.ts';
+import { checkRules } from './rules.ts';
+import { notFound, notReady, statusOf } from './status.ts';
+import { Supervisor } from './supervisor.ts';
+import { decide, handOver } from './switch.ts';
+import { verify } from './verify.ts';
+
+const PROGRESS_MS = 500;
+/** A switch begins only if the standby lags by less than this. */
+const MAX_LAG_MS = 1_000;
+const CATCH_UP_ROUNDS = 5;
+
+interface Live {
+  readonly live: OpenedVolume;
+  readonly member: LiveMember;
+}
+
+export class Deployments {
+  readonly #context: DeployContext;
+  readonly #supervisor: Supervisor;
+
+  constructor(context: DeployContext) {
+    this.#context = context;
+    this.#supervisor = new Supervisor(context);
+  }
+
+  /** Clones the volume as green. */
+  create(name: string): Promise<DeploymentStatus> {
+    const { directory, volumes, modes, timelines } = this.#context;
+    return this.#supervisor.exclusively(name, async () => {
+      directory.settings.requireModes();
+      const live = await volumes.get(name);
+      const mode = modeOf(live);
+      if (mode.manager !== null || mode.kind !== 'writable')
+        throw modeRefusal(name, mode, 'begin a deployment');
+      if (deploymentOf(mode) !== null)
+        throw notReady(`volume '${name}' is the green side of a deployment`, 'Finish that deployment first.');
+      const green = standbyName(name, 'green');
+      checkVolumeName(green);
+      const generation = (await volumes.lookup(name)).move?.generation ?? 0;
+      const draft = withMember(
+        DEFAULT_MODE,
+        'writable',
+        { role: 'draft', name, side: 'green', generation },
+        { ...NO_NAMING, name: green },
+      );
+      const clone = await timelines.clone({ name, pointInTime: null }, green, modes.withId(draft));
+      const { lsn, micros } = cursorAt(clone.from as ResolvedPoint, false);
+      const member: LiveMember = {
+        ...{ role: 'live', name, side: 'blue', generation, standby: clone.volume, phase: 'migrating' },
+        ...{
+          start: { lsn, micros },
+          rules: null,
+          verification: null,
+          hasSwitched: false,
+          keepsStandby: false,
+        },
+      };
+      const known = namingOf(mode);
+      const naming = known?.periods.length
+        ? known
+        : { ...NO_NAMING, name, periods: [{ from: null, to: null }] };
+      await modes.update(live, withMember(mode, 'writable', member, naming)).catch(async (error: unknown) => {
+        // If the outcome is unknown, `finish` removes what is left.
+        await timelines.drop(green, { force: true }).catch(() => undefined);
+        throw error;
+      });
+      return this.#statusOf(member);
+    });
+  }
+
+  /** Makes green follow blue, and resolves once it has caught up or halted. A later call replaces the maps. */
+  async follow(name: string, request: FollowRequest, watch: Observer): Promise<DeploymentStatus> {
+    const context = this.#context;
+    await this.#withLive(name, async ({ live, member }) => {
+      if (member.side === 'green')
+        throw notReady(
+          `'${name}' has been switched, and its maps can no longer be changed`,
+          'Roll back or finish the deployment.',
+        );
+      if (member.phase === 'migrating') await this.#requireGreen(member);
+      const green = await holdStandby(context, live);
+      if (member.phase === 'migrating' && modeOf(green).manager !== null)
+        throw modeRefusal(green.name, modeOf(green), 'follow');
+      const { rules, plan } = await checkRules(live.engine, green.engine, request);
+      await this.#supervisor.stopFollower(name);
+      await updateLive(context, live, { phase: 'following', rules, verification: null });
+      await holdFollowingStandby(context, live);
+      watch.onProgress({ kind: 'plan', plan });
+    });
+    await this.#catchUp(this.#requireFollower(name), watch).catch((error: unknown) => {
+      if (!isTidemarkError(error, 'DEPLOYMENT_HALTED')) throw error;
+    });
+    return this.status(name);
+  }
+
+  /** Rejects with DEPLOYMENT_NOT_FOUND, without opening the volume, if it has no deployment. */
+  async status(name: string): Promise<DeploymentStatus> {
+    const { directory, volumes } = this.#context;
+    const stored = deploymentOf(await directory.settings.readMode((await volumes.lookup(name)).volume));
+    if (stored?.role !== 'live') throw notFound(name, stored?.name);
+    const member = liveOf(await volumes.get(name));
+    if (member === null) throw notFound(name);
+    if (member.phase !== 'following' || this.#supervisor.followerOf(name) !== null)
+      return this.#statusOf(member);
+    return this.#withLive(name, async (settled) => this.#statusOf(settled.member));
+  }
+
+  /** Compares the standby with the live volume, without blocking either, and records the outcome. */
+  async verify(name: string, watch: Observer): Promise<Comparison> {
+    const { timelines, clock } = this.#context;
+    const { member } = await this.#withLive(name, async (found) => found);
+    const follower = this.#requireFollower(name, member);
+    await this.#catchUp(follower, watch);
+    const [plan, ...points] = await follower.betweenSteps((current, { lsn }) =>
+      Promise.all([
+        current,
+        timelines.resolve(name, { kind: 'lsn', lsn }),
+        timelines.resolve(follower.standbyName, null),
+      ]),
+    );
+    const connections: EngineConnection[] = [];
+    let result: Comparison;
+    try {
+      for (const point of points) {
+        const { engine, release } = await timelines.openPoint(point);
+        connections.push(await engine.connect({ readonly: true, isInternal: true }).finally(release));
+      }
+      const [source, target] = connections as [EngineConnection, EngineConnection];
+      let reportedAtMs = clock.now().monotonicMs;
+      result = await verify({
+        ...{ plan, source, target, expectsDefaults: !member.hasSwitched, signal: watch.signal },
+        onProgress: (progress) => {
+          if (clock.now().monotonicMs - reportedAtMs < PROGRESS_MS) return;
+          reportedAtMs = clock.now().monotonicMs;
+          watch.onProgress({ kind: 'progress', step: 'verifying', ...progress });
+        },
+      });
+    } finally {
+      await Promise.all(connections.map((connection) => connection.close()));
+    }
+    await this.#withLive(name, async ({ live, member: now }) => {
+      const identity = ({ standby, generation, rules }: LiveMember): string =>
+        JSON.stringify([standby, generation, rules]);
+      if (identity(now) !== identity(member))
+        throw notReady('the deployment was changed during the verification', 'Verify it again.');
+      const {
+        hasPassed,
+        rows,
+        problems: [first],
+      } = result;
+      const problem = first === undefined ? null : `table '${first.table}': ${first.message}`;
+      await updateLive(this.#context, live, {
+        verification: { hasPassed, rows, problem, atMicros: clock.now().wallMicros },
+      });
+    });
+    return result;
+  }
+
+  /** Gives the name to green. */
+  async switch(name: string, watch: Observer): Promise<Switched> {
+    const check = (member: LiveMember): void => {
+      if (member.side === 'green')
+        throw notReady(
+          `'${name}' has already been switched`,
+          `Finish the deployment, or undo the switch with \`tidemark deploy rollback ${name}\`.`,
+        );
+      this.#requireFollower(name, member);
+      if (member.verification?.hasPassed === true) return;
+      const reason =
+        member.verification === null
+          ? 'has not been verified'
+          : `failed its verification: ${member.verification.problem}`;
+      throw notReady(
+        `'${standbyNameOf(member)}' ${reason}`,
+        `A switch requires that \`tidemark deploy verify ${name}\` has passed.`,
+      );
+    };
+    await this.#withLive(name, async ({ member }) => check(member));
+    await this.#requireBackup(standbyName(name, 'green'), watch);
+    return this.#withLive(name, async (found) => {
+      check(found.member);
+      return this.#swap(found, await this.#caughtUp(name, watch));
+    });
+  }
+
+  /** Gives the name back to blue. With `discardWrites`, it does so even if blue lacks writes of green. */
+  rollback(name: string, discardWrites: boolean, watch: Observer): Promise<Switched> {
+    return this.#withLive(name, async (found) => {
+      const { member } = found;
+      if (member.side === 'blue')
+        throw notReady(
+          `'${name}' is blue, so there is no switch to roll back`,
+          `To drop green, run \`tidemark deploy finish ${name}\`.`,
+        );
+      let obstacle = member.rules?.rollbackObstacle ?? null;
+      let follower: Follower | null = null;
+      try {
+        if (obstacle === null) follower = await this.#caughtUp(name, watch);
+      } catch (error) {
+        if (!isTidemarkError(error, 'DEPLOYMENT_HALTED')) throw error;
+        obstacle = `${error.message}. ${error.nextStep ?? ''}`;
+      }
+      if (follower === null && !discardWrites) {
+        throw notReady(
+          `a rollback would lose writes that were made after the switch: ${obstacle?.trim().replace(/\.$/, '')}`,
+          `To roll back without them, add --discard-writes; they stay in '${standbyName(name, 'green')}'.`,
+        );
+      }
+      return this.#swap(found, follower);
+    });
+  }
+
+  /** Ends the deployment, and drops the standby. */
+  finish(name: string, force: boolean): Promise<Finished> {
+    const { directory, timelines } = this.#context;
+    return this.#withLive(name, async ({ live, member }) => {
+      const dropped = standbyNameOf(member);
+      const isNamed = (await directory.lookup(dropped))?.volume === member.standby;
+      const mode = await directory.settings.readMode(member.standby);
+      if (deploymentOf(mode)?.role === 'draft' && mode.manager !== null)
+        throw modeRefusal(dropped, mode, 'be dropped');
+      const snapshots = force || !isNamed ? [] : await timelines.snapshots(dropped);
+      if (snapshots.length > 0) {
+        const names = snapshots
+          .slice(0, 5)
+          .map((snapshot) => snapshot.name)
+          .join(', ');
+        throw notReady(
+          `finishing drops '${dropped}' with its snapshots: ${names}${snapshots.length > 5 ? ', …' : ''}`,
+          `Clone those that you need (\`tidemark clone ${dropped}@SNAPSHOT NEW\`), then add --force.`,
+        );
+      }
+      await updateLive(this.#context, live, { phase: 'finishing' });
+      await this.#supervisor.settle(name);
+      return { name, live: member.side, dropped };
+    });
+  }
+
+  /** Must be called before the volumes are closed or moved. */
+  close(): Promise<void> {
+    return this.#supervisor.stop();
+  }
+
+  /** Runs `work` on a deployment that is at rest, and completes what `work` leaves to do. */
+  #withLive<T>(name: string, work: (found: Live) => Promise<T>): Promise<T> {
+    const { volumes } = this.#context;
+    return this.#supervisor.exclusively(name, async () => {
+      await volumes.get(name);
+      await this.#supervisor.settle(name);
+      const live = await volumes.get(name);
+      const member = liveOf(live);
+      if (member === null) throw notFound(name, deploymentOf(live.mode)?.name);
+      try {
+        return await work({ live, member });
+      } finally {
+        await this.#supervisor.settle(name).catch(() => this.#supervisor.settleLater(name));
+      }
+    });
+  }
+
+  async #swap({ live, member }: Live, follower: Follower | null): Promise<Switched> {
+    const context = this.#context;
+    const { directory, volumes, clock } = context;
+    const { name, side, generation } = member;
+    const standby = standbyName(name, side);
+    checkVolumeName(standby);
+    if (!(await directory.names.reserve(standby, live.log.volume, generation))) throw volumeExists(standby);
+    await volumes.whenReady();
+    await follower?.catchUp(new AbortController().signal);
+    const startedMs = clock.now().monotonicMs;
+    const frozen = await decide(context, live, follower);
+    try {
+      await this.#supervisor.stopFollower(name);
+      await handOver(context, frozen);
+    } catch (error) {
+      if (!isTidemarkError(error)) throw error;
+      throw new TidemarkError(
+        'OUTCOME_UNKNOWN',
+        `the switch of '${name}' is decided, but was interrupted: ${error.message}`,
+        {
+          cause: error,
+          nextStep: `The next request for the volume completes it; \`tidemark deploy status ${name}\` shows the result.`,
+        },
+      );
+    }
+    const pauseMs = Math.round(clock.now().monotonicMs - startedMs);
+    return { name, live: otherSide(side), standby, pauseMs, hasDiscardedWrites: follower === null };
+  }
+
+  /** Returns the follower once it lags by less than the limit. */
+  async #caughtUp(name: string, watch: Observer): Promise<Follower> {
+    const follower = this.#requireFollower(name);
+    for (let round = 0; round < CATCH_UP_ROUNDS; round += 1) {
+      await this.#catchUp(follower, watch);
+      if (follower.lagMs < MAX_LAG_MS) return follower;
+    }
+    throw notReady(
+      `'${follower.standbyName}' lags by ${follower.lagMs} ms, and a switch requires less than ${MAX_LAG_MS} ms`,
+      'Retry when there are fewer writes.',
+    );
+  }
+
+  async #catchUp(follower: Follower, { onProgress, signal }: Observer): Promise<void> {
+    const report = (): void => onProgress({ kind: 'progress', step: 'catching-up', lagMs: follower.lagMs });
+    const timer = this.#context.timers.every(PROGRESS_MS, report);
+    await follower.catchUp(signal).finally(() => timer.cancel());
+  }
+
+  async #requireBackup(green: string, { onProgress }: Observer): Promise<void> {
+    const { catchUpBackup, timers } = this.#context;
+    if (catchUpBackup === undefined) return;
+    const timer = timers.every(PROGRESS_MS, () => onProgress({ kind: 'progress', step: 'backing-up' }));
+    if (await catchUpBackup(green).finally(() => timer.cancel())) return;
+    throw notReady(
+      `the backup of '${green}' is not complete yet`,
+      'Retry when `tidemark backup status` shows that it is current.',
+    );
+  }
+
+  async #requireGreen(member: LiveMember): Promise<void> {
+    const green = standbyNameOf(member);
+    if ((await this.#context.directory.lookup(green))?.volume === member.standby) return;
+    throw notReady(
+      `'${green}' was dropped`,
+      `Run \`tidemark deploy finish ${member.name}\`, and create a new deployment.`,
+    );
+  }
+
+  #requireFollower(name: string, member?: LiveMember): Follower {
+    const follower = this.#supervisor.followerOf(name);
+    if (follower !== null) return follower;
+    if (member?.phase === 'migrating')
+      throw notReady(
+        `'${standbyNameOf(member)}' does not follow '${name}' yet`,
+        `Run \`tidemark deploy follow ${name}\` first.`,
+      );
+    if (member?.rules?.rollbackObstacle != null)
+      throw notReady(
+        `'${standbyNameOf(member)}' does not follow '${name}', so there is nothing to compare`,
+        'Finish the deployment.',
+      );
+    throw new TidemarkError('DEPOSED', `volume '${name}' was closed on this compute node`, {
+      nextStep: 'Retry the request.',
+    });
+  }
+
+  #statusOf(member: LiveMember): DeploymentStatus {
+    return statusOf(member, this.#supervisor.followerOf(member.name));
+  }
+}

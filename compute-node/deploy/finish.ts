@@ -1,0 +1,57 @@
+/**
+ * Ends a deployment whose live volume is in the phase `finishing`. Every step can be repeated.
+ *
+ * Invariant: the live volume leaves the deployment last, after its record has its name. Until then the cleanup
+ * of dropped volumes leaves it alone, and its next primary resumes this procedure.
+ */
+import { isTidemarkError } from '../../src/base/errors.ts';
+import { deploymentOf, type LiveMember, otherSide, standbyName } from '../../src/register/deployment.ts';
+import type { NamedVolume } from '../cluster/io/directory.ts';
+import { volumeDropped } from '../log/write/writer-errors.ts';
+import { modeOf } from '../volumes/modes.ts';
+import type { OpenedVolume } from '../volumes/registry.ts';
+import { keyPrefix } from '../volumes/timelines/open-points-in-time.ts';
+import { dropCursor } from './applier.ts';
+import type { DeployContext } from './context.ts';
+import { demotePredecessor, holdStandby, liveOf, NO_NAMING, recordOf, withMember } from './members.ts';
+
+export async function finish(context: DeployContext, live: OpenedVolume): Promise<void> {
+  const { directory, modes, backups, logger } = context;
+  const member = liveOf(live) as LiveMember;
+  const { name, side, generation, keepsStandby } = member;
+  try {
+    await demotePredecessor(context, live);
+    const standby = await recordOf(context, member.standby, standbyName(name, otherSide(side)));
+    await (keepsStandby ? release(context, live, standby) : drop(context, standby));
+  } catch (error) {
+    if (!isTidemarkError(error, 'VOLUME_DROPPED')) throw error;
+  }
+  if (member.hasSwitched) await directory.records.rename(live.log.volume, name, generation);
+  await directory.names.release(standbyName(name, side), live.log.volume);
+  await modes.update(live, withMember(modeOf(live), 'writable', null));
+  logger.log('info', 'finished a deployment', { name, live: side });
+  if (!keepsStandby) await backups?.afterDrop(standbyName(name, otherSide(side)), name);
+}
+
+/** Turns the standby into an ordinary volume. */
+async function release(context: DeployContext, live: OpenedVolume, { name }: NamedVolume): Promise<void> {
+  const standby = await holdStandby(context, live);
+  if (standby.unrestricted === undefined) return;
+  await dropCursor(standby.unrestricted);
+  await context.modes.change(standby, withMember(modeOf(standby), 'writable', null, { ...NO_NAMING, name }));
+}
+
+async function drop(context: DeployContext, standby: NamedVolume): Promise<void> {
+  const { directory, volumes, modes, timelines, backups } = context;
+  const { name, volume } = standby;
+  // A green that was dropped before it followed may have left its name to another volume.
+  const isNamed = (await directory.lookup(name))?.volume === volume;
+  if (isNamed) await backups?.beforeDrop(name);
+  await directory.names.release(name, volume);
+  const mode = await directory.settings.readMode(volume);
+  if (deploymentOf(mode) !== null) await modes.swap(standby, mode, withMember(mode, 'following', null));
+  if (isNamed) await volumes.end(name, volumeDropped(name));
+  timelines.forgetName(name);
+  await volumes.endPointsInTime(keyPrefix(volume), volumeDropped(name));
+  await timelines.giveUp(standby);
+}

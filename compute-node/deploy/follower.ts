@@ -1,0 +1,281 @@
+/**
+ * Keeps the standby current: it reads the live volume's net changes in steps and passes them to the applier.
+ * A step that fails halts the deployment and is retried from the stored cursor, with all later changes, so a row
+ * that was repaired in the meantime passes. Nothing here delays the live volume's commits.
+ */
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import type { Timer } from '../../src/env/env.ts';
+import {
+  type FollowRules,
+  type LiveMember,
+  otherSide,
+  type VolumeState,
+} from '../../src/register/deployment.ts';
+import { durableEndOf, isTransient } from '../changes/live-end.ts';
+import type { NetChanges } from '../changes/net-changes.ts';
+import { KeyedMutex } from '../cluster/io/keyed-mutex.ts';
+import { pause } from '../cluster/io/pause.ts';
+import { sqlSide } from '../diff/engine-side.ts';
+import { readSchema, type Schema } from '../diff/schema.ts';
+import { queryOne } from '../diff/side.ts';
+import { type Engine, SqlFailure } from '../engine/api.ts';
+import type { OpenedVolume } from '../volumes/registry.ts';
+import type { Halt } from './api.ts';
+import { Applier } from './applier.ts';
+import type { DeployContext } from './context.ts';
+import { Mapper } from './mapper.ts';
+import { holdFollowingStandby, liveOf, standbyNameOf } from './members.ts';
+import { makePlan, type ApplyPlan } from './plan.ts';
+
+/** Commits are collected for this long, because each step has a fixed cost. */
+const STEP_MS = 200;
+const RETRY_MS = 100;
+/** A halted step is retried after this time, or after several times its own duration if that is longer. */
+const HALTED_RETRY_MS = 1_000;
+const HALTED_RETRY_FACTOR = 5;
+/** How long each step protects the history after the cursor from garbage collection. */
+const HOLD_MS = 10 * 60_000;
+
+interface Session {
+  readonly plan: ApplyPlan;
+  readonly applier: Applier;
+  readonly changes: NetChanges;
+}
+
+export class Follower {
+  /** Why the last step failed, or null if it succeeded or will succeed without an operator. */
+  halt: Halt | null = null;
+  readonly standbyName: string;
+  readonly #context: DeployContext;
+  readonly #mutex = new KeyedMutex();
+  /** The resources of the session, which may be only partly open. */
+  readonly #resources: { close(): Promise<void> }[] = [];
+  #live: OpenedVolume;
+  #unsubscribe: () => void = () => {};
+  #session: Session | null = null;
+  #cursor: VolumeState | null = null;
+  #behindSinceMs: number | null;
+  #timer: Timer | null = null;
+  #isStopped = false;
+
+  constructor(context: DeployContext, live: OpenedVolume) {
+    this.#context = context;
+    this.#live = live;
+    this.standbyName = standbyNameOf(this.#member);
+    this.#behindSinceMs = this.#nowMs();
+    this.follow(live);
+  }
+
+  get live(): OpenedVolume {
+    return this.#live;
+  }
+
+  get lagMs(): number {
+    return this.#behindSinceMs === null ? 0 : Math.round(this.#nowMs() - this.#behindSinceMs);
+  }
+
+  /** Continues with the same volume after it was reopened. */
+  follow(live: OpenedVolume): void {
+    this.#unsubscribe();
+    this.#live = live;
+    this.#unsubscribe = live.log.onVdl(() => {
+      this.#behindSinceMs ??= this.#nowMs();
+      this.#schedule(STEP_MS);
+    });
+    this.#schedule(0);
+  }
+
+  /** Resolves once everything that is durable now has been applied. Rejects with DEPLOYMENT_HALTED. */
+  async catchUp(signal: AbortSignal): Promise<void> {
+    const { log } = this.#live;
+    const { vdl } = log;
+    do {
+      if (signal.aborted) throw new TidemarkError('INTERRUPTED', 'the request was cancelled');
+      if (this.#isStopped)
+        throw new TidemarkError('DEPOSED', `volume '${log.name}' was closed on this compute node`);
+      const isDone = await this.#step();
+      if (this.halt !== null) throw haltError(this.standbyName, this.halt);
+      if (isDone) continue;
+      await log.confirmReadable();
+      await pause(this.#context.timers, RETRY_MS);
+    } while ((this.#cursor?.lsn ?? -1) < vdl);
+  }
+
+  /** Runs `work` between two steps, while the standby corresponds to the state `cursor` of the live volume. */
+  betweenSteps<T>(work: (plan: ApplyPlan, cursor: VolumeState) => Promise<T>): Promise<T> {
+    return this.#mutex.take('', async () => {
+      const { plan, applier } = this.#session ?? {};
+      const cursor = await applier?.readCursor();
+      if (plan !== undefined && cursor != null) return work(plan, cursor);
+      throw this.halt === null
+        ? new TidemarkError('DEPOSED', `'${this.standbyName}' is being reopened`, {
+            nextStep: 'Retry the request.',
+          })
+        : haltError(this.standbyName, this.halt);
+    });
+  }
+
+  /** Resolves once nothing more will be written to the standby. */
+  stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#timer?.cancel();
+    this.#unsubscribe();
+    this.#live.log.past.holdReadPoint('deployment', this.#live.log.vdl, 0);
+    return this.#mutex.take('', () => this.#closeSession());
+  }
+
+  get #member(): LiveMember {
+    return liveOf(this.#live) as LiveMember;
+  }
+
+  #schedule(delayMs: number): void {
+    if (this.#timer !== null || this.#isStopped) return;
+    this.#timer = this.#context.timers.after(delayMs, async () => {
+      const startedMs = this.#nowMs();
+      const before = this.#live.log.vdl;
+      const isDone = await this.#step();
+      this.#timer = null;
+      const tookMs = this.#nowMs() - startedMs;
+      if (this.halt !== null) this.#schedule(Math.max(HALTED_RETRY_MS, HALTED_RETRY_FACTOR * tookMs));
+      else if (!isDone) this.#schedule(RETRY_MS);
+      else if ((this.#cursor?.lsn ?? 0) < before) this.#schedule(0);
+      else if (this.#behindSinceMs !== null) this.#schedule(Math.max(0, STEP_MS - tookMs));
+    });
+  }
+
+  /** Returns false if the step failed. */
+  #step(): Promise<boolean> {
+    return this.#mutex.take('', async () => {
+      if (this.#isStopped) return false;
+      try {
+        await this.#apply(this.halt === null).catch(async (error: unknown) => {
+          if (this.halt !== null || !isTidemarkError(error, 'DEPLOYMENT_HALTED')) throw error;
+          // A limited step may have ended at a state whose row was repaired later.
+          await this.#closeSession();
+          await this.#apply(false);
+        });
+        this.halt = null;
+        return true;
+      } catch (error) {
+        await this.#closeSession();
+        this.#noteFailure(error);
+        return false;
+      }
+    });
+  }
+
+  async #apply(isLimited: boolean): Promise<void> {
+    const isFirst = this.#session === null;
+    this.#session ??= await this.#openSession();
+    const { applier, changes } = this.#session;
+    const { log } = this.#live;
+    const end = durableEndOf(log);
+    const takenAtMs = this.#nowMs();
+    if (isFirst || this.#cursor?.lsn !== end.lsn) {
+      const { chunks, state } = await changes.read(end, isLimited);
+      await applier.apply(chunks, state);
+      this.#cursor = state;
+      if (!this.#isStopped) log.past.holdReadPoint('deployment', state.lsn, HOLD_MS);
+    }
+    if (this.#cursor?.lsn === end.lsn) this.#behindSinceMs = this.#live.log.vdl > end.lsn ? takenAtMs : null;
+  }
+
+  async #openSession(): Promise<Session> {
+    const live = this.#live;
+    const { name, side, generation, rules, start } = this.#member;
+    const standby = await holdFollowingStandby(this.#context, live);
+    const engine = standby.unrestricted as Engine;
+    const [source, target] = await Promise.all([inspect(live.engine), inspect(engine)]);
+    const mapper = this.#keep(await Mapper.open(engine));
+    const plan = await makePlan({
+      source: source.schema,
+      target: target.schema,
+      targetSide: otherSide(side),
+      rules: rules as FollowRules,
+      mapper,
+    });
+    const { volume } = live.log;
+    const names = { source: name, target: standby.name };
+    const applier = this.#keep(
+      await Applier.open(engine, { plan, mapper, names, stream: `${volume}.${generation}` }),
+    );
+    const cursor = (await applier.readCursor()) ?? start;
+    this.#cursor = cursor;
+    const changes = this.#keep(
+      await this.#context.changes.openNet(name, { ...cursor, volume, snapshot: null }),
+    );
+    await applier.raiseCounters(source.counters);
+    return { plan, applier, changes };
+  }
+
+  #keep<T extends { close(): Promise<void> }>(resource: T): T {
+    this.#resources.push(resource);
+    return resource;
+  }
+
+  async #closeSession(): Promise<void> {
+    this.#session = null;
+    await Promise.allSettled(this.#resources.splice(0).map((resource) => resource.close()));
+  }
+
+  #noteFailure(error: unknown): void {
+    this.#behindSinceMs ??= this.#nowMs();
+    const code =
+      error instanceof SqlFailure ? error.error.code : isTidemarkError(error) ? error.code : 'INTERNAL';
+    if (isTransient(error) || PASSING.has(code)) return;
+    const message = error instanceof Error ? error.message : String(error);
+    const halt =
+      code === 'GONE'
+        ? {
+            message,
+            nextStep:
+              'End the deployment with `tidemark deploy finish`, and create a new one. A longer window (`tidemark window`) allows more time.',
+          }
+        : { message, nextStep: (isTidemarkError(error) && error.nextStep) || null };
+    if (message !== this.halt?.message)
+      this.#context.logger.log(code === 'INTERNAL' ? 'error' : 'warn', 'a deployment has halted', {
+        name: this.#live.name,
+        error,
+      });
+    this.halt = halt;
+  }
+
+  #nowMs(): number {
+    return this.#context.clock.now().monotonicMs;
+  }
+}
+
+/** Besides the errors that a change stream outlasts, these end by themselves. The stored cursor shows the outcome. */
+const PASSING: ReadonlySet<string> = new Set([
+  'OUTCOME_UNKNOWN',
+  'INTERRUPTED',
+  'TIMEOUT',
+  'NO_QUORUM',
+  'DEPOSED',
+  'UNAVAILABLE',
+  'SQLITE_BUSY',
+]);
+
+function haltError(standby: string, { message, nextStep }: Halt): TidemarkError {
+  return new TidemarkError(
+    'DEPLOYMENT_HALTED',
+    `'${standby}' has stopped following: ${message}`,
+    nextStep === null ? {} : { nextStep },
+  );
+}
+
+/** Reads a volume's schema and its AUTOINCREMENT counters. */
+export async function inspect(
+  engine: Pick<Engine, 'connect'>,
+): Promise<{ readonly schema: Schema; readonly counters: readonly (readonly [string, bigint])[] }> {
+  const connection = await engine.connect({ readonly: true, isInternal: true });
+  try {
+    const side = sqlSide(connection);
+    const schema = await readSchema(side);
+    const sql = "SELECT name, seq FROM sqlite_sequence WHERE typeof(seq) = 'integer'";
+    const rows = schema.tables.has('sqlite_sequence') ? await queryOne(side, sql) : [];
+    return { schema, counters: rows.map(([name, value]) => [String(name), value as bigint] as const) };
+  } finally {
+    await connection.close();
+  }
+}

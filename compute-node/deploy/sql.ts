@@ -1,0 +1,73 @@
+/** Runs the SQL of a deployment, and describes rows in its messages. */
+import { TidemarkError } from '../../src/base/errors.ts';
+import type { Query, Row } from '../diff/side.ts';
+import type { BatchEvent, EngineConnection, SqlError, SqlValue, Step } from '../engine/api.ts';
+import type { Token } from '../engine/sql/tokens.ts';
+
+const MAX_SHOWN_CHARS = 60;
+
+export interface StepResult {
+  readonly rows: Row[];
+  affectedRows: number;
+  error: SqlError | null;
+}
+
+/** Runs the statements up to the first that fails, whose result is then the last. */
+export async function runSteps(
+  connection: EngineConnection,
+  queries: readonly Query[],
+): Promise<StepResult[]> {
+  const results: StepResult[] = [];
+  const at = (step: number): StepResult => {
+    results[step] ??= { rows: [], affectedRows: 0, error: null };
+    return results[step];
+  };
+  let current = 0;
+  const onEvent = (event: BatchEvent): void => {
+    if (event.kind === 'step-begin') current = event.step;
+    else if (event.kind === 'rows') at(current).rows.push(...event.rows);
+    else if (event.kind === 'step-end') at(event.step).affectedRows = event.affectedRows;
+    else if (event.kind === 'step-error') at(event.step).error = event.error;
+  };
+  if (queries.length > 0) await connection.run(queries.map(stepOf), { onEvent, consistency: 'snapshot' });
+  return results;
+}
+
+export function stepOf({ sql, args }: Query, index: number): Step {
+  const condition = index === 0 ? null : ({ kind: 'ok', step: index - 1 } as const);
+  return { statement: { sql, args, namedArgs: [], wantRows: true, hasExactText: true }, condition };
+}
+
+export function placeholders(count: number): string {
+  return Array.from({ length: count }, () => '?').join();
+}
+
+/** Returns a token's text in upper case if it can be a keyword or punctuation, otherwise an empty string. */
+export function keywordOf(token: Token | undefined): string {
+  return token?.kind === 'word' || token?.kind === 'other' ? token.text.toUpperCase() : '';
+}
+
+/** SQLite ignores the case of names. */
+export function isSameName(a: string, b: string): boolean {
+  return a.toLowerCase() === b.toLowerCase();
+}
+
+/** Returns text such as `id = 3, email = 'a@b.c'`. */
+export function keyText(columns: readonly string[], values: Row): string {
+  return columns.map((column, index) => `${column} = ${valueText(values[index] ?? null)}`).join(', ');
+}
+
+export function valueText(value: SqlValue): string {
+  if (value === null) return 'NULL';
+  if (typeof value !== 'string' && !(value instanceof Uint8Array)) return String(value);
+  const start = value.slice(0, MAX_SHOWN_CHARS);
+  const rest = value.length > MAX_SHOWN_CHARS ? '…' : '';
+  return typeof start === 'string'
+    ? `'${start.toWellFormed().replaceAll("'", "''")}${rest}'`
+    : `x'${Buffer.from(start).toString('hex')}${rest}'`;
+}
+
+/** The error for a schema or a map that cannot be followed. */
+export function cannotFollow(reason: string, nextStep: string): TidemarkError {
+  return new TidemarkError('UNSUPPORTED', reason, { nextStep });
+}

@@ -1,0 +1,118 @@
+/**
+ * Runs the deployments whose live volume is open on this node. Whenever such a volume is opened or closed, it
+ * does what the volume's mode calls for: start or stop the follower, give up or complete a switch, or finish.
+ */
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { type LiveMember, namingOf } from '../../src/register/deployment.ts';
+import { KeyedMutex } from '../cluster/io/keyed-mutex.ts';
+import type { VolumeWatcher } from '../volumes/open.ts';
+import type { OpenedVolume } from '../volumes/registry.ts';
+import type { DeployContext } from './context.ts';
+import { finish } from './finish.ts';
+import { Follower } from './follower.ts';
+import { demotePredecessor, liveOf } from './members.ts';
+import { giveUp, handOver } from './switch.ts';
+
+const RETRY_MS = 250;
+
+export class Supervisor implements VolumeWatcher {
+  readonly #context: DeployContext;
+  readonly #mutex = new KeyedMutex();
+  readonly #followers = new Map<string, Follower>();
+  readonly #ended = new WeakSet<OpenedVolume>();
+  readonly #watched = new WeakSet<OpenedVolume>();
+  #isStopped = false;
+
+  constructor(context: DeployContext) {
+    this.#context = context;
+    context.volumes.watch(this);
+  }
+
+  onMode(opened: OpenedVolume): void {
+    // The name was looked up before a switch. Serving it now would mix up the two volumes' clients.
+    if ((namingOf(opened.mode)?.name ?? opened.name) !== opened.name)
+      throw new TidemarkError('DEPOSED', `the name '${opened.name}' has moved to another volume`, {
+        nextStep: 'Retry the request.',
+      });
+    if (liveOf(opened) !== null) this.#settleSoon(opened.name, 0);
+  }
+
+  needs(name: string): boolean {
+    return (
+      this.#followers.has(name) ||
+      [...this.#followers.values()].some(({ standbyName }) => standbyName === name)
+    );
+  }
+
+  followerOf(name: string): Follower | null {
+    return this.#followers.get(name) ?? null;
+  }
+
+  /** Runs `work` while nothing else changes the deployment on this node. */
+  exclusively<T>(name: string, work: () => Promise<T>): Promise<T> {
+    return this.#mutex.take(name, () => this.#context.volumes.keepOpen(name, work));
+  }
+
+  /** Does what the volume's mode calls for, until it is at rest. Call it within `exclusively`. */
+  async settle(name: string): Promise<void> {
+    const context = this.#context;
+    for (;;) {
+      const live = this.#isStopped ? null : await context.volumes.peek(name)?.catch(() => null);
+      const member = live == null || this.#ended.has(live) ? null : liveOf(live);
+      if (live == null || member === null || member.phase === 'migrating') return this.stopFollower(name);
+      if (member.phase === 'following') return this.#follow(live, member);
+      if (member.phase === 'switching') {
+        // The switch ran on the volume's previous primary, or has failed here.
+        await giveUp(context, live);
+        continue;
+      }
+      await this.stopFollower(name);
+      await (member.phase === 'decided' ? handOver(context, live) : finish(context, live));
+    }
+  }
+
+  async stopFollower(name: string): Promise<void> {
+    const follower = this.#followers.get(name);
+    this.#followers.delete(name);
+    await follower?.stop();
+  }
+
+  /** Must be called before the volumes are closed or moved. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await Promise.all([...this.#followers.keys()].map((name) => this.stopFollower(name)));
+    await this.#mutex.settled();
+  }
+
+  /** Settles in the background, and retries until that succeeds or the volume is closed here. */
+  settleLater(name: string): void {
+    this.#settleSoon(name, RETRY_MS);
+  }
+
+  async #follow(live: OpenedVolume, member: LiveMember): Promise<void> {
+    const { name } = live;
+    if (!this.#watched.has(live)) {
+      if (member.hasSwitched) await demotePredecessor(this.#context, live);
+      this.#watched.add(live);
+      live.log.onEnded(() => {
+        this.#ended.add(live);
+        this.#settleSoon(name, 0);
+      });
+    }
+    if (this.#followers.get(name)?.live === live) return;
+    await this.stopFollower(name);
+    const canFollow = member.side === 'blue' || member.rules?.rollbackObstacle === null;
+    if (canFollow && !this.#isStopped) this.#followers.set(name, new Follower(this.#context, live));
+  }
+
+  #settleSoon(name: string, delayMs: number): void {
+    if (this.#isStopped) return;
+    this.#context.timers.after(delayMs, () => {
+      this.exclusively(name, () => this.settle(name)).catch((error: unknown) => {
+        const level = isTidemarkError(error) ? 'warn' : 'error';
+        this.#context.logger.log(level, 'could not continue a deployment; will retry', { name, error });
+        this.#settleSoon(name, Math.min(20 * RETRY_MS, Math.max(RETRY_MS, 2 * delayMs)));
+      });
+    });
+  }
+}

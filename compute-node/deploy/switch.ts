@@ -1,0 +1,151 @@
+/**
+ * Moves the name from the live volume to the standby. A rollback is the same procedure.
+ *
+ * Invariants
+ * 1. The switch is decided only after the standby has applied the frozen volume's final state.
+ * 2. One compare-and-set on the frozen volume's mode decides between switching and giving up. Whichever node
+ *    opens that volume afterwards completes the switch, and every later step can be repeated.
+ * 3. The successor has no name at the moment when it becomes writable, so a client of its old name never
+ *    writes to it.
+ * 4. The successor's new run opens above every LSN that the name has shown, so session tokens stay valid.
+ */
+import { openingOf } from '../../src/backup/states.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
+import {
+  deploymentOf,
+  type LiveMember,
+  namingOf,
+  otherSide,
+  type VolumeState,
+} from '../../src/register/deployment.ts';
+import type { VolumeMode } from '../../src/register/mode.ts';
+import type { ManifestValue } from '../../src/register/values.ts';
+import { headRun } from '../../src/timeline/visibility.ts';
+import type { Engine } from '../engine/api.ts';
+import { modeChanged, modeOf, type NextMode } from '../volumes/modes.ts';
+import type { OpenedVolume } from '../volumes/registry.ts';
+import { dropCursor } from './applier.ts';
+import type { DeployContext } from './context.ts';
+import type { Follower } from './follower.ts';
+import {
+  holdStandby,
+  liveOf,
+  NO_NAMING,
+  recordOf,
+  standbyNameOf,
+  updateLive,
+  withMember,
+} from './members.ts';
+
+/** How long clients wait for the standby to apply the last changes before the switch is given up. */
+const CATCH_UP_MS = 3_000;
+/** A name's history keeps this many switches. */
+const MAX_SWITCHES = 64;
+
+/**
+ * Freezes the live volume and decides the switch. Without a follower, the standby is taken as it is. If this
+ * rejects, the volume may be left frozen for `giveUp`.
+ */
+export async function decide(
+  context: DeployContext,
+  live: OpenedVolume,
+  follower: Follower | null,
+): Promise<OpenedVolume> {
+  const member = liveOf(live) as LiveMember;
+  const switching = withMember(modeOf(live), 'frozen', { ...member, phase: 'switching' });
+  const frozen = await context.modes.change(live, switching, { mustDrain: true });
+  if (follower !== null) {
+    follower.follow(frozen);
+    await inTime(context, (signal) => follower.catchUp(signal));
+  }
+  await updateLive(context, frozen, { phase: 'decided', keepsStandby: follower === null });
+  return frozen;
+}
+
+/** Makes a volume writable again whose switch was not decided. */
+export async function giveUp({ modes, logger }: DeployContext, frozen: OpenedVolume): Promise<void> {
+  const member = liveOf(frozen) as LiveMember;
+  await modes.change(frozen, withMember(modeOf(frozen), 'writable', { ...member, phase: 'following' }));
+  logger.log('warn', 'gave up the switch of a deployment', { name: member.name });
+}
+
+/** Completes a decided switch up to the point where clients continue. No follower may be running. */
+export async function handOver(context: DeployContext, frozen: OpenedVolume): Promise<void> {
+  const { directory, volumes, modes, timelines } = context;
+  const member = liveOf(frozen) as LiveMember;
+  const { name } = member;
+  const generation = member.generation + 1;
+  const ownName = standbyNameOf(member);
+  const [successor, stored] = await Promise.all([
+    recordOf(context, member.standby, name),
+    directory.settings.readMode(member.standby),
+  ]);
+  let following: VolumeMode | null = null;
+  if ((deploymentOf(stored)?.generation ?? generation) < generation) {
+    const standby = await holdStandby(context, frozen);
+    await dropCursor(standby.unrestricted as Engine);
+    following = modeOf(standby);
+  }
+  await volumes.end(ownName, renamed(ownName, name));
+  await directory.names.unbind(ownName, successor.volume, generation);
+  await volumes.adopt(successor, modeChanged(name), {
+    openAboveLsn: frozen.log.vdl,
+    beforeOpening: async ({ manifest }) => {
+      if (following !== null)
+        await modes.swap(successor, following, promoted(frozen, following, headOpening(manifest)));
+      if (!(await directory.names.bind(successor, frozen.log.volume, generation))) throw modeChanged(name);
+    },
+  });
+  for (const moved of [name, ownName]) timelines.forgetName(moved);
+  context.logger.log('info', 'switched a deployment', { name, live: otherSide(member.side) });
+}
+
+/** Returns the mode in which the standby becomes live at its state `start`. */
+function promoted(frozen: OpenedVolume, following: VolumeMode, start: VolumeState): NextMode {
+  const member = liveOf(frozen) as LiveMember;
+  const { volume, past } = frozen.log;
+  const move = { from: volume, end: headOpening(past.manifest), to: member.standby, start };
+  const naming = {
+    name: member.name,
+    periods: [...(namingOf(following) ?? NO_NAMING).periods, { from: start, to: null }].slice(-MAX_SWITCHES),
+    switches: [...(namingOf(frozen.mode) ?? NO_NAMING).switches, move].slice(-MAX_SWITCHES),
+  };
+  const next: LiveMember = {
+    ...member,
+    side: otherSide(member.side),
+    generation: member.generation + 1,
+    standby: volume,
+    phase: member.keepsStandby ? 'finishing' : 'following',
+    start,
+    hasSwitched: true,
+  };
+  return withMember(following, 'writable', next, naming);
+}
+
+function headOpening({ runs }: ManifestValue): VolumeState {
+  return openingOf(headRun(runs));
+}
+
+function renamed(from: string, to: string): TidemarkError {
+  return new TidemarkError('DEPOSED', `volume '${from}' has become '${to}' in a deployment's switch`, {
+    nextStep: `Connect to '${to}'.`,
+  });
+}
+
+function inTime({ timers }: DeployContext, work: (signal: AbortSignal) => Promise<void>): Promise<void> {
+  const aborter = new AbortController();
+  return new Promise((resolve, reject) => {
+    const timer = timers.after(CATCH_UP_MS, () => {
+      aborter.abort();
+      const message = `the standby did not apply the last changes within ${CATCH_UP_MS} ms, so the switch was given up`;
+      reject(
+        new TidemarkError('DEPLOYMENT_NOT_READY', message, {
+          nextStep: 'Nothing was changed. Retry when there are fewer writes.',
+        }),
+      );
+    });
+    work(aborter.signal)
+      .finally(() => timer.cancel())
+      .then(resolve, reject);
+  });
+}

@@ -1,0 +1,127 @@
+/**
+ * What a blue/green deployment stores in the modes (mode.ts) of its two volumes. The *live* volume has the
+ * deployment's name and holds all of its state. The *standby* only records that it belongs to the deployment.
+ */
+import type { Lsn, VolumeId } from '../log/lsn.ts';
+import type { VolumeMode } from './mode.ts';
+
+export type Side = 'blue' | 'green';
+
+/** A state of a volume: an LSN and its timestamp. */
+export interface VolumeState {
+  readonly lsn: Lsn;
+  readonly micros: number;
+}
+
+/** How each side's tables follow the other's. Maps are `SELECT` statements by the name of their target table. */
+export interface FollowRules {
+  readonly maps: Readonly<Record<string, string>>;
+  readonly mapsBack: Readonly<Record<string, string>>;
+  /** The tables of green that do not follow blue, although blue may have them too. */
+  readonly own: readonly string[];
+  /** The tables of green whose rowids are not blue's. */
+  readonly rebuilt: readonly string[];
+  /** Why blue cannot follow green, or null if it can. */
+  readonly rollbackObstacle: string | null;
+}
+
+export interface VerificationRecord {
+  readonly hasPassed: boolean;
+  readonly atMicros: number;
+  readonly rows: number;
+  /** The first problem that was found, or null. */
+  readonly problem: string | null;
+}
+
+interface Member {
+  /** The name of the live volume. */
+  readonly name: string;
+  readonly side: Side;
+  /** Every switch and rollback increments it. It continues from one deployment to the next. */
+  readonly generation: number;
+}
+
+export interface LiveMember extends Member {
+  readonly role: 'live';
+  readonly standby: VolumeId;
+  /**
+   * - migrating: green is writable and does not follow yet.
+   * - following: the applier writes this volume's changes to the standby.
+   * - switching: this volume is frozen, and the switch can still be given up.
+   * - decided: this volume is frozen, and the standby will get the name.
+   * - finishing: the standby is being dropped or released.
+   */
+  readonly phase: 'migrating' | 'following' | 'switching' | 'decided' | 'finishing';
+  /** The state of this volume after which the standby follows it. */
+  readonly start: VolumeState;
+  readonly rules: FollowRules | null;
+  readonly verification: VerificationRecord | null;
+  /** True once green has been live, so its new columns may hold values that no map produces. */
+  readonly hasSwitched: boolean;
+  /** True if the deployment ends with both volumes kept, because a rollback left writes behind in green. */
+  readonly keepsStandby: boolean;
+}
+
+/** A `draft` is green while it is being migrated. It is an ordinary writable clone until it follows. */
+export interface OtherMember extends Member {
+  readonly role: 'draft' | 'standby';
+}
+
+export type DeploymentMember = LiveMember | OtherMember;
+
+/** A period in which a volume was live. `from` is null since its creation, and `to` is null while it lasts. */
+export interface LivePeriod {
+  readonly from: VolumeState | null;
+  readonly to: VolumeState | null;
+}
+
+/** One move of the name: `from` ended at `end`, and `to` continued at `start`, which has a higher LSN. */
+export interface NameSwitch {
+  readonly from: VolumeId;
+  readonly end: VolumeState;
+  readonly to: VolumeId;
+  readonly start: VolumeState;
+}
+
+/** The history of a volume's name. It stays in the mode after the deployment has finished. */
+export interface Naming {
+  /** The only name under which the volume may be opened. */
+  readonly name: string;
+  readonly periods: readonly LivePeriod[];
+  /** The latest moves of the live name, oldest first. */
+  readonly switches: readonly NameSwitch[];
+}
+
+/** The table in which the standby records how far it has followed. Change streams omit it. */
+export const CURSOR_TABLE = '_tidemark_deployment';
+
+const SUFFIXES: Readonly<Record<Side, string>> = { blue: '-old', green: '-green' };
+export const STANDBY_SUFFIXES: readonly string[] = Object.values(SUFFIXES);
+
+export function deploymentOf(mode: VolumeMode | undefined): DeploymentMember | null {
+  return (mode?.features.deployment as DeploymentMember | undefined) ?? null;
+}
+
+export function namingOf(mode: VolumeMode | undefined): Naming | null {
+  return (mode?.features.naming as Naming | undefined) ?? null;
+}
+
+export function otherSide(side: Side): Side {
+  return side === 'blue' ? 'green' : 'blue';
+}
+
+/** Returns the name that a side has while it is the standby. */
+export function standbyName(name: string, side: Side): string {
+  return name + SUFFIXES[side];
+}
+
+/** Returns false if a volume of this name is certainly no standby, which saves reading its mode. */
+export function mayBeStandby(name: string): boolean {
+  return STANDBY_SUFFIXES.some((suffix) => name.endsWith(suffix));
+}
+
+/** Returns true if the volume is live now, but was not when it showed this LSN. */
+export function precedesSwitch({ periods }: Naming, lsn: number): boolean {
+  const isWithin = ({ from, to }: LivePeriod): boolean => (from?.lsn ?? 0) <= lsn && lsn <= (to?.lsn ?? lsn);
+  return periods.at(-1)?.to === null && !periods.some(isWithin);
+}

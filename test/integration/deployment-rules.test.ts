@@ -1,0 +1,439 @@
+/** The rules of deployments, on compute nodes in this process, which can be stopped at any register write. */
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { maintainDropped } from '../../compute-node/backup/dropped.ts';
+import { Registers } from '../../compute-node/cluster/io/registers.ts';
+import type { FollowRequest, Progress, Observer } from '../../compute-node/deploy/api.ts';
+import type { ComputeNode } from '../../compute-node/node.ts';
+import { nodeClock } from '../../src/adapters/clock.ts';
+import { silentLogger } from '../../src/adapters/logger.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
+import { parsePointInTime } from '../../src/timeline/point-in-time.ts';
+import { InProcessCluster, type MortalTimelines, runOn } from '../support/in-process-cluster.ts';
+import { until } from '../support/until.ts';
+
+/** After `left` more register writes or takeovers, every further one fails, as if the process had died. */
+const fuse = vi.hoisted(() => ({
+  left: Number.POSITIVE_INFINITY,
+  error: (): Error => new Error(),
+  async pass<T>(write: () => Promise<T>): Promise<T> {
+    if (fuse.left <= 0) throw fuse.error();
+    fuse.left -= 1;
+    const isLast = fuse.left === 0;
+    const result = await write();
+    if (isLast) throw fuse.error();
+    return result;
+  },
+}));
+fuse.error = () => new TidemarkError('NO_QUORUM', 'killed');
+
+vi.mock('../../compute-node/log/take-over/io/run.ts', async (original) => {
+  const real = await original<typeof import('../../compute-node/log/take-over/io/run.ts')>();
+  const takeOverVolume: typeof real.takeOverVolume = (options) =>
+    fuse.pass(() => real.takeOverVolume(options));
+  return { ...real, takeOverVolume };
+});
+
+const WATCH: Observer = { onProgress: () => {}, signal: new AbortController().signal };
+const USERS = 'CREATE TABLE users (id INTEGER PRIMARY KEY, email TEXT)';
+
+let cluster: InProcessCluster;
+let node: ComputeNode;
+let other: ComputeNode;
+let sweeper: MortalTimelines;
+
+beforeAll(async () => {
+  cluster = await InProcessCluster.start({ pgPages: 256 });
+  [node, other] = await Promise.all([
+    cluster.openCompute('c1', silentLogger),
+    cluster.openCompute('c2', silentLogger),
+  ]);
+  sweeper = await cluster.openMortal(node, 30_000);
+});
+
+afterAll(async () => {
+  sweeper.close();
+  await cluster.destroy();
+});
+
+async function run(name: string, script: string): Promise<void> {
+  const connection = await node.connect(name);
+  await connection.runScript(script, { consistency: 'strong' }).finally(() => connection.close());
+}
+
+async function rows(name: string, sql: string): Promise<string[]> {
+  const connection = await node.connect(name);
+  return (await runOn(connection, sql).finally(() => connection.close())).map((row) => row.join('|'));
+}
+
+async function create(name: string, schema: string, migration: string): Promise<void> {
+  await node.createVolume(name);
+  await run(name, schema);
+  await node.deployments.create(name);
+  await run(`${name}-green`, migration);
+}
+
+async function follow(name: string, request: Partial<FollowRequest> = {}) {
+  const lines: Progress[] = [];
+  const watch = { ...WATCH, onProgress: (line: Progress) => void lines.push(line) };
+  const status = await node.deployments.follow(name, { maps: {}, mapsBack: {}, own: [], ...request }, watch);
+  return { ...status, plan: lines.find((line) => line.kind === 'plan')?.plan };
+}
+
+async function problems(name: string): Promise<string[]> {
+  return (await node.deployments.verify(name, WATCH)).problems.map(
+    ({ table, message }) => `${table}: ${message}`,
+  );
+}
+
+async function switchOver(name: string): Promise<void> {
+  expect(await problems(name)).toEqual([]);
+  await node.deployments.switch(name, WATCH);
+}
+
+async function namesOf(name: string): Promise<string[]> {
+  return (await node.volumes()).map((volume) => volume.name).filter((one) => one.startsWith(name));
+}
+
+describe('the applier', () => {
+  it('follows every kind of table, in both directions', async () => {
+    await create(
+      'kinds',
+      `CREATE TABLE users (id INTEGER PRIMARY KEY AUTOINCREMENT, email TEXT UNIQUE);
+       CREATE TABLE posts (slug TEXT PRIMARY KEY, user REFERENCES users ON DELETE CASCADE, body);
+       CREATE TABLE audit (what); CREATE TABLE pairs (a, b COLLATE NOCASE, v, PRIMARY KEY (b, a)) WITHOUT ROWID;
+       CREATE TRIGGER audited AFTER INSERT ON users BEGIN INSERT INTO audit VALUES (new.email); END;
+       CREATE VIRTUAL TABLE old_index USING fts5(body, content = posts);
+       CREATE TRIGGER indexed AFTER INSERT ON posts BEGIN INSERT INTO old_index (rowid, body) VALUES (new.rowid, new.body); END;
+       INSERT INTO users (email) VALUES ('A'), ('B'), ('gone'); DELETE FROM users WHERE id = 3;
+       INSERT INTO posts VALUES ('p', 1, 'first')`,
+      `PRAGMA foreign_keys = OFF;
+       CREATE TABLE new (id INTEGER PRIMARY KEY AUTOINCREMENT, login TEXT NOT NULL, email TEXT UNIQUE, plan DEFAULT 'free');
+       INSERT INTO new (id, login, email) SELECT id, lower(email), email FROM users;
+       DROP TABLE users; ALTER TABLE new RENAME TO users;
+       CREATE TRIGGER audited AFTER INSERT ON users BEGIN INSERT INTO audit VALUES (new.email); END;
+       CREATE VIRTUAL TABLE search USING fts5(login); INSERT INTO search (rowid, login) SELECT id, login FROM users;
+       CREATE TRIGGER added AFTER INSERT ON users BEGIN INSERT INTO search (rowid, login) VALUES (new.id, new.login); END;
+       CREATE TRIGGER removed AFTER DELETE ON users BEGIN DELETE FROM search WHERE rowid = old.id; END`,
+    );
+    const { plan } = await follow('kinds', { maps: { users: 'SELECT *, lower(email) AS login FROM users' } });
+    expect(plan).toMatchObject({ triggers: ['added', 'removed'], rollback: { keepsWrites: true } });
+    expect(await rows('kinds-green', 'SELECT seq FROM sqlite_sequence')).toEqual(['3']);
+    await expect(run('kinds-green', 'DELETE FROM audit')).rejects.toThrow(/follows 'kinds' in a deployment/);
+    await run(
+      'kinds',
+      `BEGIN; UPDATE users SET email = 'x' WHERE id = 1; UPDATE users SET email = 'A' WHERE id = 2;
+       UPDATE users SET email = 'B' WHERE id = 1; COMMIT;
+       INSERT INTO users (email) VALUES ('Carol'), ('gone'); DELETE FROM users WHERE email = 'gone';
+       INSERT INTO posts (rowid, slug, user, body) VALUES (70, 'q', 4, 'needle'), (71, NULL, 4, 'no key');
+       INSERT INTO pairs VALUES (1, 'k', 1.0), (2, 'k', 9007199254740993), (3, 'k', x'00ff'), (4, 'k', CAST(x'ff41' AS TEXT)), (5, 'k', 9e999)`,
+    );
+    await switchOver('kinds');
+    expect(await rows('kinds', 'SELECT * FROM users')).toEqual([
+      '1|b|B|free',
+      '2|a|A|free',
+      '4|carol|Carol|free',
+    ]);
+    expect(await rows('kinds', 'SELECT typeof(v) FROM pairs')).toEqual([
+      'real',
+      'integer',
+      'blob',
+      'text',
+      'real',
+    ]);
+    expect(await rows('kinds', "SELECT rowid FROM search('carol OR b')")).toEqual(['1', '4']);
+    expect(await rows('kinds', "SELECT rowid, body FROM old_index('needle')")).toEqual(['70|needle']);
+    expect(await rows('kinds', "SELECT name FROM sqlite_schema WHERE name LIKE '%tidemark%'")).toEqual([]);
+    await run('kinds', "INSERT INTO users (login, email, plan) VALUES ('d', 'D', 'paid')");
+    await node.deployments.rollback('kinds', false, WATCH);
+    expect(await rows('kinds', 'SELECT * FROM users WHERE id > 4')).toEqual(['6|D']);
+    await run('kinds', "UPDATE users SET email = 'E' WHERE id = 6");
+    await switchOver('kinds');
+    expect(await rows('kinds', 'SELECT * FROM users WHERE id > 4')).toEqual(['6|e|E|paid']);
+  });
+
+  it('halts at a row that breaks a new constraint, names it, and continues after a repair and a failover', async () => {
+    await create(
+      'halt',
+      `${USERS}; INSERT INTO users VALUES (1, 'a')`,
+      'CREATE UNIQUE INDEX one ON users (email)',
+    );
+    await follow('halt');
+    await run('halt', "INSERT INTO users VALUES (2, 'b'), (3, 'a')");
+    await expect(problems('halt')).rejects.toThrow(/table 'users' with id = 3 .*UNIQUE constraint failed/);
+    expect(await node.deployments.status('halt')).toMatchObject({ state: 'halted' });
+    expect(await rows('halt-green', 'SELECT id FROM users')).toEqual(['1']);
+    await node.closeHere('halt', new TidemarkError('DEPOSED', 'moved'));
+    await run('halt', "UPDATE users SET email = 'c' WHERE id = 3");
+    await until(async () => (await rows('halt-green', 'SELECT id FROM users')).length === 3);
+    expect(await problems('halt')).toEqual([]);
+  });
+
+  it('follows a backtrack, and halts at a schema change, a write to its own table, and a missing row', async () => {
+    const schema = `${USERS}; CREATE TABLE versions (v); INSERT INTO users VALUES (1, 'a'), (2, 'b')`;
+    await create('stops', schema, 'INSERT INTO versions VALUES (2); DELETE FROM users WHERE id = 2');
+    await follow('stops', { own: ['versions'] });
+    const { lsn } = (await node.timelines.resolve('stops', null)).point;
+    for (const [script, reason] of [
+      ['CREATE INDEX late ON users (email)', /index 'late' was created/],
+      ['INSERT INTO versions VALUES (3)', /'versions' is green's own/],
+      ['DELETE FROM users WHERE id = 2', /id = 2 matches 0 rows/],
+    ] as const) {
+      await run('stops', `INSERT INTO users VALUES (3, 'undone'); ${script}`);
+      await expect(problems('stops')).rejects.toThrow(reason);
+      await node.timelines.backtrack('stops', { kind: 'lsn', lsn });
+    }
+    expect(await problems('stops')).toEqual(['users: the row with id = 2 is missing']);
+  });
+});
+
+describe('a deployment', () => {
+  it('refuses what cannot be followed, with the reason, and leaves green writable', async () => {
+    await create('refused', `${USERS}; CREATE TABLE bare (v)`, 'ALTER TABLE users ADD COLUMN x');
+    for (const [map, reason] of [
+      ['SELECT users.* FROM users JOIN bare', /joins tables/],
+      ['SELECT *, max(id) AS x FROM users', /aggregates rows/],
+      ['SELECT *, random() AS x FROM users', /not deterministic/],
+      ["SELECT *, date('now') AS x FROM users", /not deterministic/],
+      ['SELECT *, 1 AS y FROM users', /computes 'y'/],
+      ['SELECT email FROM users', /primary key/],
+      ['SELECT missing FROM users', /no such column/],
+    ] as const)
+      await expect(follow('refused', { maps: { users: map } })).rejects.toThrow(reason);
+    for (const [change, reason, undo] of [
+      [
+        'CREATE TRIGGER t AFTER INSERT ON users BEGIN INSERT INTO bare VALUES (1); END',
+        /trigger 't' writes to 'bare'/,
+        'DROP TRIGGER t',
+      ],
+      ['ALTER TABLE users RENAME TO people', /may be a renamed table/, 'ALTER TABLE people RENAME TO users'],
+      [
+        'CREATE TABLE n (v TEXT); DROP TABLE bare; ALTER TABLE n RENAME TO bare',
+        /rebuilt and has no primary key/,
+        'DROP TABLE bare',
+      ],
+    ] as const) {
+      await run('refused-green', change);
+      await expect(follow('refused')).rejects.toThrow(reason);
+      await run('refused-green', undo);
+    }
+    await expect(node.deployments.create('refused')).rejects.toMatchObject({ code: 'WRONG_MODE' });
+    await expect(node.timelines.drop('refused', { force: true })).rejects.toMatchObject({
+      code: 'WRONG_MODE',
+    });
+    await node.deployments.finish('refused', false);
+    expect(await namesOf('refused')).toEqual(['refused']);
+    await node.timelines.drop('refused', { force: true });
+  });
+
+  it('fails verification for a backfill without a map and for a new foreign key, and then does not switch', async () => {
+    await create(
+      'wrong',
+      `${USERS}; CREATE TABLE posts (id INTEGER PRIMARY KEY, user); INSERT INTO users VALUES (1, 'A'); INSERT INTO posts VALUES (5, 9)`,
+      `PRAGMA foreign_keys = OFF; ALTER TABLE users ADD COLUMN login; UPDATE users SET login = lower(email);
+       CREATE TABLE n (id INTEGER PRIMARY KEY, user REFERENCES users); INSERT INTO n VALUES (5, 9), (6, 1);
+       DROP TABLE posts; ALTER TABLE n RENAME TO posts`,
+    );
+    await follow('wrong');
+    await expect(node.deployments.switch('wrong', WATCH)).rejects.toThrow(/has not been verified/);
+    expect(await problems('wrong')).toEqual([
+      "users: the row with id = 1 has login = 'a', but no map computes it, so it should be NULL",
+      'posts: it has 2 rows, but should have 1',
+      "posts: 1 rows violate its foreign key to 'users', first the row with rowid = 5",
+    ]);
+    await expect(node.deployments.switch('wrong', WATCH)).rejects.toThrow(/failed its verification/);
+  });
+
+  it('gives up a switch for an open transaction, a taken name or a halt, and harms no client', async () => {
+    await create('busy', USERS, 'CREATE UNIQUE INDEX one ON users (email)');
+    await follow('busy');
+    expect(await problems('busy')).toEqual([]);
+    await node.createVolume('busy-old');
+    await expect(node.deployments.switch('busy', WATCH)).rejects.toMatchObject({ code: 'VOLUME_EXISTS' });
+    await node.timelines.drop('busy-old');
+    const connection = await node.connect('busy');
+    for (const sql of ['BEGIN', "INSERT INTO users VALUES (1, 'a'), (2, 'a')"]) await runOn(connection, sql);
+    await expect(node.deployments.switch('busy', WATCH)).rejects.toMatchObject({ code: 'IN_USE' });
+    await expect(node.createVolume('busy-old')).rejects.toThrow(/reserved by a deployment/);
+    // The transaction commits during the drain, so its row is found only after the freeze.
+    const { engine } = await node.volume('busy');
+    const tryDrain = engine.tryDrain.bind(engine);
+    engine.tryDrain = async (timeoutMs) =>
+      (await Promise.all([tryDrain(timeoutMs * 30), runOn(connection, 'COMMIT')]))[0];
+    await expect(node.deployments.switch('busy', WATCH)).rejects.toThrow(/id = 2|did not apply/);
+    await runOn(connection, 'DELETE FROM users WHERE id = 2');
+    await connection.close();
+    await switchOver('busy');
+    expect(await rows('busy', 'SELECT * FROM users')).toEqual(['1|a']);
+  });
+
+  it('needs a reverse map for a dropped column, or else keeps green as a branch', async () => {
+    await create(
+      'lossy',
+      `${USERS}; INSERT INTO users VALUES (1, 'a')`,
+      'ALTER TABLE users RENAME COLUMN email TO mail',
+    );
+    const maps = { users: 'SELECT id, email AS mail FROM users' };
+    const withBack = await follow('lossy', {
+      maps,
+      mapsBack: { users: 'SELECT id, mail AS email FROM users' },
+    });
+    expect(withBack.rollback).toEqual({ keepsWrites: true, reason: null });
+    expect((await follow('lossy', { maps })).rollback?.reason).toMatch(/green lacks column 'email'/);
+    await switchOver('lossy');
+    await run('lossy', "INSERT INTO users VALUES (2, 'b')");
+    await expect(node.deployments.rollback('lossy', false, WATCH)).rejects.toThrow(/would lose writes/);
+    expect(await node.deployments.rollback('lossy', true, WATCH)).toMatchObject({ hasDiscardedWrites: true });
+    await run('lossy-green', "INSERT INTO users VALUES (3, 'c')");
+    expect([
+      await rows('lossy', 'SELECT email FROM users'),
+      await rows('lossy-green', 'SELECT mail FROM users'),
+    ]).toEqual([['a'], ['a', 'b', 'c']]);
+    await expect(node.deployments.status('lossy')).rejects.toMatchObject({ code: 'DEPLOYMENT_NOT_FOUND' });
+    await node.createVolume('lossy-old');
+  });
+
+  it('keeps LSNs rising, the past in the old volume, and renamed volumes alive when their clones are dropped', async () => {
+    await create('past', `${USERS}; INSERT INTO users VALUES (1, 'a')`, 'ALTER TABLE users ADD COLUMN x');
+    await follow('past');
+    for (let opening = 0; opening < 4; opening += 1) {
+      await node.closeHere('past', new TidemarkError('DEPOSED', 'moved'));
+      await run('past', "UPDATE users SET email = email || 'a'");
+    }
+    const { lsn } = await node.timelines.createSnapshot('past', 'before', null);
+    const stale = await sweeper.directory.lookup('past-green');
+    const time = parsePointInTime(new Date().toISOString());
+    await switchOver('past');
+    expect((await node.volume('past')).log.vdl).toBeGreaterThan(lsn);
+    for (const at of [node, other])
+      for (const when of [time, { kind: 'lsn', lsn } as const])
+        await expect(at.timelines.resolve('past', when)).rejects.toMatchObject({
+          code: 'GONE',
+          nextStep: expect.stringContaining('past-old@'),
+        });
+    expect((await node.timelines.resolve('past-old', time)).point.lsn).toBe(lsn);
+    await expect(node.deployments.finish('past', false)).rejects.toThrow(/snapshots: before/);
+    for (const name of ['past', 'past-old']) {
+      await node.timelines.clone({ name, pointInTime: null }, 'copy');
+      await node.timelines.drop('copy');
+    }
+    await node.deployments.finish('past', true);
+    // A cleanup that began before the switch still knows green by its old name.
+    await node.timelines.giveUp(stale as NonNullable<typeof stale>);
+    await sweeper.sweep();
+    await node.closeHere('past', new TidemarkError('DEPOSED', 'moved'));
+    expect([await namesOf('past'), await rows('past', 'SELECT * FROM users')]).toEqual([
+      ['past'],
+      ['1|aaaaa|'],
+    ]);
+    await node.deployments.create('past');
+    await follow('past');
+    await switchOver('past');
+  });
+
+  it('keeps the backups of both sides from expiring until it finishes', async () => {
+    await create('kept', USERS, 'ALTER TABLE users ADD COLUMN x');
+    await follow('kept');
+    const { directory } = sweeper;
+    const sides = await Promise.all(['kept', 'kept-green'].map((name) => directory.lookup(name)));
+    const marked: number[] = [];
+    const backups = sides.map((side, index) => ({
+      place: { name: 'kept', volume: side?.volume },
+      // Blue's label is still the one from before the deployment.
+      survey: async () => ({
+        label: { clusterId: 'c', droppedAtMicros: null, namePeriods: [undefined, []][index] },
+      }),
+      putLabel: async () => marked.push(index),
+    }));
+    const archive = { named: async () => backups, codec: { prepare: async () => {} } };
+    const context = {
+      archive,
+      directory,
+      links: { clusterId: 'c' },
+      clock: nodeClock,
+      retention: { horizon: async () => 0 },
+    };
+    for (const step of [
+      async () => {},
+      () => switchOver('kept'),
+      () => node.deployments.finish('kept', false),
+    ]) {
+      expect(marked).toEqual([]);
+      await step();
+      await maintainDropped(context as never, 'kept');
+    }
+    expect(marked).toEqual([0]);
+  });
+
+  it('cannot be switched again by a process that stalled, or be written under an old name', async () => {
+    await create('stale', USERS, 'ALTER TABLE users ADD COLUMN x');
+    await follow('stale');
+    const { directory } = sweeper;
+    const [blue, green] = await Promise.all([directory.lookup('stale'), directory.lookup('stale-green')]);
+    if (blue === null || green === null) throw new Error('both sides exist');
+    await switchOver('stale');
+    await node.deployments.rollback('stale', false, WATCH);
+    expect(await directory.names.bind({ ...green, name: 'stale' }, blue.volume, 1)).toBe(false);
+    await switchOver('stale');
+    await node.closeHere('stale', new TidemarkError('DEPOSED', 'moved'));
+    const lookup = vi.spyOn(Object.getPrototypeOf(directory), 'lookup').mockResolvedValueOnce(green);
+    await expect(node.volume('stale-green')).rejects.toThrow(/has moved to another volume/);
+    lookup.mockRestore();
+  });
+});
+
+it('loses no write when its compute node dies at any register write of a switch, a rollback or a finish', async () => {
+  await Promise.all(
+    node.opened().map(({ name }) => node.closeHere(name, new TidemarkError('DEPOSED', 'unused'))),
+  );
+  const { change } = Registers.prototype;
+  vi.spyOn(Registers.prototype, 'change').mockImplementation(function (this: Registers, ...args) {
+    const isOfDeployment = /^(?:name|volume)\/|settings-/.test(args[0]);
+    return isOfDeployment ? fuse.pass(() => change.apply(this, args)) : change.apply(this, args);
+  });
+  let written = 0;
+  const write = (): Promise<void> => run('kills', `INSERT INTO users (id) VALUES (${++written})`);
+  /** Returns false if the work needs fewer writes. Afterwards the other node serves the volume. */
+  const isKilled = async (writes: number, work: () => Promise<unknown>): Promise<boolean> => {
+    await write();
+    fuse.left = writes;
+    const failure = await work().then(
+      () => null,
+      (error: unknown) => error,
+    );
+    const isDead = fuse.left <= 0;
+    if (!isDead) expect(failure).toBeNull();
+    fuse.left = 0;
+    for (const name of ['kills', 'kills-green', 'kills-old'])
+      await node.closeHere(name, new TidemarkError('DEPOSED', 'killed'));
+    fuse.left = Number.POSITIVE_INFINITY;
+    await sweeper.sweep();
+    [node, other] = [other, node];
+    await vi.waitFor(() => rows('kills', 'SELECT 1'), { timeout: 60_000 });
+    await write();
+    expect(await rows('kills', 'SELECT count(*) FROM users')).toEqual([`${written}`]);
+    return isDead;
+  };
+  const move = (from: string) =>
+    from === 'blue'
+      ? node.deployments.switch('kills', WATCH)
+      : node.deployments.rollback('kills', false, WATCH);
+  await create('kills', USERS, 'ALTER TABLE users ADD COLUMN x');
+  await follow('kills');
+  expect(await problems('kills')).toEqual([]);
+  const kills = { blue: 0, green: 0 };
+  for (const left = new Set(['blue', 'green']); left.size > 0; ) {
+    const { live } = await node.deployments.status('kills');
+    if (!left.has(live)) await move(live);
+    else if (!(await isKilled(++kills[live], () => move(live)))) left.delete(live);
+    const { standby } = await node.deployments.status('kills');
+    await until(async () => (await rows(standby, 'SELECT count(*) FROM users'))[0] === `${written}`);
+    expect(await namesOf('kills')).toEqual(['kills', standby]);
+  }
+  expect(Math.min(kills.blue, kills.green)).toBeGreaterThan(10);
+  expect(await problems('kills')).toEqual([]);
+  for (let writes = 1; await isKilled(writes, () => node.deployments.finish('kills', false)); writes += 1) {
+    await node.deployments.create('kills');
+    expect(await namesOf('kills')).toEqual(['kills', 'kills-green']);
+  }
+  expect(await namesOf('kills')).toEqual(['kills']);
+}, 600_000);
