@@ -82,6 +82,7 @@ function lines<R extends AdminRoute>(
 export const admin = {
   me: () => call('GET /-/me', {}, SOON_MS),
   status: () => call('GET /-/status', {}, 30_000),
+  deployment: (volume: string) => call('GET /-/deployments/NAME', { names: [volume] }, SOON_MS),
   liveStatus: (volume: string) => call('GET /-/pulse', { query: { volume } }, SOON_MS),
   tree: async () => (await call('GET /-/tree', {}, SOON_MS)).volumes,
   topology: async () => ((await call('GET /-/topology', {}, SOON_MS)) as Topology).nodes,

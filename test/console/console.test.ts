@@ -276,6 +276,28 @@ describe.skipIf(isSkipped)('the console', () => {
     expect(await rowsAfter('Go forward')).toEqual([[0]]);
   });
 
+  it("shows a deployment's state, lag and verification, and the history after its switch", async () => {
+    const deploy = async (step: string): Promise<void> => {
+      const response = await fetch(`${cluster.url}/-/deployments/site${step}`, {
+        method: 'POST',
+        body: '{}',
+      });
+      expect(await response.text()).not.toContain('"code"');
+    };
+    await cluster.admin('POST', 'volumes', { name: 'site' });
+    await cluster.sql('CREATE TABLE page(id INTEGER PRIMARY KEY)', 'site/');
+    for (const step of ['', '/follow']) await deploy(step);
+    const page = await open('#/site/history');
+    const deployment = page.getByRole('region', { name: 'Deployment' });
+    for (const text of ['following', 'not run', /^\d+ ms$/]) await deployment.getByText(text).waitFor();
+    for (const step of ['/verify', '/switch']) await deploy(step);
+    for (const text of ['site (green)', /^passed/]) await deployment.getByText(text).waitFor();
+    await cluster.sql('INSERT INTO page VALUES (1)', 'site/');
+    await page.reload();
+    await page.getByText('page: 1 inserted').waitFor();
+    await deploy('/finish');
+  });
+
   it('lists the statements that took time, and opens their plans', async () => {
     await cluster.sql('SELECT name FROM city WHERE id IN (1, 2, 3) AND people > 5');
     const page = await open('#/main/insights');

@@ -13,6 +13,7 @@ import { CLUSTER, useRights } from '../../state/rights.ts';
 import { useStore } from '../../state/store.ts';
 import { Axis, type Span } from './axis.tsx';
 import { Commits } from './commits.tsx';
+import { Deployment } from './deployment.tsx';
 import { Landmarks } from './landmarks.tsx';
 import { Menu } from './menu.tsx';
 import { backtracksIn, type Past, readPast } from './past.ts';
@@ -178,6 +179,7 @@ function VolumePast({ here, past, again }: VolumePastProps) {
         )}
         {rights.can('admin', volume) && <VolumeMenu volume={volume} />}
       </div>
+      <Deployment volume={volume} />
       <Landmarks volume={volume} past={past} mayBranch={mayBranch} />
       <section>
         <h2>

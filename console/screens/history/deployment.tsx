@@ -1,0 +1,60 @@
+/** Shows the state, lag and verification of the deployment that the volume belongs to. */
+import type { DeploymentStatus } from '../../../compute-node/deploy/api.ts';
+import { admin } from '../../api/admin.ts';
+import { volumes } from '../../state/cluster.ts';
+import { timeText } from '../../state/point-in-time.ts';
+import { useRights } from '../../state/rights.ts';
+import { useStore } from '../../state/store.ts';
+import { useRepeated, useRequest } from '../../state/use-request.ts';
+
+const REFRESH_MS = 2_000;
+const SUFFIXES = ['-green', '-old'];
+
+export function Deployment({ volume }: { readonly volume: string }) {
+  const rights = useRights();
+  const names = (useStore(volumes)?.all ?? []).map(({ name }) => name);
+  // Only a volume whose other side is in the list can have a deployment, which saves a request for all others.
+  const name = [volume, volume.replace(/-(?:green|old)$/, '')].find(
+    (live) => names.includes(live) && SUFFIXES.some((suffix) => names.includes(live + suffix)),
+  );
+  const mayAsk =
+    name !== undefined && ['', ...SUFFIXES].every((suffix) => rights.can('admin', name + suffix));
+  return mayAsk ? <Status name={name} /> : null;
+}
+
+function Status({ name }: { readonly name: string }) {
+  const request = useRequest(() => admin.deployment(name), [name]);
+  const { value, error } = useRepeated(request, REFRESH_MS, request.value !== null);
+  if (value === null || error !== null) return null;
+  const { live, standby, state, lagMs, halt, rollback } = value;
+  const tone = state === 'halted' ? 'stopped' : state === 'following' ? 'good' : 'worn';
+  const facts = [
+    ['Clients use', `${name} (${live})`],
+    ['Other side', standby],
+    ['Lag', lagMs === null ? null : `${lagMs.toLocaleString('en')} ms`],
+    ['Reason', halt && `${halt.message}. ${halt.nextStep ?? ''}`],
+    ['Verification', verificationText(value)],
+    ['Rollback', rollback && (rollback.keepsWrites ? 'keeps writes' : `discards writes: ${rollback.reason}`)],
+  ].filter(([, text]) => text !== null);
+  return (
+    <section class="deployment" aria-label="Deployment">
+      <h2>
+        Deployment <small class={`state ${tone}`}>{state}</small>
+      </h2>
+      <dl>
+        {facts.map(([label, text]) => (
+          <div key={label}>
+            <dt class="soft">{label}</dt>
+            <dd>{text}</dd>
+          </div>
+        ))}
+      </dl>
+    </section>
+  );
+}
+
+function verificationText({ verification }: DeploymentStatus): string {
+  if (verification === null) return 'not run';
+  const { hasPassed, atMicros, rows, problem } = verification;
+  return `${hasPassed ? 'passed' : 'failed'}, ${timeText(atMicros)}: ${problem ?? `${rows.toLocaleString('en')} rows`}`;
+}
