@@ -29,7 +29,9 @@ export async function switchFrom(
   volume: VolumeId,
 ): Promise<NameSwitch | null> {
   const naming = namingOf(await readMode?.(current));
-  return naming?.switches.findLast(({ from }) => from === volume) ?? null;
+  // A standby keeps the record of the switches, but its tokens must not reach the other side's history.
+  if (naming?.periods.at(-1)?.to !== null) return null;
+  return naming.switches.findLast(({ from }) => from === volume) ?? null;
 }
 
 /**

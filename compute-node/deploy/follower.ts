@@ -148,8 +148,8 @@ export class Follower {
     return this.#mutex.take('', async () => {
       if (this.#isStopped) return false;
       try {
-        await this.#apply(this.halt === null).catch(async (error: unknown) => {
-          if (this.halt !== null || !isTidemarkError(error, 'DEPLOYMENT_HALTED')) throw error;
+        await this.#apply(true).catch(async (error: unknown) => {
+          if (!isTidemarkError(error, 'DEPLOYMENT_HALTED')) throw error;
           // A limited step may have ended at a state whose row was repaired later.
           await this.#closeSession();
           await this.#apply(false);

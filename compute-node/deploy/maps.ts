@@ -15,6 +15,7 @@ export interface ParsedMap {
   readonly functions: readonly string[];
   /** The lower-case names of the result columns that are not simply a column of the same name. */
   readonly computed: readonly string[];
+  readonly hasFilter: boolean;
 }
 
 const ROW_BY_ROW =
@@ -61,14 +62,13 @@ export function parseMap(table: string, sql: string): ParsedMap {
   const functions: string[] = [];
   for (const [index, token] of rest.entries()) {
     const [word, next] = [keywordOf(token), keywordOf(rest[index + 1])];
-    const reason = Object.hasOwn(FORBIDDEN, word) ? FORBIDDEN[word] : undefined;
-    if (reason !== undefined) refuse(reason);
+    // A hyphen between two words is a subtraction.
+    for (const part of word.split('-')) if (Object.hasOwn(FORBIDDEN, part)) refuse(FORBIDDEN[part] as string);
     if (token.kind === 'semicolon') refuse('has several statements');
     if (token.kind === 'parameter') refuse('has a parameter');
     if (word === 'IN' && next !== '(') refuse('reads another table');
     if (word === ')' && next === 'OVER') refuse('has a window function');
     if (next !== '(' || !isName(token)) continue;
-    // A hyphen between two words is a subtraction.
     const name = token.text.toLowerCase().split('-').at(-1) ?? '';
     functions.push(name);
     if (readsClock(name, rest.slice(index + 2)))
@@ -88,6 +88,7 @@ export function parseMap(table: string, sql: string): ParsedMap {
     afterSelect: sql.slice(columns[0]?.at, tokens.at(-1)?.end),
     functions,
     computed: splitAtCommas(columns).flatMap(computedName),
+    hasFilter: where >= 0,
   };
 }
 

@@ -3,12 +3,13 @@
  * followed table is a row-by-row function of one source table. Anything else is refused with the reason.
  */
 import { CURSOR_TABLE, type FollowRules, type Side } from '../../src/register/deployment.ts';
+import { isSameName } from '../diff/migration/definitions.ts';
 import type { Schema, SchemaObject, TableShape } from '../diff/schema.ts';
 import { quoted } from '../engine/sql/names.ts';
 import { tokensOf } from '../engine/sql/tokens.ts';
 import { hiddenRowid, type Mapper } from './mapper.ts';
 import { InvalidMap, type ParsedMap, parseMap } from './maps.ts';
-import { cannotFollow, isSameName, keywordOf } from './sql.ts';
+import { cannotFollow, keywordOf } from './sql.ts';
 import { type TempTrigger, tempTriggers } from './triggers.ts';
 
 export interface FollowedTable {
@@ -239,6 +240,9 @@ function requireNoMapBack({ rules }: PlanRequest, table: TableShape, from: Table
   const map = forward.find(({ name }) => isSameName(name, table.name));
   if (map !== undefined && !isSameName(map.source, table.name))
     throw refusal(`green's table '${from.name}' is computed from '${map.source}'`, reader?.name ?? from.name);
+  const part = forward.find((other) => other !== map && isSameName(other.source, table.name));
+  if (map?.hasFilter === true && part !== undefined)
+    throw refusal(`some rows of blue's table '${table.name}' are only in '${part.name}' in green`, from.name);
   for (const { name } of table.columns) {
     if (!from.columns.some((column) => isSameName(column.name, name)))
       throw refusal(`green lacks column '${name}' of table '${table.name}'`, from.name);

@@ -47,11 +47,6 @@ export function keywordOf(token: Token | undefined): string {
   return token?.kind === 'word' || token?.kind === 'other' ? token.text.toUpperCase() : '';
 }
 
-/** SQLite ignores the case of names. */
-export function isSameName(a: string, b: string): boolean {
-  return a.toLowerCase() === b.toLowerCase();
-}
-
 /** Returns text such as `id = 3, email = 'a@b.c'`. */
 export function keyText(columns: readonly string[], values: Row): string {
   return columns.map((column, index) => `${column} = ${valueText(values[index] ?? null)}`).join(', ');

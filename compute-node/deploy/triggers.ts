@@ -4,9 +4,10 @@
  * which keeps a new full-text index current. It sees an update as a delete and an insert, so it may write only
  * to new virtual tables.
  */
+import { isSameName } from '../diff/migration/definitions.ts';
 import type { SchemaObject } from '../diff/schema.ts';
 import { tokensOf } from '../engine/sql/tokens.ts';
-import { cannotFollow, isSameName, keywordOf } from './sql.ts';
+import { cannotFollow, keywordOf } from './sql.ts';
 
 export interface TriggerRequest {
   readonly source: readonly SchemaObject[];
@@ -26,11 +27,14 @@ export interface TempTrigger {
 export function tempTriggers(request: TriggerRequest): readonly TempTrigger[] {
   const { source, target, followed, newVirtualTables, isLenient } = request;
   const isNewVirtual = (table: string): boolean => newVirtualTables.some((name) => isSameName(name, table));
+  const arrivesAsChanges = (table: string): boolean =>
+    !isNewVirtual(table) &&
+    [...followed, ...source.map(({ name }) => name)].some((name) => isSameName(name, table));
   return target.flatMap(({ type, name, table, sql }) => {
     if (type !== 'trigger' || !followed.some((other) => isSameName(other, table))) return [];
     const { event, written } = inspect(sql);
     const isShared = source.some((object) => object.type === 'trigger' && isSameName(object.name, name));
-    if (isShared && !written.some(isNewVirtual)) return [];
+    if (isShared && written.every(arrivesAsChanges)) return [];
     const other = written.find((one) => !isNewVirtual(one));
     if (other !== undefined && !isLenient) {
       throw cannotFollow(

@@ -297,6 +297,10 @@ export class OpenVolumes {
       const opened = await this.peek(named.name)?.catch(() => null);
       const mode = opened?.mode ?? DEFAULT_MODE;
       requireWritable(named.name, mode, 'be backtracked');
+      if (opened != null && opened.log.volume !== named.volume)
+        throw new TidemarkError('DEPOSED', `the name '${named.name}' has moved to another volume`, {
+          nextStep: 'Check which volume has the name now before you retry.',
+        });
       return this.rewindInAnyMode(named, rewindTo, reason);
     });
   }

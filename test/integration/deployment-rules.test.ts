@@ -194,6 +194,8 @@ describe('a deployment', () => {
       ['SELECT *, max(id) AS x FROM users', /aggregates rows/],
       ['SELECT *, random() AS x FROM users', /not deterministic/],
       ["SELECT *, date('now') AS x FROM users", /not deterministic/],
+      ['SELECT *, CURRENT_DATE-id AS x FROM users', /not deterministic/],
+      [`SELECT *, '${'x'.repeat(140_000)}' AS x FROM users`, /exceed 128 KiB/],
       ['SELECT *, 1 AS y FROM users', /computes 'y'/],
       ['SELECT email FROM users', /primary key/],
       ['SELECT missing FROM users', /no such column/],
@@ -223,6 +225,38 @@ describe('a deployment', () => {
     await node.deployments.finish('refused', false);
     expect(await namesOf('refused')).toEqual(['refused']);
     await node.timelines.drop('refused', { force: true });
+  });
+
+  it('refuses a new table that would miss the writes to a dropped column, or those of a trigger', async () => {
+    const trigger = (table: string) =>
+      `CREATE TRIGGER logs AFTER INSERT ON users BEGIN INSERT INTO ${table} VALUES (new.id); END`;
+    await create(
+      'moved',
+      `${USERS}; CREATE TABLE log (id); ${trigger('log')}; INSERT INTO users VALUES (1, 'a')`,
+      `CREATE TABLE emails (id INTEGER PRIMARY KEY, email); INSERT INTO emails SELECT * FROM users;
+       ALTER TABLE users DROP COLUMN email`,
+    );
+    await expect(follow('moved')).rejects.toThrow(/new table 'emails' with rows and lacks column 'email'/);
+    const maps = { emails: 'SELECT * FROM users' };
+    await run('moved-green', `CREATE TABLE new_log (id); DROP TRIGGER logs; ${trigger('new_log')}`);
+    await expect(follow('moved', { maps })).rejects.toThrow(/trigger 'logs' writes to 'new_log'/);
+    await run('moved-green', 'DROP TRIGGER logs');
+    await follow('moved', { maps });
+    await run('moved', "INSERT INTO users VALUES (2, 'b')");
+    expect(await problems('moved')).toEqual([]);
+    expect(await rows('moved-green', 'SELECT email FROM emails')).toEqual(['a', 'b']);
+  });
+
+  it('does not promise to keep the writes to a table that was split in two', async () => {
+    await create('split', USERS, USERS.replace('users', 'anonymous'));
+    const maps = {
+      users: 'SELECT * FROM users WHERE email NOT NULL',
+      anonymous: 'SELECT * FROM users WHERE email IS NULL',
+    };
+    expect((await follow('split', { maps })).rollback).toEqual({
+      keepsWrites: false,
+      reason: expect.stringContaining("only in 'anonymous'"),
+    });
   });
 
   it('fails verification for a backfill without a map and for a new foreign key, and then does not switch', async () => {
