@@ -1,6 +1,5 @@
 /** The test tiers, as Vitest projects. docs/internals/testing.md says which command runs which. */
 import { readdirSync, readFileSync } from 'node:fs';
-import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 
@@ -35,8 +34,8 @@ function tier(name: string, test: TestProjectInlineConfiguration['test']): TestP
 export default defineConfig({
   test: {
     // These timeouts only end what hangs: a busy machine takes long for what takes seconds.
-    testTimeout: 120_000,
-    hookTimeout: 180_000,
+    testTimeout: 300_000,
+    hookTimeout: 300_000,
     pool: 'forks',
     maxWorkers: '100%',
     // Node.js loads the built package itself, as it does for users. Transforming it takes many seconds.
@@ -58,8 +57,6 @@ export default defineConfig({
       tier('integration', {
         include: ['test/**/*.test.ts'],
         exclude: [...QUICK, ...E2E, ...FAULTS, ...SIMULATOR, '**/node_modules/**'],
-        // These tests often wait for a lease or a timeout, which would leave a core idle.
-        maxWorkers: availableParallelism() + 1,
       }),
       tier('e2e', { include: E2E }),
       tier('properties', { include: PROPERTIES, isolate: false }),
