@@ -48,7 +48,11 @@ export async function joinCluster(options: JoinOptions, members: readonly NodeId
   let content = await registers.read(CLUSTER_KEY, members);
   let isNew = false;
   if (content.value === null) {
-    const silent = await refuseIfAlreadyMember(options);
+    const silent = await refuseIfAlreadyMember(options).catch(async (error: unknown) => {
+      // Another compute node may have created the cluster since the register was read.
+      if ((await registers.read(CLUSTER_KEY, members)).value === null) throw error;
+      return [];
+    });
     const made = await registers.change(CLUSTER_KEY, members, (current) =>
       current === null ? encodeCluster(newCluster(options)) : null,
     );
