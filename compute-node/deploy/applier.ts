@@ -13,7 +13,7 @@ import type { Lsn } from '../../src/log/lsn.ts';
 import { CURSOR_TABLE, type VolumeState } from '../../src/register/deployment.ts';
 import type { ChangeValue } from '../changes/format/events.ts';
 import { parseReplay, type ReplayChange, type ReplayRow } from '../changes/format/replay.ts';
-import { runQueries, sqlSide } from '../diff/engine-side.ts';
+import { runQueries, sqlSide, tryQueries } from '../diff/engine-side.ts';
 import { raiseCounter } from '../diff/numbers.ts';
 import { textOfRow } from '../diff/rows.ts';
 import type { Query, Row } from '../diff/side.ts';
@@ -21,7 +21,7 @@ import { type Engine, type EngineConnection, SqlFailure } from '../engine/api.ts
 import { quoted } from '../engine/sql/names.ts';
 import type { Mapper } from './mapper.ts';
 import type { ApplyPlan, FollowedTable } from './plan.ts';
-import { keyText, placeholders, runSteps } from './sql.ts';
+import { keyText, placeholders } from './sql.ts';
 
 const START_AGAIN =
   'Undo that change, or end the deployment with `tidemark deploy finish` and create a new one.';
@@ -204,7 +204,8 @@ export class Applier {
 
   /** Returns the rows that each write returned. Throws unless each affected exactly one row. */
   async #write(writes: readonly RowWrite[]): Promise<readonly (readonly Row[])[]> {
-    const results = await runSteps(this.#connection, writes);
+    if (writes.length === 0) return [];
+    const results = await tryQueries(this.#connection, writes, 'snapshot');
     for (const [index, { table, values }] of writes.entries()) {
       const { error = null, affectedRows = 0 } = results[index] ?? {};
       if (error === null && affectedRows === 1) continue;

@@ -1,42 +1,10 @@
-/** Runs the SQL of a deployment, and describes rows in its messages. */
+/** Helps to read and write the SQL of a deployment, and describes rows in its messages. */
 import { TidemarkError } from '../../src/base/errors.ts';
-import type { Query, Row } from '../diff/side.ts';
-import type { BatchEvent, EngineConnection, SqlError, SqlValue, Step } from '../engine/api.ts';
+import type { Row } from '../diff/side.ts';
+import type { SqlValue } from '../engine/api.ts';
 import type { Token } from '../engine/sql/tokens.ts';
 
 const MAX_SHOWN_CHARS = 60;
-
-export interface StepResult {
-  readonly rows: Row[];
-  affectedRows: number;
-  error: SqlError | null;
-}
-
-/** Runs the statements up to the first that fails, whose result is then the last. */
-export async function runSteps(
-  connection: EngineConnection,
-  queries: readonly Query[],
-): Promise<StepResult[]> {
-  const results: StepResult[] = [];
-  const at = (step: number): StepResult => {
-    results[step] ??= { rows: [], affectedRows: 0, error: null };
-    return results[step];
-  };
-  let current = 0;
-  const onEvent = (event: BatchEvent): void => {
-    if (event.kind === 'step-begin') current = event.step;
-    else if (event.kind === 'rows') at(current).rows.push(...event.rows);
-    else if (event.kind === 'step-end') at(event.step).affectedRows = event.affectedRows;
-    else if (event.kind === 'step-error') at(event.step).error = event.error;
-  };
-  if (queries.length > 0) await connection.run(queries.map(stepOf), { onEvent, consistency: 'snapshot' });
-  return results;
-}
-
-export function stepOf({ sql, args }: Query, index: number): Step {
-  const condition = index === 0 ? null : ({ kind: 'ok', step: index - 1 } as const);
-  return { statement: { sql, args, namedArgs: [], wantRows: true, hasExactText: true }, condition };
-}
 
 export function placeholders(count: number): string {
   return Array.from({ length: count }, () => '?').join();

@@ -4,12 +4,12 @@
  * is applied, as on insert.
  */
 import { defaultOf, hasVolatileDefault } from '../diff/defaults.ts';
-import { runQueries, sqlSide } from '../diff/engine-side.ts';
+import { runQueries, sqlSide, stepOf } from '../diff/engine-side.ts';
 import type { Row } from '../diff/side.ts';
 import { type BatchEvent, type EngineConnection, SqlFailure } from '../engine/api.ts';
 import { quoted } from '../engine/sql/names.ts';
 import type { ApplyPlan, FollowedTable } from './plan.ts';
-import { keyText, placeholders, stepOf, valueText } from './sql.ts';
+import { keyText, placeholders, valueText } from './sql.ts';
 
 /** Problems beyond this number are only counted. */
 const MAX_PROBLEMS = 20;

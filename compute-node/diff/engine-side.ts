@@ -6,7 +6,7 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import { toPageNumber } from '../../src/log/lsn.ts';
 import type { PageVersion } from '../../src/messages/pages.ts';
-import { type Engine, type EngineConnection, type BatchEvent, SqlFailure, type Step } from '../engine/api.ts';
+import { type BatchEvent, type Engine, type EngineConnection, type RunOptions, type SqlError, SqlFailure, type Step } from '../engine/api.ts';
 import type { DiffSide, Query, Row } from './side.ts';
 
 /** The part of a volume's log that is needed to read pages at a fixed read point. */
@@ -50,24 +50,43 @@ export function sqlSide(connection: EngineConnection): DiffSide {
   };
 }
 
-/** Returns each statement's rows, with byte-exact text (exact-text.ts). Throws at the first failure. */
+/** Returns each statement's rows. Throws at the first failure. */
 export async function runQueries(
   connection: EngineConnection,
   statements: readonly Query[],
 ): Promise<readonly (readonly Row[])[]> {
-  const results: Row[][] = statements.map(() => []);
-  let failure: SqlFailure | null = null;
+  const results = await tryQueries(connection, statements, 'strong');
+  for (const { error } of results) if (error !== null) throw new SqlFailure(error);
+  return results.map(({ rows }) => rows);
+}
+
+export interface QueryResult {
+  readonly rows: Row[];
+  affectedRows: number;
+  error: SqlError | null;
+}
+
+/** Runs the statements up to the first that fails. The results of the later ones are empty. */
+export async function tryQueries(
+  connection: EngineConnection,
+  statements: readonly Query[],
+  consistency: RunOptions['consistency'],
+): Promise<readonly QueryResult[]> {
+  const results = statements.map((): QueryResult => ({ rows: [], affectedRows: 0, error: null }));
+  const at = (step: number): QueryResult => results[step] as QueryResult;
   let current = 0;
   const onEvent = (event: BatchEvent): void => {
     if (event.kind === 'step-begin') current = event.step;
-    else if (event.kind === 'rows') results[current]?.push(...event.rows);
-    else if (event.kind === 'step-error') failure ??= new SqlFailure(event.error);
+    else if (event.kind === 'rows') at(current).rows.push(...event.rows);
+    else if (event.kind === 'step-end') at(event.step).affectedRows = event.affectedRows;
+    else if (event.kind === 'step-error') at(event.step).error = event.error;
   };
-  const steps = statements.map(({ sql, args }, index): Step => {
-    const condition = index === 0 ? null : ({ kind: 'ok', step: index - 1 } as const);
-    return { statement: { sql, args, namedArgs: [], wantRows: true, hasExactText: true }, condition };
-  });
-  await connection.run(steps, { onEvent, consistency: 'strong' });
-  if (failure !== null) throw failure;
+  await connection.run(statements.map(stepOf), { onEvent, consistency });
   return results;
+}
+
+/** Returns a step that runs only if the previous one succeeded, and returns byte-exact text (exact-text.ts). */
+export function stepOf({ sql, args }: Query, index: number): Step {
+  const condition = index === 0 ? null : ({ kind: 'ok', step: index - 1 } as const);
+  return { statement: { sql, args, namedArgs: [], wantRows: true, hasExactText: true }, condition };
 }
