@@ -3,33 +3,18 @@
  * and rejects with VOLUME_HELD elsewhere.
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
-import {
-  deploymentOf,
-  type LiveMember,
-  namingOf,
-  otherSide,
-  standbyName,
-} from '../../src/register/deployment.ts';
-import { DEFAULT_MODE, modeRefusal } from '../../src/register/mode.ts';
-import { cursorAt } from '../changes/start-position.ts';
+import { deploymentOf, type LiveMember, otherSide, standbyName } from '../../src/register/deployment.ts';
+import { modeRefusal } from '../../src/register/mode.ts';
 import { checkVolumeName, volumeExists } from '../cluster/io/directory.ts';
 import type { EngineConnection } from '../engine/api.ts';
 import { modeOf } from '../volumes/modes.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
-import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
 import type { DeploymentStatus, Finished, FollowRequest, Switched, Comparison, Observer } from './api.ts';
 import type { DeployContext } from './context.ts';
+import { create } from './create.ts';
 import type { Follower } from './follower.ts';
-import {
-  holdFollowingStandby,
-  holdStandby,
-  liveOf,
-  NO_NAMING,
-  standbyNameOf,
-  updateLive,
-  withMember,
-} from './members.ts';
-import { checkRules } from './rules.ts';
+import { changeRole, holdStandby, liveOf, standbyNameOf, updateLive } from './members.ts';
+import { type CheckedRules, checkRules } from './rules.ts';
 import { notFound, notReady, statusOf } from './status.ts';
 import { Supervisor } from './supervisor.ts';
 import { decide, handOver } from './switch.ts';
@@ -56,47 +41,7 @@ export class Deployments {
 
   /** Clones the volume as green. */
   create(name: string): Promise<DeploymentStatus> {
-    const { directory, volumes, modes, timelines } = this.#context;
-    return this.#supervisor.exclusively(name, async () => {
-      directory.settings.requireModes();
-      const live = await volumes.get(name);
-      const mode = modeOf(live);
-      if (mode.manager !== null || mode.kind !== 'writable')
-        throw modeRefusal(name, mode, 'begin a deployment');
-      if (deploymentOf(mode) !== null)
-        throw notReady(`volume '${name}' is the green side of a deployment`, 'Finish that deployment first.');
-      const green = standbyName(name, 'green');
-      checkVolumeName(green);
-      const generation = (await volumes.lookup(name)).move?.generation ?? 0;
-      const draft = withMember(
-        DEFAULT_MODE,
-        'writable',
-        { role: 'draft', name, side: 'green', generation },
-        { ...NO_NAMING, name: green },
-      );
-      const clone = await timelines.clone({ name, pointInTime: null }, green, modes.withId(draft));
-      const { lsn, micros } = cursorAt(clone.from as ResolvedPoint, false);
-      const member: LiveMember = {
-        ...{ role: 'live', name, side: 'blue', generation, standby: clone.volume, phase: 'migrating' },
-        ...{
-          start: { lsn, micros },
-          rules: null,
-          verification: null,
-          hasSwitched: false,
-          keepsStandby: false,
-        },
-      };
-      const known = namingOf(mode);
-      const naming = known?.periods.length
-        ? known
-        : { ...NO_NAMING, name, periods: [{ from: null, to: null }] };
-      await modes.update(live, withMember(mode, 'writable', member, naming)).catch(async (error: unknown) => {
-        // If the outcome is unknown, `finish` removes what is left.
-        await timelines.drop(green, { force: true }).catch(() => undefined);
-        throw error;
-      });
-      return this.#statusOf(member);
-    });
+    return this.#atRest(name, async (live) => this.#statusOf(await create(this.#context, live)));
   }
 
   /** Makes green follow blue, and resolves once it has caught up or halted. A later call replaces the maps. */
@@ -108,14 +53,12 @@ export class Deployments {
           `'${name}' has been switched, and its maps can no longer be changed`,
           'Roll back or finish the deployment.',
         );
-      if (member.phase === 'migrating') await this.#requireGreen(member);
-      const green = await holdStandby(context, live);
-      if (member.phase === 'migrating' && modeOf(green).manager !== null)
-        throw modeRefusal(green.name, modeOf(green), 'follow');
-      const { rules, plan } = await checkRules(live.engine, green.engine, request);
+      const { rules, plan } =
+        member.phase === 'migrating'
+          ? await this.#endMigration(live, member, request)
+          : await checkRules(live.engine, (await holdStandby(context, live)).engine, request);
       await this.#supervisor.stopFollower(name);
       await updateLive(context, live, { phase: 'following', rules, verification: null });
-      await holdFollowingStandby(context, live);
       watch.onProgress({ kind: 'plan', plan });
     });
     await this.#catchUp(this.#requireFollower(name), watch).catch((error: unknown) => {
@@ -131,8 +74,10 @@ export class Deployments {
     if (stored?.role !== 'live') throw notFound(name, stored?.name);
     const member = liveOf(await volumes.get(name));
     if (member === null) throw notFound(name);
-    if (member.phase !== 'following' || this.#supervisor.followerOf(name) !== null)
-      return this.#statusOf(member);
+    const isStarting =
+      member.phase === 'creating' ||
+      (member.phase === 'following' && this.#supervisor.followerOf(name) === null);
+    if (!isStarting) return this.#statusOf(member);
     return this.#withLive(name, async (settled) => this.#statusOf(settled.member));
   }
 
@@ -210,6 +155,8 @@ export class Deployments {
     await this.#requireBackup(standbyName(name, 'green'), watch);
     return this.#withLive(name, async (found) => {
       check(found.member);
+      // A drop that began before green followed may have taken its name, and would go on to destroy it.
+      await this.#requireGreen(found.member);
       return this.#swap(found, await this.#caughtUp(name, watch));
     });
   }
@@ -272,20 +219,42 @@ export class Deployments {
     return this.#supervisor.stop();
   }
 
-  /** Runs `work` on a deployment that is at rest, and completes what `work` leaves to do. */
-  #withLive<T>(name: string, work: (found: Live) => Promise<T>): Promise<T> {
+  /** Runs `work` on a volume whose deployment, if any, is at rest. Completes what `work` leaves to do. */
+  #atRest<T>(name: string, work: (live: OpenedVolume) => Promise<T>): Promise<T> {
     const { volumes } = this.#context;
     return this.#supervisor.exclusively(name, async () => {
       await volumes.get(name);
       await this.#supervisor.settle(name);
-      const live = await volumes.get(name);
-      const member = liveOf(live);
-      if (member === null) throw notFound(name, deploymentOf(live.mode)?.name);
       try {
-        return await work({ live, member });
+        return await work(await volumes.get(name));
       } finally {
         await this.#supervisor.settle(name).catch(() => this.#supervisor.settleLater(name));
       }
+    });
+  }
+
+  #withLive<T>(name: string, work: (found: Live) => Promise<T>): Promise<T> {
+    return this.#atRest(name, async (live) => {
+      const member = liveOf(live);
+      if (member === null) throw notFound(name, deploymentOf(live.mode)?.name);
+      return work({ live, member });
+    });
+  }
+
+  /** Makes green read-only, unless it cannot follow or a migration is still running there. */
+  async #endMigration(live: OpenedVolume, member: LiveMember, request: FollowRequest): Promise<CheckedRules> {
+    const context = this.#context;
+    await this.#requireGreen(member);
+    let green = await holdStandby(context, live);
+    if (deploymentOf(green.mode)?.role === 'draft') {
+      if (modeOf(green).manager !== null) throw modeRefusal(green.name, modeOf(green), 'follow');
+      await checkRules(live.engine, green.engine, request);
+      green = await changeRole(context, green, 'standby');
+    }
+    // The schema may have changed until green became read-only.
+    return checkRules(live.engine, green.engine, request).catch(async (error: unknown) => {
+      await changeRole(context, green, 'draft');
+      throw error;
     });
   }
 

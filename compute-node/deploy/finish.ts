@@ -1,11 +1,11 @@
 /**
- * Ends a deployment whose live volume is in the phase `finishing`. Every step can be repeated.
+ * Ends a deployment whose live volume is in the phase `finishing`, or was left in `creating`. Every step can be repeated.
  *
  * Invariant: the live volume leaves the deployment last, after its record has its name. Until then the cleanup
  * of dropped volumes leaves it alone, and its next primary resumes this procedure.
  */
 import { isTidemarkError } from '../../src/base/errors.ts';
-import { deploymentOf, type LiveMember, otherSide, standbyName } from '../../src/register/deployment.ts';
+import { deploymentOf, type LiveMember, standbyName } from '../../src/register/deployment.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import { volumeDropped } from '../log/write/writer-errors.ts';
 import { modeOf } from '../volumes/modes.ts';
@@ -13,32 +13,49 @@ import type { OpenedVolume } from '../volumes/registry.ts';
 import { keyPrefix } from '../volumes/timelines/open-points-in-time.ts';
 import { dropCursor } from './applier.ts';
 import type { DeployContext } from './context.ts';
-import { demotePredecessor, holdStandby, liveOf, NO_NAMING, recordOf, withMember } from './members.ts';
+import {
+  demotePredecessor,
+  holdStandby,
+  liveOf,
+  NO_NAMING,
+  recordOf,
+  standbyNameOf,
+  withMember,
+} from './members.ts';
 
 export async function finish(context: DeployContext, live: OpenedVolume): Promise<void> {
   const { directory, modes, backups, logger } = context;
   const member = liveOf(live) as LiveMember;
   const { name, side, generation, keepsStandby } = member;
-  try {
-    await demotePredecessor(context, live);
-    const standby = await recordOf(context, member.standby, standbyName(name, otherSide(side)));
-    await (keepsStandby ? release(context, live, standby) : drop(context, standby));
-  } catch (error) {
-    if (!isTidemarkError(error, 'VOLUME_DROPPED')) throw error;
-  }
+  await unlessDropped(demotePredecessor(context, live));
+  await (keepsStandby ? unlessDropped(release(context, live)) : dropStandby(context, member));
   if (member.hasSwitched) await directory.records.rename(live.log.volume, name, generation);
   await directory.names.release(standbyName(name, side), live.log.volume);
   await modes.update(live, withMember(modeOf(live), 'writable', null));
   logger.log('info', 'finished a deployment', { name, live: side });
-  if (!keepsStandby) await backups?.afterDrop(standbyName(name, otherSide(side)), name);
+  if (!keepsStandby) await backups?.afterDrop(standbyNameOf(member), name);
 }
 
 /** Turns the standby into an ordinary volume. */
-async function release(context: DeployContext, live: OpenedVolume, { name }: NamedVolume): Promise<void> {
+async function release(context: DeployContext, live: OpenedVolume): Promise<void> {
   const standby = await holdStandby(context, live);
+  const { name } = standby;
   if (standby.unrestricted === undefined) return;
   await dropCursor(standby.unrestricted);
   await context.modes.change(standby, withMember(modeOf(standby), 'writable', null, { ...NO_NAMING, name }));
+}
+
+export function dropStandby(context: DeployContext, member: LiveMember): Promise<void> {
+  const reading = recordOf(context, member.standby, standbyNameOf(member));
+  return unlessDropped(reading.then((standby) => drop(context, standby)));
+}
+
+async function unlessDropped(work: Promise<void>): Promise<void> {
+  try {
+    await work;
+  } catch (error) {
+    if (!isTidemarkError(error, 'VOLUME_DROPPED')) throw error;
+  }
 }
 
 async function drop(context: DeployContext, standby: NamedVolume): Promise<void> {

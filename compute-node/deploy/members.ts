@@ -10,6 +10,7 @@ import {
   type LiveMember,
   type Naming,
   namingOf,
+  type OtherMember,
   otherSide,
   standbyName,
 } from '../../src/register/deployment.ts';
@@ -94,10 +95,18 @@ export async function holdFollowingStandby(
   live: OpenedVolume,
 ): Promise<OpenedVolume> {
   const standby = await holdStandby(context, live);
-  const mode = modeOf(standby);
-  const member = deploymentOf(mode);
-  if (member?.role !== 'draft') return standby;
-  return context.modes.change(standby, withMember(mode, 'following', { ...member, role: 'standby' }));
+  return deploymentOf(standby.mode)?.role === 'draft' ? changeRole(context, standby, 'standby') : standby;
+}
+
+/** Closes green to clients' writes, or opens it again. Rejects with IN_USE if a transaction stays open. */
+export function changeRole(
+  { modes }: DeployContext,
+  green: OpenedVolume,
+  role: OtherMember['role'],
+): Promise<OpenedVolume> {
+  const member = { ...(deploymentOf(green.mode) as OtherMember), role };
+  const next = withMember(modeOf(green), role === 'draft' ? 'writable' : 'following', member);
+  return modes.change(green, next, { mustDrain: role === 'standby' });
 }
 
 /**

@@ -5,6 +5,14 @@ import type { DeploymentStatus } from './api.ts';
 import type { Follower } from './follower.ts';
 import { standbyNameOf } from './members.ts';
 
+const STATES = {
+  creating: 'migrating',
+  migrating: 'migrating',
+  switching: 'switching',
+  decided: 'switching',
+  finishing: 'finishing',
+} as const;
+
 export function statusOf(member: LiveMember, follower: Follower | null): DeploymentStatus {
   const { name, side, phase, verification, rules } = member;
   const halt = follower?.halt ?? null;
@@ -14,7 +22,7 @@ export function statusOf(member: LiveMember, follower: Follower | null): Deploym
     name,
     live: side,
     standby: standbyNameOf(member),
-    state: phase === 'following' ? following : phase === 'decided' ? 'switching' : phase,
+    state: phase === 'following' ? following : STATES[phase],
     lagMs: follower?.lagMs ?? null,
     halt,
     verification,

@@ -37,7 +37,7 @@ interface Member {
   /** The name of the live volume. */
   readonly name: string;
   readonly side: Side;
-  /** Every switch and rollback increments it. It continues from one deployment to the next. */
+  /** Every deployment of the name increments it, and so does every switch and rollback. */
   readonly generation: number;
 }
 
@@ -45,13 +45,14 @@ export interface LiveMember extends Member {
   readonly role: 'live';
   readonly standby: VolumeId;
   /**
+   * - creating: green is being cloned. A primary that finds this phase drops what exists of green.
    * - migrating: green is writable and does not follow yet.
    * - following: the applier writes this volume's changes to the standby.
    * - switching: this volume is frozen, and the switch can still be given up.
    * - decided: this volume is frozen, and the standby will get the name.
    * - finishing: the standby is being dropped or released.
    */
-  readonly phase: 'migrating' | 'following' | 'switching' | 'decided' | 'finishing';
+  readonly phase: 'creating' | 'migrating' | 'following' | 'switching' | 'decided' | 'finishing';
   /** The state of this volume after which the standby follows it. */
   readonly start: VolumeState;
   readonly rules: FollowRules | null;

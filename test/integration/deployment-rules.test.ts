@@ -1,9 +1,21 @@
 /** The rules of deployments, on compute nodes in this process, which can be stopped at any register write. */
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { maintainDropped } from '../../compute-node/backup/dropped.ts';
+import { Backups } from '../../compute-node/backup/backups.ts';
+import { NetChanges } from '../../compute-node/changes/net-changes.ts';
+import type { NamedVolume } from '../../compute-node/cluster/io/directory.ts';
+import { NameMoves } from '../../compute-node/cluster/io/name-moves.ts';
 import { Registers } from '../../compute-node/cluster/io/registers.ts';
 import type { FollowRequest, Progress, Observer } from '../../compute-node/deploy/api.ts';
+import { Follower } from '../../compute-node/deploy/follower.ts';
 import type { ComputeNode } from '../../compute-node/node.ts';
+import { VolumeModes } from '../../compute-node/volumes/modes.ts';
+import { OpenVolumes } from '../../compute-node/volumes/open.ts';
+import { TimelinesOnNode } from '../../compute-node/volumes/timelines/timelines.ts';
+import { readRetention } from '../../compute-node/volumes/timelines/volume-registers.ts';
 import { nodeClock } from '../../src/adapters/clock.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -40,11 +52,14 @@ let cluster: InProcessCluster;
 let node: ComputeNode;
 let other: ComputeNode;
 let sweeper: MortalTimelines;
+let store: string;
 
 beforeAll(async () => {
   cluster = await InProcessCluster.start({ pgPages: 256 });
+  store = await mkdtemp(join(tmpdir(), 'tidemark-backup-'));
+  const backup = { url: store, volumes: ['none'], keySource: null };
   [node, other] = await Promise.all([
-    cluster.openCompute('c1', silentLogger),
+    cluster.openCompute('c1', silentLogger, { backup }),
     cluster.openCompute('c2', silentLogger),
   ]);
   sweeper = await cluster.openMortal(node, 30_000);
@@ -53,7 +68,35 @@ beforeAll(async () => {
 afterAll(async () => {
   sweeper.close();
   await cluster.destroy();
+  await rm(store, { recursive: true });
 });
+
+// Open volumes send heartbeats and keep their threads, which would slow down every later test.
+afterEach(async () => {
+  vi.restoreAllMocks();
+  for (const one of [node, other]) await closeAll(one);
+});
+
+async function closeAll(one: ComputeNode): Promise<void> {
+  const reason = new TidemarkError('DEPOSED', 'closed');
+  // A follower reopens its standby, so the live volume, whose name is shorter, is closed first.
+  const names = one.opened().map(({ name }) => name);
+  for (const name of names.sort((a, b) => a.length - b.length)) await one.closeHere(name, reason);
+}
+
+/** Runs `meanwhile` just before the next call of the method. */
+function beforeNext<T extends object>(
+  prototype: T,
+  method: keyof T & string,
+  meanwhile: () => Promise<unknown>,
+): void {
+  const target = prototype as Record<string, (...args: unknown[]) => Promise<unknown>>;
+  const spy = vi.spyOn(target, method).mockImplementationOnce(async function (this: typeof target, ...args) {
+    spy.mockRestore();
+    await meanwhile();
+    return this[method]?.(...args);
+  });
+}
 
 async function run(name: string, script: string): Promise<void> {
   const connection = await node.connect(name);
@@ -88,6 +131,16 @@ async function problems(name: string): Promise<string[]> {
 async function switchOver(name: string): Promise<void> {
   expect(await problems(name)).toEqual([]);
   await node.deployments.switch(name, WATCH);
+}
+
+/** Returns the names in the records of the volumes that have not been dropped, also of those without a name. */
+async function undropped(name: string): Promise<string[]> {
+  const { records, registers } = sweeper.directory;
+  const names = [];
+  for (const record of await records.list())
+    if (record.name.startsWith(name) && !(await readRetention(registers, record)).dropped)
+      names.push(record.name);
+  return names.sort();
 }
 
 async function namesOf(name: string): Promise<string[]> {
@@ -184,6 +237,31 @@ describe('the applier', () => {
     }
     expect(await problems('stops')).toEqual(['users: the row with id = 2 is missing']);
   });
+
+  it('takes an unlimited step only to get past a row that was repaired later', async () => {
+    await create('steps', USERS, 'CREATE UNIQUE INDEX one ON users (email)');
+    await run('steps', "INSERT INTO users VALUES (1, 'a'), (2, 'a')");
+    const { vdl: brokenLsn } = (await node.volume('steps')).log;
+    await run('steps', "UPDATE users SET email = 'b' WHERE id = 2");
+    const limits: boolean[] = [];
+    const { read } = NetChanges.prototype;
+    vi.spyOn(NetChanges.prototype, 'read').mockImplementation(function (this: NetChanges, end, isLimited) {
+      if (limits.push(isLimited) === 1) throw new TidemarkError('TOO_LARGE', 'no row caused this halt');
+      return read.call(this, isLimited ? { ...end, lsn: brokenLsn } : end, isLimited);
+    });
+    await follow('steps');
+    await until(async () => (await node.deployments.status('steps')).lagMs === 0);
+    expect([limits, await problems('steps')]).toEqual([[true, true, false], []]);
+  });
+
+  it('keeps a vector index current', async () => {
+    const schema = 'CREATE TABLE movies (title TEXT, embedding F32_BLOB(2))';
+    await create('vectors', schema, 'CREATE INDEX near ON movies (libsql_vector_idx(embedding))');
+    await follow('vectors');
+    await run('vectors', "INSERT INTO movies VALUES ('x', vector32('[1, 0]')), ('y', vector32('[0, 1]'))");
+    expect(await problems('vectors')).toEqual([]);
+    expect(await rows('vectors-green', "SELECT id FROM vector_top_k('near', '[0.1, 1]', 1)")).toEqual(['2']);
+  });
 });
 
 describe('a deployment', () => {
@@ -227,6 +305,91 @@ describe('a deployment', () => {
     await node.timelines.drop('refused', { force: true });
   });
 
+  it('does not begin on a volume that another feature manages', async () => {
+    await node.createVolume('managed');
+    const manager = { role: 'is replicated to another region', nextStep: 'Detach it.' };
+    await node.modes.update(await node.volume('managed'), { manager, features: { global: {} } });
+    await expect(node.deployments.create('managed')).rejects.toThrow(/because it is replicated/);
+    expect(await namesOf('managed')).toEqual(['managed']);
+  });
+
+  it('either begins or loses to a drop that has already checked the mode, and leaks no volume', async () => {
+    await node.createVolume('raced');
+    beforeNext(NameMoves.prototype, 'drop', () => node.deployments.create('raced'));
+    await expect(other.timelines.drop('raced', { force: true })).rejects.toMatchObject({
+      code: 'WRONG_MODE',
+    });
+    expect(await namesOf('raced')).toEqual(['raced', 'raced-green']);
+    await node.deployments.finish('raced', false);
+
+    const { directory } = sweeper;
+    const named = (await directory.lookup('raced')) as NamedVolume;
+    beforeNext(NameMoves.prototype, 'claim', async () => {
+      expect(await directory.names.drop(named)).toBe(true);
+      await other.timelines.giveUp(named);
+    });
+    await expect(node.deployments.create('raced')).rejects.toMatchObject({ code: 'VOLUME_DROPPED' });
+    expect(await undropped('raced')).toEqual([]);
+  });
+
+  it('leaves no green behind if another primary gave it up while the clone was slow', async () => {
+    await node.createVolume('slow');
+    const { clone } = TimelinesOnNode.prototype;
+    vi.spyOn(node.timelines, 'clone').mockImplementationOnce(async (...args) => {
+      await node.closeHere('slow', new TidemarkError('DEPOSED', 'moved'));
+      await expect(other.deployments.status('slow')).rejects.toMatchObject({ code: 'DEPLOYMENT_NOT_FOUND' });
+      return clone.apply(other.timelines, args);
+    });
+    await expect(node.deployments.create('slow')).rejects.toMatchObject({ code: 'DEPOSED' });
+    expect(await undropped('slow')).toEqual(['slow']);
+  });
+
+  it('does not cut off a migration that is still running, and checks the schema that it leaves', async () => {
+    await create('early', USERS, 'SELECT 1');
+    const migration = await node.connect('early-green');
+    for (const sql of ['BEGIN', 'ALTER TABLE users RENAME TO people']) await runOn(migration, sql);
+    const { engine } = await node.volume('early-green');
+    const tryDrain = engine.tryDrain.bind(engine);
+    engine.tryDrain = () => tryDrain(0);
+    await expect(follow('early')).rejects.toMatchObject({ code: 'IN_USE' });
+    beforeNext(VolumeModes.prototype, 'change', () => runOn(migration, 'COMMIT'));
+    await expect(follow('early')).rejects.toThrow(/may be a renamed table/);
+    await migration.close();
+    await run('early-green', 'ALTER TABLE people RENAME TO users');
+  });
+
+  it('does not switch while green lags, lacks a current backup, or is being dropped', async () => {
+    await create('unready', USERS, 'SELECT 1');
+    const green = await sweeper.directory.lookup('unready-green');
+    await follow('unready');
+    expect(await problems('unready')).toEqual([]);
+    const attempt = () => expect(node.deployments.switch('unready', WATCH)).rejects;
+    const lag = vi.spyOn(Follower.prototype, 'lagMs', 'get').mockReturnValue(1_000);
+    await attempt().toThrow(/lags by 1000 ms/);
+    lag.mockRestore();
+    vi.spyOn(Backups.prototype, 'catchUpAnywhere').mockResolvedValueOnce(false);
+    await attempt().toThrow(/backup of 'unready-green' is not complete/);
+    await sweeper.directory.names.drop(green as NamedVolume);
+    await attempt().toThrow(/'unready-green' was dropped/);
+  });
+
+  it('keeps a backtrack that began before a switch from rewinding either side after it', async () => {
+    await create('late', USERS, 'SELECT 1');
+    await follow('late');
+    const { lsn } = (await node.timelines.resolve('late', null)).point;
+    await run('late', "INSERT INTO users VALUES (1, 'a')");
+    beforeNext(OpenVolumes.prototype, 'rewind', async () => {
+      // This also caches the point in time under the name.
+      (await node.timelines.open('late', { kind: 'lsn', lsn })).release();
+      await switchOver('late');
+      await expect(node.timelines.open('late', { kind: 'lsn', lsn })).rejects.toMatchObject({ code: 'GONE' });
+    });
+    await expect(node.timelines.backtrack('late', { kind: 'lsn', lsn })).rejects.toMatchObject({
+      code: 'GONE',
+    });
+    for (const name of ['late', 'late-old']) expect(await rows(name, 'SELECT * FROM users')).toEqual(['1|a']);
+  });
+
   it('refuses a new table that would miss the writes to a dropped column, or those of a trigger', async () => {
     const trigger = (table: string) =>
       `CREATE TRIGGER logs AFTER INSERT ON users BEGIN INSERT INTO ${table} VALUES (new.id); END`;
@@ -236,11 +399,11 @@ describe('a deployment', () => {
       `CREATE TABLE emails (id INTEGER PRIMARY KEY, email); INSERT INTO emails SELECT * FROM users;
        ALTER TABLE users DROP COLUMN email`,
     );
-    await expect(follow('moved')).rejects.toThrow(/new table 'emails' with rows and lacks column 'email'/);
+    await expect(follow('moved')).rejects.toThrow(/new table 'emails' and lacks column 'email'/);
     const maps = { emails: 'SELECT * FROM users' };
     await run('moved-green', `CREATE TABLE new_log (id); DROP TRIGGER logs; ${trigger('new_log')}`);
     await expect(follow('moved', { maps })).rejects.toThrow(/trigger 'logs' writes to 'new_log'/);
-    await run('moved-green', 'DROP TRIGGER logs');
+    await run('moved-green', 'DROP TRIGGER logs; DROP TABLE new_log');
     await follow('moved', { maps });
     await run('moved', "INSERT INTO users VALUES (2, 'b')");
     expect(await problems('moved')).toEqual([]);
@@ -415,10 +578,7 @@ describe('a deployment', () => {
   });
 });
 
-it('loses no write when its compute node dies at any register write of a switch, a rollback or a finish', async () => {
-  await Promise.all(
-    node.opened().map(({ name }) => node.closeHere(name, new TidemarkError('DEPOSED', 'unused'))),
-  );
+it('loses no write when its compute node dies at any register write of a switch, a rollback, a finish or a create', async () => {
   const { change } = Registers.prototype;
   vi.spyOn(Registers.prototype, 'change').mockImplementation(function (this: Registers, ...args) {
     const isOfDeployment = /^(?:name|volume)\/|settings-/.test(args[0]);
@@ -470,4 +630,11 @@ it('loses no write when its compute node dies at any register write of a switch,
     expect(await namesOf('kills')).toEqual(['kills', 'kills-green']);
   }
   expect(await namesOf('kills')).toEqual(['kills']);
+  for (let writes = 1; await isKilled(writes, () => node.deployments.create('kills')); writes += 1) {
+    // Only the last write leaves a deployment. Otherwise the next primary has dropped what existed of green.
+    await node.deployments.finish('kills', false).catch((error: unknown) => {
+      expect(error).toMatchObject({ code: 'DEPLOYMENT_NOT_FOUND' });
+    });
+    expect(await undropped('kills')).toEqual(['kills']);
+  }
 }, 600_000);

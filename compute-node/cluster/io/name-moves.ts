@@ -5,6 +5,8 @@
  * 1. Every write is conditional on the volume that the name leads to, or is reserved for.
  * 2. Every write carries the number of its switch, and never replaces a later one. Otherwise a process that
  *    stalled during a switch could repeat it after the rollback.
+ * 3. A drop reads the name and then the mode, and a manager commits the mode and then claims the name. So either
+ *    the drop sees the manager, or only one of `claim` and `drop` succeeds.
  */
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { decodeName, encodeName } from '../../../src/register/codec.ts';
@@ -18,6 +20,26 @@ export class NameMoves {
 
   constructor(options: VolumeRecordsOptions) {
     this.#options = options;
+  }
+
+  /** Makes every drop fail that has already read the name. Returns false if the volume has lost the name. */
+  async claim(name: string, volume: VolumeId, generation: number): Promise<boolean> {
+    const value = await this.#change(name, (current) =>
+      current.volume === volume && !isLater(current, generation)
+        ? { ...current, move: { generation, reservedFor: null } }
+        : null,
+    );
+    return value.volume === volume;
+  }
+
+  /** Takes the name from a volume that is being dropped. Returns false if it was claimed after `named` was read. */
+  async drop(named: NamedVolume): Promise<boolean> {
+    const value = await this.#change(named.name, (current) =>
+      current.volume === named.volume && current.move?.generation === named.move?.generation
+        ? { ...current, volume: null }
+        : null,
+    );
+    return value.volume !== named.volume && !isLater(value, named.move?.generation ?? -1);
   }
 
   /** Keeps a free name from being given to another volume. Returns false if the name is in use. */

@@ -10,7 +10,7 @@
  * 3. The name is written last, and is removed again if the clone was cleaned up as an orphan meanwhile.
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import type { Now } from '../../../src/env/env.ts';
+import type { Now, Random } from '../../../src/env/env.ts';
 import type { Epoch } from '../../../src/log/epoch.ts';
 import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
 import { encodeManifest, encodeRetention } from '../../../src/register/codec.ts';
@@ -37,13 +37,23 @@ export interface CloneSource {
   readonly pointInTime: PointInTime | null;
 }
 
-interface CloneOptions {
+/** What a feature that manages the clone decides in advance. */
+export interface ManagedClone {
+  /** An id from `newVolumeId`. */
+  readonly volume: VolumeId;
+  /** The clone's first mode. It never inherits its parent's. */
+  readonly mode: VolumeMode;
+}
+
+interface CloneOptions extends Partial<ManagedClone> {
   readonly context: TimelineContext;
   readonly resolver: PointInTimeResolver;
-  /** The clone's first mode. It never inherits its parent's. */
-  readonly mode?: VolumeMode | undefined;
   /** Cleans up the remains of a clone whose creation failed. */
   readonly giveUp: (volume: NamedVolume) => Promise<void>;
+}
+
+export function newVolumeId(random: Random): VolumeId {
+  return random.id(ID_CHARS) as VolumeId;
 }
 
 export async function cloneVolume(options: CloneOptions, source: CloneSource, name: string): Promise<Clone> {
@@ -65,7 +75,7 @@ export async function cloneVolume(options: CloneOptions, source: CloneSource, na
   const child: NamedVolume = {
     format: REGISTER_FORMAT,
     name,
-    volume: random.id(ID_CHARS) as VolumeId,
+    volume: options.volume ?? newVolumeId(random),
     registerMembers: await registerMembers(context, from.named),
     registerGeneration: 0,
   };

@@ -96,7 +96,11 @@ export class Drops {
       return { name };
     }
     await backups?.beforeDrop(name);
-    await directory.takeName(named);
+    if (!(await directory.names.drop(named))) {
+      throw new TidemarkError('WRONG_MODE', `volume '${name}' changed its mode while it was being dropped`, {
+        nextStep: 'Nothing was dropped. Retry the request to learn whether the volume can be dropped now.',
+      });
+    }
     logger.log('info', 'dropped a volume', { name, volume: named.volume });
     // The volume is now dropped. The sweep retries any later step that fails.
     try {
@@ -290,8 +294,12 @@ export class Drops {
     const { readMode } = this.#context;
     const mode = await readMode?.(named.volume);
     const naming = namingOf(mode);
-    if (naming === null || deploymentOf(mode)?.role === 'draft') return false;
-    if (deploymentOf(mode) !== null || (await this.#isNamed({ ...named, name: naming.name }))) return true;
+    const member = deploymentOf(mode);
+    if (naming === null || member?.role === 'draft') return false;
+    // A deployment that is still being created may have lost the name to a drop.
+    const isCreating = member?.role === 'live' && member.phase === 'creating';
+    if ((member !== null && !isCreating) || (await this.#isNamed({ ...named, name: naming.name })))
+      return true;
     // Another deployment may have moved the name between the two reads.
     return (await readMode?.(named.volume))?.id !== mode?.id;
   }

@@ -1,5 +1,4 @@
 /** Implements Timelines for the volumes that this compute node can reach. Each operation has its own file. */
-import type { VolumeMode } from '../../../src/register/mode.ts';
 import type { PointInTime } from '../../../src/timeline/point-in-time.ts';
 import type { AgoFrom } from '../../../src/timeline/resolve-point-in-time.ts';
 import type {
@@ -16,7 +15,7 @@ import type { NamedVolume } from '../../cluster/io/directory.ts';
 import type { SettingsChange } from '../../cluster/io/volume-settings.ts';
 import { Backtracks } from './backtrack.ts';
 import { ClockWatch } from './clock-watch.ts';
-import { type CloneSource, cloneVolume } from './clone.ts';
+import { type CloneSource, cloneVolume, type ManagedClone } from './clone.ts';
 import type { TimelineContext } from './context.ts';
 import { Drops } from './drops.ts';
 import { type Commits, type CommitsOptions, Histories, type Timeline } from './history.ts';
@@ -77,10 +76,10 @@ export class TimelinesOnNode implements Timelines {
     return this.#pointsInTime.open(resolved);
   }
 
-  clone(source: CloneSource, newName: string, mode?: VolumeMode): Promise<Clone> {
+  clone(source: CloneSource, newName: string, managed?: ManagedClone): Promise<Clone> {
     const giveUp = this.#drops.clearAway.bind(this.#drops);
     const cloning = cloneVolume(
-      { context: this.#context, resolver: this.#resolver, giveUp, mode },
+      { context: this.#context, resolver: this.#resolver, giveUp, ...managed },
       source,
       newName,
     );

@@ -78,6 +78,13 @@ describe('the next epoch', () => {
     }
   });
 
+  it('opens above a given LSN on request, after a gap that is a multiple of LAL', () => {
+    const found = { vdl: toLsn(1_050), tails: [toLsn(1_050), toLsn(40)], lastCommitTimeMicros: 9 };
+    const firstLsn = (above: number) =>
+      nextManifest(before, found, { ...tenure(5), openAboveLsn: toLsn(above) }).runs[2]?.firstLsn;
+    expect([7, 2_049, 2_050, 9_000].map(firstLsn)).toEqual([2_051, 2_051, 3_051, 9_051]);
+  });
+
   it('closes an idle head empty', () => {
     const next = nextManifest(
       before,

@@ -89,6 +89,17 @@ it('never mistakes the empty main of a new cluster for the lost one', async () =
   expect((await choose(archive, null, 'lo')).survey.archive.id).toBe('lost.1');
 });
 
+it("chooses the side of a deployment that had the name at the time, although both sides' backups cover it", async () => {
+  const archive = await archiveOf({ blue: [[10, 90]], green: [[20, 90]] });
+  const periods = { blue: { fromMicros: 0, toMicros: 50 }, green: { fromMicros: 50, toMicros: null } };
+  for (const [volume, period] of Object.entries(periods)) {
+    const label = { epoch: 1, sequence: 1, damaged: [], droppedAtMicros: null, namePeriods: [period] };
+    await archive.at({ name: 'main', volume: volume as VolumeId, generation: 1 }).putLabel(label as never);
+  }
+  const chosen = await Promise.all([49, 50, null].map((micros) => choose(archive, micros)));
+  expect(chosen.map(({ survey }) => survey.archive.id)).toEqual(['blue.1', 'green.1', 'green.1']);
+});
+
 it('applies no commit to a state with the same LSN and a different stamp', async () => {
   const archive = await archiveOf({ a: [[10, 20]] });
   const [backup] = await archive.named('main');

@@ -1,0 +1,137 @@
+/** The applier on a real SQL thread, with changes that the decoder reads from blue's pages. */
+import { expect, it, onTestFinished } from 'vitest';
+import { Applier } from '../../../../compute-node/deploy/applier.ts';
+import type { FollowRequest } from '../../../../compute-node/deploy/api.ts';
+import { inspect } from '../../../../compute-node/deploy/follower.ts';
+import { Mapper } from '../../../../compute-node/deploy/mapper.ts';
+import { makePlan } from '../../../../compute-node/deploy/plan.ts';
+import { runQueries } from '../../../../compute-node/diff/engine-side.ts';
+import { readSchema } from '../../../../compute-node/diff/schema.ts';
+import { openEngine } from '../../../../compute-node/engine/engine.ts';
+import { testLimits } from '../../../support/core-harness.ts';
+import { engineWorkerUrl } from '../../../support/engine-worker.ts';
+import { MemoryChanges } from '../../../support/memory-changes.ts';
+import { MemoryVolume } from '../../../support/memory-volume.ts';
+
+const USERS = 'CREATE TABLE users (id INTEGER PRIMARY KEY, email TEXT)';
+
+/** Creates blue, and a green that has run the migration too. */
+async function deployment(schema: string, migration: string, request: Partial<FollowRequest> = {}) {
+  const blue = await MemoryChanges.open();
+  blue.commit(schema);
+  const green = await openEngine({
+    volume: new MemoryVolume(),
+    workerUrl: engineWorkerUrl,
+    limits: testLimits,
+  });
+  onTestFinished(() => green.close());
+  const client = await green.connect({ readonly: false });
+  await client.runScript(`${schema}; ${migration}`, { consistency: 'strong' });
+  const mapper = await Mapper.open(green);
+  const plan = await makePlan({
+    source: await readSchema(await blue.database.snapshot()),
+    target: (await inspect(green)).schema,
+    targetSide: 'green',
+    rules: { maps: {}, mapsBack: {}, own: [], ...request },
+    mapper,
+  });
+  const open = (): Promise<Applier> =>
+    Applier.open(green, { plan, mapper, names: { source: 'main', target: 'main-green' }, stream: 's' });
+  let applier = await open();
+  const start = blue.cursor;
+  return {
+    green,
+    cursor: () => applier.readCursor(),
+    /** Commits in blue, and applies everything since the stored cursor, as the follower does. */
+    async step(sql: string): Promise<void> {
+      blue.commit(sql);
+      const cursor = { ...start, ...(await applier.readCursor()) };
+      const outputs = blue.stream({ cursor, format: { kind: 'replay' } }).outputs(blue.jumpFrom(cursor.lsn));
+      const chunks = Array.from(outputs, ({ bytes }) => bytes.slice()).filter(({ length }) => length > 0);
+      await applier.apply(chunks, blue.cursor).catch(async (error: unknown) => {
+        await applier.close();
+        applier = await open();
+        throw error;
+      });
+    },
+    async rows(sql: string): Promise<string[]> {
+      return ((await runQueries(client, [{ sql, args: [] }]))[0] ?? []).map((row) => row.join('|'));
+    },
+  };
+}
+
+it('commits a step and its cursor together, or neither', async () => {
+  const { green, step, cursor, rows } = await deployment(USERS, 'CREATE UNIQUE INDEX one ON users (email)');
+  const { commits } = green.status();
+  await step("INSERT INTO users VALUES (1, 'a'), (2, 'b')");
+  expect([green.status().commits - commits, (await cursor())?.lsn]).toEqual([1, 2]);
+  await expect(step("DELETE FROM users WHERE id = 2; INSERT INTO users VALUES (3, 'a')")).rejects.toThrow();
+  expect([await rows('SELECT id FROM users'), (await cursor())?.lsn]).toEqual([['1', '2'], 2]);
+  await step("UPDATE users SET email = iif(id = 1, 'c', 'd')");
+  await step("UPDATE users SET email = iif(id = 1, 'd', 'c')");
+  expect(await rows('SELECT * FROM users')).toEqual(['1|d', '3|c']);
+});
+
+it('halts at a new constraint that would replace a row, and at a row that green lacks', async () => {
+  const { step, rows } = await deployment(
+    `${USERS}; INSERT INTO users VALUES (1, 'a'), (9, 'z')`,
+    `DROP TABLE users; CREATE TABLE users (id INTEGER PRIMARY KEY, email TEXT UNIQUE ON CONFLICT REPLACE);
+     INSERT INTO users VALUES (1, 'a')`,
+  );
+  await expect(step("INSERT INTO users VALUES (2, 'a')")).rejects.toThrow(/id = 2 .*UNIQUE/);
+  await expect(step('DELETE FROM users WHERE id > 1')).rejects.toThrow(/id = 9 matches 0 rows/);
+  expect(await rows('SELECT * FROM users')).toEqual(['1|a']);
+});
+
+it("fires no cascade and none of blue's triggers, but keeps old and new indexes current", async () => {
+  const { step, rows } = await deployment(
+    `${USERS}; CREATE TABLE posts (user REFERENCES users ON DELETE CASCADE, body); CREATE TABLE audit (id);
+     CREATE TRIGGER audited AFTER INSERT ON users BEGIN INSERT INTO audit VALUES (new.id); END;
+     CREATE VIRTUAL TABLE old_index USING fts5(body, content = posts);
+     CREATE TRIGGER indexed AFTER INSERT ON posts BEGIN INSERT INTO old_index (rowid, body) VALUES (new.rowid, new.body); END;
+     INSERT INTO users VALUES (1, 'a'); INSERT INTO posts VALUES (1, 'first')`,
+    `CREATE VIRTUAL TABLE search USING fts5(email); INSERT INTO search (rowid, email) SELECT * FROM users;
+     CREATE TRIGGER added AFTER INSERT ON users BEGIN INSERT INTO search (rowid, email) VALUES (new.id, new.email); END;
+     CREATE TRIGGER removed AFTER DELETE ON users BEGIN DELETE FROM search WHERE rowid = old.id; END`,
+  );
+  await step("UPDATE users SET email = 'b'; INSERT INTO posts (rowid, user, body) VALUES (70, 1, 'needle')");
+  expect(await rows('SELECT rowid, body FROM posts')).toEqual(['1|first', '70|needle']);
+  expect(await rows('SELECT * FROM audit')).toEqual(['1']);
+  expect(await rows("SELECT rowid, email FROM search('a OR b')")).toEqual(['1|b']);
+  expect(await rows("SELECT rowid, body FROM old_index('needle')")).toEqual(['70|needle']);
+});
+
+it('raises a counter whose rows are already gone, and never lowers one', async () => {
+  const tables = ['a', 'b'].map((name) => `CREATE TABLE ${name} (id INTEGER PRIMARY KEY AUTOINCREMENT)`);
+  const { step, rows } = await deployment(tables.join(';'), 'INSERT INTO b VALUES (50); DELETE FROM b');
+  await step('INSERT INTO a VALUES (7); INSERT INTO b VALUES (7); DELETE FROM a; DELETE FROM b');
+  expect(await rows('SELECT * FROM sqlite_sequence ORDER BY name')).toEqual(['a|7', 'b|50']);
+});
+
+it("halts at a change of blue's schema or version, and at a write to green's own table, but not at statistics", async () => {
+  const { step, rows } = await deployment(`${USERS}; CREATE TABLE versions (v)`, 'SELECT 1', {
+    own: ['versions'],
+  });
+  for (const [change, reason, undo] of [
+    ['CREATE TABLE late (v)', /table 'late' was created/, 'DROP TABLE late'],
+    ['PRAGMA user_version = 2', /user_version was set/, 'PRAGMA user_version = 0'],
+    ['INSERT INTO versions VALUES (3)', /'versions' is green's own/, 'DELETE FROM versions'],
+  ] as const) {
+    await expect(step(change)).rejects.toThrow(reason);
+    await step(undo);
+  }
+  await step("INSERT INTO users VALUES (1, 'a'); ANALYZE; VACUUM");
+  expect(await rows('SELECT * FROM users')).toEqual(['1|a']);
+});
+
+it('ignores the case of ASCII letters in names, and of no others, as SQLite does', async () => {
+  const { step, rows } = await deployment(
+    'CREATE TABLE "É" (id INTEGER PRIMARY KEY, "Ü", "ü"); CREATE TABLE "é" (id INTEGER PRIMARY KEY, v)',
+    'ALTER TABLE "é" RENAME COLUMN v TO V',
+  );
+  await step(`INSERT INTO "É" VALUES (1, 'upper', 'lower'); INSERT INTO "é" VALUES (2, 'other')`);
+  expect([await rows('SELECT * FROM "É"'), await rows('SELECT * FROM "é"')]).toEqual([
+    ['1|upper|lower'],
+    ['2|other'],
+  ]);
+});
