@@ -2,6 +2,7 @@
  * Generates closed-loop load: each client sends its next operation when the previous one completes.
  * Operations that complete during the warm-up or after the end are not counted.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Histogram } from './histogram.ts';
 
 /** Runs one operation. In a mixed workload, it resolves to the operation's kind. */
@@ -81,4 +82,24 @@ function metricsOf(histogram: Histogram, seconds: number): Metrics {
     p999Ms: histogram.percentileMs(0.999),
     maxMs: histogram.maxMs,
   };
+}
+
+/** Runs the operations numbered from 0 to `total` - 1 at a steady rate, each on a client that is free. */
+export async function atRate<Client>(
+  clients: readonly Client[],
+  perSecond: number,
+  total: number,
+  operation: (client: Client, n: number) => Promise<void>,
+): Promise<void> {
+  const startMs = performance.now();
+  let next = 0;
+  await Promise.all(
+    clients.map(async (client) => {
+      for (let n = next++; n < total; n = next++) {
+        const earlyMs = startMs + (1_000 * n) / perSecond - performance.now();
+        if (earlyMs > 0) await sleep(earlyMs);
+        await operation(client, n);
+      }
+    }),
+  );
 }

@@ -33,6 +33,7 @@ const LOADERS: Readonly<Record<string, () => Promise<Suite>>> = {
   recovery: async () => (await import('./suites/recovery.ts')).recovery,
   followers: async () => (await import('./suites/followers.ts')).replicas,
   changes: async () => (await import('./suites/changes.ts')).changes,
+  deploy: async () => (await import('./suites/deploy.ts')).deploy,
   replica: async () => (await import('./suites/replica.ts')).replica,
   failover: async () => (await import('./suites/failover.ts')).failover,
   watching: async () => (await import('./suites/watching.ts')).watching,

@@ -8,6 +8,8 @@ export interface BenchChild<Ready> {
   readonly ready: Ready;
   readonly pid: number;
   tell(message: object): void;
+  /** Sends a message, and resolves with the child's next one. */
+  ask<Response>(message: object): Promise<Response>;
   stop(): Promise<void>;
 }
 
@@ -17,15 +19,19 @@ export async function startChild<Ready>(module: string, args: readonly string[])
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
     execArgv: [],
   });
-  const ended = once(child, 'exit').then(([code, signal]) => {
-    throw new Error(`${module} exited (${code ?? signal}) before it was ready`);
+  const ended = once(child, 'close').then(([code, signal]) => {
+    throw new Error(`${module} exited (${code ?? signal}) before it responded`);
   });
   ended.catch(() => undefined);
-  const [ready] = (await Promise.race([once(child, 'message'), ended])) as [Ready];
+  const next = async <T>(): Promise<T> => (await Promise.race([once(child, 'message'), ended]))[0] as T;
   return {
-    ready,
+    ready: await next<Ready>(),
     pid: child.pid!,
     tell: (message) => void child.send(message),
+    ask: (message) => {
+      child.send(message);
+      return next();
+    },
     stop: async () => {
       if (child.exitCode !== null || child.signalCode !== null) return;
       const gone = once(child, 'exit');

@@ -8,6 +8,7 @@ import { measureMirror } from '../changes/mirror.ts';
 import { measure, median } from '../contest.ts';
 import type { WsTarget } from '../drivers/ws.ts';
 import { Histogram } from '../histogram.ts';
+import { atRate } from '../load.ts';
 import { ownCluster } from '../own-cluster.ts';
 import { processHeapBytes, untilAtRest } from '../process-io.ts';
 import type { OwnCluster, Suite, SuiteContext } from '../suite.ts';
@@ -152,19 +153,11 @@ async function measureDelay(context: SuiteContext, target: WsTarget, way: SqlWay
   }).begun();
   const warmUp = Math.round((COMMITS_PER_SECOND * context.load.warmUpMs) / 1_000);
   const total = warmUp + Math.round((COMMITS_PER_SECOND * Math.max(3_000, context.load.durationMs)) / 1_000);
-  const startMs = performance.now();
-  let next = 0;
-  await Promise.all(
-    clients.map(async (client, id) => {
-      for (let n = next++; n < total; n = next++) {
-        const earlyMs = startMs + (1_000 * n) / COMMITS_PER_SECOND - performance.now();
-        if (earlyMs > 0) await sleep(earlyMs);
-        await client.run('REPLACE INTO beat VALUES (?, ?)', [id, n]);
-        acknowledgedAtMs[n] = performance.now();
-      }
-      await client.close();
-    }),
-  );
+  await atRate(clients, COMMITS_PER_SECOND, total, async (client, n) => {
+    await client.run('REPLACE INTO beat VALUES (?, ?)', [clients.indexOf(client), n]);
+    acknowledgedAtMs[n] = performance.now();
+  });
+  await Promise.all(clients.map((client) => client.close()));
   (await consumer.until(() => receivedAtMs.size >= total)).close();
   const delay = new Histogram();
   for (let n = warmUp; n < total; n += 1)

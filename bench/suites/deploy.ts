@@ -1,0 +1,261 @@
+/** Measures a blue/green deployment: its cost to writers, green's lag, the switch, and its safety. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
+import { measure, median } from '../contest.ts';
+import { measureKills } from '../deploy/kills.ts';
+import { ADD_COLUMN, MigratedVolume, REBUILD, TABLE } from '../deploy/volume.ts';
+import { REST_MS, WRITERS_PER_NODE, Writers } from '../deploy/writers.ts';
+import { AdminDriver } from '../drivers/admin.ts';
+import { WsConnection } from '../drivers/ws.ts';
+import { Histogram } from '../histogram.ts';
+import { atRate } from '../load.ts';
+import { ownCluster } from '../own-cluster.ts';
+import type { Suite, SuiteContext, SuiteOutcome } from '../suite.ts';
+import { contenderOf } from '../ways/crew.ts';
+import { wsWay } from '../ways/ws.ts';
+import { payload } from '../workloads/rows.ts';
+import { updates } from '../workloads/update.ts';
+
+const CLIENTS = 64;
+const PACED_WRITERS = 16;
+const COMMITS_PER_SECOND = 1_000;
+const POLL_MS = 20;
+const SMALL_MB = 10;
+const FULL = { largeMb: 1_000, rebuiltMb: 100, moves: 100, lagMs: 20_000 };
+const QUICK = { largeMb: 30, rebuiltMb: 10, moves: 10, lagMs: 3_000 };
+
+type Form = typeof FULL;
+
+export const deploy: Suite = {
+  name: 'deploy',
+  about:
+    "a blue/green deployment's cost to writers, its lag, the pause of a switch beside a migration in place, and kills",
+  run: async (context) => {
+    const { own, target } = await ownCluster(context, 'this suite needs two compute nodes of its own', {
+      isApart: true,
+      computeNodes: 2,
+      storageProcesses: DEFAULT_STORAGE_PROCESSES,
+    });
+    const form = context.isQuick ? QUICK : FULL;
+    const imported = (volume: string, megabytes: number): Promise<MigratedVolume> =>
+      MigratedVolume.import(context, { ...target, volume }, megabytes);
+    const large = await imported('large', form.largeMb);
+    const small = await imported('small', SMALL_MB);
+    const [alone, followed] = [await imported('alone', 1), await imported('followed', 1)];
+    const inPlace = await imported('in-place', form.rebuiltMb);
+    const deployed = await imported('deployed', form.rebuiltMb);
+    for (const volume of [large, small]) {
+      context.say(`Verifying ${volume.green.volume}…`);
+      await volume.deploy(ADD_COLUMN);
+      await volume.verify();
+    }
+    const admin = new AdminDriver(target);
+    context.closeLater(() => admin.close());
+    await admin.settled();
+    context.found(await measureSwitches(context, form, own.computeUrls, [small, large]));
+    for (const volume of [large, small]) await volume.command('/finish');
+    context.found(await measureFollowing(context, form, alone, followed));
+    await admin.settled();
+    context.found(await measureMigration(context, form, own.computeUrls, inPlace, deployed));
+    return measureKills(context, own, await imported('killed', 1));
+  },
+};
+
+async function measureSwitches(
+  context: SuiteContext,
+  { moves, largeMb }: Form,
+  urls: readonly string[],
+  volumes: readonly [small: MigratedVolume, large: MigratedVolume],
+): Promise<SuiteOutcome> {
+  const runs = await Promise.all(
+    volumes.map(async (volume) => ({
+      volume,
+      writers: await Writers.open(volume, urls),
+      pauses: new Histogram(),
+    })),
+  );
+  for (let move = 0; move < moves; move += 1) {
+    if (move % 10 === 0) context.say(`Switch or rollback ${move + 1} of ${moves}…`);
+    for (const { volume, writers, pauses } of runs)
+      pauses.recordMs(await writers.longestPauseMs(() => volume.moveTo(move % 2 === 0 ? 'green' : 'blue')));
+  }
+  const found = [];
+  for (const [index, { writers, pauses }] of runs.entries()) {
+    found.push({
+      megabytes: index === 0 ? SMALL_MB : largeMb,
+      p50Ms: pauses.percentileMs(0.5),
+      p99Ms: pauses.percentileMs(0.99),
+      maxMs: pauses.maxMs,
+      failed: writers.failures.length,
+      lost: await writers.closeAndCountLost(),
+    });
+  }
+  const [small, large] = found as [(typeof found)[0], (typeof found)[0]];
+  const failure = runs.flatMap(({ writers }) => writers.failures)[0];
+  const limit = (name: string, wanted: number, unit: string, value: number) =>
+    ({ name, wanted, is: 'at-most', unit, found: value }) as const;
+  return {
+    tables: [
+      {
+        title: `The longest wait for a write in each of ${moves} switches and rollbacks`,
+        head: ['MB', 'p50 ms', 'p99 ms', 'max ms', 'failed statements', 'lost writes'],
+        rows: found.map((row) => Object.values(row).map((value) => value.toFixed(0))),
+        note: `${WRITERS_PER_NODE} clients at each of two compute nodes insert and update rows, with ${REST_MS} ms between statements. The sizes take turns.${failure === undefined ? '' : `\nThe first failure: ${failure}`}`,
+      },
+    ],
+    targets: [
+      limit('switch pause, p99', 500, 'ms', Math.max(small.p99Ms, large.p99Ms)),
+      limit(
+        `median switch pause at ${largeMb} MB, relative to ${SMALL_MB} MB`,
+        1.2,
+        '×',
+        large.p50Ms / small.p50Ms,
+      ),
+      limit(
+        `failed single statements in ${moves} switches and rollbacks`,
+        0,
+        '',
+        small.failed + large.failed,
+      ),
+      limit('writes lost in those', 0, '', small.lost + large.lost),
+    ],
+    results: { switches: found },
+  };
+}
+
+/** The two volumes are alike, except that a green with a rebuilt table and a map follows one of them. */
+async function measureFollowing(
+  context: SuiteContext,
+  form: Form,
+  alone: MigratedVolume,
+  followed: MigratedVolume,
+): Promise<SuiteOutcome> {
+  await followed.deploy(REBUILD);
+  const rateOf = async ({ target, rows }: MigratedVolume): Promise<number> => {
+    const { operation } = updates(TABLE, rows);
+    return (await measure(contenderOf(wsWay(target), operation), CLIENTS, context.load)).perSecond;
+  };
+  const rounds: { alone: number; followed: number; catchUpMs: number }[] = [];
+  for (let round = 0; round <= context.load.rounds; round += 1) {
+    context.say(round === 0 ? 'Warming up…' : `Round ${round} of ${context.load.rounds}…`);
+    const rates = { alone: await rateOf(alone), followed: await rateOf(followed) };
+    const endedMs = performance.now();
+    while ((await followed.status()).lagMs !== 0) await sleep(POLL_MS);
+    if (round > 0) rounds.push({ ...rates, catchUpMs: performance.now() - endedMs });
+  }
+  context.say('Measuring the lag…');
+  const lag = await measureLag(followed, form.lagMs);
+  await followed.verify();
+  await followed.command('/finish');
+  const rows = [
+    ['commits/s without a deployment', median(rounds.map((round) => round.alone))],
+    ['commits/s while green follows', median(rounds.map((round) => round.followed))],
+    ['ms until green has caught up after that load', median(rounds.map((round) => round.catchUpMs))],
+    ['lag at 1,000 commits/s, p50 ms', lag.percentileMs(0.5)],
+  ] as const;
+  return {
+    tables: [
+      {
+        title: 'Following',
+        head: ['', 'result'],
+        rows: rows.map(([name, value]) => [name, value.toFixed(0)]),
+        note: `${CLIENTS} clients update one row each. The lag lasts from a commit's acknowledgement until a client of green has read it.`,
+      },
+    ],
+    targets: [
+      {
+        name: "blue's commit rate while green follows, relative to none",
+        wanted: 0.7,
+        is: 'at-least',
+        unit: '×',
+        found: median(rounds.map((round) => round.followed / round.alone)),
+      },
+      {
+        name: 'lag at 1,000 commits/s, p99',
+        wanted: 1_000,
+        is: 'at-most',
+        unit: 'ms',
+        found: lag.percentileMs(0.99),
+      },
+    ],
+    results: { rounds, lagP50Ms: lag.percentileMs(0.5), lagP99Ms: lag.percentileMs(0.99) },
+  };
+}
+
+/** Each commit inserts a row that begins with its number. The ids rise in the order of the commits. */
+async function measureLag(volume: MigratedVolume, durationMs: number): Promise<Histogram> {
+  const total = (COMMITS_PER_SECOND * durationMs) / 1_000;
+  const open = Array.from({ length: PACED_WRITERS }, () => WsConnection.open(volume.target));
+  const [reader, ...writers] = await Promise.all([WsConnection.open(volume.green), ...open]);
+  const acknowledgedAtMs: number[] = [];
+  const seenAtMs = new Map<number, number>();
+  const write = async (writer: WsConnection, n: number): Promise<void> => {
+    await writer.execute(`INSERT INTO ${TABLE} (v) VALUES ('${n} ${payload()}')`);
+    acknowledgedAtMs[n] = performance.now();
+  };
+  const poll = async (): Promise<void> => {
+    for (let lastId = volume.rows; seenAtMs.size < total; await sleep(POLL_MS)) {
+      const rows = await reader.execute(`SELECT id, CAST(v AS INTEGER) FROM ${TABLE} WHERE id > ${lastId}`);
+      for (const [id, n] of rows) {
+        seenAtMs.set(Number(n?.value), performance.now());
+        lastId = Number(id?.value);
+      }
+    }
+  };
+  await Promise.all([atRate(writers, COMMITS_PER_SECOND, total, write), poll()]).finally(() => {
+    for (const connection of [reader, ...writers]) connection.close();
+  });
+  const lag = new Histogram();
+  for (const [n, atMs] of seenAtMs) lag.recordMs(atMs - (acknowledgedAtMs[n] ?? atMs));
+  return lag;
+}
+
+async function measureMigration(
+  context: SuiteContext,
+  { rebuiltMb }: Form,
+  urls: readonly string[],
+  inPlace: MigratedVolume,
+  deployed: MigratedVolume,
+): Promise<SuiteOutcome> {
+  const run = async (way: string, volume: MigratedVolume, migrate: () => Promise<unknown>) => {
+    context.say(`Rebuilding a table of ${rebuiltMb} MB ${way}…`);
+    const writers = await Writers.open(volume, urls);
+    const startedMs = performance.now();
+    const pauseMs = await writers.longestPauseMs(migrate);
+    const tookMs = performance.now() - startedMs;
+    return { way, pauseMs, tookMs, failed: writers.failures.length, lost: await writers.closeAndCountLost() };
+  };
+  let verifiedPerSecond = 0;
+  const migrations = [
+    await run('in a deployment', deployed, async () => {
+      await deployed.deploy(REBUILD);
+      verifiedPerSecond = await deployed.verify();
+      await deployed.moveTo('green');
+      await deployed.command('/finish');
+    }),
+    await run('in place', inPlace, () => inPlace.execute(REBUILD.statements)),
+  ];
+  return {
+    tables: [
+      {
+        title: `Rebuilding a table of ${rebuiltMb} MB while clients write to it`,
+        head: ['', "writers' longest pause, ms", 'duration, ms', 'failed statements', 'lost writes'],
+        rows: migrations.map(({ way, ...figures }) => [
+          way,
+          ...Object.values(figures).map((n) => n.toFixed(0)),
+        ]),
+        note: `The deployment includes every step from create to finish. It verified ${verifiedPerSecond.toFixed(0)} rows per second.`,
+      },
+    ],
+    targets: [
+      {
+        name: 'writes lost during the rebuilds',
+        wanted: 0,
+        is: 'at-most',
+        unit: '',
+        found: migrations.reduce((sum, { lost }) => sum + lost, 0),
+      },
+    ],
+    results: { migrations, verifiedPerSecond },
+  };
+}
