@@ -48,6 +48,15 @@ export class Mirror {
     this.#connection.abort();
   }
 
+  /** Waits until the copy includes the commit with this LSN. */
+  async reach(lsn: number): Promise<void> {
+    const deadlineMs = nowMs() + CATCH_UP_TIMEOUT_MS;
+    while (Number(this.#copy.cursor?.split('.')[1] ?? 0) < lsn) {
+      if (nowMs() > deadlineMs) return this.#violation(`it does not reach ${lsn} from ${this.#copy.cursor}`);
+      await sleep(RETRY_PAUSE_MS);
+    }
+  }
+
   /** Waits for a marker commit, then compares every table. Nothing else may write to the volume meanwhile. */
   async compare(admin: Admin): Promise<void> {
     const { volume } = this.#options;

@@ -11,17 +11,20 @@ import type { Admin } from './admin.ts';
 import { APPLICATIONS, type ApplicationProcesses } from './application-processes.ts';
 import { MAX_REST_MS } from './applications/session-scenarios.ts';
 import { pauseFile } from './applications/worker.ts';
+import { allOf, deploy } from './deployment.ts';
 import { type Found, nowMs, type Recorder, type State } from './history.ts';
+import type { Mirror } from './mirror.ts';
 import { ENTRY_COLUMNS, SCHEMA, VOLUMES } from './schema.ts';
 
 export const COMPUTE_NODES = ['compute-1', 'compute-2', 'compute-3'] as const;
 
-export interface Deployment {
+export interface Installation {
   readonly cluster: RealCluster;
   readonly applications: ApplicationProcesses;
   readonly admin: Admin;
   readonly directory: string;
   readonly backupUrl: string;
+  readonly mirrors: ReadonlyMap<string, Mirror>;
 }
 
 type Act = readonly [name: string, perform: () => Promise<unknown>];
@@ -42,7 +45,7 @@ const OVERLAP_SHARE = 0.3;
 const WAIT_MS = 60_000;
 
 export class Operator {
-  readonly #deployment: Deployment;
+  readonly #installation: Installation;
   readonly #admin: Admin;
   readonly #random: SeededRandom;
   readonly #record: Recorder;
@@ -66,9 +69,9 @@ export class Operator {
     ['application killed', () => this.#restartApplication()],
   ];
 
-  constructor(deployment: Deployment, random: SeededRandom, record: Recorder) {
-    this.#deployment = deployment;
-    this.#admin = deployment.admin;
+  constructor(installation: Installation, random: SeededRandom, record: Recorder) {
+    this.#installation = installation;
+    this.#admin = installation.admin;
     this.#random = random;
     this.#record = record;
   }
@@ -87,15 +90,15 @@ export class Operator {
       this.#record({ kind: 'act', name, atMs: nowMs() });
       await act();
     };
+    const deployment: Act = ['deployment', () => this.#deploy(this.#random.pick(VOLUMES), perform)];
     for (let isFirstDeck = true; nowMs() < untilMs || isFirstDeck; isFirstDeck = false) {
-      const deck = [...this.#volumeActs, ...this.#processActs, idleClose];
+      const deck = [...this.#volumeActs, ...this.#processActs, idleClose, deployment];
       while (deck.length > 0 && (isFirstDeck || nowMs() < untilMs)) {
         await sleep(this.#random.below(MAX_PAUSE_MS));
         const acts = deck.splice(this.#random.below(deck.length), 1);
         if (this.#volumeActs.includes(acts[0]!) && this.#random.chance(OVERLAP_SHARE))
           acts.push(this.#random.pick(this.#processActs));
-        const results = await Promise.allSettled(acts.map(perform));
-        for (const result of results) if (result.status === 'rejected') throw result.reason;
+        await allOf(acts.map(perform));
       }
     }
   }
@@ -119,7 +122,7 @@ export class Operator {
       await sleep(100);
     }
     const path = this.#newFile();
-    await this.#admin.command('restore', this.#deployment.backupUrl, volume, '--id', id, '--file', path);
+    await this.#admin.command('restore', this.#installation.backupUrl, volume, '--id', id, '--file', path);
     return this.#admin.readFile(path, 'a restore', { volume, fromMs, toMs: nowMs() });
   }
 
@@ -129,7 +132,7 @@ export class Operator {
   }
 
   #newFile(): string {
-    return join(this.#deployment.directory, `${this.#fileCount++}.sqlite`);
+    return join(this.#installation.directory, `${this.#fileCount++}.sqlite`);
   }
 
   async #failOver(volume: string): Promise<void> {
@@ -138,7 +141,7 @@ export class Operator {
 
   /** Leaves every compute node with an outdated idea of the primary, lets the volume close, and asks them all. */
   async #closeAsIdle(volume: string): Promise<void> {
-    const { cluster, directory } = this.#deployment;
+    const { cluster, directory } = this.#installation;
     const writeAt = (name: string): Promise<void> =>
       this.#admin.script(volume, ['REPLACE INTO ticket VALUES (0)'], { url: cluster.url(name) });
     writeFileSync(pauseFile(directory, volume), '');
@@ -239,6 +242,27 @@ export class Operator {
     await this.#admin.script(volume, this.#random.pick([rebuild, index, ['VACUUM']]));
   }
 
+  async #deploy(volume: string, perform: (act: Act) => Promise<void>): Promise<void> {
+    await deploy(volume, {
+      admin: this.#admin,
+      random: this.#random,
+      disturb: () => perform(this.#random.pick(this.#processActs)),
+      aimAtPrimary: async () => {
+        const primary = await this.#primaryOf(volume);
+        const name = COMPUTE_NODES.find((one) => one === primary);
+        const kill = (): Promise<void> =>
+          name === undefined
+            ? this.#restartApplication('embedded')
+            : this.#restartComputeNode('SIGKILL', name);
+        return () => perform([`SIGKILL to ${name ?? 'open()'} during a switch of ${volume}`, kill]);
+      },
+      untilMirrored: async () =>
+        this.#installation.mirrors.get(volume)?.reach((await this.#bookmark(volume)).lsn),
+    });
+    // Points in time from before a switch belong to the side that is gone.
+    this.#bookmarks = this.#bookmarks.filter((each) => each.volume !== volume);
+  }
+
   async #drop(volume: string): Promise<void> {
     this.#bookmarks = this.#bookmarks.filter((each) => each.volume !== volume);
     await this.#admin.json('DELETE', `/-/volumes/${volume}?force=true`, { accept: ['VOLUME_NOT_FOUND'] });
@@ -260,9 +284,11 @@ export class Operator {
     }
   }
 
-  async #restartComputeNode(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
-    const { cluster } = this.#deployment;
-    const name = this.#random.pick(COMPUTE_NODES);
+  async #restartComputeNode(
+    signal: 'SIGTERM' | 'SIGKILL',
+    name = this.#random.pick(COMPUTE_NODES),
+  ): Promise<void> {
+    const { cluster } = this.#installation;
     const fromMs = nowMs();
     await cluster.signal(name, signal);
     await cluster.startCompute(name);
@@ -271,13 +297,12 @@ export class Operator {
 
   async #restartStorageNode(): Promise<void> {
     const name = this.#random.pick(STORAGE_NODES);
-    await this.#deployment.cluster.signal(name, 'SIGKILL');
-    await this.#deployment.cluster.startStorage(name);
+    await this.#installation.cluster.signal(name, 'SIGKILL');
+    await this.#installation.cluster.startStorage(name);
   }
 
-  async #restartApplication(): Promise<void> {
-    const kind = this.#random.pick(APPLICATIONS);
-    await this.#deployment.applications.kill(kind);
-    await this.#deployment.applications.start(kind);
+  async #restartApplication(kind = this.#random.pick(APPLICATIONS)): Promise<void> {
+    await this.#installation.applications.kill(kind);
+    await this.#installation.applications.start(kind);
   }
 }

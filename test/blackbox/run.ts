@@ -12,7 +12,7 @@ import { checkErrors, messageOf } from './errors.ts';
 import { type Event, eventsOf, nowMs, openRecorder, type Recorder, readHistory } from './history.ts';
 import { Mirror } from './mirror.ts';
 import { checkModel } from './model.ts';
-import { COMPUTE_NODES, type Deployment, Operator } from './operator.ts';
+import { COMPUTE_NODES, type Installation, Operator } from './operator.ts';
 import { VOLUMES } from './schema.ts';
 
 export interface RunOptions {
@@ -78,7 +78,7 @@ export async function run(options: RunOptions): Promise<RunResult> {
 }
 
 async function exercise(
-  { cluster, directory, backupUrl }: Omit<Deployment, 'admin' | 'applications'>,
+  { cluster, directory, backupUrl }: Omit<Installation, 'admin' | 'applications' | 'mirrors'>,
   { http10Url, http11Url }: Nginx,
   { seed, seconds, progress }: RunOptions,
   record: Recorder,
@@ -88,21 +88,24 @@ async function exercise(
   const applications = new ApplicationProcesses(config, record);
   // Retries draw from a stream of their own, so that they do not change the operator's choices.
   const admin = new Admin([http10Url, http11Url], new SeededRandom(~seed), record);
-  const deployment = { cluster, applications, admin, directory, backupUrl };
-  const operator = new Operator(deployment, new SeededRandom(seed), record);
   const proxies = [http10Url, http11Url];
-  const mirrors = VOLUMES.map(
-    (volume) => new Mirror({ volume, proxies, directory, net: volume === 'copy', record }),
+  const mirrors = new Map(
+    VOLUMES.map((volume) => [
+      volume,
+      new Mirror({ volume, proxies, directory, net: volume === 'copy', record }),
+    ]),
   );
+  const installation = { cluster, applications, admin, directory, backupUrl, mirrors };
+  const operator = new Operator(installation, new SeededRandom(seed), record);
   try {
     for (const volume of VOLUMES) await operator.createVolume(volume);
     await Promise.all(APPLICATIONS.map((kind) => applications.start(kind)));
     await operator.work(nowMs() + seconds * 1_000, progress);
     await applications.stop();
     progress('comparing the mirrors with their volumes');
-    for (const mirror of mirrors) await mirror.compare(admin);
+    for (const mirror of mirrors.values()) await mirror.compare(admin);
   } finally {
-    for (const mirror of mirrors) mirror.stop();
+    for (const mirror of mirrors.values()) mirror.stop();
     await applications.stop();
   }
   progress('checking every volume at every node, and its backup');
