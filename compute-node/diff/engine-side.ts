@@ -6,7 +6,15 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import { toPageNumber } from '../../src/log/lsn.ts';
 import type { PageVersion } from '../../src/messages/pages.ts';
-import { type BatchEvent, type Engine, type EngineConnection, type RunOptions, type SqlError, SqlFailure, type Step } from '../engine/api.ts';
+import {
+  type BatchEvent,
+  type Engine,
+  type EngineConnection,
+  type RunOptions,
+  type SqlError,
+  SqlFailure,
+  type Step,
+} from '../engine/api.ts';
 import type { DiffSide, Query, Row } from './side.ts';
 
 /** The part of a volume's log that is needed to read pages at a fixed read point. */
