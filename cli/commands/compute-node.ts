@@ -96,6 +96,12 @@ const SETTINGS = {
     help: 'origins of web pages that may connect without a token: https://app.example.com,… or *; default: pages on this machine',
     parse: parseOrigins,
   },
+  unsafeReplicaTransactions: {
+    key: 'unsafeReplicaTransactions',
+    placeholder: 'yes|no',
+    help: 'allow transactions of embedded replicas through an HTTP proxy, where a network failure can lose a write or commit part of a transaction; default no',
+    parse: yesOrNo(),
+  },
   pageCacheBytes: {
     key: 'pageCacheBytes',
     placeholder: 'BYTES',

@@ -56,6 +56,8 @@ export interface HttpServerOptions {
   readonly hasVolume?: HasVolume;
   /** Without it, embedded replicas are refused. */
   readonly replicaSource?: () => ReplicaSource;
+  /** Lets embedded replicas keep transactions open through an HTTP proxy. */
+  readonly unsafeReplicaTransactions?: boolean;
   /** Handles requests under `/-/`. Null disables the admin API. */
   readonly admin:
     | ((
@@ -150,6 +152,7 @@ class RunningServer implements HttpServer {
       hasVolume: options.hasVolume ?? (async (name) => name === DEFAULT_VOLUME),
       requestProxy: new RequestProxy(this.#member, options.watchMember ?? (() => () => {}), tls),
       auth: new Auth(auth?.token ?? null, auth?.tokens ?? null),
+      allowsUnsafeReplicaTransactions: options.unsafeReplicaTransactions ?? false,
       origins: new Origins({ hasToken: auth !== null, host, advertiseUrl, allowed: allowedOrigins }),
       budget: new ResponseBudget(limits.maxBufferedResponseBytes),
     };

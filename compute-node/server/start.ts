@@ -62,6 +62,8 @@ export interface ComputeNodeConfig extends ExpectedClaims {
   readonly auditStatements?: boolean;
   /** The origins whose web pages may use the volumes if no token is required. `*` allows all. */
   readonly allowOrigin?: readonly string[];
+  /** Lets embedded replicas keep transactions open through an HTTP proxy. */
+  readonly unsafeReplicaTransactions?: boolean;
   /** Memory for pages, per open volume. */
   readonly pageCacheBytes?: number;
   readonly maxOpenVolumes?: number;
@@ -198,6 +200,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
     audit,
     advertiseUrl: config.advertiseUrl ?? null,
     allowedOrigins: config.allowOrigin ?? [],
+    unsafeReplicaTransactions: config.unsafeReplicaTransactions ?? false,
     limits: DEFAULT_HRANA_LIMITS,
     logger,
   });

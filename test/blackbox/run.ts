@@ -49,6 +49,8 @@ export async function run(options: RunOptions): Promise<RunResult> {
     TIDEMARK_BACKUP: backupUrl,
     TIDEMARK_IDLE_CLOSE_MS: String(IDLE_CLOSE_MS),
     TIDEMARK_AUTO_UPGRADE: 'yes',
+    // The embedded replicas connect through nginx, over a network that loses nothing.
+    TIDEMARK_UNSAFE_REPLICA_TRANSACTIONS: 'yes',
   };
   const cluster = await RealCluster.start({ pgPages: 64, environment });
   let nginx: Nginx | undefined;

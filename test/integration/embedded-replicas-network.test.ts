@@ -13,6 +13,12 @@ import { MemoryEngine } from '../support/memory-engine.ts';
 import { MemoryRegisters, memoryReplicaSource } from '../support/memory-replica-source.ts';
 import { type RemoteObject, startReplicaProcess } from '../support/replica-process.ts';
 
+interface Route {
+  readonly isPrimary: boolean;
+  readonly isHttpProxy: boolean;
+  readonly unsafeReplicaTransactions?: boolean;
+}
+
 /** These tests only write, so the replicas stay empty. */
 const EMPTY_VOLUME: CurrentState = {
   point: { volume: 'volume-1', run: 0, lsn: 1 } as ReadPoint,
@@ -53,34 +59,75 @@ async function committed(): Promise<unknown[]> {
   return body[0].results.rows.flat();
 }
 
-describe.each([
-  { route: 'to the primary', isPrimary: true, isHttpProxy: false },
-  { route: 'to another node', isPrimary: false, isHttpProxy: false },
-  { route: 'through an HTTP proxy', isPrimary: false, isHttpProxy: true },
-])('an embedded replica that connects $route', ({ isPrimary, isHttpProxy }) => {
-  beforeEach(async () => {
-    engine = new MemoryEngine();
-    const registers = new MemoryRegisters();
-    const start = (incarnation: string, own: Partial<ReplicaSource>): Promise<TestServer> => {
-      const source = memoryReplicaSource(registers, { currentState: async () => EMPTY_VOLUME, ...own });
-      const member = { incarnation, secret: 'of the cluster' };
-      return startTestServer({ engine, member, timers: new ManualTimers(), replicaSource: () => source });
-    };
-    primary = await start('primary', {});
-    other = await start('other', {
-      isPrimary: () => false,
-      primaryElsewhere: async () => ({ incarnation: 'primary', url: primary.url }),
-    });
-    network = await startFaultyNetwork((isPrimary ? primary : other).url, isHttpProxy);
-    await postJson(primary.url, { statements: ['CREATE TABLE t(n)'] });
+async function startServers(route: Route): Promise<void> {
+  const { isPrimary, isHttpProxy, unsafeReplicaTransactions = false } = route;
+  engine = new MemoryEngine();
+  const registers = new MemoryRegisters();
+  const start = (incarnation: string, own: Partial<ReplicaSource>): Promise<TestServer> => {
+    const source = memoryReplicaSource(registers, { currentState: async () => EMPTY_VOLUME, ...own });
+    const member = { incarnation, secret: 'of the cluster' };
+    const timers = new ManualTimers();
+    return startTestServer({ engine, member, timers, replicaSource: () => source, unsafeReplicaTransactions });
+  };
+  primary = await start('primary', {});
+  other = await start('other', {
+    isPrimary: () => false,
+    primaryElsewhere: async () => ({ incarnation: 'primary', url: primary.url }),
+  });
+  network = await startFaultyNetwork((isPrimary ? primary : other).url, isHttpProxy);
+  await postJson(primary.url, { statements: ['CREATE TABLE t(n)'] });
+}
+
+afterEach(async () => {
+  await network.close();
+  await Promise.all([primary.close(), other.close()]);
+  await engine.close();
+  expect([...primary.logged, ...other.logged]).toEqual([]);
+});
+
+describe('an embedded replica behind an HTTP proxy', () => {
+  const REFUSED = /UNSUPPORTED.*HTTP proxy.*TCP load balancer.*--unsafe-replica-transactions/;
+  beforeEach(() => startServers({ isPrimary: false, isHttpProxy: true }));
+
+  it('runs statements, whole scripts and read transactions, and is told why it cannot run others', async () => {
+    const client = await openClient();
+    await client.call('execute', put(1));
+    await client.call('executeMultiple', `${put(2)}; BEGIN; ${put(3)}; COMMIT`);
+    await client.call('batch', ['SELECT 1'], 'read');
+    await expect(client.call('batch', [put(4)], 'write')).rejects.toThrow(REFUSED);
+    await expect(client.make('transaction', 'write')).rejects.toThrow(REFUSED);
+    await expect(client.call('executeMultiple', `${put(5)}; BEGIN; ${put(6)}`)).rejects.toThrow(REFUSED);
+    await client.call('execute', put(7));
+    expect(await committed()).toEqual([1, 2, 3, 7]);
   });
 
-  afterEach(async () => {
-    await network.close();
-    await Promise.all([primary.close(), other.close()]);
-    await engine.close();
-    expect([...primary.logged, ...other.logged]).toEqual([]);
+  it('commits an acknowledged write after it has missed the response to BEGIN and synced', async () => {
+    const db = await openDatabase();
+    network.dropResponse(BEGIN);
+    await expect(db.call('exec', 'BEGIN')).rejects.toThrow(/WriteDelegation/);
+    await db.call('sync');
+    await db.call('exec', put(1));
+    expect(await committed()).toEqual([1]);
   });
+
+  it('does not join the transaction of a failed script whose response it has missed', async () => {
+    const db = await openDatabase();
+    network.dropResponse(BEGIN);
+    const script = `BEGIN; ${put(1)}; INSERT INTO missing VALUES (1); COMMIT`;
+    await expect(db.call('exec', script)).rejects.toThrow(/WriteDelegation/);
+    await db.call('sync');
+    await expect(db.call('exec', put(2))).rejects.toThrow(/TRANSACTION_LOST/);
+    for (const sql of ['ROLLBACK', put(3)]) await db.call('exec', sql);
+    expect(await committed()).toEqual([3]);
+  });
+});
+
+describe.each([
+  { name: 'to the primary', isPrimary: true, isHttpProxy: false },
+  { name: 'to another node', isPrimary: false, isHttpProxy: false },
+  { name: 'through an HTTP proxy, with transactions allowed', isPrimary: false, isHttpProxy: true },
+])('an embedded replica that connects $name', ({ isPrimary, isHttpProxy }) => {
+  beforeEach(() => startServers({ isPrimary, isHttpProxy, unsafeReplicaTransactions: isHttpProxy }));
 
   it('gets no acknowledgement for a write after it has missed the response to BEGIN', async () => {
     const client = await openClient();

@@ -38,6 +38,7 @@ export interface TestServerOptions {
   readonly resolveVolume?: HttpServerOptions['resolveVolume'];
   readonly hasVolume?: HttpServerOptions['hasVolume'];
   readonly replicaSource?: HttpServerOptions['replicaSource'];
+  readonly unsafeReplicaTransactions?: boolean;
   readonly sessionLimits?: Partial<SessionLimits>;
   readonly hranaLimits?: Partial<HranaLimits>;
   readonly timers?: IdleTimers;
@@ -84,6 +85,7 @@ export async function startTestServer(options: TestServerOptions = {}): Promise<
     },
     hasVolume: options.hasVolume ?? (async (name) => engines.has(name)),
     ...(options.replicaSource === undefined ? {} : { replicaSource: options.replicaSource }),
+    unsafeReplicaTransactions: options.unsafeReplicaTransactions ?? false,
     admin: options.admin ?? null,
     ...(options.watchMember === undefined ? {} : { watchMember: options.watchMember }),
     ...(options.acceptPeer === undefined ? {} : { acceptPeer: options.acceptPeer }),

@@ -4,7 +4,8 @@
  *
  * The receipt is another request on the client's socket (client-socket.ts), which proves that the response
  * arrived. Behind an HTTP proxy, it is the sync with which the client follows every response. A sync has no
- * client id, so the volume, the token's subject and the time have to identify it.
+ * client id, so the volume, the token's subject and the time have to identify it. That is only a guess, which
+ * is why transactions need the operator's consent there (behind-proxy.ts).
  */
 import type { IdleTimers } from '../../session/idle-timers.ts';
 import type { ReplicaCall } from './call.ts';

@@ -9,8 +9,9 @@
  *    on an unreachable node, where a later COMMIT would commit the transaction without the refused statement.
  * 3. A transaction is lost if its client may have missed the response to BEGIN (begin-receipts.ts).
  * 4. A statement that may have been delayed past its ROLLBACK does not run (late-statements.ts).
+ * 5. Behind an HTTP proxy, where 3 and 4 can fail, no transaction that may write outlasts its request, unless
+ *    the operator allows it (behind-proxy.ts).
  */
-import { covers, roleAt } from '../../../src/access/roles.ts';
 import { NO_LSN } from '../../../src/log/lsn.ts';
 import { digestOf, type Listing } from '../../embedded-replicas/client-register.ts';
 import type { Step } from '../../engine/api.ts';
@@ -21,6 +22,7 @@ import { transactionEffect } from '../../session/transaction-effect.ts';
 import type { ResponseAccount } from '../hrana/response-budget.ts';
 import { releaseWhenTaken } from '../http/account.ts';
 import { noteIfBug } from '../http/server-context.ts';
+import { checkTransaction, mayKeepTransaction, mayWrite } from './behind-proxy.ts';
 import { type ReplicaCall, requireCurrentState } from './call.ts';
 import { type ReplicaConnection, type ClientConnections, newId } from './client-connections.ts';
 import { replyMessage } from './grpc-web.ts';
@@ -42,7 +44,7 @@ const CONNECTION_LOST =
   'the transaction has lost its connection, and was rolled back unless an earlier COMMIT had ended it';
 const BEGIN_UNCONFIRMED =
   'the transaction was rolled back, because the client may have missed the response to BEGIN ' +
-  '(an HTTP proxy must set X-Forwarded-For, and its clients need readYourWrites)';
+  '(behind an HTTP proxy, clients need readYourWrites)';
 
 export async function handleDescribe(call: ReplicaCall, connections: ClientConnections): Promise<void> {
   const { context, caller, name, response } = call;
@@ -74,6 +76,7 @@ export async function handleExecute(call: ReplicaCall, connections: ClientConnec
   const { clientId, steps } = readExecute(call.message, context.limits.maxConditionDepth);
   requireCurrentState(call);
   call.source.requireLevel();
+  checkTransaction(call, steps);
   connections.lateStatements.checkSocket(call, clientId, steps);
   await routeRequest(call, connections, { clientId, mayWrite: true }, async (client) => {
     const { listing, connection } = client;
@@ -150,7 +153,9 @@ async function execute(
     const hasState = await keepsState(call, client.listing, connection, steps, outcome.hasFailed);
     const isListed = await updateListing(call, client, connection, { hasBegun, hasState }, steps);
     const isNeeded = isListed || (connection.stream.hasNothingToLose && source.isPrimary(name));
-    if (outcome.isRolledBack || !isNeeded) discard();
+    // A script that fails before its COMMIT leaves a transaction open, which `checkTransaction` cannot foresee.
+    const isForbidden = isInTransaction && !mayKeepTransaction(call);
+    if (outcome.isRolledBack || isForbidden || !isNeeded) discard();
     else connections.keep(connection);
     if (hasBegun && connection.stream.isOpen) connection.receipt = connections.receipts.expect(call);
     if (hasBegun && caller.isProxied) watchProxy(call, connection, discard);
@@ -186,18 +191,19 @@ async function keepsState(
 
 /** Makes the listing match the connection (invariant 1). Returns true if the client may still be listed. */
 async function updateListing(
-  { context, source, caller, name }: ReplicaCall,
+  call: ReplicaCall,
   { clientId, self, listing }: LocalClient,
   { id, isInTransaction }: ReplicaConnection,
   { hasBegun, hasState }: { readonly hasBegun: boolean; readonly hasState: boolean },
   steps: readonly Step[],
 ): Promise<boolean> {
+  const { context, source, caller, name } = call;
   const before = listing ?? { isInTransaction: false, hasState: false };
   const isUnchanged = isInTransaction === before.isInTransaction && hasState === before.hasState;
   // A new transaction is always written, because an unlisting that failed earlier may still take effect.
   if (isUnchanged && !hasBegun) return listing !== null;
-  const mayWrite = covers(roleAt(caller.grants, name), 'write');
-  const listed = { id, owner: self, subject: digestOf(caller.subject), mayWrite, isInTransaction, hasState };
+  const subject = digestOf(caller.subject);
+  const listed = { id, owner: self, subject, mayWrite: mayWrite(call), isInTransaction, hasState };
   const next = isInTransaction || hasState ? listed : null;
   try {
     await source.clients.replace(name, clientId, listing, next);

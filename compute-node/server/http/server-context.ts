@@ -36,6 +36,7 @@ export interface ServerContext {
   readonly audit: AuditLog | null;
   readonly origins: Origins;
   readonly defaultConsistency: DefaultConsistencies;
+  readonly allowsUnsafeReplicaTransactions: boolean;
   readonly limits: HranaLimits;
   readonly budget: ResponseBudget;
   readonly logger: Logger;

@@ -59,6 +59,8 @@ beforeEach(async () => {
       resolveVolume: async (name) => ({ name, connect }),
       member: { incarnation, secret: 'of the cluster' },
       replicaSource: () => own,
+      // `fetch` sends the headers of an HTTP proxy.
+      unsafeReplicaTransactions: true,
       watchMember: (_to, onLost) => {
         silences.push(onLost);
         return () => {};
