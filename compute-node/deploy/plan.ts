@@ -3,9 +3,8 @@
  * followed table is a row-by-row function of one source table. Anything else is refused with the reason.
  */
 import { CURSOR_TABLE, type FollowRules, type Side } from '../../src/register/deployment.ts';
-import { isSameName } from '../diff/migration/definitions.ts';
 import type { Schema, SchemaObject, TableShape } from '../diff/schema.ts';
-import { quoted } from '../engine/sql/names.ts';
+import { isSameName, quoted } from '../engine/sql/names.ts';
 import { tokensOf } from '../engine/sql/tokens.ts';
 import { hiddenRowid, type Mapper } from './mapper.ts';
 import { InvalidMap, type ParsedMap, parseMap } from './maps.ts';

@@ -2,9 +2,9 @@
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { KIB, sizeText } from '../../src/base/limits.ts';
 import type { FollowRules } from '../../src/register/deployment.ts';
-import { isSameName } from '../diff/migration/definitions.ts';
 import type { Schema } from '../diff/schema.ts';
 import type { Engine } from '../engine/api.ts';
+import { isSameName } from '../engine/sql/names.ts';
 import type { FollowPlan, FollowRequest, PlannedTable } from './api.ts';
 import { inspect } from './follower.ts';
 import { Mapper } from './mapper.ts';

@@ -4,8 +4,8 @@
  * which keeps a new full-text index current. It sees an update as a delete and an insert, so it may write only
  * to new virtual tables.
  */
-import { isSameName } from '../diff/migration/definitions.ts';
 import type { SchemaObject } from '../diff/schema.ts';
+import { isSameName } from '../engine/sql/names.ts';
 import { tokensOf } from '../engine/sql/tokens.ts';
 import { cannotFollow, keywordOf } from './sql.ts';
 

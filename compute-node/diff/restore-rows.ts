@@ -14,7 +14,7 @@ import { noSuchTable } from './missing-table.ts';
 import { isSameValue, textOfRow } from './rows.ts';
 import { type RestoreSelect, parseSelect, selectOf } from './restore-select.ts';
 import { type TableShape, readSchema } from './schema.ts';
-import { quoted } from '../engine/sql/names.ts';
+import { isSameName, quoted } from '../engine/sql/names.ts';
 import { type DiffSide, type Query, type Row, queryOne } from './side.ts';
 
 export interface RestoreRequest {
@@ -79,7 +79,7 @@ export async function restoreRows(differences: Comparer, request: RestoreRequest
 
 async function tableOf(side: DiffSide, name: string, where: string): Promise<TableShape> {
   const { tables } = await readSchema(side);
-  const found = [...tables.values()].find((table) => table.name.toLowerCase() === name.toLowerCase());
+  const found = [...tables.values()].find((table) => isSameName(table.name, name));
   if (found !== undefined && !found.isShadow && !found.name.toLowerCase().startsWith('sqlite_')) return found;
   if (found === undefined) throw noSuchTable(name, tables.keys(), where);
   throw new TidemarkError(
@@ -136,12 +136,6 @@ function planOf(past: TableShape, present: TableShape): RestorePlan {
     keyColumns,
     values: hasKey ? columns : [...keyColumns, ...columns],
   };
-}
-
-/** SQLite ignores the case of ASCII letters only. */
-function isSameName(a: string, b: string): boolean {
-  const folded = (name: string): string => name.replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase());
-  return folded(a) === folded(b);
 }
 
 async function selectRows(

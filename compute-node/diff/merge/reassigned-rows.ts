@@ -5,7 +5,7 @@
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { type ChangesetConflict, SqlFailure } from '../../engine/api.ts';
-import { quoted } from '../../engine/sql/names.ts';
+import { foldName, isSameName, quoted } from '../../engine/sql/names.ts';
 import { textOfRow } from '../rows.ts';
 import type { Schema, TableShape } from '../schema.ts';
 import { type DiffSide, type Query, type Row, queryOne } from '../side.ts';
@@ -45,22 +45,20 @@ export async function contestedReferences(
   conflicts: readonly ChangesetConflict[],
 ): Promise<readonly ContestedReference[]> {
   if (conflicts.length === 0) return [];
-  const byName = new Map([...tables.values()].map((table) => [table.name.toLowerCase(), table]));
+  const byName = new Map([...tables.values()].map((table) => [foldName(table.name), table]));
   const foreignKeys = await queryOne(
     merged,
     `SELECT s.name, k."table", json_group_array(k."from" ORDER BY k.seq), json_group_array(k."to" ORDER BY k.seq)
        FROM sqlite_schema s, pragma_foreign_key_list(s.name) k WHERE s.type = 'table' GROUP BY s.name, k.id`,
   );
   return foreignKeys.flatMap(([childName, parentName, fromJson, toJson]) => {
-    const [child, parent] = [tables.get(String(childName)), byName.get(String(parentName).toLowerCase())];
+    const [child, parent] = [tables.get(String(childName)), byName.get(foldName(String(parentName)))];
     if (child === undefined || parent === undefined) return [];
     const from = JSON.parse(String(fromJson)) as string[];
     const to = (JSON.parse(String(toJson)) as (string | null)[]).map(
       (name, i) => name ?? parent.keyColumns[i] ?? '',
     );
-    const isByPrimaryKey = to.every((name) =>
-      parent.keyColumns.some((key) => key.toLowerCase() === name.toLowerCase()),
-    );
+    const isByPrimaryKey = to.every((name) => parent.keyColumns.some((key) => isSameName(key, name)));
     // An update cannot change a primary key, but it can move a UNIQUE value from one row to another.
     const own = conflicts.filter(
       ({ table, operation }) => table === parent.name && (operation === 'insert' || !isByPrimaryKey),

@@ -1,4 +1,5 @@
 /** Reads and compares the CREATE statements in sqlite_schema. */
+import { isSameName } from '../../engine/sql/names.ts';
 import { type Token, tokensOf } from '../../engine/sql/tokens.ts';
 
 export interface ColumnDefinition {
@@ -67,13 +68,4 @@ export function onlyAddsColumnsOf(base: string, sql: string, other: string): boo
       .slice(before.columns.length)
       .every((added) => columns.some((column) => isSameSql(column.sql, added.sql)))
   );
-}
-
-/** SQLite ignores the case of ASCII letters only. */
-export function foldName(name: string): string {
-  return name.replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase());
-}
-
-export function isSameName(a: string, b: string): boolean {
-  return foldName(a) === foldName(b);
 }

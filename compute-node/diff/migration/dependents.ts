@@ -4,11 +4,11 @@
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { SqlFailure } from '../../engine/api.ts';
-import { quoted } from '../../engine/sql/names.ts';
+import { isSameName, quoted } from '../../engine/sql/names.ts';
 import { tokensOf } from '../../engine/sql/tokens.ts';
 import { type SchemaObject, schemaChanges } from '../schema.ts';
 import { type DiffSide, queryOne } from '../side.ts';
-import { isSameName, isSameSql } from './definitions.ts';
+import { isSameSql } from './definitions.ts';
 import type { MigrationPlan } from './plan.ts';
 
 /** A table that one side migrated or dropped, and an object that only the other side has. */

@@ -11,12 +11,11 @@
  * conflict.
  */
 import type { SqlValue } from '../../engine/api.ts';
-import { quoted } from '../../engine/sql/names.ts';
+import { isSameName, quoted } from '../../engine/sql/names.ts';
 import { defaultOf } from '../defaults.ts';
 import { textOfRow } from '../rows.ts';
 import type { TableColumn, TableShape } from '../schema.ts';
 import { type DiffSide, queryOne } from '../side.ts';
-import { isSameName } from './definitions.ts';
 
 export interface TableOnSide {
   readonly side: DiffSide;

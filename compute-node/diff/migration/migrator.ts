@@ -4,13 +4,13 @@
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { SqlFailure } from '../../engine/api.ts';
-import { quoted } from '../../engine/sql/names.ts';
+import { isSameName, quoted } from '../../engine/sql/names.ts';
 import { mayCreateVectorIndex, parseVectorIndex } from '../../engine/worker/vectors/index-definition.ts';
 import { Conflicts } from './conflicts.ts';
 import { type NumberChange, raiseCounter } from '../numbers.ts';
 import type { SchemaObject } from '../schema.ts';
 import { type DiffSide, type Row, queryOne } from '../side.ts';
-import { definitionOf, isSameName, isSameSql } from './definitions.ts';
+import { definitionOf, isSameSql } from './definitions.ts';
 import { type MigrationPlan, droppedTables, findObject, isReplaced } from './plan.ts';
 import { isConstraintFailure, loosen, tighten } from './rebuild.ts';
 import type { TablePlan } from './table-plan.ts';

@@ -7,9 +7,10 @@
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { hasEscapedBytes } from '../../engine/exact-text.ts';
+import { isSameName } from '../../engine/sql/names.ts';
 import { type Schema, type SchemaChange, type SchemaObject, readSchema, schemaChanges } from '../schema.ts';
 import type { DiffSide } from '../side.ts';
-import { isSameName, isSameSql } from './definitions.ts';
+import { isSameSql } from './definitions.ts';
 import { type BySide, type TablePlan, planTable } from './table-plan.ts';
 
 export type MergeInputs = BySide<DiffSide>;

@@ -2,13 +2,13 @@
 import { randomBytes } from 'node:crypto';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { SqlValue } from '../../engine/api.ts';
-import { quoted } from '../../engine/sql/names.ts';
+import { isSameName, quoted } from '../../engine/sql/names.ts';
 import { type Affinity, affinityOf } from '../../engine/worker/sqlite/table-layout.ts';
 import { defaultOf, hasVolatileDefault, stored } from '../defaults.ts';
 import { type ComparedTable, changedRows } from '../rows.ts';
 import type { TableColumn, TableShape } from '../schema.ts';
 import { type DiffSide, queryOne } from '../side.ts';
-import { isSameName, isSameSql, onlyAddsColumnsOf } from './definitions.ts';
+import { isSameSql, onlyAddsColumnsOf } from './definitions.ts';
 import { matchColumns } from './match-columns.ts';
 
 export type SideName = 'base' | 'source' | 'target';

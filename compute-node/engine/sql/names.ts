@@ -2,3 +2,12 @@
 export function quoted(name: string): string {
   return `"${name.replaceAll('"', '""')}"`;
 }
+
+/** SQLite ignores the case of ASCII letters only. */
+export function foldName(name: string): string {
+  return name.replaceAll(/[A-Z]+/g, (letters) => letters.toLowerCase());
+}
+
+export function isSameName(a: string, b: string): boolean {
+  return foldName(a) === foldName(b);
+}

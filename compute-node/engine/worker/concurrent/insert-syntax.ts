@@ -3,10 +3,10 @@
  * get reserved rowids. SQLite has already accepted the statement, so this code need not detect syntax errors.
  * The rewritten statement has the same parameters in the same order.
  */
-import { quoted } from '../../sql/names.ts';
+import { foldName, quoted } from '../../sql/names.ts';
 import { type Token, tokensOf } from '../../sql/tokens.ts';
 import { ROWID_FUNCTION } from './statement-inputs.ts';
-import { assignsTo, foldCase, isKeyword, type TableKey } from './table-key.ts';
+import { assignsTo, isKeyword, type TableKey } from './table-key.ts';
 
 /** The tokens of one expression. */
 type Expression = readonly Token[];
@@ -42,7 +42,7 @@ export function parseInsert(sql: string): Insert | null {
   if (!isKeyword(tokens[0], 'insert') && !isKeyword(tokens[0], 'replace')) return null;
   let at = isKeyword(tokens[1], 'or') ? 4 : 2;
   if (isSymbol(tokens[at + 1], '.')) {
-    if (foldCase(tokens[at]?.text ?? '') !== 'main') return null;
+    if (foldName(tokens[at]?.text ?? '') !== 'main') return null;
     at += 2;
   }
   const table = tokens[at]?.text ?? '';
@@ -52,7 +52,7 @@ export function parseInsert(sql: string): Insert | null {
   if (isSymbol(tokens[at], '(')) {
     const list = parseList(tokens, at);
     if (list.items.some((name) => name.length !== 1)) return null;
-    columns = list.items.map(([name]) => foldCase(name?.text ?? ''));
+    columns = list.items.map(([name]) => foldName(name?.text ?? ''));
     at = list.next;
   }
   const source = at;
@@ -83,7 +83,7 @@ export function rewriteInsert(insert: Insert, key: TableKey, parameterCount: num
   // An upsert could move a row to a rowid that is reserved for a later row.
   if (rows.length > 1 && assignsTo(tokens.slice(source), key.names)) return null;
 
-  const columns = insert.columns ?? key.columns.map(foldCase);
+  const columns = insert.columns ?? key.columns.map(foldName);
   const positions = columns.flatMap((name, i) => (key.names.includes(name) ? [i] : []));
   const [position] = positions;
   if (position === undefined) {

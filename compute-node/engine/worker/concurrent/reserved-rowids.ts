@@ -10,13 +10,13 @@
 import { KIB } from '../../../../src/base/limits.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
 import { SqlFailure, type SqlValue, type Statement } from '../../api.ts';
-import { quoted } from '../../sql/names.ts';
+import { foldName, quoted } from '../../sql/names.ts';
 import { firstWords } from '../../sql/words.ts';
 import type { SchemaVersion } from '../handle/schema-versions.ts';
 import type { SqlHandle } from '../handle/sql-handle.ts';
 import { argumentFor, type PreparedStatement } from '../sqlite/statement.ts';
 import { parseInsert, type RewrittenInsert, rewriteInsert } from './insert-syntax.ts';
-import { foldCase, readTableKey, type TableKey } from './table-key.ts';
+import { readTableKey, type TableKey } from './table-key.ts';
 
 /** Longer statements are not parsed, because tokenizing them would delay other clients. */
 const MAX_SQL_LENGTH = 256 * KIB;
@@ -145,7 +145,7 @@ export class ReservedRowids {
   #createPlan(handle: SqlHandle, statement: PreparedStatement, sql: string): InsertPlan | null {
     const insert = parseInsert(sql);
     if (insert === null) return null;
-    const key = cached(this.#keys, foldCase(insert.table), () => readKeyIfPossible(handle, insert.table));
+    const key = cached(this.#keys, foldName(insert.table), () => readKeyIfPossible(handle, insert.table));
     if (key === null) return null;
     const rewritten = rewriteInsert(insert, key, statement.parameters.length);
     return rewritten === null ? null : { ...rewritten, key };

@@ -1,4 +1,5 @@
 /** Reads from the schema how a table's rowid is named and assigned, and whether rowids can be reserved. */
+import { foldName } from '../../sql/names.ts';
 import { type Token, tokensOf } from '../../sql/tokens.ts';
 import type { SqlHandle } from '../handle/sql-handle.ts';
 
@@ -25,7 +26,7 @@ export function readTableKey(handle: SqlHandle, name: string): TableKey | null {
     "SELECT name, sql FROM main.sqlite_schema WHERE type = 'table' AND rootpage > 0 AND name = ? COLLATE NOCASE",
     [name],
   );
-  if (typeof table !== 'string' || foldCase(table).startsWith('sqlite_')) return null;
+  if (typeof table !== 'string' || foldName(table).startsWith('sqlite_')) return null;
   // For the name of a table, this PRAGMA lists the key of a WITHOUT ROWID table and nothing otherwise.
   if (handle.queryNumber("SELECT count(*) FROM pragma_index_info(?, 'main')", [table]) > 0) return null;
 
@@ -37,7 +38,7 @@ export function readTableKey(handle: SqlHandle, name: string): TableKey | null {
     handle.queryNumber("SELECT count(*) FROM pragma_index_list(?, 'main') WHERE origin = 'pk'", [table]) > 0;
   const aliases = hasKeyIndex ? [] : columns.filter(({ isKey }) => isKey).map((column) => column.name);
   const unshadowed = ROWID_NAMES.filter((rowid) =>
-    columns.every((column) => foldCase(column.name) !== rowid),
+    columns.every((column) => foldName(column.name) !== rowid),
   );
   const [keyName] = [...aliases, ...unshadowed];
   if (keyName === undefined) return null;
@@ -45,7 +46,7 @@ export function readTableKey(handle: SqlHandle, name: string): TableKey | null {
   const key: TableKey = {
     table,
     name: keyName,
-    names: [...aliases.map(foldCase), ...unshadowed],
+    names: [...aliases.map(foldName), ...unshadowed],
     columns: columns.filter(({ isGenerated }) => !isGenerated).map((column) => column.name),
     isAutoincrement: tokensOf(String(sql)).some((token) => isKeyword(token, 'autoincrement')),
   };
@@ -54,14 +55,14 @@ export function readTableKey(handle: SqlHandle, name: string): TableKey | null {
 
 /** Follows the table's triggers, and those of the tables that they name. */
 function canTriggerTakeRowid(handle: SqlHandle, key: TableKey): boolean {
-  const own = foldCase(key.table);
+  const own = foldName(key.table);
   const triggers = handle.queryRows("SELECT tbl_name, sql FROM main.sqlite_schema WHERE type = 'trigger'");
   const reached = new Set([own]);
   for (const table of reached) {
     for (const [owner, sql] of triggers) {
-      if (foldCase(String(owner)) !== table) continue;
+      if (foldName(String(owner)) !== table) continue;
       const tokens = tokensOf(String(sql));
-      const names = tokens.map(({ text }) => foldCase(text));
+      const names = tokens.map(({ text }) => foldName(text));
       for (const [i, name] of names.entries()) {
         reached.add(name);
         if (name !== own) continue;
@@ -78,17 +79,12 @@ export function assignsTo(tokens: readonly Token[], columns: readonly string[]):
   const set = tokens.findIndex((token) => isKeyword(token, 'set'));
   if (set < 0) return false;
   return tokens.some((token, i) => {
-    if (i <= set || !columns.includes(foldCase(token.text))) return false;
+    if (i <= set || !columns.includes(foldName(token.text))) return false;
     return i === set + 1 || tokens[i - 1]?.text === ',' || tokens[i - 1]?.text === '(';
   });
 }
 
 /** `keyword` is in lower case. */
 export function isKeyword(token: Token | undefined, keyword: string): boolean {
-  return token?.kind === 'word' && token.text.length === keyword.length && foldCase(token.text) === keyword;
-}
-
-/** SQLite ignores the case of ASCII letters only. */
-export function foldCase(name: string): string {
-  return name.replace(/[A-Z]+/g, (letters) => letters.toLowerCase());
+  return token?.kind === 'word' && token.text.length === keyword.length && foldName(token.text) === keyword;
 }

@@ -7,7 +7,7 @@
  * verified (column-rows.ts), because SQLite's planner and integrity check rely on the declaration.
  */
 import { SqlFailure, type SqlValue } from '../../api.ts';
-import { quoted } from '../../sql/names.ts';
+import { isSameName, quoted } from '../../sql/names.ts';
 import { type ColumnChange, replaceColumn } from './column-change.ts';
 import { ColumnRows } from './column-rows.ts';
 import { setSchemaWritable } from './open-connection.ts';
@@ -178,10 +178,6 @@ function withoutEnforcement(
     set(DBCONFIG_ENABLE_FKEY, foreignKeys);
     editor.execute(`PRAGMA ignore_check_constraints = ${checks ? 'OFF' : 'ON'}`);
   }
-}
-
-function isSameName(a: string, b: string): boolean {
-  return a.toLowerCase() === b.toLowerCase();
 }
 
 function refusal(message: string): SqlFailure {

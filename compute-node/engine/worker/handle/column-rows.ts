@@ -9,7 +9,7 @@
  * 3. NULLs are found by typeof(): SQLite answers `IS NULL` from a NOT NULL declaration, without reading rows.
  */
 import { SqlFailure, type SqlValue } from '../../api.ts';
-import { quoted } from '../../sql/names.ts';
+import { isSameName, quoted } from '../../sql/names.ts';
 import { checksOf } from './column-change.ts';
 import { failure } from '../sqlite/sql-errors.ts';
 import type { Affinity, TableLayout } from '../sqlite/table-layout.ts';
@@ -95,8 +95,7 @@ export class ColumnRows {
   verifyForeignKeys(): void {
     const { schema, table, column } = this.#altered;
     const isAltered = (owner: string, names: readonly string[]): boolean =>
-      owner.toLowerCase() === table.toLowerCase() &&
-      names.some((name) => name.toLowerCase() === column.toLowerCase());
+      isSameName(owner, table) && names.some((name) => isSameName(name, column));
     const keys = this.#query(
       `SELECT s.name, k."table", json_group_array(k."from" ORDER BY k.seq), json_group_array(k."to" ORDER BY k.seq)
          FROM ${schema}.sqlite_schema s, pragma_foreign_key_list(s.name, ?1) k
