@@ -9,6 +9,8 @@ import { SeededRandom } from './seeded-random.ts';
 
 const CLIENTS = 5;
 const KEYS = 25;
+/** A run takes at most this multiple of its steps. */
+const MAX_EXTENSION = 10;
 const SCHEMA = `
   CREATE TABLE r (id INTEGER PRIMARY KEY, k UNIQUE, v, pad);
   CREATE TABLE child (id INTEGER PRIMARY KEY AUTOINCREMENT, r REFERENCES r DEFERRABLE INITIALLY DEFERRED);
@@ -52,7 +54,8 @@ export async function compareWithSerialRun(seed: number, steps = 600): Promise<S
   const committed: Transaction[] = [];
   let conflicts = 0;
 
-  for (let step = 0; step < steps; step += 1) {
+  // A run without a conflict would prove little, so it continues until it has had one.
+  for (let step = 0; step < steps * (conflicts === 0 ? MAX_EXTENSION : 1); step += 1) {
     if (random.chance(0.05)) h.volume.hold();
     if (random.chance(0.2)) h.volume.release();
     const client = random.pick(clients);

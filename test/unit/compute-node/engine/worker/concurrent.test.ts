@@ -21,16 +21,11 @@ describe('schedules', () => {
 
 describe('random transactions', () => {
   it('give the results of a serial run in commit order', async () => {
-    const runs = scaledRuns(40);
-    const total = { commits: 0, conflicts: 0 };
-    for (let seed = 1; seed <= runs; seed += 1) {
+    for (let seed = 1; seed <= scaledRuns(40); seed += 1) {
       const { commits, conflicts } = await compareWithSerialRun(seed);
-      total.commits += commits;
-      total.conflicts += conflicts;
+      expect(commits, `commits of seed ${seed}`).toBeGreaterThan(20);
+      expect(conflicts, `conflicts of seed ${seed}`).toBeGreaterThan(0);
     }
-    // A single run may have no conflict.
-    expect(total.commits / runs).toBeGreaterThan(20);
-    expect(total.conflicts / runs).toBeGreaterThan(1);
   });
 });
 
