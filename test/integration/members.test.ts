@@ -230,7 +230,7 @@ describe('the storage nodes of a cluster', () => {
     expect(await refused('add', 'az1-z=az1@127.0.0.1:1')).toMatch(/no storage node responds at 127.0.0.1:1/);
     const six = own.listEntry('az1-a');
     expect(await refused('add', six.replace('az1-a=az1', 'az1-x=az1'))).toMatch(
-      /the storage node at .* is az1-a/,
+      /the storage node at .* is az1-a in az1/,
     );
   }, 60_000);
 });

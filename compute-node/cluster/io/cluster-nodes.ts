@@ -48,7 +48,7 @@ export function isBootstrap({ nodes }: ClusterValue, nodeId: NodeId): boolean {
 }
 
 async function checkResponses(
-  { clusterId }: ClusterValue,
+  { clusterId, nodes }: ClusterValue,
   { nodeId, az, address }: ClusterNode,
   client: StorageNodeClient,
 ): Promise<void> {
@@ -60,7 +60,10 @@ async function checkResponses(
     .call('status', { clusterId: '' }, { timeoutMs: STATUS_TIMEOUT_MS })
     .catch((cause: unknown) => {
       if (isTidemarkError(cause, 'WRONG_FORMAT')) throw cause;
-      if (cause instanceof WrongNodeError) throw isAnother(cause.found);
+      if (cause instanceof WrongNodeError) {
+        const known = nodes.find((other) => other.nodeId === cause.found);
+        throw isAnother(known === undefined ? cause.found : `${known.nodeId} in ${known.az}`);
+      }
       throw new TidemarkError('UNAVAILABLE', `no storage node responds at ${address}`, {
         nextStep: `Start it first: tidemark storage-node --node-id ${nodeId} --az ${az} …, then add it.`,
         cause,
