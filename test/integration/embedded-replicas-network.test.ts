@@ -67,7 +67,13 @@ async function startServers(route: Route): Promise<void> {
     const source = memoryReplicaSource(registers, { currentState: async () => EMPTY_VOLUME, ...own });
     const member = { incarnation, secret: 'of the cluster' };
     const timers = new ManualTimers();
-    return startTestServer({ engine, member, timers, replicaSource: () => source, unsafeReplicaTransactions });
+    return startTestServer({
+      engine,
+      member,
+      timers,
+      replicaSource: () => source,
+      unsafeReplicaTransactions,
+    });
   };
   primary = await start('primary', {});
   other = await start('other', {
@@ -107,6 +113,7 @@ describe('an embedded replica behind an HTTP proxy', () => {
     await expect(db.call('exec', 'BEGIN')).rejects.toThrow(/WriteDelegation/);
     await db.call('sync');
     await db.call('exec', put(1));
+    expect(await db.call('inTransaction')).toBe(false);
     expect(await committed()).toEqual([1]);
   });
 

@@ -10,6 +10,7 @@
  */
 import { covers, roleAt } from '../../../src/access/roles.ts';
 import type { Step } from '../../engine/api.ts';
+import { kindOf } from '../../engine/sql/text.ts';
 import { SessionError } from '../../session/errors.ts';
 import { leavesTransactionOpen } from '../../session/transaction-effect.ts';
 import type { ReplicaCall } from './call.ts';
@@ -18,18 +19,20 @@ export function mayWrite({ caller, name }: ReplicaCall): boolean {
   return covers(roleAt(caller.grants, name), 'write');
 }
 
-export function mayKeepTransaction(call: ReplicaCall): boolean {
-  return call.socketId !== null || call.context.allowsUnsafeReplicaTransactions || !mayWrite(call);
+/** Returns true if the steps begin a transaction that must end with the request. A read-only one need not. */
+export function mustEndTransaction(call: ReplicaCall, steps: readonly Step[]): boolean {
+  if (call.socketId !== null || call.context.allowsUnsafeReplicaTransactions) return false;
+  return mayWrite(call) && steps.some(({ statement }) => kindOf(statement.sql) === 'begin');
 }
 
-/** Throws UNSUPPORTED if the steps would open a transaction that the client may not keep. */
+/** Throws UNSUPPORTED if the steps would leave such a transaction open. */
 export function checkTransaction(call: ReplicaCall, steps: readonly Step[]): void {
-  if (mayKeepTransaction(call) || !leavesTransactionOpen(steps, false)) return;
+  if (!mustEndTransaction(call, steps) || !leavesTransactionOpen(steps, false)) return;
   throw new SessionError(
     'UNSUPPORTED',
+    // A gRPC message is cut after 300 characters.
     'an embedded replica cannot use batch() or an interactive transaction through an HTTP proxy, ' +
-      'because the proxy hides network failures that could lose a write or commit part of the transaction',
-    'connect directly or through a TCP load balancer, send BEGIN to COMMIT as one script, ' +
-      'or accept the risk by starting the compute nodes with --unsafe-replica-transactions yes',
+      'which hides network failures that can lose a write or commit it alone',
+    'connect directly or through a TCP load balancer, or accept that risk with --unsafe-replica-transactions yes',
   );
 }

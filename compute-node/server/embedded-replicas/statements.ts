@@ -22,7 +22,7 @@ import { transactionEffect } from '../../session/transaction-effect.ts';
 import type { ResponseAccount } from '../hrana/response-budget.ts';
 import { releaseWhenTaken } from '../http/account.ts';
 import { noteIfBug } from '../http/server-context.ts';
-import { checkTransaction, mayKeepTransaction, mayWrite } from './behind-proxy.ts';
+import { checkTransaction, mayWrite, mustEndTransaction } from './behind-proxy.ts';
 import { type ReplicaCall, requireCurrentState } from './call.ts';
 import { type ReplicaConnection, type ClientConnections, newId } from './client-connections.ts';
 import { replyMessage } from './grpc-web.ts';
@@ -154,7 +154,7 @@ async function execute(
     const isListed = await updateListing(call, client, connection, { hasBegun, hasState }, steps);
     const isNeeded = isListed || (connection.stream.hasNothingToLose && source.isPrimary(name));
     // A script that fails before its COMMIT leaves a transaction open, which `checkTransaction` cannot foresee.
-    const isForbidden = isInTransaction && !mayKeepTransaction(call);
+    const isForbidden = isInTransaction && mustEndTransaction(call, steps);
     if (outcome.isRolledBack || isForbidden || !isNeeded) discard();
     else connections.keep(connection);
     if (hasBegun && connection.stream.isOpen) connection.receipt = connections.receipts.expect(call);
