@@ -20,6 +20,8 @@ const environment: Record<string, string> = {
   TIDEMARK_AUTH_TOKEN: ADMINISTRATOR,
   TIDEMARK_AUDIT_LOG: 'audit.log',
   TIDEMARK_BUSY_TIMEOUT_MS: '60000',
+  // The balancer is an HTTP proxy, which sends the statements of one transaction to both nodes.
+  TIDEMARK_UNSAFE_REPLICA_TRANSACTIONS: 'yes',
 };
 let maker: TokenMaker;
 let cluster: RealCluster;
