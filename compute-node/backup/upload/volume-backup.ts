@@ -25,7 +25,8 @@ import {
   relist,
   verify,
 } from './maintenance.ts';
-import { namedOf, readFacts } from './volume-facts.ts';
+import { namedOf } from '../../volumes/timelines/volume-registers.ts';
+import { readFacts } from './volume-facts.ts';
 
 const LOOK_MS = 20;
 

@@ -2,9 +2,7 @@
 import { SNAPSHOT_PIN_PREFIX } from '../../../src/timeline/resolve-point-in-time.ts';
 import { deploymentOf, namingOf } from '../../../src/register/deployment.ts';
 import type { VolumeMode } from '../../../src/register/mode.ts';
-import { REGISTER_FORMAT } from '../../../src/register/values.ts';
 import type { NamedVolume, VolumeDirectory } from '../../cluster/io/directory.ts';
-import type { AdministeredLog } from '../../log/volume-log.ts';
 import { volumeDropped } from '../../log/write/writer-errors.ts';
 import { readRetention } from '../../volumes/timelines/volume-registers.ts';
 import type { VolumeFacts } from '../archive/label.ts';
@@ -38,9 +36,4 @@ export async function readFacts(directory: VolumeDirectory, named: NamedVolume):
 /** Both volumes of a deployment are backed up under the name that clients use. */
 export function backupNameOf(name: string, mode: VolumeMode | undefined): string {
   return deploymentOf(mode)?.name ?? name;
-}
-
-export function namedOf({ name, volume, members }: AdministeredLog): NamedVolume {
-  const { members: registerMembers, generation: registerGeneration } = members.registers;
-  return { format: REGISTER_FORMAT, name, volume, registerMembers, registerGeneration };
 }

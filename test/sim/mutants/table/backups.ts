@@ -2,6 +2,7 @@
 import type { BackupShape } from '../../checks/backups.ts';
 import type { Mutant, SeedBias } from '../mutant.ts';
 
+const RETAINED_STATE = 'compute-node/volumes/timelines/retained-state.ts';
 const UPLOAD = 'compute-node/backup/upload';
 const ARCHIVE = 'compute-node/backup/archive';
 const NO_OPERATORS = { operators: 0, pauseMs: 100, kills: 0, maxVolumes: 1, backMs: 200 };
@@ -89,7 +90,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     'backup-differs-by-new-records-alone',
     'Two states differ in every page that was written since they diverged.',
     bias({}, { timelines: OPERATORS }),
-    [`${UPLOAD}/page-copies.ts`, 'this.#changed(partedLsn, point)', 'this.#changed(from.lsn, point)'],
+    [RETAINED_STATE, 'this.#changed(partedLsn, point)', 'this.#changed(from.lsn, point)'],
   ),
   mutant(
     'backup-differs-from-what-is-gone',
@@ -104,7 +105,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
         workload: { clients: 2, pauseMs: 500, writes: 0.8 },
       },
     ),
-    [`${UPLOAD}/page-copies.ts`, 'await this.#requireKept(earlier);', ''],
+    [RETAINED_STATE, 'await this.#requireKept(earlier);', ''],
   ),
   mutant(
     'backup-hides-a-gap',
@@ -116,13 +117,13 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     'base-ends-with-the-database',
     'A base copy includes the pages beyond the end of the database.',
     bias({}, { bulkLoads: { bulkLoads: 3, maxPages: 8 } }),
-    [`${UPLOAD}/page-copies.ts`, 'await this.#changed(NO_LSN, point, lastPage)', ''],
+    [RETAINED_STATE, 'await this.#changed(NO_LSN, point, lastPage)', ''],
   ),
   mutant(
     'base-without-parents',
     "A clone's base copy includes the pages that its ancestors wrote.",
     bias({}, { bulkLoads: { bulkLoads: 3, maxPages: 14 }, timelines: { ...OPERATORS, maxVolumes: 7 } }),
-    [`${UPLOAD}/page-copies.ts`, 'for (const page of inherited) pages.add(page);', ''],
+    [RETAINED_STATE, 'for (const page of inherited) pages.add(page);', ''],
   ),
   mutant(
     'backup-expires-by-age',
