@@ -171,7 +171,8 @@ export class RemoteConnection implements EngineConnection {
       if (run.end !== null) continue;
       this.#runs.delete(id);
       const isUnknown = mayCommit(run.program, run.wasAutocommit);
-      run.reject(run.failure?.error ?? (isUnknown ? outcomeUnknown(reason) : reason));
+      const cause = run.failure?.error ?? reason;
+      run.reject(isUnknown ? outcomeUnknown(cause) : cause);
     }
     this.#leave();
   }
