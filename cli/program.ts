@@ -40,6 +40,7 @@ const COMMANDS: readonly CommandModule[] = [
     load: async () => (await import('./commands/timelines.ts')).addTimelineCommands,
   },
   { names: ['deploy'], load: async () => (await import('./commands/deploy.ts')).addDeployCommand },
+  { names: ['global'], load: async () => (await import('./commands/global.ts')).addGlobalCommand },
   { names: ['snapshot'], load: async () => (await import('./commands/snapshot.ts')).addSnapshotCommand },
   { names: ['node'], load: async () => (await import('./commands/node.ts')).addNodeCommand },
   { names: ['keys'], load: async () => (await import('./commands/keys.ts')).addKeysCommand },

@@ -7,6 +7,7 @@ import type { ClusterNode } from '../src/register/values.ts';
 import type { BackupConfig } from './backup/config.ts';
 import type { EngineLimits } from './engine/api.ts';
 import type { ModelProvider } from './engine/model-calls.ts';
+import type { Regions } from './global/link/messages.ts';
 import type { Dial } from './peers/links.ts';
 
 export interface ComputeNodeOptions {
@@ -50,5 +51,7 @@ export interface ComputeNodeOptions {
   readonly backup?: BackupConfig;
   /** The models that SQL can call. Absent if none is declared. */
   readonly models?: ModelProvider | undefined;
+  /** Reaches the other regions of global databases. Absent if there are none. */
+  readonly regions?: Regions;
   readonly logger: Logger;
 }

@@ -33,6 +33,8 @@ import { ReplicaSourceOnNode } from './embedded-replicas/source.ts';
 import type { EngineConnection, ImportFile, ImportSource } from './engine/api.ts';
 import { openImport } from './engine/import-database.ts';
 import type { RunningBatches } from './engine/running-batches.ts';
+import { NO_REGIONS } from './global/link/context.ts';
+import { GlobalDatabases } from './global/global-databases.ts';
 import { Insights } from './insights/insights.ts';
 import { slowLog } from './insights/slow-log.ts';
 import type { ComputeNodeOptions } from './node-options.ts';
@@ -103,6 +105,7 @@ export class ComputeNode {
   readonly differences: Differences;
   readonly changes: ChangeStreams;
   readonly deployments: Deployments;
+  readonly global: GlobalDatabases;
   /** Serves libSQL's embedded replicas. */
   readonly replicaSource: ReplicaSource;
   /** The backup state, or null if backups are disabled. */
@@ -250,6 +253,7 @@ export class ComputeNode {
       locator: this.#locator,
       computeNodes: this.#computeNodes,
       credentials: this.#credentials,
+      globalVolumes: () => this.global.held,
     });
     this.#servedLinks = new ServedLinks({
       ...environment,
@@ -321,6 +325,16 @@ export class ComputeNode {
       timelines: this.timelines,
       changes: this.changes,
       catchUpBackup: backups && ((name) => backups.catchUpAnywhere(name)),
+    });
+    this.global = new GlobalDatabases({
+      ...context,
+      modes: this.modes,
+      bulkLoader: this.bulkLoader,
+      regions: options.regions ?? NO_REGIONS,
+      commitTimeoutMs: options.commitTimeoutMs,
+      followSettings: (name) => this.timelines.followSettings(name),
+      clearAway: (named) => this.timelines.giveUp(named),
+      isFailingOver: (name) => this.#locator.nextPrimary(name) !== null,
     });
   }
 
@@ -464,6 +478,7 @@ export class ComputeNode {
 
   /** Moves the open volumes to other compute nodes, if there are any. Call it before `close`. */
   async leave(): Promise<void> {
+    this.global.stop();
     await this.deployments.close();
     await this.changes.close();
     await this.backup?.volumes.stop(0);
@@ -473,6 +488,7 @@ export class ComputeNode {
   /** Waits a bounded time for submitted commits to become durable, releases the leases, and disconnects. */
   async close(): Promise<void> {
     this.#eraser.stop();
+    this.global.stop();
     await this.deployments.close();
     await this.changes.close();
     await this.bulkLoader.close();
@@ -481,6 +497,7 @@ export class ComputeNode {
     await this.#volumes.close();
     await this.backup?.volumes.finish(LAST_UPLOADS_MS);
     this.backup?.destination.close();
+    this.global.close();
     this.#servedLinks.close();
     await this.#peers.close();
     this.#credentials.agents.close();

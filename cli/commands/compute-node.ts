@@ -14,6 +14,7 @@ import { AUTH_SETTINGS } from '../process/auth-settings.ts';
 import { BACKUP_SETTINGS, backupConfigOf } from '../process/backup-settings.ts';
 import { LOG_SETTINGS, loggerOf } from '../process/log-settings.ts';
 import { MODEL_SETTINGS } from '../process/model-settings.ts';
+import { REGION_SETTINGS } from '../process/region-settings.ts';
 import { serve } from '../process/serve.ts';
 import {
   addFlags,
@@ -198,6 +199,7 @@ const SETTINGS = {
     help: 'raise the cluster level automatically, as `tidemark upgrade` does; default no',
     parse: yesOrNo(),
   },
+  ...REGION_SETTINGS,
   ...MODEL_SETTINGS,
   ...BACKUP_SETTINGS,
   ...LOG_SETTINGS,

@@ -6,10 +6,11 @@ import type { ClusterReport } from '../../compute-node/server/admin/api.ts';
 import { AdminClient } from '../client/admin.ts';
 import { type CliContext, paced } from '../terminal/context.ts';
 import { backupStatusText } from '../reports/backup-report.ts';
+import { globalText } from '../reports/global-report.ts';
 import { statementsText } from '../reports/statements-report.ts';
 import { renderStatus } from '../reports/status-report.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
-import { printableJson } from '../terminal/width.ts';
+import { printableFields, printableJson } from '../terminal/width.ts';
 
 export function addStatusCommand(program: Command, context: CliContext): void {
   addTargetOptions(
@@ -26,10 +27,17 @@ export function addStatusCommand(program: Command, context: CliContext): void {
       const report = await reportOf(place, flags, context);
       const { style } = context;
       const backup = report.backup == null ? '' : `\n${backupStatusText(report.backup, style)}`;
+      const global = (report.computeNodes ?? [])
+        .flatMap((node) => node.global ?? [])
+        .filter(({ name }) => report.volumes.some((volume) => volume.name === name));
+      const regions =
+        global.length === 0
+          ? ''
+          : `\n${style.bold('Regions')}\n${globalText(printableFields(global), style)}`;
       const text =
         flags.json === true
           ? `${printableJson(report, 2)}\n`
-          : renderStatus(report, style) + backup + statementsText(report.statements ?? [], style);
+          : renderStatus(report, style) + regions + backup + statementsText(report.statements ?? [], style);
       await paced(context.stdout)(text);
     });
 }

@@ -14,6 +14,8 @@ import { ENCRYPTION_SETTINGS, encryptionVariables } from '../process/encryption-
 import { AUTH_SETTINGS, authVariables, checkAuthSettings } from '../process/auth-settings.ts';
 import { BACKUP_SETTINGS } from '../process/backup-settings.ts';
 import { MODEL_SETTINGS } from '../process/model-settings.ts';
+import { REGION_SETTINGS, regionVariables } from '../process/region-settings.ts';
+import { checkRegions } from '../../compute-node/server/regions/config.ts';
 import { addSharedFlags, resolveSharedSettings, wholeNumber } from '../process/settings.ts';
 import { ClusterNotices } from '../reports/cluster-notices.ts';
 import { unusedKeyWarning } from '../reports/encryption-report.ts';
@@ -77,6 +79,7 @@ export function addUpCommand(program: Command, context: CliContext): void {
   addSharedFlags(command, AUTH_SETTINGS);
   addSharedFlags(command, SHARED_SETTINGS);
   addSharedFlags(command, MODEL_SETTINGS);
+  addSharedFlags(command, REGION_SETTINGS);
   addShellOptions(command).action((flags: UpFlags) => up(flags, context));
 }
 
@@ -104,7 +107,12 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
   const tlsSettings = resolveSharedSettings(SHARED_SETTINGS, flags, context.env);
   const tls = await openTls(tlsSettings, silentLogger);
   const auth = resolveSharedSettings(AUTH_SETTINGS, flags, context.env);
-  for (const warning of [plainWarning(flags.host, tls), await checkAuthSettings(auth)]) {
+  const regions = resolveSharedSettings(REGION_SETTINGS, flags, context.env);
+  for (const warning of [
+    plainWarning(flags.host, tls),
+    await checkAuthSettings(auth),
+    checkRegions(regions),
+  ]) {
     if (warning !== null) context.stderr.write(`${context.errorStyle.yellow(`Warning: ${warning}`)}\n`);
   }
   const { models = '' } = resolveSharedSettings(MODEL_SETTINGS, flags, context.env);
@@ -143,6 +151,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
             ...encryptionVariables(flags),
             ...tlsVariables(tlsSettings),
             ...authVariables(auth),
+            ...regionVariables(regions),
             TIDEMARK_BACKUP: backup,
             TIDEMARK_MODELS: models,
           },

@@ -13,6 +13,7 @@
  *     }
  */
 import type { VolumeId } from '../../src/log/lsn.ts';
+import type { VolumeMode } from '../../src/register/mode.ts';
 
 export interface BulkLoadSettings {
   /**
@@ -24,6 +25,8 @@ export interface BulkLoadSettings {
   readonly windowMs?: number;
   /** Whether foreign keys are enforced. The default is true. */
   readonly foreignKeys?: boolean;
+  /** The volume's first mode, which is committed before the name. */
+  readonly mode?: VolumeMode;
 }
 
 export interface BulkLoader {

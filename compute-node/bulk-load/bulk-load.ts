@@ -16,6 +16,7 @@ import {
 } from '../../src/log/lsn.ts';
 import { decodeRetention, encodeManifest } from '../../src/register/codec.ts';
 import { BULK_LOADED_LSN } from '../../src/register/bulk-loaded.ts';
+import type { VolumeMode } from '../../src/register/mode.ts';
 import { placeOf } from '../../src/register/place.ts';
 import { FIRST_CONFIG_VERSION } from '../../src/register/values.ts';
 import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
@@ -45,6 +46,7 @@ interface BulkLoadOptions {
   readonly pgPages: number;
   readonly committedAtMicros: number;
   readonly foreignKeys: boolean;
+  readonly mode?: VolumeMode | undefined;
   readonly keepalive: Keepalive;
   /** See BulkLoaderOptions. */
   readonly maxCallMs?: number;
@@ -136,7 +138,7 @@ export class VolumeBulkLoad implements BulkLoad {
 
   /** Commits the registers and installs the manifest, and only then assigns the name. */
   async #commit(madeAtMicros: number): Promise<void> {
-    const { named, directory, epoch, pgPages, committedAtMicros, foreignKeys } = this.#options;
+    const { named, directory, epoch, pgPages, committedAtMicros, foreignKeys, mode } = this.#options;
     const { registers, settings } = directory;
     const { volume } = named;
     const members = this.#groups.map((group) => group.members);
@@ -145,7 +147,7 @@ export class VolumeBulkLoad implements BulkLoad {
     this.#refuseIfAbandoned();
     await Promise.all([
       registers.createVolume('manifest', volume, placeOf(named), manifest),
-      settings.create(volume, { foreignKeys }),
+      settings.create(volume, { foreignKeys, ...(mode === undefined ? {} : { mode }) }),
     ]);
     const retention = await this.#retention();
     for (const group of this.#groups) await group.install({ manifest, retention });

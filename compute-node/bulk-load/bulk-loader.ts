@@ -93,6 +93,7 @@ export class NodeBulkLoader implements BulkLoader {
       pgPages: this.#options.pgPages ?? directory.cluster.constants.defaultPgPages,
       committedAtMicros: settings.committedAtMicros ?? clock.now().wallMicros,
       foreignKeys: settings.foreignKeys ?? true,
+      mode: settings.mode,
       keepalive,
       onEnded: () => this.#open.delete(bulkLoad),
     });

@@ -7,7 +7,7 @@ import { type ErrorCode, isTidemarkError, TidemarkError } from '../../src/base/e
 import type { Clock, Timer, Timers } from '../../src/env/env.ts';
 import { type Lsn, pgOfPage, toLsn, type VolumeId } from '../../src/log/lsn.ts';
 import { pause } from '../cluster/io/pause.ts';
-import type { DurableEnd } from '../log/read/durable-end.ts';
+import { type DurableEnd, durableEndOf } from '../log/read/durable-end.ts';
 import type { AdministeredLog } from '../log/volume-log.ts';
 import type { PeerLinks } from '../peers/links.ts';
 import type { Peer } from '../peers/messages.ts';
@@ -32,11 +32,6 @@ const TRANSIENT: readonly ErrorCode[] = [
 
 export function isTransient(error: unknown): boolean {
   return isTidemarkError(error) && TRANSIENT.includes(error.code);
-}
-
-export function durableEndOf({ vdl, past }: AdministeredLog): DurableEnd {
-  const { manifest } = past;
-  return { manifest, lsn: vdl, requiredScls: manifest.pgs.map(({ pg }) => past.requiredScl(pg, vdl)) };
 }
 
 export interface LiveEndContext {

@@ -20,6 +20,7 @@ import {
   type Lsn,
   NO_LSN,
   type NodeId,
+  type RunId,
   type VolumeId,
   toLsn,
   toPgIndex,
@@ -132,9 +133,9 @@ export interface NewEpoch {
   readonly wallMicros: number;
   /**
    * The backtrack target, a point on one of this volume's runs. If set, the new run continues from there
-   * instead of from the end of the closed run.
+   * instead of from the end of the closed run. With `ifHeadIs`, it does so only if the closed run has that id.
    */
-  readonly rewindTo: Omit<RunParent, 'volume'> | null;
+  readonly rewindTo: (Omit<RunParent, 'volume'> & { readonly ifHeadIs?: RunId }) | null;
   /** If set, the new run's opening lies above this LSN. The gap before it stays a multiple of LAL. */
   readonly openAboveLsn?: Lsn | undefined;
 }
@@ -176,7 +177,8 @@ export function nextManifest(before: ManifestValue, found: FoundLog, tenure: New
     lastCommitTimeMicros: lastStamp,
   };
   const runs = [...before.runs.slice(0, -1), closed];
-  const from = tenure.rewindTo === null ? { run: head.id, lsn: found.vdl } : onRun(runs, tenure.rewindTo);
+  const rewindTo = (tenure.rewindTo?.ifHeadIs ?? head.id) === head.id ? tenure.rewindTo : null;
+  const from = rewindTo === null ? { run: head.id, lsn: found.vdl } : onRun(runs, rewindTo);
   const opened: Run = {
     ...opening,
     id: toRunId(Math.max(...before.runs.map((run) => run.id)) + 1),

@@ -11,7 +11,8 @@ import {
   otherSide,
   type VolumeState,
 } from '../../src/register/deployment.ts';
-import { durableEndOf, isTransient } from '../changes/live-end.ts';
+import { isTransient } from '../changes/live-end.ts';
+import { durableEndOf } from '../log/read/durable-end.ts';
 import type { NetChanges } from '../changes/net-changes.ts';
 import { KeyedMutex } from '../cluster/io/keyed-mutex.ts';
 import { pause } from '../cluster/io/pause.ts';

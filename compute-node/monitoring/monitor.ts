@@ -7,6 +7,7 @@ import type { VolumeDirectory } from '../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
 import type { StorageLinks } from '../cluster/io/storage-links.ts';
 import { bootstrapSix } from '../cluster/placement.ts';
+import type { GlobalStatus } from '../global/api.ts';
 import type { OpenVolumes } from '../volumes/open.ts';
 import type { VolumeLocator } from '../volumes/routing/locator.ts';
 import type { ReadReplicas } from '../volumes/routing/read-replicas.ts';
@@ -26,6 +27,7 @@ interface MonitorOptions {
   readonly locator: VolumeLocator;
   readonly computeNodes: ComputeNodes;
   readonly credentials: Credentials;
+  readonly globalVolumes: () => readonly GlobalStatus[];
 }
 
 export class Monitor {
@@ -67,7 +69,8 @@ export class Monitor {
       role: 'follower' as const,
       vdl,
     }));
-    return { ...self, volumes: [...asPrimary, ...asReplica] };
+    const global = this.#options.globalVolumes();
+    return { ...self, volumes: [...asPrimary, ...asReplica], ...(global.length === 0 ? {} : { global }) };
   }
 
   topology(): Promise<Topology> {

@@ -6,6 +6,7 @@ import { callComputeNode, type Credentials } from '../cluster/io/compute-node-re
 import { nameOfIncarnation } from '../cluster/incarnation.ts';
 import type { ComputeNodes } from '../cluster/io/compute-nodes.ts';
 import { pause } from '../cluster/io/pause.ts';
+import type { GlobalStatus } from '../global/api.ts';
 
 const REQUEST_TIMEOUT_MS = 1_000;
 
@@ -22,6 +23,8 @@ export interface OwnTopology {
   readonly url: string;
   readonly label: string | null;
   readonly volumes: readonly VolumeAtNode[];
+  /** The global volumes whose primary is this node. Absent if there are none. */
+  readonly global?: readonly GlobalStatus[];
 }
 
 export interface TopologyNode extends OwnTopology {

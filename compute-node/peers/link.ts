@@ -49,6 +49,8 @@ interface PeerLinkOptions {
   readonly channel: PeerChannel<ToPrimary, FromPrimary>;
   readonly timers: Timers;
   readonly onClosed: () => void;
+  /** The default is SILENT_AFTER_MS. */
+  readonly silentAfterMs?: number;
 }
 
 export class PeerLink {
@@ -208,9 +210,10 @@ export class PeerLink {
 
   #onInterval(): void {
     this.#options.channel.send({ kind: 'alive' });
-    if (this.#liveness.tick(ALIVE_INTERVAL_MS) < SILENT_AFTER_MS) return;
+    const { silentAfterMs = SILENT_AFTER_MS } = this.#options;
+    if (this.#liveness.tick(ALIVE_INTERVAL_MS) < silentAfterMs) return;
     this.#options.channel.close();
-    this.#onLost(`it sent nothing for ${SILENT_AFTER_MS} ms`);
+    this.#onLost(`it sent nothing for ${silentAfterMs} ms`);
   }
 
   #onLost(why: string): void {

@@ -27,6 +27,7 @@ interface HeldVolume {
   readonly log: AdministeredLog;
   readonly engine: Engine;
   readonly mode?: VolumeMode;
+  readonly gate?: { readonly isOpen: boolean };
 }
 
 /** The volumes for which this compute node is the primary. */
@@ -67,6 +68,8 @@ export interface ServedLinkOptions {
   readonly nextPrimary: (volume: string) => Peer | null;
   readonly timers: Timers;
   readonly onClosed: () => void;
+  /** How long the other end may be silent. The default is SILENT_AFTER_MS. */
+  readonly silentAfterMs?: number;
   /**
    * Receives unexpected exceptions of forwarded requests. Without it, those outside a statement are thrown.
    */
@@ -84,8 +87,8 @@ interface Proof {
 interface ReplicaSubscription {
   readonly replica: Replica;
   readonly feed: ServedFeed;
-  /** A frozen volume's end may not be the newest state, so its replicas forward strong reads. */
-  readonly isFrozen: boolean;
+  /** Returns true if another volume may have a newer state. The replica then forwards its strong reads. */
+  readonly mayBeBehind: () => boolean;
 }
 
 export class ServedLink {
@@ -180,7 +183,7 @@ export class ServedLink {
 
   #onInterval(): void {
     this.#options.channel.send({ kind: 'alive' });
-    if (this.#liveness.tick(ALIVE_INTERVAL_MS) >= SILENT_AFTER_MS) {
+    if (this.#liveness.tick(ALIVE_INTERVAL_MS) >= (this.#options.silentAfterMs ?? SILENT_AFTER_MS)) {
       this.close();
       return;
     }
@@ -256,7 +259,7 @@ export class ServedLink {
   async #follow(feed: number, volume: string): Promise<void> {
     const { id, channel, volumes, feeds } = this.#options;
     try {
-      const { log, mode } = await (volumes.peek(volume) ?? Promise.reject(notOpenHere(volume)));
+      const { log, mode, gate } = await (volumes.peek(volume) ?? Promise.reject(notOpenHere(volume)));
       if (this.#isClosed) return;
       if (feeds.replicasOf(log) >= MAX_REPLICAS) {
         throw new TidemarkError('OVERLOADED', `volume '${volume}' already has ${MAX_REPLICAS} read replicas`);
@@ -268,7 +271,9 @@ export class ServedLink {
         send: (message) => this.#send(message),
       };
       const served = feeds.of(log);
-      this.#following.set(feed, { replica, feed: served, isFrozen: mode?.kind === 'frozen' });
+      const mayBeBehind = (): boolean =>
+        mode?.kind === 'frozen' || mode?.kind === 'secondary' || gate?.isOpen === false;
+      this.#following.set(feed, { replica, feed: served, mayBeBehind });
       this.#used.set(feed, log);
       served.add(replica);
       log.onEnded((reason) => this.#endFeed(feed, reason));
@@ -304,7 +309,7 @@ export class ServedLink {
 
   async #reportNewest(feed: number, question: number): Promise<void> {
     const following = this.#following.get(feed);
-    const lsn = following === undefined || following.isFrozen ? null : await following.feed.newest();
+    const lsn = following === undefined || following.mayBeBehind() ? null : await following.feed.newest();
     this.#send({ kind: 'newest', question, lsn });
   }
 

@@ -34,6 +34,8 @@ import { authenticatePeer } from './peers/authenticate.ts';
 import { type ClusterMember, loneMember } from './peers/member.ts';
 import { RequestProxy, type Watch } from './peers/proxy-request.ts';
 import { claimsToBePeer, PEER_PATH } from '../peers/peer-key.ts';
+import type { GlobalDatabases } from '../global/global-databases.ts';
+import { acceptRegionSql, regionSqlVolume } from './region-server.ts';
 import { ResponseBudget } from './hrana/response-budget.ts';
 import { normalizeTarget } from './transport/request-target.ts';
 import { DEFAULT_VOLUME, isReplicaPath, parseRoute, type Route, type ServerPage } from './http/routes.ts';
@@ -77,6 +79,8 @@ export interface HttpServerOptions {
   readonly findLabelled?: FindLabelled;
   /** Accepts links from other compute nodes. Without it, none are accepted. */
   readonly acceptPeer?: (request: IncomingMessage, socket: Socket, head: Buffer) => void | Promise<void>;
+  /** Without it, other regions cannot forward SQL. */
+  readonly globalDatabases?: () => GlobalDatabases;
   /** Returns the metrics in Prometheus's text format. */
   readonly metrics: () => string;
   readonly ready: () => { readonly ready: boolean; readonly reason: string | null };
@@ -236,12 +240,21 @@ class RunningServer implements HttpServer {
   }
 
   async #upgrade(request: IncomingMessage, socket: Socket, head: Buffer): Promise<void> {
-    const { acceptPeer, tls = null } = this.#options;
+    const { acceptPeer, globalDatabases, tls = null } = this.#options;
     request.url = normalizeTarget(request.url ?? '/');
     const refusal = this.#isClosing ? closing() : transportRefusal(request, tls);
+    const regionVolume = regionSqlVolume(request.url);
     if (refusal !== null) this.#wsServer.refuse(request, socket, refusal);
     else if (request.url === PEER_PATH && acceptPeer !== undefined) await acceptPeer(request, socket, head);
-    else await this.#wsServer.upgrade(request, socket, head);
+    else if (regionVolume !== null && globalDatabases !== undefined) {
+      try {
+        await acceptRegionSql(this.#context, globalDatabases(), regionVolume, { request, socket, head });
+        this.#wsServer.closeAtShutdown(socket);
+      } catch (error) {
+        noteIfBug(this.#context, error, `the upgrade of ${request.url}`);
+        this.#wsServer.refuse(request, socket, error);
+      }
+    } else await this.#wsServer.upgrade(request, socket, head);
   }
 
   #onClientError(error: NodeJS.ErrnoException, socket: Socket): void {

@@ -3,6 +3,7 @@ import { requestBugCount } from '../../src/adapters/request-bugs.ts';
 import { counter, gauge, histogram, prometheusText, type Sample } from '../../src/base/prometheus.ts';
 import type { VolumeBackup } from '../backup/upload/volume-backup.ts';
 import type { VolumeInsights } from '../insights/insights.ts';
+import type { GlobalStatus } from '../global/api.ts';
 import type { ComputeNode } from '../node.ts';
 import type { StorageProbe } from '../monitoring/storage-probe.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
@@ -34,6 +35,11 @@ export function metricsText(
     measured.map((volume) => [{ volume: volume.name }, pick(volume)]);
   const perBackup = (pick: (backup: VolumeBackup) => number): readonly Sample[] =>
     node.backup?.volumes.held.map((backup) => [{ volume: backup.log.name }, pick(backup)]) ?? [];
+  const perGlobal = (pick: (status: GlobalStatus) => number): readonly Sample[] =>
+    node.global.held.map((status) => [
+      { volume: status.name, region: status.region, other_region: status.otherRegion },
+      pick(status),
+    ]);
   return prometheusText([
     gauge('up_seconds', 'Uptime of the process.', [[{}, process.uptime()]]),
     counter('cpu_seconds_total', 'CPU time of the process.', [[{}, cpuSeconds()]]),
@@ -184,6 +190,26 @@ export function metricsText(
       'storage_node_read_seconds',
       'Average page read latency.',
       perNode((n) => seconds(n.readLatencyMs)),
+    ),
+    gauge(
+      'global_primary',
+      '1 if this is the primary region of a global volume, 0 if it is the secondary region.',
+      perGlobal(({ role }) => (role === 'primary' ? 1 : 0)),
+    ),
+    gauge(
+      'global_lag_seconds',
+      'Age of the oldest commit that the secondary region may lack.',
+      perGlobal(({ lagMs }) => lagMs / 1000),
+    ),
+    gauge(
+      'global_replicating',
+      '0 while the regions have no contact, are changing roles, or the copy is stale.',
+      perGlobal(({ state }) => (state === 'replicating' || state === 'copying' ? 1 : 0)),
+    ),
+    gauge(
+      'global_blocked',
+      '1 while --max-lag stops writes in the primary region.',
+      perGlobal(({ isBlocked }) => (isBlocked ? 1 : 0)),
     ),
     gauge(
       'backup_lag_seconds',

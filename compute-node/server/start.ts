@@ -31,6 +31,8 @@ import { openModels } from '../models/models.ts';
 import { Sessions } from '../session/sessions.ts';
 import { PeerServer } from './peer-server.ts';
 import { dialBy } from './peers/dial.ts';
+import { checkRegions, type RegionsConfig } from './regions/config.ts';
+import { HttpRegions } from './regions/http-regions.ts';
 import { refuseSocket } from './ws/server.ts';
 import { DRAIN_MS } from '../volumes/routing/outgoing-failovers.ts';
 import { sessionsOf } from '../volumes/timelines/sql/sessions.ts';
@@ -38,7 +40,7 @@ import type { Tls } from '../../src/adapters/tls/tls.ts';
 import { isLoopback, plainWarning } from '../../src/adapters/tls/options.ts';
 import { parseHostPort } from '../../src/register/node-list.ts';
 
-export interface ComputeNodeConfig extends ExpectedClaims {
+export interface ComputeNodeConfig extends ExpectedClaims, RegionsConfig {
   readonly computeId: string;
   readonly host: string;
   /** 0 picks any free port. */
@@ -136,6 +138,9 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
   warnIfPlain(config);
   requireKeysForClaims(config);
   const models = await openModels(config.models, logger);
+  const regionWarning = checkRegions(config);
+  if (regionWarning !== null) logger.log('warn', regionWarning);
+  const regions = new HttpRegions(config, tls, logger);
   const startedMs = performance.now();
   let node: ComputeNode | null = null;
   let probe: StorageProbe | null = null;
@@ -186,6 +191,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       node === null
         ? refuseSocket(socket, starting())
         : peerServer.accept(node.linkAcceptor, request, socket, head),
+    globalDatabases: () => opened().global,
     metrics: () =>
       metricsText(opened(), { streams: sessions.count, webSockets: server.webSockets }, tls, probe),
     ready: () => {
@@ -223,6 +229,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       ...(config.slowStatementMs ? { slowStatementMs: config.slowStatementMs } : {}),
       backup: config.backup,
       models,
+      regions,
       isLevelRaised: config.autoUpgrade === true,
       logger,
     });
@@ -254,6 +261,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
     );
     probe = ready.monitor.probeStorage();
     isReady = true;
+    void ready.global.resume();
   } catch (error) {
     await server.close();
     keySource?.close();

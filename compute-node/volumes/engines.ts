@@ -4,12 +4,14 @@
  */
 import { MIB } from '../../src/base/limits.ts';
 import type { VolumeMode } from '../../src/register/mode.ts';
+import type { SettingsValue } from '../../src/register/values.ts';
 import type { VolumeDirectory } from '../cluster/io/directory.ts';
 import type { Engine, EngineLimits } from '../engine/api.ts';
 import { type OpenEngineOptions, openEngine } from '../engine/engine.ts';
 import { EngineWorkers } from '../engine/engine-workers.ts';
 import type { ModelProvider } from '../engine/model-calls.ts';
 import type { StatementMeter } from '../engine/statement-use.ts';
+import { changesOf } from '../log/replica/feed.ts';
 import type { ReplicaLog } from '../log/replica/io/replica-log.ts';
 import { READONLY_REASON } from '../log/read/io/past-log.ts';
 import type { AdministeredLog, VolumeLog } from '../log/volume-log.ts';
@@ -44,6 +46,7 @@ export interface SqlEnginesOptions {
 }
 
 const REPLICA_REASON = "the volume's primary is another compute node";
+const SECONDARY_REASON = 'the volume is a copy in a secondary region';
 /** Points in time get a smaller cache, because there can be many and they are used briefly. */
 const PAST_PAGE_CACHE_BYTES = 64 * MIB;
 
@@ -65,16 +68,24 @@ export class SqlEngines implements Engines {
     return this.#workers.whenReady();
   }
 
-  async open(log: Promise<VolumeLog>, onEnded: OnEnded, onMode?: OnMode): Promise<Engine> {
+  async open(log: Promise<AdministeredLog>, onEnded: OnEnded, onMode?: OnMode): Promise<Engine> {
     const worker = this.#workers.take(log);
-    let volume: VolumeLog;
+    let volume: AdministeredLog;
+    let settings: SettingsValue;
     try {
       volume = await log;
+      settings = await this.#options.settings.read(volume.volume);
     } catch (error) {
       this.#workers.giveBack(worker);
       throw error;
     }
-    return this.#open({ volume, worker, limits: this.#options.limits, onEnded }, onMode);
+    const { mode } = settings;
+    if (mode !== undefined) onMode?.(mode);
+    const asCopy = mode?.kind === 'secondary' && {
+      others: changesOf(volume),
+      readonlyReason: SECONDARY_REASON,
+    };
+    return this.#open({ volume, worker, limits: this.#options.limits, onEnded, ...asCopy }, settings);
   }
 
   openPast(volume: VolumeLog, onEnded: OnEnded): Promise<Engine> {
@@ -111,7 +122,7 @@ export class SqlEngines implements Engines {
    */
   async #open(
     options: Omit<OpenEngineOptions, 'workerUrl' | 'takeReader' | 'onWorkerFree'>,
-    onMode?: OnMode,
+    known?: SettingsValue,
   ): Promise<Engine> {
     const { meterOf } = this.#options;
     const opening = openEngine({
@@ -124,14 +135,13 @@ export class SqlEngines implements Engines {
       onWorkerFree: (free) => this.#workers.retire(free),
     });
     try {
-      const settings = this.#options.settings.read(options.volume.volume);
-      const [engine, { foreignKeys, concurrentTransactions = false, mode }] = await Promise.all([
+      const settings = known ?? this.#options.settings.read(options.volume.volume);
+      const [engine, { foreignKeys, concurrentTransactions = false }] = await Promise.all([
         opening,
         settings,
       ]);
       engine.enforceForeignKeys(foreignKeys);
       engine.beginConcurrently(concurrentTransactions);
-      if (mode !== undefined) onMode?.(mode);
       return engine;
     } catch (error) {
       const engine = await opening.catch(() => null);

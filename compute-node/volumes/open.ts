@@ -57,6 +57,8 @@ export interface OpenVolumesOptions {
 export interface VolumeWatcher {
   /** Called before any MTR is submitted to the log. */
   onOpened?(log: AdministeredLog): void;
+  /** Called for a volume that has a mode, before `onMode`. Clients and other watchers get the result. */
+  wrap?(opened: OpenedVolume): OpenedVolume;
   /**
    * Called for a volume that has a mode, once the mode is confirmed. Requests for the volume wait for the
    * result, so it must not depend on a change of the mode.
@@ -288,11 +290,13 @@ export class OpenVolumes {
    * `reason`, and new requests wait. Resolves with the last LSN of the state that was left behind. Rejects
    * with VOLUME_HELD if another compute node took the volume first.
    */
-  rewind(
+  async rewind(
     named: NamedVolume,
     rewindTo: NonNullable<NewEpoch['rewindTo']>,
     reason: TidemarkError,
   ): Promise<{ readonly leftAtLsn: Lsn }> {
+    // Opening the gate may need a change of the mode, so this wait must not be exclusive.
+    await (await this.peek(named.name)?.catch(() => null))?.gate?.whenOpen();
     return this.exclusively(named.name, async () => {
       const opened = await this.peek(named.name)?.catch(() => null);
       const mode = opened?.mode ?? DEFAULT_MODE;
@@ -301,6 +305,11 @@ export class OpenVolumes {
         throw new TidemarkError('DEPOSED', `the name '${named.name}' has moved to another volume`, {
           nextStep: 'Check which volume has the name now before you retry.',
         });
+      if (opened?.gate?.isOpen === false)
+        throw new TidemarkError(
+          'DEPOSED',
+          `another region may have become the primary region of '${named.name}'`,
+        );
       return this.rewindInAnyMode(named, rewindTo, reason);
     });
   }
@@ -377,7 +386,7 @@ export class OpenVolumes {
     try {
       // A primary that was deposed before it read the mode does not know where the volume ends.
       await log.confirmReadable();
-      const opened: OpenedVolume =
+      let opened: OpenedVolume =
         mode.kind === 'writable'
           ? { name, log, engine, mode }
           : {
@@ -387,6 +396,7 @@ export class OpenVolumes {
               mode,
               unrestricted: engine,
             };
+      for (const watcher of this.#watchers) opened = watcher.wrap?.(opened) ?? opened;
       await Promise.all(this.#watchers.map((watcher) => watcher.onMode?.(opened)));
       return opened;
     } catch (error) {

@@ -32,6 +32,15 @@ export interface OpenedVolume extends OpenedPast {
   mode?: VolumeMode;
   /** If the mode restricts `engine`, the engine behind it, for the feature that manages the volume. */
   readonly unrestricted?: Engine;
+  /** Present if another region can take this volume's place. */
+  readonly gate?: Gate;
+}
+
+/** While a gate is closed, another region may have newer data, so writes and strong reads wait. */
+export interface Gate {
+  readonly isOpen: boolean;
+  /** Rejects with UNAVAILABLE if the gate stays closed, and with DEPOSED if the volume is closed first. */
+  whenOpen(signal?: AbortSignal): Promise<void>;
 }
 
 /** Called when the engine has failed or the writer's epoch has ended. */

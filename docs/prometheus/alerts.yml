@@ -123,6 +123,30 @@ groups:
           summary: 'A backup or a trial restore failed on {{ $labels.instance }}'
           description: '`tidemark backup status` shows the cause. After a failed trial, `tidemark backup verify` shows whether the backup has been repaired.'
 
+      - alert: TidemarkRegionBehind
+        expr: tidemark_global_lag_seconds > 30 and tidemark_global_replicating == 1
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'The secondary region of volume {{ $labels.volume }} is more than 30 seconds behind'
+          description: 'A promotion would lack those commits. Check the network between the regions, and the storage nodes of the secondary region.'
+
+      - alert: TidemarkRegionNotReplicating
+        expr: tidemark_global_replicating == 0
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: 'Volume {{ $labels.volume }} is not replicating between {{ $labels.region }} and {{ $labels.other_region }}'
+          description: '`tidemark global status` shows the cause. If the primary region is lost, run `tidemark global promote` in the secondary region.'
+
+      - alert: TidemarkRegionBlocksWrites
+        expr: tidemark_global_blocked == 1
+        for: 30s
+        labels: { severity: page }
+        annotations:
+          summary: 'Volume {{ $labels.volume }} accepts no writes, because {{ $labels.other_region }} is beyond --max-lag'
+          description: 'Restore that region. If it is lost and was not promoted, run `tidemark global detach --force`.'
+
       - alert: TidemarkSlowStatements
         expr: histogram_quantile(0.99, sum by (volume, le) (rate(tidemark_statement_seconds_bucket[5m]))) > 1
         for: 15m

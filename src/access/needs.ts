@@ -65,6 +65,10 @@ export const ROUTES = {
   'POST /VOLUME/wal_log.ReplicationLog/Snapshot': { volume: 'read', what: 'streams many pages to it' },
 
   'WebSocket /-/peer': { computeNodes: true, what: 'carries traffic between compute nodes' },
+  'WebSocket /-/global/NAME/sql': {
+    volume: 'admin',
+    what: 'carries the SQL that a secondary region forwards',
+  },
   'GET /-/': { isPublic: true, what: 'serves the [console](console.md) and its files' },
 } as const satisfies Readonly<Record<string, RouteEntry>>;
 

@@ -5,17 +5,14 @@
  * compose` (or docker-compose). Its containers, networks and volumes have their own project name and are
  * removed at the end.
  */
-import { execFile } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
-import { promisify } from 'node:util';
+import { join } from 'node:path';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { mainJobTests } from '../support/main-job.ts';
+import { composeProject } from './project.ts';
 
-const exec = promisify(execFile);
-const root = resolve(import.meta.dirname, '../..');
 const project = 'tidemark-compose-test';
 const port = process.env.TIDEMARK_PUBLISHED_PORT ?? '18080';
 const url = `http://127.0.0.1:${port}`;
@@ -31,26 +28,7 @@ const environment: NodeJS.ProcessEnv = {
   COMPOSE_HTTP_TIMEOUT: '300',
 };
 
-let composeCommand: readonly string[] = [];
-
-async function run(command: string, args: readonly string[], timeoutMs = 600_000): Promise<string> {
-  const { stdout } = await exec(command, args, {
-    cwd: root,
-    env: environment,
-    timeout: timeoutMs,
-    maxBuffer: 64 << 20,
-  });
-  return stdout.trim();
-}
-
-async function compose(...args: string[]): Promise<string> {
-  const [command, ...prefix] = composeCommand;
-  return run(command!, [...prefix, ...args]);
-}
-
-async function containerOf(service: string): Promise<string> {
-  return compose('ps', '-q', service);
-}
+const { run, compose, containerOf, start, stop } = composeProject(environment);
 
 interface Status {
   readonly nodes: readonly { readonly nodeId: string; readonly az: string; readonly reachable: boolean }[];
@@ -137,26 +115,11 @@ async function setBackbone(connected: boolean, services: readonly string[]): Pro
 }
 
 beforeAll(async () => {
-  await run('docker', ['info']).catch((cause: unknown) => {
-    throw new Error('no Docker engine answers: start one, then run this again', { cause });
-  });
-  composeCommand = await run('docker', ['compose', 'version']).then(
-    () => ['docker', 'compose'],
-    () => ['docker-compose'],
-  );
-  await compose('down', '-v', '--remove-orphans');
-  const { version } = JSON.parse(await run('node', ['-p', 'JSON.stringify(require("./package.json"))'])) as {
-    version: string;
-  };
-  await run('docker', ['build', '--network', 'host', '-t', `tidemark:${version}`, '.'], 900_000);
-  await compose('up', '-d');
+  await start();
   await ready();
 });
 
-afterAll(async () => {
-  if (process.env.KEEP_CLUSTER === undefined && composeCommand.length > 0)
-    await compose('down', '-v', '--remove-orphans');
-});
+afterAll(stop);
 
 describe('the compose file', () => {
   it('starts eight healthy processes and takes data', async () => {

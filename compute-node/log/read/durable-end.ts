@@ -3,6 +3,7 @@ import type { Lsn, PgIndex } from '../../../src/log/lsn.ts';
 import type { Run } from '../../../src/log/run.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
 import { closingTail } from '../../../src/timeline/visibility.ts';
+import type { AdministeredLog } from '../volume-log.ts';
 
 export interface DurableEnd {
   readonly manifest: ManifestValue;
@@ -10,6 +11,11 @@ export interface DurableEnd {
   readonly lsn: Lsn;
   /** For each PG, the SCL that a segment needs to serve `lsn`. */
   readonly requiredScls: readonly Lsn[];
+}
+
+export function durableEndOf({ vdl, past }: AdministeredLog): DurableEnd {
+  const { manifest } = past;
+  return { manifest, lsn: vdl, requiredScls: manifest.pgs.map(({ pg }) => past.requiredScl(pg, vdl)) };
 }
 
 /** Returns an SCL with which a segment has all of its PG's records on `run` up to `lsn` (≤ the end). */

@@ -13,7 +13,7 @@ import { assert } from '../../../src/base/assert.ts';
 import { type Lsn, type PageNumber, toLsn } from '../../../src/log/lsn.ts';
 import type { Mtr } from '../../../src/log/record.ts';
 import type { PagesChanged } from '../pages-changed.ts';
-import type { SubmittedMtr } from '../volume-log.ts';
+import type { AdministeredLog, RemoteChanges, SubmittedMtr } from '../volume-log.ts';
 
 interface Change {
   readonly cpl: Lsn;
@@ -57,4 +57,24 @@ export class VolumeFeed {
     this.#reported = (covered.at(-1) as Change).cpl;
     return { firstLsn, pages: covered.flatMap(({ pages }) => pages) };
   }
+}
+
+/**
+ * Returns the feed of a log that is written here, but not by the SQL engine. Call it before the engine
+ * subscribes to the VDL, because the engine must learn of a change first.
+ */
+export function changesOf(log: AdministeredLog): RemoteChanges {
+  const feed = new VolumeFeed(log.headLsn);
+  const listeners = new Set<(changed: PagesChanged) => void>();
+  log.onSubmitted((mtr, submitted) => feed.onSubmitted(mtr, submitted));
+  log.onVdl((vdl) => {
+    const changed = feed.onVdl(vdl);
+    if (changed !== null) for (const listener of listeners) listener(changed);
+  });
+  return {
+    onChanges: (listener) => {
+      listeners.add(listener);
+      return () => listeners.delete(listener);
+    },
+  };
 }

@@ -11,6 +11,7 @@ import { CHANGE_ROUTES } from './changes.ts';
 import { DEPLOYMENT_ROUTES } from './deployments.ts';
 import { DIFF_ROUTES } from './diff.ts';
 import { FILE_ROUTES } from './files.ts';
+import { GLOBAL_ROUTES } from './global.ts';
 import { HISTORY_ROUTES } from './history.ts';
 import { LOG_ROUTES } from './log.ts';
 import { INSIGHT_ROUTES } from './insights.ts';
@@ -32,6 +33,7 @@ export const ADMIN_ROUTES = {
   ...DIFF_ROUTES,
   ...CHANGE_ROUTES,
   ...DEPLOYMENT_ROUTES,
+  ...GLOBAL_ROUTES,
   ...STATUS_ROUTES,
   ...INSIGHT_ROUTES,
   ...STATEMENT_ROUTES,

@@ -142,6 +142,16 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
     meaning: 'A change cannot be applied to the standby of a deployment. The live volume is not affected.',
     advice: 'Repair the row that the message names; the deployment then continues.',
   },
+  GLOBAL_NOT_FOUND: {
+    status: 404,
+    meaning: 'The volume is not replicated to another region.',
+    advice: 'Add a region with `tidemark global add`.',
+  },
+  GLOBAL_NOT_READY: {
+    status: 409,
+    meaning: 'The state of the two regions does not allow this step.',
+    advice: 'The message has the reason, and `tidemark global status` shows the state.',
+  },
   NOT_EMPTY: {
     status: 409,
     meaning: 'The operation requires an empty volume, but this one has data.',

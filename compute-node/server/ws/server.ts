@@ -30,7 +30,7 @@ export class WsServer {
   readonly #context: ServerContext;
   readonly #server: WebSocketServer;
   readonly #connections = new Set<Pick<WsConnection<Part>, 'ping' | 'goAway'>>();
-  /** The sockets that are proxied to other compute nodes. */
+  /** The sockets that are proxied to other compute nodes, or come from another region. */
   readonly #proxied = new Set<Socket>();
   readonly #pings: NodeJS.Timeout;
 
@@ -76,7 +76,7 @@ export class WsServer {
         checkPeer(request.headers, secret, incarnation);
       } else if (place !== null && place !== NEARBY) {
         if (await passSocketToLabel(this.#context, place, request, socket, head))
-          return this.#keepProxied(socket);
+          return this.closeAtShutdown(socket);
       }
     } catch (error) {
       noteIfBug(this.#context, error, `the upgrade of ${request.url}`);
@@ -118,7 +118,7 @@ export class WsServer {
     });
   }
 
-  #keepProxied(socket: Socket): void {
+  closeAtShutdown(socket: Socket): void {
     if (socket.destroyed) return;
     this.#proxied.add(socket);
     socket.once('close', () => this.#proxied.delete(socket));

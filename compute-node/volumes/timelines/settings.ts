@@ -3,6 +3,7 @@
  * then the primary is notified.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
+import { modeRefusal } from '../../../src/register/mode.ts';
 import type { SettingsChange } from '../../cluster/io/volume-settings.ts';
 import type { VolumeSettings } from './api.ts';
 import type { TimelineContext } from './context.ts';
@@ -28,6 +29,8 @@ export class SettingsOfVolumes {
   async change(name: string, change: SettingsChange): Promise<VolumeSettings> {
     const { directory, primaries, logger, volumes } = this.#context;
     const named = await volumes.lookup(name);
+    const mode = await this.#context.readMode?.(named.volume);
+    if (mode?.kind === 'secondary') throw modeRefusal(name, mode, 'change its settings');
     const { foreignKeys, concurrentTransactions = false } = await directory.settings.change(
       named.volume,
       change,

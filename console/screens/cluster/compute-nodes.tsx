@@ -8,6 +8,7 @@ import { hasQuorum } from '../../state/cluster.ts';
 import { revision } from '../../state/revision.ts';
 import { useRights } from '../../state/rights.ts';
 import { useStore } from '../../state/store.ts';
+import { Regions } from './regions.tsx';
 
 const AGAIN_MS = 2_000;
 const LISTED = 3;
@@ -23,30 +24,34 @@ export function ComputeNodes({ volume }: { readonly volume: string }) {
   const held = nodes
     .flatMap(({ volumes }) => volumes)
     .find(({ name, role }) => name === volume && role === 'holder');
+  const statuses = nodes.flatMap(({ global = [] }) => global).sort((a, b) => a.name.localeCompare(b.name));
   return (
-    <section aria-label="Compute nodes">
-      <h2>Compute nodes</h2>
-      <ul class="lines">
-        {nodes.map((node) => (
-          <li key={`${node.computeId} ${node.url}`}>
-            <b class={`state ${node.reachable ? 'good' : 'gone'}`}>{node.computeId}</b>
-            {node.label !== null && <span class="badge">{node.label}</span>}
-            <span class="number">{roleText(node, volume, held?.vdl ?? null)}</span>
-            <span class="soft fills">{[node.url, ...otherVolumes(node, volume)].join(' · ')}</span>
-            {mayMove && node.reachable && held !== undefined && !node.volumes.includes(held) && (
-              <button
-                type="button"
-                class="button"
-                onClick={() => openAction({ kind: 'failover', volume, to: node.computeId })}
-              >
-                Make primary
-              </button>
-            )}
-          </li>
-        ))}
-      </ul>
-      {!isWhole && <p class="soft">Without a quorum, this list may be incomplete.</p>}
-    </section>
+    <>
+      <Regions statuses={statuses} />
+      <section aria-label="Compute nodes">
+        <h2>Compute nodes</h2>
+        <ul class="lines">
+          {nodes.map((node) => (
+            <li key={`${node.computeId} ${node.url}`}>
+              <b class={`state ${node.reachable ? 'good' : 'gone'}`}>{node.computeId}</b>
+              {node.label !== null && <span class="badge">{node.label}</span>}
+              <span class="number">{roleText(node, volume, held?.vdl ?? null)}</span>
+              <span class="soft fills">{[node.url, ...otherVolumes(node, volume)].join(' · ')}</span>
+              {mayMove && node.reachable && held !== undefined && !node.volumes.includes(held) && (
+                <button
+                  type="button"
+                  class="button"
+                  onClick={() => openAction({ kind: 'failover', volume, to: node.computeId })}
+                >
+                  Make primary
+                </button>
+              )}
+            </li>
+          ))}
+        </ul>
+        {!isWhole && <p class="soft">Without a quorum, this list may be incomplete.</p>}
+      </section>
+    </>
   );
 }
 

@@ -1,0 +1,205 @@
+/** `tidemark global` replicates a volume to a second region, and changes which region is its primary. */
+import type { Command } from 'commander';
+import type { GlobalStatus, PageProgress } from '../../compute-node/global/api.ts';
+import { MAX_MAX_LAG_MS, MIN_MAX_LAG_MS } from '../../compute-node/global/link/limits.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
+import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
+import { AdminClient } from '../client/admin.ts';
+import { checkVolume, DEFAULT_VOLUME } from '../client/target.ts';
+import { wholeNumber } from '../process/settings.ts';
+import { globalText, primaryRegionOf, verifiedText } from '../reports/global-report.ts';
+import { isConfirmed } from '../terminal/confirm.ts';
+import type { CliContext } from '../terminal/context.ts';
+import { EXIT_FAILURE } from '../terminal/exit.ts';
+import { durationMs } from '../terminal/points-in-time.ts';
+import { ProgressBar } from '../terminal/progress.ts';
+import { printableFields, printableJson } from '../terminal/width.ts';
+import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+
+interface GlobalFlags extends TargetFlags {
+  readonly json?: boolean;
+  readonly yes?: boolean;
+  readonly to?: string;
+  readonly maxLag?: string;
+  readonly allowDataLoss?: boolean;
+  readonly keyGap?: string;
+  readonly force?: boolean;
+}
+
+type Action = (admin: AdminClient, name: string, flags: GlobalFlags) => Promise<void>;
+
+/** Outside a terminal, progress is printed this often. */
+const LOGGED_PROGRESS_MS = 5_000;
+const NO_TIMEOUT = 0;
+const YES = ['-y, --yes', 'do not ask for confirmation'] as const;
+
+export function addGlobalCommand(program: Command, context: CliContext): void {
+  const global = program
+    .command('global')
+    .description('Replicate a volume to a second region; switch over to it, or promote it after an outage.');
+  const command = (word: string, description: string): Command =>
+    addTargetOptions(global.command(word)).description(description).option('--json', 'print JSON');
+  const sub = (word: string, description: string, action: Action): Command =>
+    command(word, description)
+      .argument('[VOLUME]', 'name of the volume, which is the same in both regions', DEFAULT_VOLUME)
+      .action(async (name: string, flags: GlobalFlags) => {
+        checkVolume(name);
+        context.finishWithoutReader();
+        await action(new AdminClient(targetOf(flags, context)), name, flags);
+      });
+  const print = <Result>(flags: GlobalFlags, result: Result, text: (result: Result) => string): void => {
+    context.stdout.write(flags.json === true ? `${printableJson(result)}\n` : text(printableFields(result)));
+  };
+  const isWanted = async (flags: GlobalFlags, question: string): Promise<boolean> => {
+    if (flags.yes === true || (await isConfirmed(context, question))) return true;
+    context.stdout.write('Nothing was changed.\n');
+    return false;
+  };
+  const primaryText = (status: GlobalStatus): string =>
+    `Region ${primaryRegionOf(status)} is the primary region of ${status.name}.\n`;
+
+  sub('add', 'Copy the volume to another region, and keep that copy current.', async (admin, name, flags) => {
+    const body = {
+      to: flags.to as string,
+      maxLagMs: flags.maxLag === undefined ? null : maxLagOf(flags.maxLag),
+    };
+    const status = await resultOf(
+      context,
+      `Copying ${name}`,
+      admin.lines('POST /-/global/NAME', { names: [name], body }),
+    );
+    print(
+      flags,
+      status,
+      ({ otherRegion }) => `Region ${otherRegion} now follows ${name}, and serves its clients.\n`,
+    );
+  })
+    .requiredOption('--to <REGION>', 'the secondary region, as named in --peer-region')
+    .option('--max-lag <DURATION>', 'stop writes while that region is further behind than this, such as 5s');
+
+  command('status', 'Show the roles, the lag and the last contact.')
+    .argument('[VOLUME]', 'show only this volume')
+    .action(async (name: string | undefined, flags: GlobalFlags) => {
+      if (name !== undefined) checkVolume(name);
+      const admin = new AdminClient(targetOf(flags, context));
+      const names = name === undefined ? (await admin.call('GET /-/global')).volumes : [name];
+      const volumes = await Promise.all(
+        names.map((one) => admin.call('GET /-/global/NAME', { names: [one] })),
+      );
+      print(flags, name === undefined ? { volumes } : volumes[0], () =>
+        volumes.length === 0
+          ? 'No volume is replicated to another region. Begin with `tidemark global add VOLUME --to REGION`.\n'
+          : globalText(printableFields(volumes), context.style),
+      );
+    });
+
+  sub(
+    'verify',
+    'Compare every page of both regions, without blocking either.',
+    async (admin, name, flags) => {
+      const result = await resultOf(
+        context,
+        `Verifying ${name}`,
+        admin.lines('POST /-/global/NAME/verify', { names: [name] }),
+      );
+      print(flags, result, verifiedText);
+      if (result.differingPages > 0) context.setExitCode(EXIT_FAILURE);
+    },
+  );
+
+  sub(
+    'switchover',
+    'Make the other region the primary region, without losing a commit.',
+    async (admin, name, flags) => {
+      const to = flags.to as string;
+      if (!(await isWanted(flags, `Make ${to} the primary region of ${name}?`))) return;
+      print(
+        flags,
+        await admin.call('POST /-/global/NAME/switchover', { names: [name], body: { to } }, NO_TIMEOUT),
+        primaryText,
+      );
+    },
+  )
+    .requiredOption('--to <REGION>', 'the new primary region')
+    .option(...YES);
+
+  sub(
+    'promote',
+    'Make this region the primary region, even if the other one is lost.',
+    async (admin, name, flags) => {
+      const keyGap = flags.keyGap === undefined ? {} : { keyGap: wholeNumber(0)(flags.keyGap) };
+      const body = { allowDataLoss: flags.allowDataLoss === true, force: flags.force === true, ...keyGap };
+      const loss = body.allowDataLoss ? ', without the commits that have not arrived here' : '';
+      if (!(await isWanted(flags, `Make this the primary region of ${name}${loss}?`))) return;
+      const { maxLagMs, role } = await admin.call('GET /-/global/NAME', { names: [name] });
+      if (body.allowDataLoss && maxLagMs !== null && role === 'secondary')
+        context.stderr.write(
+          `Waiting about ${Math.ceil(maxLagMs / 1_000)} s, until the other region must have stopped writing (--max-lag).\n`,
+        );
+      print(
+        flags,
+        await admin.call('POST /-/global/NAME/promote', { names: [name], body }, NO_TIMEOUT),
+        primaryText,
+      );
+    },
+  )
+    .option(
+      '--allow-data-loss',
+      'do not wait for the primary region; without this flag, the command is a switchover',
+    )
+    .option('--key-gap <N>', 'advance every AUTOINCREMENT counter by this much; default 1000000')
+    .option('--force', 'promote even if the other region may not enforce --max-lag yet')
+    .option(...YES);
+
+  sub(
+    'detach',
+    'End the replication. Both copies become independent volumes.',
+    async (admin, name, flags) => {
+      if (!(await isWanted(flags, `End the replication of ${name}, and make both copies writable?`))) return;
+      const body = { force: flags.force === true };
+      print(
+        flags,
+        await admin.call('POST /-/global/NAME/detach', { names: [name], body }, NO_TIMEOUT),
+        ({ otherRegion, isOtherDetached }) =>
+          isOtherDetached
+            ? `Detached ${name}. Its copies here and in region ${otherRegion} are now independent.\n`
+            : `Detached ${name} here. Region ${otherRegion} did not confirm; run this command there too.\n`,
+      );
+    },
+  )
+    .option('--force', 'detach this region even without contact to the other; both may then accept writes')
+    .option(...YES);
+}
+
+function maxLagOf(text: string): number {
+  const maxLagMs = Math.round(durationMs(text));
+  if (maxLagMs >= MIN_MAX_LAG_MS && maxLagMs <= MAX_MAX_LAG_MS) return maxLagMs;
+  throw new TidemarkError('BAD_REQUEST', '--max-lag must be between 1s and 1h');
+}
+
+/** Shows the progress on stderr, and returns the result. */
+async function resultOf<End extends { readonly kind: 'end' }>(
+  { stderr }: CliContext,
+  label: string,
+  lines: AsyncIterable<({ readonly kind: 'progress' } & PageProgress) | End>,
+): Promise<Omit<End, 'kind'>> {
+  const bar = new ProgressBar(stderr, label, 'bytes');
+  let loggedAtMs = performance.now();
+  try {
+    for await (const line of lines) {
+      if (line.kind === 'end') {
+        const { kind: _, ...result } = line;
+        return result;
+      }
+      bar.update(line.donePages * PAGE_SIZE_BYTES, line.totalPages * PAGE_SIZE_BYTES);
+      if (stderr.isTTY === true || performance.now() - loggedAtMs < LOGGED_PROGRESS_MS) continue;
+      stderr.write(`${label}: ${Math.floor((100 * line.donePages) / line.totalPages)}%\n`);
+      loggedAtMs = performance.now();
+    }
+  } finally {
+    bar.clear();
+  }
+  throw new TidemarkError('OUTCOME_UNKNOWN', 'the response from the compute node ended before its result', {
+    nextStep: 'Run `tidemark global status` before you retry.',
+  });
+}

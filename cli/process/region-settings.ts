@@ -1,0 +1,42 @@
+/** The settings of global databases. `tidemark up` passes them to its compute nodes. */
+import { parsePeerRegions, parseRegionName } from '../../compute-node/server/regions/config.ts';
+import { type Settings, text, variableOf } from './settings.ts';
+
+export const REGION_SETTINGS = {
+  region: {
+    key: 'region',
+    placeholder: 'NAME',
+    help: 'name of the region of this cluster, for global databases',
+    parse: parseRegionName,
+  },
+  peerRegion: {
+    key: 'peerRegion',
+    placeholder: 'NAME=URL',
+    help: 'another region and its address; separate several regions or addresses with commas',
+    parse: parsePeerRegions,
+  },
+  peerRegionTokenFile: {
+    key: 'peerRegionTokenFile',
+    placeholder: 'FILE',
+    help: 'file with the token that the other regions accept; reloaded when it changes',
+    parse: text(),
+  },
+  peerRegionCa: {
+    key: 'peerRegionCa',
+    placeholder: 'FILE',
+    help: "CA of the other regions' certificates, if neither the system nor --cluster-ca trusts them",
+    parse: text(),
+  },
+} as const;
+
+export function regionVariables(
+  settings: Settings<typeof REGION_SETTINGS>,
+): Readonly<Record<string, string>> {
+  const texts = {
+    ...settings,
+    peerRegion: settings.peerRegion?.map(({ name, url }) => `${name}=${url}`).join(),
+  };
+  return Object.fromEntries(
+    Object.values(REGION_SETTINGS).map((each) => [variableOf(each), texts[each.key] ?? '']),
+  );
+}

@@ -1,0 +1,85 @@
+/**
+ * Decides whether the primary region may write, and answer strong reads.
+ *
+ * Invariants
+ * 1. The gate is closed once the other region is known to be promoted. After an opening, it waits a moment for
+ *    that news.
+ * 2. With an armed limit T, it is open only while a question sent within T was answered by a secondary region
+ *    that is following, and that region has every commit older than T. A promotion waits longer than T after
+ *    the last such answer, so the regions never both write.
+ * 3. It is closed until a promotion has advanced the AUTOINCREMENT counters.
+ */
+import { runsAround } from '../../src/backup/states.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
+import { type ClockReading, readClocks } from '../cluster/clock-readings.ts';
+import { interrupted } from '../engine/outcome.ts';
+import type { Gate } from '../volumes/registry.ts';
+import type { RegionLink } from './link/link.ts';
+import type { View } from './link/messages.ts';
+
+const FIRST_ANSWER_MS = 1_000;
+
+export class PrimaryGate implements Gate {
+  readonly #link: RegionLink;
+  #awaitsFirstAnswer: boolean;
+  /** When the latest question was sent that a following secondary region has answered. */
+  #askedAt: ClockReading | null = null;
+
+  constructor(link: RegionLink) {
+    const { state, log } = link;
+    const { runs } = log.past.manifest;
+    this.#link = link;
+    // In the first run after its own promotion, nothing can have outranked this region yet.
+    const isJustPromoted =
+      state.promotion !== null && runsAround(runs, state.promotion.start.lsn).next === runs.at(-1);
+    this.#awaitsFirstAnswer = !isJustPromoted;
+    void link.pause(FIRST_ANSWER_MS).then(() => link.hasEnded || this.onAnswer(null, null));
+  }
+
+  get isOpen(): boolean {
+    const link = this.#link;
+    const { isArmed, keyGap } = link.state;
+    if (this.#awaitsFirstAnswer || link.isOutranked || keyGap > 0) return false;
+    return !isArmed || this.isWithinLimit;
+  }
+
+  /** True if invariant 2 allows writes, whether or not the limit is armed. */
+  get isWithinLimit(): boolean {
+    const { state, lag, context } = this.#link;
+    if (state.maxLagMs === null || this.#askedAt === null) return false;
+    const now = readClocks(context.clock);
+    // The monotonic clock may stand still while the machine is suspended.
+    const askedMs = Math.max(
+      now.monotonicMs - this.#askedAt.monotonicMs,
+      now.uptimeMs - this.#askedAt.uptimeMs,
+    );
+    const lagMs = now.monotonicMs - (lag.oldestMs ?? now.monotonicMs);
+    return askedMs < state.maxLagMs && lagMs < state.maxLagMs;
+  }
+
+  onAnswer(view: View | null, askedAt: ClockReading | null): void {
+    const isFollowing = view !== null && view.number === this.#link.state.number && view.position !== null;
+    if (isFollowing) this.#askedAt = askedAt;
+    this.#awaitsFirstAnswer = false;
+    this.#link.notify();
+  }
+
+  async whenOpen(signal?: AbortSignal): Promise<void> {
+    const link = this.#link;
+    if (await link.until(() => this.isOpen, link.context.commitTimeoutMs, signal)) return;
+    if (signal?.aborted === true) throw interrupted();
+    link.requireOpen();
+    const { otherRegion, isArmed, maxLagMs } = link.state;
+    if (!isArmed || link.isOutranked)
+      throw new TidemarkError('UNAVAILABLE', `volume '${link.name}' is changing its primary region`, {
+        nextStep: 'Retry the request.',
+      });
+    throw new TidemarkError(
+      'UNAVAILABLE',
+      `volume '${link.name}' has stopped, because region '${otherRegion}' is unreachable or more than ${maxLagMs} ms behind (--max-lag)`,
+      {
+        nextStep: `Restore that region. If it is lost and was not promoted, run \`tidemark global detach ${link.name} --force\`.`,
+      },
+    );
+  }
+}

@@ -1,0 +1,57 @@
+/** Backtracks a volume that is not writable, to repeat a backtrack or to rejoin. */
+import { TidemarkError } from '../../../src/base/errors.ts';
+import type { Lsn } from '../../../src/log/lsn.ts';
+import { headRun } from '../../../src/timeline/visibility.ts';
+import { backtrackPin, changeRetention, pinPoint, unpin } from '../../volumes/timelines/pins.ts';
+import { pointOf } from '../../volumes/timelines/retained-state.ts';
+import { namedOf } from '../../volumes/timelines/volume-registers.ts';
+import type { RegionLink } from '../link/link.ts';
+import { positionOf } from '../link/anchors.ts';
+import { isSameData } from '../link/history.ts';
+
+const PIN_PREFIX = backtrackPin('global-');
+const pinName = (lsn: Lsn): string => PIN_PREFIX + lsn;
+
+/** Keeps the state at `lsn` until `showPosition` has reached it. Rejects with GONE. */
+export async function pinTarget({ context, log }: RegionLink, lsn: Lsn): Promise<void> {
+  if (isSameData(log.past.manifest, lsn, log.vdl)) return;
+  const pin = { name: pinName(lsn), point: pointOf(log, lsn) };
+  await pinPoint(context.directory.registers, namedOf(log), log.past.manifest, pin);
+}
+
+/**
+ * Resolves if the volume shows the state that its anchors end with. Otherwise it backtracks the volume there,
+ * which ends the link, and rejects with DEPOSED.
+ */
+export async function showPosition(link: RegionLink): Promise<void> {
+  const { context, log, name } = link;
+  const { manifest } = log.past;
+  const { own } = positionOf(link.state.anchors, manifest.runs, log.vdl);
+  if (isSameData(manifest, own, log.vdl)) {
+    await unpin(context.directory.registers, namedOf(log), pinName(own));
+    return;
+  }
+  await pinTarget(link, own);
+  const reason = new TidemarkError(
+    'DEPOSED',
+    `volume '${name}' was backtracked to follow the primary region`,
+    {
+      nextStep: 'Retry the request.',
+    },
+  );
+  // If this process stalls, it must not undo what later primaries have written.
+  const target = { ...pointOf(log, own), ifHeadIs: headRun(manifest.runs).id };
+  await context.volumes.exclusively(name, async () => {
+    link.requireOpen();
+    await context.volumes.rewindInAnyMode(namedOf(log), target, reason);
+  });
+  throw reason;
+}
+
+/** Releases the target of a backtrack that a detach has made unnecessary. */
+export async function unpinTargets({ context, log }: RegionLink): Promise<void> {
+  await changeRetention(context.directory.registers, namedOf(log), (current) => {
+    const pins = current.pins.filter(({ name }) => !name.startsWith(PIN_PREFIX));
+    return pins.length === current.pins.length ? null : { ...current, pins };
+  });
+}

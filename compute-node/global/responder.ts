@@ -1,0 +1,103 @@
+/** Answers the other region's requests, at the volume's primary. */
+import { isTidemarkError } from '../../src/base/errors.ts';
+import { type GlobalContext, notReady, requireAddressee, unknownRegion } from './link/context.ts';
+import type { RegionLink } from './link/link.ts';
+import {
+  EMPTY_REPLY,
+  type Question,
+  type RegionReply,
+  type RegionRequest,
+  type View,
+} from './link/messages.ts';
+import { unpinTargets } from './log/rewind.ts';
+import { dropIfUnused } from './replace-unused.ts';
+import { isSource } from './link/state.ts';
+import type { GlobalSupervisor, Member } from './supervisor.ts';
+import { handOver } from './switchover.ts';
+import { digestsAt } from './verify.ts';
+
+/** How long a request for the log waits for a commit. */
+const PULL_WAIT_MS = 1_000;
+/** It waits less if the asker still has to confirm the previous reply, which its next request does. */
+const CONFIRM_WAIT_MS = 50;
+
+export async function respond(
+  context: GlobalContext,
+  supervisor: GlobalSupervisor,
+  name: string,
+  { to, view, question }: RegionRequest,
+): Promise<RegionReply> {
+  requireAddressee(context.regions, to);
+  try {
+    if (question.kind === 'prepare') return await prepare(context, supervisor, name, question.from);
+    for (;;) {
+      const member = await supervisor.memberOf(name);
+      if (member === null || view?.pair !== member.link.state.pair) return EMPTY_REPLY;
+      member.link.hear(view);
+      try {
+        return await answer(supervisor, member, view, question);
+      } catch (error) {
+        // The next opening answers at once if it is on this node, which keeps a switchover's pause short.
+        if (!member.link.hasEnded || question.kind === 'switchover' || context.volumes.peek(name) === null)
+          throw error;
+      }
+    }
+  } catch (error) {
+    if (isTidemarkError(error, 'VOLUME_NOT_FOUND')) return { ...EMPTY_REPLY, hasVolume: false };
+    throw error;
+  }
+}
+
+async function prepare(
+  context: GlobalContext,
+  supervisor: GlobalSupervisor,
+  name: string,
+  from: string,
+): Promise<RegionReply> {
+  if (!context.regions.peers.includes(from)) throw unknownRegion(from, 'BAD_REQUEST');
+  context.directory.settings.requireModes();
+  return { ...EMPTY_REPLY, hasVolume: !(await dropIfUnused(context, await supervisor.open(name))) };
+}
+
+async function answer(
+  supervisor: GlobalSupervisor,
+  { link, source }: Member,
+  asker: View,
+  question: Question,
+): Promise<RegionReply> {
+  const isPartner = (): boolean => asker.number === link.state.number;
+  let reply = EMPTY_REPLY;
+  if (question.kind === 'pull' && isPartner() && isSource(link.state.phase)) {
+    const { after } = question;
+    await source.waitBeyond(after.lsn, asker.position?.other === after.lsn ? PULL_WAIT_MS : CONFIRM_WAIT_MS);
+    link.requireOpen();
+    reply = { ...reply, ...(await source.read(after)) };
+  } else if (question.kind === 'digest') {
+    reply = { ...reply, bytes: await digestsAt(link, question.lsn, question.pages) };
+  } else if (question.kind === 'switchover' && isPartner() && isSource(link.state.phase)) {
+    await handOver(supervisor, link);
+    return { ...reply, view: (await (await supervisor.memberOf(link.name))?.link.view()) ?? null };
+  } else if (question.kind === 'detach') {
+    await detachHere(link, asker.number);
+    return reply;
+  }
+  return { ...reply, view: await link.view() };
+}
+
+/** Makes the volume an ordinary one, unless the regions are changing roles and clients could lose writes. */
+export async function detachHere(link: RegionLink, agreedNumber: number | null): Promise<void> {
+  await link.change(() => {
+    if (agreedNumber !== null) requireAtRest(link, agreedNumber);
+    return null;
+  });
+  await unpinTargets(link);
+}
+
+export function requireAtRest({ name, state }: RegionLink, agreedNumber: number): void {
+  const isAtRest = state.stale !== null || ['adding', 'primary', 'secondary'].includes(state.phase);
+  if (isAtRest && state.number === agreedNumber) return;
+  throw notReady(
+    `the regions of volume '${name}' are changing their roles`,
+    'Retry shortly, or add --force.',
+  );
+}

@@ -1,0 +1,117 @@
+/** What the connections of a secondary region need from the primary region, and how long they wait for it. */
+import type { Role } from '../../../src/access/roles.ts';
+import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import type { Lsn } from '../../../src/log/lsn.ts';
+import { interrupted } from '../../engine/outcome.ts';
+import type { RegionLink } from '../link/link.ts';
+import { isSource } from '../link/state.ts';
+import type { ForwardedConnection, SqlLinks } from './sql-links.ts';
+
+/** Strong reads that arrive within this time share a question. */
+const QUESTION_INTERVAL_MS = 10;
+const RETRY_MS = 100;
+
+export class PrimaryRegion {
+  readonly #link: RegionLink;
+  readonly #sqlLinks: SqlLinks;
+  /** The question that has not been sent yet. */
+  #next: Promise<Lsn> | null = null;
+  #askedAtMs = Number.NEGATIVE_INFINITY;
+  #latest: { readonly lsn: Lsn; readonly askedAtMs: number } | null = null;
+
+  constructor(link: RegionLink, sqlLinks: SqlLinks) {
+    this.#link = link;
+    this.#sqlLinks = sqlLinks;
+  }
+
+  connect(role: Role, signal: AbortSignal | undefined): Promise<ForwardedConnection> {
+    const link = this.#link;
+    const connect = (): Promise<ForwardedConnection> => this.#sqlLinks.connect(link.name, link.state, role);
+    return this.#patiently(connect, signal, ({ connection }) => void connection.close());
+  }
+
+  /** Resolves once this region has every commit that was acknowledged `maxStalenessMs` before the call. */
+  async catchUp(signal: AbortSignal | undefined, maxStalenessMs = 0): Promise<void> {
+    const latest = this.#latest;
+    const isRecent = latest !== null && this.#link.nowMs - latest.askedAtMs < maxStalenessMs;
+    await this.whenApplied(isRecent ? latest.lsn : await this.#patiently(() => this.#ask(), signal), signal);
+  }
+
+  /** Resolves once the primary region's state `lsn` is durable here. */
+  async whenApplied(lsn: Lsn, signal: AbortSignal | undefined): Promise<void> {
+    const link = this.#link;
+    await link.until(
+      () => link.hasApplied(lsn) || link.state.stale !== null,
+      link.context.commitTimeoutMs,
+      signal,
+    );
+    if (!link.hasApplied(lsn)) throw this.#failure(signal, 'replication has not caught up with it');
+  }
+
+  /**
+   * Retries while the primary region is unreachable, so that a failover there or a promotion here is only a
+   * pause. Once that region has been silent for the whole timeout, requests get one attempt.
+   */
+  async #patiently<T>(
+    work: () => Promise<T>,
+    signal: AbortSignal | undefined,
+    discard?: (late: T) => void,
+  ): Promise<T> {
+    const link = this.#link;
+    const { commitTimeoutMs } = link.context;
+    const deadlineMs = link.nowMs + commitTimeoutMs;
+    const retryUntilMs = (link.heardAtMs ?? link.openedAtMs) + commitTimeoutMs;
+    while (link.state.stale === null) {
+      const attempt = work();
+      let isSettled = false;
+      const onSettled = (): void => {
+        isSettled = true;
+        link.notify();
+      };
+      attempt.then(onSettled, onSettled);
+      if (!(await link.until(() => isSettled, deadlineMs - link.nowMs, signal))) {
+        attempt.then(discard, () => undefined);
+        break;
+      }
+      try {
+        return await attempt;
+      } catch (error) {
+        if (!isTidemarkError(error)) throw error;
+        if (link.nowMs >= retryUntilMs) throw this.#failure(signal, error.message);
+      }
+      await link.pause(RETRY_MS);
+      link.requireOpen();
+    }
+    throw this.#failure(signal, 'it did not respond in time');
+  }
+
+  #ask(): Promise<Lsn> {
+    const link = this.#link;
+    this.#next ??= link.pause(this.#askedAtMs + QUESTION_INTERVAL_MS - link.nowMs).then(async () => {
+      const askedAtMs = link.nowMs;
+      this.#next = null;
+      this.#askedAtMs = askedAtMs;
+      const { view } = await link.callCopy({ kind: 'exchange' });
+      if (view.number !== link.state.number || !isSource(view.phase))
+        throw new TidemarkError('UNAVAILABLE', 'the regions are swapping their roles');
+      if (askedAtMs > (this.#latest?.askedAtMs ?? Number.NEGATIVE_INFINITY))
+        this.#latest = { lsn: view.lsn, askedAtMs };
+      return view.lsn;
+    });
+    return this.#next;
+  }
+
+  #failure(signal: AbortSignal | undefined, why: string): TidemarkError {
+    const link = this.#link;
+    if (signal?.aborted === true) return interrupted();
+    link.requireOpen();
+    const { otherRegion, stale } = link.state;
+    return new TidemarkError(
+      'UNAVAILABLE',
+      `writes and strong reads of volume '${link.name}' need its primary region '${otherRegion}', but ${stale ?? why}`,
+      {
+        nextStep: `Reads with the consistency \`session\` or \`snapshot\` still work here. See \`tidemark global status ${link.name}\`.`,
+      },
+    );
+  }
+}

@@ -1,0 +1,82 @@
+/** The links over which a secondary region forwards SQL: one per volume, opened on demand. */
+import type { Role } from '../../../src/access/roles.ts';
+import type { Timer, Timers } from '../../../src/env/env.ts';
+import type { EngineConnection } from '../../engine/api.ts';
+import { PeerLink } from '../../peers/link.ts';
+import { SQL_SILENT_AFTER_MS } from '../link/limits.ts';
+import type { Regions } from '../link/messages.ts';
+import type { GlobalState } from '../link/state.ts';
+
+/** A link is closed after it was found without connections twice, at this interval. */
+const IDLE_CHECK_MS = 30_000;
+
+export interface ForwardedConnection {
+  readonly connection: EngineConnection;
+  /** Makes later connections use a new link, because this one no longer leads to the volume's primary. */
+  retireLink(): void;
+}
+
+export class SqlLinks {
+  readonly #regions: Regions;
+  readonly #timers: Timers;
+  /** The links for new connections, by pair. */
+  readonly #current = new Map<string, Promise<PeerLink>>();
+  readonly #open = new Set<PeerLink>();
+  #isClosed = false;
+
+  constructor(regions: Regions, timers: Timers) {
+    this.#regions = regions;
+    this.#timers = timers;
+  }
+
+  /** Rejects with UNAVAILABLE or the other region's error. */
+  async connect(name: string, state: GlobalState, role: Role): Promise<ForwardedConnection> {
+    const opening = this.#linkTo(name, state);
+    const connection = (await opening).connect(name, role);
+    return { connection, retireLink: () => this.#forget(state.pair, opening) };
+  }
+
+  /** Opens the link ahead of a switchover, so that its handshake does not lengthen the pause. */
+  prepare(name: string, state: GlobalState): void {
+    this.#linkTo(name, state).catch(() => undefined);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const link of [...this.#open]) link.close();
+  }
+
+  #linkTo(name: string, { otherRegion, pair }: GlobalState): Promise<PeerLink> {
+    const known = this.#current.get(pair);
+    if (known !== undefined) return known;
+    const opening: Promise<PeerLink> = this.#regions.dial(otherRegion, name, pair).then((channel) => {
+      let wasIdle = false;
+      const idleCheck: Timer = this.#timers.every(IDLE_CHECK_MS, () => {
+        const isIdle = link.running.length === 0;
+        if (isIdle && wasIdle) link.close();
+        wasIdle = isIdle;
+      });
+      const onClosed = (): void => {
+        idleCheck.cancel();
+        this.#open.delete(link);
+        this.#forget(pair, opening);
+      };
+      const link: PeerLink = new PeerLink({
+        channel,
+        timers: this.#timers,
+        onClosed,
+        silentAfterMs: SQL_SILENT_AFTER_MS,
+      });
+      this.#open.add(link);
+      if (this.#isClosed) link.close();
+      return link;
+    });
+    this.#current.set(pair, opening);
+    opening.catch(() => this.#forget(pair, opening));
+    return opening;
+  }
+
+  #forget(pair: string, opening: Promise<PeerLink>): void {
+    if (this.#current.get(pair) === opening) this.#current.delete(pair);
+  }
+}

@@ -1,0 +1,150 @@
+/**
+ * Runs the global volumes that are open on this node. For each opening it wraps the engine, exchanges views
+ * with the other region, applies its log, and takes the steps that the state calls for.
+ */
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { readClocks } from '../cluster/clock-readings.ts';
+import { modeChanged } from '../volumes/modes.ts';
+import type { VolumeWatcher } from '../volumes/open.ts';
+import type { OpenedVolume } from '../volumes/registry.ts';
+import type { GlobalContext } from './link/context.ts';
+import { PrimaryGate } from './gate.ts';
+import { RegionLink } from './link/link.ts';
+import { LogApplier } from './log/applier.ts';
+import { LogSource } from './log/source.ts';
+import { isBeingReplaced, settleReplaced } from './replace-unused.ts';
+import { ForwardingEngine } from './sql/forwarding-engine.ts';
+import { GatedEngine } from './sql/gated-engine.ts';
+import { SqlLinks } from './sql/sql-links.ts';
+import { globalStateOf } from './link/state.ts';
+import { nextStep, type StepParts } from './steps.ts';
+
+const EXCHANGE_INTERVAL_MS = 1_000;
+/** With a limit on the lag, this many questions fit into it, so that a slow answer does not stop writes. */
+const QUESTIONS_PER_LIMIT = 5;
+/** A region at rest checks for due steps this often, even without news. */
+const REST_MS = 1_000;
+
+export interface Member extends StepParts {
+  readonly source: LogSource;
+}
+
+export class GlobalSupervisor implements VolumeWatcher {
+  /** The volumes whose first copy this node is sending. */
+  readonly copying = new Set<string>();
+  readonly #context: GlobalContext;
+  readonly #sqlLinks: SqlLinks;
+  readonly #members = new Map<OpenedVolume, Member>();
+  #isStopped = false;
+
+  constructor(context: GlobalContext) {
+    this.#context = context;
+    this.#sqlLinks = new SqlLinks(context.regions, context.timers);
+    context.volumes.watch(this);
+  }
+
+  get links(): readonly RegionLink[] {
+    return [...this.#members.values()].map(({ link }) => link);
+  }
+
+  wrap(opened: OpenedVolume): OpenedVolume {
+    if (globalStateOf(opened.mode) === null) return opened;
+    const { name, engine, mode } = opened;
+    const link = new RegionLink(this.#context, opened);
+    const gate = mode?.kind === 'writable' ? new PrimaryGate(link) : null;
+    if (gate !== null) link.opened = { ...opened, engine: new GatedEngine(engine, gate), gate };
+    if (mode?.kind === 'secondary')
+      link.opened = { ...opened, engine: new ForwardingEngine(link, this.#sqlLinks) };
+    const isCopying = (): boolean => this.copying.has(name);
+    this.#members.set(link.opened, { link, gate, engine, isCopying, source: new LogSource(link) });
+    opened.log.onEnded(() => this.#members.delete(link.opened));
+    return link.opened;
+  }
+
+  onReady(opened: OpenedVolume): void {
+    const { volumes, timers, logger } = this.#context;
+    const member = this.#members.get(opened);
+    if (member !== undefined) void volumes.keepOpen(opened.name, () => this.#run(member));
+    else if (isBeingReplaced(opened.mode))
+      timers.after(REST_MS, () => {
+        settleReplaced(this.#context, opened).catch((error: unknown) =>
+          logger.log(isTidemarkError(error) ? 'debug' : 'error', 'could not replace an unused volume', {
+            error,
+          }),
+        );
+      });
+  }
+
+  needs(): boolean {
+    return false;
+  }
+
+  /** Opens the volume if it has no primary. Rejects with VOLUME_HELD or DEPOSED if it is elsewhere. */
+  async open(name: string): Promise<OpenedVolume> {
+    if (this.#isStopped) throw new TidemarkError('UNAVAILABLE', 'this compute node is stopping');
+    // The other region's frequent requests must not take the volume back from its successor.
+    if (this.#context.isFailingOver(name)) throw modeChanged(name);
+    return this.#context.volumes.get(name);
+  }
+
+  /** Works like `open`, and returns null if the volume is not global. */
+  async memberOf(name: string): Promise<Member | null> {
+    for (let attempt = 1; ; attempt += 1) {
+      const opened = await this.open(name);
+      const member = this.#members.get(opened);
+      if (member !== undefined || globalStateOf(opened.mode) === null) return member ?? null;
+      if (attempt > 1) throw modeChanged(name);
+    }
+  }
+
+  /** Refuses new requests. The open volumes keep replicating, so that their clients can finish. */
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  close(): void {
+    this.#isStopped = true;
+    this.#sqlLinks.close();
+  }
+
+  async #run(member: Member): Promise<void> {
+    const { link } = member;
+    const { phase } = link.state;
+    const applier = phase === 'secondary' ? new LogApplier(link) : null;
+    if (phase === 'offering') {
+      this.#sqlLinks.prepare(link.name, link.state);
+      link.prepareEngine();
+    }
+    await Promise.all([
+      link.repeat('reach the other region', () => exchange(member)),
+      link.repeat('change the role of a region', () => takeStep(member)),
+      applier && link.repeat('apply the commits of the primary region', () => applier.step()),
+    ]);
+  }
+}
+
+async function exchange({ link, gate }: Member): Promise<void> {
+  const { state } = link;
+  const askedAt = readClocks(link.context.clock);
+  const question = { kind: 'exchange' } as const;
+  const { view } = await (state.phase === 'adding' ? link.call(question) : link.callCopy(question));
+  gate?.onAnswer(view, askedAt);
+  const limitMs = gate === null ? Number.POSITIVE_INFINITY : (state.maxLagMs ?? Number.POSITIVE_INFINITY);
+  const dueAtMs = askedAt.monotonicMs + Math.min(EXCHANGE_INTERVAL_MS, limitMs / QUESTIONS_PER_LIMIT);
+  const hasNews = (): boolean => {
+    const { phase, lastOffer, isArmed, stale } = link.state;
+    return (
+      phase !== state.phase ||
+      lastOffer !== state.lastOffer ||
+      isArmed !== state.isArmed ||
+      stale !== state.stale
+    );
+  };
+  await link.until(hasNews, dueAtMs - link.nowMs);
+}
+
+async function takeStep(member: Member): Promise<void> {
+  const step = nextStep(member);
+  if (step !== null) await step();
+  else await member.link.until(() => nextStep(member) !== null, REST_MS);
+}

@@ -1,0 +1,104 @@
+/** The admin routes of global databases, including the two that the other region calls. */
+import * as v from 'valibot';
+import type { PageObserver } from '../../global/api.ts';
+import { MAX_MAX_LAG_MS, MIN_MAX_LAG_MS } from '../../global/link/limits.ts';
+import { COPY_FRAME, REGION_REQUEST } from '../../global/link/messages.ts';
+import { mayRead } from '../access/require.ts';
+import { encodeFrame, FRAMES_TYPE, readFrames } from '../regions/wire.ts';
+import { count, offByDefault, text } from './body.ts';
+import { withProgress } from './progress-lines.ts';
+import { route, Streamed } from './route.ts';
+
+const AT_PRIMARY = { need: { volume: 'admin' }, forward: 'primary' } as const;
+const DEFAULT_KEY_GAP = 1_000_000;
+/** The first copy is given up after this long without data. */
+const MAX_SILENCE_MS = 60_000;
+const LAG_RANGE = 'must be between one second and one hour';
+
+const maxLagMs = v.nullish(
+  v.pipe(count, v.minValue(MIN_MAX_LAG_MS, LAG_RANGE), v.maxValue(MAX_MAX_LAG_MS, LAG_RANGE)),
+  null,
+);
+
+export const GLOBAL_ROUTES = {
+  'GET /-/global': route({
+    need: { anyToken: true },
+    what: 'lists the volumes that are replicated between regions',
+    handle: async ({ node, client }) => ({
+      region: node.global.region,
+      volumes: (await node.global.names()).filter((name) => mayRead(client, name)),
+    }),
+  }),
+  'GET /-/global/NAME': route({
+    need: { volume: 'read' },
+    forward: 'primary',
+    what: 'returns the role and the lag of a global volume',
+    handle: ({ node, name }) => node.global.status(name),
+  }),
+  'POST /-/global/NAME': route({
+    // The copy is made with the cluster's own token for the other region.
+    need: { cluster: 'admin' },
+    forward: 'primary',
+    what: 'adds a secondary region',
+    body: v.object({ to: text, maxLagMs }),
+    handle: ({ node, name, body }) =>
+      withProgress((observer: PageObserver) => node.global.add(name, body, observer)),
+  }),
+  'POST /-/global/NAME/verify': route({
+    ...AT_PRIMARY,
+    what: 'compares the pages of both regions',
+    handle: ({ node, name }) => withProgress((observer: PageObserver) => node.global.verify(name, observer)),
+  }),
+  'POST /-/global/NAME/switchover': route({
+    ...AT_PRIMARY,
+    what: 'swaps the roles of the regions',
+    body: v.object({ to: text }),
+    handle: ({ node, name, body }) => node.global.switchover(name, body.to),
+  }),
+  'POST /-/global/NAME/promote': route({
+    ...AT_PRIMARY,
+    what: 'makes this region the primary region',
+    body: v.object({
+      allowDataLoss: offByDefault,
+      force: offByDefault,
+      keyGap: v.nullish(count, DEFAULT_KEY_GAP),
+    }),
+    handle: ({ node, name, body }) => node.global.promote(name, body),
+  }),
+  'POST /-/global/NAME/detach': route({
+    ...AT_PRIMARY,
+    what: 'ends the replication',
+    body: v.object({ force: offByDefault }),
+    handle: ({ node, name, body }) => node.global.detach(name, body.force),
+  }),
+  'POST /-/global/NAME/link': route({
+    ...AT_PRIMARY,
+    what: 'answers a request of the other region',
+    // The regions call it many times a second. Commands are audited in the region that receives them.
+    audit: false,
+    body: REGION_REQUEST,
+    handle: async ({ node, name, body }) => {
+      const frame = encodeFrame(await node.global.respond(name, body));
+      return new Streamed(async (response) => {
+        response.writeHead(200, { 'content-type': FRAMES_TYPE, 'content-length': frame.length }).end(frame);
+      });
+    },
+  }),
+  'PUT /-/global/NAME/copy': route({
+    need: { volume: 'admin' },
+    what: 'receives the first copy from the primary region',
+    body: 'raw',
+    handle: async ({ node, name, request }) => {
+      request.setTimeout(MAX_SILENCE_MS);
+      request.once('end', () => request.setTimeout(0));
+      const gone = new AbortController();
+      const onClose = (): void => gone.abort();
+      request.socket.once('close', onClose);
+      const frames = readFrames(request.iterator({ destroyOnReturn: false }), COPY_FRAME);
+      await node.global
+        .receiveCopy(name, frames, gone.signal)
+        .finally(() => request.socket.off('close', onClose));
+      return { name };
+    },
+  }),
+};

@@ -1,0 +1,259 @@
+/** Reaches other regions as any client does: over HTTP and WebSocket, with a token, at any compute node. */
+import { readFileSync } from 'node:fs';
+import { Agent, type ClientRequest, type IncomingMessage, request as httpRequest } from 'node:http';
+import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
+import { json } from 'node:stream/consumers';
+import { pipeline } from 'node:stream/promises';
+import { rootCertificates } from 'node:tls';
+import { WebSocket } from 'ws';
+import type { Logger } from '../../../src/adapters/logger.ts';
+import { readPem } from '../../../src/adapters/tls/certificates.ts';
+import type { Tls } from '../../../src/adapters/tls/tls.ts';
+import { type ErrorCode, isTidemarkError, messageAlone, TidemarkError } from '../../../src/base/errors.ts';
+import { unknownRegion } from '../../global/link/context.ts';
+import {
+  type CopyFrame,
+  REGION_REPLY,
+  type RegionReply,
+  type RegionRequest,
+  type Regions,
+} from '../../global/link/messages.ts';
+import type { FromPrimary, PeerChannel, ToPrimary } from '../../peers/messages.ts';
+import { MAX_PEER_MESSAGE_BYTES, SocketChannel } from '../peers/socket-channel.ts';
+import type { RegionsConfig } from './config.ts';
+import { encodeFrame, FRAMES_TYPE, readFrames } from './wire.ts';
+
+/** It is far shorter than the time after which a server closes an idle connection. */
+const IDLE_CONNECTION_MS = 4_000;
+const HANDSHAKE_TIMEOUT_MS = 3_000;
+/** The first copy fails after this long without traffic. Checking a large copy on disk takes long. */
+const UPLOAD_SILENCE_MS = 600_000;
+const TOKEN_AGE_MS = 1_000;
+/** The other region's errors that mean the same here. Any other would be taken for one of this region. */
+const KEPT_CODES: readonly ErrorCode[] = [
+  'BAD_REQUEST',
+  'GLOBAL_NOT_READY',
+  'IN_USE',
+  'OUTCOME_UNKNOWN',
+  'UNSUPPORTED',
+  'VOLUME_EXISTS',
+];
+
+export class HttpRegions implements Regions {
+  readonly own: string | null;
+  readonly peers: readonly string[];
+  readonly #config: RegionsConfig;
+  readonly #logger: Logger;
+  readonly #http: Agent;
+  readonly #https: HttpsAgent;
+  /** The addresses of each region. The first is in use, and goes to the end when it fails. */
+  readonly #urls = new Map<string, string[]>();
+  #token: { readonly text: string; readonly atMs: number } | null = null;
+
+  /** Throws BAD_REQUEST if a file cannot be read. */
+  constructor(config: RegionsConfig, tls: Tls | null, logger: Logger) {
+    this.#config = config;
+    this.#logger = logger;
+    for (const { name, url } of config.peerRegion ?? [])
+      this.#urls.set(name, [...(this.#urls.get(name) ?? []), url]);
+    this.own = config.region ?? null;
+    this.peers = [...this.#urls.keys()];
+    const options = { keepAlive: true, timeout: IDLE_CONNECTION_MS, noDelay: true };
+    const files = [config.peerRegionCa, process.env.NODE_EXTRA_CA_CERTS].flatMap((path) =>
+      path ? [readPem(path)] : [],
+    );
+    const extra = [...files, tls?.certificates.pem.clusterCa ?? []].flat();
+    this.#http = new Agent(options);
+    this.#https = new HttpsAgent({
+      ...options,
+      ...(extra.length === 0 ? {} : { ca: [...rootCertificates, ...extra] }),
+    });
+    this.#authorization();
+  }
+
+  call(name: string, message: RegionRequest, timeoutMs: number, signal?: AbortSignal): Promise<RegionReply> {
+    return this.#at(message.to, async (origin) => {
+      const request = this.#request(new URL(`/-/global/${name}/link`, origin), 'POST', 'application/json');
+      const timer = setTimeout(
+        () => request.destroy(new Error(`no response within ${timeoutMs} ms`)),
+        timeoutMs,
+      );
+      const abort = (): void =>
+        void request.destroy(new TidemarkError('INTERRUPTED', 'the request to another region was cancelled'));
+      signal?.addEventListener('abort', abort);
+      try {
+        const responding = responseOf(request, message.to);
+        request.end(JSON.stringify(message));
+        const replies: RegionReply[] = [];
+        for await (const reply of readFrames(await responding, REGION_REPLY)) replies.push(reply);
+        if (replies[0] === undefined) throw new Error('the response is empty');
+        return replies[0];
+      } finally {
+        clearTimeout(timer);
+        signal?.removeEventListener('abort', abort);
+      }
+    });
+  }
+
+  upload(region: string, name: string, frames: AsyncIterable<CopyFrame>): Promise<void> {
+    const send = async (origin: string): Promise<void> => {
+      const request = this.#request(new URL(`/-/global/${name}/copy`, origin), 'PUT', FRAMES_TYPE);
+      request.setTimeout(UPLOAD_SILENCE_MS, () =>
+        request.destroy(new Error('the first copy makes no progress')),
+      );
+      let ownFailure: unknown = null;
+      async function* encoded(): AsyncGenerator<Buffer> {
+        try {
+          for await (const frame of frames) yield encodeFrame(frame);
+        } catch (error) {
+          ownFailure = error;
+          throw error;
+        }
+      }
+      const responding = responseOf(request, region);
+      // A refusal arrives before the upload ends, and says more than the broken pipe.
+      pipeline(encoded(), request).catch(() => request.destroy());
+      try {
+        await json(await responding);
+      } catch (error) {
+        request.destroy();
+        throw isTidemarkError(error) ? error : (ownFailure ?? error);
+      }
+    };
+    return this.#at(region, send, 1);
+  }
+
+  dial(region: string, name: string, pair: string): Promise<PeerChannel<ToPrimary, FromPrimary>> {
+    return this.#at(region, (origin) => {
+      const socket = new WebSocket(
+        new URL(`/-/global/${name}/sql?pair=${pair}`, origin.replace(/^http/, 'ws')),
+        {
+          headers: this.#authorization(),
+          agent: origin.startsWith('https:') ? this.#https : this.#http,
+          handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
+          maxPayload: MAX_PEER_MESSAGE_BYTES,
+          perMessageDeflate: false,
+        },
+      );
+      const channel = new SocketChannel<ToPrimary, FromPrimary>(socket, this.#logger);
+      return new Promise((resolve, reject) => {
+        socket.once('upgrade', (response) => {
+          channel.transport = response.socket;
+        });
+        socket.once('open', () => resolve(channel));
+        socket.once('error', reject);
+        socket.once('unexpected-response', (request, response) => {
+          void refusalOf(response, region)
+            .then(reject)
+            .finally(() => request.destroy());
+        });
+      });
+    });
+  }
+
+  close(): void {
+    this.#http.destroy();
+    this.#https.destroy();
+  }
+
+  /** Runs `send` with the region's current address. If that refuses connections, the next is tried at once. */
+  async #at<T>(region: string, send: (origin: string) => Promise<T>, attempts?: number): Promise<T> {
+    const urls = this.#urls.get(region);
+    if (urls === undefined) throw unknownRegion(region, 'UNAVAILABLE');
+    for (let left = attempts ?? urls.length; ; left -= 1) {
+      const origin = urls[0] as string;
+      try {
+        return await send(origin);
+      } catch (error) {
+        if (isTidemarkError(error) && error.code !== 'UNAVAILABLE') throw error;
+        if (urls[0] === origin) urls.push(urls.shift() as string);
+        if (isTidemarkError(error)) throw error;
+        const { code, message } = error as NodeJS.ErrnoException;
+        if (code === 'ECONNREFUSED' && left > 1) continue;
+        throw new TidemarkError(
+          'UNAVAILABLE',
+          `region '${region}' does not respond at ${origin}: ${message || code}`,
+          {
+            cause: error,
+            nextStep: 'Check that region, the network, and --peer-region.',
+          },
+        );
+      }
+    }
+  }
+
+  #request(url: URL, method: string, type: string): ClientRequest {
+    const headers = { ...this.#authorization(), 'content-type': type };
+    return url.protocol === 'https:'
+      ? httpsRequest(url, { method, headers, agent: this.#https })
+      : httpRequest(url, { method, headers, agent: this.#http });
+  }
+
+  #authorization(): Readonly<Record<string, string>> {
+    const { peerRegionTokenFile: path } = this.#config;
+    if (path === undefined) return {};
+    const atMs = performance.now();
+    if (this.#token === null || atMs - this.#token.atMs >= TOKEN_AGE_MS) {
+      try {
+        this.#token = { text: readToken(path), atMs };
+      } catch (error) {
+        // The file may be in the middle of being replaced.
+        if (this.#token === null) throw error;
+        this.#token = { ...this.#token, atMs };
+      }
+    }
+    return { authorization: `Bearer ${this.#token.text}` };
+  }
+}
+
+function readToken(path: string): string {
+  let bytes: Buffer;
+  try {
+    bytes = readFileSync(path);
+  } catch (cause) {
+    throw new TidemarkError(
+      'BAD_REQUEST',
+      `cannot read --peer-region-token-file: ${(cause as Error).message}`,
+      { cause },
+    );
+  }
+  // Windows PowerShell saves a command's output as UTF-16.
+  const token = bytes.toString(bytes[0] === 0xff && bytes[1] === 0xfe ? 'utf16le' : 'utf8').trim();
+  if (/^[!-~]+$/.test(token)) return token;
+  throw new TidemarkError(
+    'BAD_REQUEST',
+    `${path} must contain one token and nothing else (--peer-region-token-file)`,
+  );
+}
+
+async function responseOf(request: ClientRequest, region: string): Promise<IncomingMessage> {
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    request.on('response', resolve).on('error', reject);
+  });
+  if ((response.statusCode ?? 500) < 300) return response;
+  throw await refusalOf(response, region);
+}
+
+async function refusalOf(response: IncomingMessage, region: string): Promise<TidemarkError> {
+  const body = (await json(response).catch(() => null)) as {
+    code?: ErrorCode;
+    message?: unknown;
+    nextStep?: unknown;
+  } | null;
+  if (typeof body?.message !== 'string')
+    return new TidemarkError(
+      'UNAVAILABLE',
+      `the server at the address of region '${region}' responds with status ${response.statusCode}`,
+    );
+  const { code = 'UNAVAILABLE' } = body;
+  const theirs = typeof body.nextStep === 'string' ? body.nextStep : undefined;
+  const isAboutToken = response.statusCode === 401 || response.statusCode === 403;
+  const nextStep = isAboutToken
+    ? `Put a token of region '${region}' with the role admin on the volume into --peer-region-token-file, and use https:// if it requires TLS.`
+    : theirs;
+  return new TidemarkError(
+    KEPT_CODES.includes(code) ? code : 'UNAVAILABLE',
+    `region '${region}' responds: ${messageAlone(body.message, theirs)}`,
+    nextStep === undefined ? {} : { nextStep },
+  );
+}
