@@ -16,30 +16,45 @@ export interface Turns {
   readonly pairs: number;
 }
 
+export interface Compared extends Pair<number> {
+  /** The median of the pairs' ratios of `on` to `off`. */
+  readonly share: number;
+}
+
 /** Returns the medians of both throughputs, and of the share of throughput that remains with the feature. */
-export async function comparePairs(
-  workload: Workload,
-  ways: Pair<SqlWay>,
-  { clients, turn, warmUpPairs, pairs }: Turns,
-): Promise<Pair<number> & { readonly share: number }> {
+export async function comparePairs(workload: Workload, ways: Pair<SqlWay>, turns: Turns): Promise<Compared> {
+  const { clients, turn } = turns;
   const crewOf = async (way: SqlWay): Promise<Crew> => {
     await prepareWorkload(workload, way);
     return workloadContender(workload, way).crew(clients);
   };
   const crews = { off: await crewOf(ways.off), on: await crewOf(ways.on) };
   const rateOf = async ({ operations }: Crew) => (await runLoad({ operations, ...turn })).perSecond;
-  const rates: Pair<number>[] = [];
   try {
-    for (let i = -warmUpPairs; i < pairs; i += 1) {
-      const pair = { off: 0, on: 0 };
-      // The order alternates, because both sides keep getting faster, and the second one runs during the
-      // first one's background work.
-      for (const side of i % 2 === 0 ? SIDES : SIDES.toReversed()) pair[side] = await rateOf(crews[side]);
-      if (i >= 0) rates.push(pair);
-    }
+    return mediansOfPairs(await measurePairs(crews, rateOf, turns));
   } finally {
     await Promise.all([crews.off.close(), crews.on.close()]);
   }
+}
+
+/** Measures both sides in turns, and returns the rates of each pair after the warm-up. */
+export async function measurePairs<T>(
+  sides: Pair<T>,
+  rateOf: (side: T) => Promise<number>,
+  { warmUpPairs, pairs }: Pick<Turns, 'warmUpPairs' | 'pairs'>,
+): Promise<Pair<number>[]> {
+  const rates: Pair<number>[] = [];
+  for (let i = -warmUpPairs; i < pairs; i += 1) {
+    const pair = { off: 0, on: 0 };
+    // The order alternates, because both sides keep getting faster, and the second one runs during the
+    // first one's background work.
+    for (const side of i % 2 === 0 ? SIDES : SIDES.toReversed()) pair[side] = await rateOf(sides[side]);
+    if (i >= 0) rates.push(pair);
+  }
+  return rates;
+}
+
+export function mediansOfPairs(rates: readonly Pair<number>[]): Compared {
   return {
     off: median(rates.map(({ off }) => off)),
     on: median(rates.map(({ on }) => on)),

@@ -1,6 +1,7 @@
 /**
- * Measures a given release of this package in a child process, with its own storage nodes: `node
- * children/release.js SETTINGS`, where SETTINGS is JSON. It sends one message with the results.
+ * Runs a given release of this package in a child process, with its own storage nodes: `node
+ * children/release.js ROOT DIRECTORY`. ROOT is a built checkout or an installed package. The process responds
+ * to each phase with its operations per second.
  */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -10,28 +11,21 @@ import { LibsqlClient } from '../ways/libsql.ts';
 import { anyId, fillTable, payload } from '../workloads/rows.ts';
 import { sysbench } from '../workloads/sysbench.ts';
 
-export interface ReleaseSettings {
-  /** The root directory of a built checkout or an installed package. */
-  readonly root: string;
-  readonly directory: string;
+export interface Phase {
+  readonly kind: 'select' | 'update' | 'batch';
+  readonly clients: number;
   readonly warmUpMs: number;
   readonly durationMs: number;
 }
 
-/** The results, in operations per second. */
-export interface ReleaseMetrics {
-  readonly selectsBy32: number;
-  readonly commitsBy1: number;
-  readonly commitsBy64: number;
-  readonly batchesBy32: number;
-}
+export type ReleaseRequest = Phase | { readonly kind: 'close' };
 
 const TABLE = 'bench_release';
 const ROWS = 10_000;
 
-const text = process.argv[2];
-if (text === undefined) throw new Error('settings are missing');
-const { root, directory, warmUpMs, durationMs } = JSON.parse(text) as ReleaseSettings;
+const [root, directory] = process.argv.slice(2);
+if (root === undefined || directory === undefined) throw new Error('arguments are missing');
+process.on('disconnect', () => process.exit());
 const module = (await import(pathToFileURL(join(root, 'dist/client/open.js')).href)) as {
   readonly open: typeof open;
 };
@@ -46,21 +40,15 @@ const update: Operation = async () => {
 };
 const batches = sysbench('write-only', 'batch', ROWS);
 await batches.prepare(sql);
-const batch = batches.operation(sql, 0);
-const rate = async (operation: Operation, clients: number): Promise<number> => {
-  const operations = Array.from({ length: clients }, () => operation);
+const operationOf = { select, update, batch: batches.operation(sql, 0) };
+
+async function rateOf({ kind, clients, warmUpMs, durationMs }: Phase): Promise<number> {
+  const operations = Array.from({ length: clients }, () => operationOf[kind]);
   return (await runLoad({ operations, warmUpMs, durationMs })).perSecond;
-};
-// These runs are a warm-up, because V8 keeps optimizing for a while.
-await rate(select, 32);
-await rate(batch, 32);
-await rate(update, 64);
-const metrics: ReleaseMetrics = {
-  selectsBy32: await rate(select, 32),
-  commitsBy1: await rate(update, 1),
-  commitsBy64: await rate(update, 64),
-  batchesBy32: await rate(batch, 32),
-};
-await client.close();
-process.send?.(metrics);
-process.on('disconnect', () => process.exit());
+}
+
+process.on('message', async (request: ReleaseRequest) => {
+  if (request.kind === 'close') await client.close();
+  process.send?.(request.kind === 'close' ? 'closed' : await rateOf(request));
+});
+process.send?.('ready');

@@ -3,12 +3,8 @@
  * memory of a reader thread. With --beside, it also compares selects, commits and batches with another release.
  */
 import { availableParallelism } from 'node:os';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { measureAbandonedReads } from '../abandoned-reads.ts';
-import { startChild } from '../children/child.ts';
-import type { ReleaseMetrics, ReleaseSettings } from '../children/release.ts';
 import { median } from '../contest.ts';
 import { measureLargeResults } from '../large-results.ts';
 import { AdminDriver } from '../drivers/admin.ts';
@@ -16,6 +12,7 @@ import { WsConnection, type WsTarget } from '../drivers/ws.ts';
 import { type Operation, runLoad } from '../load.ts';
 import { ownCluster } from '../own-cluster.ts';
 import { processMemoryBytes } from '../process-io.ts';
+import { compareReleases } from '../releases.ts';
 import type { Suite, SuiteContext, Table } from '../suite.ts';
 import { ratio, type Target } from '../target.ts';
 import { WsClient } from '../ways/ws.ts';
@@ -187,47 +184,4 @@ function besideScans(of: (field: keyof Round) => number): Table {
       ['commits/s by one client', of('commits').toFixed(0), of('commitsBeside').toFixed(0)],
     ],
   };
-}
-
-/** Measures both releases alternately, each with a new cluster in its own process. */
-async function compareReleases(context: SuiteContext, root: string) {
-  const here = fileURLToPath(new URL('../../..', import.meta.url));
-  const found: { readonly ours: ReleaseMetrics; readonly theirs: ReleaseMetrics }[] = [];
-  for (let i = 0; i < context.load.rounds; i += 1) {
-    context.say(`Comparing with ${root}, round ${i + 1} of ${context.load.rounds}…`);
-    const ours = await metricsOf(context, here, join(context.scratch, `ours-${i}`));
-    found.push({ ours, theirs: await metricsOf(context, root, join(context.scratch, `theirs-${i}`)) });
-  }
-  const row = (name: string, field: keyof ReleaseMetrics, wanted: number) => {
-    const ours = median(found.map((round) => round.ours[field]));
-    const theirs = median(found.map((round) => round.theirs[field]));
-    const target: Target = {
-      name: `${name}, relative to ${root}`,
-      wanted,
-      is: 'at-least',
-      unit: '×',
-      found: ours / theirs,
-    };
-    return { target, cells: [name, ours.toFixed(0), theirs.toFixed(0)] };
-  };
-  const rows = [
-    row('selects by 32 clients in process', 'selectsBy32', 0.97),
-    row('commits by 1 client in process', 'commitsBy1', 0.97),
-    row('commits by 64 clients in process', 'commitsBy64', 0.97),
-    row('write-only batches by 32 clients in process', 'batchesBy32', 0.97),
-  ];
-  const table: Table = {
-    title: 'Compared with another release',
-    head: ['per second', 'this release', root],
-    rows: rows.map(({ cells }) => cells),
-  };
-  return { table, targets: rows.map(({ target }) => target), results: found };
-}
-
-async function metricsOf(context: SuiteContext, root: string, directory: string): Promise<ReleaseMetrics> {
-  const { warmUpMs, durationMs } = context.load;
-  const settings: ReleaseSettings = { root, directory, warmUpMs, durationMs };
-  const child = await startChild<ReleaseMetrics>('children/release', [JSON.stringify(settings)]);
-  await child.stop();
-  return child.ready;
 }
