@@ -29,6 +29,8 @@ export interface StorageNodeConfig {
   readonly journalBytes?: number;
   /** How many nodes share this process (default 1). Each reports an equal share of its memory. */
   readonly processNodes?: number;
+  /** Whether journal writes may block the event loop while the disk is fast (default true). */
+  readonly mayJournalBlock?: boolean;
   readonly leaseTermMs?: number;
   /** Smaller limits for tests. */
   readonly coreLimits?: Partial<CoreLimits>;
@@ -94,6 +96,7 @@ export function checkConfig(config: StorageNodeConfig): CheckedConfig {
     nodes: config.nodes,
     journalBytes,
     processNodes: config.processNodes ?? 1,
+    mayJournalBlock: config.mayJournalBlock ?? true,
     leaseTermMs,
     coreLimits: config.coreLimits ?? {},
     logger: config.logger,

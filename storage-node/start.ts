@@ -227,7 +227,9 @@ async function start(
   let progress: StartProgress = { doneBytes: 0, totalBytes: 0 };
   const starting = await listenWhileStarting(config.listen, () => progress, config.tls);
   opened.push(async () => starting.close());
-  const disk = await FileJournalDisk.open(directory.journalPath, config.journalBytes);
+  const disk = await FileJournalDisk.open(directory.journalPath, config.journalBytes, {
+    mayBlock: config.mayJournalBlock,
+  });
   opened.push(() => disk.close());
   const storeFiles = await StoreFiles.open({
     directory,

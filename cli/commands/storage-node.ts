@@ -186,12 +186,14 @@ async function serveSeveral(
   ]);
   const begin = (): ReturnType<typeof hostStorageNodes> =>
     hostStorageNodes(
-      nodeIds.map((nodeId) => {
+      nodeIds.map((nodeId, i) => {
         const own = logger.with({ nodeId });
         const config = {
           ...configOf(nodeId, settings, nodes, own),
           dataDir: join(dataDir, nodeId),
           processNodes: nodeIds.length,
+          // The first node usually gets a boxcar first. It syncs in a thread, so the next one need not wait.
+          mayJournalBlock: i > 0 || nodeIds.length === 1,
         };
         return {
           nodeId,

@@ -63,22 +63,35 @@ export class FileJournalDisk implements JournalDisk {
    * the next start writes.
    */
   readonly #inFlight = new Set<Promise<void>>();
-  readonly #times = new WriteTimes();
+  /** Null if every write goes to a thread. */
+  readonly #times: WriteTimes | null;
   #writes = 0;
   #writesMs = 0;
   #isClosed = false;
 
-  private constructor(directory: string, ring: FileHandle, ringBytes: number, isNew: boolean) {
+  private constructor(
+    directory: string,
+    ring: FileHandle,
+    ringBytes: number,
+    isNew: boolean,
+    mayBlock: boolean,
+  ) {
     this.#directory = directory;
     this.#ring = ring;
     this.ringBytes = ringBytes;
     this.isNew = isNew;
+    this.#times = mayBlock && IS_SYNCED_BY_WRITE ? new WriteTimes() : null;
   }
 
   /**
    * Opens or creates the journal in `directory`. An existing ring keeps its size, whatever `ringBytes` is.
+   * With `mayBlock`, writes block the event loop while the disk is fast (journal-write-times.ts).
    */
-  static async open(directory: string, ringBytes: number): Promise<FileJournalDisk> {
+  static async open(
+    directory: string,
+    ringBytes: number,
+    { mayBlock = true } = {},
+  ): Promise<FileJournalDisk> {
     try {
       await makeDirectory(directory);
       const path = join(directory, RING_FILE);
@@ -86,13 +99,13 @@ export class FileJournalDisk implements JournalDisk {
       if (existing !== null) {
         const { size } = await existing.stat();
         const isNew = !(await hasHardState(directory)) && (await isBlank(existing, size));
-        return new FileJournalDisk(directory, existing, size - (size % SECTOR_BYTES), isNew);
+        return new FileJournalDisk(directory, existing, size - (size % SECTOR_BYTES), isNew, mayBlock);
       }
       const sizeBytes = ringBytes - (ringBytes % SECTOR_BYTES);
       await preallocate(path, sizeBytes);
       const made = await openIfPresent(path);
       if (made === null) throw new Error(`${path} has disappeared`);
-      return new FileJournalDisk(directory, made, sizeBytes, true);
+      return new FileJournalDisk(directory, made, sizeBytes, true, mayBlock);
     } catch (cause) {
       if (cause instanceof TidemarkError) throw cause;
       throw fileError('cannot open the journal', directory, cause);
@@ -121,7 +134,7 @@ export class FileJournalDisk implements JournalDisk {
 
   async #write(offset: number, bytes: Uint8Array): Promise<void> {
     const beganMs = performance.now();
-    const holdsUp = IS_SYNCED_BY_WRITE && this.#times.mayHoldUp(bytes.length);
+    const holdsUp = this.#times?.mayHoldUp(bytes.length) === true;
     try {
       const { fd } = this.#ring;
       const written = holdsUp
@@ -132,7 +145,7 @@ export class FileJournalDisk implements JournalDisk {
       throw fileError('writing the journal failed', this.#directory, cause);
     }
     const elapsedMs = performance.now() - beganMs;
-    if (holdsUp) this.#times.note(elapsedMs);
+    if (holdsUp) this.#times?.note(elapsedMs);
     this.#writes += 1;
     this.#writesMs += elapsedMs;
   }

@@ -54,9 +54,9 @@ class NodeFiles {
   readonly #failure: Promise<never>;
 
   /** Starts the node as start.ts does. Rejects when the disk refuses something. */
-  static async start(home: string): Promise<NodeFiles> {
+  static async start(home: string, { mayBlock = true } = {}): Promise<NodeFiles> {
     const directory = await openDataDirectory(home, NODE);
-    const disk = await FileJournalDisk.open(directory.journalPath, RING_BYTES);
+    const disk = await FileJournalDisk.open(directory.journalPath, RING_BYTES, { mayBlock });
     let files: StoreFiles | null = null;
     try {
       files = await StoreFiles.open({
@@ -177,15 +177,15 @@ interface Acknowledged {
   readonly number: number;
 }
 
-/** Runs two starts and some writes, or as many as the disk allows. */
+/** Runs two starts and some writes, or as many as the disk allows. The second start writes in a thread. */
 async function live(home: string, witness: DiskWitness): Promise<readonly Acknowledged[]> {
   const acknowledged: Acknowledged[] = [{ from: 0, number: 0 }];
   let number = 0;
-  for (const [writes, isClosed] of [
-    [8, true],
-    [2, false],
-  ] as const) {
-    const node = await NodeFiles.start(home).catch(() => null);
+  for (const { writes, isClosed, mayBlock } of [
+    { writes: 8, isClosed: true, mayBlock: true },
+    { writes: 2, isClosed: false, mayBlock: false },
+  ]) {
+    const node = await NodeFiles.start(home, { mayBlock }).catch(() => null);
     if (node === null) return acknowledged;
     try {
       node.replayed();

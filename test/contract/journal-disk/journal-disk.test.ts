@@ -62,16 +62,14 @@ suite('memory', () => ({
   reopen: async (disk) => new MemoryJournalDisk((disk as MemoryJournalDisk).image()),
 }));
 
-suite('files', () => {
+function files(mayBlock: boolean): Subject {
   const directory = join(root, `journal-${count++}`);
-  return {
-    open: () => FileJournalDisk.open(directory, RING_BYTES),
-    reopen: async (disk) => {
-      await disk.close();
-      return FileJournalDisk.open(directory, RING_BYTES);
-    },
-  };
-});
+  const open = (): Promise<JournalDisk> => FileJournalDisk.open(directory, RING_BYTES, { mayBlock });
+  return { open, reopen: (disk) => disk.close().then(open) };
+}
+
+suite('files', () => files(true));
+suite('files that are written in a thread', () => files(false));
 
 describe('journal on files', () => {
   it('is preallocated, and keeps the size it was made with', async () => {
@@ -98,6 +96,15 @@ describe('journal on files', () => {
     expect(writes).toBe(3);
     expect(micros).toBeGreaterThan(0);
     expect(micros).toBeLessThanOrEqual(Math.ceil((performance.now() - beganMs) * 1_000));
+    await disk.close();
+  });
+
+  it('returns to the event loop during a write that may not block', async () => {
+    const disk = await FileJournalDisk.open(join(root, 'threaded'), RING_BYTES, { mayBlock: false });
+    const written = disk.writeRing(0, new Uint8Array(SECTOR_BYTES));
+    expect(disk.writes.count).toBe(0);
+    await written;
+    expect(disk.writes.count).toBe(1);
     await disk.close();
   });
 
