@@ -2,7 +2,7 @@
  * Measures the CPU time of a commit when the same clients are spread over many volumes. Commits share a boxcar
  * only within a volume, so each of them then costs more.
  */
-import { contest, measure, standingsTable, withNotes } from '../contest.ts';
+import { contest, standingsTable, warmUp, withNotes } from '../contest.ts';
 import { AdminDriver } from '../drivers/admin.ts';
 import type { WsTarget } from '../drivers/ws.ts';
 import { Metered } from '../metered.ts';
@@ -16,8 +16,6 @@ import { prepareWorkload, workloadContender } from '../workloads/workload.ts';
 const CLIENTS = 64;
 const VOLUMES = 16;
 const UPDATES = updates('bench_volumes', 2_000);
-/** How many phases each contender runs unmeasured, while V8 compiles. */
-const WARM_UP_PHASES = 2;
 
 export async function measureManyVolumes(
   context: SuiteContext,
@@ -28,9 +26,7 @@ export async function measureManyVolumes(
   say('Loading data…');
   const volumes = await createVolumes(context, target);
   const contenders = [volumes.slice(0, 1), volumes].map((ways) => workloadContender(UPDATES, spread(ways)));
-  say('Warming up…');
-  const durationMs = WARM_UP_PHASES * context.load.durationMs;
-  for (const contender of contenders) await measure(contender, CLIENTS, { warmUpMs: 0, durationMs });
+  for (const contender of contenders) await warmUp(contender, CLIENTS, { load: context.load, say });
 
   const pids = [own.pid('compute'), ...own.storagePids];
   const metered = contenders.map((contender) => new Metered(contender, pids, { countsClients: false }));

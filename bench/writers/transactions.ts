@@ -31,7 +31,7 @@ const ACCOUNTS = 10_000;
 const SYSBENCH_ROWS = 100_000;
 const SCALE: Scale = { warehouses: 4, items: 10_000, customersPerDistrict: 100 };
 /** How many phases the concurrent transactions run unmeasured before each workload, while V8 compiles. */
-const WARM_UP_PHASES = 2;
+const WARM_UP_PHASES = 6;
 
 const IMMEDIATE = 'Tidemark, BEGIN IMMEDIATE';
 const CONCURRENT = 'Tidemark, BEGIN CONCURRENT';
