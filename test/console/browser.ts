@@ -59,7 +59,9 @@ export async function startCluster(
   args: readonly string[] = [],
   env: Readonly<Record<string, string>> = {},
 ): Promise<TestCluster> {
-  const child = spawn(process.execPath, [MAIN, 'up', '--ephemeral', '--port', '0', ...args], {
+  // One storage process needs the least CPU time. A later flag overrides it.
+  const flags = ['--ephemeral', '--port', '0', '--storage-processes', '1', ...args];
+  const child = spawn(process.execPath, [MAIN, 'up', ...flags], {
     env: { ...process.env, TIDEMARK_URL: '', TIDEMARK_DATA: '', TIDEMARK_PORT: '', NO_COLOR: '1', ...env },
     stdio: ['ignore', 'pipe', 'inherit'],
   });

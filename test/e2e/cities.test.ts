@@ -78,7 +78,7 @@ function batches(): Statement[] {
 }
 
 beforeAll(async () => {
-  cluster = await RealCluster.start();
+  cluster = await RealCluster.start({ separate: ['az2-b', 'az3-a'] });
   remote = createClient({ url: cluster.url() });
   local = await openPlainSqlite();
 });

@@ -69,7 +69,7 @@ async function count(client: Client, where = '1'): Promise<number> {
 }
 
 beforeAll(async () => {
-  cluster = await RealCluster.start();
+  cluster = await RealCluster.start({ separate: [] });
   main = createClient({ url: cluster.url() });
 }, SLOW_MS);
 

@@ -119,7 +119,7 @@ it(
   'restores snapshots and dropped volumes, repairs damage, and keeps writes from older disk images separate',
   async () => {
     const environment: Record<string, string> = {};
-    real = await RealCluster.start({ environment });
+    real = await RealCluster.start({ separate: [], environment });
     await sql(
       'main',
       'CREATE TABLE t(a)',
@@ -223,6 +223,7 @@ it(
     await copyFile(join(folder, 'key'), join(folder, 'old-key'));
     await mkdir(join(folder, 'scratch'));
     real = await RealCluster.start({
+      separate: [],
       environment: {
         TIDEMARK_BACKUP: store,
         TIDEMARK_BACKUP_VERIFY_MS: '2000',
@@ -266,7 +267,10 @@ it.skipIf(!hasS3Server)(
     const server = await startS3Server();
     onTestFinished(() => server.stop());
     const url = server.urlOf('of/the/shop');
-    real = await RealCluster.start({ environment: { ...S3_ENVIRONMENT, TIDEMARK_BACKUP: url } });
+    real = await RealCluster.start({
+      separate: [],
+      environment: { ...S3_ENVIRONMENT, TIDEMARK_BACKUP: url },
+    });
     await sql('main', 'CREATE TABLE t(a)', 'CREATE TABLE large AS SELECT randomblob(5000000) AS b');
     await caughtUp('main');
 
@@ -282,7 +286,7 @@ it.skipIf(!hasS3Server)(
     expect(await statusOf('main')).toMatchObject({ state: 'running', lagMs: 0, backup: { gaps: [] } });
     await real.destroy();
 
-    real = await RealCluster.start();
+    real = await RealCluster.start({ separate: [] });
     await tidemark('restore', url, `main@${then}`, 'main');
     expect(await sql('main', 'SELECT a FROM t UNION ALL SELECT length(b) FROM large')).toEqual([
       1, 5_000_000,

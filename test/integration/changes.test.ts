@@ -28,7 +28,7 @@ let cleanUps: (() => unknown)[] = [];
 beforeAll(async () => {
   tokens = await TokenMaker.start();
   const environment = { TIDEMARK_AUTH_TOKEN: TOKEN, TIDEMARK_AUTH_KEYS: tokens.path };
-  cluster = await RealCluster.start({ pgPages: 512, environment });
+  cluster = await RealCluster.start({ separate: [], pgPages: 512, environment });
   Object.assign(environment, { TIDEMARK_IDLE_CLOSE_MS: '1000' });
   await cluster.startCompute('compute-2');
   Object.assign(environment, { TIDEMARK_IDLE_CLOSE_MS: '0' });

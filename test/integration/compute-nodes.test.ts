@@ -11,7 +11,7 @@ let first: Client;
 let second: Client;
 
 beforeAll(async () => {
-  cluster = await RealCluster.start();
+  cluster = await RealCluster.start({ separate: [] });
   await cluster.startCompute('compute-2');
   first = createClient({ url: cluster.url('compute-1') });
   second = createClient({ url: cluster.url('compute-2') });

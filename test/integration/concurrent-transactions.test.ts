@@ -16,7 +16,7 @@ const SCHEMA = `CREATE TABLE counter (n); INSERT INTO counter VALUES (0);
 let cluster: RealCluster;
 
 beforeAll(async () => {
-  cluster = await RealCluster.start();
+  cluster = await RealCluster.start({ separate: [] });
   await cluster.startCompute(SECOND);
 });
 

@@ -20,7 +20,7 @@ afterEach(async () => {
 }, 60_000);
 
 async function started(): Promise<void> {
-  real = await RealCluster.start();
+  real = await RealCluster.start({ separate: [NODE] });
   const db = createClient({ url: real.url() });
   await db.execute('CREATE TABLE entry(id INTEGER PRIMARY KEY, text)');
   for (let at = 0; at < ROWS; at += 50) {

@@ -32,7 +32,7 @@ let files = 0;
 beforeAll(async () => {
   maker = await TokenMaker.start();
   environment.TIDEMARK_AUTH_KEYS = maker.path;
-  cluster = await RealCluster.start({ pgPages: 128, environment });
+  cluster = await RealCluster.start({ separate: [], pgPages: 128, environment });
   environment.TIDEMARK_IDLE_CLOSE_MS = '3000';
   await cluster.startCompute('compute-2');
   balancer = await startBalancer(NODES.map((name) => cluster.url(name)));

@@ -105,7 +105,9 @@ async function expectWhole(url: string, load: Pick<Load, 'acknowledged' | 'unkno
 
 describe('storage nodes lost', () => {
   it('goes on without an error when any two are killed in the middle of a load, and they catch up', async () => {
-    const { url, signal, startStorage } = bind(await start());
+    const { url, signal, startStorage } = bind(
+      await start({ separate: ['az1-a', 'az2-a', 'az2-b', 'az3-b'] }),
+    );
     const load = new Load(url());
     await load.reach(50);
     await signal('az1-a', 'SIGKILL');
@@ -133,7 +135,9 @@ describe('storage nodes lost', () => {
   });
 
   it('fails commits with a clear code when a third is lost, still reads, and goes on when one returns', async () => {
-    const { url, signal, startStorage } = bind(await start({ commitTimeoutMs: 2_000 }));
+    const { url, signal, startStorage } = bind(
+      await start({ separate: ['az1-a', 'az1-b', 'az2-a'], commitTimeoutMs: 2_000 }),
+    );
     const load = new Load(url());
     await load.reach(20);
     await load.stop();
@@ -162,7 +166,7 @@ describe('storage nodes lost', () => {
 
 describe('the compute node lost', () => {
   it('has every acknowledged row and nothing in part after a kill in the middle of a load', async () => {
-    const { url, signal, startCompute } = bind(await start());
+    const { url, signal, startCompute } = bind(await start({ separate: [] }));
     const load = new Load(url());
     for (let round = 0; round < 3; round += 1) {
       await load.reach(load.acknowledged.size + 40);
@@ -175,7 +179,7 @@ describe('the compute node lost', () => {
   });
 
   it('leaves an old writer that wakes up to forward or refuse writes, and never to serve stale data', async () => {
-    const { url, signal, startCompute } = bind(await start());
+    const { url, signal, startCompute } = bind(await start({ separate: [] }));
     const load = new Load(url());
     await load.reach(20);
     await load.stop();
@@ -227,7 +231,7 @@ describe('everything lost at once', () => {
 
 describe('a volume of many small protection groups', () => {
   it('grows under load, loses a zone, loses its writer, and stays intact', async () => {
-    const { url, signal, startCompute } = bind(await start({ pgPages: 16 }));
+    const { url, signal, startCompute } = bind(await start({ separate: ['az2-a', 'az2-b'], pgPages: 16 }));
     const load = new Load(url());
     await load.reach(100);
     for (const node of ['az2-a', 'az2-b'] as const) await signal(node, 'SIGKILL');

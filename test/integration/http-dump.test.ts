@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { postJson } from '../support/hrana-server.ts';
 import { rawRequest } from '../support/raw-http.ts';
-import { RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';
+import { RealCluster, SHARED_PROCESS } from '../support/real-cluster.ts';
 
 /** These rows are far more than the buffers of two sockets hold. */
 const BIG_ROWS = 400;
@@ -31,7 +31,7 @@ const marker = (name: string): string => `CREATE TABLE marker AS SELECT 'in ${na
 
 beforeAll(async () => {
   const environment: Record<string, string> = {};
-  cluster = await RealCluster.start({ environment });
+  cluster = await RealCluster.start({ separate: [], environment });
   environment.TIDEMARK_LABEL = 'far';
   await cluster.startCompute('compute-2');
   [first, second] = [cluster.url(), cluster.url('compute-2')];
@@ -159,7 +159,7 @@ it('reports an outage of storage in exports, dumps, metrics and readiness', {
   timeout: 120_000,
 }, async () => {
   expect((await get(`${second}/metrics`)).text).toMatch(/^tidemark_cluster_write_quorum 1$/m);
-  await Promise.all(STORAGE_NODES.map((name) => cluster.signal(name, 'SIGKILL')));
+  await cluster.signal(SHARED_PROCESS, 'SIGKILL');
   await expect.poll(async () => (await get(`${second}/readyz`)).status, { timeout: 60_000 }).toBe(503);
   await expect
     .poll(async () => (await get(`${second}/metrics`)).text, { timeout: 60_000 })

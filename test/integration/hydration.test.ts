@@ -124,7 +124,7 @@ async function speedsOf(node: StorageNodeName): Promise<readonly number[]> {
 }
 
 it('a newcomer and a node whose disk was lost are complete again under load, page for page', async () => {
-  real = await RealCluster.start({ commitTimeoutMs: 30_000 });
+  real = await RealCluster.start({ separate: ['az3-a'], commitTimeoutMs: 30_000 });
   const db = createClient({ url: real.url() });
   await db.execute('CREATE TABLE entry(id INTEGER PRIMARY KEY, text TEXT)');
   await db.execute('CREATE TABLE blob(id INTEGER PRIMARY KEY, bytes BLOB)');

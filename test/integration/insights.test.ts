@@ -12,7 +12,7 @@ const SECRET = 'secret-4711';
 let cluster: RealCluster;
 
 beforeAll(async () => {
-  cluster = await RealCluster.start({ environment: { TIDEMARK_SLOW_STATEMENT_MS: '300' } });
+  cluster = await RealCluster.start({ separate: [], environment: { TIDEMARK_SLOW_STATEMENT_MS: '300' } });
   await cluster.startCompute('compute-2');
 }, 120_000);
 

@@ -17,8 +17,8 @@ afterEach(async () => {
   cluster = null;
 }, 60_000);
 
-async function start(): Promise<RealCluster> {
-  cluster = await RealCluster.start({ pgPages: PG_PAGES, commitTimeoutMs: 20_000 });
+async function start(...separate: StorageNodeName[]): Promise<RealCluster> {
+  cluster = await RealCluster.start({ separate, pgPages: PG_PAGES, commitTimeoutMs: 20_000 });
   const db = createClient({ url: cluster.url() });
   await db.execute('CREATE TABLE entry(id INTEGER PRIMARY KEY, text TEXT NOT NULL)');
   db.close();
@@ -113,7 +113,7 @@ async function add(to: RealCluster, name: StorageNodeName): Promise<void> {
 
 describe('the storage nodes of a cluster', () => {
   it('can be replaced under load, a dead one too; nothing is lost, and the volume opens from the new six', async () => {
-    const own = await start();
+    const own = await start('az1-a', 'az2-a');
     const load = new Load(own.url());
     await load.until(50);
     await add(own, 'az1-c');
@@ -140,7 +140,7 @@ describe('the storage nodes of a cluster', () => {
   }, 120_000);
 
   it('can be drained: every volume’s segments move to other nodes of the zone, and the node holds nothing', async () => {
-    const own = await start();
+    const own = await start('az2-b', 'az3-b');
     const load = new Load(own.url());
     await load.until(150);
     await run(process.execPath, [MAIN, 'volumes', 'create', 'idle', '--url', own.url()]);

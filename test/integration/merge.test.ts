@@ -12,7 +12,7 @@ let cluster: RealCluster;
 let main: Client;
 
 beforeAll(async () => {
-  cluster = await RealCluster.start({ pgPages: 16 });
+  cluster = await RealCluster.start({ separate: [], pgPages: 16 });
   main = client('main');
   await main.batch([
     'create table city (id integer primary key, name text not null, notes text)',

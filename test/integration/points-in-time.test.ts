@@ -13,7 +13,7 @@ let main: Client;
 const diary: { readonly at: string; readonly count: number; readonly lsn: number }[] = [];
 
 beforeAll(async () => {
-  cluster = await RealCluster.start({ pgPages: 16 });
+  cluster = await RealCluster.start({ separate: [], pgPages: 16 });
   main = client('main');
   await main.execute('create table t (id integer primary key, name text, data blob)');
   await write(8);

@@ -31,7 +31,7 @@ describe.skipIf(!hasPrometheus())('Prometheus (skipped where promtool is not ins
   let storageUrl: string;
 
   beforeAll(async () => {
-    cluster = await RealCluster.start({ environment });
+    cluster = await RealCluster.start({ separate: ['az1-a', 'az2-a', 'az3-a'], environment });
     const port = await freePort();
     environment.TIDEMARK_METRICS_LISTEN = `127.0.0.1:${port}`;
     storageUrl = `http://127.0.0.1:${port}`;

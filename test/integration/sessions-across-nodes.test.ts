@@ -24,7 +24,7 @@ let cluster: RealCluster;
 let volumes = 0;
 
 beforeAll(async () => {
-  cluster = await RealCluster.start({ environment: { TIDEMARK_IDLE_CLOSE_MS: '500' } });
+  cluster = await RealCluster.start({ separate: [], environment: { TIDEMARK_IDLE_CLOSE_MS: '500' } });
   await cluster.startCompute(SECOND);
 });
 

@@ -22,7 +22,10 @@ let compute = 'compute-1';
 
 beforeAll(async () => {
   folder = await mkdtemp(join(tmpdir(), 'tidemark-vectors-'));
-  cluster = await RealCluster.start({ environment: { TIDEMARK_BACKUP: join(folder, 'store') } });
+  cluster = await RealCluster.start({
+    separate: [],
+    environment: { TIDEMARK_BACKUP: join(folder, 'store') },
+  });
   await cluster.startCompute('compute-2');
   await run('main', SCHEMA);
 });

@@ -17,7 +17,7 @@ let cluster: RealCluster;
 
 beforeAll(async () => {
   // The protection groups are small, so commits are spread over several.
-  cluster = await RealCluster.start({ pgPages: 16 });
+  cluster = await RealCluster.start({ separate: ['az1-a', 'az2-a', 'az3-a'], pgPages: 16 });
   await cluster.startCompute('compute-2');
   await run('CREATE TABLE note (id INTEGER PRIMARY KEY, text TEXT)');
 }, 120_000);

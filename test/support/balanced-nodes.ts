@@ -14,7 +14,10 @@ export interface BalancedNodes {
 /** Runs `script` on the first node, which becomes the volume's primary. */
 export async function startBalancedNodes(names: readonly string[], script: string): Promise<BalancedNodes> {
   // Use a long timeout, because short operations can be slow on a busy machine.
-  const cluster = await RealCluster.start({ environment: { TIDEMARK_BUSY_TIMEOUT_MS: '60000' } });
+  const cluster = await RealCluster.start({
+    separate: [],
+    environment: { TIDEMARK_BUSY_TIMEOUT_MS: '60000' },
+  });
   for (const name of names.slice(1)) await cluster.startCompute(name);
   const balancer = await startBalancer(names.map((name) => cluster.url(name)));
   const client = createClient({ url: balancer.url });

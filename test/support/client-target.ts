@@ -29,7 +29,7 @@ export async function startClientTarget(): Promise<ClientTarget> {
     const server = await startTestServer({ volumes: ['main', 'dev'] });
     return { httpUrl: server.url, wsUrl: server.wsUrl, inProcess: clientOverMemory, close: server.close };
   }
-  const cluster = await RealCluster.start();
+  const cluster = await RealCluster.start({ separate: [] });
   const created = await fetch(`${cluster.url()}/-/volumes`, {
     method: 'POST',
     body: JSON.stringify({ name: 'dev' }),

@@ -1,6 +1,6 @@
 /**
- * A real cluster for tests: one process per node, started as a user would, on loopback and in a temporary
- * directory. Each process can be killed, paused and restarted.
+ * A real cluster for tests: by default one process per node, started as a user would, on loopback and in a
+ * temporary directory. Each process can be killed, paused and restarted.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -10,6 +10,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
+import type { NodeNotice } from '../../client/local-cluster/notices.ts';
 import { freePort } from './free-port.ts';
 
 /** The built `tidemark` command. */
@@ -17,7 +18,11 @@ export const MAIN = join(projectRoot(import.meta.dirname), 'dist/cli/main.js');
 const LOOPBACK = '127.0.0.1';
 /** This only ends a hang. A start that normally takes a second can be slow on a busy machine. */
 const READY_TIMEOUT_MS = 120_000;
+/** A start writes the whole journal, so it has the smaller size that `tidemark up` uses. */
+const DEFAULT_ENVIRONMENT = { TIDEMARK_JOURNAL_BYTES: '16MiB' };
 export const STORAGE_NODES = ['az1-a', 'az1-b', 'az2-a', 'az2-b', 'az3-a', 'az3-b'] as const;
+/** The name of the process that hosts the storage nodes without one of their own. */
+export const SHARED_PROCESS = 'shared';
 /** The configured nodes, and spares such as `az1-c` that join later. */
 export type StorageNodeName = (typeof STORAGE_NODES)[number] | `az${number}-${string}`;
 
@@ -26,6 +31,11 @@ export interface RealClusterOptions {
   readonly pgPages?: number;
   readonly commitTimeoutMs?: number;
   readonly environment?: Readonly<Record<string, string>>;
+  /**
+   * The storage nodes that get their own process, so that a test can signal and restart them. The default is
+   * all six. The others share one process, which needs much less CPU time.
+   */
+  readonly separate?: readonly StorageNodeName[];
   /** Places processes elsewhere than on loopback and in the cluster's own directory. */
   readonly placeOf?: (name: string) => Place;
   /**
@@ -95,7 +105,8 @@ export class RealCluster {
   }
 
   async startAll(): Promise<void> {
-    await Promise.all(STORAGE_NODES.map((name) => this.startStorage(name)));
+    const separate = STORAGE_NODES.filter((name) => !this.#isShared(name));
+    await Promise.all([this.#startShared(), ...separate.map((name) => this.startStorage(name))]);
     await this.startCompute();
   }
 
@@ -111,6 +122,7 @@ export class RealCluster {
   }
 
   async startStorage(name: StorageNodeName): Promise<void> {
+    this.#requireSeparate(name);
     await this.#spawn(name, 'storage-node', {
       TIDEMARK_NODE_ID: name,
       TIDEMARK_AZ: azOf(name),
@@ -171,7 +183,7 @@ export class RealCluster {
   }
 
   isRunning(name: string): boolean {
-    return this.#processes.has(name);
+    return this.#processes.has(this.#isShared(name) ? SHARED_PROCESS : name);
   }
 
   /** Kills all processes, and keeps their data and logs. */
@@ -188,10 +200,28 @@ export class RealCluster {
 
   /** Returns what a process wrote to stderr. */
   log(name: string): Promise<string> {
-    return readFile(join(this.directory, `${name}.log`), 'utf8');
+    return readFile(join(this.directory, `${this.#isShared(name) ? SHARED_PROCESS : name}.log`), 'utf8');
+  }
+
+  #isShared(name: string): boolean {
+    const { separate = STORAGE_NODES } = this.#options;
+    return STORAGE_NODES.some((node) => node === name && !separate.includes(node));
+  }
+
+  #requireSeparate(name: string): void {
+    if (this.#isShared(name)) throw new Error(`${name} shares its process: add it to the option 'separate'`);
+  }
+
+  async #startShared(): Promise<void> {
+    const names = STORAGE_NODES.filter((name) => this.#isShared(name));
+    if (names.length === 0) return;
+    if (names.length === 1) throw new Error(`${names[0]} has no other node to share a process with`);
+    const environment = { TIDEMARK_NODE_ID: names.join(), TIDEMARK_DATA_DIR: this.directory };
+    await this.#spawn(SHARED_PROCESS, 'storage-node', environment);
   }
 
   #running(name: string): ChildProcess {
+    this.#requireSeparate(name);
     const child = this.#processes.get(name);
     if (child === undefined || child.exitCode !== null || child.signalCode !== null)
       throw new Error(`${name} does not run`);
@@ -209,26 +239,39 @@ export class RealCluster {
   }
 
   async #spawn(name: string, command: string, environment: Readonly<Record<string, string>>): Promise<void> {
-    const isSpare = command === 'storage-node' && !STORAGE_NODES.some((node) => node === name);
+    const isSpare =
+      command === 'storage-node' && name !== SHARED_PROCESS && !STORAGE_NODES.some((node) => node === name);
     const listed = [...STORAGE_NODES, ...(isSpare ? [name as StorageNodeName] : [])];
     const nodes = listed.map((node) => this.listEntry(node)).join(',');
     const main = this.#options.releaseOf?.(name) ?? MAIN;
     const [file, ...args] = [...(this.#placeOf(name).command ?? []), process.execPath, main, command];
     const child = spawn(file as string, args, {
       cwd: this.directory,
-      env: { ...process.env, TIDEMARK_NODES: nodes, ...environment, ...this.#options.environment },
+      env: {
+        ...process.env,
+        ...DEFAULT_ENVIRONMENT,
+        TIDEMARK_NODES: nodes,
+        ...environment,
+        ...this.#options.environment,
+      },
       // The IPC channel makes the child exit when this process ends for any reason.
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     });
     child.stderr?.pipe(createWriteStream(join(this.directory, `${name}.log`), { flags: 'a' }));
     this.#processes.set(name, child);
+    // A node that fails in a shared process is restarted there, instead of ending the process.
+    child.on('message', ({ nodeId, notice }: NodeNotice) => {
+      if ('error' in notice) this.crashes.push(`${nodeId} (${notice.error.message})`);
+    });
     const exited = once(child, 'exit').then(async ([code, signal]) => {
       if (this.#processes.get(name) === child) this.#processes.delete(name);
       throw new Error(`${name} ended (${code ?? signal}) before it was ready:\n${await this.log(name)}`);
     });
     const ready = (async () => {
-      for await (const line of createInterface({ input: child.stdout as Readable }))
+      for await (const line of createInterface({ input: child.stdout as Readable })) {
+        if (line.includes('"failed":[{')) throw new Error(`not every node has started: ${line}`);
         if (line.includes('"ready":true')) return;
+      }
       await exited;
     })();
     const late = AbortSignal.timeout(READY_TIMEOUT_MS);

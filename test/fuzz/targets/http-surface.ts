@@ -65,7 +65,7 @@ class Surface implements OpenTarget {
       TIDEMARK_AUTH_KEYS: maker.path,
       TIDEMARK_AUDIT_LOG: 'audit-1.log',
     };
-    const cluster = await RealCluster.start({ environment });
+    const cluster = await RealCluster.start({ separate: [], environment });
     const surface = new Surface(cluster, maker);
     try {
       environment.TIDEMARK_AUDIT_LOG = 'audit-2.log';
