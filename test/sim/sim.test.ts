@@ -1,14 +1,15 @@
-/** Runs the simulator: 50 seeds in `npm test`, and 1,000 in the deep tier, some of them twice. */
+/** Runs the simulator: seeds 1 to 50 in `npm test`, and the rest of 1,000 in the deep tier, some twice. */
 import { beforeAll, describe, it } from 'vitest';
 import { compileSim, SIM_TIMEOUT_MS, sim } from '../support/sim-process.ts';
 
 const isDeep = process.env.TIDEMARK_TEST_TIER !== 'quick';
-const SEEDS = isDeep ? 1_000 : 50;
+const [FIRST, LAST] = isDeep ? [51, 1_000] : [1, 50];
 
 describe('the simulator', { timeout: SIM_TIMEOUT_MS }, () => {
   beforeAll(compileSim, SIM_TIMEOUT_MS);
 
-  it(`finds nothing wrong in ${SEEDS} seeds`, () => sim('--seeds', String(SEEDS)));
+  it(`finds nothing wrong in seeds ${FIRST} to ${LAST}`, () =>
+    sim('--from', String(FIRST), '--seeds', String(LAST - FIRST + 1)));
 
   if (isDeep)
     it('repeats the same events for the same seed in another process', () =>

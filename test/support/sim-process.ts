@@ -8,6 +8,7 @@ const ROOT = join(import.meta.dirname, '../..');
 /** This only ends a hang. In CI, the seeds run at the lowest priority beside other tiers. */
 export const SIM_TIMEOUT_MS = 3_600_000;
 
+/** The build is incremental, so it does not rewrite the files of a simulator that is already running. */
 export function compileSim(): Promise<void> {
   return run(join(ROOT, 'node_modules/typescript/bin/tsc'), '-p', 'test/sim/tsconfig.json');
 }
