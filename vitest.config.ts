@@ -1,7 +1,9 @@
 /** The test tiers, as Vitest projects. docs/internals/testing.md says which command runs which. */
 import { readdirSync, readFileSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
+import { LongestFirst } from './test/support/longest-first.ts';
 
 const testsIn = (...folders: string[]): string[] => folders.map((folder) => `test/${folder}/**/*.test.ts`);
 
@@ -25,6 +27,14 @@ const PROPERTIES = ['test/unit', 'test/contract']
     /fast-check|scaledRuns|fullRuns|-suite\.ts/.test(readFileSync(join(import.meta.dirname, path), 'utf8')),
   );
 
+/**
+ * Node.js runs the sources itself if it can strip types, because Vite's module runner slows every call between
+ * modules. Files that are run this way cannot use `vi.mock` or `vi.resetModules`.
+ */
+const NATIVE = {
+  experimental: { viteModuleRunner: !Reflect.get(process.features, 'typescript'), nodeLoader: false },
+};
+
 let groupOrder = 0;
 /** Projects that are run together take turns, in the order of their declaration. */
 function tier(name: string, test: TestProjectInlineConfiguration['test']): TestProjectInlineConfiguration {
@@ -38,13 +48,15 @@ export default defineConfig({
     hookTimeout: 300_000,
     pool: 'forks',
     maxWorkers: '100%',
+    sequence: { sequencer: LongestFirst },
     // Node.js loads the built package itself, as it does for users. Transforming it takes many seconds.
     server: { deps: { external: [/\/dist\//] } },
     // The tests start thousands of processes, and this saves a third of each start.
     env: { NODE_COMPILE_CACHE: join(import.meta.dirname, 'build/compile-cache') },
-    setupFiles: ['test/support/property-seed.ts'],
+    setupFiles: ['test/support/property-seed.ts', 'test/support/compile-cache.ts'],
     projects: [
       tier('quick', {
+        ...NATIVE,
         include: [...QUICK, ...SIMULATOR],
         // A new process for each of these small files would take longer than its tests.
         isolate: false,
@@ -57,12 +69,15 @@ export default defineConfig({
       tier('integration', {
         include: ['test/**/*.test.ts'],
         exclude: [...QUICK, ...E2E, ...FAULTS, ...SIMULATOR, '**/node_modules/**'],
+        // These files often wait for leases and timers, so one worker per core would leave CPU time unused.
+        maxWorkers: availableParallelism() + 1,
       }),
       tier('e2e', { include: E2E }),
-      tier('properties', { include: PROPERTIES, isolate: false }),
+      tier('properties', { ...NATIVE, include: PROPERTIES, isolate: false }),
       // Each of the remaining files keeps every core busy, so they run one at a time.
       tier('faults', { include: FAULTS, maxWorkers: 1 }),
-      tier('simulator', { include: SIMULATOR }),
+      // CI runs this project separately, beside the others.
+      tier('simulator', { include: process.env.TIDEMARK_SKIP_SIMULATOR ? [] : SIMULATOR }),
     ],
   },
 });

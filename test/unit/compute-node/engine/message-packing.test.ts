@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { isNativeAccelerationEnabled } from 'msgpackr';
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import type { SqlValue } from '../../../../compute-node/engine/api.ts';
 import {
   type Posted,
@@ -86,8 +86,9 @@ describe('messages between main thread and SQL worker', () => {
     post(messages);
     let posted: Posted<ToWorker> = [];
     postMessages<ToWorker>({ postMessage: (value) => (posted = value) }, messages);
-    vi.resetModules();
-    const other = await import('../../../../compute-node/engine/message-packing.ts');
+    // The query gives another instance of the module, as another thread has.
+    const path = new URL('../../../../compute-node/engine/message-packing.ts?other', import.meta.url).href;
+    const other: { receivedMessages: typeof receivedMessages } = await import(path);
     expect(other.receivedMessages).not.toBe(receivedMessages);
     expect(other.receivedMessages(posted)).toStrictEqual(messages);
   });
