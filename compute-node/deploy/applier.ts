@@ -72,6 +72,11 @@ export class Applier {
     }
   }
 
+  /** True if the standby has moved or was closed. */
+  get hasEnded(): boolean {
+    return this.#connection.hasEnded;
+  }
+
   /** Returns the state of the source that has been applied, or null before the first step. */
   async readCursor(): Promise<VolumeState | null> {
     const sql = `SELECT lsn, micros FROM ${CURSOR_TABLE} WHERE stream = ?`;

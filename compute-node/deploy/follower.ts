@@ -166,6 +166,7 @@ export class Follower {
   }
 
   async #apply(isLimited: boolean): Promise<void> {
+    if (this.#session?.applier.hasEnded === true) await this.#closeSession();
     const isFirst = this.#session === null;
     this.#session ??= await this.#openSession();
     const { applier, changes } = this.#session;

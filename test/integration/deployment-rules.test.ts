@@ -254,6 +254,14 @@ describe('the applier', () => {
     expect([limits, await problems('steps')]).toEqual([[true, true, false], []]);
   });
 
+  it('takes green back from another compute node, also while blue has no writes', async () => {
+    await create('idle', USERS, 'SELECT 1');
+    await follow('idle');
+    await node.closeHere('idle-green', new TidemarkError('DEPOSED', 'moved'));
+    await other.volume('idle-green');
+    expect(await problems('idle')).toEqual([]);
+  });
+
   it('keeps a vector index current', async () => {
     const schema = 'CREATE TABLE movies (title TEXT, embedding F32_BLOB(2))';
     await create('vectors', schema, 'CREATE INDEX near ON movies (libsql_vector_idx(embedding))');
@@ -632,9 +640,10 @@ it('loses no write when its compute node dies at any register write of a switch,
   expect(await namesOf('kills')).toEqual(['kills']);
   for (let writes = 1; await isKilled(writes, () => node.deployments.create('kills')); writes += 1) {
     // Only the last write leaves a deployment. Otherwise the next primary has dropped what existed of green.
-    await node.deployments.finish('kills', false).catch((error: unknown) => {
-      expect(error).toMatchObject({ code: 'DEPLOYMENT_NOT_FOUND' });
-    });
+    if (await node.deployments.status('kills').catch(() => null)) {
+      expect(await namesOf('kills')).toEqual(['kills', 'kills-green']);
+      await node.deployments.finish('kills', false);
+    }
     expect(await undropped('kills')).toEqual(['kills']);
   }
 }, 600_000);

@@ -1,5 +1,5 @@
 /** The applier on a real SQL thread, with changes that the decoder reads from blue's pages. */
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { Applier } from '../../../../compute-node/deploy/applier.ts';
 import type { FollowRequest } from '../../../../compute-node/deploy/api.ts';
 import { inspect } from '../../../../compute-node/deploy/follower.ts';
@@ -19,7 +19,9 @@ const USERS = 'CREATE TABLE users (id INTEGER PRIMARY KEY, email TEXT)';
 async function deployment(schema: string, migration: string, request: Partial<FollowRequest> = {}) {
   const blue = await MemoryChanges.open();
   blue.commit(schema);
+  const accessFor = vi.fn(() => []);
   const green = await openEngine({
+    models: { accessFor } as never,
     volume: new MemoryVolume(),
     workerUrl: engineWorkerUrl,
     limits: testLimits,
@@ -41,6 +43,7 @@ async function deployment(schema: string, migration: string, request: Partial<Fo
   const start = blue.cursor;
   return {
     green,
+    accessFor,
     cursor: () => applier.readCursor(),
     /** Commits in blue, and applies everything since the stored cursor, as the follower does. */
     async step(sql: string): Promise<void> {
@@ -99,6 +102,12 @@ it("fires no cascade and none of blue's triggers, but keeps old and new indexes 
   expect(await rows('SELECT * FROM audit')).toEqual(['1']);
   expect(await rows("SELECT rowid, email FROM search('a OR b')")).toEqual(['1|b']);
   expect(await rows("SELECT rowid, body FROM old_index('needle')")).toEqual(['70|needle']);
+});
+
+it('cannot call models, whose results have already arrived from blue', async () => {
+  const { accessFor } = await deployment(USERS, 'SELECT 1');
+  // The one call is for the client that migrated green.
+  expect(accessFor).toHaveBeenCalledOnce();
 });
 
 it('raises a counter whose rows are already gone, and never lowers one', async () => {
