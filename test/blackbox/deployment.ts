@@ -9,6 +9,7 @@ import type { Admin } from './admin.ts';
 export interface DeploymentParts {
   readonly admin: Admin;
   readonly random: SeededRandom;
+  readonly progress: (step: string) => void;
   /** Stops and restarts some process. */
   readonly disturb: () => Promise<unknown>;
   /** Finds the volume's primary, and returns a function that kills and restarts it. */
@@ -29,11 +30,12 @@ const POLL_MS = 10;
 const MAX_KILL_DELAY_MS = 100;
 
 export async function deploy(volume: string, parts: DeploymentParts): Promise<void> {
-  const { admin, random, disturb, aimAtPrimary, untilMirrored } = parts;
+  const { admin, random, progress, disturb, aimAtPrimary, untilMirrored } = parts;
   const path = `/-/deployments/${volume}`;
   const status = async (): Promise<Status> => JSON.parse(String(await admin.send('GET', path)));
   /** Returns the last line of the response. */
   const send = async (command: string): Promise<{ readonly hasPassed?: boolean }> => {
+    progress(`${command} of ${volume}`);
     const lines = String(await admin.send('POST', `${path}/${command}`, { body: {} }));
     const last = JSON.parse(lines.trim().split('\n').at(-1) ?? '');
     if (last.kind !== 'end') throw new Error(`the response to ${command} ended early`);
@@ -79,6 +81,7 @@ export async function deploy(volume: string, parts: DeploymentParts): Promise<vo
   for (const [index, side] of sides.entries()) await (index === killedAt ? moveWithKill : moveTo)(side);
   await verify();
   await untilMirrored();
+  progress(`finish of ${volume}`);
   await admin.json('POST', `${path}/finish`, { body: {}, accept: ['DEPLOYMENT_NOT_FOUND'] });
 }
 

@@ -90,7 +90,7 @@ export class Operator {
       this.#record({ kind: 'act', name, atMs: nowMs() });
       await act();
     };
-    const deployment: Act = ['deployment', () => this.#deploy(this.#random.pick(VOLUMES), perform)];
+    const deployment: Act = ['deployment', () => this.#deploy(this.#random.pick(VOLUMES), perform, progress)];
     for (let isFirstDeck = true; nowMs() < untilMs || isFirstDeck; isFirstDeck = false) {
       const deck = [...this.#volumeActs, ...this.#processActs, idleClose, deployment];
       while (deck.length > 0 && (isFirstDeck || nowMs() < untilMs)) {
@@ -242,10 +242,15 @@ export class Operator {
     await this.#admin.script(volume, this.#random.pick([rebuild, index, ['VACUUM']]));
   }
 
-  async #deploy(volume: string, perform: (act: Act) => Promise<void>): Promise<void> {
+  async #deploy(
+    volume: string,
+    perform: (act: Act) => Promise<void>,
+    progress: (step: string) => void,
+  ): Promise<void> {
     await deploy(volume, {
       admin: this.#admin,
       random: this.#random,
+      progress,
       disturb: () => perform(this.#random.pick(this.#processActs)),
       aimAtPrimary: async () => {
         const primary = await this.#primaryOf(volume);
