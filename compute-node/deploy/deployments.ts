@@ -265,7 +265,8 @@ export class Deployments {
     const standby = standbyName(name, side);
     checkVolumeName(standby);
     if (!(await directory.names.reserve(standby, live.log.volume, generation))) throw volumeExists(standby);
-    await volumes.whenReady();
+    // Clients wait while two engines are opened: the frozen volume's and its successor's.
+    await volumes.whenReady(2);
     await follower?.catchUp(new AbortController().signal);
     const startedMs = clock.now().monotonicMs;
     const frozen = await decide(context, live, follower);

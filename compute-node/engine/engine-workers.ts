@@ -41,12 +41,20 @@ export function startEngineWorker(workerUrl: URL, isSpare = false, onLoaded = ()
   return processMemoryBudget.startWorker(workerUrl, workerData, [port2]);
 }
 
+interface StartedThread {
+  readonly worker: Worker;
+  /** Resolves when the thread has loaded SQLite or has exited. */
+  readonly loaded: Promise<void>;
+}
+
 export class EngineWorkers {
   readonly #workerUrl: URL;
   readonly #prepareDelayMs: number;
   #spare: Worker | null = null;
   /** Resolves when the spare thread has loaded SQLite or has exited. */
   #spareLoaded: Promise<void> = Promise.resolve();
+  /** A second spare, which exists only after `whenReady(2)`. */
+  #reserve: StartedThread | null = null;
   /** All live threads, including those in use, with the number of volumes that each has served. */
   readonly #running = new Map<Worker, number>();
   readonly #readers = new Set<Worker>();
@@ -63,16 +71,17 @@ export class EngineWorkers {
     return this.#spare !== null;
   }
 
-  /** Resolves once the next `take` can return a thread that is ready for an engine. */
-  async whenReady(): Promise<void> {
+  /** Resolves once the next `count` calls of `take` can return a thread that is ready for an engine. */
+  async whenReady(count: 1 | 2 = 1): Promise<void> {
     if (this.#isClosed) return;
     this.#prepare();
-    await this.#spareLoaded;
+    if (count === 2) this.#reserve ??= this.#startSpare();
+    await Promise.all([this.#spareLoaded, count === 2 && this.#reserve?.loaded]);
   }
 
   /** Returns the spare thread or a new one. Schedules the next spare, after `opening` if that is given. */
   take(opening?: Promise<unknown>): Worker {
-    const worker = this.#spare ?? this.#start(false);
+    const worker = this.#spare ?? this.#takeReserve()?.worker ?? this.#start(false).worker;
     this.#spare = null;
     if (!isGuest()) worker.ref();
     const prepareLater = (): void => this.#prepareLater();
@@ -129,26 +138,39 @@ export class EngineWorkers {
     this.#isClosed = true;
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#spare = null;
+    this.#reserve = null;
     await Promise.all([...this.#running.keys()].map((worker) => worker.terminate()));
   }
 
-  #start(isSpare: boolean): Worker {
+  #takeReserve(): StartedThread | null {
+    const reserve = this.#reserve;
+    this.#reserve = null;
+    return reserve;
+  }
+
+  #startSpare(): StartedThread {
+    const started = this.#start(true);
+    started.worker.unref();
+    return started;
+  }
+
+  #start(isSpare: boolean): StartedThread {
     let onLoaded = (): void => {};
     const loaded = new Promise<void>((resolve) => {
       onLoaded = resolve;
     });
     const worker = startEngineWorker(this.#workerUrl, isSpare, onLoaded);
-    if (isSpare) this.#spareLoaded = loaded;
     this.#running.set(worker, 0);
     worker.on('exit', () => {
       onLoaded();
       this.#running.delete(worker);
       this.#readers.delete(worker);
       if (this.#spare === worker) this.#spare = null;
+      if (this.#reserve?.worker === worker) this.#reserve = null;
     });
     // An error that breaks a spare thread will also break an engine's thread, which reports it.
     worker.on('error', () => {});
-    return worker;
+    return { worker, loaded };
   }
 
   #prepareLater(): void {
@@ -160,7 +182,8 @@ export class EngineWorkers {
   #prepare(): void {
     this.#timer = null;
     if (this.#spare !== null) return;
-    this.#spare = this.#start(true);
-    this.#spare.unref();
+    const { worker, loaded } = this.#takeReserve() ?? this.#startSpare();
+    this.#spare = worker;
+    this.#spareLoaded = loaded;
   }
 }

@@ -21,8 +21,8 @@ type OnMode = (mode: VolumeMode) => void;
 
 /** The engine operations that OpenVolumes needs. */
 export interface Engines {
-  /** Resolves once the next engine can be opened without waiting for a thread. */
-  whenReady(): Promise<void>;
+  /** Resolves once the next `count` engines can be opened without waiting for a thread. */
+  whenReady(count?: 1 | 2): Promise<void>;
   /**
    * Prepares an engine while the log is being opened, and calls `onMode` if the volume has a mode. Rejects if
    * opening the log fails.
@@ -64,8 +64,8 @@ export class SqlEngines implements Engines {
     return this.#workers.hasSpare;
   }
 
-  whenReady(): Promise<void> {
-    return this.#workers.whenReady();
+  whenReady(count?: 1 | 2): Promise<void> {
+    return this.#workers.whenReady(count);
   }
 
   async open(log: Promise<AdministeredLog>, onEnded: OnEnded, onMode?: OnMode): Promise<Engine> {

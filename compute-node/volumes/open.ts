@@ -280,9 +280,9 @@ export class OpenVolumes {
     );
   }
 
-  /** Resolves once the next volume can be opened without waiting for a thread. */
-  whenReady(): Promise<void> {
-    return this.#options.engines.whenReady();
+  /** Resolves once the next `count` volumes can be opened without waiting for a thread. */
+  whenReady(count?: 1 | 2): Promise<void> {
+    return this.#options.engines.whenReady(count);
   }
 
   /**

@@ -1,6 +1,7 @@
 /**
  * At most one spare thread with SQLite loaded is kept ready, and an engine that gets it works like any other.
  */
+import { Worker } from 'node:worker_threads';
 import { afterEach, expect, it } from 'vitest';
 import type { Engine } from '../../../compute-node/engine/api.ts';
 import { openEngine } from '../../../compute-node/engine/engine.ts';
@@ -50,6 +51,19 @@ it('a thread is kept if no engine was opened on it, and no second spare is kept'
   expect(own.take()).toBe(second);
   await own.close();
   expect(second.threadId).toBe(-1);
+});
+
+it('two threads are started in advance on request', async () => {
+  const own = new EngineWorkers(engineWorkerUrl, 60_000);
+  await own.whenReady(2);
+  // Thread ids rise, so a thread with a lower id was started earlier.
+  const later = new Worker('', { eval: true }).threadId;
+  expect([own.take(), own.take(), own.take()].map(({ threadId }) => threadId < later)).toEqual([
+    true,
+    true,
+    false,
+  ]);
+  await own.close();
 });
 
 it('a thread that failed before an engine was opened on it is replaced', async () => {
