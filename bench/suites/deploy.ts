@@ -19,6 +19,8 @@ import { updates } from '../workloads/update.ts';
 const CLIENTS = 64;
 const PACED_WRITERS = 16;
 const COMMITS_PER_SECOND = 1_000;
+/** The follower rests for up to two seconds, so a phase that began sooner would miss some of its work. */
+const MIN_WARM_UP_MS = 3_000;
 const POLL_MS = 20;
 const SMALL_MB = 10;
 const FULL = { largeMb: 1_000, rebuiltMb: 100, moves: 100, lagMs: 20_000 };
@@ -41,7 +43,7 @@ export const deploy: Suite = {
       MigratedVolume.import(context, { ...target, volume }, megabytes);
     const large = await imported('large', form.largeMb);
     const small = await imported('small', SMALL_MB);
-    const [alone, followed] = [await imported('alone', 1), await imported('followed', 1)];
+    const [alone, followed] = [await imported('alone', SMALL_MB), await imported('followed', SMALL_MB)];
     const inPlace = await imported('in-place', form.rebuiltMb);
     const deployed = await imported('deployed', form.rebuiltMb);
     for (const volume of [large, small]) {
@@ -51,11 +53,16 @@ export const deploy: Suite = {
     }
     const admin = new AdminDriver(target);
     context.closeLater(() => admin.close());
-    await admin.settled();
+    const settle = (): Promise<void> => {
+      context.say('Waiting for the storage nodes to coalesce…');
+      return admin.settled();
+    };
+    await settle();
     context.found(await measureSwitches(context, form, own.computeUrls, [small, large]));
     for (const volume of [large, small]) await volume.command('/finish');
+    await settle();
     context.found(await measureFollowing(context, form, alone, followed));
-    await admin.settled();
+    await settle();
     context.found(await measureMigration(context, form, own.computeUrls, inPlace, deployed));
     return measureKills(context, own, await imported('killed', 1));
   },
@@ -131,9 +138,12 @@ async function measureFollowing(
   followed: MigratedVolume,
 ): Promise<SuiteOutcome> {
   await followed.deploy(REBUILD);
+  // Otherwise the first rounds would measure how fast the page caches fill.
+  for (const volume of [alone, followed]) await volume.execute([`SELECT sum(length(v)) FROM ${TABLE}`]);
+  const load = { ...context.load, warmUpMs: Math.max(MIN_WARM_UP_MS, context.load.warmUpMs) };
   const rateOf = async ({ target, rows }: MigratedVolume): Promise<number> => {
     const { operation } = updates(TABLE, rows);
-    return (await measure(contenderOf(wsWay(target), operation), CLIENTS, context.load)).perSecond;
+    return (await measure(contenderOf(wsWay(target), operation), CLIENTS, load)).perSecond;
   };
   const rounds: { alone: number; followed: number; catchUpMs: number }[] = [];
   for (let round = 0; round <= context.load.rounds; round += 1) {
@@ -159,7 +169,7 @@ async function measureFollowing(
         title: 'Following',
         head: ['', 'result'],
         rows: rows.map(([name, value]) => [name, value.toFixed(0)]),
-        note: `${CLIENTS} clients update one row each. The lag lasts from a commit's acknowledgement until a client of green has read it.`,
+        note: `${CLIENTS} clients update random rows of a table of ${SMALL_MB} MB. The lag lasts from a commit's acknowledgement until a client of green has read it.`,
       },
     ],
     targets: [

@@ -30,6 +30,12 @@ import { makePlan, type ApplyPlan } from './plan.ts';
 
 /** Commits are collected for this long, because each step has a fixed cost. */
 const STEP_MS = 200;
+/**
+ * Under heavy load the follower rests for a multiple of the duration of a step, up to a limit. That leaves the
+ * CPU to clients, and a longer step reads and writes a page once for many commits.
+ */
+const REST_FACTOR = 2;
+const MAX_REST_MS = 2_000;
 const RETRY_MS = 100;
 /** A halted step is retried after this time, or after several times its own duration if that is longer. */
 const HALTED_RETRY_MS = 1_000;
@@ -57,6 +63,7 @@ export class Follower {
   #cursor: VolumeState | null = null;
   #behindSinceMs: number | null;
   #timer: Timer | null = null;
+  #lastStepMs = 0;
   #isStopped = false;
 
   constructor(context: DeployContext, live: OpenedVolume) {
@@ -64,6 +71,8 @@ export class Follower {
     this.#live = live;
     this.standbyName = standbyNameOf(this.#member);
     this.#behindSinceMs = this.#nowMs();
+    // After a switch or a failover, the clients that have waited go first.
+    this.#schedule(STEP_MS);
     this.follow(live);
   }
 
@@ -137,10 +146,13 @@ export class Follower {
       const isDone = await this.#step();
       this.#timer = null;
       const tookMs = this.#nowMs() - startedMs;
+      // A single slow step is no sign of load.
+      const restMs = Math.min(MAX_REST_MS, REST_FACTOR * Math.min(tookMs, this.#lastStepMs));
+      this.#lastStepMs = tookMs;
       if (this.halt !== null) this.#schedule(Math.max(HALTED_RETRY_MS, HALTED_RETRY_FACTOR * tookMs));
       else if (!isDone) this.#schedule(RETRY_MS);
       else if ((this.#cursor?.lsn ?? 0) < before) this.#schedule(0);
-      else if (this.#behindSinceMs !== null) this.#schedule(Math.max(0, STEP_MS - tookMs));
+      else if (this.#behindSinceMs !== null) this.#schedule(Math.max(restMs, STEP_MS - tookMs));
     });
   }
 
