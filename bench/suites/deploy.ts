@@ -227,24 +227,29 @@ async function measureMigration(
   inPlace: MigratedVolume,
   deployed: MigratedVolume,
 ): Promise<SuiteOutcome> {
-  const run = async (way: string, volume: MigratedVolume, migrate: () => Promise<unknown>) => {
+  const run = async (way: string, volume: MigratedVolume, steps: Record<string, () => Promise<unknown>>) => {
     context.say(`Rebuilding a table of ${rebuiltMb} MB ${way}…`);
     const writers = await Writers.open(volume, urls);
     const startedMs = performance.now();
-    const pauseMs = await writers.longestPauseMs(migrate);
+    for (const [step, work] of Object.entries(steps)) pausesMs[step] = await writers.longestPauseMs(work);
     const tookMs = performance.now() - startedMs;
+    const pauseMs = Math.max(...Object.keys(steps).map((step) => pausesMs[step] ?? 0));
     return { way, pauseMs, tookMs, failed: writers.failures.length, lost: await writers.closeAndCountLost() };
   };
+  const pausesMs: Record<string, number> = {};
   let verifiedPerSecond = 0;
   const migrations = [
-    await run('in a deployment', deployed, async () => {
-      await deployed.deploy(REBUILD);
-      verifiedPerSecond = await deployed.verify();
-      await deployed.moveTo('green');
-      await deployed.command('/finish');
+    await run('in a deployment', deployed, {
+      'create, migrate and follow': () => deployed.deploy(REBUILD),
+      verify: async () => {
+        verifiedPerSecond = await deployed.verify();
+      },
+      switch: () => deployed.moveTo('green'),
+      finish: () => deployed.command('/finish'),
     }),
-    await run('in place', inPlace, () => inPlace.execute(REBUILD.statements)),
+    await run('in place', inPlace, { 'in place': () => inPlace.execute(REBUILD.statements) }),
   ];
+  const byStep = Object.entries(pausesMs).map(([step, ms]) => `${step} ${ms.toFixed(0)} ms`);
   return {
     tables: [
       {
@@ -254,7 +259,7 @@ async function measureMigration(
           way,
           ...Object.values(figures).map((n) => n.toFixed(0)),
         ]),
-        note: `The deployment includes every step from create to finish. It verified ${verifiedPerSecond.toFixed(0)} rows per second.`,
+        note: `The longest pause by step: ${byStep.join('; ')}. The deployment verified ${verifiedPerSecond.toFixed(0)} rows per second.`,
       },
     ],
     targets: [
@@ -266,6 +271,6 @@ async function measureMigration(
         found: migrations.reduce((sum, { lost }) => sum + lost, 0),
       },
     ],
-    results: { migrations, verifiedPerSecond },
+    results: { migrations, pausesMs, verifiedPerSecond },
   };
 }
