@@ -30,7 +30,7 @@ const HANDSHAKE_TIMEOUT_MS = 3_000;
 const UPLOAD_SILENCE_MS = 600_000;
 const TOKEN_AGE_MS = 1_000;
 /** The other region's errors that mean the same here. Any other would be taken for one of this region. */
-const KEPT_CODES: readonly ErrorCode[] = [
+export const KEPT_CODES: readonly ErrorCode[] = [
   'BAD_REQUEST',
   'GLOBAL_NOT_READY',
   'IN_USE',

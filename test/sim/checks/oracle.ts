@@ -7,15 +7,18 @@
  * equals the replay of the visible records.
  */
 import { Buffer } from 'node:buffer';
+import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { type Epoch, compareEpochs, formatEpoch, sameEpoch } from '../../../src/log/epoch.ts';
 import { type Lsn, NO_LSN, type PageNumber, pgOfPage, type VolumeId } from '../../../src/log/lsn.ts';
+import type { HistoryRecord } from '../../../src/log/history-records.ts';
+import { applyChange } from '../../../src/log/page-diff.ts';
 import type { PageChange } from '../../../src/log/record.ts';
 import type { PageVersion, ReadPagesReply, ReadPagesRequest } from '../../../src/messages/pages.ts';
 import { BULK_LOADED_LSN } from '../../../src/register/bulk-loaded.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
 import { isSealed, type ReadPoint, type Run } from '../../../src/log/run.ts';
 import { headRun, runById, runOf, visiblePathAcross } from '../../../src/timeline/visibility.ts';
-import type { VolumeLog, SubmittedMtr } from '../../../compute-node/log/volume-log.ts';
+import type { AdministeredLog, VolumeLog, SubmittedMtr } from '../../../compute-node/log/volume-log.ts';
 import type { TakenOver } from '../../../compute-node/log/take-over/taken-over.ts';
 import { compareManifests } from '../../../storage-node/core/segment/manifests.ts';
 import { readPointAt } from '../../../compute-node/log/read-point.ts';
@@ -262,6 +265,19 @@ export class Oracle {
       else ofPage.push(record);
       known.highestSent = Math.max(known.highestSent, lsn) as Lsn;
     }
+  }
+
+  /** Called when a secondary region submits an MTR of the primary region. */
+  onCopied(log: AdministeredLog, submitted: SubmittedMtr, changes: readonly PageChange[]): void {
+    if ((changes.at(-1) as Partial<HistoryRecord>).isCpl === false)
+      this.#violate('copy', `the MTR at ${submitted.firstLsn} ends inside a commit of the primary region`);
+    const run = headRun(log.past.manifest.runs).id;
+    const before = { volume: log.volume, run, lsn: (submitted.firstLsn - 1) as Lsn };
+    const frames = changes.map((change) => {
+      const { data } = this.expected(before, change.page);
+      return applyChange(data.length === 0 ? new Uint8Array(PAGE_SIZE_BYTES) : data, change);
+    });
+    this.onSubmitted(log, submitted, changes, frames);
   }
 
   /** Called when a writer reports that everything up to `vdl` is durable. */

@@ -45,6 +45,9 @@ export class ChosenValues {
   readonly #retentions = new Set<string>();
   readonly #newestRetention = new Map<VolumeId, Place & { readonly value: RetentionValue }>();
 
+  /** Called after a value was chosen. */
+  onChosen: (key: string, version: number, value: Uint8Array) => void = () => {};
+
   constructor(world: World, oracle: ManifestListener) {
     this.#world = world;
     this.#oracle = oracle;
@@ -93,7 +96,11 @@ export class ChosenValues {
       this.#retentions.add(Buffer.from(content).toString('latin1'));
       this.#onRetentionChosen(key, version, decodeRetention(content));
     }
-    if (!key.startsWith(MANIFEST_PREFIX)) return;
+    if (key.startsWith(MANIFEST_PREFIX)) this.#onManifestChosen(content);
+    this.onChosen(key, version, content);
+  }
+
+  #onManifestChosen(content: Uint8Array): void {
     const manifest = decodeManifest(content);
     const manifests = this.#manifests.get(manifest.volume) ?? [];
     manifests.push(content);

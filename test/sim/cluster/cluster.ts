@@ -1,4 +1,5 @@
 /** The whole simulated cluster: storage nodes, compute nodes, clients, the network and the checks. */
+import type { Regions } from '../../../compute-node/global/link/messages.ts';
 import type { IncomingRequest } from '../../../src/adapters/grpc/server.ts';
 import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
 import type { ClusterNode } from '../../../src/register/values.ts';
@@ -49,6 +50,15 @@ export type MessageListener = (
   phase: 'request' | 'reply',
 ) => void;
 
+/** Makes a cluster one of two regions, which share the network and the clients' batches. */
+export interface RegionPlace {
+  /** The prefix of its processes' names. */
+  readonly prefix: string;
+  readonly links: Links;
+  readonly batches: Batches;
+  readonly regionsOf: (compute: SimComputeNode) => Regions;
+}
+
 export class SimCluster {
   readonly world: World;
   readonly links: Links;
@@ -72,9 +82,10 @@ export class SimCluster {
   readonly historyReaders: HistoryReaders;
   readonly messageListeners = new Set<MessageListener>();
 
-  constructor(world: World, scenario: Scenario) {
+  constructor(world: World, scenario: Scenario, region?: RegionPlace) {
+    const prefix = region?.prefix ?? '';
     this.world = world;
-    this.links = new Links(world, scenario.network);
+    this.links = region?.links ?? new Links(world, scenario.network);
     const durability = new Durability();
     const oracle = new Oracle(world, durability);
     this.oracle = oracle;
@@ -83,7 +94,7 @@ export class SimCluster {
     this.heads = new Heads(world);
     this.scenario = scenario;
     this.backups = scenario.backups === null ? null : new BackupChecks(world, this, scenario.backups);
-    const all = nodeConfigs(scenario.storageNodes + scenario.spareNodes);
+    const all = nodeConfigs(prefix, scenario.storageNodes + scenario.spareNodes);
     const configs = all.slice(0, scenario.storageNodes);
     const hosts = new Map<NodeId, SimStorageNode>();
     const hostOf = (node: NodeId): SimStorageNode => hosts.get(node) as SimStorageNode;
@@ -114,14 +125,14 @@ export class SimCluster {
     for (const node of made) hosts.set(node.nodeId, node);
     this.nodes = made.slice(0, configs.length);
     this.spares = made.slice(configs.length);
-    const batches = new Batches();
+    const batches = region?.batches ?? new Batches();
     this.computes = Array.from(
       { length: scenario.computeNodes },
       (_, i) =>
         new SimComputeNode({
           world,
           links: this.links,
-          computeId: `compute-${i + 1}`,
+          computeId: `${prefix}compute-${i + 1}`,
           nodes: configs,
           hostOf,
           tap,
@@ -131,6 +142,7 @@ export class SimCluster {
           computeOf: (computeId) => this.compute(computeId),
           programs: batches,
           backups: this.backups,
+          regionsOf: region?.regionsOf ?? null,
           isQuiet: (volume) => this.isQuiet && this.chosen.retentionOf(volume)?.dropped !== true,
         }),
     );
@@ -195,10 +207,10 @@ export class SimCluster {
   }
 }
 
-function nodeConfigs(count: number): ClusterNode[] {
+function nodeConfigs(prefix: string, count: number): ClusterNode[] {
   return Array.from({ length: count }, (_, i) => {
     const az = `az${(i % 3) + 1}`;
-    const nodeId = `${az}-${'abcdef'[Math.floor(i / 3)]}` as NodeId;
+    const nodeId = `${prefix}${az}-${'abcdef'[Math.floor(i / 3)]}` as NodeId;
     return { nodeId, az, address: `${nodeId}:1` };
   });
 }

@@ -19,7 +19,11 @@ import {
 import type { VolumePrimary } from '../../../compute-node/cluster/io/primary-survey.ts';
 import { NodeClients } from '../../../compute-node/cluster/io/node-clients.ts';
 import { StorageLinks } from '../../../compute-node/cluster/io/storage-links.ts';
-import type { Engine } from '../../../compute-node/engine/api.ts';
+import type { ConnectOptions, Engine } from '../../../compute-node/engine/api.ts';
+import { GlobalDatabases } from '../../../compute-node/global/global-databases.ts';
+import type { Regions } from '../../../compute-node/global/link/messages.ts';
+import { changesOf } from '../../../compute-node/log/replica/feed.ts';
+import { VolumeModes } from '../../../compute-node/volumes/modes.ts';
 import { takeOverVolume } from '../../../compute-node/log/take-over/io/run.ts';
 import type { ReplicaLog } from '../../../compute-node/log/replica/io/replica-log.ts';
 import type { AdministeredLog, VolumeLog } from '../../../compute-node/log/volume-log.ts';
@@ -52,7 +56,7 @@ import { dialPeer, type LinkAcceptor } from './dial.ts';
 import { exchangeBetween } from './exchange.ts';
 import { type EngineResult, type EngineTransaction, ModelEngine } from './engine.ts';
 import { simLogger } from './logger.ts';
-import { ModelConnection, type Batches, Reported } from './model-connection.ts';
+import { InternalConnection, ModelConnection, type Batches, Reported } from './model-connection.ts';
 import { LEASE_TERM_MS } from './storage-node.ts';
 
 export interface ClusterShape {
@@ -82,6 +86,8 @@ export interface ComputeNodeOptions {
   readonly programs: Batches;
   /** Null if the run makes no backups. */
   readonly backups: BackupChecks | null;
+  /** Null unless the cluster is one of two regions. Only then do its volumes have modes. */
+  readonly regionsOf: ((compute: SimComputeNode) => Regions) | null;
   /** True if this run has no faults and the volume is not dropped. */
   readonly isQuiet: (volume: VolumeId) => boolean;
 }
@@ -118,6 +124,7 @@ interface Joined {
   readonly locator: VolumeLocator;
   readonly outgoingFailovers: OutgoingFailovers;
   readonly bulkLoader: NodeBulkLoader;
+  readonly global: GlobalDatabases | null;
 }
 
 /** A client's stream, and the highest LSN that it has seen. */
@@ -315,6 +322,11 @@ export class SimComputeNode implements LinkAcceptor {
     return (await this.#ready()).bulkLoader;
   }
 
+  /** Returns this node's global databases. The cluster must be a region. */
+  async global(): Promise<GlobalDatabases> {
+    return (await this.#ready()).global as GlobalDatabases;
+  }
+
   async lookup(name: string): Promise<NamedVolume | null> {
     return (await this.#ready()).directory.lookup(name);
   }
@@ -441,7 +453,9 @@ export class SimComputeNode implements LinkAcceptor {
           store === undefined
             ? null
             : new Backups({ ...parts, ...store, primaries: this.#otherNodes(), isIncluded: () => true });
+        const regions = this.#options.regionsOf?.(this) ?? null;
         const context: TimelineContext = {
+          ...(regions && { readMode: (volume) => directory.settings.readMode(volume) }),
           backups: this.backups ?? undefined,
           directory,
           volumes,
@@ -462,8 +476,21 @@ export class SimComputeNode implements LinkAcceptor {
           maxCallMs: BULK_LOAD_CALL_MS,
           keepaliveMs: KEEPALIVE_MS,
         });
+        const global =
+          regions &&
+          new GlobalDatabases({
+            ...context,
+            modes: new VolumeModes(context),
+            bulkLoader,
+            regions,
+            commitTimeoutMs: COMMIT_TIMEOUT_MS,
+            followSettings: async () => {},
+            clearAway: (named) => timelines.giveUp(named),
+            isFailingOver: (name) => locator.nextPrimary(name) !== null,
+          });
+        void global?.resume();
         world.note(computeId, () => 'has joined the cluster');
-        return { directory, volumes, operations, timelines, locator, outgoingFailovers, bulkLoader };
+        return { directory, volumes, operations, timelines, locator, outgoingFailovers, bulkLoader, global };
       } catch (error) {
         if (!isTidemarkError(error)) throw error;
         world.note(computeId, () => `cannot join yet: ${error.message}`);
@@ -493,7 +520,11 @@ export class SimComputeNode implements LinkAcceptor {
         channel,
         volumes,
         feeds,
-        nextPrimary: (volume) => locator.nextPrimary(volume),
+        nextPrimary: (volume) =>
+          locator.nextPrimary(volume) ??
+          (volumes.isManagedHere(volume)
+            ? { computeId: this.#incarnation, url: URL_PREFIX + this.computeId }
+            : null),
         timers: this.process,
         onClosed: () => {},
       });
@@ -533,7 +564,13 @@ export class SimComputeNode implements LinkAcceptor {
       computeId: this.#incarnation,
       engines: {
         whenReady: async () => {},
-        open: async (log, onEnded) => this.#openEngine(await log, onEnded),
+        open: async (opening, onEnded, onMode) => {
+          const log = await opening;
+          if (this.#options.regionsOf === null) return this.#openEngine(log, onEnded, false);
+          const { mode } = await joined.directory.settings.read(log.volume);
+          if (mode !== undefined) onMode?.(mode);
+          return this.#openEngine(log, onEnded, mode?.kind === 'secondary');
+        },
         openPast: async (log, onEnded) => this.#openPastEngine(log, onEnded),
         openReplica: async (log, onEnded) => this.#openReplicaEngine(log, onEnded),
       },
@@ -546,7 +583,7 @@ export class SimComputeNode implements LinkAcceptor {
       logger: simLogger(world, this.computeId),
       takeOver: async (options) => {
         const { name } = options.name;
-        const force = this.#forced.has(name);
+        const force = this.#forced.has(name) || options.force;
         const rival = this.#settledRival(name);
         const deposedAtMs = this.#deposedAtMs.get(options.name.volume) ?? Number.NEGATIVE_INFINITY;
         const takenOver = await takeOverVolume({
@@ -566,8 +603,9 @@ export class SimComputeNode implements LinkAcceptor {
     });
   }
 
-  #openEngine(log: AdministeredLog, onEnded: (reason: Error) => void): Engine {
+  #openEngine(log: AdministeredLog, onEnded: (reason: Error) => void, isCopy: boolean): Engine {
     const { oracle, shape } = this.#options;
+    if (isCopy) log.onSubmitted(({ changes }, submitted) => oracle.onCopied(log, submitted, changes));
     // Submitted records can become durable after the engine has closed, and read replicas learn of that.
     log.onVdl((vdl) => oracle.onVdl(log.volume, log.epoch, vdl));
     log.onDeposed(() => this.#deposedAtMs.set(log.volume, this.process.now().monotonicMs));
@@ -581,6 +619,16 @@ export class SimComputeNode implements LinkAcceptor {
         if (this.engines.get(log.name) === engine) this.engines.delete(log.name);
         onEnded(reason);
       },
+      ...(isCopy && {
+        replicas: {
+          others: changesOf(log),
+          watch: {
+            onVdl: () => {},
+            onUsed: (at, version) => oracle.onCached(oracle.pointAt(log.volume, at), version, 'a copy'),
+            onGone: () => {},
+          },
+        },
+      }),
     });
     this.engines.set(log.name, engine);
     return this.#asEngine(engine);
@@ -643,8 +691,9 @@ export class SimComputeNode implements LinkAcceptor {
   #asEngine<Volume extends VolumeLog>(engine: ModelEngine<Volume>): Engine {
     let connections = 0;
     return Object.assign(engine as unknown as Engine, {
-      connect: async () => {
+      connect: async ({ isInternal }: ConnectOptions) => {
         if (engine.isEnded) throw new TidemarkError('UNAVAILABLE', 'the engine has ended');
+        if (isInternal === true) return new InternalConnection(engine.volume, this.process);
         connections += 1;
         return new ModelConnection(
           engine as unknown as ModelEngine<VolumeLog>,

@@ -49,6 +49,8 @@ export interface EngineTransaction {
   readonly minLsn: Lsn | null;
   /** Called as soon as the commit's LSN is known, whether or not a response is ever sent. */
   readonly onCommit: (volume: VolumeId, cpl: Lsn) => void;
+  /** Called when a commit is durable, and again when the engine's caller has taken its whole result. */
+  readonly onProgress?: (stage: 'durable' | 'released') => void;
 }
 
 export interface EngineResult {
@@ -204,6 +206,14 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
       waitedMs += DRAIN_LOOK_MS
     )
       await new Promise<void>((resolve) => this.#process.after(DRAIN_LOOK_MS, resolve));
+  }
+
+  async tryDrain(timeoutMs: number): Promise<boolean> {
+    await this.drain(timeoutMs);
+    if (this.isAtRest || this.isEnded) return true;
+    this.#draining?.end();
+    this.#draining = null;
+    return false;
   }
 
   /** The number of transactions in flight. */

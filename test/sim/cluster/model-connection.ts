@@ -11,6 +11,9 @@ import type {
   StatementDescription,
   Step,
 } from '../../../compute-node/engine/api.ts';
+import { pause } from '../../../compute-node/cluster/io/pause.ts';
+import { outcomeUnknown } from '../../../compute-node/engine/outcome.ts';
+import type { Timers } from '../../../src/env/env.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import type { VolumeLog } from '../../../compute-node/log/volume-log.ts';
@@ -67,6 +70,26 @@ export class Reported {
 
 type Row = MicroOperation | { readonly kind: 'end'; readonly volume: VolumeId; readonly isStale: boolean };
 
+/** The product's own queries take this long, and find nothing: the model has no schema. */
+const INTERNAL_QUERY_MS = 50;
+
+export class InternalConnection implements Pick<EngineConnection, 'run' | 'close'> {
+  readonly #log: VolumeLog;
+  readonly #timers: Timers;
+
+  constructor(log: VolumeLog, timers: Timers) {
+    this.#log = log;
+    this.#timers = timers;
+  }
+
+  async run(): Promise<BatchResult> {
+    await pause(this.#timers, INTERNAL_QUERY_MS);
+    return { lsn: this.#log.vdl, isAutocommit: true };
+  }
+
+  async close(): Promise<void> {}
+}
+
 export class ModelConnection implements EngineConnection {
   readonly isAutocommit = true;
   readonly hasState = false;
@@ -99,7 +122,14 @@ export class ModelConnection implements EngineConnection {
     const { lsn, operations, volume, isStale, problem } = await this.#perform(transaction, signal);
     if (problem === null) {
       const rows: readonly Row[] = [...operations, { kind: 'end', volume, isStale }];
-      for (const row of rows) await onEvent({ kind: 'rows', rows: [[row as unknown as SqlValue]] });
+      const hasCommitted = !isStale && transaction.operations.some(isWriting);
+      if (hasCommitted) transaction.onProgress?.('durable');
+      try {
+        for (const row of rows) await onEvent({ kind: 'rows', rows: [[row as unknown as SqlValue]] });
+      } catch (error) {
+        throw hasCommitted ? outcomeUnknown(error) : error;
+      }
+      if (hasCommitted) transaction.onProgress?.('released');
     } else {
       const { code, message } = problem;
       await onEvent({

@@ -13,6 +13,7 @@ export interface Edit {
   readonly replace: string;
 }
 
+import type { RegionScenario } from '../regions/run-seed.ts';
 import type { SeedOptions } from '../run-seed.ts';
 
 /** Adjustments to the simulator's scenario. */
@@ -41,6 +42,7 @@ export type SeedBias = Pick<SeedOptions, 'weights' | 'faultCount' | 'scenario'>;
  * - registers: a volume's registers, which move while messages are lost (arenas/registers.ts).
  * - staleness: the age of a read replica's reads while its primary is slow (arenas/staleness.ts).
  * - levels: processes of several releases while the cluster's level rises (arenas/levels.ts).
+ * - regions: two whole clusters with a global database (test/sim/regions).
  */
 export type ArenaName =
   | 'cluster'
@@ -63,7 +65,8 @@ export type ArenaName =
   | 'leases'
   | 'registers'
   | 'staleness'
-  | 'levels';
+  | 'levels'
+  | 'regions';
 
 export interface Mutant {
   readonly name: string;
@@ -72,7 +75,7 @@ export interface Mutant {
   readonly arena: ArenaName;
   readonly edits: readonly Edit[];
   /** Biases the simulator's scenario so that it exercises the rule often. */
-  readonly hint?: SeedBias;
+  readonly hint?: SeedBias | Partial<RegionScenario>;
 }
 
 /** Applies one file's edits to `source`. Throws unless each `find` text occurs exactly once. */

@@ -1,0 +1,186 @@
+/** Mutants of global databases: replication, forwarding, switchover, promotion, rejoining and the lag limit. */
+import type { RegionScenario } from '../../regions/run-seed.ts';
+import type { Edit, Mutant } from '../mutant.ts';
+
+type Bias = Partial<RegionScenario>;
+
+const USUAL: Bias = {
+  writes: 0.5,
+  namesake: 'none',
+  isAddHit: false,
+  windowMs: 600_000,
+  distanceMs: 25,
+  pauseMs: 60,
+};
+const CALM: Bias = { ...USUAL, aim: 0, maxLagMs: null };
+const SWITCHOVERS: Bias = { ...CALM, actions: ['switchover'] };
+const HIT_SWITCHOVERS: Bias = { ...SWITCHOVERS, aim: 0.4, faults: ['one-way', 'partition'] };
+const TAKEOVERS: Bias = { ...CALM, actions: ['takeover', 'failover', 'backtrack'] };
+const OUTAGES: Bias = { ...CALM, actions: ['outage'] };
+const LIMITED_OUTAGES: Bias = { ...OUTAGES, maxLagMs: 1_000 };
+
+function edit(file: string, find: string, replace: string): Edit {
+  return { file: `compute-node/global/${file}`, find, replace };
+}
+
+function mutant(name: string, rule: string, hint: Bias, ...edits: Edit[]): Mutant {
+  return { name: `global-${name}`, rule, arena: 'regions', hint, edits };
+}
+
+export const GLOBAL_MUTANTS: readonly Mutant[] = [
+  mutant(
+    'copy-without-mode',
+    'The first copy has its mode before its name, so no client can write to it.',
+    SWITCHOVERS,
+    edit('first-copy.ts', 'mode: modes.withId(modeWith(name, DEFAULT_MODE, first)),', ''),
+  ),
+  mutant(
+    'opening-without-anchor',
+    'An anchor is committed whenever the primary region opens a run.',
+    TAKEOVERS,
+    edit(
+      'log/applier.ts',
+      'if (opening.backtrack === null) await this.#skipTo(opening);',
+      'if (opening.backtrack === null) link.notify();',
+    ),
+  ),
+  mutant(
+    'resumes-without-anchor',
+    'An anchor is committed whenever the secondary region opens a run.',
+    TAKEOVERS,
+    edit(
+      'log/applier.ts',
+      'await this.#skipTo({ lsn, micros });',
+      'if (link.state.anchors.at(-1)?.length === 0) await this.#skipTo({ lsn, micros }); link.isAnchored = true;',
+    ),
+  ),
+  mutant(
+    'applies-part-of-a-commit',
+    'The secondary region submits only whole commits.',
+    TAKEOVERS,
+    edit('log/applier.ts', 'if (!record.isCpl) continue;', ''),
+  ),
+  mutant(
+    'confirms-before-durable',
+    'The position of the secondary region covers only its durable commits.',
+    TAKEOVERS,
+    edit(
+      'link/link.ts',
+      'this.log.past.manifest.runs, this.log.vdl)',
+      'this.log.past.manifest.runs, this.log.headLsn)',
+    ),
+  ),
+  mutant(
+    'backtrack-not-repeated',
+    'A backtrack of the primary region is repeated in the secondary region.',
+    TAKEOVERS,
+    edit(
+      'log/applier.ts',
+      'else await this.#backtrack(opening, opening.backtrack);',
+      'else await this.#skipTo(opening);',
+    ),
+  ),
+  mutant(
+    'forwarded-result-early',
+    'A forwarded result is released only once the local copy has what the batch wrote.',
+    SWITCHOVERS,
+    edit('sql/forwarding-engine.ts', 'primary.whenApplied(lsn, signal)', 'Promise.resolve()'),
+  ),
+  mutant(
+    'forwarded-commit-refused',
+    'A forwarded batch that may have committed ends with OUTCOME_UNKNOWN.',
+    TAKEOVERS,
+    edit(
+      'sql/forwarding-engine.ts',
+      'mayCommit(batch, wasAutocommit) ? outcomeUnknown(error) : error',
+      'error',
+    ),
+  ),
+  mutant(
+    'strong-read-stays-local',
+    "A strong read in the secondary region waits for the primary region's position.",
+    SWITCHOVERS,
+    edit(
+      'sql/forwarding-engine.ts',
+      "if (consistency === 'strong') await primary.catchUp(signal, maxStalenessMs);",
+      '',
+    ),
+  ),
+  mutant(
+    'switchover-before-last-commit',
+    "A switchover is accepted only once the frozen region's last commit is durable here.",
+    HIT_SWITCHOVERS,
+    edit(
+      'steps.ts',
+      'await link.until(() => link.hasApplied(lsn) || link.state.stale !== null, CATCH_UP_MS);',
+      '',
+    ),
+    edit('steps.ts', 'if (!link.hasApplied(lsn)) return link.update(() => ({ lastOffer }));', ''),
+  ),
+  mutant(
+    'thaws-without-refusal',
+    'A frozen region becomes writable again only after the other has durably refused its offer.',
+    SWITCHOVERS,
+    edit('steps.ts', ' && partner.lastOffer >= state.lastOffer', ''),
+  ),
+  mutant(
+    'promotion-keeps-number',
+    'A promotion takes a number above every one that the region has seen.',
+    OUTAGES,
+    edit('steps.ts', 'Math.max(state.number, state.lastOffer) + 1', 'state.number'),
+  ),
+  mutant(
+    'outranked-region-stays',
+    'A region that hears of a higher promotion number freezes.',
+    OUTAGES,
+    edit(
+      'steps.ts',
+      'if (isSource(state.phase) && link.isOutranked)',
+      "if (state.phase === 'offering' && link.isOutranked)",
+    ),
+  ),
+  mutant(
+    'offer-skips-the-fork',
+    'A demoted region compares the fork with its own end, even if it offered that number.',
+    { ...CALM, actions: ['cut-switchover'] },
+    edit('rejoin.ts', "state.phase === 'offering' && endsAt(link, promotion)", "state.phase === 'offering'"),
+  ),
+  mutant(
+    'rejoins-without-tail',
+    'Commits after the fork are pinned by a snapshot before the volume is backtracked.',
+    OUTAGES,
+    edit('rejoin.ts', ' && (await keepTail(link, fork.lsn))', ''),
+  ),
+  mutant(
+    'writes-before-key-gap',
+    'The gate is closed until a promotion has advanced the AUTOINCREMENT counters.',
+    OUTAGES,
+    edit('gate.ts', ' || keyGap > 0', ''),
+  ),
+  mutant(
+    'limit-without-question',
+    'With a limit, the gate is open only while a question sent within the limit was answered.',
+    { ...LIMITED_OUTAGES, writes: 0.015 },
+    edit('gate.ts', 'askedMs < state.maxLagMs && ', ''),
+  ),
+  mutant(
+    'promotion-does-not-wait',
+    'With a limit, a promotion waits until the other region must have stopped.',
+    LIMITED_OUTAGES,
+    edit(
+      'steps.ts',
+      'while (link.nowMs < safeAtMs && !link.hasEnded) await link.pause(safeAtMs - link.nowMs);',
+      '',
+    ),
+  ),
+  mutant(
+    'armed-without-the-primary',
+    'The secondary region relies on the limit only after the primary region has armed it.',
+    { ...LIMITED_OUTAGES, aim: 0.5, faults: ['partition'], actions: ['promote', 'switchover'] },
+    edit(
+      'steps.ts',
+      'if (partner.isArmed && !state.isArmed)',
+      'if (state.maxLagMs !== null && !state.isArmed)',
+    ),
+  ),
+];

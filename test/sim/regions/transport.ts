@@ -1,0 +1,173 @@
+/**
+ * Requests to a region over the simulated network. They may be lost in either direction, and those of the
+ * other region may arrive again much later.
+ */
+import { VolumeHeld } from '../../../compute-node/cluster/io/primary-survey.ts';
+import type {
+  CopyFrame,
+  RegionReply,
+  RegionRequest,
+  Regions,
+} from '../../../compute-node/global/link/messages.ts';
+import type { FromPrimary, PeerChannel, ToPrimary } from '../../../compute-node/peers/messages.ts';
+import { KEPT_CODES } from '../../../compute-node/server/regions/http-regions.ts';
+import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import type { SimComputeNode } from '../cluster/compute-node.ts';
+import { dialPeer } from '../cluster/dial.ts';
+import { exchangeBetween } from '../cluster/exchange.ts';
+import type { Chance } from '../world/random.ts';
+import type { SimProcess } from '../world/process.ts';
+import type { Region } from './region.ts';
+
+/** A lost request fails after this long at most, as behind an impatient proxy. That keeps runs short. */
+const MAX_TIMEOUT_MS = 2_000;
+const LATEST_REPEAT_MS = 5_000;
+const PEER_MESSAGE_BYTES = 100;
+
+export interface Caller {
+  readonly process: SimProcess;
+  readonly region: Region;
+  readonly compute: SimComputeNode;
+  readonly timeoutMs: number;
+}
+
+/** Runs `act` on a compute node. Rejects with its error, or with UNAVAILABLE if no response arrives. */
+export function request<T>(caller: Caller, act: () => Promise<T>): Promise<T> {
+  const { process: asker, region, compute, timeoutMs } = caller;
+  const { links, world } = region.cluster;
+  const back = links.between(compute.process.name, asker.name);
+  const { incarnation } = asker;
+  return new Promise((resolve, reject) => {
+    const broken = (): void => {
+      const error = new TidemarkError('UNAVAILABLE', `${compute.computeId} is down`);
+      if (!links.loses(back)) world.after(links.delayMs(back, 0), incarnation, 'broken', () => reject(error));
+    };
+    const checked = (): Promise<T> =>
+      act().catch((error: unknown) => {
+        if (!isTidemarkError(error)) world.fail(`a request to ${compute.computeId}`, error);
+        throw error;
+      });
+    if (compute.process.isUp) compute.callers.add(broken);
+    else broken();
+    exchangeBetween({ links, asker, asked: compute.process, timeoutMs }, checked)
+      .then(resolve, reject)
+      .finally(() => compute.callers.delete(broken));
+  });
+}
+
+/** Works like `request`, but the compute node forwards the request to the volume's primary. */
+export function requestAtPrimary<T>(
+  caller: Caller,
+  act: (compute: SimComputeNode) => Promise<T>,
+): Promise<T> {
+  const { region, compute: first } = caller;
+  return request(caller, () =>
+    act(first).catch((error: unknown) => {
+      if (!(error instanceof VolumeHeld)) throw error;
+      const compute = computeAt(region, error.primary.url);
+      return request({ ...caller, process: first.process, compute }, () => act(compute));
+    }),
+  );
+}
+
+function computeAt({ cluster }: Region, url: string): SimComputeNode {
+  return cluster.compute(new URL(url).host);
+}
+
+/** The simulated counterpart of server/regions/http-regions.ts. */
+export class SimRegions implements Regions {
+  readonly own: string;
+  readonly peers: readonly string[];
+  readonly #process: SimProcess;
+  readonly #other: Region;
+  readonly #chance: Chance;
+  readonly #repeats: number;
+  #address: number;
+
+  /** `repeats` is the fraction of requests that arrive a second time. */
+  constructor(own: string, process: SimProcess, other: Region, repeats: number) {
+    this.own = own;
+    this.peers = [other.name];
+    this.#process = process;
+    this.#other = other;
+    this.#repeats = repeats;
+    this.#chance = process.world.chance(`regions of ${process.name} ${process.lives}`);
+    this.#address = this.#chance.below(other.cluster.computes.length);
+  }
+
+  call(name: string, message: RegionRequest, timeoutMs: number, signal?: AbortSignal): Promise<RegionReply> {
+    const send = (caller: Caller): Promise<RegionReply> =>
+      requestAtPrimary(caller, async (compute) => (await compute.global()).respond(name, message));
+    return new Promise((resolve, reject) => {
+      const abort = (): void => reject(new TidemarkError('INTERRUPTED', 'the request was cancelled'));
+      signal?.addEventListener('abort', abort);
+      this.#at(Math.min(timeoutMs, MAX_TIMEOUT_MS), (caller) => {
+        if (this.#chance.chance(this.#repeats))
+          this.#process.after(this.#chance.next() * LATEST_REPEAT_MS, () => send(caller).catch(() => null));
+        return send(caller);
+      })
+        .then(resolve, reject)
+        .finally(() => signal?.removeEventListener('abort', abort));
+    });
+  }
+
+  upload(_region: string, name: string, frames: AsyncIterable<CopyFrame>): Promise<void> {
+    const { links } = this.#other.cluster;
+    const sent = frames[Symbol.asyncIterator]();
+    return this.#at(MAX_TIMEOUT_MS, async (caller) => {
+      const { compute } = caller;
+      const way = { links, asker: compute.process, asked: this.#process, timeoutMs: MAX_TIMEOUT_MS };
+      const received = {
+        [Symbol.asyncIterator]: () => ({ next: () => exchangeBetween(way, () => sent.next()) }),
+      };
+      const gone = new AbortController();
+      try {
+        await request(caller, async () => (await compute.global()).receiveCopy(name, received, gone.signal));
+      } catch (error) {
+        compute.process.later(0, 'upload-ends', () => gone.abort());
+        await sent.return?.();
+        throw error;
+      }
+    });
+  }
+
+  dial(_region: string, name: string, pair: string): Promise<PeerChannel<ToPrimary, FromPrimary>> {
+    return this.#at(MAX_TIMEOUT_MS, async (caller) => {
+      const find = async (compute: SimComputeNode) => {
+        const global = await compute.global();
+        const primary = await global.findSqlServer(name, pair);
+        if (primary !== null) throw new VolumeHeld(name, { ...primary, ageMs: 0 });
+        return { compute, global, computeId: compute.incarnation ?? '' };
+      };
+      const { compute, global, computeId } = await requestAtPrimary(caller, find);
+      return dialPeer({
+        links: this.#other.cluster.links,
+        caller: this.#process,
+        door: {
+          process: compute.process,
+          get incarnation() {
+            return compute.incarnation;
+          },
+          serve: (channel) => global.serveSql(name, pair, channel),
+        },
+        peer: { computeId, url: compute.computeId },
+        weight: PEER_MESSAGE_BYTES,
+      });
+    });
+  }
+
+  close(): void {}
+
+  async #at<T>(timeoutMs: number, send: (caller: Caller) => Promise<T>): Promise<T> {
+    const address = this.#address;
+    const { computes } = this.#other.cluster;
+    const compute = computes[address % computes.length] as SimComputeNode;
+    try {
+      return await send({ process: this.#process, region: this.#other, compute, timeoutMs });
+    } catch (error) {
+      if (!isTidemarkError(error) || KEPT_CODES.includes(error.code)) throw error;
+      if (this.#address === address) this.#address += 1;
+      throw new TidemarkError('UNAVAILABLE', `region '${this.#other.name}' responds: ${error.message}`);
+    }
+  }
+}
