@@ -12,6 +12,8 @@ import { foundIn, readSql } from './schema.ts';
 /** An operation that still fails after this long will not succeed, even on a busy machine. */
 const RETRY_TIMEOUT_MS = 60_000;
 const RETRY_PAUSE_MS = 250;
+/** These would fill a shortened message before its error. */
+const PROGRESS_LINES = /^\{"kind":"progress".*\n/gm;
 
 export interface RequestOptions {
   readonly body?: object | Buffer;
@@ -32,8 +34,8 @@ export class Admin {
     this.#record = record;
   }
 
-  async retry<T>(what: string, attempt: () => Promise<T>): Promise<T> {
-    const deadlineMs = nowMs() + RETRY_TIMEOUT_MS;
+  async retry<T>(what: string, attempt: () => Promise<T>, timeoutMs = RETRY_TIMEOUT_MS): Promise<T> {
+    const deadlineMs = nowMs() + timeoutMs;
     for (;;) {
       const fromMs = nowMs();
       try {
@@ -57,7 +59,7 @@ export class Admin {
     const bytes = Buffer.from(await response.arrayBuffer());
     // A pipeline, and an operation that reports progress, fail inside a response whose status is 200.
     if (response.ok && (method === 'GET' || !bytes.includes('"error":{'))) return bytes;
-    const error = new Error(`status ${response.status}, ${bytes}`);
+    const error = new Error(`status ${response.status}, ${String(bytes).replace(PROGRESS_LINES, '')}`);
     const code = /"code":"(\w+)"/.exec(error.message)?.[1];
     if (accept.includes(code ?? '')) return bytes;
     throw Object.assign(error, { code });

@@ -25,7 +25,9 @@ interface Status {
   readonly state: string;
 }
 
-const POLL_MS = 10;
+/** On a busy machine a switch refuses to begin, or gives up, until green and its backup have caught up. */
+const MOVE_TIMEOUT_MS = 240_000;
+const POLL_MS = 50;
 /** A kill comes at most this long after the volume was seen frozen. */
 const MAX_KILL_DELAY_MS = 100;
 
@@ -53,10 +55,14 @@ export async function deploy(volume: string, parts: DeploymentParts): Promise<vo
       throw new Error(`the sides of ${volume} differ: ${JSON.stringify(result)}`);
   };
   const moveTo = (side: Side): Promise<void> =>
-    admin.retry(`move of ${volume} to ${side}`, async () => {
-      const { live, state } = await status();
-      if (live !== side || state === 'switching') await send(side === 'green' ? 'switch' : 'rollback');
-    });
+    admin.retry(
+      `move of ${volume} to ${side}`,
+      async () => {
+        const { live, state } = await status();
+        if (live !== side || state === 'switching') await send(side === 'green' ? 'switch' : 'rollback');
+      },
+      MOVE_TIMEOUT_MS,
+    );
   const moveWithKill = async (side: Side): Promise<void> => {
     const kill = await aimAtPrimary();
     const delayMs = random.below(MAX_KILL_DELAY_MS);
