@@ -596,7 +596,9 @@ export class SimComputeNode implements LinkAcceptor {
         if (!force && rival !== null && (!rival.isEnded || rival.isDeposed) && options.awaits === undefined)
           world.violate('yields', `${this.computeId} took ${name} from a live primary`);
         const isOrdered = force || options.awaits !== undefined || options.ownLastEpoch != null;
-        if (!isOrdered && this.process.now().monotonicMs - deposedAtMs < SUCCESSOR_SPARED_MS)
+        // The faults of regions aim at new primaries, and a successor that was killed need not be spared.
+        const isSpared = !isOrdered && this.#options.regionsOf === null;
+        if (isSpared && this.process.now().monotonicMs - deposedAtMs < SUCCESSOR_SPARED_MS)
           world.violate('yields', `${this.computeId} took ${name} back as soon as it was deposed`);
         return takenOver;
       },
