@@ -54,11 +54,8 @@ async function offer(link: RegionLink): Promise<void> {
     );
   }
   await ready;
-  await link.change(
-    (current) => {
-      const lastOffer = Math.max(current.number, current.lastOffer, link.partner?.lastOffer ?? 0) + 1;
-      return { ...current, phase: 'offering', lastOffer };
-    },
-    { mustDrain: true },
-  );
+  await link.change((current) => {
+    const lastOffer = Math.max(current.number, current.lastOffer, link.partner?.lastOffer ?? 0) + 1;
+    return { ...current, phase: 'offering', lastOffer };
+  });
 }
