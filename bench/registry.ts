@@ -34,6 +34,7 @@ const LOADERS: Readonly<Record<string, () => Promise<Suite>>> = {
   followers: async () => (await import('./suites/followers.ts')).replicas,
   changes: async () => (await import('./suites/changes.ts')).changes,
   deploy: async () => (await import('./suites/deploy.ts')).deploy,
+  global: async () => (await import('./suites/global.ts')).global,
   replica: async () => (await import('./suites/replica.ts')).replica,
   failover: async () => (await import('./suites/failover.ts')).failover,
   watching: async () => (await import('./suites/watching.ts')).watching,

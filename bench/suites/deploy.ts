@@ -3,22 +3,18 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
 import { measure, median } from '../contest.ts';
 import { measureKills } from '../deploy/kills.ts';
+import { measureLag } from '../deploy/lag.ts';
 import { ADD_COLUMN, MigratedVolume, REBUILD, TABLE } from '../deploy/volume.ts';
 import { REST_MS, WRITERS_PER_NODE, Writers } from '../deploy/writers.ts';
 import { AdminDriver } from '../drivers/admin.ts';
-import { WsConnection } from '../drivers/ws.ts';
 import { Histogram } from '../histogram.ts';
-import { atRate } from '../load.ts';
 import { ownCluster } from '../own-cluster.ts';
 import type { Suite, SuiteContext, SuiteOutcome } from '../suite.ts';
 import { contenderOf } from '../ways/crew.ts';
 import { wsWay } from '../ways/ws.ts';
-import { payload } from '../workloads/rows.ts';
 import { updates } from '../workloads/update.ts';
 
 const CLIENTS = 64;
-const PACED_WRITERS = 16;
-const COMMITS_PER_SECOND = 1_000;
 /** The follower rests for up to two seconds, so a phase that began sooner would miss some of its work. */
 const MIN_WARM_UP_MS = 3_000;
 const POLL_MS = 20;
@@ -154,7 +150,7 @@ async function measureFollowing(
     if (round > 0) rounds.push({ ...rates, catchUpMs: performance.now() - endedMs });
   }
   context.say('Measuring the lag…');
-  const lag = await measureLag(followed, form.lagMs);
+  const lag = await measureLag(followed, followed.green, form.lagMs);
   await followed.verify();
   await followed.command('/finish');
   const rows = [
@@ -190,34 +186,6 @@ async function measureFollowing(
     ],
     results: { rounds, lagP50Ms: lag.percentileMs(0.5), lagP99Ms: lag.percentileMs(0.99) },
   };
-}
-
-/** Each commit inserts a row that begins with its number. The ids rise in the order of the commits. */
-async function measureLag(volume: MigratedVolume, durationMs: number): Promise<Histogram> {
-  const total = (COMMITS_PER_SECOND * durationMs) / 1_000;
-  const open = Array.from({ length: PACED_WRITERS }, () => WsConnection.open(volume.target));
-  const [reader, ...writers] = await Promise.all([WsConnection.open(volume.green), ...open]);
-  const acknowledgedAtMs: number[] = [];
-  const seenAtMs = new Map<number, number>();
-  const write = async (writer: WsConnection, n: number): Promise<void> => {
-    await writer.execute(`INSERT INTO ${TABLE} (v) VALUES ('${n} ${payload()}')`);
-    acknowledgedAtMs[n] = performance.now();
-  };
-  const poll = async (): Promise<void> => {
-    for (let lastId = volume.rows; seenAtMs.size < total; await sleep(POLL_MS)) {
-      const rows = await reader.execute(`SELECT id, CAST(v AS INTEGER) FROM ${TABLE} WHERE id > ${lastId}`);
-      for (const [id, n] of rows) {
-        seenAtMs.set(Number(n?.value), performance.now());
-        lastId = Number(id?.value);
-      }
-    }
-  };
-  await Promise.all([atRate(writers, COMMITS_PER_SECOND, total, write), poll()]).finally(() => {
-    for (const connection of [reader, ...writers]) connection.close();
-  });
-  const lag = new Histogram();
-  for (const [n, atMs] of seenAtMs) lag.recordMs(atMs - (acknowledgedAtMs[n] ?? atMs));
-  return lag;
 }
 
 async function measureMigration(

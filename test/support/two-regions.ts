@@ -1,5 +1,5 @@
 /** Two real clusters, `us` and `eu`, with two compute nodes each, and a network between them that can be cut. */
-import { LongDistance } from './long-distance.ts';
+import { LongDistance } from '../../bench/global/long-distance.ts';
 import { RealCluster, type RealClusterOptions } from './real-cluster.ts';
 
 export type RegionName = 'us' | 'eu';
@@ -25,7 +25,7 @@ export class TwoRegions {
         TIDEMARK_REGION: region,
         TIDEMARK_PEER_REGION: `${other}=${into[other].url}`,
       };
-      const cluster = await RealCluster.start({ ...options, environment });
+      const cluster = await RealCluster.start({ separate: [], ...options, environment });
       await cluster.startCompute('compute-2');
       into[region].ports = COMPUTE_NODES.map((name) => Number(new URL(cluster.url(name)).port));
       return cluster;
@@ -58,7 +58,13 @@ export class TwoRegions {
     return logs.flatMap((log) => log.split('\n')).filter((line) => line.includes('"level":"error"'));
   }
 
+  /** Kills all processes, and keeps their data and logs. */
+  async stop(): Promise<void> {
+    await Promise.all([this.us.stop(), this.eu.stop(), this.into.us.close(), this.into.eu.close()]);
+  }
+
   async destroy(): Promise<void> {
-    await Promise.all([this.us.destroy(), this.eu.destroy(), this.into.us.close(), this.into.eu.close()]);
+    await this.stop();
+    await Promise.all([this.us.destroy(), this.eu.destroy()]);
   }
 }

@@ -8,7 +8,7 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 export class LongDistance {
   /** The ports on loopback to which new connections go in turn. */
   ports: readonly number[] = [];
-  delayMs: number;
+  readonly delayMs: number;
   readonly #server: Server = createServer((client) => this.#accept(client));
   readonly #sockets = new Set<Socket>();
   #isCut = false;
@@ -40,7 +40,7 @@ export class LongDistance {
 
   async close(): Promise<void> {
     for (const socket of this.#sockets) socket.destroy();
-    await once(this.#server.close(), 'close');
+    if (this.#server.listening) await once(this.#server.close(), 'close');
   }
 
   #accept(client: Socket): void {

@@ -1,0 +1,74 @@
+/** Two clusters with a long round trip between them, and the commands of their global volumes. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
+import type { GlobalStatus, Verified } from '../../compute-node/global/api.ts';
+import { AdminDriver } from '../drivers/admin.ts';
+import type { WsTarget } from '../drivers/ws.ts';
+import { ownCluster } from '../own-cluster.ts';
+import type { OwnCluster, SuiteContext } from '../suite.ts';
+import { LongDistance } from './long-distance.ts';
+
+export const ROUND_TRIP_MS = 80;
+const POLL_MS = 20;
+const SETTLE_TIMEOUT_MS = 60_000;
+
+export interface Region {
+  readonly name: string;
+  readonly own: OwnCluster;
+  readonly target: WsTarget;
+  readonly admin: AdminDriver;
+  /** The network into the region. */
+  readonly network: LongDistance;
+}
+
+export async function startRegions(context: SuiteContext): Promise<readonly [us: Region, eu: Region]> {
+  const [intoUs, intoEu] = [
+    await LongDistance.start(ROUND_TRIP_MS / 2),
+    await LongDistance.start(ROUND_TRIP_MS / 2),
+  ];
+  const start = async (name: string, network: LongDistance, peer: string): Promise<Region> => {
+    context.closeLater(() => network.close());
+    const { own, target } = await ownCluster(context, 'this suite needs two clusters of its own', {
+      isApart: true,
+      storageProcesses: DEFAULT_STORAGE_PROCESSES,
+      computeArgs: [`--region=${name}`, `--peer-region=${peer}`],
+    });
+    network.ports = [Number(new URL(target.httpOrigin).port)];
+    const admin = new AdminDriver(target);
+    context.closeLater(() => admin.close());
+    return { name, own, target, admin, network };
+  };
+  return [await start('us', intoUs, `eu=${intoEu.url}`), await start('eu', intoEu, `us=${intoUs.url}`)];
+}
+
+/** Returns the last line of the response. */
+export async function command<T>(
+  { admin }: Region,
+  volume: string,
+  path: string,
+  body: object = {},
+): Promise<T> {
+  return (await admin.events<T>(`/-/global/${volume}${path}`, body)).at(-1) as T;
+}
+
+/** Resolves once the region replicates in this role. */
+export async function whenIn(
+  region: Region,
+  volume: string,
+  role: GlobalStatus['role'],
+): Promise<GlobalStatus> {
+  for (
+    const untilMs = performance.now() + SETTLE_TIMEOUT_MS;
+    performance.now() < untilMs;
+    await sleep(POLL_MS)
+  ) {
+    const status = await region.admin.json<GlobalStatus>('GET', `/-/global/${volume}`).catch(() => null);
+    if (status?.role === role && status.state === 'replicating') return status;
+  }
+  throw new Error(`${volume} has not become the ${role} in ${region.name}`);
+}
+
+export async function requireEqual(region: Region, volume: string): Promise<void> {
+  const { differingPages } = await command<Verified>(region, volume, '/verify');
+  if (differingPages > 0) throw new Error(`${differingPages} pages of ${volume} differ between the regions`);
+}
