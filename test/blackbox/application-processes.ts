@@ -26,8 +26,13 @@ export class ApplicationProcesses {
     this.#record = record;
   }
 
-  async start(kind: Kind): Promise<void> {
-    const config: ApplicationConfig = { ...this.#config, kind, firstId: ++this.#starts * IDS_PER_START };
+  async start(kind: Kind, own: Partial<SharedConfig> = {}): Promise<void> {
+    const config: ApplicationConfig = {
+      ...this.#config,
+      ...own,
+      kind,
+      firstId: ++this.#starts * IDS_PER_START,
+    };
     const log = openSync(join(config.directory, `${kind}.log`), 'a');
     const child = fork(join(import.meta.dirname, 'applications/main.js'), [JSON.stringify(config)], {
       stdio: ['ignore', log, log, 'ipc'],

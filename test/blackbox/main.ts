@@ -1,14 +1,16 @@
 /**
- * `npm run blackbox -- --seed N --seconds S [--runs R]`: real clients against a real cluster behind nginx.
+ * `npm run blackbox -- --seed N --seconds S [--runs R] [--regions]`: real clients against a real cluster behind
+ * nginx, or against two regions.
  * Progress goes to stderr and one line for each run to stdout. The exit code is 1 after a violation.
  */
 import { parseArgs } from 'node:util';
 import { commitSeed } from '../support/commit-seed.ts';
 import { isNginxInstalled } from '../support/nginx.ts';
 import { type Event, eventsOf } from './history.ts';
+import { runRegions } from './regions/run.ts';
 import { run } from './run.ts';
 
-const USAGE = 'usage: npm run blackbox -- [--seed N] [--seconds S] [--runs R] [--verbose]';
+const USAGE = 'usage: npm run blackbox -- [--seed N] [--seconds S] [--runs R] [--regions] [--verbose]';
 const MAX_SHOWN_VIOLATIONS = 15;
 
 function tally(names: readonly string[]): string {
@@ -37,6 +39,7 @@ const { values } = parseArgs({
     seed: { type: 'string', default: String(commitSeed()) },
     seconds: { type: 'string', default: '60' },
     runs: { type: 'string', default: '1' },
+    regions: { type: 'boolean', default: false },
     verbose: { type: 'boolean', default: false },
   },
 });
@@ -51,8 +54,14 @@ for (let seed = firstSeed; seed < firstSeed + runs; seed += 1) {
   const startedMs = performance.now();
   const elapsed = (): string => `${((performance.now() - startedMs) / 1_000).toFixed()} s`;
   const progress = (line: string): void => console.error(`  seed ${seed}, ${elapsed()}: ${line}`);
-  progress('starting six storage nodes, three compute nodes and nginx');
-  const { history, violations, kept } = await run({ seed, seconds, progress });
+  progress(
+    values.regions ? 'starting two regions' : 'starting six storage nodes, three compute nodes and nginx',
+  );
+  const { history, violations, kept } = await (values.regions ? runRegions : run)({
+    seed,
+    seconds,
+    progress,
+  });
   if (values.verbose)
     progress(`errors: ${tally(eventsOf(history, 'error').map(({ code }) => code ?? 'broken connection'))}`);
   for (const violation of violations.slice(0, MAX_SHOWN_VIOLATIONS)) console.log(`VIOLATION ${violation}`);

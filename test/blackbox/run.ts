@@ -30,16 +30,15 @@ export interface RunResult {
 
 const IDLE_CLOSE_MS = 2_000;
 const ERRORS_PAGE = join(dirname(MAIN), '../../docs/errors.md');
-/** A run in which one of these clients committed nothing has not tested it. */
-const REQUIRED_CLIENTS = [
+export const NETWORK_CLIENTS = [
   ...['HTTP/1.0', 'HTTP/1.1', 'WebSocket'].flatMap((protocol) => [
     `@libsql/client over ${protocol}`,
     `cursors over ${protocol}`,
   ]),
   'native libsql',
-  'embedded replica',
-  'open()',
 ];
+/** A run in which one of these clients committed nothing has not tested it. */
+const REQUIRED_CLIENTS = [...NETWORK_CLIENTS, 'embedded replica', 'open()'];
 
 export async function run(options: RunOptions): Promise<RunResult> {
   const directory = await mkdtemp(join(tmpdir(), 'tidemark-blackbox-'));
@@ -66,13 +65,7 @@ export async function run(options: RunOptions): Promise<RunResult> {
     await cluster.stop();
   }
   const history = readHistory(directory);
-  const violations = [
-    ...cluster.crashes.map((crash) => `a process ended by itself: ${crash}`),
-    ...checkModel(history),
-    ...eventsOf(history, 'violation').map(({ text }) => text),
-    ...checkErrors(history, await readFile(ERRORS_PAGE, 'utf8')),
-    ...checkCoverage(history),
-  ];
+  const violations = await violationsOf(history, cluster.crashes, REQUIRED_CLIENTS);
   if (violations.length > 0) return { history, violations, kept: [directory, cluster.directory] };
   await cluster.destroy();
   await rm(directory, { recursive: true });
@@ -123,14 +116,26 @@ async function exercise(
   }
 }
 
-function checkCoverage(history: readonly Event[]): string[] {
+export async function violationsOf(
+  history: readonly Event[],
+  crashes: readonly string[],
+  clients: readonly string[],
+): Promise<string[]> {
+  return [
+    ...crashes.map((crash) => `a process ended by itself: ${crash}`),
+    ...checkModel(history),
+    ...eventsOf(history, 'violation').map(({ text }) => text),
+    ...checkErrors(history, await readFile(ERRORS_PAGE, 'utf8')),
+    ...checkCoverage(history, clients),
+  ];
+}
+
+function checkCoverage(history: readonly Event[], clients: readonly string[]): string[] {
   const committed = new Set(
     eventsOf(history, 'end').flatMap(({ id, outcome }) => (outcome === 'committed' ? [id] : [])),
   );
   const active = new Set(
     eventsOf(history, 'begin').flatMap(({ id, client }) => (committed.has(id) ? [client] : [])),
   );
-  return REQUIRED_CLIENTS.filter((client) => !active.has(client)).map(
-    (client) => `${client} committed nothing`,
-  );
+  return clients.filter((client) => !active.has(client)).map((client) => `${client} committed nothing`);
 }
