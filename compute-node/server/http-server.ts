@@ -114,6 +114,8 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
 
 /** How long a WebSocket client may take to answer the closing handshake. */
 const CLOSE_HANDSHAKE_MS = 1_000;
+/** How long destroyed sockets may take to report that they are closed. */
+const DESTROY_MS = 100;
 
 const PROBES: ReadonlySet<ServerPage> = new Set(['health', 'livez', 'readyz']);
 
@@ -406,7 +408,10 @@ class RunningServer implements HttpServer {
     late.cancel();
     for (const response of this.#unchunked) response.destroy();
     this.#server.closeAllConnections();
-    await httpClosed;
+    // Links from other compute nodes keep the server open. They end later, after the volumes are closed.
+    const destroyed = lateAfter(DESTROY_MS);
+    await Promise.race([httpClosed, destroyed.reached]);
+    destroyed.cancel();
     this.#context.httpStreams.close();
     this.#context.requestProxy.close();
     await this.#replicas.close();

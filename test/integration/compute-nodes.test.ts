@@ -123,6 +123,8 @@ describe('a planned failover', () => {
     isOver = true;
     await writing;
     expect(errors).toEqual([]);
+    // The other node's link must not keep this one from closing its volumes.
+    expect(await cluster.log(primary)).not.toContain('shutdown timed out');
     await cluster.startCompute(primary);
   });
 });
