@@ -8,6 +8,7 @@ import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { mayBeStandby } from '../../src/register/deployment.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import { VolumeHeld } from '../cluster/io/primary-survey.ts';
+import { MOVED, retryWhileMoving } from '../cluster/io/retry-while-moving.ts';
 import { pause } from '../cluster/io/pause.ts';
 import type { AdministeredLog } from '../log/volume-log.ts';
 import type { OpenVolumes, VolumeWatcher } from '../volumes/open.ts';
@@ -161,15 +162,16 @@ export class Backups implements VolumeWatcher, BackupHooks {
   /** Runs `catchUp` on the volume's primary, whichever node that is. Returns true for a missing volume. */
   catchUpAnywhere(name: string): Promise<boolean> {
     const { primaries, limits } = this.#options;
-    const work = this.catchUp(name)
-      .catch((error: unknown) => {
+    const attempt = (): Promise<boolean> =>
+      this.catchUp(name).catch((error: unknown) => {
         if (error instanceof VolumeHeld) return primaries.flushBackup(error.primary, name);
         throw error;
-      })
-      .catch((error: unknown) => {
-        if (!isTidemarkError(error)) throw error;
-        return error.code === 'VOLUME_NOT_FOUND';
       });
+    // Another compute node may be taking the volume over just now.
+    const work = retryWhileMoving(this.#options, MOVED, attempt).catch((error: unknown) => {
+      if (!isTidemarkError(error)) throw error;
+      return error.code === 'VOLUME_NOT_FOUND';
+    });
     return this.#within(limits.timeoutMs, work, false);
   }
 

@@ -114,7 +114,11 @@ export class BackupChecks {
   /** `lsn` is the volume's newest commit at the time when the drop was requested. */
   async onDropped(name: string, volume: VolumeId, lsn: Lsn): Promise<void> {
     await this.#pause(LIMITS.timeoutMs);
-    if (this.#isUntroubled && !(await this.#restores({ name, volume, generation: 1 }, lsn)))
+    if (!this.#isUntroubled) return;
+    const place = { name, volume, generation: 1 };
+    // The first base may be of a later opening, if the volume was taken over again before it was made.
+    const endLsn = Math.max(lsn, this.#cluster.oracle.vdlOf(volume)) as Lsn;
+    if (!(await this.#restores(place, lsn)) && !(await this.#restores(place, endLsn)))
       this.#world.violate('backup', `${name} was dropped, and its backup does not reach lsn:${lsn}`);
   }
 
