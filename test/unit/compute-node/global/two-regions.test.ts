@@ -141,6 +141,47 @@ describe('the first copy', () => {
 });
 
 describe('a pair of regions', () => {
+  it('finds a page that differs, from either region', async () => {
+    const { us, eu, add } = await twoRegions();
+    await write(us, 9, 7);
+    const { upload } = us.regions;
+    us.regions.upload = (to, name, frames) =>
+      upload(
+        to,
+        name,
+        (async function* () {
+          for await (const frame of frames) {
+            if (frame.kind === 'pages') frame.bytes[frame.bytes.length - 1] = 8;
+            yield frame;
+          }
+        })(),
+      );
+    await add();
+    for (const { global } of [us, eu])
+      expect(await global.verify('main', UNOBSERVED)).toMatchObject({ differingPages: 1, examples: [9] });
+  });
+
+  it('thaws after a refused switchover, and never uses its number again', async () => {
+    const { us, eu, add } = await twoRegions();
+    await add();
+    const { call } = eu.regions;
+    // The log of the frozen volume does not arrive.
+    eu.regions.call = async (...args) => {
+      const reply = await call(...args);
+      if (args[1].question.kind !== 'pull' || reply.view?.phase !== 'offering') return reply;
+      throw new TidemarkError('UNAVAILABLE', 'lost');
+    };
+    await write(us, 2, 1);
+    await vi.waitUntil(async () => (await read(eu, 2)) === 1, PATIENTLY);
+    await expect(us.global.switchover('main', 'eu')).rejects.toThrow(/refused the switchover/);
+    expect([await us.state(), await eu.state()]).toMatchObject([
+      { phase: 'primary', number: 1, lastOffer: 2 },
+      { phase: 'secondary', number: 1, lastOffer: 2 },
+    ]);
+    await eu.global.promote('main', { allowDataLoss: true, force: false, keyGap: 0 });
+    expect(await eu.state()).toMatchObject({ phase: 'primary', number: 3 });
+  });
+
   it('ignores the requests of another pair', async () => {
     const { us, add, ask } = await twoRegions();
     await add();
