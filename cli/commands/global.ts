@@ -13,7 +13,7 @@ import type { CliContext } from '../terminal/context.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';
 import { durationMs } from '../terminal/points-in-time.ts';
 import { ProgressBar } from '../terminal/progress.ts';
-import { printableFields, printableJson } from '../terminal/width.ts';
+import { printableFields, printableJson, printableLine } from '../terminal/width.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 
 interface GlobalFlags extends TargetFlags {
@@ -131,7 +131,13 @@ export function addGlobalCommand(program: Command, context: CliContext): void {
       const body = { allowDataLoss: flags.allowDataLoss === true, force: flags.force === true, ...keyGap };
       const loss = body.allowDataLoss ? ', without the commits that have not arrived here' : '';
       if (!(await isWanted(flags, `Make this the primary region of ${name}${loss}?`))) return;
-      const { maxLagMs, role } = await admin.call('GET /-/global/NAME', { names: [name] });
+      const { maxLagMs, role, region, otherRegion } = await admin.call('GET /-/global/NAME', {
+        names: [name],
+      });
+      if (role === 'primary')
+        context.stderr.write(
+          `${printableLine(`Region ${region} is already the primary. To promote ${otherRegion}, send this command there.`)}\n`,
+        );
       if (body.allowDataLoss && maxLagMs !== null && role === 'secondary')
         context.stderr.write(
           `Waiting about ${Math.ceil(maxLagMs / 1_000)} s, until the other region must have stopped writing (--max-lag).\n`,
@@ -172,9 +178,9 @@ export function addGlobalCommand(program: Command, context: CliContext): void {
 }
 
 function maxLagOf(text: string): number {
-  const maxLagMs = Math.round(durationMs(text));
+  const maxLagMs = /^\d+$/.test(text) ? 0 : Math.round(durationMs(text));
   if (maxLagMs >= MIN_MAX_LAG_MS && maxLagMs <= MAX_MAX_LAG_MS) return maxLagMs;
-  throw new TidemarkError('BAD_REQUEST', '--max-lag must be between 1s and 1h');
+  throw new TidemarkError('BAD_REQUEST', '--max-lag must be a duration between 1s and 1h, such as 5s');
 }
 
 /** Shows the progress on stderr, and returns the result. */

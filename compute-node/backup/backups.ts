@@ -6,6 +6,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { mayBeStandby } from '../../src/register/deployment.ts';
+import type { VolumeId } from '../../src/log/lsn.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import { VolumeHeld } from '../cluster/io/primary-survey.ts';
 import { MOVED, retryWhileMoving } from '../cluster/io/retry-while-moving.ts';
@@ -139,6 +140,19 @@ export class Backups implements VolumeWatcher, BackupHooks {
       this.#surveyedAtMs = Number.NEGATIVE_INFINITY;
     });
     return this.#within(this.#options.limits.retryMs, marking, undefined);
+  }
+
+  /** Such a backup would make every restore of its name ambiguous. If this fails, it expires as usual. */
+  discardEmpty(name: string, volume: VolumeId): Promise<void> {
+    const discard = async (): Promise<void> => {
+      await this.#held.get(name)?.finished;
+      for (const backup of await this.#options.archive.named(name))
+        if (backup.place.volume === volume) await backup.deleteAll();
+    };
+    const discarding = discard().catch((error: unknown) => {
+      if (!isTidemarkError(error)) throw error;
+    });
+    return this.#within(this.#options.limits.retryMs, discarding, undefined);
   }
 
   /**

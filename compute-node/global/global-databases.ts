@@ -81,7 +81,13 @@ export class GlobalDatabases {
   async add(name: string, request: AddRequest, { onProgress, signal }: PageObserver): Promise<GlobalStatus> {
     const { regions } = this.#context;
     const { copying } = this.#supervisor;
-    if (!regions.peers.includes(request.to)) throw unknownRegion(request.to, 'BAD_REQUEST');
+    if (!regions.peers.includes(request.to)) {
+      if (regions.peers.length === 0) throw unknownRegion(request.to, 'BAD_REQUEST');
+      const what = request.to === regions.own ? "is this cluster's own region" : 'is not a known region';
+      throw new TidemarkError('BAD_REQUEST', `'${request.to}' ${what}`, {
+        nextStep: `Choose one that --peer-region names: ${regions.peers.join(', ')}.`,
+      });
+    }
     // An earlier attempt may still have to find out whether its copy arrived.
     if (!copying.has(name)) await this.#until(name, (link) => link?.state.phase !== 'adding');
     if (copying.has(name)) throw new TidemarkError('IN_USE', `volume '${name}' is already being copied`);
@@ -113,10 +119,7 @@ export class GlobalDatabases {
 
   /** Makes the region `to` the primary region. Either region can be asked. */
   async switchover(name: string, to: string): Promise<GlobalStatus> {
-    await this.#until(
-      name,
-      (current) => current === null || current.state.phase !== 'demoted' || current.state.stale !== null,
-    );
+    await this.#untilRolesAreKnown(name);
     const link = await this.#linkOf(name);
     const { region, otherRegion, phase } = link.state;
     if (to !== region && to !== otherRegion)
@@ -131,7 +134,9 @@ export class GlobalDatabases {
       );
     if (to === otherRegion && isSource(phase)) await handOver(this.#supervisor, link);
     if (to === region && !isSource(phase)) {
-      await link.callCopy({ kind: 'switchover' }, 2 * ANSWER_TIMEOUT_MS);
+      await link
+        .callCopy({ kind: 'switchover' }, 2 * ANSWER_TIMEOUT_MS)
+        .catch((error: unknown) => Promise.reject(withDataLossHint(error)));
       await this.#untilPrimary(name, 0);
     }
     return this.status(name);
@@ -141,8 +146,7 @@ export class GlobalDatabases {
   async promote(name: string, { allowDataLoss, force, keyGap }: PromoteRequest): Promise<GlobalStatus> {
     const link = await this.#linkOf(name);
     const { region, otherRegion, phase, maxLagMs, isArmed } = link.state;
-    if (!allowDataLoss)
-      return this.switchover(name, region).catch((error: unknown) => Promise.reject(withDataLossHint(error)));
+    if (!allowDataLoss) return this.switchover(name, region);
     if (phase === 'demoted' || phase === 'offering')
       throw notReady(
         `volume '${name}' is frozen here, because region '${otherRegion}' may have become its primary region`,
@@ -265,6 +269,20 @@ export class GlobalDatabases {
     });
   }
 
+  /** A region that has just returned may still take itself for the primary region, or be rejoining. */
+  async #untilRolesAreKnown(name: string): Promise<void> {
+    const link = await this.#linkOf(name);
+    if (isSource(link.state.phase))
+      await link.call({ kind: 'exchange' }).catch((error: unknown) => {
+        if (!isTidemarkError(error)) throw error;
+      });
+    await this.#until(name, (current) => {
+      if (current === null || current.state.stale !== null) return true;
+      const { phase } = current.state;
+      return phase === 'secondary' ? current.isAnchored : phase !== 'demoted' && !current.isOutranked;
+    });
+  }
+
   async #untilPrimary(name: string, extraMs: number): Promise<void> {
     const isPrimary = (link: RegionLink | null): boolean =>
       link?.state.phase === 'primary' && link.state.keyGap === 0;
@@ -290,10 +308,10 @@ export class GlobalDatabases {
 }
 
 function withDataLossHint(error: unknown): unknown {
-  if (!isTidemarkError(error, 'UNAVAILABLE') && !isTidemarkError(error, 'NO_QUORUM')) return error;
+  if (!isTidemarkError(error, 'UNAVAILABLE')) return error;
   return new TidemarkError('UNAVAILABLE', error.message, {
     cause: error,
     nextStep:
-      'If the primary region is lost, add --allow-data-loss. Its unreplicated commits can be merged when it returns.',
+      'If the primary region is lost, run `tidemark global promote --allow-data-loss` here. Its unreplicated commits can be merged when it returns.',
   });
 }

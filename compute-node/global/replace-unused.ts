@@ -39,6 +39,7 @@ export async function settleReplaced(context: GlobalContext, frozen: OpenedVolum
   const current = await context.volumes.peek(name)?.catch(() => null);
   if (current?.log.volume === log.volume) await context.volumes.end(name, volumeDropped(name));
   await context.clearAway(namedOf(log));
+  await context.backups?.discardEmpty?.(name, log.volume);
   return true;
 }
 

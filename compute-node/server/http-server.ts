@@ -248,9 +248,9 @@ class RunningServer implements HttpServer {
     const regionVolume = regionSqlVolume(request.url);
     if (refusal !== null) this.#wsServer.refuse(request, socket, refusal);
     else if (request.url === PEER_PATH && acceptPeer !== undefined) await acceptPeer(request, socket, head);
-    else if (regionVolume !== null && globalDatabases !== undefined) {
+    else if (regionVolume !== null) {
       try {
-        await acceptRegionSql(this.#context, globalDatabases(), regionVolume, { request, socket, head });
+        await acceptRegionSql(this.#context, globalDatabases, regionVolume, { request, socket, head });
         this.#wsServer.closeAtShutdown(socket);
       } catch (error) {
         noteIfBug(this.#context, error, `the upgrade of ${request.url}`);

@@ -35,7 +35,7 @@ export function regionSqlVolume(target: string): string | null {
 /** Rejects if the socket must be refused. */
 export async function acceptRegionSql(
   context: ServerContext,
-  databases: GlobalDatabases,
+  globalDatabases: (() => GlobalDatabases) | undefined,
   name: string,
   {
     request,
@@ -47,6 +47,8 @@ export async function acceptRegionSql(
   const isProxied = claimsToBePeer(request.headers);
   if (isProxied) checkPeer(request.headers, secret, incarnation);
   else await authorize(context, name, request, socket);
+  const databases = globalDatabases?.();
+  if (databases === undefined) throw new TidemarkError('UNSUPPORTED', 'this server has no global databases');
   const pair = queryOf(request.url ?? '').get('pair') ?? '';
   const primary = await databases.findSqlServer(name, pair);
   if (primary === null) {

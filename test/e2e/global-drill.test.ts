@@ -40,6 +40,7 @@ async function start(region: string): Promise<void> {
   const child = spawn('sh', shell(`${line} --storage-processes 1`), {
     ...options({
       TIDEMARK_AUTH_KEYS: tokens.path,
+      TIDEMARK_BACKUP: `${region}-backup`,
       TIDEMARK_HTTPS_CERT: 'tidemark-certs/node.crt',
       TIDEMARK_HTTPS_KEY: 'tidemark-certs/node.key',
       TIDEMARK_ALLOW_PLAIN: 'clients',
@@ -88,6 +89,15 @@ it('loses no commit in the drill', async () => {
         await (verb.toLowerCase() === 'stop' ? stop(region) : start(region));
   }
   expect(output).toMatch(/replicated.*only in us.*written in eu/s);
+});
+
+it('restores the copy from the backup of the secondary region, whose own empty volume it replaced', async () => {
+  const headers = { authorization: `Bearer ${TOKEN}` };
+  await fetch(`http://127.0.0.1:${ports.eu}/-/volumes/main/backup`, { method: 'POST', headers });
+  await run('npx tidemark restore eu-backup main restored --url http://127.0.0.1:8090');
+  expect(
+    await run('npx tidemark sql restored --url http://127.0.0.1:8090 -e "SELECT item FROM orders"'),
+  ).toContain('only in us');
 });
 
 it('shows the roles and the lag in the status and the metrics', async () => {

@@ -2,6 +2,7 @@
  * Tests authorization. Everything in the route table and in src/access/needs.ts is requested with every role,
  * with none, and with invalid tokens. Exactly what is not allowed must be refused.
  */
+import { json } from 'node:stream/consumers';
 import { appendFile, rename, writeFile } from 'node:fs/promises';
 import { type Client, createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -93,13 +94,18 @@ async function sendRequest(route: string, token: string | null): Promise<Reply> 
 
 /** A refusal replaces either the upgrade or the response to the hello. */
 async function sendOverSocket(path: string, token: string | null): Promise<Reply> {
-  const socket = new WebSocket(server.wsUrl + path, ['hrana3']);
-  const refused = await new Promise<number | null>((resolve) => {
-    socket.on('unexpected-response', (_request, { statusCode = 0 }) => resolve(statusCode));
+  // Another region sends its token with the upgrade.
+  const headers = path.startsWith('/-/global/') ? bearer(token) : {};
+  const socket = new WebSocket(server.wsUrl + path, ['hrana3'], { headers });
+  const refused = await new Promise<Reply | null>((resolve) => {
+    socket.on('unexpected-response', async (_request, response) => {
+      const { code, message } = (await json(response)) as Omit<Reply, 'status'>;
+      resolve({ status: response.statusCode ?? 0, code, message });
+    });
     socket.on('open', () => resolve(null));
     socket.on('error', () => undefined);
   });
-  if (refused !== null) return { status: refused, code: null, message: '' };
+  if (refused !== null) return refused;
   socket.send(JSON.stringify({ type: 'hello', jwt: token }));
   const hello = await new Promise<string>((resolve) =>
     socket.once('message', (data) => resolve(String(data))),

@@ -108,7 +108,7 @@ export function modeWith(name: string, { features }: VolumeMode, state: GlobalSt
   const nextStep =
     KINDS[phase] === 'frozen'
       ? `See \`tidemark global status ${name}\`.`
-      : `${phase === 'secondary' ? `Do this in region '${otherRegion}', or end` : 'End'} the replication first with \`tidemark global detach ${name}\`.`;
+      : `${phase === 'secondary' ? `Backtracks, merges, imports and settings work in region '${otherRegion}'. For anything else, end` : 'End'} the replication first with \`tidemark global detach ${name}\`.`;
   return {
     kind: KINDS[phase],
     manager: { role: roles[phase], nextStep },

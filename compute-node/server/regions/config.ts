@@ -41,7 +41,7 @@ export function parsePeerRegions(text: string): readonly PeerRegion[] {
     )
       throw new TidemarkError(
         'BAD_REQUEST',
-        `"${entry}" is not NAME=URL, with a URL such as https://eu.example.com:8080`,
+        `"${entry}" is not NAME=URL, with a URL that has no path, such as https://eu.example.com:8080`,
       );
     return { name: parseRegionName(name), url: url.origin };
   });

@@ -16,6 +16,8 @@ export interface BackupHooks {
   beforeDrop(name: string): Promise<void>;
   /** `backupName` is given for the standby of a deployment. */
   afterDrop(name: string, backupName?: string): Promise<void>;
+  /** Deletes the backup of a dropped volume that was never written to. */
+  discardEmpty?(name: string, volume: VolumeId): Promise<void>;
 }
 
 export interface TimelineContext {

@@ -182,6 +182,18 @@ describe('a pair of regions', () => {
     expect(await eu.state()).toMatchObject({ phase: 'primary', number: 3 });
   });
 
+  it('switches over to a region that has not yet heard of a promotion', async () => {
+    const { us, eu, add } = await twoRegions();
+    await add();
+    const calls = [us.regions.call, eu.regions.call] as const;
+    for (const { regions } of [us, eu])
+      regions.call = () => Promise.reject(new TidemarkError('UNAVAILABLE', 'cut'));
+    await eu.global.promote('main', { allowDataLoss: true, force: false, keyGap: 0 });
+    [us.regions.call, eu.regions.call] = calls;
+    await us.global.switchover('main', 'us');
+    expect(await us.state()).toMatchObject({ phase: 'primary', number: 3 });
+  });
+
   it('ignores the requests of another pair', async () => {
     const { us, add, ask } = await twoRegions();
     await add();
