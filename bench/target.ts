@@ -21,3 +21,7 @@ export function isMet(target: Target): boolean | null {
 export function ratio(found: number | null | undefined, to: number | null | undefined): number | null {
   return found == null || to == null || to === 0 ? null : found / to;
 }
+
+export function atMost(name: string, wanted: number, unit: string, found: number | null): Target {
+  return { name, wanted, is: 'at-most', unit, found };
+}

@@ -5,7 +5,7 @@ import { type MigratedVolume, TABLE } from '../deploy/volume.ts';
 import { REST_MS, WRITERS_PER_NODE, Writers } from '../deploy/writers.ts';
 import { Histogram } from '../histogram.ts';
 import type { SuiteContext, SuiteOutcome } from '../suite.ts';
-import type { Target } from '../target.ts';
+import { atMost } from '../target.ts';
 import { command, type Region, requireEqual, whenIn } from './regions.ts';
 
 type Regions = readonly [primary: Region, secondary: Region];
@@ -17,10 +17,6 @@ const KILL_WITHIN_MS = 700;
 const RETRY_MS = 100;
 const MAX_ATTEMPTS = 300;
 const TAIL_COMMITS = 20;
-
-export function atMost(name: string, wanted: number, unit: string, found: number): Target {
-  return { name, wanted, is: 'at-most', unit, found };
-}
 
 export async function measureSwitchovers(
   context: SuiteContext,

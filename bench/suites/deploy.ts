@@ -10,6 +10,7 @@ import { AdminDriver } from '../drivers/admin.ts';
 import { Histogram } from '../histogram.ts';
 import { ownCluster } from '../own-cluster.ts';
 import type { Suite, SuiteContext, SuiteOutcome } from '../suite.ts';
+import { atMost } from '../target.ts';
 import { contenderOf } from '../ways/crew.ts';
 import { wsWay } from '../ways/ws.ts';
 import { updates } from '../workloads/update.ts';
@@ -95,8 +96,6 @@ async function measureSwitches(
   }
   const [small, large] = found as [(typeof found)[0], (typeof found)[0]];
   const failure = runs.flatMap(({ writers }) => writers.failures)[0];
-  const limit = (name: string, wanted: number, unit: string, value: number) =>
-    ({ name, wanted, is: 'at-most', unit, found: value }) as const;
   return {
     tables: [
       {
@@ -107,20 +106,20 @@ async function measureSwitches(
       },
     ],
     targets: [
-      limit('switch pause, p99', 500, 'ms', Math.max(small.p99Ms, large.p99Ms)),
-      limit(
+      atMost('switch pause, p99', 500, 'ms', Math.max(small.p99Ms, large.p99Ms)),
+      atMost(
         `median switch pause at ${largeMb} MB, relative to ${SMALL_MB} MB`,
         1.2,
         '×',
         large.p50Ms / small.p50Ms,
       ),
-      limit(
+      atMost(
         `failed single statements in ${moves} switches and rollbacks`,
         0,
         '',
         small.failed + large.failed,
       ),
-      limit('writes lost in those', 0, '', small.lost + large.lost),
+      atMost('writes lost in those', 0, '', small.lost + large.lost),
     ],
     results: { switches: found },
   };

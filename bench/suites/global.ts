@@ -4,10 +4,11 @@ import { COMMITS_PER_SECOND, measureLag, PACED_WRITERS } from '../deploy/lag.ts'
 import { MigratedVolume, TABLE } from '../deploy/volume.ts';
 import { WsConnection } from '../drivers/ws.ts';
 import { command, type Region, ROUND_TRIP_MS, requireEqual, startRegions } from '../global/regions.ts';
-import { atMost, measurePromotions, measureSwitchovers } from '../global/role-changes.ts';
+import { measurePromotions, measureSwitchovers } from '../global/role-changes.ts';
 import { atRate } from '../load.ts';
 import { cpuTimeMs } from '../process-io.ts';
 import type { Suite, SuiteContext, SuiteOutcome } from '../suite.ts';
+import { atMost } from '../target.ts';
 import { anyId, payload } from '../workloads/rows.ts';
 
 const SMALL_MB = 10;

@@ -4,7 +4,8 @@
  */
 import { median } from '../contest.ts';
 import { ratio } from '../target.ts';
-import { atMost, type Part } from './part.ts';
+import { atMost } from '../target.ts';
+import type { Part } from './part.ts';
 import { commitUpdates, connect, firstResponse, timed } from './setting.ts';
 
 const NEAR_COMMITS = 10;

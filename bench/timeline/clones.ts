@@ -1,7 +1,8 @@
 /** Measures a clone from the request to the first query's result, alternating between the three sizes. */
 import { median } from '../contest.ts';
 import { ratio } from '../target.ts';
-import { atMost, type Part } from './part.ts';
+import { atMost } from '../target.ts';
+import type { Part } from './part.ts';
 import { cloneOf, dropVolume, firstResponse, sleep, timed } from './setting.ts';
 
 /** These rounds are not counted. V8 needs a while to optimize the code in eight processes on few cores. */

@@ -5,10 +5,11 @@
  */
 import { contest, findStanding, median } from '../contest.ts';
 import { ratio } from '../target.ts';
+import { atMost } from '../target.ts';
 import { contenderOf } from '../ways/crew.ts';
 import { wsWay } from '../ways/ws.ts';
 import { anyId } from '../workloads/rows.ts';
-import { atMost, type Part } from './part.ts';
+import type { Part } from './part.ts';
 import { cloneOf, connect, SELECT, type Setting, sleep, TABLE, timed, updateRows } from './setting.ts';
 
 const DEPTH = 10;

@@ -1,8 +1,9 @@
 /** Measures a diff between the largest volume and a clone of it with a hundred changed rows. */
 import { TidemarkError } from '../../src/base/errors.ts';
 import { median } from '../contest.ts';
+import { atMost } from '../target.ts';
 import { payload } from '../workloads/rows.ts';
-import { atMost, type Part } from './part.ts';
+import type { Part } from './part.ts';
 import { cloneOf, connect, TABLE, timed } from './setting.ts';
 
 const CHANGED_ROWS = 100;

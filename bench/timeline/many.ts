@@ -2,7 +2,8 @@
  * Creates a thousand clones of one volume, reads each of them, and measures what they cost the storage nodes
  * in memory and on disk.
  */
-import { atMost, type Part } from './part.ts';
+import { atMost } from '../target.ts';
+import type { Part } from './part.ts';
 import { cloneOf, firstResponse, sleep, timed } from './setting.ts';
 import { mostGrown, storageUse } from './storage-use.ts';
 

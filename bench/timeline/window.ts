@@ -7,7 +7,8 @@
  * is.
  */
 import { DEFAULT_CORE_LIMITS } from '../../storage-node/core/api/limits.ts';
-import { atMost, type Part } from './part.ts';
+import { atMost } from '../target.ts';
+import type { Part } from './part.ts';
 import { cloneOf, commitUpdates, connect, sleep } from './setting.ts';
 import { mostGrown, storageUse } from './storage-use.ts';
 import { volumeSpace } from './volume-space.ts';
