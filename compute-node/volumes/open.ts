@@ -86,6 +86,7 @@ export class OpenVolumes {
   readonly #watchers: VolumeWatcher[] = [];
   readonly #reopening = new Set<string>();
   readonly #exclusive = new KeyedMutex();
+  readonly #handOvers = new Map<string, Promise<unknown>>();
 
   constructor(options: OpenVolumesOptions) {
     const { maxOpenVolumes, logger, timers } = options;
@@ -112,7 +113,10 @@ export class OpenVolumes {
    * VOLUME_HELD if another node is the primary, or a takeover error such as NO_QUORUM.
    */
   get(name: string): Promise<OpenedVolume> {
-    return this.#registry.get(name);
+    const handOver = this.#handOvers.get(name);
+    if (handOver === undefined || this.peek(name) !== null) return this.#registry.get(name);
+    // The next primary sends no heartbeats yet, so a takeover would succeed and take the volume back.
+    return handOver.then(() => this.#registry.get(name));
   }
 
   /**
@@ -125,6 +129,19 @@ export class OpenVolumes {
     return this.#registry.enter(name, (onEnded) =>
       this.#open(async () => this.#takeOver(await this.lookup(name), { awaits: primary }), onEnded),
     );
+  }
+
+  /**
+   * Runs a planned failover. A backtrack or a change of mode reopens the volume, so neither may overlap it.
+   * Once `failOver` has released the volume, this node does not take it over again until `failOver` has ended.
+   */
+  handOver(name: string, failOver: () => Promise<void>): Promise<void> {
+    return this.exclusively(name, async () => {
+      await this.peek(name)?.catch(() => null);
+      const moving = failOver().finally(() => this.#handOvers.delete(name));
+      this.#handOvers.set(name, Promise.allSettled([moving]));
+      await moving;
+    });
   }
 
   /** Closes the volume on this node, after giving open transactions `drainMs` to finish. */
@@ -158,6 +175,11 @@ export class OpenVolumes {
 
   opened(): readonly OpenedVolume[] {
     return this.#registry.opened();
+  }
+
+  /** Returns the names of the volumes that are open or being opened here. */
+  names(): readonly string[] {
+    return this.#registry.names();
   }
 
   openPointsInTime(): readonly OpenedPast[] {
@@ -241,7 +263,7 @@ export class OpenVolumes {
     return this.#registry.endPointsInTime(prefix, reason);
   }
 
-  /** Runs `work` while no backtrack or change of mode of the volume is in progress on this node. */
+  /** Runs `work` while no backtrack, change of mode or planned failover of the volume is in progress here. */
   exclusively<T>(name: string, work: () => Promise<T>): Promise<T> {
     return this.#exclusive.take(name, work);
   }

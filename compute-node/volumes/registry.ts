@@ -186,6 +186,11 @@ export class VolumeRegistry {
     return fullyOpen(this.#volumes);
   }
 
+  /** Returns the names of the volumes that are open or being opened. */
+  names(): readonly string[] {
+    return [...this.#volumes.keys()];
+  }
+
   /** Returns the points in time that have finished opening. */
   openPointsInTime(): readonly OpenedPast[] {
     return fullyOpen(this.#pointsInTime);

@@ -8,6 +8,7 @@
  */
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
+import type { PeerLink } from '../../peers/link.ts';
 import type { PeerLinks } from '../../peers/links.ts';
 import type { Peer } from '../../peers/messages.ts';
 import { nameOfIncarnation } from '../../cluster/incarnation.ts';
@@ -19,7 +20,7 @@ export const DRAIN_MS = 2_000;
 interface OutgoingFailoversOptions {
   /** The id of this compute node's incarnation. */
   readonly incarnation: string;
-  readonly volumes: Pick<OpenVolumes, 'release'>;
+  readonly volumes: Pick<OpenVolumes, 'handOver' | 'release'>;
   readonly peers: PeerLinks;
   readonly logger: Logger;
 }
@@ -47,6 +48,10 @@ export class OutgoingFailovers {
     const known = this.#inFlight.get(name);
     if (known !== undefined) return known.over;
     const link = await this.#options.peers.to(next);
+    return this.#options.volumes.handOver(name, () => this.#move(name, next, link));
+  }
+
+  async #move(name: string, next: Peer, link: PeerLink): Promise<void> {
     const taking = link.take(name, this.#options.incarnation);
     await taking.hasBegun;
     const moving = this.#release(name, next).then(() => taking.isOver);

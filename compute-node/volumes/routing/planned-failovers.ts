@@ -9,7 +9,7 @@ import type { OpenVolumes } from '../open.ts';
 import type { VolumeLocator } from './locator.ts';
 
 export interface PlannedFailoversOptions {
-  readonly volumes: Pick<OpenVolumes, 'get' | 'opened'>;
+  readonly volumes: Pick<OpenVolumes, 'get' | 'peek' | 'names'>;
   readonly computeNodes: Pick<ComputeNodes, 'others' | 'leave'>;
   readonly outgoingFailovers: Pick<OutgoingFailovers, 'failOver'>;
   readonly locator: Pick<VolumeLocator, 'leaveTo'>;
@@ -33,12 +33,14 @@ export class PlannedFailovers {
 
   /** Moves the volume to the node `to`, or to the first node that accepts it if `to` is null. */
   move(name: string, to: string | null): Promise<MovedVolume> {
-    return this.#mutex.take(name, () => this.#move(name, to));
+    return this.#mutex.take(name, async () => {
+      await this.#options.volumes.get(name);
+      return this.#move(name, to);
+    });
   }
 
   async #move(name: string, to: string | null): Promise<MovedVolume> {
-    const { volumes, computeNodes, outgoingFailovers } = this.#options;
-    await volumes.get(name);
+    const { computeNodes, outgoingFailovers } = this.#options;
     const others = await computeNodes.others();
     const called = (id: string | null) =>
       others.filter(
@@ -63,6 +65,7 @@ export class PlannedFailovers {
     );
   }
 
+  /** Moves every volume that is open here, also one that is just being opened or reopened. */
   async leave(): Promise<void> {
     const { volumes, computeNodes, locator, logger } = this.#options;
     // If the departure cannot be recorded, no other node could take a volume over either.
@@ -70,7 +73,11 @@ export class PlannedFailovers {
     const next = await computeNodes.others().catch(() => []);
     if (next.length === 0) return;
     locator.leaveTo(next.map(({ incarnation, url }) => ({ computeId: incarnation, url })));
-    const moves = volumes.opened().map(({ name }) => this.move(name, null));
+    const moves = volumes.names().map((name) =>
+      this.#mutex.take(name, async () => {
+        if ((await volumes.peek(name)?.catch(() => null)) != null) await this.#move(name, null);
+      }),
+    );
     const results = await Promise.allSettled(moves);
     for (const result of results) {
       if (result.status === 'rejected') {

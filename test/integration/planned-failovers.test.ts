@@ -1,0 +1,105 @@
+/** Planned failovers that meet other work on the same volume, on compute nodes in this process. */
+import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
+import type { ComputeNode } from '../../compute-node/node.ts';
+import type { Dial } from '../../compute-node/peers/links.ts';
+import type { FromPrimary, PeerChannel, ToPrimary } from '../../compute-node/peers/messages.ts';
+import { SqlEngines } from '../../compute-node/volumes/engines.ts';
+import { OpenVolumes } from '../../compute-node/volumes/open.ts';
+import { VolumeLocator } from '../../compute-node/volumes/routing/locator.ts';
+import { silentLogger } from '../../src/adapters/logger.ts';
+import { InProcessCluster } from '../support/in-process-cluster.ts';
+import { until } from '../support/until.ts';
+
+const WRITABLE = { kind: 'writable', manager: null, features: {} } as const;
+
+let cluster: InProcessCluster;
+let first: ComputeNode;
+let second: ComputeNode;
+
+function channelTo<Sent, Received>(other: () => PeerChannel<Received, Sent>): PeerChannel<Sent, Received> {
+  return {
+    onMessages: () => {},
+    onClosed: () => {},
+    send: (message) => void setImmediate(() => other().onMessages([message])),
+    waitingBytes: 0,
+    close: () => void setImmediate(() => other().onClosed('closed')),
+  };
+}
+
+const dial: Dial = async ({ computeId }) => {
+  const near: PeerChannel<ToPrimary, FromPrimary> = channelTo(() => far);
+  const far: PeerChannel<FromPrimary, ToPrimary> = channelTo(() => near);
+  (computeId === first.incarnation ? first : second).linkAcceptor.serve(far);
+  return near;
+};
+
+beforeAll(async () => {
+  cluster = await InProcessCluster.start();
+  first = await cluster.openCompute('c1', silentLogger, { dialBy: () => dial });
+  second = await cluster.openCompute('c2', silentLogger, { dialBy: () => dial, label: 'second' });
+  await until(async () => (await first.findLabelled('second'))?.length === 1);
+});
+
+afterAll(() => cluster.destroy());
+afterEach(() => void vi.restoreAllMocks());
+
+async function openAtFirst(name: string) {
+  await first.createVolume(name);
+  return first.volume(name);
+}
+
+const isOpenAt = (name: string): boolean[] =>
+  [first, second].map((node) => node.opened().some((opened) => opened.name === name));
+
+it('waits for a change of mode, which would take the volume back', async () => {
+  const opened = await openAtFirst('changed');
+  const turns = vi.spyOn(OpenVolumes.prototype, 'exclusively');
+  const { reopen } = OpenVolumes.prototype;
+  let moving: Promise<unknown> | undefined;
+  vi.spyOn(OpenVolumes.prototype, 'reopen').mockImplementationOnce(async function (
+    this: OpenVolumes,
+    ...args
+  ) {
+    moving = first.failOver('changed', 'c2');
+    await until(() => turns.mock.calls.length > 1 || isOpenAt('changed')[1] === true);
+    return reopen.apply(this, args);
+  });
+  await first.modes.change(opened, WRITABLE);
+  await moving;
+  expect(isOpenAt('changed')).toEqual([false, true]);
+});
+
+it('starts no takeover at the old primary until the next primary has the volume', async () => {
+  await openAtFirst('wanted');
+  const { release } = OpenVolumes.prototype;
+  let wanted: Promise<unknown> | undefined;
+  let opening: readonly string[] = [];
+  vi.spyOn(OpenVolumes.prototype, 'release').mockImplementationOnce(async function (
+    this: OpenVolumes,
+    ...args
+  ) {
+    await release.apply(this, args);
+    wanted = first.volume('wanted').catch((error: unknown) => error);
+    await new Promise(setImmediate);
+    opening = this.names();
+  });
+  await first.failOver('wanted', 'c2');
+  expect(opening).not.toContain('wanted');
+  expect(await wanted).toMatchObject({ code: 'VOLUME_HELD' });
+});
+
+// This test comes last, because the first node leaves the cluster.
+it('moves a volume that is being reopened when its node stops', async () => {
+  const opened = await openAtFirst('reopened');
+  const successors = vi.spyOn(VolumeLocator.prototype, 'leaveTo');
+  const { open } = SqlEngines.prototype;
+  let leaving: Promise<void> | undefined;
+  vi.spyOn(SqlEngines.prototype, 'open').mockImplementationOnce(async function (this: SqlEngines, ...args) {
+    leaving = first.leave();
+    await until(() => successors.mock.calls.length > 0);
+    return open.apply(this, args);
+  });
+  await first.modes.change(opened, WRITABLE);
+  await leaving;
+  expect(isOpenAt('reopened')).toEqual([false, true]);
+});
