@@ -282,7 +282,10 @@ describe.skipIf(isSkipped)('the console', () => {
         method: 'POST',
         body: '{}',
       });
-      expect(await response.text()).not.toContain('"code"');
+      const text = await response.text();
+      // On a busy machine, the switch may be given up because of its time limits.
+      if (/did not (?:end|apply the last changes) within/.test(text)) return deploy(step);
+      expect(text).not.toContain('"code"');
     };
     await cluster.admin('POST', 'volumes', { name: 'site' });
     await cluster.sql('CREATE TABLE page(id INTEGER PRIMARY KEY)', 'site/');

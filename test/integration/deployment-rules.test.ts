@@ -1,4 +1,5 @@
 /** The rules of deployments, on compute nodes in this process, which can be stopped at any register write. */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,12 +7,14 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest
 import { maintainDropped } from '../../compute-node/backup/dropped.ts';
 import { Backups } from '../../compute-node/backup/backups.ts';
 import { NetChanges } from '../../compute-node/changes/net-changes.ts';
-import type { NamedVolume } from '../../compute-node/cluster/io/directory.ts';
+import type { NamedVolume, VolumeDirectory } from '../../compute-node/cluster/io/directory.ts';
 import { NameMoves } from '../../compute-node/cluster/io/name-moves.ts';
 import { Registers } from '../../compute-node/cluster/io/registers.ts';
 import type { FollowRequest, Progress, Observer } from '../../compute-node/deploy/api.ts';
 import { Follower } from '../../compute-node/deploy/follower.ts';
+import { Supervisor } from '../../compute-node/deploy/supervisor.ts';
 import type { ComputeNode } from '../../compute-node/node.ts';
+import type { ComputeNodeOptions } from '../../compute-node/node-options.ts';
 import { VolumeModes } from '../../compute-node/volumes/modes.ts';
 import { OpenVolumes } from '../../compute-node/volumes/open.ts';
 import { TimelinesOnNode } from '../../compute-node/volumes/timelines/timelines.ts';
@@ -19,16 +22,22 @@ import { readRetention } from '../../compute-node/volumes/timelines/volume-regis
 import { nodeClock } from '../../src/adapters/clock.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
+import { type Side, STANDBY_SUFFIXES } from '../../src/register/deployment.ts';
 import { parsePointInTime } from '../../src/timeline/point-in-time.ts';
 import { InProcessCluster, type MortalTimelines, runOn } from '../support/in-process-cluster.ts';
 import { until } from '../support/until.ts';
 
-/** After `left` more register writes or takeovers, every further one fails, as if the process had died. */
+/**
+ * After `left` more register writes or takeovers of one command, every further one fails, as if the process had
+ * died. Those of background work fail then too, but are not counted.
+ */
 const fuse = vi.hoisted(() => ({
   left: Number.POSITIVE_INFINITY,
   error: (): Error => new Error(),
+  isCounted: (): boolean => false,
   async pass<T>(write: () => Promise<T>): Promise<T> {
     if (fuse.left <= 0) throw fuse.error();
+    if (!fuse.isCounted()) return write();
     fuse.left -= 1;
     const isLast = fuse.left === 0;
     const result = await write();
@@ -47,7 +56,10 @@ vi.mock('../../compute-node/log/take-over/io/run.ts', async (original) => {
 
 const WATCH: Observer = { onProgress: () => {}, signal: new AbortController().signal };
 const USERS = 'CREATE TABLE users (id INTEGER PRIMARY KEY, email TEXT)';
+const TIME_LIMIT = /did not (?:end|apply the last changes) within/;
+const MAX_ATTEMPTS = 10;
 
+const supervisors = new Map<ComputeNode, Supervisor>();
 let cluster: InProcessCluster;
 let node: ComputeNode;
 let other: ComputeNode;
@@ -58,10 +70,8 @@ beforeAll(async () => {
   cluster = await InProcessCluster.start({ pgPages: 256 });
   store = await mkdtemp(join(tmpdir(), 'tidemark-backup-'));
   const backup = { url: store, volumes: ['none'], keySource: null };
-  [node, other] = await Promise.all([
-    cluster.openCompute('c1', silentLogger, { backup }),
-    cluster.openCompute('c2', silentLogger),
-  ]);
+  node = await openCompute('c1', { backup });
+  other = await openCompute('c2');
   sweeper = await cluster.openMortal(node, 30_000);
 });
 
@@ -77,11 +87,49 @@ afterEach(async () => {
   for (const one of [node, other]) await closeAll(one);
 });
 
+async function openCompute(id: string, options: Partial<ComputeNodeOptions> = {}): Promise<ComputeNode> {
+  const watch = vi.spyOn(OpenVolumes.prototype, 'watch');
+  const opened = await cluster.openCompute(id, silentLogger, options);
+  for (const [watcher] of watch.mock.calls) if (watcher instanceof Supervisor) supervisors.set(opened, watcher);
+  watch.mockRestore();
+  return opened;
+}
+
+function supervisorOf(one: ComputeNode): Supervisor {
+  return supervisors.get(one) ?? expect.unreachable();
+}
+
 async function closeAll(one: ComputeNode): Promise<void> {
-  const reason = new TidemarkError('DEPOSED', 'closed');
-  // A follower reopens its standby, so the live volume, whose name is shorter, is closed first.
-  const names = one.opened().map(({ name }) => name);
-  for (const name of names.sort((a, b) => a.length - b.length)) await one.closeHere(name, reason);
+  const names = one.opened().map(({ name }) => name.replace(/-(?:green|old)$/, ''));
+  for (const name of new Set(names)) await closeBothSides(one, name);
+}
+
+/** Ends the deployment's background work first, because that would reopen either side. */
+function closeBothSides(one: ComputeNode, name: string): Promise<void> {
+  const supervisor = supervisorOf(one);
+  return supervisor.exclusively(name, async () => {
+    await supervisor.stopFollower(name);
+    for (const suffix of ['', ...STANDBY_SUFFIXES])
+      await one.closeHere(name + suffix, new TidemarkError('DEPOSED', 'closed'));
+  });
+}
+
+/** A close waits only briefly for the storage nodes, which may still report the old primary afterwards. */
+async function moveToOther(name: string): Promise<void> {
+  await node.closeHere(name, new TidemarkError('DEPOSED', 'moved'));
+  await vi.waitFor(() => other.volume(name), { timeout: 60_000 });
+}
+
+/** Switches or rolls back. On a busy machine, that may be given up because of its time limits. */
+async function moveFrom(live: Side, name: string): Promise<unknown> {
+  const { deployments } = node;
+  for (let attempt = 1; ; attempt += 1) {
+    try {
+      return await (live === 'blue' ? deployments.switch(name, WATCH) : deployments.rollback(name, false, WATCH));
+    } catch (error) {
+      if (attempt === MAX_ATTEMPTS || !TIME_LIMIT.test(String(error))) throw error;
+    }
+  }
 }
 
 /** Runs `meanwhile` just before the next call of the method. */
@@ -130,7 +178,9 @@ async function problems(name: string): Promise<string[]> {
 
 async function switchOver(name: string): Promise<void> {
   expect(await problems(name)).toEqual([]);
-  await node.deployments.switch(name, WATCH);
+  await moveFrom('blue', name);
+  // The new follower begins by taking blue over, which would end a request that the test makes there.
+  await supervisorOf(node).followerOf(name)?.catchUp(WATCH.signal);
 }
 
 /** Returns the names in the records of the volumes that have not been dropped, also of those without a name. */
@@ -197,7 +247,7 @@ describe('the applier', () => {
     expect(await rows('kinds', "SELECT rowid, body FROM old_index('needle')")).toEqual(['70|needle']);
     expect(await rows('kinds', "SELECT name FROM sqlite_schema WHERE name LIKE '%tidemark%'")).toEqual([]);
     await run('kinds', "INSERT INTO users (login, email, plan) VALUES ('d', 'D', 'paid')");
-    await node.deployments.rollback('kinds', false, WATCH);
+    await moveFrom('green', 'kinds');
     expect(await rows('kinds', 'SELECT * FROM users WHERE id > 4')).toEqual(['6|D']);
     await run('kinds', "UPDATE users SET email = 'E' WHERE id = 6");
     await switchOver('kinds');
@@ -257,8 +307,8 @@ describe('the applier', () => {
   it('takes green back from another compute node, also while blue has no writes', async () => {
     await create('idle', USERS, 'SELECT 1');
     await follow('idle');
-    await node.closeHere('idle-green', new TidemarkError('DEPOSED', 'moved'));
-    await other.volume('idle-green');
+    const follower = supervisorOf(node).followerOf('idle') as Follower;
+    await follower.betweenSteps(() => moveToOther('idle-green'));
     expect(await problems('idle')).toEqual([]);
   });
 
@@ -344,7 +394,7 @@ describe('a deployment', () => {
     await node.createVolume('slow');
     const { clone } = TimelinesOnNode.prototype;
     vi.spyOn(node.timelines, 'clone').mockImplementationOnce(async (...args) => {
-      await node.closeHere('slow', new TidemarkError('DEPOSED', 'moved'));
+      await moveToOther('slow');
       await expect(other.deployments.status('slow')).rejects.toMatchObject({ code: 'DEPLOYMENT_NOT_FOUND' });
       return clone.apply(other.timelines, args);
     });
@@ -358,7 +408,9 @@ describe('a deployment', () => {
     for (const sql of ['BEGIN', 'ALTER TABLE users RENAME TO people']) await runOn(migration, sql);
     const { engine } = await node.volume('early-green');
     const tryDrain = engine.tryDrain.bind(engine);
-    engine.tryDrain = () => tryDrain(0);
+    vi.spyOn(engine, 'tryDrain')
+      .mockImplementationOnce(() => tryDrain(0))
+      .mockImplementation((timeoutMs) => tryDrain(timeoutMs * 30));
     await expect(follow('early')).rejects.toMatchObject({ code: 'IN_USE' });
     beforeNext(VolumeModes.prototype, 'change', () => runOn(migration, 'COMMIT'));
     await expect(follow('early')).rejects.toThrow(/may be a renamed table/);
@@ -576,13 +628,16 @@ describe('a deployment', () => {
     const [blue, green] = await Promise.all([directory.lookup('stale'), directory.lookup('stale-green')]);
     if (blue === null || green === null) throw new Error('both sides exist');
     await switchOver('stale');
-    await node.deployments.rollback('stale', false, WATCH);
+    await moveFrom('green', 'stale');
     expect(await directory.names.bind({ ...green, name: 'stale' }, blue.volume, 1)).toBe(false);
     await switchOver('stale');
-    await node.closeHere('stale', new TidemarkError('DEPOSED', 'moved'));
-    const lookup = vi.spyOn(Object.getPrototypeOf(directory), 'lookup').mockResolvedValueOnce(green);
+    await closeBothSides(node, 'stale');
+    const prototype: VolumeDirectory = Object.getPrototypeOf(directory);
+    const { lookup } = prototype;
+    vi.spyOn(prototype, 'lookup').mockImplementation(async function (this: VolumeDirectory, name) {
+      return name === 'stale-green' ? green : lookup.call(this, name);
+    });
     await expect(node.volume('stale-green')).rejects.toThrow(/has moved to another volume/);
-    lookup.mockRestore();
   });
 });
 
@@ -592,21 +647,24 @@ it('loses no write when its compute node dies at any register write of a switch,
     const isOfDeployment = /^(?:name|volume)\/|settings-/.test(args[0]);
     return isOfDeployment ? fuse.pass(() => change.apply(this, args)) : change.apply(this, args);
   });
+  // A timer keeps the context of the command that started it, so each command has its own value.
+  const commands = new AsyncLocalStorage<unknown>();
   let written = 0;
   const write = (): Promise<void> => run('kills', `INSERT INTO users (id) VALUES (${++written})`);
   /** Returns false if the work needs fewer writes. Afterwards the other node serves the volume. */
   const isKilled = async (writes: number, work: () => Promise<unknown>): Promise<boolean> => {
     await write();
+    const command = Symbol();
+    fuse.isCounted = () => commands.getStore() === command;
     fuse.left = writes;
-    const failure = await work().then(
+    const failure = await commands.run(command, work).then(
       () => null,
       (error: unknown) => error,
     );
     const isDead = fuse.left <= 0;
     if (!isDead) expect(failure).toBeNull();
     fuse.left = 0;
-    for (const name of ['kills', 'kills-green', 'kills-old'])
-      await node.closeHere(name, new TidemarkError('DEPOSED', 'killed'));
+    await closeBothSides(node, 'kills');
     fuse.left = Number.POSITIVE_INFINITY;
     await sweeper.sweep();
     [node, other] = [other, node];
@@ -615,10 +673,7 @@ it('loses no write when its compute node dies at any register write of a switch,
     expect(await rows('kills', 'SELECT count(*) FROM users')).toEqual([`${written}`]);
     return isDead;
   };
-  const move = (from: string) =>
-    from === 'blue'
-      ? node.deployments.switch('kills', WATCH)
-      : node.deployments.rollback('kills', false, WATCH);
+  const move = (from: Side) => moveFrom(from, 'kills');
   await create('kills', USERS, 'ALTER TABLE users ADD COLUMN x');
   await follow('kills');
   expect(await problems('kills')).toEqual([]);

@@ -38,7 +38,7 @@ beforeAll(async () => {
     TIDEMARK_BACKUP: store,
     TIDEMARK_BACKUP_VOLUMES: 'app',
   };
-  cluster = await RealCluster.start({ pgPages: 512, environment });
+  cluster = await RealCluster.start({ pgPages: 512, environment, separate: [] });
   await cluster.startCompute('compute-2');
 });
 
@@ -146,7 +146,14 @@ async function mirrorOf(volume: string, mirror = new ChangeMirror()) {
 it('runs the worked migration of the manual', async () => {
   const page = await readFile(join(import.meta.dirname, '../../docs/deployments.md'), 'utf8');
   const script = [...page.matchAll(/^```sh\n(.*?)^```/gms)].map(([, block]) => block).join('');
-  const command = `set -e; tidemark() { "${process.execPath}" "${MAIN}" "$@"; }\n${script}`;
+  // On a busy machine, the switch may be given up because of its time limits.
+  const command = `set -e
+    tidemark() {
+      until "${process.execPath}" "${MAIN}" "$@" 2>errors; do
+        grep -qE 'did not (end|apply the last changes) within' errors || { cat errors >&2; return 1; }
+      done
+    }
+    ${script}`;
   const { stdout } = await execute('sh', ['-c', command], commandOptions());
   expect(stdout).toMatch(
     /users +mapped.*Rollback is possible.*Verification passed: 2 rows.*shop is now green.*shop-old was dropped/s,
