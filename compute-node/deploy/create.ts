@@ -19,6 +19,7 @@ import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.
 import type { DeployContext } from './context.ts';
 import { dropStandby } from './finish.ts';
 import { NO_NAMING, withMember } from './members.ts';
+import { readSettings } from './settings.ts';
 import { notReady } from './status.ts';
 
 export async function create(context: DeployContext, live: OpenedVolume): Promise<LiveMember> {
@@ -32,7 +33,8 @@ export async function create(context: DeployContext, live: OpenedVolume): Promis
   const green = standbyName(name, 'green');
   checkVolumeName(green);
   if ((await directory.lookup(green)) !== null) throw volumeExists(green);
-  const generation = ((await volumes.lookup(name)).move?.generation ?? 0) + 1;
+  const named = await volumes.lookup(name);
+  const generation = (named.move?.generation ?? 0) + 1;
   const creating: LiveMember = {
     role: 'live',
     name,
@@ -41,6 +43,7 @@ export async function create(context: DeployContext, live: OpenedVolume): Promis
     standby: newVolumeId(random),
     phase: 'creating',
     start: { lsn: log.vdl, micros: 0 },
+    startSettings: await readSettings(context, named),
     rules: null,
     verification: null,
     hasSwitched: false,

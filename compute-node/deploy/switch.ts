@@ -12,6 +12,7 @@
 import { openingOf } from '../../src/backup/states.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import {
+  type CarriedSettings,
   deploymentOf,
   type LiveMember,
   namingOf,
@@ -36,11 +37,18 @@ import {
   updateLive,
   withMember,
 } from './members.ts';
+import { carrySettings } from './settings.ts';
 
 /** How long clients wait for the standby to apply the last changes before the switch is given up. */
 const CATCH_UP_MS = 3_000;
 /** A name's history keeps this many switches. */
 const MAX_SWITCHES = 64;
+
+/** A standby that is not live yet: its mode, and the settings that it will get. */
+interface Following {
+  readonly mode: VolumeMode;
+  readonly settings: CarriedSettings;
+}
 
 /**
  * Freezes the live volume and decides the switch. Without a follower, the standby is taken as it is. If this
@@ -80,19 +88,29 @@ export async function handOver(context: DeployContext, frozen: OpenedVolume): Pr
     recordOf(context, member.standby, name),
     directory.settings.readMode(member.standby),
   ]);
-  let following: VolumeMode | null = null;
+  let following: Following | null = null;
   if ((deploymentOf(stored)?.generation ?? generation) < generation) {
     const standby = await holdStandby(context, frozen);
-    await dropCursor(standby.unrestricted as Engine);
-    following = modeOf(standby);
+    const [settings] = await Promise.all([
+      carrySettings(context, frozen, successor),
+      dropCursor(standby.unrestricted as Engine),
+    ]);
+    following = { mode: modeOf(standby), settings };
   }
   await volumes.end(ownName, renamed(ownName, name));
   await directory.names.unbind(ownName, successor.volume, generation);
   await volumes.adopt(successor, modeChanged(name), {
     openAboveLsn: frozen.log.vdl,
     beforeOpening: async ({ manifest }) => {
-      if (following !== null)
-        await modes.swap(successor, following, promoted(frozen, following, headOpening(manifest)));
+      if (following !== null) {
+        const { windowMs: _, ...settings } = following.settings;
+        await modes.swap(
+          successor,
+          following.mode,
+          promoted(frozen, following, headOpening(manifest)),
+          settings,
+        );
+      }
       if (!(await directory.names.bind(successor, frozen.log.volume, generation))) throw modeChanged(name);
     },
   });
@@ -101,13 +119,13 @@ export async function handOver(context: DeployContext, frozen: OpenedVolume): Pr
 }
 
 /** Returns the mode in which the standby becomes live at its state `start`. */
-function promoted(frozen: OpenedVolume, following: VolumeMode, start: VolumeState): NextMode {
+function promoted(frozen: OpenedVolume, { mode, settings }: Following, start: VolumeState): NextMode {
   const member = liveOf(frozen) as LiveMember;
   const { volume, past } = frozen.log;
   const move = { from: volume, end: headOpening(past.manifest), to: member.standby, start };
   const naming = {
     name: member.name,
-    periods: [...(namingOf(following) ?? NO_NAMING).periods, { from: start, to: null }].slice(-MAX_SWITCHES),
+    periods: [...(namingOf(mode) ?? NO_NAMING).periods, { from: start, to: null }].slice(-MAX_SWITCHES),
     switches: [...(namingOf(frozen.mode) ?? NO_NAMING).switches, move].slice(-MAX_SWITCHES),
   };
   const next: LiveMember = {
@@ -117,9 +135,10 @@ function promoted(frozen: OpenedVolume, following: VolumeMode, start: VolumeStat
     standby: volume,
     phase: member.keepsStandby ? 'finishing' : 'following',
     start,
+    startSettings: settings,
     hasSwitched: true,
   };
-  return withMember(following, 'writable', next, naming);
+  return withMember(mode, 'writable', next, naming);
 }
 
 function headOpening({ runs }: ManifestValue): VolumeState {

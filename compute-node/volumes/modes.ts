@@ -12,6 +12,7 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import type { Random } from '../../src/env/env.ts';
 import { DEFAULT_MODE, type VolumeMode } from '../../src/register/mode.ts';
 import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
+import type { SettingsChange } from '../cluster/io/volume-settings.ts';
 import type { OpenVolumes } from './open.ts';
 import type { OpenedVolume } from './registry.ts';
 
@@ -80,10 +81,16 @@ export class VolumeModes {
 
   /**
    * Commits the mode of a volume that is not open here. The caller must take it over afterwards, or know that
-   * `expected` allows no writes. Rejects with DEPOSED if the stored mode is another.
+   * `expected` allows no writes. Rejects with DEPOSED if the stored mode is another. `change` is committed
+   * together with the mode.
    */
-  async swap({ name, volume }: NamedVolume, expected: VolumeMode, next: NextMode): Promise<void> {
-    if (!(await this.#options.directory.settings.swapMode(volume, expected, this.withId(next))))
+  async swap(
+    { name, volume }: NamedVolume,
+    expected: VolumeMode,
+    next: NextMode,
+    change?: SettingsChange,
+  ): Promise<void> {
+    if (!(await this.#options.directory.settings.swapMode(volume, expected, this.withId(next), change)))
       throw modeChanged(name);
   }
 

@@ -33,6 +33,13 @@ export interface VerificationRecord {
   readonly problem: string | null;
 }
 
+/** The settings of a volume that a switch carries to its successor. */
+export interface CarriedSettings {
+  readonly foreignKeys: boolean;
+  readonly concurrentTransactions: boolean;
+  readonly windowMs: number;
+}
+
 interface Member {
   /** The name of the live volume. */
   readonly name: string;
@@ -55,6 +62,8 @@ export interface LiveMember extends Member {
   readonly phase: 'creating' | 'migrating' | 'following' | 'switching' | 'decided' | 'finishing';
   /** The state of this volume after which the standby follows it. */
   readonly start: VolumeState;
+  /** The settings of this volume when the deployment began, or when it last got the name. */
+  readonly startSettings: CarriedSettings;
   readonly rules: FollowRules | null;
   readonly verification: VerificationRecord | null;
   /** True once green has been live, so its new columns may hold values that no map produces. */

@@ -10,6 +10,7 @@ import { NetChanges } from '../../compute-node/changes/net-changes.ts';
 import type { NamedVolume, VolumeDirectory } from '../../compute-node/cluster/io/directory.ts';
 import { NameMoves } from '../../compute-node/cluster/io/name-moves.ts';
 import { Registers } from '../../compute-node/cluster/io/registers.ts';
+import { VolumeSettingsRegisters } from '../../compute-node/cluster/io/volume-settings.ts';
 import type { FollowRequest, Progress, Observer } from '../../compute-node/deploy/api.ts';
 import { Follower } from '../../compute-node/deploy/follower.ts';
 import { Supervisor } from '../../compute-node/deploy/supervisor.ts';
@@ -58,6 +59,7 @@ const WATCH: Observer = { onProgress: () => {}, signal: new AbortController().si
 const USERS = 'CREATE TABLE users (id INTEGER PRIMARY KEY, email TEXT)';
 const TIME_LIMIT = /did not (?:end|apply the last changes) within/;
 const MAX_ATTEMPTS = 10;
+const HOUR_MS = 3_600_000;
 
 const supervisors = new Map<ComputeNode, Supervisor>();
 let cluster: InProcessCluster;
@@ -90,7 +92,8 @@ afterEach(async () => {
 async function openCompute(id: string, options: Partial<ComputeNodeOptions> = {}): Promise<ComputeNode> {
   const watch = vi.spyOn(OpenVolumes.prototype, 'watch');
   const opened = await cluster.openCompute(id, silentLogger, options);
-  for (const [watcher] of watch.mock.calls) if (watcher instanceof Supervisor) supervisors.set(opened, watcher);
+  for (const [watcher] of watch.mock.calls)
+    if (watcher instanceof Supervisor) supervisors.set(opened, watcher);
   watch.mockRestore();
   return opened;
 }
@@ -125,7 +128,9 @@ async function moveFrom(live: Side, name: string): Promise<unknown> {
   const { deployments } = node;
   for (let attempt = 1; ; attempt += 1) {
     try {
-      return await (live === 'blue' ? deployments.switch(name, WATCH) : deployments.rollback(name, false, WATCH));
+      return await (live === 'blue'
+        ? deployments.switch(name, WATCH)
+        : deployments.rollback(name, false, WATCH));
     } catch (error) {
       if (attempt === MAX_ATTEMPTS || !TIME_LIMIT.test(String(error))) throw error;
     }
@@ -585,6 +590,46 @@ describe('a deployment', () => {
     await node.deployments.create('past');
     await follow('past');
     await switchOver('past');
+  });
+
+  it("carries changed settings across a switch and a rollback, and keeps each side's own", async () => {
+    const settings = async () => {
+      const { foreignKeys, concurrentTransactions } = await other.timelines.settings('set');
+      const { windowMs } = await other.timelines.window('set');
+      expect(await rows('set', 'PRAGMA foreign_keys')).toEqual([foreignKeys ? '1' : '0']);
+      return [foreignKeys, concurrentTransactions, windowMs / HOUR_MS];
+    };
+    await create('set', USERS, 'SELECT 1');
+    await node.timelines.changeSettings('set-green', { concurrentTransactions: true });
+    await node.timelines.changeSettings('set', { foreignKeys: false });
+    await follow('set');
+    await node.timelines.setWindow('set', 2 * HOUR_MS);
+    await switchOver('set');
+    expect(await settings()).toEqual([false, true, 2]);
+    await node.timelines.changeSettings('set', { foreignKeys: true });
+    await node.timelines.setWindow('set', HOUR_MS);
+    await moveFrom('green', 'set');
+    expect(await settings()).toEqual([true, false, 1]);
+    await moveFrom('blue', 'set');
+    expect(await settings()).toEqual([true, true, 1]);
+  });
+
+  it('repeats a change of a setting that reached a volume too late for its switch', async () => {
+    await create('tardy', USERS, 'SELECT 1');
+    await follow('tardy');
+    beforeNext(VolumeSettingsRegisters.prototype, 'change', () => switchOver('tardy'));
+    await node.timelines.changeSettings('tardy', { foreignKeys: false });
+    expect(await rows('tardy', 'PRAGMA foreign_keys')).toEqual(['0']);
+    // This change is written to green after its settings were read, while it is frozen and still has the name.
+    let changing: Promise<unknown> = Promise.resolve();
+    beforeNext(NameMoves.prototype, 'unbind', async () => {
+      const green = (await sweeper.directory.lookup('tardy')) as NamedVolume;
+      changing = node.timelines.setWindow('tardy', 2 * HOUR_MS);
+      await until(async () => (await readRetention(sweeper.directory.registers, green)).windowMs > HOUR_MS);
+    });
+    await moveFrom('green', 'tardy');
+    await changing;
+    expect((await node.timelines.window('tardy')).windowMs).toBe(2 * HOUR_MS);
   });
 
   it('keeps the backups of both sides from expiring until it finishes', async () => {

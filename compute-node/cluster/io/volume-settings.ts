@@ -60,8 +60,16 @@ export class VolumeSettingsRegisters {
     return (await this.read(volume)).mode ?? DEFAULT_MODE;
   }
 
-  /** Replaces the mode if it is still `expected`. Returns true if `next` is the stored mode afterwards. */
-  async swapMode(volume: VolumeId, expected: VolumeMode, next: VolumeMode): Promise<boolean> {
+  /**
+   * Replaces the mode, and applies `change`, if the mode is still `expected`. Returns true if `next` is the stored
+   * mode afterwards.
+   */
+  async swapMode(
+    volume: VolumeId,
+    expected: VolumeMode,
+    next: VolumeMode,
+    change: SettingsChange = {},
+  ): Promise<boolean> {
     this.requireModes();
     if (JSON.stringify(next.features).length > MAX_FEATURES_CHARS)
       throw new TidemarkError('TOO_LARGE', `a volume's mode is limited to ${MAX_FEATURES_CHARS} characters`);
@@ -69,7 +77,7 @@ export class VolumeSettingsRegisters {
     const { content } = await registers.change(PREFIX + volume, members, (bytes) => {
       const current = bytes === null ? ofFirstRelease(volume) : decodeSettings(bytes);
       if ((current.mode ?? DEFAULT_MODE).id !== expected.id) return null;
-      return encodeSettings({ ...current, mode: next });
+      return encodeSettings({ ...current, ...change, mode: next });
     });
     return content.value !== null && decodeSettings(content.value).mode?.id === next.id;
   }

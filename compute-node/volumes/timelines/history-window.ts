@@ -11,6 +11,7 @@ import { headRun } from '../../../src/timeline/visibility.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
 import type { HistoryWindow } from './api.ts';
 import type { TimelineContext } from './context.ts';
+import { despiteSwitch } from './despite-switch.ts';
 import type { PointInTimeResolver } from './point-in-time-resolver.ts';
 import { changeRetention } from './pins.ts';
 
@@ -54,12 +55,14 @@ export class HistoryWindows {
         nextStep: `Specify between 0 and ${MAX_WINDOW_MS / MS_PER_HOUR} hours.`,
       });
     }
-    const named = await this.#context.volumes.lookup(name);
-    const committed = await changeRetention(this.#context.directory.registers, named, (current) =>
-      current.windowMs === windowMs ? null : { ...current, windowMs },
-    );
+    const [named, committed] = await despiteSwitch(this.#context, name, async (found) => {
+      const changed = await changeRetention(this.#context.directory.registers, found, (current) =>
+        current.windowMs === windowMs ? null : { ...current, windowMs },
+      );
+      return [found, changed] as const;
+    });
     const opened = await this.#context.volumes.peek(name)?.catch(() => null);
-    opened?.log.past.noteRetention(committed);
+    if (opened?.log.volume === named.volume) opened.log.past.noteRetention(committed);
     this.#onReleased(named);
     return this.read(name);
   }

@@ -7,6 +7,7 @@ import { modeRefusal } from '../../../src/register/mode.ts';
 import type { SettingsChange } from '../../cluster/io/volume-settings.ts';
 import type { VolumeSettings } from './api.ts';
 import type { TimelineContext } from './context.ts';
+import { despiteSwitch } from './despite-switch.ts';
 
 export class SettingsOfVolumes {
   readonly #context: TimelineContext;
@@ -28,13 +29,12 @@ export class SettingsOfVolumes {
    */
   async change(name: string, change: SettingsChange): Promise<VolumeSettings> {
     const { directory, primaries, logger, volumes } = this.#context;
-    const named = await volumes.lookup(name);
-    const mode = await this.#context.readMode?.(named.volume);
-    if (mode?.kind === 'secondary') throw modeRefusal(name, mode, 'change its settings');
-    const { foreignKeys, concurrentTransactions = false } = await directory.settings.change(
-      named.volume,
-      change,
-    );
+    const [named, changed] = await despiteSwitch(this.#context, name, async (found) => {
+      const mode = await this.#context.readMode?.(found.volume);
+      if (mode?.kind === 'secondary') throw modeRefusal(name, mode, 'change its settings');
+      return [found, await directory.settings.change(found.volume, change)] as const;
+    });
+    const { foreignKeys, concurrentTransactions = false } = changed;
     if (!(await this.followHere(name))) {
       const primary = await volumes.primaryElsewhere(named);
       if (primary !== null) {

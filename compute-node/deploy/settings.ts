@@ -1,0 +1,55 @@
+/**
+ * Carries a volume's settings across a switch. Each one that has changed since the volume got the name is set on
+ * its successor. The successor keeps its own value of the others, so a migration can change a setting too.
+ *
+ * Invariant: the settings are read after the freeze, and a change that finds its volume frozen afterwards is
+ * repeated on the successor (volumes/timelines/despite-switch.ts). So no acknowledged change is lost.
+ */
+import type { CarriedSettings, LiveMember } from '../../src/register/deployment.ts';
+import type { NamedVolume } from '../cluster/io/directory.ts';
+import type { OpenedVolume } from '../volumes/registry.ts';
+import { changeRetention } from '../volumes/timelines/pins.ts';
+import { namedOf, readRetention } from '../volumes/timelines/volume-registers.ts';
+import type { DeployContext } from './context.ts';
+import { liveOf } from './members.ts';
+
+export async function readSettings(
+  { directory }: DeployContext,
+  named: NamedVolume,
+): Promise<CarriedSettings> {
+  const [{ foreignKeys, concurrentTransactions = false }, { windowMs }] = await Promise.all([
+    directory.settings.read(named.volume),
+    readRetention(directory.registers, named),
+  ]);
+  return { foreignKeys, concurrentTransactions, windowMs };
+}
+
+/**
+ * Returns the settings with which the successor becomes live, after setting its window. The caller commits the
+ * others together with the successor's mode.
+ */
+export async function carrySettings(
+  context: DeployContext,
+  frozen: OpenedVolume,
+  successor: NamedVolume,
+): Promise<CarriedSettings> {
+  const { startSettings } = liveOf(frozen) as LiveMember;
+  const [now, own] = await Promise.all([
+    readSettings(context, namedOf(frozen.log)),
+    readSettings(context, successor),
+  ]);
+  const carried = <Key extends keyof CarriedSettings>(key: Key): CarriedSettings[Key] =>
+    now[key] === startSettings[key] ? own[key] : now[key];
+  const windowMs = carried('windowMs');
+  if (windowMs !== own.windowMs) {
+    // A process that has stalled must not undo a later change.
+    await changeRetention(context.directory.registers, successor, (current) =>
+      current.windowMs === own.windowMs ? { ...current, windowMs } : null,
+    );
+  }
+  return {
+    foreignKeys: carried('foreignKeys'),
+    concurrentTransactions: carried('concurrentTransactions'),
+    windowMs,
+  };
+}
