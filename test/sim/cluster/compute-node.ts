@@ -566,6 +566,8 @@ export class SimComputeNode implements LinkAcceptor {
         whenReady: async () => {},
         open: async (opening, onEnded, onMode) => {
           const log = await opening;
+          // The log may be deposed while the mode is being read, and a later listener would note too late a time.
+          log.onDeposed(() => this.#deposedAtMs.set(log.volume, this.process.now().monotonicMs));
           if (this.#options.regionsOf === null) return this.#openEngine(log, onEnded, false);
           const { mode } = await joined.directory.settings.read(log.volume);
           if (mode !== undefined) onMode?.(mode);
@@ -596,9 +598,7 @@ export class SimComputeNode implements LinkAcceptor {
         if (!force && rival !== null && (!rival.isEnded || rival.isDeposed) && options.awaits === undefined)
           world.violate('yields', `${this.computeId} took ${name} from a live primary`);
         const isOrdered = force || options.awaits !== undefined || options.ownLastEpoch != null;
-        // The faults of regions aim at new primaries, and a successor that was killed need not be spared.
-        const isSpared = !isOrdered && this.#options.regionsOf === null;
-        if (isSpared && this.process.now().monotonicMs - deposedAtMs < SUCCESSOR_SPARED_MS)
+        if (!isOrdered && this.process.now().monotonicMs - deposedAtMs < SUCCESSOR_SPARED_MS)
           world.violate('yields', `${this.computeId} took ${name} back as soon as it was deposed`);
         return takenOver;
       },
@@ -610,7 +610,6 @@ export class SimComputeNode implements LinkAcceptor {
     if (isCopy) log.onSubmitted(({ changes }, submitted) => oracle.onCopied(log, submitted, changes));
     // Submitted records can become durable after the engine has closed, and read replicas learn of that.
     log.onVdl((vdl) => oracle.onVdl(log.volume, log.epoch, vdl));
-    log.onDeposed(() => this.#deposedAtMs.set(log.volume, this.process.now().monotonicMs));
     const engine = new ModelEngine({
       volume: log,
       process: this.process,
