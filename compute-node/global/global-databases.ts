@@ -5,6 +5,7 @@
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { modeRefusal } from '../../src/register/mode.ts';
 import { VolumeHeld } from '../cluster/io/primary-survey.ts';
+import { volumeDropped } from '../log/write/writer-errors.ts';
 import type { FromPrimary, Peer, PeerChannel, ToPrimary } from '../peers/messages.ts';
 import type { ServedLink } from '../peers/served-link.ts';
 import { modeOf } from '../volumes/modes.ts';
@@ -233,7 +234,7 @@ export class GlobalDatabases {
   }
 
   async #beginAdding(name: string, { to, maxLagMs }: AddRequest): Promise<RegionLink> {
-    const { regions, modes, random, directory } = this.#context;
+    const { regions, modes, random, directory, volumes } = this.#context;
     const region = regions.own as string;
     const opened = await this.#supervisor.open(name);
     const mode = modeOf(opened);
@@ -258,6 +259,9 @@ export class GlobalDatabases {
       anchors: [],
     });
     await modes.change(opened, modeWith(name, mode, state), { mustDrain: true });
+    // A drop that read the mode before this change would leave the copy without its source.
+    const generation = ((await volumes.lookup(name)).move?.generation ?? 0) + 1;
+    if (!(await directory.names.claim(name, opened.log.volume, generation))) throw volumeDropped(name);
     return this.#linkOf(name);
   }
 

@@ -36,7 +36,7 @@ export interface NameValue {
   readonly registerMembers: readonly NodeId[];
   /** The number of times that those registers have moved. It is part of their keys (place.ts). */
   readonly registerGeneration: number;
-  /** Present once a deployment has reserved or moved the name (compute-node/cluster/io/name-moves.ts). */
+  /** Present once the name has been claimed, reserved or moved (compute-node/cluster/io/name-moves.ts). */
   readonly move?: { readonly generation: number; readonly reservedFor: VolumeId | null };
 }
 

@@ -1,5 +1,6 @@
 /**
- * Moves names between the two volumes of a deployment.
+ * Moves names between the two volumes of a deployment, and orders drops with the start of a deployment or of a
+ * global database.
  *
  * Invariants
  * 1. Every write is conditional on the volume that the name leads to, or is reserved for.

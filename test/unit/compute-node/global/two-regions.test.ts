@@ -6,10 +6,16 @@ import { StorageLinks } from '../../../../compute-node/cluster/io/storage-links.
 import { GlobalDatabases } from '../../../../compute-node/global/global-databases.ts';
 import { type GlobalContext, NO_REGIONS } from '../../../../compute-node/global/link/context.ts';
 import { headState } from '../../../../compute-node/global/link/history.ts';
+import type { RegionLink } from '../../../../compute-node/global/link/link.ts';
 import type { Question, Regions, View } from '../../../../compute-node/global/link/messages.ts';
 import { type GlobalState, globalStateOf } from '../../../../compute-node/global/link/state.ts';
+import { LOG_READER, LogSource } from '../../../../compute-node/global/log/source.ts';
+import { HistoryPuller } from '../../../../compute-node/log/read/io/pull-history.ts';
+import { READER_EXPIRY_MS } from '../../../../compute-node/log/write/io/floor-keeper.ts';
 import { modeOf, VolumeModes } from '../../../../compute-node/volumes/modes.ts';
 import { OpenVolumes } from '../../../../compute-node/volumes/open.ts';
+import { Drops } from '../../../../compute-node/volumes/timelines/drops.ts';
+import { pinPoint } from '../../../../compute-node/volumes/timelines/pins.ts';
 import { pointOf } from '../../../../compute-node/volumes/timelines/retained-state.ts';
 import { nodeClock } from '../../../../src/adapters/clock.ts';
 import { nodeCrc32 } from '../../../../src/adapters/crc32.ts';
@@ -18,7 +24,9 @@ import { nodeRandom } from '../../../../src/adapters/random.ts';
 import { nodeTimers } from '../../../../src/adapters/timers.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
-import { toLsn, toPageNumber } from '../../../../src/log/lsn.ts';
+import { decodeHistoryRecords } from '../../../../src/log/history-records.ts';
+import { toLsn, toPageNumber, type VolumeId } from '../../../../src/log/lsn.ts';
+import { SNAPSHOT_PIN_PREFIX } from '../../../../src/timeline/resolve-point-in-time.ts';
 import { MemoryEngine } from '../../../support/memory-engine.ts';
 import { TEST_NODES } from '../../../support/storage-cluster.ts';
 import { MemoryTransport } from '../../../support/writer-memory-transport.ts';
@@ -35,6 +43,7 @@ const PATIENTLY = { timeout: 60_000, interval: 10 };
 const closing: (() => Promise<void>)[] = [];
 
 afterEach(async () => {
+  vi.restoreAllMocks();
   await Promise.all(closing.splice(0).map((close) => close()));
 });
 
@@ -62,11 +71,14 @@ async function region(own: string, peer: string, other: () => GlobalDatabases, l
       openReplica: unused,
     },
   });
+  const network = { isCut: false };
+  const cross = async <T>(message: T): Promise<T> =>
+    network.isCut ? Promise.reject(new TidemarkError('UNAVAILABLE', 'cut')) : message;
   const regions: Regions = {
     ...NO_REGIONS,
     own,
     peers: [peer],
-    call: (name, request) => other().respond(name, request),
+    call: async (name, request) => cross(await other().respond(name, await cross(request))),
     upload: (_region, name, frames) => other().receiveCopy(name, frames),
   };
   const nothing = async (): Promise<void> => {};
@@ -75,8 +87,9 @@ async function region(own: string, peer: string, other: () => GlobalDatabases, l
     modes: new VolumeModes({ ...parts, volumes }),
     bulkLoader: new NodeBulkLoader({ ...parts, giveUp: nothing }),
     isFailingOver: () => false,
-  };
-  const global = new GlobalDatabases(context as unknown as GlobalContext);
+    readMode: (volume: VolumeId) => directory.settings.readMode(volume),
+  } as unknown as GlobalContext;
+  const global = new GlobalDatabases(context);
   closing.push(async () => {
     global.close();
     await volumes.close();
@@ -87,7 +100,7 @@ async function region(own: string, peer: string, other: () => GlobalDatabases, l
   await directory.createVolume('main', { foreignKeys: own === 'eu' });
   const open = () => volumes.get('main');
   const state = async () => globalStateOf((await open()).mode) as GlobalState;
-  return { directory, volumes, global, regions, open, state };
+  return { context, directory, volumes, global, regions, network, open, state };
 }
 
 type Region = Awaited<ReturnType<typeof region>>;
@@ -118,6 +131,14 @@ async function read({ open }: Region, page: number): Promise<number | undefined>
   return (await log.readPages(log.vdl, [toPageNumber(page)]))[0]?.data[0];
 }
 
+/** Fails the requests between the regions, also those in flight. Returns the function that undoes this. */
+function cut(...sides: Region[]): () => void {
+  for (const { network } of sides) network.isCut = true;
+  return () => {
+    for (const { network } of sides) network.isCut = false;
+  };
+}
+
 describe('the first copy', () => {
   it("replaces an unused volume, and has the settings and the pages beyond the database's end", async () => {
     const { us, eu, add } = await twoRegions();
@@ -137,6 +158,78 @@ describe('the first copy', () => {
   it('is refused by a cluster with another LSN allocation limit', async () => {
     const { add } = await twoRegions(2_000);
     await expect(add()).rejects.toMatchObject({ code: 'UNSUPPORTED' });
+  });
+});
+
+describe('a drop that has already read the mode', () => {
+  it('is refused if a region is added before it removes the name', async () => {
+    const { us, eu, add } = await twoRegions();
+    const { names } = us.directory;
+    const drop = names.drop.bind(names);
+    names.drop = (named) => add().then(() => drop(named));
+    await expect(new Drops(us.context).drop('main', { force: true })).rejects.toMatchObject({
+      code: 'WRONG_MODE',
+    });
+    expect([await us.state(), await eu.state()]).toMatchObject([
+      { phase: 'primary' },
+      { phase: 'secondary' },
+    ]);
+  });
+
+  it('leaves no copy behind if it removes the name just after the mode has changed', async () => {
+    const { us, eu, add } = await twoRegions();
+    const named = await us.volumes.lookup('main');
+    const { names } = us.directory;
+    const claim = names.claim.bind(names);
+    names.claim = (...args) => names.drop(named).then(() => claim(...args));
+    await expect(add()).rejects.toMatchObject({ code: 'VOLUME_DROPPED' });
+    expect([await us.directory.lookup('main'), await eu.directory.lookup('main')]).toEqual([null, null]);
+  });
+});
+
+describe("the primary region's GC horizon", () => {
+  /** Returns a list that collects the LSNs which are held for the secondary region. */
+  async function watchHolds({ open }: Region): Promise<number[]> {
+    const { past } = (await open()).log;
+    const hold = past.holdReadPoint.bind(past);
+    const held: number[] = [];
+    past.holdReadPoint = (reader, lsn, forMs) => {
+      if (reader === LOG_READER && forMs === READER_EXPIRY_MS) held.push(lsn);
+      hold(reader, lsn, forMs);
+    };
+    return held;
+  }
+
+  it('is held for a region that advances or has everything, but not for one that is stuck', async () => {
+    const { us } = await twoRegions();
+    const { log } = await us.open();
+    const first = log.vdl;
+    for (const byte of [1, 2]) await write(us, 2, byte);
+    const held = await watchHolds(us);
+    const source = new LogSource({ log, context: us.context } as RegionLink);
+    for (const applied of [0, 0, 1, 0, 1, 2, 2])
+      await source.read(headState(log.past.manifest, toLsn(first + applied)));
+    expect(held.map((lsn) => lsn - first)).toEqual([0, 1, 2, 2]);
+  });
+
+  it('is held at the state of the first copy before that is sent', async () => {
+    const { us, add } = await twoRegions();
+    const { modes } = us.context;
+    const change = modes.change.bind(modes);
+    let held: number[] = [];
+    modes.change = async (...args) => {
+      modes.change = change;
+      const opened = await change(...args);
+      held = await watchHolds(us);
+      return opened;
+    };
+    let copied = -1;
+    us.regions.upload = async () => {
+      copied = (await us.open()).log.vdl;
+      throw new TidemarkError('UNAVAILABLE', 'cut');
+    };
+    await expect(add()).rejects.toThrow(/cut/);
+    expect(held[0]).toBe(copied);
   });
 });
 
@@ -185,11 +278,9 @@ describe('a pair of regions', () => {
   it('switches over to a region that has not yet heard of a promotion', async () => {
     const { us, eu, add } = await twoRegions();
     await add();
-    const calls = [us.regions.call, eu.regions.call] as const;
-    for (const { regions } of [us, eu])
-      regions.call = () => Promise.reject(new TidemarkError('UNAVAILABLE', 'cut'));
+    const heal = cut(us, eu);
     await eu.global.promote('main', { allowDataLoss: true, force: false, keyGap: 0 });
-    [us.regions.call, eu.regions.call] = calls;
+    heal();
     await us.global.switchover('main', 'us');
     expect(await us.state()).toMatchObject({ phase: 'primary', number: 3 });
   });
@@ -216,6 +307,76 @@ describe('a pair of regions', () => {
     await write(us, 2, 1);
     expect((await ask({ kind: 'pull', after: { lsn, micros } })).gone).toBeNull();
     expect((await ask({ kind: 'pull', after: { lsn, micros: micros + 1 } })).gone).toMatch(/never had/);
+  });
+
+  it('sends no log to a region with another promotion number', async () => {
+    const { us, add, ask } = await twoRegions();
+    await add();
+    const { log } = await us.open();
+    const after = headState(log.past.manifest, log.vdl);
+    await write(us, 2, 1);
+    const recordsFor = async (number: number) =>
+      decodeHistoryRecords((await ask({ kind: 'pull', after }, { number })).bytes).length;
+    expect([await recordsFor(0), await recordsFor(1)]).toEqual([0, 1]);
+  });
+
+  it.each<Partial<View>>([{ number: 0 }, { phase: 'demoted' }])(
+    'applies no log from a region with %o',
+    async (fields) => {
+      const { us, eu, add } = await twoRegions();
+      const { call } = eu.regions;
+      /** The LSN after which each request for the log asked, from the one with the altered reply on. */
+      const asked: number[] = [];
+      eu.regions.call = async (...args) => {
+        const { question } = args[1];
+        if (question.kind !== 'pull') return call(...args);
+        if (asked.length > 0) asked.push(question.after.lsn);
+        const reply = await call(...args);
+        if (asked.length > 0 || decodeHistoryRecords(reply.bytes).length === 0) return reply;
+        asked.push(question.after.lsn);
+        return { ...reply, view: { ...(reply.view as View), ...fields } };
+      };
+      await add();
+      await write(us, 2, 1);
+      await vi.waitUntil(() => asked.length > 1, PATIENTLY);
+      expect(asked[1]).toBe(asked[0]);
+    },
+  );
+
+  it('becomes stale if the log is gone, and the copy can still be read and promoted', async () => {
+    const { us, eu, add } = await twoRegions();
+    await write(us, 2, 1);
+    await add();
+    vi.spyOn(HistoryPuller.prototype, 'pull').mockRejectedValue(new TidemarkError('GONE', 'collected'));
+    await write(us, 2, 2);
+    await vi.waitUntil(async () => (await eu.state()).stale, PATIENTLY);
+    expect((await eu.state()).stale).toMatch(/left the primary region's history window/);
+    await eu.global.promote('main', { allowDataLoss: true, force: false, keyGap: 0 });
+    expect([await eu.state(), await read(eu, 2)]).toMatchObject([{ phase: 'primary', stale: null }, 1]);
+  });
+
+  it('keeps its tail under other names if a snapshot has one of the usual ones', async () => {
+    const { us, eu, add } = await twoRegions();
+    await add();
+    const { log } = await us.open();
+    const pin = { name: `${SNAPSHOT_PIN_PREFIX}tail-1`, point: pointOf(log, log.vdl) };
+    await pinPoint(us.directory.registers, await us.volumes.lookup('main'), log.past.manifest, pin);
+    const heal = cut(us, eu);
+    await write(us, 2, 1);
+    await eu.global.promote('main', { allowDataLoss: true, force: false, keyGap: 0 });
+    heal();
+    const following = (state: GlobalState): GlobalState | false => state.phase === 'secondary' && state;
+    const { tail } = await vi.waitUntil(() => us.state().then(following, () => false as const), PATIENTLY);
+    expect(tail).toMatchObject({ snapshot: 'tail-2', base: 'fork-2' });
+  });
+
+  it('needs force to detach without contact', async () => {
+    const { us, eu, add } = await twoRegions();
+    await add();
+    cut(us, eu);
+    await expect(us.global.detach('main', false)).rejects.toThrow(/did not confirm/);
+    expect(await us.state()).toMatchObject({ phase: 'primary' });
+    expect(await us.global.detach('main', true)).toMatchObject({ isOtherDetached: false });
   });
 
   it('keeps a demoted region frozen, with its data, if it does not have the fork', async () => {
