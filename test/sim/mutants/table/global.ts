@@ -55,6 +55,12 @@ export const GLOBAL_MUTANTS: readonly Mutant[] = [
     ),
   ),
   mutant(
+    'position-beyond-the-closed-run',
+    'After a takeover, the position comes from the end of the run that it closed.',
+    TAKEOVERS,
+    edit('link/anchors.ts', 'runsAround(runs, last.own).run?.lastLsn ?? vdl', 'vdl'),
+  ),
+  mutant(
     'applies-part-of-a-commit',
     'The secondary region submits only whole commits.',
     TAKEOVERS,
@@ -172,6 +178,13 @@ export const GLOBAL_MUTANTS: readonly Mutant[] = [
       'while (link.nowMs < safeAtMs && !link.hasEnded) await link.pause(safeAtMs - link.nowMs);',
       '',
     ),
+  ),
+  mutant(
+    'follows-while-promoting',
+    'A promotion freezes the copy, which then no longer confirms anything to the old primary region.',
+    { ...LIMITED_OUTAGES, actions: ['promote'] },
+    edit('link/state.ts', "promoting: 'frozen',", "promoting: 'secondary',"),
+    edit('supervisor.ts', "phase === 'secondary' ? new", "['secondary', 'promoting'].includes(phase) ? new"),
   ),
   mutant(
     'armed-without-the-primary',
