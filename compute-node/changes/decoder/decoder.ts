@@ -15,7 +15,7 @@ import type { SnapshotPath } from '../format/cursor.ts';
 import type { DecodedChange } from '../format/encoder.ts';
 import { type Catalog, type CatalogReader, EMPTY_CATALOG, isInternalTable } from './catalog.ts';
 import { changedRows, haveSameKey, MAX_MOVED_BYTES } from './changed-rows.ts';
-import { DirtyPageFinder } from './dirty-pages.ts';
+import { DirtyPageFinder, type DirtyPages } from './dirty-pages.ts';
 import { CachedPages, FETCH_PAGES, type FetchPages, PagesAfter, type StepPages } from './pages.ts';
 import { decodeRow } from './records.ts';
 import {
@@ -142,12 +142,16 @@ export class ChangeDecoder {
       if (this.#schema !== before) yield* schemaEvents(before, this.#schema);
       if (this.#options.tables === null) yield* headerEvents(old, now);
     }
-    yield* this.#changes(pages, before, this.#schema);
+    yield* this.#changes(pages, this.#finder.find(pages, isJump), before, this.#schema);
     this.#pages.advance(own, changed);
   }
 
-  *#changes(pages: StepPages, before: StreamedSchema, after: StreamedSchema): Generator<DecodedChange> {
-    const dirty = this.#finder.find(pages);
+  *#changes(
+    pages: StepPages,
+    dirty: DirtyPages,
+    before: StreamedSchema,
+    after: StreamedSchema,
+  ): Generator<DecodedChange> {
     const isSameSchema = before === after;
     if (isSameSchema && dirty.trees.size === 0) return;
     const sequences = after.catalog.tables.get(SEQUENCES)?.tree;

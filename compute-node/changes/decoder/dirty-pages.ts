@@ -36,6 +36,8 @@ const LARGEST_ROOT_AT = 52;
 const POINTER_MAP_STRIDE = Math.floor(4_096 / 5) + 1;
 /** The most overflow pages whose owner is remembered. */
 const MAX_OWNERS = 131_072;
+/** The pages of a larger step, with their parents, might leave the cache before they are used. */
+const MAX_PREFETCHED_PAGES = 512;
 
 /** Serves all steps that end in a state with the same schema. */
 export class DirtyPageFinder {
@@ -54,7 +56,8 @@ export class DirtyPageFinder {
     this.#others = new PageLocator(others);
   }
 
-  find(step: StepPages): DirtyPages {
+  /** In a jump, the changed pages are not cached yet. */
+  find(step: StepPages, isJump: boolean): DirtyPages {
     const { before, after, changed } = step;
     const marks: Marks = { pages: new Set(changed), trees: new Set(), rewrittenChains: new Set() };
     for (const page of changed) {
@@ -64,12 +67,11 @@ export class DirtyPageFinder {
     // A page beyond the end of either state cannot be in the same place in both.
     const lastPage = Math.min(pageCount(before), pageCount(after));
     const hasPointerMaps = u32(after.read(1), LARGEST_ROOT_AT) !== 0;
+    const common = [...changed].filter((page) => page <= lastPage);
+    if (isJump && common.length <= MAX_PREFETCHED_PAGES) this.#prefetch(step, common);
     const btreePages: number[] = [];
     const unexplained = new Set<number>();
-    for (const page of inBatches(
-      after,
-      [...changed].filter((page) => page <= lastPage),
-    )) {
+    for (const page of inBatches(after, common)) {
       if (hasPointerMaps && (page - 2) % POINTER_MAP_STRIDE === 0) continue;
       const data = after.read(page);
       if (mayBeOverflow(page, data, lastPage)) unexplained.add(page);
@@ -80,6 +82,17 @@ export class DirtyPageFinder {
     }
     if (unexplained.size > 0) this.#traceOverflow(step, btreePages, unexplained, marks);
     return marks;
+  }
+
+  /** In a large table, each changed leaf would otherwise cost two requests: its parent and its old version. */
+  #prefetch({ before, after }: StepPages, pages: readonly number[]): void {
+    before.prefetch(pages);
+    after.prefetch(pages);
+    const nodes = pages.flatMap((page) => BtreePage.parse(page, after.read(page)) ?? []);
+    this.#streamed.prefetchPaths(
+      after,
+      nodes.filter(({ isLeaf }) => isLeaf),
+    );
   }
 
   /** Returns false if the page is in no streamed table. */

@@ -57,6 +57,25 @@ export class PageLocator {
     return found;
   }
 
+  /**
+   * Fetches the interior pages above the leaves with one request per level, guessing the table of each leaf.
+   * `locate` would fetch them one at a time.
+   */
+  prefetchPaths(pages: StatePages, leaves: readonly BtreePage[]): void {
+    let searches = leaves.flatMap((leaf) => {
+      const tree = this.#hints.get(leaf.page) ?? this.#lastFound;
+      if (tree?.kind !== 'rowid' || !leaf.hasRowids || leaf.cellCount === 0) return [];
+      const key = firstKeyOf(pages, tree, leaf);
+      return key === null ? [] : [{ tree, key, page: tree.rootPage }];
+    });
+    for (let depth = 1; searches.length > 0; depth += 1) {
+      searches = searches.filter(({ tree }) => depth < this.#heightOf(pages, tree.rootPage));
+      for (const one of searches)
+        one.page = childFor(pages, one.tree, BtreePage.read(pages, one.page), one.key);
+      pages.prefetch([...new Set(searches.map(({ page }) => page))]);
+    }
+  }
+
   #search(pages: StatePages, tree: Tree, target: BtreePage): PageLocation | null {
     if ((tree.kind === 'rowid') !== target.hasRowids) return null;
     const height = this.#heightOf(pages, tree.rootPage);

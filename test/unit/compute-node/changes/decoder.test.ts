@@ -82,6 +82,21 @@ describe('a commit', () => {
     expect(rest.at(-1)).toMatchObject({ cursor: volume.cursor, isInCommit: false, hasMore: false });
   });
 
+  test('that is read without its records fetches scattered leaves and their parents in batches', () => {
+    // Long rowids leave room for few children, so the tree has many interior pages.
+    volume.commit(`CREATE TABLE t (id INTEGER PRIMARY KEY, n, v);
+      INSERT INTO t SELECT (1 << 60) + n, 2, zeroblob(3000) FROM ${series(4_000)}`);
+    const stream = volume.stream();
+    const change = (where: string): number => {
+      const { lsn } = volume.cursor;
+      volume.commit(`UPDATE t SET n = 3 WHERE ${where}`);
+      volume.fetches = 0;
+      return stream.events(volume.jumpFrom(lsn)).length - 1;
+    };
+    expect([change('id = (1 << 60) + 1'), change('(id - (1 << 60)) % 200 = 0')]).toEqual([1, 20]);
+    expect(volume.fetches).toBeLessThanOrEqual(4);
+  });
+
   test('that changes more pages than the cache holds reads them in batches', () => {
     volume.commit(`CREATE TABLE t (n, v); INSERT INTO t SELECT 2, zeroblob(3000) FROM ${series(2_500)}`);
     const stream = volume.stream({ format: { kind: 'summary' } });
