@@ -14,6 +14,7 @@ import { VolumeSettingsRegisters } from '../../compute-node/cluster/io/volume-se
 import type { FollowRequest, Progress, Observer } from '../../compute-node/deploy/api.ts';
 import { Follower } from '../../compute-node/deploy/follower.ts';
 import { Supervisor } from '../../compute-node/deploy/supervisor.ts';
+import { merge } from '../../compute-node/diff/merge/merge.ts';
 import type { ComputeNode } from '../../compute-node/node.ts';
 import type { ComputeNodeOptions } from '../../compute-node/node-options.ts';
 import { VolumeModes } from '../../compute-node/volumes/modes.ts';
@@ -572,6 +573,11 @@ describe('a deployment', () => {
           code: 'GONE',
           nextStep: expect.stringContaining('past-old@'),
         });
+    for (const at of [node, other])
+      await expect(at.timelines.resolve('past', parsePointInTime('before'))).rejects.toMatchObject({
+        code: 'SNAPSHOT_NOT_FOUND',
+        nextStep: expect.stringContaining('past-old@before'),
+      });
     expect((await node.timelines.resolve('past-old', time)).point.lsn).toBe(lsn);
     await expect(node.deployments.finish('past', false)).rejects.toThrow(/snapshots: before/);
     for (const name of ['past', 'past-old']) {
@@ -590,6 +596,28 @@ describe('a deployment', () => {
     await node.deployments.create('past');
     await follow('past');
     await switchOver('past');
+  });
+
+  it("merges only a clone's own changes, also if it was cloned from the other side", async () => {
+    const branch = async (name: string, id: number): Promise<void> => {
+      await run('trunk', "INSERT INTO users (id, email) VALUES (1, 'deleted after the clone')");
+      await node.timelines.clone({ name: 'trunk', pointInTime: null }, name);
+      await run(name, `INSERT INTO users (id) VALUES (${id})`);
+      await run('trunk', 'DELETE FROM users WHERE id = 1');
+    };
+    const idsAfterMerge = async (from: string): Promise<string[]> => {
+      await merge(node.differences, { from, into: 'trunk', base: null, policy: 'abort', dryRun: false });
+      return rows('trunk', 'SELECT id FROM users');
+    };
+    await create('trunk', USERS, 'ALTER TABLE users ADD COLUMN x');
+    await follow('trunk');
+    await branch('of-blue', 2);
+    await switchOver('trunk');
+    expect(await idsAfterMerge('of-blue')).toEqual(['2']);
+    await branch('of-green', 3);
+    await moveFrom('green', 'trunk');
+    await node.deployments.finish('trunk', false);
+    expect(await idsAfterMerge('of-green')).toEqual(['2', '3']);
   });
 
   it("carries changed settings across a switch and a rollback, and keeps each side's own", async () => {

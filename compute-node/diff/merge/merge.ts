@@ -13,6 +13,7 @@
  *    (migration/lost-writes.ts).
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
+import { type Naming, namingOf } from '../../../src/register/deployment.ts';
 import { commonPoint } from '../../../src/timeline/ancestry.ts';
 import { type ConflictPolicy, SqlFailure } from '../../engine/api.ts';
 import type { ResolvedPoint } from '../../volumes/timelines/point-in-time-resolver.ts';
@@ -55,11 +56,13 @@ export async function merge(differences: Comparer, request: MergeRequest): Promi
     );
   }
   // Take the target over before reading anything, so that a node that cannot write to it fails at once.
-  const { engine } = await differences.context.volumes.get(into);
+  const { engine, mode } = await differences.context.volumes.get(into);
   const [theirs, ours] = await Promise.all([differences.resolve(request.from), differences.resolve(into)]);
   const lineage = new Lineage(differences.context.directory);
   const base =
-    request.base === null ? await baseOf(lineage, theirs, ours) : await differences.resolve(request.base);
+    request.base === null
+      ? await baseOf(lineage, theirs, ours, namingOf(mode))
+      : await differences.resolve(request.base);
   const opened: { close(): Promise<void> }[] = [];
   const kept = <T extends (typeof opened)[number]>(resource: T): T => {
     opened.push(resource);
@@ -97,8 +100,21 @@ export async function merge(differences: Comparer, request: MergeRequest): Promi
   }
 }
 
-async function baseOf(lineage: Lineage, theirs: ResolvedPoint, ours: ResolvedPoint): Promise<ResolvedPoint> {
-  const point = commonPoint(await lineage.pathOf(theirs), await lineage.pathOf(ours));
+async function baseOf(
+  lineage: Lineage,
+  theirs: ResolvedPoint,
+  ours: ResolvedPoint,
+  naming: Naming | null,
+): Promise<ResolvedPoint> {
+  const path = await lineage.pathOf(theirs);
+  // The target has the changes of every volume that a deployment has taken its name from, but not their records.
+  // A clone of such a volume therefore diverged from the target where it was cloned.
+  const named = new Set(naming?.switches.flatMap(({ from, to }) => [from, to]));
+  const parent = named.has(theirs.point.volume) ? undefined : path.find(({ volume }) => named.has(volume));
+  const point =
+    parent === undefined || parent.volume === ours.point.volume
+      ? commonPoint(path, await lineage.pathOf(ours))
+      : { volume: parent.volume, run: parent.run, lsn: parent.lastLsn };
   if (point !== null) return (await lineage.asBranchOf([theirs, ours], point)) ?? lineage.resolve(point);
   throw new TidemarkError(
     'BAD_REQUEST',

@@ -215,9 +215,9 @@ export class PointInTimeResolver {
   ): Promise<ResolvedPoint> {
     const { volumes, readMode } = this.#context;
     const named = await volumes.lookup(name);
-    const isPast = pointInTime !== null && pointInTime.kind !== 'snapshot';
     // Only a name that a deployment has moved has a past in another volume.
-    const mode = isPast && named.move !== undefined ? await readMode?.(named.volume) : undefined;
+    const mode =
+      pointInTime !== null && named.move !== undefined ? await readMode?.(named.volume) : undefined;
     return sinceSwitch(this.#fromNamed(named, pointInTime, agoFrom), pointInTime, mode);
   }
 
@@ -377,7 +377,21 @@ async function sinceSwitch(
   const naming = namingOf(mode);
   const last = naming?.periods.at(-1);
   if (naming === null || last?.from == null || last.to !== null) return resolving;
-  if (pointInTime === null || pointInTime.kind === 'snapshot') return resolving;
+  if (pointInTime === null) return resolving;
+  const when = formatPointInTime(pointInTime);
+  const member = deploymentOf(mode);
+  const elsewhere =
+    member?.role === 'live' && member.hasSwitched
+      ? `${standbyName(naming.name, otherSide(member.side))}@${when}`
+      : null;
+  if (pointInTime.kind === 'snapshot') {
+    return resolving.catch((error: unknown) => {
+      if (elsewhere === null || !isTidemarkError(error, 'SNAPSHOT_NOT_FOUND')) throw error;
+      throw new TidemarkError(error.code, error.message, {
+        nextStep: `If it was created before the switch of the deployment, use ${elsewhere}.`,
+      });
+    });
+  }
   const resolved = await resolving.catch((error: unknown) => {
     const isOfOther =
       pointInTime.kind === 'lsn' && isTidemarkError(error, 'CUT') && precedesSwitch(naming, pointInTime.lsn);
@@ -386,15 +400,13 @@ async function sinceSwitch(
     throw error;
   });
   if (resolved !== null && !precedesSwitch(naming, resolved.point.lsn)) return resolved;
-  const when = formatPointInTime(pointInTime);
-  const member = deploymentOf(mode);
   throw new TidemarkError(
     'GONE',
     `${when} is before the switch of a deployment at ${formatTime(last.from.micros)}, when '${naming.name}' was another volume`,
     {
       nextStep:
-        member?.role === 'live' && member.hasSwitched
-          ? `Use ${standbyName(naming.name, otherSide(member.side))}@${when}.`
+        elsewhere !== null
+          ? `Use ${elsewhere}.`
           : 'That volume was dropped when the deployment finished. Restore the point in time from a backup.',
     },
   );
