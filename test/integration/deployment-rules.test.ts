@@ -6,6 +6,8 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { maintainDropped } from '../../compute-node/backup/dropped.ts';
 import { Backups } from '../../compute-node/backup/backups.ts';
+import type { ChangeEvent } from '../../compute-node/changes/format/events.ts';
+import { parseLines } from '../../compute-node/changes/format/parse-lines.ts';
 import { NetChanges } from '../../compute-node/changes/net-changes.ts';
 import type { NamedVolume, VolumeDirectory } from '../../compute-node/cluster/io/directory.ts';
 import { NameMoves } from '../../compute-node/cluster/io/name-moves.ts';
@@ -26,6 +28,7 @@ import { silentLogger } from '../../src/adapters/logger.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { type Side, STANDBY_SUFFIXES } from '../../src/register/deployment.ts';
 import { parsePointInTime } from '../../src/timeline/point-in-time.ts';
+import { ChangeMirror } from '../support/change-mirror.ts';
 import { InProcessCluster, type MortalTimelines, runOn } from '../support/in-process-cluster.ts';
 import { until } from '../support/until.ts';
 
@@ -596,6 +599,33 @@ describe('a deployment', () => {
     await node.deployments.create('past');
     await follow('past');
     await switchOver('past');
+  });
+
+  it('continues a change stream across a switch, with the difference as one commit', async () => {
+    await create('streamed', USERS, 'CREATE TABLE versions (v); INSERT INTO versions VALUES (2)');
+    await follow('streamed');
+    const mirror = new ChangeMirror();
+    const causes: string[] = [];
+    const readUntil = async (cause: string): Promise<void> => {
+      const start = mirror.cursor === undefined ? { snapshot: true } : { from: mirror.cursor };
+      for await (const chunk of await node.changes.open('streamed', start)) {
+        for (const event of parseLines<ChangeEvent>(chunk)) {
+          mirror.apply(event);
+          if (event.kind !== 'commit') continue;
+          causes.push(event.cause);
+          if (event.cause === cause) return;
+        }
+      }
+    };
+    await readUntil('snapshot');
+    await run('streamed', "INSERT INTO users VALUES (1, 'blue')");
+    await switchOver('streamed');
+    await run('streamed', "INSERT INTO users VALUES (2, 'green')");
+    await readUntil('switch');
+    expect([mirror.tableNames, mirror.rowsOf('versions')]).toEqual([['users', 'versions'], ['[2]']]);
+    await readUntil('write');
+    expect(causes).toEqual(['snapshot', 'write', 'switch', 'write']);
+    expect(mirror.rowsOf('users')).toEqual(['[1,"blue"]', '[2,"green"]']);
   });
 
   it("merges only a clone's own changes, also if it was cloned from the other side", async () => {

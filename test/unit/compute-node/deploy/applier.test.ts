@@ -104,6 +104,29 @@ it("fires no cascade and none of blue's triggers, but keeps old and new indexes 
   expect(await rows("SELECT rowid, body FROM old_index('needle')")).toEqual(['70|needle']);
 });
 
+it('keeps the rowids of a rebuilt table to which a full-text index refers', async () => {
+  const trigger = `CREATE TRIGGER indexed AFTER INSERT ON posts BEGIN
+    INSERT INTO search (rowid, body) VALUES (new.rowid, new.body); END`;
+  const { step, rows } = await deployment(
+    `CREATE TABLE posts (slug TEXT PRIMARY KEY, body); CREATE VIRTUAL TABLE search USING fts5(body); ${trigger}`,
+    `CREATE TABLE new (slug TEXT PRIMARY KEY, body NOT NULL); DROP TABLE posts; ALTER TABLE new RENAME TO posts;
+     ${trigger}`,
+  );
+  await step("INSERT INTO posts (rowid, slug, body) VALUES (70, 'found', 'needle')");
+  expect(await rows("SELECT slug FROM posts WHERE rowid IN (SELECT rowid FROM search('needle'))")).toEqual([
+    'found',
+  ]);
+});
+
+it('applies an update although a new trigger forbids deletes', async () => {
+  const { step, rows } = await deployment(
+    `${USERS}; INSERT INTO users VALUES (1, 'a')`,
+    "CREATE TRIGGER kept BEFORE DELETE ON users BEGIN SELECT RAISE(ABORT, 'users are kept'); END",
+  );
+  await step("UPDATE users SET email = 'b'");
+  expect(await rows('SELECT * FROM users')).toEqual(['1|b']);
+});
+
 it('cannot call models, whose results have already arrived from blue', async () => {
   const { accessFor } = await deployment(USERS, 'SELECT 1');
   // The one call is for the client that migrated green.
