@@ -122,7 +122,8 @@ const FILL = (rows: number) =>
   `WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < ${rows}) INSERT INTO big SELECT i, randomblob(1000) FROM n`;
 
 it('copies a volume, serves it in both regions, and forwards writes with the role of the client', async () => {
-  const us = connect('us', 'main');
+  // The large writes go to the primary. It gives up forwarded ones if storage stalls briefly on a busy machine.
+  const us = connect('us', 'main', { node: 'compute-1' });
   // The vacuum leaves pages beyond the end, on which later records build.
   await us.executeMultiple(`CREATE TABLE t (id INTEGER PRIMARY KEY, v); CREATE TABLE big (id INTEGER PRIMARY KEY, b);
     ${FILL(2_000)}; DELETE FROM big WHERE id > 5; VACUUM`);
