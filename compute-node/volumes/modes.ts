@@ -29,7 +29,7 @@ export interface ModeChangeOptions {
 
 export interface VolumeModesOptions {
   readonly directory: Pick<VolumeDirectory, 'settings'>;
-  readonly volumes: Pick<OpenVolumes, 'exclusively' | 'peek' | 'end' | 'reopen'>;
+  readonly volumes: Pick<OpenVolumes, 'exclusively' | 'betweenModeChanges' | 'peek' | 'end' | 'reopen'>;
   readonly random: Random;
 }
 
@@ -57,7 +57,7 @@ export class VolumeModes {
     const { volumes, directory } = this.#options;
     const { name, engine } = opened;
     directory.settings.requireModes();
-    return this.#ifCurrent(opened, async () => {
+    const change = this.#ifCurrent(opened, async () => {
       if (!mustDrain) await engine.drain(DRAIN_MS);
       else if (!(await engine.tryDrain(DRAIN_MS))) {
         throw new TidemarkError(
@@ -69,14 +69,16 @@ export class VolumeModes {
       await this.#commit(opened, next);
       return volumes.reopen(opened, modeChanged(name));
     });
+    return volumes.exclusively(name, change);
   }
 
   /** Commits new fields without a takeover. The kind stays, and clients notice nothing. Rejects as `change`. */
   update(opened: OpenedVolume, next: Partial<Omit<NextMode, 'kind'>>): Promise<void> {
     this.#options.directory.settings.requireModes();
-    return this.#ifCurrent(opened, async () => {
+    const update = this.#ifCurrent(opened, async () => {
       opened.mode = await this.#commit(opened, { ...modeOf(opened), ...next });
     });
+    return this.#options.volumes.betweenModeChanges(opened.name, update);
   }
 
   /**
@@ -99,14 +101,14 @@ export class VolumeModes {
   }
 
   /** The caller computed its change from the mode at the time of the call, so that mode must still hold. */
-  #ifCurrent<T>(opened: OpenedVolume, work: () => Promise<T>): Promise<T> {
+  #ifCurrent<T>(opened: OpenedVolume, work: () => Promise<T>): () => Promise<T> {
     const { volumes } = this.#options;
     const expected = modeOf(opened);
-    return volumes.exclusively(opened.name, async () => {
+    return async () => {
       const current = await volumes.peek(opened.name)?.catch(() => null);
       if (current !== opened || modeOf(opened) !== expected) throw modeChanged(opened.name);
       return work();
-    });
+    };
   }
 
   async #commit(opened: OpenedVolume, next: NextMode): Promise<VolumeMode> {

@@ -85,7 +85,8 @@ export class OpenVolumes {
   readonly #idleTimers: Timer[];
   readonly #watchers: VolumeWatcher[] = [];
   readonly #reopening = new Set<string>();
-  readonly #exclusive = new KeyedMutex();
+  readonly #failoverMutex = new KeyedMutex();
+  readonly #modeMutex = new KeyedMutex();
   readonly #handOvers = new Map<string, Promise<unknown>>();
 
   constructor(options: OpenVolumesOptions) {
@@ -136,7 +137,7 @@ export class OpenVolumes {
    * Once `failOver` has released the volume, this node does not take it over again until `failOver` has ended.
    */
   handOver(name: string, failOver: () => Promise<void>): Promise<void> {
-    return this.exclusively(name, async () => {
+    return this.#failoverMutex.take(name, async () => {
       await this.peek(name)?.catch(() => null);
       const moving = failOver().finally(() => this.#handOvers.delete(name));
       this.#handOvers.set(name, Promise.allSettled([moving]));
@@ -265,7 +266,15 @@ export class OpenVolumes {
 
   /** Runs `work` while no backtrack, change of mode or planned failover of the volume is in progress here. */
   exclusively<T>(name: string, work: () => Promise<T>): Promise<T> {
-    return this.#exclusive.take(name, work);
+    return this.#failoverMutex.take(name, () => this.betweenModeChanges(name, work));
+  }
+
+  /**
+   * Works like `exclusively`, but also during a planned failover, so `work` must not reopen the volume. The
+   * batches that the failover drains may be waiting for an update of the mode.
+   */
+  betweenModeChanges<T>(name: string, work: () => Promise<T>): Promise<T> {
+    return this.#modeMutex.take(name, work);
   }
 
   /**

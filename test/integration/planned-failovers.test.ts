@@ -1,6 +1,7 @@
 /** Planned failovers that meet other work on the same volume, on compute nodes in this process. */
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import type { ComputeNode } from '../../compute-node/node.ts';
+import { PeerLink } from '../../compute-node/peers/link.ts';
 import type { Dial } from '../../compute-node/peers/links.ts';
 import type { FromPrimary, PeerChannel, ToPrimary } from '../../compute-node/peers/messages.ts';
 import { SqlEngines } from '../../compute-node/volumes/engines.ts';
@@ -53,7 +54,8 @@ const isOpenAt = (name: string): boolean[] =>
 
 it('waits for a change of mode, which would take the volume back', async () => {
   const opened = await openAtFirst('changed');
-  const turns = vi.spyOn(OpenVolumes.prototype, 'exclusively');
+  const handOvers = vi.spyOn(OpenVolumes.prototype, 'handOver');
+  const takes = vi.spyOn(PeerLink.prototype, 'take');
   const { reopen } = OpenVolumes.prototype;
   let moving: Promise<unknown> | undefined;
   vi.spyOn(OpenVolumes.prototype, 'reopen').mockImplementationOnce(async function (
@@ -61,7 +63,8 @@ it('waits for a change of mode, which would take the volume back', async () => {
     ...args
   ) {
     moving = first.failOver('changed', 'c2');
-    await until(() => turns.mock.calls.length > 1 || isOpenAt('changed')[1] === true);
+    await until(() => handOvers.mock.calls.length + takes.mock.calls.length > 0);
+    expect(takes).not.toHaveBeenCalled();
     return reopen.apply(this, args);
   });
   await first.modes.change(opened, WRITABLE);
@@ -86,6 +89,16 @@ it('starts no takeover at the old primary until the next primary has the volume'
   await first.failOver('wanted', 'c2');
   expect(opening).not.toContain('wanted');
   expect(await wanted).toMatchObject({ code: 'VOLUME_HELD' });
+});
+
+// A write that a secondary region has forwarded ends only after such an update.
+it('lets the mode be updated while it drains the volume', async () => {
+  const opened = await openAtFirst('updated');
+  vi.spyOn(opened.engine, 'drain').mockImplementationOnce(() =>
+    first.modes.update(opened, { features: { a: 1 } }),
+  );
+  await first.failOver('updated', 'c2');
+  expect((await second.volume('updated')).mode?.features).toEqual({ a: 1 });
 });
 
 // This test comes last, because the first node leaves the cluster.
