@@ -3,7 +3,7 @@
  * features of the new release, and a downgrade is no longer possible.
  */
 import type { Command } from 'commander';
-import type { LevelReport } from '../../compute-node/cluster/level-report.ts';
+import { type LevelReport, requireUnblocked } from '../../compute-node/cluster/level-report.ts';
 import { AdminClient } from '../client/admin.ts';
 import { isConfirmed } from '../terminal/confirm.ts';
 import type { CliContext } from '../terminal/context.ts';
@@ -28,6 +28,8 @@ export function addUpgradeCommand(program: Command, context: CliContext): void {
     .action(async (flags: UpgradeFlags) => {
       const client = new AdminClient(targetOf(flags, context));
       const before = await client.level();
+      // Otherwise the obstacle could vanish before the next request, and the level would rise unconfirmed.
+      requireUnblocked(before);
       const mayRise = before.possible > before.level;
       if (mayRise && flags.yes !== true && !(await isConfirmed(context, questionOf(before)))) {
         context.stdout.write(`The cluster stays at level ${before.level}.\n`);

@@ -1,4 +1,5 @@
 /** Computes how far the cluster's level can be raised, from the levels that its processes report. */
+import { TidemarkError } from '../../src/base/errors.ts';
 import { FIRST_LEVEL } from '../../src/level/levels.ts';
 import type { ProcessLevel } from '../../src/level/process-level.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
@@ -48,6 +49,14 @@ export function reportLevel(
     }
   }
   return { level: inForce, highest, possible: Math.max(inForce, possible), hindrances: [...hindrances] };
+}
+
+/** Throws NOT_UPGRADED if there is a higher level, and a process blocks any rise. */
+export function requireUnblocked({ level, possible, highest, hindrances }: LevelReport): void {
+  if (possible > level || level >= highest) return;
+  throw new TidemarkError('NOT_UPGRADED', `the cluster stays at level ${level}: ${hindrances.join('; ')}`, {
+    nextStep: 'Restart every process with the new release, then retry.',
+  });
 }
 
 /** A release that reports no level supports only the first. */

@@ -6,13 +6,14 @@
  * reported that it supports. It is never lowered.
  */
 import type { Logger } from '../../../src/adapters/logger.ts';
-import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Timer, Timers } from '../../../src/env/env.ts';
 import type { ProcessLevel } from '../../../src/level/process-level.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import { decodeLevel, encodeLevel } from '../../../src/register/codec.ts';
-import { type LevelReport, reportLevel, type ReportedLevels } from '../level-report.ts';
+import { type LevelReport, reportLevel, type ReportedLevels, requireUnblocked } from '../level-report.ts';
 import type { ClusterView } from './cluster-view.ts';
+import { pause } from './pause.ts';
 import { scanRegisters } from './register-scan.ts';
 import type { Registers, StorageNodeClients } from './registers.ts';
 
@@ -21,6 +22,9 @@ const STATUS_TIMEOUT_MS = 1_500;
 /** No volume has this id, so nodes report their own status without any segments. */
 const NO_VOLUME = '-';
 const RETRY_PAUSE_MS = 5_000;
+/** An operator upgrades right after restarting a storage node, which this process may not have reconnected to. */
+const RECONNECT_MS = 5_000;
+const RECONNECT_PAUSE_MS = 100;
 
 export interface ClusterLevelOptions {
   readonly level: ProcessLevel;
@@ -72,42 +76,51 @@ export class ClusterLevel {
     return reportLevel(level, view.value, reported);
   }
 
-  async report(): Promise<LevelReport> {
-    const { clients, view } = this.#options;
+  /** While a rise is outstanding, it asks a storage node that does not respond again for up to `patienceMs`. */
+  async report(patienceMs = RECONNECT_MS): Promise<LevelReport> {
+    const { level, view, timers } = this.#options;
     const { nodes } = await view.refresh();
+    let isPatient = patienceMs > 0 && level.inForce < level.highest;
+    const giveUp = (): void => {
+      isPatient = false;
+    };
+    const timer = isPatient ? timers.after(patienceMs, giveUp) : null;
     const reported = await Promise.all(
       nodes.map(async ({ nodeId }): Promise<[NodeId, ReportedLevels]> => {
-        try {
-          const request = { clusterId: '', onlyVolume: NO_VOLUME };
-          const status = await clients.get(nodeId)?.call('status', request, { timeoutMs: STATUS_TIMEOUT_MS });
-          return [nodeId, status === undefined || status.refusal !== null ? null : status];
-        } catch (error) {
-          if (!isTidemarkError(error)) throw error;
-          return [nodeId, null];
+        for (;;) {
+          const levels = await this.#levelsOf(nodeId);
+          if (levels !== null || !isPatient) return [nodeId, levels];
+          await pause(timers, RECONNECT_PAUSE_MS);
         }
       }),
-    );
+    ).finally(() => timer?.cancel());
     return this.reportBy(new Map(reported));
   }
 
   /** Raises the level as far as all processes support. Rejects with NOT_UPGRADED if one blocks any rise. */
-  async raise(): Promise<LevelReport> {
-    const { level, possible, highest, hindrances } = await this.report();
-    if (possible === level && level < highest) {
-      throw new TidemarkError(
-        'NOT_UPGRADED',
-        `the cluster stays at level ${level}: ${hindrances.join('; ')}`,
-        { nextStep: 'Restart every process with the new release, then retry.' },
-      );
-    }
-    if (possible > level) await this.#commit(possible);
+  async raise(patienceMs = RECONNECT_MS): Promise<LevelReport> {
+    const report = await this.report(patienceMs);
+    requireUnblocked(report);
+    if (report.possible > report.level) await this.#commit(report.possible);
     // The status requests of this report also carry the new level to the storage nodes.
-    return this.report();
+    return this.report(0);
   }
 
   close(): void {
     this.#isClosed = true;
     this.#timer?.cancel();
+  }
+
+  async #levelsOf(nodeId: NodeId): Promise<ReportedLevels> {
+    try {
+      const request = { clusterId: '', onlyVolume: NO_VOLUME };
+      const client = this.#options.clients.get(nodeId);
+      const status = await client?.call('status', request, { timeoutMs: STATUS_TIMEOUT_MS });
+      return status === undefined || status.refusal !== null ? null : status;
+    } catch (error) {
+      if (!isTidemarkError(error)) throw error;
+      return null;
+    }
   }
 
   async #commit(level: number): Promise<void> {
@@ -131,7 +144,7 @@ export class ClusterLevel {
   async #raiseAutomatically(): Promise<void> {
     const { level, timers, logger } = this.#options;
     try {
-      await this.raise();
+      await this.raise(0);
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
       logger.log('debug', 'the cluster level cannot be raised yet', { error });
