@@ -5,6 +5,8 @@
  * finding. Stateful targets also depend on earlier inputs, and their findings give the number at which the
  * problem appeared.
  */
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { MIB } from '../../src/base/limits.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { codecs } from './targets/codecs.ts';
@@ -89,9 +91,9 @@ class TargetRun {
     // An error that escapes into a timer or an unawaited promise is a crash too.
     const onCrash = (error: Error): void => this.find('crash', first + given, describe(error));
     process.on('uncaughtException', onCrash);
+    this.baseBytes = heldBytes();
     const watch = this.target.concurrency > 1 ? new LoopWatch(() => first + given, this) : null;
     try {
-      this.baseBytes = heldBytes();
       for (; given < count; ) {
         const batch = Math.min(this.target.concurrency, count - given);
         await this.giveBatch(open, first + given, batch);
@@ -220,9 +222,13 @@ class LoopWatch {
   }
 }
 
-/** Measures memory after a garbage collection, if one can be forced (`node --expose-gc`). */
+/** Measures memory without garbage. */
 function heldBytes(): number {
-  (globalThis as { gc?: () => void }).gc?.();
+  setFlagsFromString('--expose-gc');
+  const collect: () => void = runInNewContext('gc');
+  // The buffers of one collection are freed in the background, at the latest by the next.
+  collect();
+  collect();
   const { heapUsed, arrayBuffers, external } = process.memoryUsage();
   return heapUsed + Math.max(arrayBuffers, external);
 }
