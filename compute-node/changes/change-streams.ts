@@ -1,13 +1,15 @@
 /** Opens the change streams of a compute node (docs/internals/changes.md). */
-import { TidemarkError } from '../../src/base/errors.ts';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { LEVELS } from '../../src/level/levels.ts';
 import type { VolumeId } from '../../src/log/lsn.ts';
 import type { PointInTime } from '../../src/timeline/point-in-time.ts';
 import { CommitReader } from '../log/read/io/commit-reader.ts';
 import type { HistoryOptions } from '../log/read/io/pull-history.ts';
+import { volumeDropped } from '../log/write/writer-errors.ts';
 import type { TimelineContext } from '../volumes/timelines/context.ts';
 import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
 import type { TimelinesOnNode } from '../volumes/timelines/timelines.ts';
+import { readRetention } from '../volumes/timelines/volume-registers.ts';
 import { ChangeStream } from './change-stream.ts';
 import { DecoderThreads } from './decoder-threads.ts';
 import { type ChangeCursor, formatCursor } from './format/cursor.ts';
@@ -74,8 +76,10 @@ export class ChangeStreams {
    */
   async open(name: string, options: ChangeStreamOptions = {}): Promise<ContinuedStream> {
     const first = await this.#openPart(name, options);
-    return new ContinuedStream(first, (cursor) =>
-      this.#openPart(name, { ...options, from: formatCursor(cursor) }),
+    return new ContinuedStream(
+      first,
+      (cursor) => this.#openPart(name, { ...options, from: formatCursor(cursor) }),
+      (error, volume) => this.#explain(error, name, volume),
     );
   }
 
@@ -118,20 +122,29 @@ export class ChangeStreams {
       from !== null && 'kind' in from ? cursorAt(await timelines.resolve(name, from), isSnapshot) : null;
     const now = await timelines.resolve(name, null);
     const cursor = from === null ? cursorAt(now, isSnapshot) : (atPoint ?? (from as ChangeCursor));
-    const crossing =
-      cursor.volume === now.point.volume
-        ? null
-        : await openCrossing(this.#context, this.#historyOptions(), now, cursor);
-    if (from !== null && crossing === null) await checkCursor(this.#historyOptions(), now, cursor);
-    const last = options.to == null ? now : await timelines.resolve(name, options.to);
-    const stream = this.#create(last, cursor, options, crossing);
+    let stream: ChangeStream | undefined;
     try {
+      const crossing =
+        cursor.volume === now.point.volume
+          ? null
+          : await openCrossing(this.#context, this.#historyOptions(), now, cursor);
+      if (from !== null && crossing === null) await checkCursor(this.#historyOptions(), now, cursor);
+      const last = options.to == null ? now : await timelines.resolve(name, options.to);
+      stream = this.#create(last, cursor, options, crossing);
       await stream.begin();
       return stream;
     } catch (error) {
-      await stream.close();
-      throw error;
+      await stream?.close();
+      throw await this.#explain(error, name, cursor.volume);
     }
+  }
+
+  /** A drop discards the volume's history, so the storage nodes answer a read that it overtakes with GONE. */
+  async #explain(error: unknown, name: string, volume: VolumeId): Promise<unknown> {
+    if (!isTidemarkError(error, 'GONE')) return error;
+    const { records, registers } = this.#context.directory;
+    const named = await records.read(volume);
+    return named === null || (await readRetention(registers, named)).dropped ? volumeDropped(name) : error;
   }
 
   /** Yields what each commit and backtrack in the range did, oldest first. Rejects as `open` does. */

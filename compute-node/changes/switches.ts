@@ -107,20 +107,29 @@ async function pointOf(
   return { name: now.name, named, manifest, retention, requiredScls, point, committedAtMicros: null };
 }
 
+/** Returns the error to report for a failed read of the volume. */
+type Explain = (error: unknown, volume: VolumeId) => Promise<unknown>;
+
 /** A stream that consists of one `ChangeStream` for each volume that has had the name. */
 export class ContinuedStream implements AsyncIterable<Uint8Array> {
   readonly #open: (cursor: ChangeCursor) => Promise<ChangeStream>;
+  readonly #explain: Explain;
   #part: ChangeStream;
   #closed: { readonly reason: Error | undefined } | null = null;
 
-  constructor(first: ChangeStream, open: (cursor: ChangeCursor) => Promise<ChangeStream>) {
+  constructor(first: ChangeStream, open: (cursor: ChangeCursor) => Promise<ChangeStream>, explain: Explain) {
     this.#part = first;
     this.#open = open;
+    this.#explain = explain;
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
     for (;;) {
-      yield* this.#part;
+      try {
+        yield* this.#part;
+      } catch (error) {
+        throw await this.#explain(error, this.#part.cursor.volume);
+      }
       if (!this.#part.isContinued) return;
       this.#part = await this.#open(this.#part.cursor);
       if (this.#closed !== null) await this.#part.close(this.#closed.reason);

@@ -9,16 +9,20 @@ import { formatCursor } from '../../../../compute-node/changes/format/cursor.ts'
 import type { ComputeNode } from '../../../../compute-node/node.ts';
 import { ANONYMOUS_CLIENT } from '../../../../compute-node/server/access/caller.ts';
 import { adminHandler } from '../../../../compute-node/server/admin/handler.ts';
+import { CommitReader } from '../../../../compute-node/log/read/io/commit-reader.ts';
 import { nodeClock } from '../../../../src/adapters/clock.ts';
 import { nodeTimers } from '../../../../src/adapters/timers.ts';
+import { TidemarkError } from '../../../../src/base/errors.ts';
 import { LEVELS } from '../../../../src/level/levels.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
+import { encodeRetention } from '../../../../src/register/codec.ts';
 import type { PointInTime } from '../../../../src/timeline/point-in-time.ts';
 import { StorageCluster, TEST_CLUSTER } from '../../../support/storage-cluster.ts';
 import { TEST_LAL, TestVolume } from '../../../support/storage-volume.ts';
 
 let streams: ChangeStreams;
 let floor: number;
+let dropped: boolean;
 let level: { inForce: number };
 /** The cursor at which each decoder was started. */
 let starts: string[];
@@ -33,6 +37,7 @@ beforeEach(() => {
     cluster.ask(node, 'append', volume.append(records, { vdl: volume.lastLsn }));
   }
   floor = 0;
+  dropped = false;
   level = { inForce: LEVELS.pullHistory };
   starts = [];
   const resolve = async (name: string, at: PointInTime | null) => {
@@ -63,7 +68,16 @@ beforeEach(() => {
   });
   streams = new ChangeStreams({
     timelines: { resolve },
-    directory: { level, cluster: { clusterId: TEST_CLUSTER, constants: { lal: TEST_LAL } } },
+    directory: {
+      level,
+      records: { read: async () => ({ volume: volume.volume, registerMembers: [] }) },
+      registers: {
+        readVolume: async () => ({
+          content: { value: encodeRetention({ ...volume.retention(floor), dropped }) },
+        }),
+      },
+      cluster: { clusterId: TEST_CLUSTER, constants: { lal: TEST_LAL } },
+    },
     clients: new Map(cluster.nodeIds.map((node) => [node, clientOf(node)])),
     volumes: { keepOpen: async () => {} },
     links: { joinRead: () => () => {} },
@@ -97,6 +111,21 @@ test.each([
   floor = 4;
   await expect(streams.open('main', { from, snapshot: true })).rejects.toMatchObject({ code });
   expect(starts).toEqual([]);
+});
+
+test('a stream whose history a drop has just discarded reports the drop', async () => {
+  const stream = await streams.open('main', { from: 'lsn:2', to: null });
+  [floor, dropped] = [8, true];
+  vi.spyOn(CommitReader.prototype, 'next').mockRejectedValue(
+    new TidemarkError('GONE', 'history is not kept'),
+  );
+  const read = async (): Promise<void> => {
+    for await (const _ of stream);
+  };
+  await expect(read()).rejects.toMatchObject({ code: 'VOLUME_DROPPED' });
+  await expect(streams.open('main', { from: 'vol00000.2.20' })).rejects.toMatchObject({
+    code: 'VOLUME_DROPPED',
+  });
 });
 
 test('a node serves 16 live streams, and searches of the log do not count', async () => {
