@@ -1,6 +1,5 @@
 /** The test tiers, as Vitest projects. docs/internals/testing.md says which command runs which. */
 import { readdirSync, readFileSync } from 'node:fs';
-import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { LongestFirst } from './test/support/longest-first.ts';
@@ -69,8 +68,6 @@ export default defineConfig({
       tier('integration', {
         include: ['test/**/*.test.ts'],
         exclude: [...QUICK, ...E2E, ...FAULTS, ...SIMULATOR, '**/node_modules/**'],
-        // These files often wait for leases and timers, so one worker per core would leave CPU time unused.
-        maxWorkers: availableParallelism() + 1,
       }),
       tier('e2e', { include: E2E }),
       tier('properties', { ...NATIVE, include: PROPERTIES, isolate: false }),
