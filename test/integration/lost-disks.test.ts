@@ -75,6 +75,8 @@ it('recovers every commit after three disks are lost, once all three survivors r
     return segments.length >= 4 && segments.every(({ quarantined, hydrated }) => hydrated && !quarantined);
   };
   for (const id of LOST) await expect.poll(() => isComplete(id), EVENTUALLY).toBe(true);
+  // A node recovers its registers separately from its segments, and needs three intact copies for that too.
+  for (const id of LOST) await expect.poll(() => refusalOf(id), EVENTUALLY).toBeUndefined();
 
   // The recovered nodes are copies in their own right.
   await cluster.closeCompute(node);
