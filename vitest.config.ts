@@ -3,6 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { LongestFirst } from './test/support/longest-first.ts';
+import { POLL_TIMEOUT_MS } from './test/support/poll-timeout.ts';
 
 const testsIn = (...folders: string[]): string[] => folders.map((folder) => `test/${folder}/**/*.test.ts`);
 
@@ -45,6 +46,7 @@ export default defineConfig({
     // These timeouts only end what hangs: a busy machine takes long for what takes seconds.
     testTimeout: 300_000,
     hookTimeout: 300_000,
+    expect: { poll: { timeout: POLL_TIMEOUT_MS } },
     pool: 'forks',
     maxWorkers: '100%',
     sequence: { sequencer: LongestFirst },

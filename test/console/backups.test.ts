@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { button, closeBrowser, isSkipped, openConsole, TIMEOUT, startCluster } from './browser.ts';
+import { button, closeBrowser, isSkipped, openConsole, startCluster } from './browser.ts';
 
 it.skipIf(isSkipped)(
   'restores a point in time that the cluster no longer retains',
@@ -14,9 +14,7 @@ it.skipIf(isSkipped)(
     onTestFinished(() => cluster.stop());
     onTestFinished(closeBrowser);
     const caughtUp = () =>
-      expect
-        .poll(() => cluster.admin('POST', 'volumes/shop/backup', {}), TIMEOUT)
-        .toEqual({ isCurrent: true });
+      expect.poll(() => cluster.admin('POST', 'volumes/shop/backup', {})).toEqual({ isCurrent: true });
     await cluster.sql("CREATE TABLE city AS SELECT 'Lisbon' AS name");
     await cluster.sql('CREATE CLONE shop FROM main');
     await caughtUp();
@@ -27,7 +25,7 @@ it.skipIf(isSkipped)(
       await cluster.sql('UPDATE city SET name = random()', 'shop/');
       return cluster.admin('GET', `volumes/shop/moment?at=${before}`).then(() => 'kept', String);
     };
-    await expect.poll(past, { ...TIMEOUT, interval: 300 }).toContain('GONE');
+    await expect.poll(past, { interval: 300 }).toContain('GONE');
     await caughtUp();
 
     const { page, faults } = await openConsole(cluster.url, '#/shop/history');

@@ -13,7 +13,6 @@ import {
   isSkipped,
   MAIN,
   openConsole,
-  TIMEOUT,
   startCluster,
   type TestCluster,
   type TestPage,
@@ -89,7 +88,7 @@ describe.skipIf(isSkipped)('the basics of the console', () => {
     const clipboard = await page.evaluateHandle(() => navigator.clipboard);
     if (api === 'without')
       await page.evaluate(() => void Object.defineProperty(navigator, 'clipboard', { value: undefined }));
-    const copied = () => expect.poll(() => clipboard.evaluate((real) => real.readText()), TIMEOUT);
+    const copied = () => expect.poll(() => clipboard.evaluate((real) => real.readText()));
     await page.getByRole('gridcell', { name: /^üüü/ }).click();
     await page.keyboard.press('Control+c');
     await copied().toBe(LONG);

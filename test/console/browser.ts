@@ -21,7 +21,7 @@ const QUIET = [
 ];
 
 /** This timeout only ends hung tests. It is long because a busy machine is slow. */
-export const TIMEOUT = { timeout: 90_000 };
+const ACTION_TIMEOUT_MS = 90_000;
 
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome'];
 
@@ -135,7 +135,7 @@ export async function openConsole(
     timezoneId: 'UTC',
     ...options,
   });
-  context.setDefaultTimeout(TIMEOUT.timeout);
+  context.setDefaultTimeout(ACTION_TIMEOUT_MS);
   const page = await context.newPage();
   const faults: string[] = [];
   page.on('request', (request) => {

@@ -10,7 +10,6 @@ import {
   isSkipped,
   MAIN,
   openConsole,
-  TIMEOUT,
   startCluster,
   type TestCluster,
   type TestPage,
@@ -138,7 +137,7 @@ describe.skipIf(isSkipped)('the console', () => {
       const page = await open('#/main/history', { timezoneId });
       await button(page, 'now').click();
       const nextSecond = Math.ceil(Date.now() / 1_000) * 1_000;
-      await expect.poll(Date.now, TIMEOUT).toBeGreaterThan(nextSecond);
+      await expect.poll(Date.now).toBeGreaterThan(nextSecond);
       const typed = new Date(nextSecond).toLocaleString('sv-SE', { timeZone: timezoneId });
       await page.getByRole('textbox', { name: 'Point in time' }).fill(typed);
       await page.keyboard.press('Enter');
@@ -152,10 +151,10 @@ describe.skipIf(isSkipped)('the console', () => {
     await page.getByRole('textbox', { name: 'SQL' }).waitFor();
     await page.keyboard.press('Control+Enter');
     const running = async () => JSON.stringify(await cluster.admin('GET', 'statements'));
-    await expect.poll(running, TIMEOUT).toContain('RECURSIVE');
+    await expect.poll(running).toContain('RECURSIVE');
     await button(page, 'Stop').click();
     await page.getByText('Stopped.').waitFor();
-    await expect.poll(running, TIMEOUT).not.toContain('RECURSIVE');
+    await expect.poll(running).not.toContain('RECURSIVE');
   });
 
   it('asks before it repeats a write whose response was lost', async () => {

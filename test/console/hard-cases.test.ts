@@ -11,7 +11,6 @@ import {
   isSkipped,
   MAIN,
   openConsole,
-  TIMEOUT,
   startCluster,
   type TestCluster,
   type TestPage,
@@ -173,7 +172,7 @@ describe.skipIf(isSkipped)('the console in hard cases', () => {
       await side.getByRole('link', { name: 'main' }).waitFor();
       expect(await side.getByRole('link').count()).toBeLessThan(80);
       await side.getByRole('searchbox').fill('app-49');
-      await expect.poll(() => side.getByRole('link').count(), TIMEOUT).toBe(11);
+      await expect.poll(() => side.getByRole('link').count()).toBe(11);
       await page.waitForRequest(/pulse\?volume=main/);
       expect(requested.join()).not.toContain('app-');
     },
@@ -191,7 +190,7 @@ describe.skipIf(isSkipped)('the console in hard cases', () => {
     const grid = page.getByRole('grid');
     await grid.getByText('10000000').waitFor();
     await grid.press('Control+End');
-    await expect.poll(() => grid.getAttribute('aria-rowcount'), TIMEOUT).toBe('401');
+    await expect.poll(() => grid.getAttribute('aria-rowcount')).toBe('401');
     expect(await grid.getByRole('row').count()).toBeLessThan(80);
     expect(requested.join()).toContain('"9999801"');
     expect(requested.join()).not.toMatch(/OFFSET/i);

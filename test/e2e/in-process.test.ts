@@ -6,10 +6,11 @@ import { spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { LocalCluster } from '../../client/local-cluster/cluster.ts';
 import type { Client, OpenConfig } from '../../client/open.ts';
 import { builtPackage } from '../support/client-target.ts';
+import { eventually } from '../support/until.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 let folder: string;
@@ -185,7 +186,7 @@ describe('a volume in the process of its user', () => {
     onTestFinished(() => cluster.stop());
     const db = await opened({ directory: shared, storageProcesses: 1 });
     const write = (key: number) =>
-      vi.waitFor(() => db.execute(`REPLACE INTO t VALUES (${key})`), { timeout: 90_000, interval: 200 });
+      eventually(() => db.execute(`REPLACE INTO t VALUES (${key})`), { interval: 200 });
     await db.execute('CREATE TABLE t(key INTEGER PRIMARY KEY)');
     await cluster.stop();
     await write(1);

@@ -67,18 +67,15 @@ it("keeps serving when its neighbour's disk is full, and the neighbour returns w
     for (;;) appendFileSync(filler, Buffer.alloc(64 * 1024));
   }).toThrow(/ENOSPC/);
   await expect
-    .poll(
-      async () => {
-        expect(await sql('INSERT INTO t VALUES (randomblob(2000))')).toMatchObject({ status: 200 });
-        return named();
-      },
-      { timeout: 60_000 },
-    )
+    .poll(async () => {
+      expect(await sql('INSERT INTO t VALUES (randomblob(2000))')).toMatchObject({ status: 200 });
+      return named();
+    })
     .toContain(`restart-failed ${SICK}`);
   expect(named()[0]).toBe(`died ${SICK}`);
 
   rmSync(filler);
-  await expect.poll(named, { timeout: 60_000 }).toContain(`restarted ${SICK}`);
+  await expect.poll(named).toContain(`restarted ${SICK}`);
   expect(new Set(named().map((event) => event.split(' ')[1]))).toEqual(new Set([SICK]));
   expect(await sql('SELECT count(*) > 0 FROM t')).toMatchObject({ status: 200 });
 }, 240_000);

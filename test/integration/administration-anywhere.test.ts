@@ -102,7 +102,7 @@ describe('a statement that was forwarded', () => {
     const ended = expect(forwarded.execute(endless)).rejects.toMatchObject({ code: 'KILLED' });
     const list = async () =>
       ((await (await fetch(`${url}/-/statements`)).json()) as { statements: { id: string }[] }).statements;
-    await expect.poll(list, { timeout: 20_000 }).toMatchObject([{ volume: 'main', sql: endless }]);
+    await expect.poll(list).toMatchObject([{ volume: 'main', sql: endless }]);
     const { id } = (await list())[0]!;
     expect(await tidemark(node, 'kill', id)).toMatchObject({ id, ended: true });
     await ended;

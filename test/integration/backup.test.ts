@@ -27,7 +27,7 @@ import type { BackupStatus } from '../../compute-node/backup/status.ts';
 import { MAIN, RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';
 import { hasS3Server, S3_ENVIRONMENT, startS3Server } from '../support/s3-server.ts';
 
-const WITHIN = { timeout: 60_000, interval: 200 };
+const POLLING = { interval: 200 };
 const LIMIT_MS = 400_000;
 const SECRET = randomBytes(32).toString('hex');
 let real: RealCluster;
@@ -83,7 +83,7 @@ async function request<T>(path: string, method = 'GET'): Promise<T> {
 }
 
 function caughtUp(volume: string): Promise<void> {
-  return expect.poll(() => request(`volumes/${volume}/backup`, 'POST'), WITHIN).toEqual({ isCurrent: true });
+  return expect.poll(() => request(`volumes/${volume}/backup`, 'POST'), POLLING).toEqual({ isCurrent: true });
 }
 
 async function statusOf(volume: string) {
@@ -141,7 +141,7 @@ it(
     // The backup must cover volumes that are never opened, and snapshots from before it began.
     Object.assign(environment, { TIDEMARK_BACKUP: store, TIDEMARK_BACKUP_VOLUMES: 'main,d*' });
     await real.startAll();
-    await expect.poll(() => statusOf('dev'), WITHIN).toMatchObject({ state: 'complete' });
+    await expect.poll(() => statusOf('dev'), POLLING).toMatchObject({ state: 'complete' });
     expect(await statusOf('scratch')).toMatchObject({ state: 'excluded' });
     await caughtUp('main');
     await tidemark('restore', 'store', 'main@early', 'as-early');
@@ -242,13 +242,13 @@ it(
     expect(await readdir(folder)).not.toContain('clear');
     await tidemark('keys', 'rotate', 'key');
     await expect
-      .poll(() => tidemark('keys', 'retire', 'key'), { ...WITHIN, interval: 2_000 })
+      .poll(() => tidemark('keys', 'retire', 'key'), { interval: 2_000 })
       .toContain('contains only master key');
     const statements = ['PRAGMA ignore_check_constraints = ON', 'INSERT INTO t VALUES (2)'];
     await fetch(real.url(), { method: 'POST', body: JSON.stringify({ statements }) });
     await caughtUp('main');
     await expect
-      .poll(async () => (await statusOf('main'))?.backup?.verified, WITHIN)
+      .poll(async () => (await statusOf('main'))?.backup?.verified, POLLING)
       .toMatchObject({ problem: null });
     await real.killAll();
 
@@ -276,7 +276,7 @@ it.skipIf(!hasS3Server)(
 
     server.signal('SIGSTOP');
     await sql('main', 'INSERT INTO t VALUES (1)');
-    await expect.poll(async () => (await statusOf('main'))?.lagMs, WITHIN).toBeGreaterThan(1_000);
+    await expect.poll(async () => (await statusOf('main'))?.lagMs, POLLING).toBeGreaterThan(1_000);
     const then = new Date(Date.now() - 100).toISOString();
     await sql('main', 'INSERT INTO t VALUES (2)', 'DROP TABLE large');
     await real.signal('compute-1', 'SIGKILL');

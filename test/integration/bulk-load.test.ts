@@ -19,7 +19,6 @@ import { MAIN, RealCluster, STORAGE_NODES, type StorageNodeName } from '../suppo
 /** With this size the file spans several protection groups, and the last is nearly empty. */
 const PG_PAGES = 1_500;
 const LEAVES = 3_200;
-const WITHIN_MS = 60_000;
 const AWAY: readonly StorageNodeName[] = ['az1-b', 'az3-a'];
 const run = promisify(execFile);
 let real: RealCluster;
@@ -64,7 +63,7 @@ async function expectNothingLeft(known: ReadonlySet<string>): Promise<void> {
     const all = await Promise.all(STORAGE_NODES.map(segmentsOf));
     return all.flat().flatMap(({ volume }) => (known.has(volume) ? [] : [volume]));
   };
-  await expect.poll(left, { timeout: WITHIN_MS, interval: 200 }).toEqual([]);
+  await expect.poll(left, { interval: 200 }).toEqual([]);
 }
 
 async function knownVolumes(): Promise<ReadonlySet<string>> {
@@ -78,7 +77,7 @@ async function importing(name: string, known: ReadonlySet<string>): Promise<Chil
   });
   const begun = async (): Promise<boolean> =>
     (await segmentsOf('az1-a')).some(({ volume }) => !known.has(volume));
-  await expect.poll(begun, { timeout: WITHIN_MS, interval: 5 }).toBe(true);
+  await expect.poll(begun, { interval: 5 }).toBe(true);
   return child;
 }
 
@@ -98,7 +97,7 @@ describe('a database file that becomes a new volume', () => {
       return `${own.length} segments, ${own.filter(({ hydrated }) => hydrated).length} whole`;
     };
     for (const node of AWAY)
-      await expect.poll(() => whole(node), { timeout: WITHIN_MS, interval: 200 }).toBe('3 segments, 3 whole');
+      await expect.poll(() => whole(node), { interval: 200 }).toBe('3 segments, 3 whole');
     // Those two are now among the only four nodes left.
     for (const node of ['az1-a', 'az2-b'] as const) await real.signal(node, 'SIGKILL');
     await db.execute('DELETE FROM t WHERE id <= 100');

@@ -7,16 +7,17 @@ import { createInterface } from 'node:readline';
 import { Readable } from 'node:stream';
 import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
-import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import type { ChangeEvent } from '../../compute-node/changes/format/events.ts';
 import { ChangeMirror } from '../support/change-mirror.ts';
 import { isNginxInstalled, startNginx } from '../support/nginx.ts';
 import { MAIN, RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';
 import { inSeconds, sign, TokenMaker } from '../support/token-maker.ts';
+import { eventually } from '../support/until.ts';
 
 const TOKEN = 'administrator';
 const AUTH = { authorization: `Bearer ${TOKEN}` };
-const LONG_POLL = { timeout: 60_000, interval: 100 };
+const POLLING = { interval: 100 };
 const CREATE = 'create table t (id integer primary key, v)';
 const fill = (count: number, width: number) =>
   `with recursive n(i) as (select 1 union all select i + 1 from n limit ${count}) insert into t (v) select printf('%0${width}d', i) from n`;
@@ -58,7 +59,7 @@ async function admin(method: string, path: string, body?: object): Promise<void>
 async function sql(volume: string, statement: string, compute = 'compute-1'): Promise<string[]> {
   const client = createClient({ url: `${cluster.url(compute)}/${volume}/`, authToken: TOKEN });
   // A busy machine can break a link between compute nodes. The mirrors do not mind if a write runs twice.
-  const { rows } = await vi.waitFor(() => client.execute(statement), LONG_POLL).finally(() => client.close());
+  const { rows } = await eventually(() => client.execute(statement), POLLING).finally(() => client.close());
   return rows.map((row) => JSON.stringify(Array.from(row))).sort();
 }
 
@@ -93,7 +94,7 @@ function consume(lines: Readable, mirror = new ChangeMirror()) {
   const expectInStep = async (volume: string, compute?: string): Promise<void> => {
     const expected = await sql(volume, 'select * from t', compute);
     const isEqual = (): void => void expect(mirror.rowsOf('t').join() === expected.join()).toBe(true);
-    expect(await Promise.race([vi.waitFor(isEqual, LONG_POLL), ended])).toBeUndefined();
+    expect(await Promise.race([eventually(isEqual, POLLING), ended])).toBeUndefined();
   };
   return { events, mirror, ended, expectInStep };
 }
@@ -194,7 +195,7 @@ describe('a change stream', () => {
       ).json();
       expect(status).toMatchObject({ role: 'holder' });
     };
-    await vi.waitFor(hasReturned, LONG_POLL);
+    await eventually(hasReturned, POLLING);
     await sql('idle', fill(3, 1));
     await consumer.expectInStep('idle');
   });
@@ -220,7 +221,7 @@ describe('a change stream', () => {
       ).json();
       expect((window as { floorLsn: number }).floorLsn).toBeGreaterThan(Number(lsn));
     };
-    await vi.waitFor(hasPassed, { ...LONG_POLL, interval: 500 });
+    await eventually(hasPassed, { interval: 500 });
     expect(await refusal('strict', `from=${cursor}`)).toBe('GONE');
 
     await admin('DELETE', 'volumes/strict?force=true');
@@ -288,7 +289,7 @@ describe('tidemark changes', () => {
     );
     const lines: string[] = [];
     createInterface({ input: child.stdout }).on('line', (line) => lines.push(line));
-    await vi.waitFor(() => expect(lines).toHaveLength(1), LONG_POLL);
+    await eventually(() => expect(lines).toHaveLength(1), POLLING);
     for (const statement of ['update t set v = 2', 'drop table t']) await sql('debezium', statement);
     const { code, stderr } = await exited;
     expect(lines.map((line) => line.replace(/\t.*"op":"(\w)".*/, ' $1'))).toEqual([

@@ -3,11 +3,12 @@ import { type Client, createClient, type Transaction } from '@libsql/client';
 import { openHttp } from '@libsql/hrana-client';
 import { sql } from 'drizzle-orm';
 import { drizzle } from 'drizzle-orm/libsql';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { concurrentTransaction, isConflict, retryOnConflict } from '../../client/retry.ts';
 import { builtPackage } from '../support/client-target.ts';
 import { postJson } from '../support/hrana-server.ts';
 import { RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';
+import { eventually } from '../support/until.ts';
 
 const [FIRST, SECOND] = ['compute-1', 'compute-2'] as const;
 const SCHEMA = `CREATE TABLE counter (n); INSERT INTO counter VALUES (0);
@@ -128,7 +129,7 @@ describe('concurrent transactions', () => {
       });
       expect(status, JSON.stringify(body)).toBe(200);
     };
-    await vi.waitFor(failOver, { timeout: 45_000, interval: 500 });
+    await eventually(failOver, { interval: 500 });
     await expect(transaction.execute('INSERT INTO log (n) VALUES (1)')).rejects.toMatchObject({
       code: 'TRANSACTION_LOST',
     });

@@ -84,9 +84,7 @@ it('repairs tables that were damaged while their node was down', async () => {
     expect(error).toBeNull();
     expect(reported).toMatchObject({ running: false, pagesInDoubt: 0, unequalRanges: 0, damagedPages: 0 });
   }
-  await expect
-    .poll(() => real.log(NODE), { timeout: 20_000 })
-    .toMatch(/repaired the damage found in the store/);
+  await expect.poll(() => real.log(NODE)).toMatch(/repaired the damage found in the store/);
   await expectRows();
   const again = await scrub('main', '--node', NODE);
   expect(again).toMatchObject([{ nodeId: NODE, scrub: { damagedPages: 0, pagesInDoubt: 0 } }]);

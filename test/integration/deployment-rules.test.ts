@@ -30,7 +30,7 @@ import { type Side, STANDBY_SUFFIXES } from '../../src/register/deployment.ts';
 import { parsePointInTime } from '../../src/timeline/point-in-time.ts';
 import { ChangeMirror } from '../support/change-mirror.ts';
 import { InProcessCluster, type MortalTimelines, runOn } from '../support/in-process-cluster.ts';
-import { until } from '../support/until.ts';
+import { eventually, until } from '../support/until.ts';
 
 /**
  * After `left` more register writes or takeovers of one command, every further one fails, as if the process had
@@ -124,7 +124,7 @@ function closeBothSides(one: ComputeNode, name: string): Promise<void> {
 /** A close waits only briefly for the storage nodes, which may still report the old primary afterwards. */
 async function moveToOther(name: string): Promise<void> {
   await node.closeHere(name, new TidemarkError('DEPOSED', 'moved'));
-  await vi.waitFor(() => other.volume(name), { timeout: 60_000 });
+  await eventually(() => other.volume(name));
 }
 
 /** Switches or rolls back. On a busy machine, that may be given up because of its time limits. */
@@ -771,7 +771,7 @@ it('loses no write when its compute node dies at any register write of a switch,
     fuse.left = Number.POSITIVE_INFINITY;
     await sweeper.sweep();
     [node, other] = [other, node];
-    await vi.waitFor(() => rows('kills', 'SELECT 1'), { timeout: 60_000 });
+    await eventually(() => rows('kills', 'SELECT 1'));
     await write();
     expect(await rows('kills', 'SELECT count(*) FROM users')).toEqual([`${written}`]);
     return isDead;

@@ -9,17 +9,17 @@ import { Readable } from 'node:stream';
 import { promisify } from 'node:util';
 import { type Client, createClient } from '@libsql/client';
 import Database from 'libsql';
-import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import type { ChangeEvent } from '../../compute-node/changes/format/events.ts';
 import { ChangeMirror } from '../support/change-mirror.ts';
 import { MAIN, RealCluster } from '../support/real-cluster.ts';
 import { startReplicaProcess } from '../support/replica-process.ts';
 import { TokenMaker } from '../support/token-maker.ts';
-import { until } from '../support/until.ts';
+import { eventually, until } from '../support/until.ts';
 
 const TOKEN = 'administrator';
 const AUTH = { authorization: `Bearer ${TOKEN}` };
-const PATIENTLY = { timeout: 60_000, interval: 100 };
+const POLLING = { interval: 100 };
 const WRITE_INTERVAL_MS = 50;
 const FRAMEWORKS = join(import.meta.dirname, '../frameworks');
 const DRIZZLE_KIT = join(FRAMEWORKS, 'node_modules/drizzle-kit/bin.cjs');
@@ -92,10 +92,10 @@ async function despiteStalls<T>(work: () => Promise<T>): Promise<T> {
 
 /** On a busy machine, a switch may also be given up because of its time limits. */
 async function moveTo(side: 'blue' | 'green', volume: string): Promise<void> {
-  await vi.waitFor(async () => {
+  await eventually(async () => {
     if ((await admin('GET', `deployments/${volume}`)).live === side) return;
     await admin('POST', `deployments/${volume}/${side === 'green' ? 'switch' : 'rollback'}`, {});
-  }, PATIENTLY);
+  }, POLLING);
 }
 
 function clientOf(volume: string, { node = 'compute-2', authToken = TOKEN, scheme = 'http' } = {}): Client {
@@ -252,13 +252,13 @@ it('is only a pause for clients, sessions, change streams, embedded replicas and
   expect(all).toHaveLength(written);
   resting.mirror.rollBack();
   for (const stream of [live, await mirrorOf('app', resting.mirror)])
-    await vi.waitFor(() => expect([stream.error, stream.mirror.rowsOf('t')]).toEqual([null, all]), PATIENTLY);
+    await eventually(() => expect([stream.error, stream.mirror.rowsOf('t')]).toEqual([null, all]), POLLING);
 
   await cluster.signal('compute-1', 'SIGKILL');
-  await vi.waitFor(() => clientOf('app').execute('DELETE FROM t WHERE id = 1'), PATIENTLY);
-  await vi.waitFor(
+  await eventually(() => clientOf('app').execute('DELETE FROM t WHERE id = 1'), POLLING);
+  await eventually(
     async () => expect(await rows('app-old', 'SELECT id FROM t')).toHaveLength(written - 1),
-    PATIENTLY,
+    POLLING,
   );
   await cluster.startCompute('compute-1');
   for (const volume of ['app', 'app-old'])

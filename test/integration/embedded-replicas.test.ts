@@ -235,7 +235,7 @@ describe('an embedded replica', () => {
     await replica.call('migrate', [NOTES]);
     await replica.call('batch', [insert('a')], 'write');
     const role = async (): Promise<unknown> => (await admin('GET', 'pulse?volume=calm')).role;
-    await expect.poll(role, { timeout: 60_000, interval: 250 }).toBeNull();
+    await expect.poll(role, { interval: 250 }).toBeNull();
     await replica.call('execute', insert('b'));
     await run('calm', ['SELECT 1']);
     await admin('POST', 'volumes/calm/failover', {});

@@ -15,7 +15,7 @@ import type { ClusterReport } from '../../compute-node/server/admin/api.ts';
 import { writeDatabase } from '../support/database-files.ts';
 import { MAIN, RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';
 
-const WITHIN = { timeout: 60_000, interval: 200 };
+const POLLING = { interval: 200 };
 const SECRET = randomBytes(32).toString('hex');
 let real: RealCluster;
 
@@ -76,7 +76,7 @@ async function expectWhole(): Promise<void> {
         ? [nodeId]
         : [],
     );
-  await expect.poll(problems, WITHIN).toEqual([]);
+  await expect.poll(problems, POLLING).toEqual([]);
 }
 
 /** Calls `look` when half of the file has been uploaded. */
@@ -136,23 +136,23 @@ it('a cluster is encrypted node by node, and then no file reveals its data', asy
   const imported = await importSlowly(database, async () => {
     const received = async (): Promise<boolean> =>
       (await readdir(scratch, { recursive: true })).some((name) => name.endsWith('.sqlite'));
-    await expect.poll(received, WITHIN).toBe(true);
+    await expect.poll(received, POLLING).toBe(true);
     expect((await filesWith(SECRET)).map((path) => path.split('/')[0])).toEqual(['outside']);
   });
   expect(imported).toBe(200);
-  await expect.poll(() => readdir(scratch), WITHIN).toEqual([]);
+  await expect.poll(() => readdir(scratch), POLLING).toEqual([]);
   await rm(join(real.directory, 'outside'), { recursive: true });
   expect(await filesWith(SECRET)).toEqual([]);
 
   // Rotates the master key while all nodes run; one node has its own key file. A power cut follows.
   const [first] = await masterKeys();
   await tidemark('rotate', keyFile);
-  await expect.poll(masterKeys, WITHIN).toEqual(expect.not.arrayContaining([undefined, '']));
+  await expect.poll(masterKeys, POLLING).toEqual(expect.not.arrayContaining([undefined, '']));
   const behind = async (): Promise<number> => (await masterKeys()).filter((id) => id === first).length;
-  await expect.poll(behind, WITHIN).toBe(1);
+  await expect.poll(behind, POLLING).toBe(1);
   await expect(tidemark('retire', keyFile, '--url', real.url())).rejects.toThrow(/still needed by az3-b/);
   await copyFile(keyFile, ownFile);
-  await expect.poll(behind, WITHIN).toBe(0);
+  await expect.poll(behind, POLLING).toBe(0);
   await tidemark('retire', keyFile, '--url', real.url());
   await real.killAll();
   await real.startAll();

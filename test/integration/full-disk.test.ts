@@ -171,7 +171,7 @@ it('refuses appends before its disk is full, and serves everything else', async 
 
   await run('mount', ['-o', `remount,size=${2 * DISK_BYTES}`, mounted as string]);
   const full = load.scl;
-  await expect.poll(() => load.append(client, 20), { timeout: 10_000 }).toBe(null);
+  await expect.poll(() => load.append(client, 20)).toBe(null);
   expect(load.scl).toBeGreaterThanOrEqual(full + 20 * RECORDS_PER_APPEND);
   await expectServed();
   expect(failures).toEqual([]);

@@ -3,7 +3,13 @@ import { connect } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { DEFAULT_HRANA_LIMITS } from '../../compute-node/server/transport/limits.ts';
 import { execute, integer, pipelinesTo } from '../support/hrana-requests.ts';
-import { postJson, settled, startTestServer, type TestServer } from '../support/hrana-server.ts';
+import {
+  NO_IDLE_TIMEOUT,
+  postJson,
+  settled,
+  startTestServer,
+  type TestServer,
+} from '../support/hrana-server.ts';
 import { ManualTimers } from '../support/manual-timers.ts';
 
 let test: TestServer;
@@ -119,7 +125,10 @@ describe('a result that is not read', () => {
   });
 
   it('is dropped at once when its client left while the pipeline ran', async () => {
-    const own = await startTestServer({ hranaLimits: { maxBufferedResponseBytes: 60 << 20 } });
+    const own = await startTestServer({
+      sessionLimits: NO_IDLE_TIMEOUT,
+      hranaLimits: { maxBufferedResponseBytes: 60 << 20 },
+    });
     const engine = own.engines.get('main')!;
     await postJson(`${own.url}/v1/execute`, { stmt: { sql: 'create table t (a)' } });
     const request = (requests: unknown[], baton: string | null = null) =>

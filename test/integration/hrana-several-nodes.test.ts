@@ -8,6 +8,7 @@ import { peerHeaders } from '../../compute-node/peers/peer-key.ts';
 import { type Balancer, startBalancer } from '../support/balancer.ts';
 import { execute, integer } from '../support/hrana-requests.ts';
 import {
+  NO_IDLE_TIMEOUT,
   type JsonResponse,
   postJson,
   RawWs,
@@ -29,7 +30,7 @@ let second: TestServer;
 let balancer: Balancer;
 
 beforeAll(async () => {
-  first = await startNode('one');
+  first = await startNode('one', { sessionLimits: NO_IDLE_TIMEOUT });
   second = await startNode('two');
   balancer = await startBalancer([first.url, second.url]);
 });

@@ -4,12 +4,19 @@ import type { Socket } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { ManualTimers } from '../support/manual-timers.ts';
-import { RawWs, settled, startTestServer, type TestServer } from '../support/hrana-server.ts';
+import {
+  NO_IDLE_TIMEOUT,
+  RawWs,
+  settled,
+  startTestServer,
+  type TestServer,
+} from '../support/hrana-server.ts';
 
 let test: TestServer;
 
 beforeAll(async () => {
   test = await startTestServer({
+    sessionLimits: NO_IDLE_TIMEOUT,
     volumes: ['main', 'dev'],
     hranaLimits: { cursorBufferBytes: 16 * 1024, maxRequestBytes: 1 << 20 },
   });

@@ -3,7 +3,7 @@ import { connect, type Socket } from 'node:net';
 import { brotliCompressSync, deflateRawSync, deflateSync, gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { execute, integer, pipelinesTo } from '../support/hrana-requests.ts';
-import { postJson, startTestServer, type TestServer } from '../support/hrana-server.ts';
+import { NO_IDLE_TIMEOUT, postJson, startTestServer, type TestServer } from '../support/hrana-server.ts';
 
 let test: TestServer;
 let url: string;
@@ -11,6 +11,7 @@ const { one, pipeline } = pipelinesTo(() => url);
 
 beforeAll(async () => {
   test = await startTestServer({
+    sessionLimits: NO_IDLE_TIMEOUT,
     volumes: ['main', 'dev'],
     hranaLimits: { maxRequestBytes: 1 << 20, maxResponseBytes: 1 << 20 },
     admin: (request, response) => {

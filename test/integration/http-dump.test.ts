@@ -131,7 +131,7 @@ describe('the name of the volume', () => {
     socket.send('{"type":"hello"}');
     for (const [id, type] of ['open_stream', 'execute'].entries())
       socket.send(JSON.stringify({ type: 'request', request_id: id, request: { type, stream_id: 1, stmt } }));
-    await expect.poll(() => received, { timeout: 30_000 }).toContain('in tenant');
+    await expect.poll(() => received).toContain('in tenant');
     socket.close();
   });
 
@@ -160,9 +160,9 @@ it('reports an outage of storage in exports, dumps, metrics and readiness', {
 }, async () => {
   expect((await get(`${second}/metrics`)).text).toMatch(/^tidemark_cluster_write_quorum 1$/m);
   await cluster.signal(SHARED_PROCESS, 'SIGKILL');
-  await expect.poll(async () => (await get(`${second}/readyz`)).status, { timeout: 60_000 }).toBe(503);
+  await expect.poll(async () => (await get(`${second}/readyz`)).status).toBe(503);
   await expect
-    .poll(async () => (await get(`${second}/metrics`)).text, { timeout: 60_000 })
+    .poll(async () => (await get(`${second}/metrics`)).text)
     .toMatch(/^tidemark_cluster_nodes_reachable 0\n[\s\S]*^tidemark_cluster_write_quorum 0$/m);
   const failed = await Promise.all(
     ['/-/volumes/tenant/database', '/tenant/dump'].map((path) => get(first + path)),

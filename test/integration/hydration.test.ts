@@ -15,7 +15,6 @@ import { MAIN, RealCluster, STORAGE_NODES, type StorageNodeName } from '../suppo
 
 const BLOBS = 64;
 const BLOB_BYTES = 256 * 1024;
-const WHOLE_WITHIN_MS = 60_000;
 /** The number of pages that one digest covers. */
 const PAGES = 200;
 let real: RealCluster;
@@ -56,7 +55,7 @@ async function expectWhole(nodes: readonly StorageNodeName[]): Promise<void> {
     return `${segments.length} segments, ${problems} not whole, ${coalesced.size} states`;
   };
   const wanted = `${nodes.length} segments, 0 not whole, 1 states`;
-  await expect.poll(look, { timeout: WHOLE_WITHIN_MS, interval: 200 }).toBe(wanted);
+  await expect.poll(look, { interval: 200 }).toBe(wanted);
 }
 
 async function digestsOf(node: StorageNodeName, pageCount: number, lsn: Lsn): Promise<readonly number[]> {
@@ -141,9 +140,7 @@ it('a newcomer and a node whose disk was lost are complete again under load, pag
   const speeds = await speedsOf('az1-c');
   expect(speeds).toHaveLength(1);
   console.log(`hydrated at ${speeds[0]?.toFixed(1)} MiB/s`);
-  await expect
-    .poll(async () => (await statusOf('az1-a')).segments.length, { timeout: 20_000, interval: 200 })
-    .toBe(0);
+  await expect.poll(async () => (await statusOf('az1-a')).segments.length, { interval: 200 }).toBe(0);
 
   await real.signal('az3-a', 'SIGKILL');
   await rm(real.dataDirectory('az3-a'), { recursive: true });

@@ -7,7 +7,7 @@ import { NO_EPOCH } from '../../src/log/epoch.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import { InProcessCluster, sql } from '../support/in-process-cluster.ts';
 
-const EVENTUALLY = { timeout: 100_000, interval: 200 };
+const POLLING = { interval: 200 };
 const SLOW = { timeout: 300_000 };
 const LOST = ['az1-a', 'az1-b', 'az2-a'] as NodeId[];
 /** The only survivor that has the last commit. */
@@ -61,29 +61,29 @@ afterEach(() => cluster.destroy(), SLOW.timeout);
 
 it('recovers every commit after three disks are lost, once all three survivors run', SLOW, async () => {
   await start([...BEHIND, ...LOST]);
-  for (const id of LOST) await expect.poll(() => refusalOf(id), EVENTUALLY).toMatch(WAITING);
+  for (const id of LOST) await expect.poll(() => refusalOf(id), POLLING).toMatch(WAITING);
   await expect(reopen()).rejects.toMatchObject({
     code: 'NO_QUORUM',
     message: expect.stringMatching(WAITING),
   });
 
   await start([CURRENT]);
-  await expect.poll(() => reopen().then(() => true), EVENTUALLY).toBe(true);
-  await expect.poll(rows, EVENTUALLY).toEqual([['1,2']]);
+  await expect.poll(() => reopen().then(() => true), POLLING).toBe(true);
+  await expect.poll(rows, POLLING).toEqual([['1,2']]);
   const isComplete = async (id: NodeId): Promise<boolean> => {
     const { segments } = await statusOf(id);
     return segments.length >= 4 && segments.every(({ quarantined, hydrated }) => hydrated && !quarantined);
   };
-  for (const id of LOST) await expect.poll(() => isComplete(id), EVENTUALLY).toBe(true);
+  for (const id of LOST) await expect.poll(() => isComplete(id), POLLING).toBe(true);
   // A node recovers its registers separately from its segments, and needs three intact copies for that too.
-  for (const id of LOST) await expect.poll(() => refusalOf(id), EVENTUALLY).toBeUndefined();
+  for (const id of LOST) await expect.poll(() => refusalOf(id), POLLING).toBeUndefined();
 
   // The recovered nodes are copies in their own right.
   await cluster.closeCompute(node);
   await stop([CURRENT, 'az3-a' as NodeId]);
   await reopen();
-  await expect.poll(rows, EVENTUALLY).toEqual([['1,2']]);
-  await expect.poll(() => rows('copy'), EVENTUALLY).toEqual([['1']]);
+  await expect.poll(rows, POLLING).toEqual([['1,2']]);
+  await expect.poll(() => rows('copy'), POLLING).toEqual([['1']]);
   await sql(node, 'main', 'INSERT INTO t (x) VALUES (3)');
 });
 
@@ -92,7 +92,7 @@ it('never silently continues without the last commit after four disks are lost',
   await cluster.loseDisk(CURRENT);
   await start(empty);
   const lines: string[] = [];
-  await expect.poll(() => Promise.all(empty.map(refusalOf)), EVENTUALLY).toEqual(empty.map(() => undefined));
+  await expect.poll(() => Promise.all(empty.map(refusalOf)), POLLING).toEqual(empty.map(() => undefined));
   node = await cluster.openCompute(
     'c1',
     createLogger({ level: 'warn', write: (line) => void lines.push(line) }),
@@ -102,7 +102,7 @@ it('never silently continues without the last commit after four disks are lost',
   await Promise.all(empty.map((id) => cluster.loseDisk(id)));
 
   await start([...BEHIND, ...empty]);
-  for (const id of empty) await expect.poll(() => refusalOf(id), EVENTUALLY).toMatch(WAITING);
+  for (const id of empty) await expect.poll(() => refusalOf(id), POLLING).toMatch(WAITING);
   await expect(reopen()).rejects.toMatchObject({
     code: 'NO_QUORUM',
     message: expect.stringMatching(WAITING),

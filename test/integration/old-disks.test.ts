@@ -13,7 +13,6 @@ import { RealCluster, STORAGE_NODES, type StorageNodeName } from '../support/rea
 
 /** The lag of peer memory. */
 const REPORTED_MS = 1_000;
-const HEALED_WITHIN_MS = 40_000;
 let real: RealCluster;
 
 afterEach(async () => {
@@ -67,7 +66,7 @@ async function expectHealed(): Promise<void> {
         const isWhole = segments.length === STORAGE_NODES.length && segments.every((s) => !s.quarantined);
         return isWhole && new Set(segments.map(({ scl }) => scl)).size === 1;
       },
-      { timeout: HEALED_WITHIN_MS, interval: 250 },
+      { interval: 250 },
     )
     .toBe(true);
 }

@@ -91,15 +91,15 @@ describe.skipIf(!hasPrometheus())('Prometheus (skipped where promtool is not ins
     try {
       const figure = (expression: string) => async () =>
         (await query(expression).catch(() => []))[0]?.value[1] ?? null;
-      await expect.poll(figure('sum(up)'), { timeout: 30_000 }).toBe('2');
-      await expect.poll(figure('sum(tidemark_statement_failures_total)'), { timeout: 10_000 }).toBe('1');
+      await expect.poll(figure('sum(up)')).toBe('2');
+      await expect.poll(figure('sum(tidemark_statement_failures_total)')).toBe('1');
       expect(await figure('tidemark_storage_up{node="az1-a"}')()).toBe('1');
       expect(Number(await figure('sum(tidemark_statement_seconds_count)')())).toBeGreaterThanOrEqual(4);
       const lost = ['az2-a', 'az3-a'] as const;
       await Promise.all(lost.map((name) => cluster.signal(name, 'SIGKILL')));
       const alerts = async (): Promise<readonly string[]> =>
         (await query('ALERTS{alertstate="firing"}')).map(({ metric }) => metric.alertname ?? '');
-      await expect.poll(alerts, { timeout: 30_000 }).toContain('TidemarkNextFailureStopsWrites');
+      await expect.poll(alerts).toContain('TidemarkNextFailureStopsWrites');
       expect(await alerts()).not.toContain('TidemarkNoWrites');
     } finally {
       const gone = once(prometheus, 'exit');

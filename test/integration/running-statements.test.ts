@@ -58,7 +58,7 @@ async function running(where: (statement: RunningStatement) => boolean = () => t
 async function expectEndAfter(event: () => void): Promise<void> {
   expect(engine.running.list()).toHaveLength(1);
   event();
-  await expect.poll(() => engine.running.list(), { timeout: 20_000 }).toEqual([]);
+  await expect.poll(() => engine.running.list()).toEqual([]);
 }
 
 const kill = (id: string) => postJson(`${server.url}/-/statements/${id}/kill`, {});

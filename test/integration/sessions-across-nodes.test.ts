@@ -16,7 +16,6 @@ import { postJson } from '../support/hrana-server.ts';
 import { RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';
 
 const [FIRST, SECOND] = ['compute-1', 'compute-2'] as const;
-const SLOW = { timeout: 60_000 };
 const SCHEMA = `CREATE TABLE t (id INTEGER PRIMARY KEY, n);
   CREATE TRIGGER nine BEFORE INSERT ON t WHEN new.n = 9 BEGIN SELECT RAISE(ROLLBACK, 'no'); END`;
 
@@ -63,7 +62,7 @@ async function untilClosed(volume: string): Promise<void> {
     };
     return nodes.some((node) => node.volumes.some(({ name, role }) => name === volume && role === 'holder'));
   };
-  await expect.poll(isOpen, SLOW).toBe(false);
+  await expect.poll(isOpen).toBe(false);
 }
 
 async function kept(volume: string, node: string = FIRST): Promise<unknown[]> {
@@ -268,7 +267,7 @@ describe('every compute node', () => {
         ({ ok }) => ok,
         () => false,
       );
-    await expect.poll(isReady, SLOW).toBe(false);
+    await expect.poll(isReady).toBe(false);
     // On a very busy machine the commit may come too late, but the node must have waited for it.
     await transaction.commit().catch(() => expect(performance.now() - signaledMs).toBeGreaterThan(DRAIN_MS));
     await stopped;

@@ -7,7 +7,7 @@ import { MIB } from '../../src/base/limits.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { InProcessCluster, sql } from '../support/in-process-cluster.ts';
 
-const EVENTUALLY = { timeout: 100_000, interval: 200 };
+const POLLING = { interval: 200 };
 const SLOW = { timeout: 240_000 };
 let cluster: InProcessCluster;
 let node: ComputeNode;
@@ -34,7 +34,7 @@ async function filled(name: string): Promise<() => Promise<number>> {
     const { segments } = await storage.call('status', request, { timeoutMs: 20_000 });
     return segments.reduce((sum, { pageBytes }) => sum + pageBytes, 0) / MIB;
   };
-  await expect.poll(stored, EVENTUALLY).toBeGreaterThan(1.8);
+  await expect.poll(stored, POLLING).toBeGreaterThan(1.8);
   return stored;
 }
 
@@ -50,7 +50,7 @@ it.concurrent(
     await close('vacuumed');
     await node.volume('vacuumed');
     await node.timelines.setWindow('vacuumed', 0);
-    await expect.poll(stored, EVENTUALLY).toBeLessThan(0.1);
+    await expect.poll(stored, POLLING).toBeLessThan(0.1);
     await sql(node, 'vacuumed', 'CREATE TABLE big AS SELECT zeroblob(2000000) AS b');
     await close('vacuumed');
     expect(await sql(node, 'vacuumed', 'SELECT b = zeroblob(2000000) FROM big')).toEqual([[1n]]);
@@ -66,13 +66,13 @@ it.concurrent(
     await node.timelines.createSnapshot('closed', 'first', null);
     for (let i = 0; i < 2; i += 1) await sql(node, 'closed', 'UPDATE big SET b = randomblob(2000000)');
     const content = await sql(node, 'closed', 'SELECT hex(substr(b, 1000000, 16)) FROM big');
-    await expect.poll(stored, EVENTUALLY).toBeGreaterThan(5.5);
+    await expect.poll(stored, POLLING).toBeGreaterThan(5.5);
     await close('closed');
     await node.timelines.setWindow('closed', 0);
-    await expect.poll(stored, EVENTUALLY).toBeLessThan(4.2);
+    await expect.poll(stored, POLLING).toBeLessThan(4.2);
     expect(await stored()).toBeGreaterThan(3.7);
     await node.timelines.dropSnapshot('closed', 'first');
-    await expect.poll(stored, EVENTUALLY).toBeLessThan(2.2);
+    await expect.poll(stored, POLLING).toBeLessThan(2.2);
     expect(node.opened().map(({ name }) => name)).not.toContain('closed');
     expect(await sql(node, 'closed', 'SELECT hex(substr(b, 1000000, 16)) FROM big')).toEqual(content);
   },

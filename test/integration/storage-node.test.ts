@@ -92,7 +92,7 @@ class NodeProcess {
 async function takeOver(client: GrpcStorageNodeClient, volume: TestVolume): Promise<void> {
   // The node refuses a fence until it has heard from its peers. A real writer retries, too.
   const fence = () => client.call('fence', volume.fence(), { timeoutMs: 10_000 });
-  await expect.poll(async () => (await fence()).refusal, { timeout: 30_000 }).toBeNull();
+  await expect.poll(async () => (await fence()).refusal).toBeNull();
   const installed = await client.call('install', volume.install(), { timeoutMs: 10_000 });
   expect(installed).toMatchObject({ installed: true, refusal: null });
 }

@@ -113,9 +113,7 @@ describe('a compute node that dies', () => {
       expect(await nameless()).toEqual([]);
       expect(await kept(volume)).toBe(0);
       // If the volume is still open on a node, the next heartbeat ends it there.
-      await expect
-        .poll(() => node.volume(name).then(() => 'open', codeOf), { timeout: 10_000 })
-        .toBe('VOLUME_NOT_FOUND');
+      await expect.poll(() => node.volume(name).then(() => 'open', codeOf)).toBe('VOLUME_NOT_FOUND');
     }
   });
 });

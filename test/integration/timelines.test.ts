@@ -242,13 +242,11 @@ describe('a volume whose primary is another compute node', () => {
     expect(await runOn(session, 'select count(*) from t')).toEqual([[3n]]);
     await other.timelines.drop(name, { force: true });
     await expect
-      .poll(
-        () =>
-          runOn(session, "insert into t (text) values ('late')").then(
-            () => 'written',
-            (error: { code?: string; cause?: { code?: string } }) => error.cause?.code ?? error.code,
-          ),
-        { timeout: 20_000 },
+      .poll(() =>
+        runOn(session, "insert into t (text) values ('late')").then(
+          () => 'written',
+          (error: { code?: string; cause?: { code?: string } }) => error.cause?.code ?? error.code,
+        ),
       )
       .toBe('VOLUME_DROPPED');
     await expect
@@ -288,7 +286,7 @@ describe('the window', () => {
           await insert(name, 1);
           return (await node.timelines.window(name)).floorLsn;
         },
-        { timeout: 60_000, interval: 250 },
+        { interval: 250 },
       )
       .toBeGreaterThan(loose);
     await expect(node.timelines.resolve(name, at(`lsn:${loose}`))).rejects.toMatchObject({ code: 'GONE' });

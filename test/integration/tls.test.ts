@@ -16,7 +16,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { freePort } from '../support/free-port.ts';
 import { MAIN, RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';
 
-const WITHIN = { timeout: 60_000, interval: 200 };
+const POLLING = { interval: 200 };
 const FILES = {
   cert: 'tidemark-certs/node.crt',
   key: 'tidemark-certs/node.key',
@@ -183,7 +183,7 @@ it('accepts a storage node that joins, and serves its metrics by TLS', async () 
   await real.startSpare('az1-c');
   await tidemark('node', 'add', real.listEntry('az1-c'), '--url', secureUrl(), ...TRUST);
   await expect
-    .poll(() => sendRequest(`https://${metrics}/metrics`), WITHIN)
+    .poll(() => sendRequest(`https://${metrics}/metrics`), POLLING)
     .toMatch(/^tidemark_storage_up\S* 1$/m);
   expect((await fetch(`http://${metrics}/metrics`)).status).toBe(403);
 });
@@ -195,7 +195,7 @@ it('loads renewed certificates while it runs', async () => {
   );
   expect(statSync(join(real.directory, FILES.key)).mode & 0o777).toBe(0o600);
   for (const name of [...STORAGE_NODES, ...COMPUTE_NODES]) {
-    await expect.poll(() => real.log(name), WITHIN).toContain('loaded new certificates');
+    await expect.poll(() => real.log(name), POLLING).toContain('loaded new certificates');
   }
   const expiry = /^tidemark_certificate_expiry_seconds (\S+)$/m.exec(
     await sendRequest(`${secureUrl()}/metrics`),

@@ -83,7 +83,7 @@ it('a cluster goes from one release to the next process by process, and its leve
   await rm(join(directory, last), { recursive: true });
   await cluster.startStorage(last);
   // The two copies of the format are written one after the other, so they can differ for a moment.
-  await expect.poll(() => formatOf(join(directory, last)), { timeout: 60_000 }).toBe(NEXT_LEVEL);
+  await expect.poll(() => formatOf(join(directory, last))).toBe(NEXT_LEVEL);
 
   // A downgrade is now refused, for disks and for processes without one.
   upgraded.clear();

@@ -9,7 +9,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { writeDatabase } from '../support/database-files.ts';
 import { MAIN, RealCluster } from '../support/real-cluster.ts';
 
-const WITHIN = { timeout: 60_000, interval: 200 };
+const POLLING = { interval: 200 };
 /** Row n lies at an angle of n / 100, so the rows nearest to the query are those with the lowest ids. */
 const SCHEMA = `
   CREATE TABLE items (id INTEGER PRIMARY KEY, v F32_BLOB(2));
@@ -104,7 +104,7 @@ it("is imported from libSQL's file, from an export and from a dump", async () =>
 it('is restored from a backup', async () => {
   const backUp = async (): Promise<unknown> =>
     (await fetch(`${cluster.url()}/-/volumes/main/backup`, { method: 'POST' })).json();
-  await expect.poll(backUp, WITHIN).toEqual({ isCurrent: true });
+  await expect.poll(backUp, POLLING).toEqual({ isCurrent: true });
   await tidemark('restore', join(folder, 'store'), 'main', 'restored');
   await run('restored', insert(1));
   expect(await nearest('restored')).toEqual([1, 9, 10]);
@@ -114,7 +114,7 @@ it('survives a failover', async () => {
   await run('main', insert(3));
   await cluster.signal('compute-1', 'SIGKILL');
   compute = 'compute-2';
-  await expect.poll(() => nearest('main'), WITHIN).toEqual([3, 9, 10]);
+  await expect.poll(() => nearest('main'), POLLING).toEqual([3, 9, 10]);
   await run('main', insert(2));
   expect(await nearest('main')).toEqual([2, 3, 9]);
 });

@@ -3,15 +3,16 @@
  * status, timeline, commits, undoing a commit, and long operations. The processes are real.
  */
 import { createClient } from '@libsql/client';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { postJson } from '../support/hrana-server.ts';
 import { RealCluster } from '../support/real-cluster.ts';
+import { eventually } from '../support/until.ts';
 
 const NODES = ['compute-1', 'compute-2'];
 /**
  * A compute node omits what another node does not report in time. The page retries, and so do these tests.
  */
-const REQUESTING_AGAIN = { timeout: 30_000, interval: 200 };
+const REQUESTING_AGAIN = { interval: 200 };
 
 let cluster: RealCluster;
 
@@ -39,7 +40,7 @@ async function pipeline(node: string, request: object): Promise<any> {
 }
 
 function primaryLiveStatus(node: string) {
-  return vi.waitFor(async () => {
+  return eventually(async () => {
     const liveStatus = await get(node, 'pulse?volume=main');
     expect(liveStatus.role).toBe('holder');
     return liveStatus;
@@ -156,7 +157,7 @@ describe.each(NODES)('requests to %s', (node) => {
     };
     expect(body).toContain('"done":true');
     for (const other of NODES) {
-      await vi.waitFor(async () => {
+      await eventually(async () => {
         const { operations } = await get(other, 'operations');
         expect(operations[0]).toMatchObject({
           kind: 'scrub',
@@ -176,7 +177,7 @@ it('reports a live status without a quorum, and names the problem', async () => 
   const writing = run("INSERT INTO note(text) VALUES ('waits')").catch(() => null);
   for (const node of NODES) {
     await expect
-      .poll(() => get(node, 'pulse?volume=main'), { timeout: 30_000 })
+      .poll(() => get(node, 'pulse?volume=main'))
       .toMatchObject({
         role: 'holder',
         obstacle: { code: 'NO_QUORUM', why: expect.stringContaining('az1-a') },

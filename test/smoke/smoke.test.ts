@@ -4,11 +4,12 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { freePort } from '../support/free-port.ts';
 import { mainJobTests } from '../support/main-job.ts';
 import { MAIN } from '../support/real-cluster.ts';
 import { storagePid } from '../support/storage-process.ts';
+import { eventually } from '../support/until.ts';
 
 describe(`the main job on Node.js ${process.versions.node}`, () => {
   const folder = mkdtempSync(join(tmpdir(), 'tidemark-smoke-'));
@@ -27,7 +28,7 @@ describe(`the main job on Node.js ${process.versions.node}`, () => {
     up = spawn(process.execPath, [MAIN, 'up', '--sql', ...options], { cwd: folder });
     exited = once(up, 'close');
     for (const stream of [up.stdout, up.stderr]) stream?.on('data', (chunk) => (output += chunk));
-    await vi.waitFor(() => expect(output).toContain('Ready in'), { timeout: 120_000 });
+    await eventually(() => expect(output).toContain('Ready in'));
   });
 
   afterAll(async () => {

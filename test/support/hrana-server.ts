@@ -58,6 +58,9 @@ export interface TestServerOptions {
   readonly member?: Omit<ClusterMember, 'url'>;
 }
 
+/** With these limits, no idle timeout ends a transaction and so brings about what a poll waits for. */
+export const NO_IDLE_TIMEOUT = { writeTransactionIdleMs: 3_600_000 };
+
 export async function startTestServer(options: TestServerOptions = {}): Promise<TestServer> {
   const engines = new Map((options.volumes ?? ['main']).map((name) => [name, new MemoryEngine()]));
   const limits = { ...DEFAULT_SESSION_LIMITS, ...options.sessionLimits };

@@ -9,9 +9,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { type Client, createClient } from '@libsql/client';
-import { afterAll, beforeAll, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, expect, it } from 'vitest';
 import { isNginxInstalled, type Nginx, startNginx } from './nginx.ts';
 import { MAIN } from './real-cluster.ts';
+import { eventually, untilTruthy } from './until.ts';
 
 export interface JobCluster {
   /** HOST:PORT of each compute node; there are at least two. */
@@ -105,10 +106,10 @@ export function mainJobTests(clusterOf: () => JobCluster): void {
         volumes.some(({ name, role }) => name === VOLUME && role === 'holder'),
       )?.computeId;
     };
-    const before = await vi.waitUntil(primary, { timeout: 60_000 });
+    const before = await untilTruthy(primary);
     await tidemark('failover', VOLUME);
     await visit('IS');
-    expect(await vi.waitUntil(primary, { timeout: 60_000 })).not.toBe(before);
+    expect(await untilTruthy(primary)).not.toBe(before);
   });
 
   it('clones the volume, and keeps the clone apart', async () => {
@@ -134,13 +135,10 @@ export function mainJobTests(clusterOf: () => JobCluster): void {
   });
 
   it('restores the backup as a new volume', async () => {
-    await vi.waitFor(
-      async () => {
-        const response = await fetch(`${urls.http10Url}/-/volumes/${VOLUME}/backup`, { method: 'POST' });
-        expect(await response.json()).toMatchObject({ isCurrent: true });
-      },
-      { timeout: 100_000 },
-    );
+    await eventually(async () => {
+      const response = await fetch(`${urls.http10Url}/-/volumes/${VOLUME}/backup`, { method: 'POST' });
+      expect(await response.json()).toMatchObject({ isCurrent: true });
+    });
     await tidemark('restore', clusterOf().backupUrl, VOLUME, 'atlas-restored');
     await expectLikeTwin(`${urls.http10Url}/atlas-restored/`);
   });

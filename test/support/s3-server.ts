@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { CreateBucketCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3';
 import { vi } from 'vitest';
 import { freePort } from './free-port.ts';
+import { eventually } from './until.ts';
 
 const BUCKET = 'backups';
 
@@ -70,7 +71,7 @@ export async function startS3Server(): Promise<S3Server> {
     await client.send(new PutObjectCommand({ Bucket: BUCKET, Key: 'ready', Body: 'yes' }));
   };
   try {
-    await vi.waitFor(isReady, { timeout: 120_000, interval: 300 });
+    await eventually(isReady, { interval: 300 });
   } catch (error) {
     await stop();
     throw error;

@@ -10,6 +10,8 @@ import type { HeartbeatRequest } from '../../../src/messages/heartbeats.ts';
 import type { AppendReply, AppendRequest } from '../../../src/messages/log.ts';
 import type { StorageNodeMethod, StorageNodeMethods, StreamMethod } from '../../../src/messages/methods.ts';
 import type { ReadPagesReply } from '../../../src/messages/pages.ts';
+import { POLL_TIMEOUT_MS } from '../../support/poll-timeout.ts';
+import { until } from '../../support/until.ts';
 
 /** Returns the response to a request, or undefined to never respond. */
 export type Reply = <M extends StorageNodeMethod>(
@@ -74,8 +76,8 @@ export class StreamLog<M extends StreamMethod> implements StreamHandlers<M> {
   readonly onDrain = (): void => this.#note('drain');
   #waiters: (() => void)[] = [];
 
-  async until(condition: () => boolean, timeoutMs = 10_000): Promise<void> {
-    const deadline = performance.now() + timeoutMs;
+  async until(condition: () => boolean): Promise<void> {
+    const deadline = performance.now() + POLL_TIMEOUT_MS;
     while (!condition()) {
       const leftMs = deadline - performance.now();
       if (leftMs <= 0) throw new Error(`waited too long; events: ${this.events.slice(-20).join(' ')}`);
@@ -141,7 +143,7 @@ export function transportSuite(name: string, start: (response: Reply) => Promise
       const node = await open(() => undefined);
       const call = node.client.call('status', { clusterId: '' }, { timeoutMs: 100 });
       await expect(call).rejects.toSatisfy((error) => isTidemarkError(error, 'TIMEOUT'));
-      for (let waited = 0; node.abandoned() === 0 && waited < 100; waited++) await sleep(20);
+      await until(() => node.abandoned() > 0);
       expect(node.abandoned()).toBe(1);
     });
 
@@ -242,7 +244,7 @@ export function transportSuite(name: string, start: (response: Reply) => Promise
       await sleep(50);
       expect(node.abandoned()).toBe(0);
       stream.close();
-      for (let waited = 0; node.abandoned() < 3 && waited < 100; waited++) await sleep(20);
+      await until(() => node.abandoned() >= 3);
       expect(node.abandoned()).toBe(3);
     });
 

@@ -6,6 +6,7 @@ import { GrpcStorageNodeClient } from '../../../src/adapters/grpc/client.ts';
 import { type OutgoingReply, StorageNodeServer } from '../../../src/adapters/grpc/server.ts';
 import { ProcessLevel, storageNodeName } from '../../../src/level/process-level.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
+import { until } from '../../support/until.ts';
 
 /** Starts a node that lists its own id as the only register. */
 async function startNode(nodeId: string): Promise<number> {
@@ -58,7 +59,6 @@ it('keeps a stream down until it reaches the right node', async () => {
   const { client, route, correct } = await misdirectedClient();
   const onUp = vi.fn();
   client.openStream('append', { onUp, onReply: () => {}, onDown: () => {}, onDrain: () => {} });
-  const until = (isTrue: () => boolean) => vi.waitUntil(isTrue, { timeout: 60_000 });
   await until(() => route.connections >= 3 || onUp.mock.calls.length > 0);
   expect(onUp).not.toHaveBeenCalled();
   correct();

@@ -60,7 +60,7 @@ describe('long reads', () => {
       await query(c, 'INSERT INTO t VALUES (?)', { args: [BigInt(i)] });
       expect(await query(c, 'SELECT count(*) FROM t')).toEqual([[BigInt(i + 1)]]);
     }
-    await expect.poll(() => engine.status().readerThreads, { timeout: 20_000 }).toBe(2);
+    await expect.poll(() => engine.status().readerThreads).toBe(2);
     stop.abort();
     expect((await ended).map(({ status }) => status)).toEqual(['rejected', 'rejected']);
     expect(await query(a, 'SELECT count(*) FROM t')).toEqual([[50n]]);

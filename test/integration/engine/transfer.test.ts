@@ -5,7 +5,7 @@ import { spawnSync } from 'node:child_process';
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Engine, EngineConnection, TransferProgress } from '../../../compute-node/engine/api.ts';
 import { openEngine } from '../../../compute-node/engine/engine.ts';
 import { openImport } from '../../../compute-node/engine/import-database.ts';
@@ -13,6 +13,7 @@ import { stepOf, testLimits } from '../../support/core-harness.ts';
 import { engineWorkerUrl } from '../../support/engine-worker.ts';
 import { MemoryVolume } from '../../support/memory-volume.ts';
 import { hasStockSqlite, stockQuery } from '../../support/stock-sqlite.ts';
+import { untilTruthy } from '../../support/until.ts';
 
 const opened: Engine[] = [];
 let folder = '';
@@ -265,7 +266,7 @@ describe.runIf(hasStockSqlite)('import', () => {
         throw new Error('the client has disconnected');
       }),
     ).rejects.toThrow('has disconnected');
-    await vi.waitUntil(() => volume.mtrs.length > 0, { timeout: 60_000 });
+    await untilTruthy(() => volume.mtrs.length > 0);
     await engine.close();
     volume.release();
     await importing;

@@ -10,7 +10,7 @@ describe.runIf(process.platform === 'linux')('CPU time', () => {
     const shell = spawn('sh', ['-c', 'while :; do :; done & wait'], { detached: true, stdio: 'ignore' });
     try {
       const pids = [shell.pid!];
-      await expect.poll(() => cpuTimeMs(pids), { timeout: 10_000 }).toBeGreaterThan(100);
+      await expect.poll(() => cpuTimeMs(pids)).toBeGreaterThan(100);
     } finally {
       process.kill(-shell.pid!, 'SIGKILL');
     }

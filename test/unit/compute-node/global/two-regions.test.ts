@@ -30,6 +30,7 @@ import { SNAPSHOT_PIN_PREFIX } from '../../../../src/timeline/resolve-point-in-t
 import { MemoryEngine } from '../../../support/memory-engine.ts';
 import { TEST_NODES } from '../../../support/storage-cluster.ts';
 import { MemoryTransport } from '../../../support/writer-memory-transport.ts';
+import { untilTruthy } from '../../../support/until.ts';
 
 const common = {
   clock: nodeClock,
@@ -39,7 +40,7 @@ const common = {
   crc32: nodeCrc32,
 };
 const UNOBSERVED = { onProgress: () => {}, signal: new AbortController().signal };
-const PATIENTLY = { timeout: 60_000, interval: 10 };
+const POLLING = { interval: 10 };
 const closing: (() => Promise<void>)[] = [];
 
 afterEach(async () => {
@@ -265,7 +266,7 @@ describe('a pair of regions', () => {
       throw new TidemarkError('UNAVAILABLE', 'lost');
     };
     await write(us, 2, 1);
-    await vi.waitUntil(async () => (await read(eu, 2)) === 1, PATIENTLY);
+    await untilTruthy(async () => (await read(eu, 2)) === 1, POLLING);
     await expect(us.global.switchover('main', 'eu')).rejects.toThrow(/refused the switchover/);
     expect([await us.state(), await eu.state()]).toMatchObject([
       { phase: 'primary', number: 1, lastOffer: 2 },
@@ -338,7 +339,7 @@ describe('a pair of regions', () => {
       };
       await add();
       await write(us, 2, 1);
-      await vi.waitUntil(() => asked.length > 1, PATIENTLY);
+      await untilTruthy(() => asked.length > 1, POLLING);
       expect(asked[1]).toBe(asked[0]);
     },
   );
@@ -349,7 +350,7 @@ describe('a pair of regions', () => {
     await add();
     vi.spyOn(HistoryPuller.prototype, 'pull').mockRejectedValue(new TidemarkError('GONE', 'collected'));
     await write(us, 2, 2);
-    await vi.waitUntil(async () => (await eu.state()).stale, PATIENTLY);
+    await untilTruthy(async () => (await eu.state()).stale, POLLING);
     expect((await eu.state()).stale).toMatch(/left the primary region's history window/);
     await eu.global.promote('main', { allowDataLoss: true, force: false, keyGap: 0 });
     expect([await eu.state(), await read(eu, 2)]).toMatchObject([{ phase: 'primary', stale: null }, 1]);
@@ -366,7 +367,7 @@ describe('a pair of regions', () => {
     await eu.global.promote('main', { allowDataLoss: true, force: false, keyGap: 0 });
     heal();
     const following = (state: GlobalState): GlobalState | false => state.phase === 'secondary' && state;
-    const { tail } = await vi.waitUntil(() => us.state().then(following, () => false as const), PATIENTLY);
+    const { tail } = await untilTruthy(() => us.state().then(following, () => false as const), POLLING);
     expect(tail).toMatchObject({ snapshot: 'tail-2', base: 'fork-2' });
   });
 
@@ -386,7 +387,7 @@ describe('a pair of regions', () => {
     const fork = { lsn: toLsn(1), micros: 1 };
     await ask({ kind: 'exchange' }, { phase: 'primary', number: 2, promotion: { fork, start: fork } });
     const isSettled = ({ stale, phase }: GlobalState): boolean => stale !== null || phase === 'secondary';
-    await vi.waitUntil(() => us.state().then(isSettled, () => false), PATIENTLY);
+    await untilTruthy(() => us.state().then(isSettled, () => false), POLLING);
     expect([(await us.state()).phase, await read(us, 2)]).toEqual(['demoted', 1]);
   });
 
@@ -397,7 +398,7 @@ describe('a pair of regions', () => {
     const { log } = await us.open();
     const target = pointOf(log, log.vdl);
     await write(us, 2, 2);
-    await vi.waitUntil(async () => (await read(eu, 2)) === 2, PATIENTLY);
+    await untilTruthy(async () => (await read(eu, 2)) === 2, POLLING);
     const rewind = eu.volumes.rewindInAnyMode.bind(eu.volumes);
     const shown = new Promise((resolve) => {
       eu.volumes.rewindInAnyMode = async (named, to, reason) => {
@@ -432,7 +433,7 @@ describe('a pair of regions', () => {
       return { ...reply, view: reply.view && { ...reply.view, position: null } };
     };
     add(1_000).catch(() => null);
-    await vi.waitUntil(() => eu.state().catch(() => null), PATIENTLY);
+    await untilTruthy(() => eu.state().catch(() => null), POLLING);
     await expect(eu.global.promote('main', { allowDataLoss: true, force: false, keyGap: 0 })).rejects.toThrow(
       /may not enforce/,
     );

@@ -47,5 +47,5 @@ it('survives when the other node closes the connection during an upload', async 
     (request) => request.once('data', () => request.socket.destroy()),
   );
   await expect(pass(null)).rejects.toMatchObject({ name: 'NodeGone' });
-  await expect.poll(() => socket.timeout, { timeout: 10_000 }).toBe(0);
+  await expect.poll(() => socket.timeout).toBe(0);
 });

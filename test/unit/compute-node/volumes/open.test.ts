@@ -101,7 +101,7 @@ describe('open volumes', () => {
     let again: Promise<unknown> = Promise.resolve();
     const takeOver: OpenVolumesOptions['takeOver'] = async (options) => {
       const takenOver = await takeOverVolume({ ...options, force: true });
-      await expect.poll(() => first.peek('main'), { timeout: 30_000 }).toBeNull();
+      await expect.poll(() => first.peek('main')).toBeNull();
       again = first.get('main').catch((error: unknown) => error);
       await new Promise((resolve) => setTimeout(resolve, 500));
       return takenOver;

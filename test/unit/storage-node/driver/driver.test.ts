@@ -3,7 +3,7 @@
  * stops.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it } from 'vitest';
 import { nodeClock } from '../../../../src/adapters/clock.ts';
 import { nodeTimers } from '../../../../src/adapters/timers.ts';
 import { nodeCrc32 } from '../../../../src/adapters/crc32.ts';
@@ -27,6 +27,7 @@ import { StoreWriter } from '../../../../storage-node/driver/store-writer.ts';
 import { appendRequest } from '../../../contract/transport/transport-suite.ts';
 import { emptyImage, type JournalImage, MemoryJournalDisk } from '../../../support/memory-journal-disk.ts';
 import { MemoryKv } from '../../../support/memory-kv.ts';
+import { eventually } from '../../../support/until.ts';
 
 const key = (value: number): Uint8Array => Uint8Array.of(1, value);
 const home = (at: number, value: string): DurableOp => ({
@@ -402,7 +403,7 @@ describe('storage node driver', () => {
     second.core.script = persisting;
     second.store.error = new Error('store is gone');
     list(1, second.driver);
-    await vi.waitFor(() => expect(second.fatal.map((error) => error.message)).toEqual(['store is gone']));
+    await eventually(() => expect(second.fatal.map((error) => error.message)).toEqual(['store is gone']));
     // Writes that the journal made durable earlier may have been acknowledged, but nothing more is.
     second.replies.length = 0;
     list(2, second.driver);
@@ -458,7 +459,7 @@ describe('storage node driver', () => {
     driver.onRequest(3, { method: 'append', body: appendRequest(7) });
     expect(core.kinds()).toEqual(['start', 'request', 'request', 'request']);
     gauges.freeSpace = 'short';
-    await vi.waitFor(() => expect(lines.join('')).toMatch(/nearly full/));
+    await eventually(() => expect(lines.join('')).toMatch(/nearly full/));
     expect(core.events.at(-1)).toEqual({ kind: 'disk', freeSpace: 'short' });
   });
 

@@ -14,7 +14,6 @@ const REFUSAL = {
   code: 'SQLITE_NOMEM',
   message: expect.stringContaining('96 MiB (--sql-memory-bytes)') as string,
 };
-const LONG_TIMEOUT = { timeout: 60_000 };
 
 const megabytes = (count: number): string =>
   `WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ${count}) SELECT i, zeroblob(1000000) AS b FROM n`;
@@ -23,7 +22,7 @@ const HOG = `CREATE TEMP TABLE hog AS ${megabytes(90)}`;
 const engines: Engine[] = [];
 afterEach(async () => {
   await Promise.all(engines.splice(0).map((engine) => engine.close()));
-  await expect.poll(() => processMemoryBudget.countedBytes, LONG_TIMEOUT).toBe(0);
+  await expect.poll(() => processMemoryBudget.countedBytes).toBe(0);
 });
 
 async function connectToNewVolume(): Promise<EngineConnection> {
@@ -51,7 +50,7 @@ it('is shared by all volumes, and leaves room for small statements', async () =>
   expect(await run(second, 'CREATE TABLE t AS SELECT 1')).toEqual([]);
   expect(await run(first, 'SELECT count(*) FROM hog')).toEqual([[90n]]);
   await first.close();
-  await expect.poll(() => run(second, HOG), LONG_TIMEOUT).toEqual([]);
+  await expect.poll(() => run(second, HOG)).toEqual([]);
 });
 
 it('gets memory back after a transaction, and the connection keeps its state', async () => {
@@ -67,7 +66,7 @@ it('gets memory back after a transaction, and the connection keeps its state', a
   expect(await run(connection, sort)).toEqual([[90n]]);
   expect(processMemoryBudget.countedBytes).toBeGreaterThan(BUDGET.sqlMemoryBytes / 2);
   expect(await run(connection, 'COMMIT')).toEqual([]);
-  await expect.poll(() => processMemoryBudget.countedBytes, LONG_TIMEOUT).toBe(0);
+  await expect.poll(() => processMemoryBudget.countedBytes).toBe(0);
   const state = 'SELECT last_insert_rowid(), changes(), foreign_keys, t.rowid FROM pragma_foreign_keys, t';
   expect(await run(connection, state)).toEqual([[7n, 1n, 0n, 7n]]);
 });

@@ -80,10 +80,7 @@ describe('a cluster', () => {
     const reported = async () =>
       (await transport.clients.get(NODE_IDS[0])?.call('status', { clusterId: '' }, { timeoutMs: 500 }))
         ?.clusterId;
-    const late = performance.now() + 4_000;
-    while ((await reported()) === '' && performance.now() < late)
-      await new Promise((resolve) => setTimeout(resolve, 50));
-    expect(await reported()).toBe(cluster.clusterId);
+    await expect.poll(reported).toBe(cluster.clusterId);
   });
 
   it('names the nodes that did not answer when there are too few', async () => {

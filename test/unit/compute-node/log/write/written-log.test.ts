@@ -283,7 +283,7 @@ describe('the read lease', () => {
         new Promise((done) => setImmediate(done, false)),
       ]);
     await until(() => volume.status().hasReadLease);
-    await expect.poll(confirmAtOnce, { timeout: 20_000 }).toBe(true);
+    await expect.poll(confirmAtOnce).toBe(true);
   });
 
   it('is not used while the clocks diverge: reads are confirmed by a round then', async () => {

@@ -94,7 +94,7 @@ describe('a signed token', () => {
     // Clocks may differ by 5 s.
     const token = await maker.token([], { exp: inSeconds(-4) });
     await maker.tokens.check(token);
-    await expect.poll(() => refusal(token), { timeout: 10_000, interval: 100 }).toMatch(/expired at/);
+    await expect.poll(() => refusal(token), { interval: 100 }).toMatch(/expired at/);
   });
 
   it('can only be continued by a token with the same subject and rights', async () => {
@@ -166,7 +166,7 @@ describe('keys', () => {
       'warn the token verification keys cannot be read; the previous keys remain in use',
     );
     await writeFile(own.path, pemOf(next));
-    await expect.poll(() => isTaken(old), { timeout: 10_000 }).toBe(false);
+    await expect.poll(() => isTaken(old)).toBe(false);
     expect(await isTaken()).toBe(true);
     await own.close();
   });

@@ -64,9 +64,7 @@ describe('the audit log', () => {
     for (let i = 0; i < 40; i += 1) {
       log.record(act(`${i}`));
       // Lines that wait together go into one file.
-      await expect
-        .poll(() => readFile(path, 'utf8'), { interval: 2, timeout: 60_000 })
-        .toContain(`"act":"${i}"`);
+      await expect.poll(() => readFile(path, 'utf8'), { interval: 2 }).toContain(`"act":"${i}"`);
     }
     await log.close();
     expect((await readdir(folder)).length).toBe(10);

@@ -1,5 +1,5 @@
 /** Two servers share one engine and one register, as two compute nodes share a volume. */
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { EngineConnection } from '../../../../../compute-node/engine/api.ts';
 import type { ReplicaSource } from '../../../../../compute-node/embedded-replicas/api.ts';
 import {
@@ -22,6 +22,7 @@ import {
   positionBody,
   messagesOf,
 } from '../../../../support/replica-requests.ts';
+import { eventually } from '../../../../support/until.ts';
 
 let engine: MemoryEngine;
 let registers: MemoryRegisters;
@@ -232,7 +233,7 @@ describe('the transaction of an embedded replica', () => {
   it('is lost if the node that relays the response to BEGIN ends', async () => {
     await execute(b, 'BEGIN');
     await b.close();
-    await vi.waitFor(() => expect(a.sessions.count).toBe(0), 30_000);
+    await eventually(() => expect(a.sessions.count).toBe(0));
     expect(await send(a, put(1))).toBe('TRANSACTION_LOST open');
   });
 

@@ -1,5 +1,5 @@
 import { request } from 'node:http';
-import { afterEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it } from 'vitest';
 import type { Page } from '../../../../../compute-node/embedded-replicas/api.ts';
 import { logIdOf } from '../../../../../compute-node/server/embedded-replicas/frames.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
@@ -16,6 +16,7 @@ import {
   positionBody,
   SNAPSHOT,
 } from '../../../../support/replica-requests.ts';
+import { eventually } from '../../../../support/until.ts';
 
 const POINT = { volume: 'volume-1', run: 0, lsn: 41 } as ReadPoint;
 const DATA = new Uint8Array(4_096).fill(1);
@@ -123,7 +124,7 @@ describe('syncing an embedded replica', () => {
     expect(Number(length)).toBe(2 ** 18 * 4_128 + 20);
     expect(await settled(() => volume.pagesRead)).toBeLessThan(2 ** 14);
     sent.on('error', () => undefined).destroy();
-    await vi.waitFor(() => expect(volume.openUpdates).toBe(0), 30_000);
+    await eventually(() => expect(volume.openUpdates).toBe(0));
   });
 
   it('cuts the connection if a read fails', async () => {
