@@ -8,7 +8,7 @@ import type { Lsn, PageNumber, VolumeId } from '../../src/log/lsn.ts';
 import type { Run } from '../../src/log/run.ts';
 import { type NameSwitch, namingOf } from '../../src/register/deployment.ts';
 import { closingTail } from '../../src/timeline/visibility.ts';
-import { pagesBetween } from '../diff/differences.ts';
+import { pagesBetween } from '../diff/point-pages.ts';
 import { Lineage } from '../diff/lineage.ts';
 import { CommitReader, type LogAdvance } from '../log/read/io/commit-reader.ts';
 import type { HistoryOptions } from '../log/read/io/pull-history.ts';

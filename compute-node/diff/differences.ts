@@ -2,16 +2,16 @@
  * Compares points in time of the volumes that this compute node can reach. It is also the entry point for
  * row restores (restore-rows.ts).
  */
-import { seenOnlyBy } from '../../src/timeline/ancestry.ts';
 import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
-import { changedPages } from '../log/read/io/changed-pages.ts';
 import type { TimelineContext } from '../volumes/timelines/context.ts';
 import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
 import type { TimelinesOnNode } from '../volumes/timelines/timelines.ts';
 import type { Comparer } from './comparer.ts';
 import { type DiffEvent, type Projections, diff } from './diff.ts';
 import { EngineSide } from './engine-side.ts';
+import { type SchemaHistory, readSchemaHistory } from './identity/history.ts';
 import { Lineage } from './lineage.ts';
+import { pagesBetween } from './point-pages.ts';
 import { type RestoreOutcome, type RestoreRequest, restoreRows } from './restore-rows.ts';
 
 /** `from` and `to` are volume names, each with an optional point in time: `dev`, `main@-15m`. */
@@ -63,6 +63,10 @@ export class Differences implements Comparer {
     }
   }
 
+  schemaHistory(lineage: Lineage, from: ResolvedPoint, to: ResolvedPoint): Promise<SchemaHistory> {
+    return readSchemaHistory(this.context, lineage, from, to);
+  }
+
   async openSide(
     point: ResolvedPoint,
   ): Promise<{ readonly side: EngineSide; readonly close: () => Promise<void> }> {
@@ -85,25 +89,4 @@ export class Differences implements Comparer {
       restoreRows(this, request),
     );
   }
-}
-
-/** Returns the pages that have a record visible at only one of the two read points. */
-export async function pagesBetween(
-  context: TimelineContext,
-  lineage: Lineage,
-  left: ResolvedPoint,
-  right: ResolvedPoint,
-): Promise<ReadonlySet<number>> {
-  const { clients, clock, timers, directory } = context;
-  const options = { clients, clock, timers, clusterId: directory.cluster.clusterId };
-  const [path, other] = [await lineage.pathOf(left), await lineage.pathOf(right)];
-  const [ofLeft, ofRight] = await Promise.all([
-    changedPages(options, left.manifest, seenOnlyBy(path, other), (pg, stretch) =>
-      lineage.requiredScl(left, pg, stretch),
-    ),
-    changedPages(options, right.manifest, seenOnlyBy(other, path), (pg, stretch) =>
-      lineage.requiredScl(right, pg, stretch),
-    ),
-  ]);
-  return new Set<number>([...ofLeft, ...ofRight]);
 }

@@ -167,6 +167,13 @@ function keyColumn(row: Row): KeyColumn {
   return { name: text(row[0]), collation: text(row[1]), isDescending: row[2] === 1n };
 }
 
+/** Returns the names of the primary key's columns, or else the name of the rowid. */
+export function rowKeyOf({ keyColumns, tree }: TableShape): readonly string[] {
+  return keyColumns.length > 0 || tree.kind === 'key' || tree.rowidName === null
+    ? keyColumns
+    : [tree.rowidName];
+}
+
 /** Returns every index that has its own b-tree. */
 export async function readIndexes(side: DiffSide): Promise<readonly IndexShape[]> {
   const rows = await queryOne(

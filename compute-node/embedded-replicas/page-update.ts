@@ -13,12 +13,13 @@ import { seenOnlyBy } from '../../src/timeline/ancestry.ts';
 import { isRetained } from '../../src/timeline/retained.ts';
 import { closingTail, runOf } from '../../src/timeline/visibility.ts';
 import { Lineage } from '../diff/lineage.ts';
+import { openLog } from '../diff/point-pages.ts';
 import { databasePages, LOCK_BYTE_PAGE } from '../engine/database-file/sqlite-header.ts';
 import { changedPages } from '../log/read/io/changed-pages.ts';
-import { PastLog } from '../log/read/io/past-log.ts';
+import type { PastLog } from '../log/read/io/past-log.ts';
 import type { TimelineContext } from '../volumes/timelines/context.ts';
 import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
-import { readManifest, readRetention } from '../volumes/timelines/volume-registers.ts';
+import { readRetention } from '../volumes/timelines/volume-registers.ts';
 import type { Page, PageUpdate } from './api.ts';
 
 export const PAGES_PER_READ = 64;
@@ -141,15 +142,6 @@ async function pagesBetween(
   // Storage nodes list the changes that a backtrack has undone only while a retained state sees them.
   const retention = await readRetention(directory.registers, current.named);
   return isRetained(current.manifest.runs, retention, earlier.point) ? new Set([...removed, ...added]) : null;
-}
-
-function openLog(
-  { links, clock, timers, directory }: TimelineContext,
-  { name, named, point, manifest, requiredScls }: ResolvedPoint,
-): PastLog {
-  const readMembers = async () => (await readManifest(directory.registers, named)).pgs;
-  const onClosed = (): void => {};
-  return new PastLog({ name, point, manifest, requiredScls, links, clock, timers, readMembers, onClosed });
 }
 
 async function sizeAt(log: PastLog): Promise<number> {

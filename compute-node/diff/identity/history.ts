@@ -1,0 +1,151 @@
+/**
+ * Finds the commits between two points in time that changed the schema. SQLite raises the schema cookie in page 1
+ * with every such commit and with VACUUM, so a bisection finds them without reading the log.
+ */
+import { isTidemarkError } from '../../../src/base/errors.ts';
+import { type Lsn, toPageNumber } from '../../../src/log/lsn.ts';
+import { type LsnStretch, commonPoint, seenOnlyBy } from '../../../src/timeline/ancestry.ts';
+import { ANY_TIME } from '../../../src/timeline/resolve-point-in-time.ts';
+import { isRetained } from '../../../src/timeline/retained.ts';
+import { findCommit } from '../../log/read/io/find-commit.ts';
+import type { TimelineContext } from '../../volumes/timelines/context.ts';
+import type { ResolvedPoint } from '../../volumes/timelines/point-in-time-resolver.ts';
+import type { Lineage } from '../lineage.ts';
+import { openLog, pagesBetween } from '../point-pages.ts';
+import { type PageSource, schemaCookie } from './stored-schema.ts';
+
+/** One commit that changed the schema, or several commits if the states between them have expired. */
+export interface SchemaStep {
+  readonly before: PageSource;
+  readonly after: PageSource;
+  /** Returns a superset of the pages that differ. */
+  changedPages(): Promise<ReadonlySet<number>>;
+}
+
+export interface SchemaHistory {
+  /** The steps in the order in which they were committed. */
+  readonly steps: readonly SchemaStep[];
+  /**
+   * With `backward`, the steps lead from the second point to the first. With `none`, both points changed the
+   * schema since they diverged, and the only step is a comparison that no commit made.
+   */
+  readonly direction: 'forward' | 'backward' | 'none';
+}
+
+/** After this many steps, the remaining commits are not told apart. That proves less, but nothing false. */
+const MAX_STEPS = 200;
+
+interface State extends PageSource {
+  readonly point: ResolvedPoint;
+  readonly cookie: number;
+}
+
+export async function readSchemaHistory(
+  context: TimelineContext,
+  lineage: Lineage,
+  from: ResolvedPoint,
+  to: ResolvedPoint,
+): Promise<SchemaHistory> {
+  const search = new StepSearch(context, lineage);
+  const [first, last] = await Promise.all([search.stateAt(from), search.stateAt(to)]);
+  const [fromPath, toPath] = [await lineage.pathOf(from), await lineage.pathOf(to)];
+  const [undone, added] = [seenOnlyBy(fromPath, toPath), seenOnlyBy(toPath, fromPath)];
+  const diverged = commonPoint(fromPath, toPath);
+  let common: State | null = undone.length === 0 ? first : added.length === 0 ? last : null;
+  if (common === null && diverged !== null)
+    common = await unlessGone(async () => search.stateAt(await lineage.resolve(diverged)));
+  if (common?.cookie === first.cookie)
+    return { steps: await search.steps(common, last, added.toReversed()), direction: 'forward' };
+  if (common?.cookie === last.cookie)
+    return { steps: await search.steps(common, first, undone.toReversed()), direction: 'backward' };
+  return { steps: [search.step(first, last)], direction: 'none' };
+}
+
+class StepSearch {
+  readonly #context: TimelineContext;
+  readonly #lineage: Lineage;
+  readonly #steps: SchemaStep[] = [];
+
+  constructor(context: TimelineContext, lineage: Lineage) {
+    this.#context = context;
+    this.#lineage = lineage;
+  }
+
+  /** `stretches` lead from `first` to `last`, oldest first. */
+  async steps(first: State, last: State, stretches: readonly LsnStretch[]): Promise<readonly SchemaStep[]> {
+    let before = first;
+    for (const stretch of stretches) {
+      if (before.cookie === last.cookie) break;
+      const { volume, run, throughLsn: lsn } = stretch;
+      const end =
+        stretch === stretches.at(-1)
+          ? last
+          : await unlessGone(async () => this.stateAt(await this.#lineage.resolve({ volume, run, lsn })));
+      if (end === null) continue;
+      await this.#bisect(before, end, stretch);
+      before = end;
+    }
+    return this.#steps;
+  }
+
+  step(before: State, after: State): SchemaStep {
+    const changedPages = () => pagesBetween(this.#context, this.#lineage, before.point, after.point);
+    return { before, after, changedPages };
+  }
+
+  async stateAt(point: ResolvedPoint): Promise<State> {
+    const readPages: PageSource['readPages'] = async (pages) => {
+      const log = openLog(this.#context, point);
+      const versions = await log.readPages(log.vdl, pages.map(toPageNumber)).finally(() => log.close());
+      return versions.map(({ data }) => (data.length === 0 ? null : data));
+    };
+    return { point, readPages, cookie: await schemaCookie({ readPages }) };
+  }
+
+  /** Adds the steps between two states. The commits between them that can be read are all in `range`. */
+  async #bisect(before: State, after: State, range: LsnStretch): Promise<void> {
+    if (before.cookie === after.cookie) return;
+    let { afterLsn } = range;
+    while (range.throughLsn - afterLsn > 1 && this.#steps.length < MAX_STEPS) {
+      const half = Math.floor((afterLsn + range.throughLsn) / 2) as Lsn;
+      const middle = await unlessGone(() => this.#lastCommit(after.point, { ...range, afterLsn }, half));
+      if (middle !== null) {
+        await this.#bisect(before, middle, { ...range, afterLsn, throughLsn: middle.point.point.lsn });
+        return this.#bisect(middle, after, { ...range, afterLsn: half });
+      }
+      afterLsn = half;
+    }
+    this.#steps.push(this.step(before, after));
+  }
+
+  /** Returns the state after the range's newest commit up to `throughLsn`, or null if none is retained. */
+  async #lastCommit(end: ResolvedPoint, range: LsnStretch, throughLsn: Lsn): Promise<State | null> {
+    const { clients, clock, timers, directory } = this.#context;
+    const { volume, run, afterLsn } = range;
+    const resolved =
+      end.point.volume === volume ? end : await this.#lineage.resolve({ volume, run, lsn: throughLsn });
+    const { manifest, retention } = resolved;
+    if (!isRetained(manifest.runs, retention, { volume, run, lsn: throughLsn })) return null;
+    const sclsAt = (lsn: Lsn): Lsn[] =>
+      manifest.pgs.map(({ pg }) => Math.min(lsn, this.#lineage.requiredScl(resolved, pg, range)) as Lsn);
+    const commit = await findCommit(
+      { clients, clock, timers, clusterId: directory.cluster.clusterId },
+      manifest,
+      { run, throughLsn, throughMicros: ANY_TIME },
+      (pg) => sclsAt(throughLsn)[pg] ?? throughLsn,
+    );
+    if (commit === null || commit.lsn <= afterLsn) return null;
+    const point = { volume, run, lsn: commit.lsn };
+    if (!isRetained(manifest.runs, retention, point)) return null;
+    return this.stateAt({ ...resolved, point, requiredScls: sclsAt(commit.lsn) });
+  }
+}
+
+async function unlessGone(read: () => Promise<State | null>): Promise<State | null> {
+  try {
+    return await read();
+  } catch (error) {
+    if (isTidemarkError(error, 'GONE') || isTidemarkError(error, 'VOLUME_DROPPED')) return null;
+    throw error;
+  }
+}

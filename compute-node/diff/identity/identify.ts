@@ -1,0 +1,226 @@
+/**
+ * Answers "which column and which row is this?" across a migration, for merges and deployments. The answer comes
+ * from the commits that changed the schema (step.ts) and from the user's declarations. Where several readings fit,
+ * it lists them all, and the caller must refuse unless they give the same result.
+ */
+import { isSameName } from '../../engine/sql/names.ts';
+import type { Schema, TableShape } from '../schema.ts';
+import type { DiffSide } from '../side.ts';
+import { type ColumnPair, columnsOf, pairsByName } from './alterations.ts';
+import {
+  type Declarations,
+  type DeclaredColumn,
+  badDeclaration,
+  declaredColumns,
+  optionFor,
+} from './declarations.ts';
+import type { SchemaHistory } from './history.ts';
+import { type TableOnSide, sample } from './samples.ts';
+import { StepEvidence, type TableStep } from './step.ts';
+import type { SchemaEntry } from './stored-schema.ts';
+
+/** A column's name after the migration, or null if it was dropped. */
+export type Fate = string | null;
+
+export interface TableIdentity {
+  /** Maps each old column to every fate that fits the evidence. A single fate is proven or declared. */
+  readonly columns: ReadonlyMap<string, readonly Fate[]>;
+  readonly isRebuilt: boolean;
+  /** True if it is proven that no rebuild and no VACUUM has renumbered the rows. */
+  readonly keepsRowids: boolean;
+  /** Set if the original table still exists under this name, and another table has taken its name. */
+  readonly movedTo: string | null;
+}
+
+export interface SchemaOnSide {
+  readonly side: DiffSide;
+  readonly schema: Schema;
+}
+
+/** Returns the identity of each table that both schemas have. Rejects with BAD_REQUEST if a declaration is wrong. */
+export async function identifyTables(
+  history: SchemaHistory,
+  before: SchemaOnSide,
+  after: SchemaOnSide,
+  declarations: Declarations,
+): Promise<ReadonlyMap<string, TableIdentity>> {
+  const declared = declaredColumns(declarations, before.schema);
+  const stray = declared.find(({ table }) => !after.schema.tables.has(table));
+  if (stray !== undefined) throw badDeclaration(stray, 'names a table that the migration dropped');
+  const steps: StepEvidence[] = [];
+  for (const step of history.steps) steps.push(await StepEvidence.read(step, history.direction !== 'none'));
+  const identities = new Map<string, TableIdentity>();
+  for (const [name, old] of before.schema.tables) {
+    const now = after.schema.tables.get(name);
+    if (now === undefined) continue;
+    const { changes, newName } = await changesOf(steps, old);
+    const fates = fatesOf(
+      history.direction === 'backward' ? changes.map(inverse).reverse() : changes,
+      old,
+      now,
+    );
+    const isByName = changes.some((change) => change.isByName);
+    await weighValues(fates, { side: before.side, shape: old }, { side: after.side, shape: now }, isByName);
+    excludeTakenNames(fates);
+    declare(
+      fates,
+      now,
+      declared.filter(({ table }) => table === name),
+    );
+    const isMoved = history.direction === 'forward' && newName !== null && after.schema.tables.has(newName);
+    identities.set(name, {
+      columns: fates,
+      isRebuilt: changes.some(({ isRebuilt }) => isRebuilt),
+      keepsRowids: changes.every(({ keepsRowids }) => keepsRowids),
+      movedTo: isMoved ? newName : null,
+    });
+  }
+  return identities;
+}
+
+/** Follows a table's name through the steps. A rebuild in several commits leaves the name unused for a while. */
+async function changesOf(
+  steps: readonly StepEvidence[],
+  { name, tree }: TableShape,
+): Promise<{ readonly changes: readonly TableStep[]; readonly newName: string | null }> {
+  const changes: TableStep[] = [];
+  let newName: string | null = null;
+  let last: SchemaEntry | undefined;
+  for (const step of steps) {
+    const [before, after] = [step.table('before', name), step.table('after', name)];
+    const original: SchemaEntry | undefined = newName === null ? before : step.table('before', newName);
+    const renamed: string | null = original === undefined ? null : step.newNameOf(original);
+    newName = renamed === name ? null : (renamed ?? newName);
+    last = before ?? last;
+    if (after === undefined || last === undefined) continue;
+    const needsRowids = tree.kind === 'rowid' && changes.every(({ keepsRowids }) => keepsRowids);
+    changes.push(
+      before === undefined
+        ? { pairs: pairsByName(columnsOf(last.sql), columnsOf(after.sql)), ...REBUILT }
+        : await step.changeOf(before, after, needsRowids),
+    );
+  }
+  return { changes, newName };
+}
+
+const REBUILT = { isByName: true, isRebuilt: true, keepsRowids: false } as const;
+
+function inverse(change: TableStep): TableStep {
+  return { ...change, pairs: change.pairs?.map(([from, to]): ColumnPair => [to, from]) ?? null };
+}
+
+function fatesOf(
+  changes: readonly TableStep[],
+  old: TableShape,
+  now: TableShape,
+): Map<string, readonly Fate[]> {
+  const follow = (positions: readonly (number | null)[], { pairs }: TableStep): (number | null)[] => [
+    ...new Set(
+      positions.flatMap((at) =>
+        at === null || pairs === null ? [at] : pairs.filter(([from]) => from === at).map(([, to]) => to),
+      ),
+    ),
+  ];
+  return new Map(
+    old.columns.map(({ name }, position) => [
+      name,
+      changes.reduce(follow, [position]).map((at) => (at === null ? null : (now.columns[at]?.name ?? null))),
+    ]),
+  );
+}
+
+/** Removes the readings that the values rule out, and adds those that they suggest. It never proves a rename. */
+async function weighValues(
+  fates: Map<string, readonly Fate[]>,
+  before: TableOnSide,
+  after: TableOnSide,
+  isByName: boolean,
+): Promise<void> {
+  const settled = [...fates.values()].filter(({ length }) => length === 1).flat();
+  for (const column of before.shape.columns) {
+    const possible = fates.get(column.name) ?? [];
+    const own = possible.find((fate) => fate !== null && isSameName(fate, column.name)) ?? null;
+    if (possible.length === 1 && possible[0] !== null && !(isByName && own !== null)) continue;
+    const overlaps = await sample(before, after, column);
+    const overlap = (fate: Fate) => (fate === null ? null : (overlaps.get(fate) ?? 'unknown'));
+    const copies = [...overlaps.keys()].filter((name) => overlap(name) === 'most');
+    if (own !== null && overlap(own) === 'most') {
+      fates.set(
+        column.name,
+        possible.filter((fate) => overlap(fate) === 'most'),
+      );
+      continue;
+    }
+    const isRuledOut = (fate: Fate): boolean =>
+      fate !== own && (overlap(fate) === 'unfilled' || (own !== null && overlap(fate) === 'none'));
+    const left = possible.filter((fate) => !isRuledOut(fate));
+    // The values may have been copied to a new column, or exchanged with those of another column in a rebuild.
+    const suggested = own === null ? copies.filter((name) => !settled.includes(name)) : copies;
+    const isEmptied = own === null || overlap(own) !== 'unknown';
+    fates.set(column.name, [
+      ...new Set([...(left.length > 0 ? left : possible), ...(isEmptied ? suggested : [])]),
+    ]);
+  }
+}
+
+/** A new column continues at most one old column. */
+function excludeTakenNames(fates: Map<string, readonly Fate[]>): void {
+  for (let isChanged = true; isChanged; ) {
+    isChanged = false;
+    for (const [column, possible] of fates) {
+      const isTaken = (fate: Fate): boolean =>
+        fate !== null &&
+        [...fates].some(([other, its]) => other !== column && its.length === 1 && its[0] === fate);
+      if (!possible.some(isTaken)) continue;
+      const left = possible.filter((fate) => !isTaken(fate));
+      fates.set(column, left.length > 0 ? left : [null]);
+      isChanged = true;
+    }
+  }
+}
+
+function declare(
+  fates: Map<string, readonly Fate[]>,
+  now: TableShape,
+  declared: readonly DeclaredColumn[],
+): void {
+  for (const one of declared) {
+    const fate =
+      one.fate === null ? null : now.columns.find(({ name }) => isSameName(name, one.fate ?? ''))?.name;
+    if (fate === undefined) throw badDeclaration(one, `names no column of the migrated table '${one.table}'`);
+    const [owner] = [...fates].find(
+      ([column, its]) =>
+        fate !== null &&
+        its.length === 1 &&
+        its[0] === fate &&
+        !declared.some((other) => other.column === column),
+    ) ?? [null];
+    if (owner !== null) throw badDeclaration(one, `names the column that continues '${owner}'`);
+    fates.set(one.column, [fate]);
+  }
+  if (declared.length > 0) excludeTakenNames(fates);
+}
+
+/** Returns a line for each rename and rebuild that was recognised. */
+export function describeIdentity(table: string, { columns, isRebuilt }: TableIdentity): string[] {
+  const renames = [...columns].flatMap(([old, [fate = null, ...others]]) =>
+    fate === null || fate === old || others.length > 0 ? [] : [`column ${table}.${old} renamed to ${fate}`],
+  );
+  return isRebuilt ? [`table ${table} rebuilt`, ...renames] : renames;
+}
+
+/** Names the readings of a column whose fate is open, and the option that declares each. */
+export function openQuestion(
+  table: string,
+  column: string,
+  fates: readonly Fate[],
+): { readonly message: string; readonly nextStep: string } {
+  const sorted = fates.toSorted((a, b) => Number(b === null) - Number(a === null));
+  const reading = (fate: Fate): string =>
+    fate === null ? 'dropped' : isSameName(fate, column) ? 'kept' : `renamed to '${fate}'`;
+  const options = sorted.map((fate) => `${optionFor({ table, column, fate })} if it was ${reading(fate)}`);
+  return {
+    message: `column '${column}' of table '${table}' was either ${sorted.map(reading).join(' or ')}`,
+    nextStep: `Pass ${options.join(', or ')}.`,
+  };
+}
