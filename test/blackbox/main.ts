@@ -4,7 +4,7 @@
  * Progress goes to stderr and one line for each run to stdout. The exit code is 1 after a violation.
  */
 import { parseArgs } from 'node:util';
-import { commitSeed } from '../support/commit-seed.ts';
+import { sampleSeed } from '../support/sample-seed.ts';
 import { isNginxInstalled } from '../support/nginx.ts';
 import { type Event, eventsOf } from './history.ts';
 import { runRegions } from './regions/run.ts';
@@ -36,7 +36,7 @@ function refuse(message: string): never {
 
 const { values } = parseArgs({
   options: {
-    seed: { type: 'string', default: String(commitSeed()) },
+    seed: { type: 'string', default: String(sampleSeed()) },
     seconds: { type: 'string', default: '60' },
     runs: { type: 'string', default: '1' },
     regions: { type: 'boolean', default: false },

@@ -24,6 +24,7 @@ import { diffPage } from '../../src/log/page-diff.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { type RunningStorageNode, startStorageNode } from '../../storage-node/start.ts';
 import { freePort } from '../support/free-port.ts';
+import { SeededRandom } from '../support/seeded-random.ts';
 
 const logger = createLogger({ level: 'error' });
 const PG_PAGES = 8;
@@ -114,16 +115,17 @@ describe('a volume', () => {
   it('keeps what was written over takeovers, in several protection groups that are made as it grows', async () => {
     await directory.createVolume('one', { pgPages: PG_PAGES });
     const model = new Map<number, Uint8Array>();
+    const random = new SeededRandom(1);
     for (let round = 0; round < 3; round += 1) {
       const volume = await open('one');
       for (let commit = 0; commit < 200; commit += 1) {
         const pages = new Set(
-          Array.from({ length: 3 }, () => 1 + Math.floor(Math.random() * (8 + round * 12 + commit / 20))),
+          Array.from({ length: 3 }, () => 1 + Math.floor(random.next() * (8 + round * 12 + commit / 20))),
         );
         const changes = [...pages].map((page) => {
           const base = model.get(page) ?? null;
           const next = base === null ? new Uint8Array(PAGE_SIZE_BYTES) : base.slice();
-          next[Math.floor(Math.random() * PAGE_SIZE_BYTES)] = 1 + Math.floor(Math.random() * 255);
+          next[Math.floor(random.next() * PAGE_SIZE_BYTES)] = 1 + Math.floor(random.next() * 255);
           next[round * 7] = (commit % 255) + 1;
           model.set(page, next);
           return diffPage(toPageNumber(page), base, next) ?? expect.fail('unchanged');

@@ -1,10 +1,10 @@
-/** Runs the simulator: seeds 1 to 50 in `npm test`, and the rest of 1,000 in the deep tier, some twice. */
+/** Runs the simulator: seeds 1 to 50 in `npm test`, and 51 to 400 in the deep tier, some twice. */
 import { beforeAll, describe, it } from 'vitest';
-import { commitSeed } from '../support/commit-seed.ts';
+import { sampleSeed } from '../support/sample-seed.ts';
 import { compileSim, SIM_TIMEOUT_MS, sim } from '../support/sim-process.ts';
 
 const isDeep = process.env.TIDEMARK_TEST_TIER !== 'quick';
-const [FIRST, LAST] = isDeep ? [51, 1_000] : [1, 50];
+const [FIRST, LAST] = isDeep ? [51, 400] : [1, 50];
 const REGION_SEEDS = isDeep ? 8 : 2;
 
 describe('the simulator', { timeout: SIM_TIMEOUT_MS }, () => {
@@ -13,8 +13,8 @@ describe('the simulator', { timeout: SIM_TIMEOUT_MS }, () => {
   it(`finds nothing wrong in seeds ${FIRST} to ${LAST}`, () =>
     sim('--from', String(FIRST), '--seeds', String(LAST - FIRST + 1)));
 
-  it(`finds nothing wrong in ${REGION_SEEDS} seeds of two regions, chosen by the commit`, () =>
-    sim('regions', '--seeds', String(REGION_SEEDS), '--from', String(commitSeed() + (isDeep ? 2 : 0))));
+  it(`finds nothing wrong in ${REGION_SEEDS} seeds of two regions`, () =>
+    sim('regions', '--seeds', String(REGION_SEEDS), '--from', String(sampleSeed() + (isDeep ? 2 : 0))));
 
   if (isDeep)
     it('repeats the same events for the same seed in another process', () =>

@@ -3,7 +3,7 @@
  * [--json FILE]`. Every mutant must be caught within the seeds, and the unmodified product must pass the same
  * seeds.
  *
- * `--sample N` runs N mutants, chosen by the commit. `--within-s S` stops after S seconds. A mutant that is
+ * `--sample N` runs N mutants, chosen by `SEED`. `--within-s S` stops after S seconds. A mutant that is
  * not caught by then is undecided, which is no failure.
  */
 import { writeFileSync } from 'node:fs';
@@ -13,7 +13,7 @@ import { parseArgs } from 'node:util';
 import type { ArenaName, Mutant } from './mutant.ts';
 import { MUTANTS } from './table.ts';
 import { type Places, runTrial, type Verdict } from './trial.ts';
-import { commitSeed } from '../../support/commit-seed.ts';
+import { sampleSeed } from '../../support/sample-seed.ts';
 
 /** The fraction of the time limit for mutants. The rest is for the unmodified product. */
 const MUTANTS_SHARE = 2 / 3;
@@ -185,7 +185,7 @@ function readOptions(args: readonly string[]): Options {
 }
 
 function sampleOf(mutants: readonly Mutant[], count: number): readonly Mutant[] {
-  const start = (commitSeed() * count) % mutants.length;
+  const start = (sampleSeed() * count) % mutants.length;
   return [...mutants, ...mutants].slice(start, start + Math.min(count, mutants.length));
 }
 
