@@ -2,6 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
+import { FileReport } from './test/support/file-report.ts';
 import { LongestFirst } from './test/support/longest-first.ts';
 import { POLL_TIMEOUT_MS } from './test/support/poll-timeout.ts';
 
@@ -35,6 +36,9 @@ const NATIVE = {
   experimental: { viteModuleRunner: !Reflect.get(process.features, 'typescript'), nodeLoader: false },
 };
 
+/** The directory in which .ci/run collects each file's times and failures. */
+const REPORT = process.env.TIDEMARK_TEST_REPORT;
+
 let groupOrder = 0;
 /** Projects that are run together take turns, in the order of their declaration. */
 function tier(name: string, test: TestProjectInlineConfiguration['test']): TestProjectInlineConfiguration {
@@ -54,7 +58,12 @@ export default defineConfig({
     server: { deps: { external: [/\/dist\//] } },
     // The tests start thousands of processes, and this saves a third of each start.
     env: { NODE_COMPILE_CACHE: join(import.meta.dirname, 'build/compile-cache') },
-    setupFiles: ['test/support/property-seed.ts', 'test/support/compile-cache.ts'],
+    setupFiles: [
+      'test/support/property-seed.ts',
+      'test/support/compile-cache.ts',
+      'test/support/cpu-time.ts',
+    ],
+    ...(REPORT ? { reporters: ['default', new FileReport(REPORT)] } : {}),
     projects: [
       tier('quick', {
         ...NATIVE,

@@ -1,0 +1,75 @@
+# Runs the steps of .ci/run, and ends with a report on them. The report's files are in build/ci.
+export TIDEMARK_TEST_REPORT="$PWD/build/ci"
+rm -rf "$TIDEMARK_TEST_REPORT"
+mkdir -p "$TIDEMARK_TEST_REPORT"
+touch "$TIDEMARK_TEST_REPORT"/{steps.tsv,files.tsv,failed-tests.txt}
+failures=()
+declare -A background
+
+duration() { echo "$(($1 / 60)) min $(($1 % 60)) s"; }
+
+# timed NAME COMMAND…: runs a command, records its duration, and returns its status.
+timed() {
+  local name=$1 started=$SECONDS status=0
+  shift
+  "$@" || status=$?
+  printf '%14s\t%s\n' "$(duration $((SECONDS - started)))" "$name" >>"$TIDEMARK_TEST_REPORT/steps.tsv"
+  return "$status"
+}
+
+# step NAME COMMAND…: runs a command. If it fails, the run goes on, and fails at its end.
+step() {
+  echo "=== after $(duration $SECONDS): $1"
+  timed "$@" || failures+=("$1 (exit code $?)")
+}
+
+# in_background NAME COMMAND…: starts a step. `await_background NAME` waits for it and prints its output.
+in_background() {
+  set -m
+  timed "$@" >"$TIDEMARK_TEST_REPORT/$1.log" 2>&1 </dev/null &
+  background[$1]=$!
+  set +m
+}
+
+await_background() {
+  echo "=== after $(duration $SECONDS): $1, from the background"
+  wait "${background[$1]}" || failures+=("$1 (exit code $?)")
+  unset "background[$1]"
+  cat "$TIDEMARK_TEST_REPORT/$1.log"
+}
+
+# required STEP…: ends the run if this step fails, because the later steps need it.
+required() {
+  local before=${#failures[@]}
+  "$@"
+  ((${#failures[@]} == before)) || exit 1
+}
+
+# Runs at every exit, so that an interrupted run also reports what it found.
+report() {
+  local status=$? name
+  set +e
+  for name in "${!background[@]}"; do
+    kill -- "-${background[$name]}" 2>/dev/null
+    failures+=("$name (stopped)")
+  done
+  ((status == 0 || ${#failures[@]} > 0)) || failures+=("the script itself (exit code $status)")
+  echo '=== steps'
+  cat "$TIDEMARK_TEST_REPORT/steps.tsv"
+  echo '=== the ten slowest files: seconds, and CPU seconds with child processes'
+  LC_ALL=C sort -rn "$TIDEMARK_TEST_REPORT/files.tsv" | sed -n 1,10p
+  if ((${#failures[@]} == 0)); then
+    echo "=== passed in $(duration $SECONDS)"
+    exit 0
+  fi
+  echo '=== failed tests'
+  cat "$TIDEMARK_TEST_REPORT/failed-tests.txt"
+  echo '=== failed steps'
+  printf '%s\n' "${failures[@]}"
+  echo "=== FAILED after $(duration $SECONDS)"
+  exit 1
+}
+trap report EXIT
+trap 'exit 129' HUP
+trap 'exit 130' INT
+trap 'exit 143' TERM

@@ -1,0 +1,40 @@
+/** A Vitest reporter that appends each file's times and failures to the lists with which .ci/run ends. */
+import { appendFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Reporter, SerializedError, TestModule } from 'vitest/node';
+
+export class FileReport implements Reporter {
+  readonly #directory: string;
+
+  constructor(directory: string) {
+    this.#directory = directory;
+  }
+
+  onTestModuleEnd(module: TestModule): void {
+    const file = `${module.relativeModuleId} (${module.project.name})`;
+    const { duration, collectDuration } = module.diagnostic();
+    const { cpuMs } = module.meta() as { cpuMs?: number };
+    const cpu = cpuMs === undefined ? '-' : seconds(cpuMs);
+    this.#append('files.tsv', `${seconds(duration + collectDuration)}\t${cpu}\t${file}`);
+    for (const suite of [module, ...module.children.allSuites()])
+      for (const error of suite.errors()) this.#fail(file, error);
+    for (const test of module.children.allTests('failed'))
+      this.#fail(`${file} > ${test.fullName}`, test.result().errors?.[0]);
+  }
+
+  onTestRunEnd(_modules: unknown, unhandled: readonly SerializedError[]): void {
+    for (const error of unhandled) this.#fail('unhandled error', error);
+  }
+
+  #fail(what: string, error: SerializedError | undefined): void {
+    this.#append('failed-tests.txt', `${what}: ${error?.message?.split('\n')[0]}`);
+  }
+
+  #append(name: string, line: string): void {
+    appendFileSync(join(this.#directory, name), `${line}\n`);
+  }
+}
+
+function seconds(ms: number): string {
+  return (ms / 1_000).toFixed(1);
+}
