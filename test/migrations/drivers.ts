@@ -1,0 +1,7 @@
+/** Lists the features that the scenarios are run through. */
+import { mergeDriver } from './merge-driver.ts';
+import type { Driver } from './verdict.ts';
+
+export const DRIVERS: Readonly<Record<string, Driver>> = {
+  merge: mergeDriver,
+};

@@ -1,0 +1,51 @@
+/**
+ * `npm run migrations -- --seeds N [--from S] [--only DRIVER]`. Prints the counts and the reasons for refusals,
+ * and exits with 1 if a seed is wrong or too many are refused. A run of one seed also prints a refusal's SQL.
+ */
+import { parseArgs } from 'node:util';
+import { DRIVERS } from './drivers.ts';
+import { describeVerdict, MAX_REFUSED_SHARE, Tally } from './verdict.ts';
+
+const PROGRESS_INTERVAL_SEEDS = 100;
+/** Further wrong seeds get one line each. */
+const MAX_DESCRIBED = 3;
+
+const { values } = parseArgs({
+  options: {
+    seeds: { type: 'string', default: '200' },
+    from: { type: 'string', default: '1' },
+    only: { type: 'string' },
+  },
+});
+const [seeds, from] = [Number(values.seeds), Number(values.from)];
+const drivers = Object.entries(DRIVERS).filter(([name]) => name === (values.only ?? name));
+if (drivers.length === 0 || !Number.isSafeInteger(from) || !Number.isSafeInteger(seeds) || seeds < 1) {
+  console.error(
+    `Usage: npm run migrations -- --seeds N [--from S] [--only ${Object.keys(DRIVERS).join('|')}]`,
+  );
+  process.exit(2);
+}
+
+let hasPassed = true;
+for (const [name, driver] of drivers) {
+  const tally = new Tally();
+  const startedAt = process.cpuUsage();
+  for (let done = 1; done <= seeds; done += 1) {
+    const seed = from + done - 1;
+    const verdict = await driver(seed);
+    tally.add(seed, verdict);
+    if (verdict.kind === 'wrong' && tally.counts.wrong > MAX_DESCRIBED)
+      console.log(`${name}, seed ${seed}: wrong: ${verdict.problems[0]}`);
+    else if (verdict.kind === 'wrong' || seeds === 1) console.log(describeVerdict(name, seed, verdict));
+    if (done % PROGRESS_INTERVAL_SEEDS === 0 && done < seeds) console.error(`${name}: ${tally.summary()}`);
+  }
+  const { user, system } = process.cpuUsage(startedAt);
+  if (tally.counts.refused > 0) console.log(['Reasons for refusals:', ...tally.reasons()].join('\n'));
+  if (tally.counts.wrong > 0) console.log(`Wrong seeds: ${tally.wrongSeeds.join(', ')}`);
+  console.log(
+    `${name}: ${tally.summary()}; ${Math.round((user + system) / 1_000 / seeds)} ms of CPU time each`,
+  );
+  hasPassed &&= tally.hasPassed;
+}
+if (!hasPassed) console.log(`Failed: no seed may be wrong, and at most ${MAX_REFUSED_SHARE * 100}% refused.`);
+process.exitCode = hasPassed ? 0 : 1;
