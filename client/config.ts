@@ -38,6 +38,11 @@ export interface OpenConfig {
   readonly transactionTimeoutMs?: number;
   readonly busyTimeoutMs?: number;
   readonly commitTimeoutMs?: number;
+  /**
+   * Waits this many times as long for other nodes, from 1 to 4, on a slow or busy machine. The default is
+   * TIDEMARK_DEADLINE_FACTOR, or 1. It also applies to the storage nodes that this call starts.
+   */
+  readonly deadlineFactor?: number;
   /** Enables continuous backup. Any master key comes from the same variables as the storage nodes' key. */
   readonly backup?: OpenBackup;
   /** The models for `model_embed()` and `model_complete()` by name, or the path of a JSON file with them. */

@@ -34,6 +34,7 @@ import type { Client } from './types.ts';
 import { storageTlsVariables } from './local-cluster/tls-variables.ts';
 import { Tls } from '../src/adapters/tls/tls.ts';
 import { parseAllowPlain, plainWarning, type TlsOptions } from '../src/adapters/tls/options.ts';
+import { type Deadlines, scaledDeadlines } from '../src/base/deadlines.ts';
 
 const DEFAULT_DIRECTORY = 'tidemark-data';
 const DEFAULT_VOLUME = 'main';
@@ -74,6 +75,7 @@ async function startNode(config: OpenConfig, volume: string): Promise<ClientNode
       nextStep: 'Set nodes to connect to running storage nodes, or directory to run them on this machine.',
     });
   }
+  const { factor } = deadlinesIn(config);
   const tlsOptions = config.tls === undefined ? null : tlsOptionsOf(config.tls);
   const tls = tlsOptions === null ? null : await Tls.open(tlsOptions, config.logger ?? silentLogger);
   let shared: SharedDirectory | null = null;
@@ -84,7 +86,7 @@ async function startNode(config: OpenConfig, volume: string): Promise<ClientNode
       directory: config.directory ?? DEFAULT_DIRECTORY,
       storageProcesses: config.storageProcesses,
       commandPath: COMMAND_PATH,
-      env: { ...process.env, ...storageTlsVariables(tlsOptions) },
+      env: { ...process.env, ...storageTlsVariables(tlsOptions), TIDEMARK_DEADLINE_FACTOR: String(factor) },
     });
     return await joinCluster(config, volume, shared.nodes, shared, tls);
   } catch (error) {
@@ -92,6 +94,10 @@ async function startNode(config: OpenConfig, volume: string): Promise<ClientNode
     await shared?.leave();
     throw error;
   }
+}
+
+function deadlinesIn({ deadlineFactor }: OpenConfig): Deadlines {
+  return scaledDeadlines(deadlineFactor ?? Number(process.env.TIDEMARK_DEADLINE_FACTOR || 1));
 }
 
 function tlsOptionsOf(given: OpenTls): TlsOptions {
@@ -127,6 +133,7 @@ async function joinCluster(
     workerUrl: ENGINE_WORKER_URL,
     engineLimits: engineLimits(config),
     commitTimeoutMs: config.commitTimeoutMs ?? DEFAULT_COMMIT_TIMEOUT_MS,
+    deadlines: deadlinesIn(config),
     maxOpenVolumes: DEFAULT_MAX_OPEN_VOLUMES,
     pgPages: DEFAULT_PG_PAGES,
     windowMs: DEFAULT_WINDOW_MS,

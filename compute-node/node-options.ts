@@ -9,6 +9,7 @@ import type { EngineLimits } from './engine/api.ts';
 import type { ModelProvider } from './engine/model-calls.ts';
 import type { Regions } from './global/link/messages.ts';
 import type { Dial } from './peers/links.ts';
+import type { Deadlines } from '../src/base/deadlines.ts';
 
 export interface ComputeNodeOptions {
   /**
@@ -27,13 +28,20 @@ export interface ComputeNodeOptions {
    * Creates the dialer for other compute nodes, given the credentials that prove cluster membership. Without
    * it, this node serves only the volumes for which it is the primary.
    */
-  readonly dialBy?: (secret: () => Promise<string>, tls: Tls | null, logger: Logger) => Dial;
+  readonly dialBy?: (
+    secret: () => Promise<string>,
+    tls: Tls | null,
+    logger: Logger,
+    deadlines: Deadlines,
+  ) => Dial;
   /** An optional label for the node's purpose. Clients can request a node by its label. */
   readonly label?: string;
   /** The built engine worker. */
   readonly workerUrl: URL;
   readonly engineLimits: EngineLimits;
   readonly commitTimeoutMs: number;
+  /** How long this node waits for other processes. The default has the factor 1. */
+  readonly deadlines?: Deadlines;
   readonly maxOpenVolumes: number;
   /** See OpenVolumesOptions. */
   readonly idleCloseMs?: number;

@@ -12,6 +12,7 @@ import { nodeRandom } from '../src/adapters/random.ts';
 import { nodeTimers } from '../src/adapters/timers.ts';
 import { PeerAgents } from '../src/adapters/tls/agents.ts';
 import type { TidemarkError } from '../src/base/errors.ts';
+import type { Timers } from '../src/env/env.ts';
 import { ProcessLevel } from '../src/level/process-level.ts';
 import type { NodeId } from '../src/log/lsn.ts';
 import type { StorageNodeClient } from '../src/messages/transport.ts';
@@ -65,6 +66,7 @@ import type { TimelineContext } from './volumes/timelines/context.ts';
 import { httpPrimaryAccess } from './volumes/timelines/primary-access.ts';
 import { PageEraser } from './volumes/timelines/page-eraser.ts';
 import { TimelinesOnNode } from './volumes/timelines/timelines.ts';
+import { DEFAULT_DEADLINES, type Deadlines } from '../src/base/deadlines.ts';
 
 /** The idle timeout of HTTP connections to other compute nodes. It is far shorter than the server's. */
 const IDLE_CONNECTION_MS = 4_000;
@@ -73,6 +75,7 @@ const LAST_UPLOADS_MS = 2_000;
 
 export class ComputeNode {
   readonly #options: ComputeNodeOptions;
+  readonly #timers: Timers;
   readonly #nodes: NodeClients;
   readonly #directory: VolumeDirectory;
   readonly #links: StorageLinks;
@@ -125,7 +128,9 @@ export class ComputeNode {
           );
     const level = new ProcessLevel({ who: `compute node ${options.computeId}` });
     const connect = (node: ClusterNode) =>
-      options.connect?.(node, level) ?? new GrpcStorageNodeClient(node, level, options.tls);
+      options.connect?.(node, level) ??
+      new GrpcStorageNodeClient(node, level, options.tls, options.deadlines);
+    const timers: Timers = { ...nodeTimers, deadlines: options.deadlines ?? DEFAULT_DEADLINES };
     const nodes = new NodeClients(connect, options.nodes);
     try {
       const directory = await openDirectory({
@@ -133,14 +138,14 @@ export class ComputeNode {
         nodes: options.nodes,
         random: nodeRandom,
         clock: nodeClock,
-        timers: nodeTimers,
+        timers,
         logger: options.logger,
         settings: { defaultPgPages: options.pgPages },
         level,
         isLevelRaised: options.isLevelRaised === true,
       });
       nodes.update(directory.cluster.nodes);
-      const node = new ComputeNode(options, nodes, directory, connect, destination);
+      const node = new ComputeNode(options, nodes, directory, connect, destination, timers);
       void node.#computeNodes.enter();
       return node;
     } catch (error) {
@@ -156,7 +161,9 @@ export class ComputeNode {
     directory: VolumeDirectory,
     connect: (node: ClusterNode) => StorageNodeClient,
     destination: BackupDestination | null,
+    timers: Timers,
   ) {
+    this.#timers = timers;
     this.#options = options;
     this.#nodes = nodes;
     this.#directory = directory;
@@ -165,7 +172,7 @@ export class ComputeNode {
     const computeId = newIncarnation(options.computeId, nodeRandom);
     this.incarnation = computeId;
     this.runningOperations = new RunningOperations(nodeClock, computeId);
-    const environment = { clock: nodeClock, timers: nodeTimers, random: nodeRandom, logger };
+    const environment = { clock: nodeClock, timers, random: nodeRandom, logger };
     this.#links = new StorageLinks({
       ...environment,
       clients,
@@ -194,9 +201,9 @@ export class ComputeNode {
       agents: new PeerAgents(tls, { keepAlive: true, timeout: IDLE_CONNECTION_MS }),
     };
     const dial =
-      options.dialBy?.(secret, tls, logger) ??
+      options.dialBy?.(secret, tls, logger, this.deadlines) ??
       ((peer) => Promise.reject(new PeerUnreachable(peer, false, null)));
-    this.#peers = new PeerLinks(dial, nodeTimers);
+    this.#peers = new PeerLinks(dial, timers);
     this.#volumes = new OpenVolumes({
       ...environment,
       computeId,
@@ -220,6 +227,7 @@ export class ComputeNode {
       incarnation: computeId,
       volumes: this.#volumes,
       peers: this.#peers,
+      timers,
       logger,
     });
     this.#computeNodes = new ComputeNodes({
@@ -253,6 +261,7 @@ export class ComputeNode {
       locator: this.#locator,
       computeNodes: this.#computeNodes,
       credentials: this.#credentials,
+      deadlines: this.deadlines,
       globalVolumes: () => this.global.held,
     });
     this.#servedLinks = new ServedLinks({
@@ -342,7 +351,7 @@ export class ComputeNode {
   members(name: string): Promise<MembersAccess> {
     return accessMembers(name, {
       clock: nodeClock,
-      timers: nodeTimers,
+      timers: this.#timers,
       directory: this.#directory,
       credentials: this.#credentials,
       open: () => this.volume(name),
@@ -416,6 +425,10 @@ export class ComputeNode {
     return [...engines.map(({ engine }) => engine.running), ...this.#peers.running];
   }
 
+  get deadlines(): Deadlines {
+    return this.#options.deadlines ?? DEFAULT_DEADLINES;
+  }
+
   /** The level of the whole cluster. */
   get level(): ClusterLevel {
     return this.#directory.level;
@@ -438,7 +451,7 @@ export class ComputeNode {
   ): AsyncGenerator<ScrubProgress> {
     const context = {
       clock: nodeClock,
-      timers: nodeTimers,
+      timers: this.#timers,
       directory: this.#directory,
       clients: this.#nodes.clients,
       volumeIdOf: async (name: string) => (await this.#volumes.lookup(name)).volume,
@@ -460,7 +473,8 @@ export class ComputeNode {
   requestFromOthers(
     request: Omit<NodeRequest, 'credentials'>,
   ): Promise<readonly PromiseSettledResult<unknown>[]> {
-    return this.#computeNodes.requestFromOthers({ ...request, credentials: this.#credentials });
+    const timeoutMs = request.timeoutMs * this.deadlines.factor;
+    return this.#computeNodes.requestFromOthers({ ...request, timeoutMs, credentials: this.#credentials });
   }
 
   /** Returns the other compute nodes with this label, or null if this node has it. */

@@ -11,6 +11,7 @@ import type { ClusterNode } from '../src/register/values.ts';
 import { DEFAULT_JOURNAL_BYTES } from './adapters/journal.ts';
 import type { CoreLimits } from './core/api/limits.ts';
 import type { Tls } from '../src/adapters/tls/tls.ts';
+import { DEFAULT_DEADLINES, type Deadlines } from '../src/base/deadlines.ts';
 
 export interface StorageNodeConfig {
   readonly nodeId: NodeId | string;
@@ -32,6 +33,7 @@ export interface StorageNodeConfig {
   /** Whether journal writes may block the event loop while the disk is fast (default true). */
   readonly mayJournalBlock?: boolean;
   readonly leaseTermMs?: number;
+  readonly deadlines?: Deadlines;
   /** Smaller limits for tests. */
   readonly coreLimits?: Partial<CoreLimits>;
   readonly logger: Logger;
@@ -98,6 +100,7 @@ export function checkConfig(config: StorageNodeConfig): CheckedConfig {
     processNodes: config.processNodes ?? 1,
     mayJournalBlock: config.mayJournalBlock ?? true,
     leaseTermMs,
+    deadlines: config.deadlines ?? DEFAULT_DEADLINES,
     coreLimits: config.coreLimits ?? {},
     logger: config.logger,
     onProgress: config.onProgress ?? (() => undefined),

@@ -260,7 +260,7 @@ async function start(
   });
   await gauges.start();
   opened.push(async () => gauges.stop());
-  const peers = new PeerClients(nodeId, config.nodes, level, config.tls);
+  const peers = new PeerClients(nodeId, config.nodes, level, config.tls, config.deadlines);
   opened.push(async () => peers.close());
 
   const onStoreFault = ending(ends.onStoreFault);
@@ -297,7 +297,13 @@ async function start(
   });
 
   starting.close();
-  const server = await StorageNodeServer.listen(starting.address, driver, level, config.tls);
+  const server = await StorageNodeServer.listen(
+    starting.address,
+    driver,
+    level,
+    config.tls,
+    config.deadlines,
+  );
   opened.push(() => server.close());
   // No request has reached the node yet, so the level has not changed since it was assembled.
   const stopListening = level.onRisen(() => {

@@ -26,6 +26,7 @@ import {
   yesOrNo,
 } from '../process/settings.ts';
 import { HTTPS_SETTINGS, openTls, TLS_SETTINGS } from '../process/tls-settings.ts';
+import { DEADLINE_SETTINGS } from '../process/deadline-settings.ts';
 
 const DEFAULT_HOST = '127.0.0.1';
 const DEFAULT_PORT = 8080;
@@ -133,6 +134,7 @@ const SETTINGS = {
     help: 'how long a commit waits for its quorum; default 10000',
     parse: wholeNumber(1),
   },
+  ...DEADLINE_SETTINGS,
   statementTimeoutMs: {
     key: 'statementTimeoutMs',
     placeholder: 'MS',
@@ -223,7 +225,7 @@ export function addComputeNodeCommand(program: Command, context: CliContext): vo
       ...(logLevel === undefined ? {} : { logLevel }),
       ...(logFormat === undefined ? {} : { logFormat }),
     }).with({ computeId: id });
-    await serve('compute-node', logger, async () => {
+    await serve('compute-node', logger, rest, async () => {
       const config: ComputeNodeConfig = {
         ...rest,
         computeId: id,

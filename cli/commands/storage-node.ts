@@ -28,6 +28,8 @@ import { errorBody } from '../terminal/exit.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 import { openMutualTls, TLS_SETTINGS } from '../process/tls-settings.ts';
 import { targetOf } from './target-options.ts';
+import { scaledDeadlines } from '../../src/base/deadlines.ts';
+import { DEADLINE_SETTINGS } from '../process/deadline-settings.ts';
 
 const SETTINGS = {
   nodeId: {
@@ -85,6 +87,7 @@ const SETTINGS = {
     help: 'address that serves /metrics for Prometheus; default: disabled',
     parse: checkedAddress({ allowPortZero: true }),
   },
+  ...DEADLINE_SETTINGS,
   ...TLS_SETTINGS,
   ...ENCRYPTION_SETTINGS,
   ...LOG_SETTINGS,
@@ -109,11 +112,15 @@ export function addStorageNodeCommand(program: Command, context: CliContext): vo
     const withTls = async (log: Logger) => ({ ...settings, tls: await openMutualTls(settings, log) });
     if (others.length === 0) {
       const own = logger.with({ nodeId });
-      await serve('storage-node', own, async () => serveOne(nodeId, await withTls(own), own, context));
+      await serve('storage-node', own, settings, async () =>
+        serveOne(nodeId, await withTls(own), own, context),
+      );
     } else {
       const nodeIds = [nodeId, ...others];
       const shared = logger.with({ nodeId: nodeIds.join(',') });
-      await serve('storage-node', shared, async () => serveSeveral(nodeIds, await withTls(shared), logger));
+      await serve('storage-node', shared, settings, async () =>
+        serveSeveral(nodeIds, await withTls(shared), logger),
+      );
     }
   });
 }
@@ -230,6 +237,7 @@ function configOf(
     nodes,
     keySource: keySourceOf(settings),
     tls: settings.tls,
+    deadlines: scaledDeadlines(settings.deadlineFactor),
     logger,
     onProgress: reportProgress(nodeId),
     onShortage: (shortage) => notifyParent({ nodeId, notice: { kind: 'shortage', shortage } }),

@@ -27,6 +27,7 @@ import { pinnedAgent } from '../../src/adapters/tls/agents.ts';
 import { plainWarning } from '../../src/adapters/tls/options.ts';
 import { HTTPS_SETTINGS, openTls, TLS_SETTINGS, tlsVariables } from '../process/tls-settings.ts';
 import { printable } from '../terminal/width.ts';
+import { DEADLINE_SETTINGS } from '../process/deadline-settings.ts';
 
 const DEFAULT_DATA = './tidemark-data';
 const DEFAULT_PORT = 8080;
@@ -76,6 +77,7 @@ export function addUpCommand(program: Command, context: CliContext): void {
     )
     .option('--backup <URL>', `${BACKUP_SETTINGS.backup.help} (TIDEMARK_BACKUP)`)
     .option('--sql', 'open the SQL shell');
+  addSharedFlags(command, DEADLINE_SETTINGS);
   addSharedFlags(command, AUTH_SETTINGS);
   addSharedFlags(command, SHARED_SETTINGS);
   addSharedFlags(command, MODEL_SETTINGS);
@@ -104,6 +106,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
       nextStep: 'Omit one of them.',
     });
   }
+  const { deadlineFactor } = resolveSharedSettings(DEADLINE_SETTINGS, flags, context.env);
   const tlsSettings = resolveSharedSettings(SHARED_SETTINGS, flags, context.env);
   const tls = await openTls(tlsSettings, silentLogger);
   const auth = resolveSharedSettings(AUTH_SETTINGS, flags, context.env);
@@ -154,6 +157,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
             ...regionVariables(regions),
             TIDEMARK_BACKUP: backup,
             TIDEMARK_MODELS: models,
+            ...(deadlineFactor === undefined ? {} : { TIDEMARK_DEADLINE_FACTOR: String(deadlineFactor) }),
           },
           onEvent: (event) => reporter.onEvent(event),
         },

@@ -19,7 +19,12 @@ export interface Served {
 }
 
 /** Runs the service that `start` returns until it is stopped, then exits the process. */
-export async function serve(kind: ProcessKind, logger: Logger, start: () => Promise<Served>): Promise<void> {
+export async function serve(
+  kind: ProcessKind,
+  logger: Logger,
+  { deadlineFactor = 1 }: { readonly deadlineFactor?: number },
+  start: () => Promise<Served>,
+): Promise<void> {
   let stopReason: string | null = null;
   let onStop: () => void = () => {};
   const stopped = new Promise<void>((resolve) => {
@@ -58,10 +63,11 @@ export async function serve(kind: ProcessKind, logger: Logger, start: () => Prom
   logger.log('info', 'ready', served.ready);
   await stopped;
   logger.log('info', 'stopping', { reason: stopReason });
+  const timeoutMs = CLOSE_PROCESS_TIMEOUT_MS * deadlineFactor;
   setTimeout(() => {
-    logger.log('error', 'shutdown timed out; exiting now', { timeoutMs: CLOSE_PROCESS_TIMEOUT_MS });
+    logger.log('error', 'shutdown timed out; exiting now', { timeoutMs });
     process.exit(EXIT_FAILURE);
-  }, CLOSE_PROCESS_TIMEOUT_MS).unref();
+  }, timeoutMs).unref();
   try {
     await served.close();
   } catch (error) {

@@ -38,9 +38,8 @@ import {
   withMember,
 } from './members.ts';
 import { carrySettings } from './settings.ts';
+import { deadlinesOf } from '../../src/base/deadlines.ts';
 
-/** How long clients wait for the standby to apply the last changes before the switch is given up. */
-const CATCH_UP_MS = 3_000;
 /** A name's history keeps this many switches. */
 const MAX_SWITCHES = 64;
 
@@ -152,11 +151,12 @@ function renamed(from: string, to: string): TidemarkError {
 }
 
 function inTime({ timers }: DeployContext, work: (signal: AbortSignal) => Promise<void>): Promise<void> {
+  const { catchUpMs } = deadlinesOf(timers);
   const aborter = new AbortController();
   return new Promise((resolve, reject) => {
-    const timer = timers.after(CATCH_UP_MS, () => {
+    const timer = timers.after(catchUpMs, () => {
       aborter.abort();
-      const message = `the standby did not apply the last changes within ${CATCH_UP_MS} ms, so the switch was given up`;
+      const message = `the standby did not apply the last changes within ${catchUpMs} ms, so the switch was given up`;
       reject(
         new TidemarkError('DEPLOYMENT_NOT_READY', message, {
           nextStep: 'Nothing was changed. Retry when there are fewer writes.',

@@ -114,6 +114,8 @@ export interface AdministeredLog extends VolumeLog {
   onSubmitted(listener: (mtr: Mtr, submitted: SubmittedMtr) => void): () => void;
   /** Calls `listener` once when the log ends for any reason: another writer, a drop or a local close. */
   onEnded(listener: (reason: TidemarkError) => void): () => void;
+  /** The newest heartbeat in which a read quorum accepted this epoch. It rises while they respond at all. */
+  readonly confirmedSequence: number;
   readonly members: VolumeMembers;
   readonly past: VolumePast;
 }

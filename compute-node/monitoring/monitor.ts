@@ -16,6 +16,7 @@ import { StaleCache } from './stale-cache.ts';
 import { type ComputeNodeStatus, readStatus } from './status.ts';
 import { StorageProbe } from './storage-probe.ts';
 import { type OwnTopology, readTopology, type Topology } from './topology.ts';
+import type { Deadlines } from '../../src/base/deadlines.ts';
 
 interface MonitorOptions {
   readonly self: Omit<OwnTopology, 'volumes'>;
@@ -27,6 +28,7 @@ interface MonitorOptions {
   readonly locator: VolumeLocator;
   readonly computeNodes: ComputeNodes;
   readonly credentials: Credentials;
+  readonly deadlines: Deadlines;
   readonly globalVolumes: () => readonly GlobalStatus[];
 }
 
@@ -74,7 +76,12 @@ export class Monitor {
   }
 
   topology(): Promise<Topology> {
-    return readTopology(this.ownTopology, this.#options.computeNodes, this.#options.credentials);
+    return readTopology(
+      this.ownTopology,
+      this.#options.computeNodes,
+      this.#options.credentials,
+      this.#options.deadlines,
+    );
   }
 
   /** Starts probing the storage nodes. The caller closes the probe before it closes the compute node. */

@@ -7,6 +7,7 @@ import { nameOfIncarnation } from '../cluster/incarnation.ts';
 import type { ComputeNodes } from '../cluster/io/compute-nodes.ts';
 import { pause } from '../cluster/io/pause.ts';
 import type { GlobalStatus } from '../global/api.ts';
+import type { Deadlines } from '../../src/base/deadlines.ts';
 
 const REQUEST_TIMEOUT_MS = 1_000;
 
@@ -41,9 +42,11 @@ export async function readTopology(
   own: OwnTopology,
   others: ComputeNodes,
   credentials: Credentials,
+  { factor }: Deadlines,
 ): Promise<Topology> {
+  const timeoutMs = REQUEST_TIMEOUT_MS * factor;
   // Without a quorum this node can still report on itself, and the caller needs a quick response.
-  const late = pause(nodeTimers, REQUEST_TIMEOUT_MS).then(() => []);
+  const late = pause(nodeTimers, timeoutMs).then(() => []);
   const listed = await Promise.race([others.others(), late]).catch((error: unknown) => {
     if (!isTidemarkError(error)) throw error;
     return [];
@@ -53,7 +56,7 @@ export async function readTopology(
       path: '/-/topology?own=true',
       body: null,
       credentials,
-      timeoutMs: REQUEST_TIMEOUT_MS,
+      timeoutMs,
     };
     try {
       const message = (await callComputeNode({ computeId: incarnation, url }, nodeRequest)) as OwnTopology;

@@ -16,11 +16,10 @@ import type { FromPrimary, PeerChannel, ToPrimary } from './messages.ts';
 import { RemoteConnection, type RemoteEnd } from './remote-connection.ts';
 import { LivenessMeter } from './liveness.ts';
 import { deserializeError } from './serialized-errors.ts';
+import { deadlinesOf } from '../../src/base/deadlines.ts';
 
 /** The interval between keep-alive messages. */
 export const ALIVE_INTERVAL_MS = 250;
-/** A peer that is silent for this long is considered gone. Storage nodes use the same timeout. */
-export const SILENT_AFTER_MS = 1_500;
 
 /** The callbacks through which a read replica receives its feed. */
 interface ReplicaHandlers {
@@ -49,7 +48,7 @@ interface PeerLinkOptions {
   readonly channel: PeerChannel<ToPrimary, FromPrimary>;
   readonly timers: Timers;
   readonly onClosed: () => void;
-  /** The default is SILENT_AFTER_MS. */
+  /** The default is `silentMs` of the node's deadlines. */
   readonly silentAfterMs?: number;
 }
 
@@ -210,7 +209,7 @@ export class PeerLink {
 
   #onInterval(): void {
     this.#options.channel.send({ kind: 'alive' });
-    const { silentAfterMs = SILENT_AFTER_MS } = this.#options;
+    const { timers, silentAfterMs = deadlinesOf(timers).silentMs } = this.#options;
     if (this.#liveness.tick(ALIVE_INTERVAL_MS) < silentAfterMs) return;
     this.#options.channel.close();
     this.#onLost(`it sent nothing for ${silentAfterMs} ms`);

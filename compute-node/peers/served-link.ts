@@ -10,12 +10,13 @@ import type { Lsn } from '../../src/log/lsn.ts';
 import type { VolumeMode } from '../../src/register/mode.ts';
 import type { Engine } from '../engine/api.ts';
 import type { AdministeredLog } from '../log/volume-log.ts';
-import { ALIVE_INTERVAL_MS, SILENT_AFTER_MS } from './link.ts';
+import { ALIVE_INTERVAL_MS } from './link.ts';
 import type { FromPrimary, Peer, PeerChannel, ToPrimary } from './messages.ts';
 import { notOpenHere, ServedConnection } from './served-connection.ts';
 import { type Replica, ServedFeed } from './served-feed.ts';
 import { LivenessMeter } from './liveness.ts';
 import { serializeError } from './serialized-errors.ts';
+import { deadlinesOf } from '../../src/base/deadlines.ts';
 
 /**
  * The limit on read replicas per volume. Each costs the primary a message whenever VDL advances. Further
@@ -68,7 +69,7 @@ export interface ServedLinkOptions {
   readonly nextPrimary: (volume: string) => Peer | null;
   readonly timers: Timers;
   readonly onClosed: () => void;
-  /** How long the other end may be silent. The default is SILENT_AFTER_MS. */
+  /** How long the other end may be silent. The default is `silentMs` of the node's deadlines. */
   readonly silentAfterMs?: number;
   /**
    * Receives unexpected exceptions of forwarded requests. Without it, those outside a statement are thrown.
@@ -82,6 +83,8 @@ interface Proof {
   awaitedMs: number;
   /** The VCL at the previous check during this wait, or null before the first check. */
   vcl: Lsn | null;
+  /** The log's `confirmedSequence` at the previous check. */
+  sequence: number;
 }
 
 interface ReplicaSubscription {
@@ -183,7 +186,8 @@ export class ServedLink {
 
   #onInterval(): void {
     this.#options.channel.send({ kind: 'alive' });
-    if (this.#liveness.tick(ALIVE_INTERVAL_MS) >= (this.#options.silentAfterMs ?? SILENT_AFTER_MS)) {
+    const { timers, silentAfterMs = deadlinesOf(timers).silentMs } = this.#options;
+    if (this.#liveness.tick(ALIVE_INTERVAL_MS) >= silentAfterMs) {
       this.close();
       return;
     }
@@ -191,15 +195,18 @@ export class ServedLink {
   }
 
   #prove(log: AdministeredLog): void {
-    const proof = this.#proofs.get(log) ?? { isAwaited: false, awaitedMs: 0, vcl: null };
+    const proof = this.#proofs.get(log) ?? { isAwaited: false, awaitedMs: 0, vcl: null, sequence: 0 };
     this.#proofs.set(log, proof);
+    const hasResponses = log.confirmedSequence > proof.sequence;
+    proof.sequence = log.confirmedSequence;
     if (proof.isAwaited) {
-      // The confirmation may be queued behind a large transaction. While VCL advances, a quorum is reachable.
+      // The confirmation may be queued behind a large transaction or earlier heartbeats. While VCL advances
+      // or those are answered, a quorum is slow but reachable.
       const { vcl } = log.status();
       const hasMoved = proof.vcl !== null && vcl > proof.vcl;
       proof.vcl = vcl;
-      proof.awaitedMs = hasMoved ? 0 : proof.awaitedMs + ALIVE_INTERVAL_MS;
-      if (proof.awaitedMs >= SILENT_AFTER_MS) this.#giveUp(log);
+      proof.awaitedMs = hasMoved || hasResponses ? 0 : proof.awaitedMs + ALIVE_INTERVAL_MS;
+      if (proof.awaitedMs >= deadlinesOf(this.#options.timers).silentMs) this.#giveUp(log);
       return;
     }
     proof.isAwaited = true;
@@ -212,10 +219,11 @@ export class ServedLink {
   }
 
   #giveUp(log: AdministeredLog): void {
+    const { silentMs } = deadlinesOf(this.#options.timers);
     const reason = new TidemarkError(
       'UNAVAILABLE',
-      `the primary of volume '${log.name}' cannot reach enough storage nodes`,
-      { nextStep: 'Retry; another compute node will take over the volume.' },
+      `the primary of volume '${log.name}' cannot reach enough storage nodes: fewer than three responded for ${silentMs} ms`,
+      { nextStep: 'Retry. If the nodes are up but their machines are busy, raise --deadline-factor.' },
     );
     for (const [id, used] of [...this.#used]) {
       if (used !== log) continue;

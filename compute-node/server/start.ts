@@ -34,11 +34,11 @@ import { dialBy } from './peers/dial.ts';
 import { checkRegions, type RegionsConfig } from './regions/config.ts';
 import { HttpRegions } from './regions/http-regions.ts';
 import { refuseSocket } from './ws/server.ts';
-import { DRAIN_MS } from '../volumes/routing/outgoing-failovers.ts';
 import { sessionsOf } from '../volumes/timelines/sql/sessions.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 import { isLoopback, plainWarning } from '../../src/adapters/tls/options.ts';
 import { parseHostPort } from '../../src/register/node-list.ts';
+import { scaledDeadlines } from '../../src/base/deadlines.ts';
 
 export interface ComputeNodeConfig extends ExpectedClaims, RegionsConfig {
   readonly computeId: string;
@@ -72,6 +72,8 @@ export interface ComputeNodeConfig extends ExpectedClaims, RegionsConfig {
   readonly pgPages?: number;
   readonly windowMs?: number;
   readonly commitTimeoutMs?: number;
+  /** Lengthens the deadlines for other processes. The default is 1. */
+  readonly deadlineFactor?: number;
   readonly statementTimeoutMs?: number;
   readonly transactionTimeoutMs?: number;
   readonly busyTimeoutMs?: number;
@@ -221,6 +223,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       workerUrl: ENGINE_WORKER_URL,
       engineLimits: engineLimits(config),
       commitTimeoutMs: config.commitTimeoutMs ?? DEFAULT_COMMIT_TIMEOUT_MS,
+      deadlines: scaledDeadlines(config.deadlineFactor),
       maxOpenVolumes: config.maxOpenVolumes ?? DEFAULT_MAX_OPEN_VOLUMES,
       pgPages: config.pgPages ?? DEFAULT_PG_PAGES,
       windowMs: config.windowMs ?? DEFAULT_WINDOW_MS,
@@ -278,7 +281,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       if (handsOver) {
         await ready.leave();
         // The transactions still open run on other compute nodes, or on a primary that has no successor.
-        await sessions.drain(DRAIN_MS);
+        await sessions.drain(ready.deadlines.drainMs);
       }
       await server.close();
       await ready.close();

@@ -9,16 +9,15 @@
  *    mode. After a change that failed, the volume is closed, because the stored mode is then unknown.
  */
 import { TidemarkError } from '../../src/base/errors.ts';
-import type { Random } from '../../src/env/env.ts';
+import type { Random, Timers } from '../../src/env/env.ts';
 import { DEFAULT_MODE, type VolumeMode } from '../../src/register/mode.ts';
 import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
 import type { SettingsChange } from '../cluster/io/volume-settings.ts';
 import type { OpenVolumes } from './open.ts';
 import type { OpenedVolume } from './registry.ts';
+import { deadlinesOf } from '../../src/base/deadlines.ts';
 
 const MODE_ID_CHARS = 12;
-/** How long open transactions get to finish, as in a planned failover. */
-const DRAIN_MS = 2_000;
 
 export type NextMode = Omit<VolumeMode, 'id'>;
 
@@ -31,6 +30,7 @@ export interface VolumeModesOptions {
   readonly directory: Pick<VolumeDirectory, 'settings'>;
   readonly volumes: Pick<OpenVolumes, 'exclusively' | 'betweenModeChanges' | 'peek' | 'end' | 'reopen'>;
   readonly random: Random;
+  readonly timers?: Timers;
 }
 
 /** Returns the mode of a volume that is open here. */
@@ -56,13 +56,14 @@ export class VolumeModes {
   ): Promise<OpenedVolume> {
     const { volumes, directory } = this.#options;
     const { name, engine } = opened;
+    const { drainMs } = deadlinesOf(this.#options.timers);
     directory.settings.requireModes();
     const change = this.#ifCurrent(opened, async () => {
-      if (!mustDrain) await engine.drain(DRAIN_MS);
-      else if (!(await engine.tryDrain(DRAIN_MS))) {
+      if (!mustDrain) await engine.drain(drainMs);
+      else if (!(await engine.tryDrain(drainMs))) {
         throw new TidemarkError(
           'IN_USE',
-          `a transaction or statement on volume '${name}' did not end within ${DRAIN_MS} ms`,
+          `a transaction or statement on volume '${name}' did not end within ${drainMs} ms`,
           { nextStep: 'Nothing was changed. Retry when it has ended.' },
         );
       }

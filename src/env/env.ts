@@ -4,6 +4,7 @@
  * in each node's adapters folder, and the in-memory ones are in test/. Each port has a contract suite in
  * test/contract.
  */
+import type { Deadlines } from '../base/deadlines.ts';
 
 /** Clock readings, passed to every step. */
 export interface Now {
@@ -26,6 +27,8 @@ export interface Timer {
 
 /** Schedules callbacks. A callback never runs synchronously within the call that schedules it. */
 export interface Timers {
+  /** The deadlines of the node that owns these timers, if it has its own. Read them with `deadlinesOf`. */
+  readonly deadlines?: Deadlines;
   /** Runs the callback once, after `delayMs`. */
   after(delayMs: number, run: () => void): Timer;
   /**

@@ -9,6 +9,7 @@ import type { StorageNodeClient } from '../../src/messages/transport.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
+import type { Deadlines } from '../../src/base/deadlines.ts';
 
 interface Learned {
   readonly address: string;
@@ -21,9 +22,15 @@ export class PeerClients {
   readonly #configured = new Map<NodeId, GrpcStorageNodeClient>();
   readonly #learned = new Map<NodeId, Learned>();
 
-  constructor(self: NodeId, configured: readonly ClusterNode[], level: ProcessLevel, tls: Tls | null) {
+  constructor(
+    self: NodeId,
+    configured: readonly ClusterNode[],
+    level: ProcessLevel,
+    tls: Tls | null,
+    deadlines?: Deadlines,
+  ) {
     this.#self = self;
-    this.#connect = (node) => new GrpcStorageNodeClient(node, level, tls);
+    this.#connect = (node) => new GrpcStorageNodeClient(node, level, tls, deadlines);
     for (const node of configured) {
       if (node.nodeId !== self) this.#configured.set(node.nodeId, this.#connect(node));
     }

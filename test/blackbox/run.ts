@@ -51,7 +51,7 @@ export async function run(options: RunOptions): Promise<RunResult> {
     // The embedded replicas connect through nginx, over a network that loses nothing.
     TIDEMARK_UNSAFE_REPLICA_TRANSACTIONS: 'yes',
   };
-  const cluster = await RealCluster.start({ pgPages: 64, environment });
+  const cluster = await RealCluster.start({ pgPages: 64, deadlineFactor: 1, environment });
   let nginx: Nginx | undefined;
   try {
     await Promise.all(COMPUTE_NODES.slice(1).map((name) => cluster.startCompute(name)));

@@ -158,6 +158,7 @@ function variety(random: SeededRandom, { cluster, power }: TrialOptions): RealCl
   return {
     pgPages: random.pick([16, 64, 2_621_440]),
     commitTimeoutMs: 3_000,
+    deadlineFactor: 1,
     ...cluster,
     environment: {
       TIDEMARK_PAGE_CACHE_BYTES: random.pick(['128KiB', '1MiB', '256MiB']),

@@ -31,6 +31,7 @@ import { parsePointInTime } from '../../src/timeline/point-in-time.ts';
 import { ChangeMirror } from '../support/change-mirror.ts';
 import { InProcessCluster, type MortalTimelines, runOn } from '../support/in-process-cluster.ts';
 import { eventually, until } from '../support/until.ts';
+import { DEFAULT_DEADLINES, scaledDeadlines } from '../../src/base/deadlines.ts';
 
 /**
  * After `left` more register writes or takeovers of one command, every further one fails, as if the process had
@@ -61,8 +62,8 @@ vi.mock('../../compute-node/log/take-over/io/run.ts', async (original) => {
 
 const WATCH: Observer = { onProgress: () => {}, signal: new AbortController().signal };
 const USERS = 'CREATE TABLE users (id INTEGER PRIMARY KEY, email TEXT)';
-const TIME_LIMIT = /did not (?:end|apply the last changes) within/;
-const MAX_ATTEMPTS = 10;
+/** A switch gets ample time. The silence stays short, because tests wait for it after they close a primary. */
+const DEADLINES = { ...scaledDeadlines(4), silentMs: DEFAULT_DEADLINES.silentMs };
 const HOUR_MS = 3_600_000;
 
 const supervisors = new Map<ComputeNode, Supervisor>();
@@ -95,7 +96,7 @@ afterEach(async () => {
 
 async function openCompute(id: string, options: Partial<ComputeNodeOptions> = {}): Promise<ComputeNode> {
   const watch = vi.spyOn(OpenVolumes.prototype, 'watch');
-  const opened = await cluster.openCompute(id, silentLogger, options);
+  const opened = await cluster.openCompute(id, silentLogger, { deadlines: DEADLINES, ...options });
   for (const [watcher] of watch.mock.calls)
     if (watcher instanceof Supervisor) supervisors.set(opened, watcher);
   watch.mockRestore();
@@ -127,18 +128,9 @@ async function moveToOther(name: string): Promise<void> {
   await eventually(() => other.volume(name));
 }
 
-/** Switches or rolls back. On a busy machine, that may be given up because of its time limits. */
-async function moveFrom(live: Side, name: string): Promise<unknown> {
+function moveFrom(live: Side, name: string): Promise<unknown> {
   const { deployments } = node;
-  for (let attempt = 1; ; attempt += 1) {
-    try {
-      return await (live === 'blue'
-        ? deployments.switch(name, WATCH)
-        : deployments.rollback(name, false, WATCH));
-    } catch (error) {
-      if (attempt === MAX_ATTEMPTS || !TIME_LIMIT.test(String(error))) throw error;
-    }
-  }
+  return live === 'blue' ? deployments.switch(name, WATCH) : deployments.rollback(name, false, WATCH);
 }
 
 /** Runs `meanwhile` just before the next call of the method. */

@@ -11,7 +11,7 @@ const BATCH_ROWS = 20;
 let cluster: RealCluster | null = null;
 
 async function start(options: RealClusterOptions = {}): Promise<RealCluster> {
-  cluster = await RealCluster.start(options);
+  cluster = await RealCluster.start({ deadlineFactor: 1, ...options });
   const db = createClient({ url: cluster.url() });
   await db.execute('CREATE TABLE entry(id INTEGER PRIMARY KEY, batch INTEGER NOT NULL, text TEXT NOT NULL)');
   await db.execute('CREATE INDEX entry_batch ON entry(batch)');

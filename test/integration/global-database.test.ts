@@ -27,6 +27,8 @@ beforeAll(async () => {
   regions = await TwoRegions.start({
     pgPages: 256,
     roundTripMs: 20,
+    // The large forwarded writes keep the one process of all storage nodes busy for seconds.
+    deadlineFactor: 3,
     environment: {
       TIDEMARK_AUTH_TOKEN: TOKEN,
       TIDEMARK_AUTH_KEYS: tokens.path,
@@ -122,8 +124,7 @@ const FILL = (rows: number) =>
   `WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < ${rows}) INSERT INTO big SELECT i, randomblob(1000) FROM n`;
 
 it('copies a volume, serves it in both regions, and forwards writes with the role of the client', async () => {
-  // The large writes go to the primary. It gives up forwarded ones if storage stalls briefly on a busy machine.
-  const us = connect('us', 'main', { node: 'compute-1' });
+  const us = connect('us', 'main');
   // The vacuum leaves pages beyond the end, on which later records build.
   await us.executeMultiple(`CREATE TABLE t (id INTEGER PRIMARY KEY, v); CREATE TABLE big (id INTEGER PRIMARY KEY, b);
     ${FILL(2_000)}; DELETE FROM big WHERE id > 5; VACUUM`);

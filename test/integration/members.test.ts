@@ -18,7 +18,12 @@ afterEach(async () => {
 }, 60_000);
 
 async function start(...separate: StorageNodeName[]): Promise<RealCluster> {
-  cluster = await RealCluster.start({ separate, pgPages: PG_PAGES, commitTimeoutMs: 20_000 });
+  cluster = await RealCluster.start({
+    separate,
+    pgPages: PG_PAGES,
+    commitTimeoutMs: 20_000,
+    deadlineFactor: 1,
+  });
   const db = createClient({ url: cluster.url() });
   await db.execute('CREATE TABLE entry(id INTEGER PRIMARY KEY, text TEXT NOT NULL)');
   db.close();

@@ -10,7 +10,6 @@ import Database from 'libsql';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { peerHeaders } from '../../compute-node/peers/peer-key.ts';
 import type { Topology } from '../../compute-node/monitoring/topology.ts';
-import { DRAIN_MS } from '../../compute-node/volumes/routing/outgoing-failovers.ts';
 import { builtPackage } from '../support/client-target.ts';
 import { postJson } from '../support/hrana-server.ts';
 import { RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';
@@ -260,7 +259,6 @@ describe('every compute node', () => {
     expect(db.prepare('SELECT n FROM t').all()).toEqual([]);
     const transaction = await clientOf(SECOND, volume, 'ws').transaction('write');
     await transaction.execute(insert(1));
-    const signaledMs = performance.now();
     const stopped = cluster.signal(SECOND, 'SIGTERM');
     const isReady = () =>
       fetch(`${cluster.url(SECOND)}/readyz`).then(
@@ -268,8 +266,7 @@ describe('every compute node', () => {
         () => false,
       );
     await expect.poll(isReady).toBe(false);
-    // On a very busy machine the commit may come too late, but the node must have waited for it.
-    await transaction.commit().catch(() => expect(performance.now() - signaledMs).toBeGreaterThan(DRAIN_MS));
+    await transaction.commit();
     await stopped;
     pin.close();
     await cluster.startCompute(SECOND);

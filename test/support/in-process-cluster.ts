@@ -28,10 +28,13 @@ import { type RunningStorageNode, startStorageNode } from '../../storage-node/st
 import { testLimits } from './core-harness.ts';
 import { engineWorkerUrl } from './engine-worker.ts';
 import { freePort } from './free-port.ts';
+import { scaledDeadlines } from '../../src/base/deadlines.ts';
+import { TEST_DEADLINE_FACTOR } from './real-cluster.ts';
 
 const NODE_IDS = ['az1-a', 'az1-b', 'az2-a', 'az2-b', 'az3-a', 'az3-b'];
 /** A short timeout, so that a "dead" node stops retrying quickly. */
 const MORTAL_TIMEOUT_MS = 300;
+const deadlines = scaledDeadlines(TEST_DEADLINE_FACTOR);
 const logger = createLogger({ level: 'error' });
 
 export class InProcessCluster {
@@ -70,6 +73,7 @@ export class InProcessCluster {
       dataDir: join(this.#folder, nodeId),
       nodes: this.nodes,
       journalBytes: 8 * MIB,
+      deadlines,
       logger,
     });
     this.#storage.set(nodeId, running);
@@ -98,6 +102,7 @@ export class InProcessCluster {
       workerUrl: engineWorkerUrl,
       engineLimits: { ...testLimits, pageCacheBytes: 4 * MIB },
       commitTimeoutMs: 10_000,
+      deadlines,
       maxOpenVolumes: 24,
       pgPages: this.#pgPages,
       windowMs: 3_600_000,

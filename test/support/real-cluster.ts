@@ -20,6 +20,8 @@ const LOOPBACK = '127.0.0.1';
 const READY_TIMEOUT_MS = 120_000;
 /** A start writes the whole journal, so it has the smaller size that `tidemark up` uses. */
 const DEFAULT_ENVIRONMENT = { TIDEMARK_JOURNAL_BYTES: '16MiB' };
+/** Tests share a busy machine, on which a process may stall for longer than the default deadlines. */
+export const TEST_DEADLINE_FACTOR = 2;
 export const STORAGE_NODES = ['az1-a', 'az1-b', 'az2-a', 'az2-b', 'az3-a', 'az3-b'] as const;
 /** The name of the process that hosts the storage nodes without one of their own. */
 export const SHARED_PROCESS = 'shared';
@@ -30,6 +32,8 @@ export interface RealClusterOptions {
   /** Pages per protection group. */
   readonly pgPages?: number;
   readonly commitTimeoutMs?: number;
+  /** The default is TEST_DEADLINE_FACTOR. A test that pauses or cuts off nodes tests the deadlines, and sets 1. */
+  readonly deadlineFactor?: number;
   readonly environment?: Readonly<Record<string, string>>;
   /**
    * The storage nodes that get their own process, so that a test can signal and restart them. The default is
@@ -250,6 +254,7 @@ export class RealCluster {
       env: {
         ...process.env,
         ...DEFAULT_ENVIRONMENT,
+        TIDEMARK_DEADLINE_FACTOR: String(this.#options.deadlineFactor ?? TEST_DEADLINE_FACTOR),
         TIDEMARK_NODES: nodes,
         ...environment,
         ...this.#options.environment,

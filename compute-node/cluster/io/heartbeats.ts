@@ -23,8 +23,11 @@ const MAX_PGS_PER_MESSAGE = 5_000;
  * volume of this process its leases.
  */
 const MAX_RETENTION_BYTES_PER_MESSAGE = 512 * KIB;
-/** The number of pending heartbeats whose send times are kept per node. Older ones no longer matter. */
-const MAX_UNANSWERED = 64;
+/**
+ * The number of pending heartbeats whose send times are kept per node. Responses to older ones are ignored,
+ * so this must cover the seconds that a slow node takes, with a round every MIN_ROUND_PAUSE_MS.
+ */
+const MAX_UNANSWERED = 4_096;
 
 export interface SentHeartbeat {
   readonly sequence: number;

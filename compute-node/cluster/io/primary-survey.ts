@@ -16,9 +16,8 @@ import { pause } from './pause.ts';
 import type { StorageNodeClients } from './registers.ts';
 import { runProposer } from './run-proposer.ts';
 import { sameNodes } from '../placement.ts';
+import { DEFAULT_DEADLINES, deadlinesOf } from '../../../src/base/deadlines.ts';
 
-/** A primary that is silent for this long has missed fifteen heartbeats and is presumed dead. */
-export const PRIMARY_GONE_AFTER_MS = 1_500;
 const STATUS_TIMEOUT_MS = 1_000;
 const PEEK_TIMEOUT_MS = 500;
 /** The extra time that slower nodes get once three have responded. */
@@ -71,11 +70,13 @@ export async function surveyVolume(options: SurveyOptions): Promise<VolumeSurvey
   // A volume starts with its registers and its first PG on the same six nodes, and usually stays so.
   const likely = options.name.registerMembers;
   const [nodes, early] = await Promise.all([nodesOfFirstPg(options), requestStatus(options, likely)]);
+  const { silentMs } = deadlinesOf(options.timers);
   let responses: Responses | null = sameNodes(nodes, likely) ? early : null;
   for (;;) {
     const { replies, problems } = responses ?? (await requestStatus(options, nodes));
     responses = null;
-    if (replies.length >= READ_QUORUM) return summarizeSurvey(options.name.volume, nodes.length, replies);
+    if (replies.length >= READ_QUORUM)
+      return summarizeSurvey(options.name.volume, nodes.length, replies, silentMs);
     if (options.clock.now().monotonicMs >= options.deadlineMs) {
       const why = problems.length > 0 ? problems.join('; ') : 'timed out';
       throw new TidemarkError(
@@ -122,6 +123,7 @@ function requestStatus(
   nodes: readonly NodeId[],
 ): Promise<Responses> {
   const { volume } = name;
+  const { silentMs } = deadlinesOf(timers);
   const request = { clusterId: cluster.clusterId, onlyVolume: volume };
   return new Promise((resolve) => {
     const replies: StatusReply[] = [];
@@ -131,7 +133,8 @@ function requestStatus(
       awaited -= 1;
       // If three nodes receive a primary's heartbeats, any four replies include one that reports it.
       const isClear =
-        replies.length >= WRITE_QUORUM && summarizeSurvey(volume, nodes.length, replies).primary === null;
+        replies.length >= WRITE_QUORUM &&
+        summarizeSurvey(volume, nodes.length, replies, silentMs).primary === null;
       if (awaited === 0 || isClear) resolve({ replies, problems });
       else if (replies.length === READ_QUORUM)
         timers.after(STRAGGLER_GRACE_MS, () => resolve({ replies, problems }));
@@ -163,7 +166,10 @@ export function summarizeSurvey(
   volume: VolumeId,
   requested: number,
   replies: readonly StatusReply[],
+  silentMs = DEFAULT_DEADLINES.silentMs,
 ): VolumeSurvey {
+  const hasRecentHeartbeat = ({ holderId, holderAgeMs }: SegmentStatus): boolean =>
+    holderId !== '' && holderAgeMs < silentMs;
   const segmentsOf = (reply: StatusReply): readonly SegmentStatus[] =>
     reply.segments.filter((segment) => segment.volume === volume);
   const segments = replies.flatMap(segmentsOf);
@@ -171,9 +177,7 @@ export function summarizeSurvey(
   const hasHeartbeat = (reply: StatusReply): boolean =>
     segmentsOf(reply).some((segment) => hasRecentHeartbeat(segment) && segment.holderId === newest?.holderId);
   // A node that has just started does not count, because the primary may not have reconnected to it yet.
-  const withoutHeartbeat = replies.filter(
-    (reply) => reply.uptimeMs >= PRIMARY_GONE_AFTER_MS && !hasHeartbeat(reply),
-  );
+  const withoutHeartbeat = replies.filter((reply) => reply.uptimeMs >= silentMs && !hasHeartbeat(reply));
   const isCutOff = requested - withoutHeartbeat.length < READ_QUORUM;
   return {
     primary:
@@ -182,10 +186,6 @@ export function summarizeSurvey(
         : { computeId: newest.holderId, url: newest.holderUrl, ageMs: newest.holderAgeMs },
     highestEpochNumber: Math.max(0, ...segments.map(epochNumber)),
   };
-}
-
-function hasRecentHeartbeat({ holderId, holderAgeMs }: SegmentStatus): boolean {
-  return holderId !== '' && holderAgeMs < PRIMARY_GONE_AFTER_MS;
 }
 
 function epochNumber(segment: SegmentStatus): number {

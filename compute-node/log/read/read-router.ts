@@ -95,6 +95,7 @@ interface Attempt {
 export class ReadRouter {
   readonly #segmentsOf: (pg: PgIndex) => readonly SegmentView[];
   readonly #timeoutMs: number;
+  readonly #attemptTimeoutMs: number;
   readonly #latencies = new Map<NodeId, NodeLatency>();
   readonly #upNodes = new Set<NodeId>();
   /** For each PG and node, the time until which the node is a last resort. */
@@ -109,9 +110,11 @@ export class ReadRouter {
   constructor(options: {
     readonly segmentsOf: (pg: PgIndex) => readonly SegmentView[];
     readonly timeoutMs?: number;
+    readonly deadlineFactor?: number;
   }) {
     this.#segmentsOf = options.segmentsOf;
     this.#timeoutMs = options.timeoutMs ?? DEFAULT_READ_TIMEOUT_MS;
+    this.#attemptTimeoutMs = ATTEMPT_TIMEOUT_MS * (options.deadlineFactor ?? 1);
   }
 
   step(event: ReadEvent, nowMs: number): readonly ReadEffect[] {
@@ -155,7 +158,7 @@ export class ReadRouter {
       next = Math.min(next, fetch.deadlineMs, fetch.retryAtMs ?? fetch.hedgeAtMs);
     }
     for (const { fetchId, sentAtMs } of this.#attempts.values()) {
-      if (fetchId === null) next = Math.min(next, sentAtMs + ATTEMPT_TIMEOUT_MS);
+      if (fetchId === null) next = Math.min(next, sentAtMs + this.#attemptTimeoutMs);
     }
     if (this.#waiting.length > 0) next = Math.min(next, this.#waiting[0]!.deadlineMs);
     return next === Number.POSITIVE_INFINITY ? null : next;
@@ -229,7 +232,7 @@ export class ReadRouter {
     for (const id of state.attempts) {
       oldest = Math.min(oldest, this.#attempts.get(id)?.sentAtMs ?? Number.POSITIVE_INFINITY);
     }
-    return oldest + ATTEMPT_TIMEOUT_MS;
+    return oldest + this.#attemptTimeoutMs;
   }
 
   #choose(state: ActiveFetch, nowMs: number): NodeId | null {
@@ -336,7 +339,7 @@ export class ReadRouter {
       this.#effects.push(this.#timedOut(id, fetch, 'too many reads are in flight'));
     }
     for (const [id, attempt] of this.#attempts) {
-      if (attempt.fetchId !== null || nowMs - attempt.sentAtMs < ATTEMPT_TIMEOUT_MS) continue;
+      if (attempt.fetchId !== null || nowMs - attempt.sentAtMs < this.#attemptTimeoutMs) continue;
       this.#attempts.delete(id);
       this.#latencyOf(attempt.node).onNoResponse();
     }
@@ -349,11 +352,11 @@ export class ReadRouter {
       if (attempt === undefined) continue;
       const elapsed = nowMs - attempt.sentAtMs;
       this.#latencyOf(attempt.node).onLate(elapsed, attempt.pageCount, nowMs);
-      if (elapsed < ATTEMPT_TIMEOUT_MS) continue;
+      if (elapsed < this.#attemptTimeoutMs) continue;
       state.attempts.delete(id);
       this.#attempts.delete(id);
       this.#latencyOf(attempt.node).onNoResponse();
-      state.lastProblem = `${attempt.node} did not respond within ${ATTEMPT_TIMEOUT_MS} ms`;
+      state.lastProblem = `${attempt.node} did not respond within ${this.#attemptTimeoutMs} ms`;
     }
     if (state.attempts.size < MAX_ATTEMPTS_IN_FLIGHT) this.#tryNext(state, nowMs);
     else state.hedgeAtMs = this.#attemptTimeoutOf(state);

@@ -24,7 +24,7 @@ export const INSIGHT_ROUTES = {
 };
 
 async function readInsights(
-  node: Pick<ComputeNode, 'insights' | 'requestFromOthers'>,
+  node: Pick<ComputeNode, 'deadlines' | 'insights' | 'requestFromOthers'>,
   search: URLSearchParams,
 ): Promise<InsightsReport | InsightsJson> {
   const nowMs = Date.now();
@@ -43,7 +43,10 @@ async function readInsights(
   const nodeRequest = { path: `/-/insights?${query}`, body: null, timeoutMs: REQUEST_TIMEOUT_MS };
   const requesting = node.requestFromOthers(nodeRequest).catch(() => []);
   // Without a quorum, listing the other compute nodes takes a long time.
-  const reported = await Promise.race([requesting, sleep(REQUEST_TIMEOUT_MS, [], { ref: false })]);
+  const reported = await Promise.race([
+    requesting,
+    sleep(REQUEST_TIMEOUT_MS * node.deadlines.factor, [], { ref: false }),
+  ]);
   const others = reported.flatMap((response) =>
     response.status === 'fulfilled' ? [response.value as InsightsJson] : [],
   );

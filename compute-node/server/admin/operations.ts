@@ -53,12 +53,15 @@ export async function* asOperation<Step extends Progress>(
 
 /** Lists the operations of all compute nodes that respond in time, newest first. */
 async function operationsEverywhere(
-  node: Pick<ComputeNode, 'runningOperations' | 'requestFromOthers'>,
+  node: Pick<ComputeNode, 'deadlines' | 'runningOperations' | 'requestFromOthers'>,
 ): Promise<readonly OperationStatus[]> {
   const nodeRequest = { path: '/-/operations?own=true', body: null, timeoutMs: REQUEST_TIMEOUT_MS };
   const requesting = node.requestFromOthers(nodeRequest).catch(() => []);
   // Without a quorum, listing the other compute nodes takes a long time.
-  const reported = await Promise.race([requesting, sleep(REQUEST_TIMEOUT_MS, [], { ref: false })]);
+  const reported = await Promise.race([
+    requesting,
+    sleep(REQUEST_TIMEOUT_MS * node.deadlines.factor, [], { ref: false }),
+  ]);
   const others = reported.flatMap((response) =>
     response.status === 'fulfilled'
       ? (response.value as { readonly operations: readonly OperationStatus[] }).operations

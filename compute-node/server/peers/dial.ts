@@ -10,20 +10,29 @@ import { PEER_PATH, peerHeaders } from '../../peers/peer-key.ts';
 import { MAX_PEER_MESSAGE_BYTES, SocketChannel } from './socket-channel.ts';
 import type { Tls } from '../../../src/adapters/tls/tls.ts';
 import { PeerAgents } from '../../../src/adapters/tls/agents.ts';
+import { DEFAULT_DEADLINES, type Deadlines } from '../../../src/base/deadlines.ts';
 
 const HANDSHAKE_TIMEOUT_MS = 1_000;
 /** These errors mean that no process listens at the address any more. */
 const NO_LISTENER_CODES = new Set(['ECONNREFUSED', 'ECONNRESET']);
 
-export function dialBy(secret: () => Promise<string>, tls: Tls | null, logger: Logger): Dial {
-  const agents = new PeerAgents(tls, {}, HANDSHAKE_TIMEOUT_MS);
-  return async (peer) => connect(peer, agents, peerHeaders(await secret(), peer.computeId), logger);
+export function dialBy(
+  secret: () => Promise<string>,
+  tls: Tls | null,
+  logger: Logger,
+  { factor }: Deadlines = DEFAULT_DEADLINES,
+): Dial {
+  const timeoutMs = HANDSHAKE_TIMEOUT_MS * factor;
+  const agents = new PeerAgents(tls, {}, timeoutMs);
+  return async (peer) =>
+    connect(peer, agents, peerHeaders(await secret(), peer.computeId), timeoutMs, logger);
 }
 
 function connect(
   peer: Peer,
   agents: PeerAgents,
   headers: Readonly<Record<string, string>>,
+  timeoutMs: number,
   logger: Logger,
 ): Promise<PeerChannel<ToPrimary, FromPrimary>> {
   if (!URL.canParse(peer.url) || !/^https?:/.test(peer.url)) {
@@ -35,7 +44,7 @@ function connect(
     const socket = new WebSocket(url, {
       headers,
       agent: agents.for(url),
-      handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
+      handshakeTimeout: timeoutMs,
       maxPayload: MAX_PEER_MESSAGE_BYTES,
       perMessageDeflate: false,
     });

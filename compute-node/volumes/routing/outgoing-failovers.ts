@@ -8,20 +8,20 @@
  */
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
+import type { Timers } from '../../../src/env/env.ts';
 import type { PeerLink } from '../../peers/link.ts';
 import type { PeerLinks } from '../../peers/links.ts';
 import type { Peer } from '../../peers/messages.ts';
 import { nameOfIncarnation } from '../../cluster/incarnation.ts';
 import type { OpenVolumes } from '../open.ts';
-
-/** Transactions still open after this time fail, and must be retried at the next primary. */
-export const DRAIN_MS = 2_000;
+import { deadlinesOf } from '../../../src/base/deadlines.ts';
 
 interface OutgoingFailoversOptions {
   /** The id of this compute node's incarnation. */
   readonly incarnation: string;
   readonly volumes: Pick<OpenVolumes, 'handOver' | 'release'>;
   readonly peers: PeerLinks;
+  readonly timers?: Timers;
   readonly logger: Logger;
 }
 
@@ -72,6 +72,6 @@ export class OutgoingFailovers {
         nextStep: 'Retry the request. If a transaction was open, retry it from the start.',
       },
     );
-    await volumes.release(name, reason, DRAIN_MS);
+    await volumes.release(name, reason, deadlinesOf(this.#options.timers).drainMs);
   }
 }

@@ -5,6 +5,7 @@
  */
 import { type ChannelOptions, logVerbosity, setLogVerbosity } from '@grpc/grpc-js';
 import { MAX_MESSAGE_BYTES, MIB } from '../../base/limits.ts';
+import { DEFAULT_DEADLINES, type Deadlines } from '../../base/deadlines.ts';
 
 /** grpc-js reports its problems as call errors. Its stderr output would only clutter the process's log. */
 setLogVerbosity(logVerbosity.NONE);
@@ -26,16 +27,21 @@ export const CONNECT_TIMEOUT_MS = 3_000;
 /** HTTP/2's default window of 64 KiB would stall a 256 KiB page batch or append for four round trips. */
 export const FLOW_CONTROL_WINDOW_BYTES = 4 * MIB;
 
+/**
+ * Keepalives detect a peer that vanished without a FIN (cut cable, frozen machine), by default within five
+ * seconds. Heartbeats notice sooner.
+ */
+export function keepaliveOptions({ factor }: Deadlines): ChannelOptions {
+  return { 'grpc.keepalive_time_ms': 2_000, 'grpc.keepalive_timeout_ms': 3_000 * factor };
+}
+
 const COMMON: ChannelOptions = {
   'grpc.max_send_message_length': MAX_WIRE_MESSAGE_BYTES,
   'grpc.max_receive_message_length': MAX_WIRE_MESSAGE_BYTES,
   // The memory limit of one HTTP/2 session, in MiB. It must exceed what can be queued per node
   // (MAX_UNACKED_BYTES_PER_NODE), or streams are refused.
   'grpc-node.max_session_memory': 128,
-  // Keepalives detect a peer that vanished without a FIN (cut cable, frozen machine) within five seconds.
-  // Heartbeats notice sooner.
-  'grpc.keepalive_time_ms': 2_000,
-  'grpc.keepalive_timeout_ms': 3_000,
+  ...keepaliveOptions(DEFAULT_DEADLINES),
 };
 
 /**

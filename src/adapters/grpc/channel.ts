@@ -7,8 +7,9 @@ import { type StreamPeer, storageNodeOf } from '../../level/process-level.ts';
 import type { NodeId } from '../../log/lsn.ts';
 import { WrongNodeError } from '../../messages/transport.ts';
 import type { Tls } from '../tls/tls.ts';
-import { CLIENT_OPTIONS } from './channel-options.ts';
+import { CLIENT_OPTIONS, CONNECT_TIMEOUT_MS, keepaliveOptions } from './channel-options.ts';
 import { credentialsOf } from './mutual-tls.ts';
+import type { Deadlines } from '../../base/deadlines.ts';
 
 export interface ChannelTarget {
   readonly address: string;
@@ -19,15 +20,24 @@ export interface ChannelTarget {
 export class NodeChannel {
   readonly #target: ChannelTarget;
   readonly #tls: Tls | null;
+  readonly #deadlines: Deadlines;
   #client: Client | null = null;
 
-  constructor(target: ChannelTarget, tls: Tls | null) {
+  constructor(target: ChannelTarget, tls: Tls | null, deadlines: Deadlines) {
     this.#target = target;
     this.#tls = tls;
+    this.#deadlines = deadlines;
+  }
+
+  get connectTimeoutMs(): number {
+    return CONNECT_TIMEOUT_MS * this.#deadlines.factor;
   }
 
   get client(): Client {
-    this.#client ??= new Client(this.#target.address, credentialsOf(this.#tls), CLIENT_OPTIONS);
+    this.#client ??= new Client(this.#target.address, credentialsOf(this.#tls, this.connectTimeoutMs), {
+      ...CLIENT_OPTIONS,
+      ...keepaliveOptions(this.#deadlines),
+    });
     return this.#client;
   }
 

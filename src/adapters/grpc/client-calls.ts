@@ -20,7 +20,7 @@ import { LevelGate, LevelAnnouncer } from '../../level/stream-level.ts';
 import type { NodeId } from '../../log/lsn.ts';
 import type { UnaryMethod } from '../../messages/methods.ts';
 import type { NodeChannel } from './channel.ts';
-import { CONNECT_TIMEOUT_MS, MAX_BODY_BYTES } from './channel-options.ts';
+import { MAX_BODY_BYTES } from './channel-options.ts';
 import { headOf, streamPeerOf } from './handshake.ts';
 import { errorOfStatus, statusOfError } from './statuses.ts';
 import {
@@ -115,7 +115,7 @@ export class GrpcClientCalls {
     );
     this.#watchdog = setTimeout(
       () => this.#giveUpOn(stream, { code: status.UNAVAILABLE, details: 'it does not respond' }),
-      CONNECT_TIMEOUT_MS,
+      this.#channel.connectTimeoutMs,
     );
     // The server sends headers at once.
     call.on('metadata', (metadata: Metadata) => this.#onUp(stream, metadata));

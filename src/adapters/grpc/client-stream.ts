@@ -18,7 +18,6 @@ import type { ClientStream, StreamHandlers } from '../../messages/transport.ts';
 import type { NodeId } from '../../log/lsn.ts';
 import type { StorageNodeMethods, StreamMethod } from '../../messages/methods.ts';
 import type { NodeChannel } from './channel.ts';
-import { CONNECT_TIMEOUT_MS } from './channel-options.ts';
 import { headOf, streamPeerOf } from './handshake.ts';
 import { errorOfStatus } from './statuses.ts';
 import { type Decoded, methodDefinition } from './wire.ts';
@@ -131,7 +130,7 @@ export class GrpcClientStream<M extends StreamMethod> implements ClientStream<M>
       this.#onLost(call, errorOfStatus(this.#nodeId, error as ServiceError)),
     );
     call.on('end', () => this.#onLost(call, this.#ended()));
-    const watchdog = setTimeout(() => this.#leave(call, this.#ended()), CONNECT_TIMEOUT_MS);
+    const watchdog = setTimeout(() => this.#leave(call, this.#ended()), this.#channel.connectTimeoutMs);
     return { kind: 'connecting', call, watchdog };
   }
 

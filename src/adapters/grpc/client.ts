@@ -21,6 +21,7 @@ import { type ChannelTarget, NodeChannel } from './channel.ts';
 import { GrpcClientCalls } from './client-calls.ts';
 import { GrpcClientStream } from './client-stream.ts';
 import type { Tls } from '../tls/tls.ts';
+import { DEFAULT_DEADLINES, type Deadlines } from '../../base/deadlines.ts';
 
 const BULK_METHODS: ReadonlySet<StorageNodeMethod> = new Set([
   'readPages',
@@ -38,6 +39,7 @@ export class GrpcStorageNodeClient implements StorageNodeClient {
   readonly nodeId: NodeId;
   readonly #node: ChannelTarget;
   readonly #tls: Tls | null;
+  readonly #deadlines: Deadlines;
   readonly #prompt: Connection;
   /** The bulk connection is created on first use, because admin commands never need it. */
   #bulk: Connection | null = null;
@@ -48,17 +50,19 @@ export class GrpcStorageNodeClient implements StorageNodeClient {
 
   /**
    * The client connects on first use and reconnects after every loss. `level` is the calling process's level;
-   * a read-only tool can omit it.
+   * a read-only tool can omit it. The factor of `deadlines` multiplies the timeout of every call.
    */
   constructor(
     node: ChannelTarget,
     level: ProcessLevel = new ProcessLevel({ who: `process ${process.pid}` }),
     tls: Tls | null = null,
+    deadlines: Deadlines = DEFAULT_DEADLINES,
   ) {
     this.nodeId = node.nodeId ?? (node.address as NodeId);
     this.#node = node;
     this.#level = level;
     this.#tls = tls;
+    this.#deadlines = deadlines;
     noteMaintenance(node.address);
     this.#stopListening = level.onRisen(() => this.#onLevelRisen());
     this.#prompt = this.#connect();
@@ -70,7 +74,8 @@ export class GrpcStorageNodeClient implements StorageNodeClient {
     options: { readonly timeoutMs: number },
   ): Promise<StorageNodeMethods[M]['reply']> {
     if (this.#isClosed) throw this.#closedError();
-    const reply = await this.#connection(method).calls.call(method, request, options.timeoutMs);
+    const timeoutMs = options.timeoutMs * this.#deadlines.factor;
+    const reply = await this.#connection(method).calls.call(method, request, timeoutMs);
     if (reply instanceof TidemarkError) throw this.#malformed(method, reply);
     return reply as StorageNodeMethods[M]['reply'];
   }
@@ -111,7 +116,7 @@ export class GrpcStorageNodeClient implements StorageNodeClient {
   }
 
   #connect(): Connection {
-    const channel = new NodeChannel(this.#node, this.#tls);
+    const channel = new NodeChannel(this.#node, this.#tls, this.#deadlines);
     return { channel, calls: new GrpcClientCalls(channel, this.nodeId, this.#level) };
   }
 

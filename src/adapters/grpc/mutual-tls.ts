@@ -10,14 +10,15 @@ import { rest } from '../guest.ts';
 import { acceptTls, whyNoMember } from '../tls/accept.ts';
 import { secure } from '../tls/connect.ts';
 import type { Tls } from '../tls/tls.ts';
-import { CONNECT_TIMEOUT_MS } from './channel-options.ts';
 import { onHttp2Server } from './http2-server.ts';
 
 /** A refused client has this long to read the reason. It then reconnects, perhaps with a new certificate. */
 const REFUSED_CONNECTION_MS = 3_000;
 
-export function credentialsOf(tls: Tls | null): ChannelCredentials {
-  return tls?.isMutual === true ? new MemberCredentials(tls) : ChannelCredentials.createInsecure();
+export function credentialsOf(tls: Tls | null, connectTimeoutMs: number): ChannelCredentials {
+  return tls?.isMutual === true
+    ? new MemberCredentials(tls, connectTimeoutMs)
+    : ChannelCredentials.createInsecure();
 }
 
 /** Keeps connections from outside the cluster away from `server`. Call this before `bindAsync`. */
@@ -49,10 +50,12 @@ function refuse(socket: Socket, why: string): void {
 
 class MemberCredentials extends ChannelCredentials {
   readonly #tls: Tls;
+  readonly #connectTimeoutMs: number;
 
-  constructor(tls: Tls) {
+  constructor(tls: Tls, connectTimeoutMs: number) {
     super();
     this.#tls = tls;
+    this.#connectTimeoutMs = connectTimeoutMs;
   }
 
   _isSecure(): boolean {
@@ -66,7 +69,7 @@ class MemberCredentials extends ChannelCredentials {
   _createSecureConnector(): experimental.SecureConnector {
     return {
       connect: async (raw) => {
-        const socket = await secure(raw, this.#tls, 'h2', AbortSignal.timeout(CONNECT_TIMEOUT_MS));
+        const socket = await secure(raw, this.#tls, 'h2', AbortSignal.timeout(this.#connectTimeoutMs));
         rest(socket);
         return { socket, secure: socket instanceof TLSSocket };
       },

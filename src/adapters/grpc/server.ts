@@ -31,7 +31,12 @@ import { formatHostPort, parseHostPort } from '../../register/node-list.ts';
 import type { StorageNodeMethod, StorageNodeMethods } from '../../messages/methods.ts';
 import type { OlderProcess } from '../../messages/status.ts';
 import { bind } from './bind.ts';
-import { FLOW_CONTROL_WINDOW_BYTES, MAX_BODY_BYTES, SERVER_OPTIONS } from './channel-options.ts';
+import {
+  FLOW_CONTROL_WINDOW_BYTES,
+  keepaliveOptions,
+  MAX_BODY_BYTES,
+  SERVER_OPTIONS,
+} from './channel-options.ts';
 import { offerWindow } from './http2-server.ts';
 import { headOf, streamPeerOf } from './handshake.ts';
 import { statusOfError } from './statuses.ts';
@@ -47,6 +52,7 @@ import {
   WIRE_METHODS,
 } from './wire.ts';
 import type { Tls } from '../tls/tls.ts';
+import { DEFAULT_DEADLINES, type Deadlines } from '../../base/deadlines.ts';
 
 const NO_BODY = new Uint8Array(0);
 
@@ -70,7 +76,7 @@ interface Client extends StreamPeer {
 type ReplyChannel = { send(id: RequestId, body: object): void };
 
 export class StorageNodeServer {
-  readonly #server = new Server(SERVER_OPTIONS);
+  readonly #server: Server;
   readonly #handlers: ServerHandlers;
   readonly #replyChannels = new Map<RequestId, ReplyChannel>();
   readonly #appendStreams = new Set<StreamExchange>();
@@ -81,7 +87,8 @@ export class StorageNodeServer {
   #nextId = 1;
   #address = '';
 
-  private constructor(handlers: ServerHandlers, level: ProcessLevel) {
+  private constructor(handlers: ServerHandlers, level: ProcessLevel, deadlines: Deadlines) {
+    this.#server = new Server({ ...SERVER_OPTIONS, ...keepaliveOptions(deadlines) });
     this.#handlers = handlers;
     this.#level = level;
     this.#stopListening = level.onRisen(() => this.#leaveOlder());
@@ -93,9 +100,10 @@ export class StorageNodeServer {
     handlers: ServerHandlers,
     level: ProcessLevel,
     tls: Tls | null = null,
+    deadlines: Deadlines = DEFAULT_DEADLINES,
   ): Promise<StorageNodeServer> {
     const { host } = parseHostPort(listen, { allowPortZero: true });
-    const server = new StorageNodeServer(handlers, level);
+    const server = new StorageNodeServer(handlers, level, deadlines);
     offerWindow(server.#server, FLOW_CONTROL_WINDOW_BYTES);
     server.#server.addService(storageNodeService(), server.#implementation());
     const port = await bind(server.#server, listen, tls);

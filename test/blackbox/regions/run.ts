@@ -21,7 +21,12 @@ export async function runRegions(options: RunOptions): Promise<RunResult> {
   const directory = await mkdtemp(join(tmpdir(), 'tidemark-blackbox-'));
   const record = openRecorder(directory, 'operator');
   const environment = { TIDEMARK_IDLE_CLOSE_MS: String(IDLE_CLOSE_MS) };
-  const regions = await TwoRegions.start({ pgPages: 64, roundTripMs: ROUND_TRIP_MS, environment });
+  const regions = await TwoRegions.start({
+    pgPages: 64,
+    deadlineFactor: 1,
+    roundTripMs: ROUND_TRIP_MS,
+    environment,
+  });
   const started: Nginx[] = [];
   const proxy = async (region: RegionName): Promise<Nginx> => {
     const upstreams = COMPUTE_NODES.map((name) => regions[region].addressOf(name));

@@ -32,7 +32,7 @@ export async function runBackups(context: CommandContext, rounds: number): Promi
     await writeFile(join(folder, 'away'), '');
     await symlink('there', join(folder, 'store'));
     const environment = { TIDEMARK_BACKUP: join(folder, 'store') };
-    const cluster = await RealCluster.start({ pgPages: 32, environment });
+    const cluster = await RealCluster.start({ pgPages: 32, deadlineFactor: 1, environment });
     const instants = await new BackupStory(context, cluster, folder)
       .play(rounds)
       .finally(() => cluster.destroy());

@@ -23,6 +23,7 @@ import {
   transportSuite,
   VOLUME,
 } from './transport-suite.ts';
+import { scaledDeadlines } from '../../../src/base/deadlines.ts';
 
 interface GrpcUnderTest extends TransportUnderTest {
   readonly address: string;
@@ -85,6 +86,17 @@ function sendRaw(address: string, method: string, isStream: boolean, bytes: Uint
 describe('gRPC adapter', () => {
   const INVALID_ARGUMENT = 3;
   const RESOURCE_EXHAUSTED = 8;
+
+  it('multiplies the timeout of a call by the deadline factor', async () => {
+    const node = await startGrpc(() => undefined);
+    const client = new GrpcStorageNodeClient({ address: node.address }, undefined, null, scaledDeadlines(3));
+    try {
+      await expect(client.call('status', { clusterId: '' }, { timeoutMs: 20 })).rejects.toThrow(/ 60 ms/);
+    } finally {
+      client.close();
+      await node.close();
+    }
+  });
 
   it('refuses what is not protobuf, and goes on serving others', async () => {
     const node = await startGrpc((_, request) => appendReply((request as { vdl?: number }).vdl ?? 0));

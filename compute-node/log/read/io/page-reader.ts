@@ -26,6 +26,7 @@ import {
   type SegmentView,
 } from '../read-router.ts';
 import type { StorageLinks } from '../../../cluster/io/storage-links.ts';
+import { deadlinesOf } from '../../../../src/base/deadlines.ts';
 
 /** What the reader needs to know about the volume. On the primary, the writer core provides it. */
 export interface ReadableLog {
@@ -71,6 +72,7 @@ export class PageReader {
     this.#timers = timers;
     this.#router = new ReadRouter({
       segmentsOf: (pg) => source.segmentsOf(pg),
+      deadlineFactor: deadlinesOf(timers).factor,
       ...(timeoutMs === undefined ? {} : { timeoutMs }),
     });
     this.#leave = links.joinRead({

@@ -21,12 +21,12 @@ import { pause } from '../../../cluster/io/pause.ts';
 import type { StorageNodeClients } from '../../../cluster/io/registers.ts';
 import { TakeOverCalls } from './send-calls.ts';
 import {
-  PRIMARY_GONE_AFTER_MS,
   VolumeHeld,
   type VolumePrimary,
   type VolumeSurvey,
   surveyVolume,
 } from '../../../cluster/io/primary-survey.ts';
+import { deadlinesOf } from '../../../../src/base/deadlines.ts';
 
 /** How long to wait for storage nodes, across all attempts. */
 const DEFAULT_TIMEOUT_MS = 20_000;
@@ -195,7 +195,7 @@ async function missingSilence(options: Options, { primary }: VolumeSurvey): Prom
 function lookAtAddress({ hasEnded, timers }: Options, primary: VolumePrimary): Promise<boolean | null> {
   if (hasEnded === undefined) return Promise.resolve(false);
   return new Promise((resolve, reject) => {
-    const timer = timers.after(PRIMARY_GONE_AFTER_MS - primary.ageMs, () => resolve(null));
+    const timer = timers.after(deadlinesOf(timers).silentMs - primary.ageMs, () => resolve(null));
     hasEnded(primary)
       .finally(() => timer.cancel())
       .then(resolve, reject);

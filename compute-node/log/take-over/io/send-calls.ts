@@ -15,6 +15,7 @@ import type { AppendReply, AppendRequest } from '../../../../src/messages/log.ts
 import type { StorageNodeMethods } from '../../../../src/messages/methods.ts';
 import type { CallEvent, OutgoingCall, TakeOverMethod } from '../calls.ts';
 import type { StorageNodeClients } from '../../../cluster/io/registers.ts';
+import { deadlinesOf } from '../../../../src/base/deadlines.ts';
 
 /**
  * A fence or a register step takes one journal write. A node may delay an install for one lease term, or for
@@ -132,8 +133,9 @@ class AppendLane {
     onBody: (reply: AppendReply) => void,
     onProblem: (problem: unknown) => void,
   ): void {
-    const late = new TidemarkError('TIMEOUT', `no response within ${TIMEOUT_MS.append} ms`);
-    const timer = this.#timers.after(TIMEOUT_MS.append, () => this.#giveUp(late));
+    const timeoutMs = TIMEOUT_MS.append * deadlinesOf(this.#timers).factor;
+    const late = new TidemarkError('TIMEOUT', `no response within ${timeoutMs} ms`);
+    const timer = this.#timers.after(timeoutMs, () => this.#giveUp(late));
     this.#waiting.set(request.pg, { request, isSent: false, timer, onBody, onProblem });
     this.#sendAll();
   }

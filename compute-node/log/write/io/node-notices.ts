@@ -9,6 +9,7 @@ import type { NodeId } from '../../../../src/log/lsn.ts';
 import type { Refusal } from '../../../../src/messages/refusal.ts';
 import type { Heartbeats } from '../../../cluster/io/heartbeats.ts';
 import { pause } from '../../../cluster/io/pause.ts';
+import { deadlinesOf } from '../../../../src/base/deadlines.ts';
 
 /** How long a close waits for enough nodes to release their promises. */
 const RELEASE_TIMEOUT_MS = 300;
@@ -86,7 +87,7 @@ export class NodeNotices {
 
   async #wait(timeoutMs: number, has: Has, isEnough: () => boolean = () => false): Promise<void> {
     const { clock, timers, isWriteQuorum, hasEnded } = this.#options;
-    const untilMs = clock.now().monotonicMs + timeoutMs;
+    const untilMs = clock.now().monotonicMs + timeoutMs * deadlinesOf(timers).factor;
     while (!hasEnded() && clock.now().monotonicMs < untilMs && !isWriteQuorum(has) && !isEnough())
       await pause(timers, POLL_MS);
   }

@@ -50,6 +50,10 @@ export class ReadConfirmation {
     return this.#lease.isHeld(this.#readClocks());
   }
 
+  get confirmedSequence(): number {
+    return this.#lease.confirmedSequence;
+  }
+
   confirm(): Promise<void> {
     this.#scheduled ??= Promise.resolve().then(() => {
       this.#scheduled = null;

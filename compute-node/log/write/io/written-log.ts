@@ -48,11 +48,11 @@ import { WriterCalls } from './writer-calls.ts';
 import { WrittenMembers } from './written-members.ts';
 import { WrittenPast } from './written-past.ts';
 import { statusOf } from './written-status.ts';
+import { deadlinesOf } from '../../../../src/base/deadlines.ts';
 
 /** The read lease is based on the segments of this PG. */
 const PG_0 = toPgIndex(0);
 const TICK_MS = 100;
-const CONFIRM_TIMEOUT_MS = 5_000;
 
 interface WrittenLogOptions {
   readonly takenOver: TakenOver;
@@ -140,7 +140,7 @@ class WrittenLog implements AdministeredLog {
       leaseTermMs: cluster().constants.leaseTermMs,
       heartbeats: links.heartbeats,
       readClocks: () => readClocks(clock),
-      timeoutMs: CONFIRM_TIMEOUT_MS,
+      timeoutMs: deadlinesOf(timers).confirmMs,
     });
     this.#durability = new DurabilityWaiters(options.commitTimeoutMs ?? DEFAULT_COMMIT_TIMEOUT_MS);
     this.#reported = new NodeNotices({
@@ -214,6 +214,10 @@ class WrittenLog implements AdministeredLog {
 
   get vdl(): Lsn {
     return this.#writer.vdl;
+  }
+
+  get confirmedSequence(): number {
+    return this.#confirmation.confirmedSequence;
   }
 
   get writable(): boolean {

@@ -43,6 +43,12 @@ describe('the live primary of a volume', () => {
     expect(primaryBy({}, {}, {})).toBeNull();
   });
 
+  it('may be silent for longer if the node that asks has longer deadlines', () => {
+    expect(summarizeSurvey(VOLUME, 6, [deaf, deaf, deaf, deaf].map(reply), 3_000).primary?.computeId).toBe(
+      'a',
+    );
+  });
+
   it('is the one heard last, when two are heard', () => {
     expect(primaryBy({ holderId: 'b', ageMs: 300 }, hears, hears, hears)).toBe('a');
   });

@@ -21,9 +21,11 @@ import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import type { Timers } from '../../../../src/env/env.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
 import { scaledRuns } from '../../../support/property-runs.ts';
+import { DEFAULT_DEADLINES, type Deadlines, scaledDeadlines } from '../../../../src/base/deadlines.ts';
 
 /** Timers that support only intervals, which fire on demand. */
 class Intervals implements Timers {
+  deadlines: Deadlines = DEFAULT_DEADLINES;
   readonly #running = new Set<() => void>();
 
   after(): ReturnType<Timers['after']> {
@@ -111,6 +113,7 @@ class Linked {
   /** The result that the primary gets when it checks that it is still the primary. */
   proof: Promise<void> = Promise.resolve();
   vcl = 0;
+  readonly log: { confirmedSequence: number };
   readonly bugs: unknown[] = [];
   readonly link: PeerLink;
 
@@ -124,6 +127,7 @@ class Linked {
       name: 'app',
       confirmReadable: () => this.proof,
       status: () => ({ vcl: this.vcl }),
+      confirmedSequence: 0,
       vdl: 0,
       headLsn: 1,
       past: { holdReadPoint: () => undefined },
@@ -131,6 +135,7 @@ class Linked {
       onVdl: listen,
       onEnded: listen,
     } as unknown as AdministeredLog;
+    this.log = log;
     const held = Promise.resolve({ engine, log });
     new ServedLink({
       id: 'one',
@@ -160,6 +165,14 @@ class Linked {
     for (let i = 0; i < 100 && this.there.outbox.length + this.back.outbox.length > 0; i += 1) {
       await this.carry('there', 1_000);
       await this.carry('back', 1_000);
+    }
+  }
+
+  /** Lets this many keep-alive intervals pass, with all messages delivered. */
+  async live(intervals: number): Promise<void> {
+    for (let i = 0; i < intervals; i += 1) {
+      this.intervals.pass();
+      await this.carryAll();
     }
   }
 
@@ -314,6 +327,42 @@ describe('a batch on another compute node', () => {
       await linked.carryAll();
     }
     await refused;
+    expect([linked.client.hasEnded, linked.engine.closed]).toEqual([true, 1]);
+  });
+
+  it('continues while a slow quorum answers earlier heartbeats, and ends when it stops', async () => {
+    const linked = new Linked();
+    await linked.carryAll();
+    linked.proof = new Promise(() => undefined);
+    for (let i = 0; i < 4; i += 1) {
+      await linked.live(5);
+      linked.log.confirmedSequence += 1;
+    }
+    expect(linked.engine.closed).toBe(0);
+    await linked.live(7);
+    expect(linked.engine.closed).toBe(1);
+  });
+
+  it('waits three times as long for a silent quorum with a deadline factor of 3', async () => {
+    const linked = new Linked();
+    linked.intervals.deadlines = scaledDeadlines(3);
+    await linked.carryAll();
+    linked.proof = new Promise(() => undefined);
+    await linked.live(18);
+    expect(linked.engine.closed).toBe(0);
+    await linked.live(1);
+    expect(linked.engine.closed).toBe(1);
+  });
+
+  it('waits three times as long for a silent compute node with a deadline factor of 3, at both ends', async () => {
+    const linked = new Linked();
+    linked.intervals.deadlines = scaledDeadlines(3);
+    await linked.carryAll();
+    for (let i = 0; i < 17; i += 1) linked.intervals.pass();
+    await settled();
+    expect([linked.client.hasEnded, linked.engine.closed]).toEqual([false, 0]);
+    linked.intervals.pass();
+    await settled();
     expect([linked.client.hasEnded, linked.engine.closed]).toEqual([true, 1]);
   });
 
