@@ -41,13 +41,20 @@ export function isConflict(error: unknown): boolean {
     if (code === 'SQLITE_BUSY_SNAPSHOT' || extendedCode === 'SQLITE_BUSY_SNAPSHOT') return true;
     // `@libsql/client` drops the extended code of a server's error.
     if (code === 'SQLITE_BUSY' && cause.message.includes('SQLITE_BUSY_SNAPSHOT')) return true;
-    // An embedded replica reports the code only in its message.
-    if (/RemoteSqliteFailure\(\d+, 5, .*SQLITE_BUSY_SNAPSHOT/s.test(cause.message)) return true;
-    // So does the `libsql` package, which wraps the server's message.
-    if (/^Hrana\b.*"database is locked: .*SQLITE_BUSY_SNAPSHOT/s.test(cause.message)) return true;
-    cause = cause.cause;
+    if (isConflictMessage(cause.message)) return true;
+    // Prisma's adapter describes the error in a plain object, which Prisma's client passes on in `meta`.
+    const { meta } = cause as { meta?: { driverAdapterError?: unknown } | null };
+    const { originalMessage = '' } = (cause.cause ?? {}) as { originalMessage?: unknown };
+    if (isConflictMessage(String(originalMessage))) return true;
+    cause = cause.cause ?? meta?.driverAdapterError;
   }
   return false;
+}
+
+/** `@libsql/client`, an embedded replica and the `libsql` package each wrap the server's message differently. */
+function isConflictMessage(message: string): boolean {
+  const wrapped = /^SQLITE_BUSY|RemoteSqliteFailure\(\d+, 5, |^Hrana\b.*"database is locked: /s;
+  return wrapped.test(message) && message.includes('SQLITE_BUSY_SNAPSHOT');
 }
 
 /**

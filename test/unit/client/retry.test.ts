@@ -41,6 +41,18 @@ describe('retrying', () => {
     expect(isConflict(errorWith('SQLITE_BUSY', 'database is locked'))).toBe(false);
   });
 
+  it("recognizes a conflict in the errors of Prisma's adapter and client", () => {
+    const adapterError = (originalMessage: string): Error =>
+      new Error('SocketTimeout', { cause: { kind: 'SocketTimeout', originalMessage } });
+    const conflict = adapterError(`SQLITE_BUSY: database is locked: changed (SQLITE_BUSY_SNAPSHOT)`);
+    expect(isConflict(conflict)).toBe(true);
+    expect(isConflict(Object.assign(new Error('P2010'), { meta: { driverAdapterError: conflict } }))).toBe(
+      true,
+    );
+    expect(isConflict(adapterError('SQLITE_BUSY: database is locked'))).toBe(false);
+    expect(isConflict(adapterError('SQLITE_CONSTRAINT: SQLITE_BUSY_SNAPSHOT'))).toBe(false);
+  });
+
   it('stops at the limit of attempts, and at any other error', async () => {
     const seen: number[] = [];
     const failing = (error: Error) => async (conflicts: number) => {
