@@ -299,6 +299,80 @@ export const SCHEDULES: Readonly<Record<string, string>> = {
     a: COMMIT
     c: SELECT rowid FROM words('red') => 1; 2
     c: INSERT INTO words (words) VALUES ('integrity-check')`,
+  'an overtaken rowid conflicts if the transaction scans its table': `${BOTH}
+    a: INSERT INTO p (who) VALUES ('a')
+    b: INSERT INTO p (who) VALUES ('b')
+    a: SELECT count(*) FROM p WHERE id < last_insert_rowid() => 0
+    b: SELECT count(*) FROM p WHERE id < last_insert_rowid() => 0
+    b: COMMIT
+    a: COMMIT => conflict`,
+  'an overtaken rowid conflicts if the transaction scans a table with a copy of it': `
+    c: CREATE TABLE copy (id PRIMARY KEY) WITHOUT ROWID
+    c: CREATE TRIGGER copies AFTER INSERT ON p BEGIN INSERT INTO copy VALUES (new.id); END
+    ${BOTH}
+    a: INSERT INTO p (who) VALUES ('a')
+    b: INSERT INTO p (who) VALUES ('b')
+    a: SELECT count(*) FROM copy WHERE id < last_insert_rowid() => 0
+    b: COMMIT
+    a: COMMIT => conflict`,
+  'an overtaken rowid conflicts if a virtual table shows the newer one': `
+    c: CREATE VIRTUAL TABLE words USING fts5(who, content = p)
+    ${BOTH}
+    a: INSERT INTO p (who) VALUES ('a')
+    b: INSERT INTO p (who) VALUES ('b')
+    a: INSERT INTO kid VALUES ((SELECT max(rowid) FROM words), 'a')
+    b: COMMIT
+    a: COMMIT => conflict`,
+  'an overtaken rowid does not overwrite a newer one': `${BOTH}
+    a: INSERT INTO p (who) VALUES ('a')
+    b: INSERT INTO p (who) VALUES ('b')
+    a: UPDATE t SET v = 10 + last_insert_rowid() WHERE id = 1
+    b: UPDATE t SET v = 10 + last_insert_rowid() WHERE id = 1
+    b: COMMIT
+    a: COMMIT => conflict`,
+  'an overtaken transaction may look up keys, add to numbers and scan other tables': `${BOTH}
+    a: INSERT OR REPLACE INTO p (who) VALUES ('a'), ('a')
+    a: SELECT who FROM p WHERE id = last_insert_rowid() => a
+    a: INSERT INTO t (u) VALUES ('a') RETURNING id => 3
+    a: SELECT id FROM t WHERE u = 'a' => 3
+    a: SELECT count(*) FROM auto
+    a: UPDATE t SET v = v + 0.1 WHERE id = 1
+    b: INSERT INTO p (who) VALUES ('b')
+    b: INSERT INTO t (u) VALUES ('b')
+    b: UPDATE t SET v = v + 0.7 WHERE id = 1
+    b: COMMIT
+    a: COMMIT`,
+  'an overtaken transaction that has taken the lock conflicts at its first scan': `${BOTH}
+    a: INSERT INTO p (who) VALUES ('a')
+    b: INSERT INTO p (who) VALUES ('b')
+    b: COMMIT
+    a script: INSERT INTO p (who) VALUES ('a'); SELECT * FROM t
+    a script: CREATE TABLE newest AS SELECT max(id) FROM p; COMMIT => conflict
+    a: ROLLBACK
+    a: SELECT who FROM p => b`,
+  'a BEFORE INSERT trigger sees -1 for a generated rowid': `
+    c: CREATE TRIGGER "after" INSERT ON p BEGIN INSERT INTO kid VALUES (NULL, 0-NEW.id-0); END
+    c: CREATE TRIGGER checks BEFORE INSERT ON auto WHEN new.who IS NULL BEGIN SELECT RAISE(ABORT, 'who?'); END
+    ${BOTH}
+    a: INSERT INTO auto (who) VALUES ('a') RETURNING id => 1
+    b: INSERT INTO auto (who) VALUES ('b') RETURNING id => 2
+    c: INSERT INTO p VALUES (5, 'c')
+    b: ROLLBACK
+    b: BEGIN CONCURRENT
+    b: INSERT INTO p (who) VALUES ('b')
+    c: INSERT INTO p (who) VALUES ('c')
+    b: SELECT who FROM kid => -5; 1
+    c: SELECT who FROM kid => -5; 1`,
+  'a statement that fails or reads no table still fixes the snapshot': `
+    c: CREATE VIEW version AS SELECT 1
+    ${BOTH}
+    a: SELECT * FROM later => SQLITE_ERROR
+    b: SELECT * FROM version => 1
+    c script: CREATE TABLE later (x); DROP VIEW version; UPDATE t SET v = 2
+    a: SELECT v FROM t => 1; 1
+    b: SELECT v FROM t => 1; 1
+    a: DELETE FROM kid
+    a: COMMIT => conflict`,
   'an unrelated schema change does not conflict': `
     a: BEGIN CONCURRENT
     a: INSERT INTO p (who) VALUES ('a')

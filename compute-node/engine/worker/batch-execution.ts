@@ -362,6 +362,7 @@ export class BatchExecution {
       else transcript.isRepeatable = false;
     }
     this.#noteSchemaSeen();
+    if (handle.file.isPrivate) handle.shareReadPoint();
     const statement = handle.prepareAgain(sql);
     try {
       return {

@@ -95,6 +95,8 @@ export class Connection implements HandleUser, TransactionOwner {
   hasChangedSchema = false;
   /** The record of a concurrent transaction, or of a deferred one that has only read. */
   transcript: Transcript | null = null;
+  /** The tables that the rest of an overtaken transaction must not scan (concurrent/overtaking.ts). */
+  overtakenTables: ReadonlySet<string> | null = null;
   /** How the transaction was opened; see library-transactions.ts. */
   openedBy: 'sql' | 'lone-begin' | 'library' = 'sql';
   /** The reason why the transaction was rolled back without the client's request. */
@@ -251,6 +253,7 @@ export class Connection implements HandleUser, TransactionOwner {
       this.transactionDeadlineMs = null;
       this.isReadonlyTransaction = false;
       this.hasChangedSchema = false;
+      this.overtakenTables = null;
       this.openedBy = 'sql';
       this.endTranscript();
       this.#env.openTransactions.delete(this);

@@ -12,14 +12,14 @@ import { MIB } from '../../../src/base/limits.ts';
 import type { Statement } from '../api.ts';
 import { changesExistingRows } from '../sql/text.ts';
 import { asksForConcurrent, needsLockFor } from './concurrent/lock-rules.ts';
-import { replayConcurrent, resumeConcurrent } from './concurrent/replay.ts';
+import { refuseOvertakenScan, replayConcurrent, resumeConcurrent } from './concurrent/replay.ts';
 import { StatementRun } from './concurrent/statement-run.ts';
-import type { Transcript } from './concurrent/transcript.ts';
+import { isRepeatableError, type Transcript } from './concurrent/transcript.ts';
 import type { Connection } from './connection.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
 import type { Output } from './output.ts';
 import type { Wait, Wake, Work } from './scheduler.ts';
-import { failure, TIME_SLICE_EXCEEDED } from './sqlite/sql-errors.ts';
+import { asSqlFailure, failure, TIME_SLICE_EXCEEDED } from './sqlite/sql-errors.ts';
 import type { PreparedStatement } from './sqlite/statement.ts';
 import type { TimeSlice } from './time-slice.ts';
 import { UseMeter } from './vfs/use-meter.ts';
@@ -120,7 +120,11 @@ export class StatementExecution {
         yield* this.run(index, request, handle, false, startMs);
         return;
       } catch (thrown) {
-        if (thrown !== TIME_SLICE_EXCEEDED) throw thrown;
+        if (thrown !== TIME_SLICE_EXCEEDED) {
+          // An error such as "no such table" shows a state, with which later reads must agree.
+          if (isRepeatableError(asSqlFailure(thrown).error)) handle.shareReadPoint();
+          throw thrown;
+        }
         this.#output.takeBack();
       }
     }
@@ -178,6 +182,8 @@ export class StatementExecution {
       options.begin(prepared);
       return 0;
     }
+    if (connection.overtakenTables !== null)
+      refuseOvertakenScan(concurrency, connection, handle, prepared.sql);
     if (mayWrite) yield* this.#permission().obtain(handle, prepared);
     // A deferred transaction cannot be replayed after a PRAGMA, which may have changed the connection.
     if (kind === 'pragma') connection.endTranscript();

@@ -3,8 +3,11 @@ import type { Lsn } from '../../../../src/log/lsn.ts';
 import type { SchemaHistory, SchemaVersion } from '../handle/schema-versions.ts';
 import type { SqlHandle } from '../handle/sql-handle.ts';
 import type { SqliteLibrary } from '../sqlite/sqlite-library.ts';
+import type { PreparedStatement } from '../sqlite/statement.ts';
 import { ReservedRowids } from './reserved-rowids.ts';
-import { InputSource } from './statement-inputs.ts';
+import { ChangeWatcher, type RowChanges } from './row-changes.ts';
+import { InputSource, type StatementInputs } from './statement-inputs.ts';
+import { TableScans } from './table-scans.ts';
 import { Transcript, type TranscriptMemory } from './transcript.ts';
 
 /** An idle concurrent transaction blocks no other client, but it keeps memory and a snapshot. */
@@ -17,6 +20,7 @@ interface Volume {
 
 export class Concurrency {
   readonly rowids: ReservedRowids;
+  readonly scans = new TableScans();
   /** The volume setting that makes an interactive BEGIN IMMEDIATE concurrent. */
   isDefault = false;
   /** The number of replays, and of those that ended in a conflict. */
@@ -48,6 +52,18 @@ export class Concurrency {
 
   replaceLibrary(lib: SqliteLibrary): void {
     this.#inputs = InputSource.of(lib);
+  }
+
+  /** Steps a statement with the given inputs, and adds the rows that it changes to `changes`. */
+  step(
+    handle: SqlHandle,
+    statement: PreparedStatement,
+    inputs: StatementInputs,
+    changes: RowChanges | null,
+  ): boolean {
+    const step = (): boolean => this.#inputs.step(handle, statement, inputs);
+    if (changes === null || !statement.changesRows) return step();
+    return ChangeWatcher.of(handle.library).watch(handle, changes, step);
   }
 
   /** Makes the handle's new, empty transaction concurrent. */

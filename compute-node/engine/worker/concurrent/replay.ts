@@ -2,7 +2,7 @@
  * Moves a transaction from its snapshot to the newest state: rolls it back, runs its statements again under
  * the writer lock, and compares each result with the one that the client received. If all are equal, the
  * client cannot distinguish the transaction from one that held the lock from its start. What commits is
- * therefore an ordinary, serial SQLite transaction.
+ * therefore an ordinary, serial SQLite transaction, except for its rowids and times (overtaking.ts).
  *
  * A replay never yields. The volume releases old page versions only between time slices, so the old snapshot
  * is still readable when a replay fails.
@@ -13,13 +13,9 @@ import type { SqlHandle } from '../handle/sql-handle.ts';
 import { asSqlFailure, failure } from '../sqlite/sql-errors.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
 import type { Concurrency } from './concurrency.ts';
-import {
-  isRepeatableError,
-  type Outcome,
-  type RecordedStatement,
-  type TransactionOwner,
-  type Transcript,
-} from './transcript.ts';
+import { hasOvertakenRowid, isOrderIrrelevant, overtakenTables, type Rerun } from './overtaking.ts';
+import { isBelowNewest } from './reserved-rowids.ts';
+import { isRepeatableError, type Outcome, type TransactionOwner, type Transcript } from './transcript.ts';
 
 /**
  * Turns a concurrent transaction, whose connection has just obtained the writer lock, into an ordinary write
@@ -36,7 +32,10 @@ export function replayConcurrent(
   const usesSequence = transcript.statements.some(({ reservation }) => reservation?.plan.key.isAutoincrement);
   if (handle.isWriting && handle.file.isNewest && !usesSequence) return;
 
-  if (!canMatch(concurrency, transcript, handle.schemaVersion) || !replay(concurrency, handle, transcript))
+  if (
+    !canMatch(concurrency, transcript, handle.schemaVersion) ||
+    !replayInOrder(concurrency, connection, handle, transcript)
+  )
     loseToConflict(concurrency, connection, handle);
 }
 
@@ -54,9 +53,47 @@ export function resumeConcurrent(
   transcript.attach(handle.file);
   if (
     !canMatch(concurrency, transcript, transcript.suspendedAt) ||
-    !replay(concurrency, handle, transcript, 'BEGIN')
+    !replayInOrder(concurrency, connection, handle, transcript, 'BEGIN')
   )
     loseToConflict(concurrency, connection, handle);
+}
+
+/** Throws a conflict if an overtaken transaction, which continues after its replay, must not run `sql`. */
+export function refuseOvertakenScan(
+  concurrency: Concurrency,
+  connection: TransactionOwner,
+  handle: SqlHandle,
+  sql: string,
+): void {
+  const scanned = concurrency.scans.of(handle, sql, connection.hasChangedSchema);
+  if (scanned.some((table) => connection.overtakenTables?.has(table)))
+    loseToConflict(concurrency, connection, handle);
+}
+
+/** Replays a concurrent transaction. Returns true if its results match and its kept values do no harm. */
+function replayInOrder(
+  concurrency: Concurrency,
+  connection: TransactionOwner,
+  handle: SqlHandle,
+  transcript: Transcript,
+  opening = transcript.opening,
+): boolean {
+  const isNewest = handle.isWriting && handle.file.isNewest;
+  const latestTimeMs = isNewest ? 0 : concurrency.inputs.latestTimeMs;
+  let reruns = replay(concurrency, handle, transcript, opening);
+  if (reruns === null) return false;
+  let tables = overtakenTables(reruns, latestTimeMs);
+  if (tables !== null && !isOrderIrrelevant(concurrency.scans, handle, reruns, tables)) {
+    if (reruns.some(hasOvertakenRowid)) return false;
+    // Only the times are too old. Unless the client has seen them, the statements can read the clock again.
+    for (const { inputs } of transcript.statements) inputs.timeMs = null;
+    reruns = replay(concurrency, handle, transcript, opening);
+    if (reruns === null || reruns.some(hasOvertakenRowid)) return false;
+    tables = null;
+  }
+  for (const { recorded, changes } of reruns) recorded.changes = changes;
+  connection.overtakenTables = tables;
+  return true;
 }
 
 /** Returns false if the client, which ran on `schema`, has learned something that a replay cannot check. */
@@ -85,11 +122,11 @@ export function replayDeferred(
   const transcript = connection.endTranscript();
   if (transcript === null) return;
   const { readPoint } = handle.file;
-  if (replay(concurrency, handle, transcript)) return;
+  if (replay(concurrency, handle, transcript) !== null) return;
   // Replaying on the old snapshot restores the savepoints.
   connection.givenReadPoint = readPoint;
   try {
-    if (!replay(concurrency, handle, transcript)) {
+    if (replay(concurrency, handle, transcript) === null) {
       loseToConflict(concurrency, connection, handle);
     }
     handle.shareReadPoint();
@@ -98,34 +135,38 @@ export function replayDeferred(
   }
 }
 
-/** Begins the transaction again and returns true if all results match. If it throws, the transaction is gone. */
+/** Begins the transaction again and returns null if a result differs. If it throws, the transaction is gone. */
 function replay(
   concurrency: Concurrency,
   handle: SqlHandle,
   transcript: Transcript,
   opening = transcript.opening,
-): boolean {
+): readonly Rerun[] | null {
   concurrency.replays += 1;
   try {
     handle.rollbackTransaction();
     if (transcript.start !== null) handle.restoreCounts(transcript.start);
     handle.setReadMode('head');
     handle.execute(opening);
-    return transcript.statements.every((recorded) => matches(concurrency, handle, recorded));
+    const reruns = transcript.statements.map(
+      (recorded): Rerun => ({ recorded, changes: new Map(), isBelowNewest: false }),
+    );
+    return reruns.every((rerun) => matches(concurrency, handle, rerun)) ? reruns : null;
   } catch (thrown) {
     handle.rollback();
     throw thrown;
   }
 }
 
-function matches(concurrency: Concurrency, handle: SqlHandle, recorded: RecordedStatement): boolean {
-  const { request, reservation, inputs, rows, outcome } = recorded;
+function matches(concurrency: Concurrency, handle: SqlHandle, rerun: Rerun): boolean {
+  const { request, reservation, inputs, rows, outcome } = rerun.recorded;
   let statement: PreparedStatement | null = null;
   let count = 0;
   try {
     statement = handle.prepare(request.sql);
     if (reservation !== null) {
       if (!concurrency.rowids.claim(handle, statement, request.sql, reservation)) return false;
+      rerun.isBelowNewest = isBelowNewest(handle, reservation);
       // A transaction that was suspended may continue on a handle that has never reserved a rowid.
       concurrency.inputs.defineRowidFunction(handle);
       const original = statement;
@@ -134,7 +175,7 @@ function matches(concurrency: Concurrency, handle: SqlHandle, recorded: Recorded
     }
     statement.bind(request);
     inputs.seedings = 0;
-    while (concurrency.inputs.step(handle, statement, inputs)) {
+    while (concurrency.step(handle, statement, inputs, rerun.changes)) {
       if (!request.wantRows) continue;
       if (!isSameRow(statement.row(), rows[count])) return false;
       count += 1;

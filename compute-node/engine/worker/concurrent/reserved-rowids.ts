@@ -91,8 +91,7 @@ export class ReservedRowids {
 
     const { key, rowCount } = plan;
     const sequence = sequenceOf(handle, key);
-    const largest = integerOf(handle, `SELECT max(${quoted(key.name)}) FROM main.${quoted(key.table)}`, []);
-    const natural = highest(largest ?? 0n, key.isAutoincrement ? sequence : null) + 1n;
+    const natural = nextRowidOf(handle, key, sequence);
     const counter = this.#counterOf(key, sequence);
     const { isPrivate } = handle.file;
     const first = highest(highest(natural - 1n, counter.reserved), isPrivate ? counter.used : null) + 1n;
@@ -162,6 +161,17 @@ function readKeyIfPossible(handle: SqlHandle, table: string): TableKey | null {
   }
 }
 
+/** Returns true if SQLite would now choose a higher rowid than the reservation has. */
+export function isBelowNewest(handle: SqlHandle, { plan: { key }, first }: Reservation): boolean {
+  return first < nextRowidOf(handle, key, sequenceOf(handle, key));
+}
+
+/** Returns the rowid that SQLite would choose. */
+function nextRowidOf(handle: SqlHandle, key: TableKey, sequence: bigint): bigint {
+  const largest = integerOf(handle, `SELECT max(${quoted(key.name)}) FROM main.${quoted(key.table)}`, []);
+  return highest(largest ?? 0n, key.isAutoincrement ? sequence : null) + 1n;
+}
+
 /** Returns the table's value in sqlite_sequence, or 0 if it has none. */
 function sequenceOf(handle: SqlHandle, { table, isAutoincrement }: TableKey): bigint {
   if (!isAutoincrement) return 0n;
@@ -170,16 +180,9 @@ function sequenceOf(handle: SqlHandle, { table, isAutoincrement }: TableKey): bi
   );
 }
 
-/** Runs a query from the handle's statement cache. Returns its first value if that is an integer. */
 function integerOf(handle: SqlHandle, sql: string, args: readonly SqlValue[]): bigint | null {
-  const statement = handle.prepare(sql);
-  try {
-    statement.bind({ args, namedArgs: [] });
-    const value = handle.step(statement) ? statement.row()[0] : null;
-    return typeof value === 'bigint' ? value : null;
-  } finally {
-    handle.finish(statement);
-  }
+  const value = handle.queryCached(sql, args);
+  return typeof value === 'bigint' ? value : null;
 }
 
 function cached<Value>(map: Map<string, Value>, key: string, create: () => Value): Value {

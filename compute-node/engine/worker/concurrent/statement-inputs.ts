@@ -34,10 +34,13 @@ export class StatementInputs {
 const sources = new WeakMap<SqliteLibrary, InputSource>();
 
 export class InputSource {
+  /** The latest time that a statement has read, not counting the private runs of concurrent transactions. */
+  latestTimeMs = Date.now();
   readonly #lib: SqliteLibrary;
   readonly #rowidFunction: Pointer;
   readonly #handlesWithFunction = new WeakSet<SqlHandle>();
   #current: StatementInputs | null = null;
+  #isPrivate = false;
 
   private constructor(lib: SqliteLibrary) {
     this.#lib = lib;
@@ -46,7 +49,9 @@ export class InputSource {
       return length;
     });
     const currentTime = lib.callback('i(pp)', (_vfs: Pointer, out: Pointer) => {
-      lib.view.setBigInt64(out, BigInt(this.#timeMs()) + UNIX_EPOCH_JULIAN_MS, true);
+      const timeMs = this.#timeMs();
+      if (!this.#isPrivate) this.latestTimeMs = Math.max(this.latestTimeMs, timeMs);
+      lib.view.setBigInt64(out, BigInt(timeMs) + UNIX_EPOCH_JULIAN_MS, true);
       return 0;
     });
     this.#rowidFunction = lib.callback('v(pip)', (context: Pointer) => {
@@ -83,12 +88,15 @@ export class InputSource {
     const { c } = this.#lib;
     const { seedings } = inputs;
     const outer = this.#current;
+    const wasPrivate = this.#isPrivate;
     this.#current = inputs;
+    this.#isPrivate = handle.file.isPrivate;
     c.sqlite3_randomness(0, 0);
     try {
       return handle.step(statement);
     } finally {
       this.#current = outer;
+      this.#isPrivate = wasPrivate;
       // All connections share the generator, and no other statement may receive numbers from this seed.
       if (inputs.seedings !== seedings) c.sqlite3_randomness(0, 0);
     }

@@ -9,6 +9,7 @@ import type { PreparedStatement } from '../sqlite/statement.ts';
 import type { Concurrency } from './concurrency.ts';
 import { outcomeOf } from './replay.ts';
 import type { Reservation } from './reserved-rowids.ts';
+import type { RowChanges } from './row-changes.ts';
 import { StatementInputs } from './statement-inputs.ts';
 import type { Outcome, TransactionOwner } from './transcript.ts';
 
@@ -21,6 +22,7 @@ export class StatementRun {
   readonly #request: Statement;
   readonly #reservation: Reservation | null = null;
   readonly #inputs = new StatementInputs();
+  readonly #changes: RowChanges = new Map();
 
   /** The caller must call `finish`. */
   constructor(
@@ -60,7 +62,8 @@ export class StatementRun {
   }
 
   step(): boolean {
-    return this.#concurrency.inputs.step(this.#handle, this.statement, this.#inputs);
+    const changes = this.#handle.file.isPrivate ? this.#changes : null;
+    return this.#concurrency.step(this.#handle, this.statement, this.#inputs, changes);
   }
 
   /** Throws TIME_SLICE_EXCEEDED if a concurrent transaction has exceeded a limit. */
@@ -77,7 +80,11 @@ export class StatementRun {
       throw TIME_SLICE_EXCEEDED;
     }
     this.#checkLimits();
-    this.#record(outcomeOf(this.#handle, this.statement));
+    const outcome = outcomeOf(this.#handle, this.statement);
+    // SQLite takes no snapshot for the time or a query plan, but later reads must agree with them.
+    if (this.#handle.file.isPrivate && (this.#inputs.timeMs !== null || this.statement.isExplain))
+      this.#handle.shareReadPoint();
+    this.#record(outcome);
   }
 
   fail(thrown: unknown): void {
@@ -99,9 +106,13 @@ export class StatementRun {
   }
 
   #record(outcome: Outcome): void {
-    const reservation = this.#reservation;
-    const recorded = { request: this.#request, inputs: this.#inputs, reservation, outcome };
-    this.#connection.transcript?.endStatement(recorded);
+    this.#connection.transcript?.endStatement({
+      request: this.#request,
+      inputs: this.#inputs,
+      reservation: this.#reservation,
+      changes: this.#changes,
+      outcome,
+    });
   }
 
   /** Returns null if the rewritten statement exceeds one of SQLite's limits, such as the length of SQL. */

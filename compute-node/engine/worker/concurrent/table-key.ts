@@ -19,7 +19,7 @@ export interface TableKey {
 
 /**
  * Returns null for views, virtual tables and WITHOUT ROWID tables, and if a trigger could take a rowid of the
- * table in the middle of an INSERT.
+ * table in the middle of an INSERT, or could tell a reserved rowid from a generated one.
  */
 export function readTableKey(handle: SqlHandle, name: string): TableKey | null {
   const [[table, sql] = []] = handle.queryRows(
@@ -50,7 +50,30 @@ export function readTableKey(handle: SqlHandle, name: string): TableKey | null {
     columns: columns.filter(({ isGenerated }) => !isGenerated).map((column) => column.name),
     isAutoincrement: tokensOf(String(sql)).some((token) => isKeyword(token, 'autoincrement')),
   };
-  return canTriggerTakeRowid(handle, key) ? null : key;
+  const generated = columns.filter(({ isGenerated }) => isGenerated).map((column) => foldName(column.name));
+  const isVisible = isReadBeforeInsert(handle, table, [...key.names, ...generated]);
+  return isVisible || canTriggerTakeRowid(handle, key) ? null : key;
+}
+
+/** Returns true if a BEFORE INSERT trigger reads one of `columns` from NEW, where a generated rowid is -1. */
+function isReadBeforeInsert(handle: SqlHandle, table: string, columns: readonly string[]): boolean {
+  const triggers = handle.queryRows(
+    "SELECT sql FROM main.sqlite_schema WHERE type = 'trigger' AND tbl_name = ? COLLATE NOCASE",
+    [table],
+  );
+  return triggers.some(([sql]) => {
+    // SQLite stores the text as CREATE TRIGGER, the name and the rest. BEFORE is the default.
+    const tokens = tokensOf(String(sql)).slice(3);
+    const event = tokens.findIndex((token) => isKeyword(token, 'on')) - 1;
+    if (!isKeyword(tokens[event], 'insert') || isKeyword(tokens[event - 1], 'after')) return false;
+    const names = tokens.map(({ text }) => foldName(text));
+    // The tokenizer reads `id-1` as one word.
+    const isColumn = (name = ''): boolean =>
+      columns.includes(name) || columns.includes(name.split('-')[0] ?? '');
+    return names.some(
+      (name, i) => name.split('-').at(-1) === 'new' && names[i + 1] === '.' && isColumn(names[i + 2]),
+    );
+  });
 }
 
 /** Follows the table's triggers, and those of the tables that they name. */

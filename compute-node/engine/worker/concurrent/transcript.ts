@@ -12,6 +12,7 @@ import type { ClientMemory } from '../../client-memory.ts';
 import type { SchemaVersion } from '../handle/schema-versions.ts';
 import type { VolumeFile } from '../vfs/volume-file.ts';
 import type { Reservation } from './reserved-rowids.ts';
+import type { RowChanges } from './row-changes.ts';
 import type { StatementInputs } from './statement-inputs.ts';
 
 /** These limits bound a transaction's memory, and the time for which its replay holds the writer lock. */
@@ -61,6 +62,8 @@ export interface RecordedStatement {
   readonly reservation: Reservation | null;
   readonly rows: readonly (readonly SqlValue[])[];
   readonly outcome: Outcome;
+  /** The rows that the statement changed on the transaction's snapshot. */
+  changes: RowChanges;
 }
 
 /** The memory that the transcripts of one volume use together. */
@@ -73,6 +76,7 @@ export interface TransactionOwner {
   readonly readonly: boolean;
   readonly hasChangedSchema: boolean;
   readonly transcript: Transcript | null;
+  overtakenTables: ReadonlySet<string> | null;
   lost: SqlFailure | null;
   givenReadPoint: Lsn | null;
   endTranscript(): Transcript | null;

@@ -370,6 +370,17 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     }
   }
 
+  /** Runs one of the engine's frequent queries from the cache. Returns its first value, or null. */
+  queryCached(sql: string, args: readonly SqlValue[] = []): SqlValue {
+    const statement = this.prepare(sql);
+    try {
+      statement.bind({ args, namedArgs: [] });
+      return this.step(statement) ? (statement.row()[0] ?? null) : null;
+    } finally {
+      this.finish(statement);
+    }
+  }
+
   queryNumber(sql: string, args: readonly SqlValue[] = []): number {
     return Number(this.queryRows(sql, args)[0]?.[0] ?? 0);
   }

@@ -122,6 +122,10 @@ export interface SqliteExports {
   sqlite3_result_error_code(context: Pointer, code: number): void;
   sqlite3_result_error_nomem(context: Pointer): void;
   sqlite3_commit_hook(db: Pointer, hook: Pointer, data: Pointer): Pointer;
+  sqlite3_preupdate_hook(db: Pointer, hook: Pointer, data: Pointer): Pointer;
+  sqlite3_preupdate_count(db: Pointer): number;
+  sqlite3_preupdate_old(db: Pointer, column: number, out: Pointer): number;
+  sqlite3_preupdate_new(db: Pointer, column: number, out: Pointer): number;
   sqlite3_user_data(context: Pointer): Pointer;
   sqlite3_set_auxdata(context: Pointer, argument: number, data: Pointer, dtor: Pointer): void;
   sqlite3_column_value(stmt: Pointer, index: number): Pointer;

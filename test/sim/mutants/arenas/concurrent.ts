@@ -1,4 +1,5 @@
 /** Concurrent transactions: fixed schedules, then random ones that are compared with a serial run. */
+import { compareWithPlainSqlite } from '../../../support/concurrent-order.ts';
 import { compareWithSerialRun } from '../../../support/concurrent-scenario.ts';
 import { runSchedule, SCHEDULES } from '../../../support/concurrent-schedules.ts';
 import type { Arena } from './arena.ts';
@@ -11,6 +12,7 @@ export const concurrent: Arena = {
     if (!hasRunSchedules) for (const schedule of Object.values(SCHEDULES)) await runSchedule(schedule);
     hasRunSchedules = true;
     await compareWithSerialRun(seed);
+    await compareWithPlainSqlite(seed);
     return [];
   },
 };

@@ -8,6 +8,7 @@ function mutant(name: string, rule: string, file: string, find: string, replace:
 
 const REPLAY = 'concurrent/replay';
 const ROWIDS = 'concurrent/reserved-rowids';
+const OVERTAKING = 'concurrent/overtaking';
 const INPUTS = 'concurrent/statement-inputs';
 
 export const CONCURRENT_MUTANTS: readonly Mutant[] = [
@@ -66,6 +67,41 @@ export const CONCURRENT_MUTANTS: readonly Mutant[] = [
     ROWIDS,
     'return !key.isAutoincrement || first > counter.suspect;',
     'return true;',
+  ),
+  mutant(
+    'overtaken-scan-commits',
+    'An overtaken transaction must not scan a table that holds one of its kept values.',
+    OVERTAKING,
+    '(table) => tables.has(table)',
+    '() => false',
+  ),
+  mutant(
+    'overtaken-changes-differ',
+    'An overtaken transaction must make the same changes as on its snapshot.',
+    OVERTAKING,
+    'isSameChanges(handle, recorded.changes, changes)',
+    'true',
+  ),
+  mutant(
+    'overtaken-time-ignored',
+    'A later time overtakes a transaction, as a higher rowid does.',
+    OVERTAKING,
+    '?? latestTimeMs) < latestTimeMs',
+    '?? latestTimeMs) < 0',
+  ),
+  mutant(
+    'overtaking-forgotten',
+    'A transaction that continues after its replay remains overtaken.',
+    REPLAY,
+    'connection.overtakenTables = tables;',
+    '',
+  ),
+  mutant(
+    'failure-without-snapshot',
+    'A failed statement fixes the snapshot.',
+    'statement-execution',
+    '.error)) handle.shareReadPoint();',
+    '.error));',
   ),
   mutant(
     'clock-not-replayed',

@@ -1,12 +1,14 @@
 /** Concurrent transactions and the replay of deferred ones, on the engine's core. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { SqlValue, Statement } from '../../../../../compute-node/engine/api.ts';
 import { CONCURRENT_IDLE_MS } from '../../../../../compute-node/engine/worker/concurrent/concurrency.ts';
 import { MIB } from '../../../../../src/base/limits.ts';
+import { compareWithPlainSqlite } from '../../../../support/concurrent-order.ts';
 import { compareWithSerialRun } from '../../../../support/concurrent-scenario.ts';
 import { runSchedule, SCHEDULES } from '../../../../support/concurrent-schedules.ts';
 import { CoreHarness, resultsOf } from '../../../../support/core-harness.ts';
 import { scaledRuns } from '../../../../support/property-runs.ts';
+import { SeededRandom } from '../../../../support/seeded-random.ts';
 
 async function withTable(): Promise<{ h: CoreHarness; a: number; b: number }> {
   const h = await CoreHarness.create({ limits: { transactionTimeoutMs: 10 * CONCURRENT_IDLE_MS } });
@@ -27,9 +29,74 @@ describe('random transactions', () => {
       expect(conflicts, `conflicts of seed ${seed}`).toBeGreaterThan(0);
     }
   });
+
+  it('give the results of plain SQLite, which picks its own rowids and times', async () => {
+    for (let seed = 1; seed <= scaledRuns(20); seed += 1) {
+      const { commits, conflicts } = await compareWithPlainSqlite(seed);
+      expect(commits, `commits of seed ${seed}`).toBeGreaterThan(20);
+      expect(conflicts, `conflicts of seed ${seed}`).toBeGreaterThan(0);
+    }
+  });
+
+  it('conflict in under 1% of transfers that 16 clients make among 10,000 accounts', async () => {
+    const h = await CoreHarness.create();
+    h.ok(
+      h.connect(),
+      'CREATE TABLE account (id INTEGER PRIMARY KEY, balance DEFAULT 100, updated_at)',
+      'INSERT INTO account (id) WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 9999) SELECT i FROM n',
+      "CREATE TABLE transfer (id INTEGER PRIMARY KEY, source REFERENCES account, created_at DEFAULT (unixepoch('subsec')))",
+    );
+    const random = new SeededRandom(1);
+    const clients = Array.from({ length: 16 }, () => h.connect());
+    const add = "UPDATE account SET balance = balance + ?, updated_at = unixepoch('subsec') WHERE id = ?";
+    const begin = (client: number): void => {
+      const [source, target] = [BigInt(random.below(10_000)), BigInt(random.below(10_000))];
+      h.ok(
+        client,
+        'BEGIN CONCURRENT',
+        ['SELECT balance FROM account WHERE id = ?', source],
+        [add, -1n, source],
+        [add, 1n, target],
+        ['INSERT INTO transfer (source) VALUES (?) RETURNING id, created_at', source],
+      );
+    };
+    clients.forEach(begin);
+    for (let i = 0; i < 2_000; i += 1) {
+      const client = random.pick(clients);
+      h.run(client, 'COMMIT');
+      begin(client);
+    }
+    const { conflicts } = h.core.statistics;
+    expect(conflicts).toBeLessThan(20);
+    expect(h.rows(h.connect(), 'SELECT count(*) FROM transfer')).toEqual([[BigInt(2_000 - conflicts)]]);
+  });
 });
 
 describe('a concurrent transaction', () => {
+  it('reads the clock again if another has committed a later time, unless its client has seen the time', async () => {
+    const { h, a, b } = await withTable();
+    vi.useFakeTimers({ toFake: ['Date'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const touch = "UPDATE t SET v = datetime('now') WHERE id = 1";
+    const overtake = (sql: string): unknown => {
+      h.ok(a, 'BEGIN CONCURRENT', sql);
+      vi.advanceTimersByTime(5_000);
+      h.ok(b, touch);
+      return h.errorOf(a, 'COMMIT')?.extendedCode;
+    };
+    expect(overtake(touch)).toBeUndefined();
+    expect(h.rows(b, "SELECT v = datetime('now') FROM t WHERE id = 1")).toEqual([[1n]]);
+    expect(overtake(`${touch} RETURNING v`)).toBe('SQLITE_BUSY_SNAPSHOT');
+  });
+
+  it('conflicts at a scan after it was overtaken while it had no handle', async () => {
+    const { h, a, b } = await withTable();
+    h.ok(a, 'BEGIN CONCURRENT', 'INSERT INTO t (v) VALUES (7)');
+    h.ok(b, 'INSERT INTO t (v) VALUES (8)');
+    for (let i = 0; i < 300; i += 1) h.ok(h.connect(), 'BEGIN CONCURRENT', 'SELECT v FROM t');
+    expect(h.errorOf(a, 'SELECT max(id) FROM t')).toMatchObject({ extendedCode: 'SQLITE_BUSY_SNAPSHOT' });
+  });
+
   it('reserves rowids for keys that are NULL arguments', async () => {
     const { h, a, b } = await withTable();
     const insert = (client: number, sql: string, given: Partial<Statement>): SqlValue[] | undefined => {

@@ -1,0 +1,132 @@
+/**
+ * Summarizes the rows that a statement changes, including those of its triggers and foreign key actions, so
+ * that two runs of it can be compared. A number that an UPDATE changes counts by its difference, because
+ * additions give the same sum in any order.
+ */
+import { crc32 } from 'node:zlib';
+import type { SqlHandle } from '../handle/sql-handle.ts';
+import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
+
+const INSERT = 18;
+const UPDATE = 23;
+const TYPE_INTEGER = 1;
+const TYPE_FLOAT = 2;
+const TYPE_TEXT = 3;
+const TYPE_BLOB = 4;
+/** The same addition to two different reals is rounded differently. */
+const DIFFERENCE_DIGITS = 6;
+
+export interface TableChanges {
+  /** A checksum for each column of the inserted rows. It is empty if no row was inserted. */
+  readonly inserted: number[];
+  /** A checksum of the updates and deletions. */
+  modified: number;
+}
+
+/** The changes of one statement, by the table's declared name. */
+export type RowChanges = Map<string, TableChanges>;
+
+/** A number, or a description of any other value. */
+type Value = bigint | number | string;
+
+const watchers = new WeakMap<SqliteLibrary, ChangeWatcher>();
+
+export class ChangeWatcher {
+  readonly #lib: SqliteLibrary;
+  readonly #hook: Pointer;
+  readonly #out: Pointer;
+  #current: RowChanges | null = null;
+
+  private constructor(lib: SqliteLibrary) {
+    this.#lib = lib;
+    this.#out = lib.allocate(4);
+    this.#hook = lib.callback(
+      'v(ppippjj)',
+      (_data: Pointer, db: Pointer, operation: number, _schema: Pointer, table: Pointer, rowid: bigint) => {
+        this.#add(db, operation, lib.string(table) ?? '', rowid);
+        return 0;
+      },
+    );
+  }
+
+  static of(lib: SqliteLibrary): ChangeWatcher {
+    const watcher = watchers.get(lib) ?? new ChangeWatcher(lib);
+    watchers.set(lib, watcher);
+    return watcher;
+  }
+
+  /** Calls `step`, and adds the rows that it changes on `handle` to `changes`. */
+  watch(handle: SqlHandle, changes: RowChanges, step: () => boolean): boolean {
+    const outer = this.#current;
+    this.#current = changes;
+    this.#lib.c.sqlite3_preupdate_hook(handle.database, this.#hook, 0);
+    try {
+      return step();
+    } finally {
+      this.#lib.c.sqlite3_preupdate_hook(handle.database, 0, 0);
+      this.#current = outer;
+    }
+  }
+
+  #add(db: Pointer, operation: number, name: string, rowid: bigint): void {
+    const { c } = this.#lib;
+    const table = this.#current?.get(name) ?? { inserted: [], modified: 0 };
+    this.#current?.set(name, table);
+    const count = c.sqlite3_preupdate_count(db);
+    let change = `${operation} ${rowid}`;
+    for (let i = 0; i < count; i += 1) {
+      const before = operation === INSERT ? '' : this.#value(c.sqlite3_preupdate_old(db, i, this.#out));
+      const after =
+        operation === INSERT || operation === UPDATE
+          ? this.#value(c.sqlite3_preupdate_new(db, i, this.#out))
+          : '';
+      if (operation === INSERT) table.inserted[i] = crc32(`${after},`, table.inserted[i] ?? 0);
+      else if (before !== after) change += `,${i} ${differenceOf(before, after)}`;
+    }
+    if (operation !== INSERT) table.modified = crc32(`${change};`, table.modified);
+  }
+
+  /** Reads the value that a call with the result `code` has returned. A virtual column has none. */
+  #value(code: number): Value {
+    if (code !== 0) return 'none';
+    const lib = this.#lib;
+    const value = lib.pointer(this.#out);
+    const type = lib.c.sqlite3_value_type(value);
+    if (type === TYPE_INTEGER) return lib.c.sqlite3_value_int64(value);
+    if (type === TYPE_FLOAT) return lib.c.sqlite3_value_double(value);
+    if (type !== TYPE_TEXT && type !== TYPE_BLOB) return 'null';
+    const at = lib.c.sqlite3_value_blob(value);
+    const length = at === 0 ? 0 : lib.c.sqlite3_value_bytes(value);
+    return `${type}:${length}:${crc32(lib.bytes(at, length))}`;
+  }
+}
+
+function differenceOf(before: Value, after: Value): string {
+  if (typeof before === 'string' || typeof after === 'string') return `${before} ${after}`;
+  if (typeof before === 'bigint' && typeof after === 'bigint') return String(after - before);
+  return String(Number((Number(after) - Number(before)).toPrecision(DIFFERENCE_DIGITS)));
+}
+
+/** Returns true if two runs of a statement made the same changes, apart from the rowids of new rows. */
+export function isSameChanges(handle: SqlHandle, first: RowChanges, second: RowChanges): boolean {
+  return [...new Set([...first.keys(), ...second.keys()])].every((table) => {
+    const [a, b] = [first.get(table), second.get(table)];
+    if (a === undefined || b === undefined) return isShadowTable(handle, table);
+    if (a.modified !== b.modified || a.inserted.length !== b.inserted.length)
+      return isShadowTable(handle, table);
+    const different = a.inserted.flatMap((checksum, i) => (checksum === b.inserted[i] ? [] : [i]));
+    return different.every((i) => isChosenBySqlite(handle, table, i)) || isShadowTable(handle, table);
+  });
+}
+
+/** The layout of a virtual table's storage depends on the order of commits, but its content does not. */
+function isShadowTable(handle: SqlHandle, table: string): boolean {
+  return handle.queryCached("SELECT 1 FROM pragma_table_list(?) WHERE type = 'shadow'", [table]) !== null;
+}
+
+/** Returns true for the alias of the rowid, and for a generated column. */
+function isChosenBySqlite(handle: SqlHandle, table: string, column: number): boolean {
+  const sql = `SELECT 1 FROM pragma_table_xinfo(?1) WHERE cid = ?2 AND (hidden > 0 OR
+    pk > 0 AND NOT EXISTS (SELECT 1 FROM pragma_index_list(?1) WHERE origin = 'pk'))`;
+  return handle.queryCached(sql, [table, BigInt(column)]) !== null;
+}
