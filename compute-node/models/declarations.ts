@@ -9,7 +9,7 @@ import { isVolumePattern, ROLES } from '../../src/access/roles.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 
 const NAME = /^[A-Za-z0-9][\w.-]{0,62}$/;
-/** What an HTTP header can carry. `fetch` would quote any other value in its error. */
+/** What an HTTP header can carry. */
 const KEY = /^[\x21-\x7e]+$/;
 /** The limit of the vector functions. */
 const MAX_DIMENSIONS = 65_536;

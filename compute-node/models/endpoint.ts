@@ -6,6 +6,8 @@
  * 2. An error contains neither the address nor any part of the key, even if the endpoint echoes it.
  * 3. A response is accepted only if it is complete and has the declared form.
  */
+import { type IncomingMessage, request as httpRequest } from 'node:http';
+import { request as httpsRequest } from 'node:https';
 import * as v from 'valibot';
 import { KIB, MIB, sizeText } from '../../src/base/limits.ts';
 import type { ModelDeclaration } from './declarations.ts';
@@ -19,6 +21,14 @@ const MAX_QUOTED_CHARACTERS = 300;
 /** An endpoint's message is not quoted if it shares this many consecutive characters with the key. */
 const KEY_PART_CHARACTERS = 6;
 const FLOAT_BYTES = 4;
+/** The values of `finish_reason` with which endpoints say that the model ended its text itself. */
+const COMPLETE_ENDINGS = new Set(['stop', 'stop_sequence', 'eos', 'eos_token', 'end_turn']);
+const EXPLAINED_ENDINGS = new Map([
+  ['length', 'reached its token limit before the completion was finished'],
+  ['content_filter', 'withheld the completion because of its content filter'],
+  ['error', 'failed in the middle of the completion'],
+]);
+const QUOTABLE_ENDING = /^[a-z_]{1,40}$/i;
 
 const EMBEDDINGS = v.object({
   data: v.array(v.object({ index: v.optional(v.number()), embedding: v.array(v.number()) })),
@@ -64,14 +74,20 @@ export async function complete(call: EndpointCall, prompt: string): Promise<stri
   const parsed = v.safeParse(COMPLETION, body, { abortEarly: true });
   const choice = parsed.success ? parsed.output.choices[0] : undefined;
   if (choice === undefined) throw new EndpointFailure('returned a response that is not a chat completion');
-  if (choice.finish_reason === 'length')
-    throw new EndpointFailure('reached its token limit before the completion was finished');
-  if (choice.finish_reason === 'content_filter')
-    throw new EndpointFailure('withheld the completion because of its content filter');
-  if (choice.finish_reason === 'error') throw new EndpointFailure('failed in the middle of the completion');
+  requireCompleteEnding(call, choice.finish_reason ?? '');
   const { content } = choice.message;
   if (typeof content !== 'string') throw new EndpointFailure('refused the prompt or returned no text');
   return content;
+}
+
+/** Every vendor has its own words for a cut completion, so an unknown ending fails. Some report none at all. */
+function requireCompleteEnding({ declaration, key }: EndpointCall, ending: string): void {
+  if (ending === '' || COMPLETE_ENDINGS.has(ending.toLowerCase())) return;
+  const isQuoted = QUOTABLE_ENDING.test(ending) && !showsSecret(ending, key, new URL(declaration.url));
+  throw new EndpointFailure(
+    EXPLAINED_ENDINGS.get(ending.toLowerCase()) ??
+      `did not finish the completion${isQuoted ? `: its finish_reason is '${ending}'` : ''}`,
+  );
 }
 
 function vectorOf(numbers: readonly number[], dimensions: number): Uint8Array {
@@ -88,32 +104,38 @@ function vectorOf(numbers: readonly number[], dimensions: number): Uint8Array {
 
 /** Returns the JSON body of a successful response, or undefined if the body is not JSON. */
 async function post(call: EndpointCall, path: string, fields: object, limitBytes: number): Promise<unknown> {
-  const { declaration, key, signal } = call;
+  const { declaration, key } = call;
+  const url = urlOf(declaration.url, path);
+  const body = JSON.stringify({ ...declaration.parameters, model: declaration.model, ...fields });
   try {
-    const response = await fetch(urlOf(declaration.url, path), {
-      method: 'POST',
-      headers: {
-        'content-type': 'application/json',
-        accept: 'application/json',
-        ...(key === null ? {} : { authorization: `Bearer ${key}` }),
-      },
-      body: JSON.stringify({ ...declaration.parameters, model: declaration.model, ...fields }),
-      redirect: 'manual',
-      signal,
-    });
-    const text = await readUpTo(response, response.ok ? limitBytes : MAX_ERROR_BYTES);
-    if (!response.ok)
-      throw new EndpointFailure(
-        describeStatus(response.status, parseJson(text ?? ''), key, new URL(declaration.url)),
-      );
+    const response = await send(call, url, body);
+    const { statusCode: status = 0 } = response;
+    const isOk = status >= 200 && status < 300;
+    const text = await readUpTo(response, isOk ? limitBytes : MAX_ERROR_BYTES);
+    if (!isOk) throw new EndpointFailure(describeStatus(status, parseJson(text ?? ''), key, url));
     if (text === null) throw new EndpointFailure(`returned a response of more than ${sizeText(limitBytes)}`);
     return parseJson(text);
   } catch (error) {
     if (error instanceof EndpointFailure) throw error;
     // The messages of network errors contain the address.
-    const code = ((error as Error).cause as NodeJS.ErrnoException | undefined)?.code;
+    const code = (error as NodeJS.ErrnoException).code;
     throw new EndpointFailure(`is unreachable, or closed the connection${code ? ` (${code})` : ''}`);
   }
+}
+
+/** Only the call's signal limits the wait. `fetch` would give up after five minutes, whatever `timeoutMs` is. */
+function send({ key, signal }: EndpointCall, url: URL, body: string): Promise<IncomingMessage> {
+  const headers = {
+    'content-type': 'application/json',
+    accept: 'application/json',
+    'accept-encoding': 'identity',
+    'user-agent': 'tidemark',
+    ...(key === null ? {} : { authorization: `Bearer ${key}` }),
+  };
+  const request = url.protocol === 'https:' ? httpsRequest : httpRequest;
+  return new Promise((resolve, reject) => {
+    request(url, { method: 'POST', headers, signal }, resolve).on('error', reject).end(body);
+  });
 }
 
 /** Appends `path` to a base URL. A URL without a path gets the API's usual `/v1`. */
@@ -124,10 +146,10 @@ function urlOf(base: string, path: string): URL {
 }
 
 /** Returns the body, or null as soon as it exceeds the limit. */
-async function readUpTo({ body }: Response, limitBytes: number): Promise<string | null> {
+async function readUpTo(response: IncomingMessage, limitBytes: number): Promise<string | null> {
   const chunks: Uint8Array[] = [];
   let bytes = 0;
-  for await (const chunk of body ?? []) {
+  for await (const chunk of response as AsyncIterable<Buffer>) {
     bytes += chunk.length;
     if (bytes > limitBytes) return null;
     chunks.push(chunk);
@@ -151,10 +173,7 @@ function describeStatus(status: number, body: unknown, key: string | null, url: 
   const message = messageOf(body)
     .replace(/\p{C}/gu, ' ')
     .slice(0, MAX_QUOTED_CHARACTERS + KEY_PART_CHARACTERS);
-  // Some endpoints take their key in the query.
-  const secrets = [key ?? '', ...url.searchParams.values()].filter((secret) => secret !== '');
-  const isQuoted =
-    message !== '' && !message.includes(url.host) && !secrets.some((secret) => showsKey(message, secret));
+  const isQuoted = message !== '' && !showsSecret(message, key, url);
   return `responded with HTTP ${status}${isQuoted ? `: ${message.slice(0, MAX_QUOTED_CHARACTERS)}` : ''}`;
 }
 
@@ -162,6 +181,12 @@ function messageOf(body: unknown): string {
   if (!v.is(ERROR_BODY, body)) return '';
   const error = v.is(MESSAGE, body) ? body : body.error;
   return typeof error === 'string' ? error : error.message;
+}
+
+function showsSecret(message: string, key: string | null, url: URL): boolean {
+  // Some endpoints take their key in the query.
+  const secrets = [key ?? '', ...url.searchParams.values()].filter((secret) => secret !== '');
+  return message.includes(url.host) || secrets.some((secret) => showsKey(message, secret));
 }
 
 /** Returns true if the message has a part of the key, as it is or in a common encoding. */

@@ -130,9 +130,28 @@ describe('requests', () => {
     expect(endpoint.requests).toHaveLength(1);
   });
 
-  const choice = (reason: string, content: string | null) => ({
+  const choice = (reason: string | null, content: string | null) => ({
     choices: [{ finish_reason: reason, message: { content } }],
   });
+  it.each(['stop', 'STOP', 'eos', 'eos_token', 'stop_sequence', 'end_turn', '', null])(
+    'accept a completion that ends with %j',
+    async (reason) => {
+      endpoint.intercept = (response) => respond(response, 200, choice(reason, 'whole'));
+      expect(await call(await declare())).toEqual({ kind: 'results', results: ['whole'] });
+    },
+  );
+
+  it.each(['model_length', 'abort', 'insufficient_system_resource', 'tool_calls', 'MAX_TOKENS', KEY])(
+    'refuse a completion with the unknown ending %j',
+    async (reason) => {
+      endpoint.intercept = (response) => respond(response, 200, choice(reason, 'cut'));
+      const quote = reason === KEY ? '' : `: its finish_reason is '${reason}'`;
+      expect(messageOf(await call(await declare()))).toBe(
+        `the model 'm' did not finish the completion${quote}`,
+      );
+    },
+  );
+
   it.each<[object, unknown, string]>([
     [EMBEDS, { data: [{ index: 0, embedding: [1, 2] }] }, 'returned 2 dimensions, but is declared with 3'],
     [EMBEDS, { data: [{ index: 1, embedding: [1, 2, 3] }] }, 'exactly one embedding'],
