@@ -35,13 +35,22 @@ export function insightsText({ statements }: InsightsReport, limit: number, styl
 }
 
 /** Lists where a statement's time went, largest share first. */
-function waitsText({ totalMs, cpuMs, storageMs, lockMs, quorumMs, clientMs }: StatementReport): string {
+function waitsText({
+  totalMs,
+  cpuMs,
+  storageMs,
+  lockMs,
+  quorumMs,
+  clientMs,
+  modelMs,
+}: StatementReport): string {
   const shares = [
     ['CPU', cpuMs],
     ['storage', storageMs],
     ['lock', lockMs],
     ['quorum', quorumMs],
     ['client', clientMs],
+    ['model', modelMs],
   ] as const;
   return shares
     .filter(([, ms]) => ms >= totalMs * WORTH_REPORTING && ms > 0)

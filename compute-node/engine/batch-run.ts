@@ -84,10 +84,13 @@ export class BatchRun {
 
   /** Runs model requests for the batch. Their signal aborts if the batch ends first. */
   async awaitModels<T>(call: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const { use } = this.#options;
+    const sinceMs = use?.nowMs() ?? 0;
     this.#modelCall = new AbortController();
     try {
       return await call(this.#modelCall.signal);
     } finally {
+      use?.awaitedModels(sinceMs);
       this.#modelCall = null;
     }
   }

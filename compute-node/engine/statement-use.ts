@@ -1,8 +1,10 @@
 /**
  * Collects each statement's resource use and wait times for a StatementMeter. A batch's waits for the quorum
- * and for its client are attributed to its last statement, which is usually the one that commits.
+ * and for its client are attributed to its last statement, which is usually the one that commits. Its
+ * wait for models is shared among the statements that call one.
  */
 import type { Column, SqlError, BatchEvent, ThreadUse } from './api.ts';
+import { mentionsModel } from './model-calls.ts';
 import type { BatchDone, BatchSource } from './worker-messages.ts';
 
 export interface StatementUse {
@@ -19,6 +21,7 @@ export interface StatementUse {
   readonly lockMs: number;
   readonly quorumMs: number;
   readonly clientMs: number;
+  readonly modelMs: number;
   readonly rowsRead: number;
   readonly rowsReturned: number;
   readonly rowsWritten: number;
@@ -62,6 +65,7 @@ export class BatchUse {
   readonly #steps: Step[] = [];
   #quorumMs = 0;
   #clientMs = 0;
+  #modelMs = 0;
   #redoBytes = 0;
   #done: BatchDone | null = null;
   readonly #meter: StatementMeter;
@@ -84,6 +88,10 @@ export class BatchUse {
 
   awaitedClient(sinceMs: number): void {
     this.#clientMs += this.nowMs() - sinceMs;
+  }
+
+  awaitedModels(sinceMs: number): void {
+    this.#modelMs += this.nowMs() - sinceMs;
   }
 
   note(event: BatchEvent): void {
@@ -119,22 +127,34 @@ export class BatchUse {
     if (source.kind === 'script') {
       // SQLite never parsed the text after the failed statement.
       const outcome = done === null || done.error !== null ? 'not-understood' : 'ok';
-      const step = { columns: NO_COLUMNS, rowsReturned: 0, rowsRead: 0, rowsWritten: 0 };
+      const step = {
+        columns: NO_COLUMNS,
+        rowsReturned: 0,
+        rowsRead: 0,
+        rowsWritten: 0,
+        modelMs: this.#modelMs,
+      };
       this.#reportOne(source.sql, outcome, elapsedMs, done?.use ?? NO_USE, step, true, done?.error);
       return;
     }
     if (source.kind !== 'steps') return;
-    let leftMs = elapsedMs;
+    const callers = new Set(
+      this.#modelMs === 0
+        ? null
+        : this.#steps.filter(({ index }) => mentionsModel(source.steps[index]?.statement.sql ?? '')),
+    );
+    let leftMs = elapsedMs - this.#modelMs;
     for (const [i, step] of this.#steps.entries()) {
       const { index, end, columns, rowsReturned } = step;
       const sql = source.steps[index]?.statement.sql;
       if (sql === undefined) continue;
       const isLast = i === this.#steps.length - 1;
       const ownMs = end?.kind === 'step-end' ? Math.min(leftMs, end.durationMs) : 0;
-      const takenMs = isLast ? leftMs : ownMs;
+      const modelMs = callers.has(step) ? this.#modelMs / callers.size : 0;
+      const takenMs = (isLast ? leftMs : ownMs) + modelMs;
       leftMs -= ownMs;
       const { rowsRead, rowsWritten } = end?.kind === 'step-end' ? end : { rowsRead: 0, rowsWritten: 0 };
-      const counts = { columns, rowsReturned, rowsRead, rowsWritten };
+      const counts = { columns, rowsReturned, rowsRead, rowsWritten, modelMs };
       // An error without usage data means that SQLite never started the statement.
       const isKnown = end?.kind !== 'step-error' || end.use !== undefined;
       const outcome = end?.kind === 'step-end' ? 'ok' : isKnown ? 'failed' : 'not-understood';
@@ -155,11 +175,11 @@ export class BatchUse {
     outcome: StatementUse['outcome'],
     elapsedMs: number,
     { pagesRead, pagesFetched, storageMs, lockMs, unwritableMs }: ThreadUse,
-    counts: Pick<StatementUse, 'columns' | 'rowsRead' | 'rowsReturned' | 'rowsWritten'>,
+    counts: Pick<StatementUse, 'columns' | 'rowsRead' | 'rowsReturned' | 'rowsWritten' | 'modelMs'>,
     isLast: boolean,
     error: SqlError | null = null,
   ): void {
-    const { columns, rowsRead, rowsReturned, rowsWritten } = counts;
+    const { columns, rowsRead, rowsReturned, rowsWritten, modelMs } = counts;
     this.#meter.took({
       sql,
       columns,
@@ -170,6 +190,7 @@ export class BatchUse {
       lockMs,
       quorumMs: unwritableMs + (isLast ? this.#quorumMs : 0),
       clientMs: isLast ? this.#clientMs : 0,
+      modelMs,
       rowsRead,
       rowsReturned,
       rowsWritten,

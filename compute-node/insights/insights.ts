@@ -33,6 +33,7 @@ export interface Slot {
   lockMs: number;
   quorumMs: number;
   clientMs: number;
+  modelMs: number;
   commits: number;
   /** The total time that commits waited for their quorum. */
   commitWaitMs: number;
@@ -178,7 +179,7 @@ export class VolumeInsights {
       this.#forget(nowMs);
       slot = {
         number,
-        ...{ cpuMs: 0, storageMs: 0, lockMs: 0, quorumMs: 0, clientMs: 0 },
+        ...{ cpuMs: 0, storageMs: 0, lockMs: 0, quorumMs: 0, clientMs: 0, modelMs: 0 },
         ...{ commits: 0, commitWaitMs: 0, pagesRead: 0, pagesFetched: 0 },
       };
       this.#slots.push(slot);
@@ -189,6 +190,7 @@ export class VolumeInsights {
     slot.lockMs += lockMs;
     slot.quorumMs += quorumMs;
     slot.clientMs += clientMs;
+    slot.modelMs += use.modelMs;
     slot.pagesRead += use.pagesRead;
     slot.pagesFetched += use.pagesFetched;
     if (use.redoBytes === 0) return;

@@ -36,6 +36,7 @@ export interface InsightsReport {
     readonly lock: number;
     readonly quorum: number;
     readonly client: number;
+    readonly model: number;
   }[];
   /** The statements by total time, highest first. */
   readonly statements: readonly StatementReport[];
@@ -99,6 +100,7 @@ export function reportOf(
         lock: slot.lockMs / length,
         quorum: slot.quorumMs / length,
         client: slot.clientMs / length,
+        model: slot.modelMs / length,
       };
     }),
     statements: statements.sort((a, b) => b.totalMs - a.totalMs).slice(0, MAX_STATEMENTS),
@@ -118,7 +120,7 @@ function slotsOf(reported: readonly InsightsJson[], fromMs: number, toMs: number
   for (let number = first; number * SLOT_MS < toMs; number += 1) {
     byNumber.set(number, {
       number,
-      ...{ cpuMs: 0, storageMs: 0, lockMs: 0, quorumMs: 0, clientMs: 0 },
+      ...{ cpuMs: 0, storageMs: 0, lockMs: 0, quorumMs: 0, clientMs: 0, modelMs: 0 },
       ...{ commits: 0, commitWaitMs: 0, pagesRead: 0, pagesFetched: 0 },
     });
   }

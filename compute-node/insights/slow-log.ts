@@ -12,7 +12,11 @@ export function slowLog(slowMs: number, logger: Logger): NonNullable<InsightsOpt
         sql,
         tookMs: Math.round(elapsedMs),
         ...{ storageMs: Math.round(storageMs), lockMs: Math.round(lockMs) },
-        ...{ quorumMs: Math.round(quorumMs), clientMs: Math.round(clientMs) },
+        ...{
+          quorumMs: Math.round(quorumMs),
+          clientMs: Math.round(clientMs),
+          modelMs: Math.round(use.modelMs),
+        },
         ...{ rowsRead, rowsReturned, pagesRead },
       });
     },

@@ -18,6 +18,7 @@ export const SUMMED = [
   'lockMs',
   'quorumMs',
   'clientMs',
+  'modelMs',
   'rowsRead',
   'rowsReturned',
   'rowsWritten',
@@ -46,6 +47,7 @@ export class Totals implements Sums {
   lockMs = 0;
   quorumMs = 0;
   clientMs = 0;
+  modelMs = 0;
   rowsRead = 0;
   rowsReturned = 0;
   rowsWritten = 0;
@@ -64,6 +66,7 @@ export class Totals implements Sums {
     this.lockMs += use.lockMs;
     this.quorumMs += use.quorumMs;
     this.clientMs += use.clientMs;
+    this.modelMs += use.modelMs;
     this.rowsRead += use.rowsRead;
     this.rowsReturned += use.rowsReturned;
     this.rowsWritten += use.rowsWritten;
@@ -74,7 +77,7 @@ export class Totals implements Sums {
   }
 
   addTotals(others: TotalsJson): void {
-    // A compute node of an older release sends no conflicts.
+    // A compute node of an older release sends neither conflicts nor modelMs.
     for (const name of SUMMED) this[name] += others[name] ?? 0;
     for (const [i, count] of others.buckets.entries()) if (i < BUCKETS) this.#buckets[i]! += count;
   }
@@ -95,14 +98,15 @@ export class Totals implements Sums {
     return { count: this.calls, sumSeconds: this.totalMs / 1_000, upTo };
   }
 
-  get waitSeconds(): Readonly<Record<'cpu' | 'storage' | 'lock' | 'quorum' | 'client', number>> {
-    const { cpuMs, storageMs, lockMs, quorumMs, clientMs } = this;
+  get waitSeconds(): Readonly<Record<'cpu' | 'storage' | 'lock' | 'quorum' | 'client' | 'model', number>> {
+    const { cpuMs, storageMs, lockMs, quorumMs, clientMs, modelMs } = this;
     return {
       cpu: cpuMs / 1_000,
       storage: storageMs / 1_000,
       lock: lockMs / 1_000,
       quorum: quorumMs / 1_000,
       client: clientMs / 1_000,
+      model: modelMs / 1_000,
     };
   }
 
@@ -118,8 +122,8 @@ export class Totals implements Sums {
 }
 
 /** Returns the time outside all waits. Two threads measure these, so the waits may exceed the total. */
-export function cpuMsOf({ elapsedMs, storageMs, lockMs, quorumMs, clientMs }: StatementUse): number {
-  return Math.max(0, elapsedMs - storageMs - lockMs - quorumMs - clientMs);
+export function cpuMsOf({ elapsedMs, storageMs, lockMs, quorumMs, clientMs, modelMs }: StatementUse): number {
+  return Math.max(0, elapsedMs - storageMs - lockMs - quorumMs - clientMs - modelMs);
 }
 
 function bucketOf(ms: number): number {

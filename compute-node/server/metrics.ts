@@ -141,7 +141,7 @@ export function metricsText(
     ),
     counter(
       'statement_wait_seconds_total',
-      'Time spent in statements, by wait state: cpu, storage, lock, quorum or client.',
+      'Time spent in statements, by wait state: cpu, storage, lock, quorum, client or model.',
       measured.flatMap(({ name, ever }) =>
         Object.entries(ever.waitSeconds).map(([state, spent]) => [{ volume: name, state }, spent] as const),
       ),

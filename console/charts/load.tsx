@@ -9,6 +9,7 @@ export const LAYERS = {
   lock: 'Write lock',
   quorum: 'Quorum',
   client: 'Client',
+  model: 'Model',
 } as const;
 
 export type Layer = keyof typeof LAYERS;

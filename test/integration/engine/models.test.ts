@@ -162,6 +162,14 @@ describe('a statement', () => {
     ]);
   });
 
+  it('has its wait for the model measured, also if another statement ends the batch', async () => {
+    measured.length = 0;
+    await db.batch([FILL], 'write');
+    const waiting = measured.filter(({ modelMs }) => modelMs > 0);
+    expect(waiting.map(({ sql }) => sql)).toEqual([FILL]);
+    expect(waiting[0]?.elapsedMs).toBeGreaterThanOrEqual(waiting[0]?.modelMs ?? Number.NaN);
+  });
+
   it('appears once in insights and in the audit log, without the key', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'tidemark-audit-'));
     onTestFinished(() => rm(folder, { recursive: true }));

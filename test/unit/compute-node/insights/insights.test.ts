@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { StatementUse } from '../../../../compute-node/engine/statement-use.ts';
 import { Insights, NOT_UNDERSTOOD, OTHERS } from '../../../../compute-node/insights/insights.ts';
 import { reportOf, insightsToJson } from '../../../../compute-node/insights/report.ts';
+import { cpuMsOf } from '../../../../compute-node/insights/totals.ts';
 import { markInternal } from '../../../../src/base/internal-sql.ts';
 
 const MINUTE_MS = 60_000;
@@ -18,6 +19,7 @@ function use(sql: string, changed: Partial<StatementUse> = {}): StatementUse {
       lockMs: 0,
       quorumMs: 0,
       clientMs: 0,
+      modelMs: 0,
     },
     ...{ rowsRead: 1, rowsReturned: 1, rowsWritten: 0, pagesRead: 2, pagesFetched: 1, redoBytes: 0 },
     ...changed,
@@ -91,6 +93,10 @@ describe('insights', () => {
     expect(report().statements).toMatchObject([{ sql: NOT_UNDERSTOOD, failures: 1 }]);
   });
 
+  it('do not count the wait for a model as CPU time', () => {
+    expect(cpuMsOf(use('SELECT 1', { elapsedMs: 6_010, modelMs: 6_000 }))).toBe(10);
+  });
+
   it('report the load by wait type, without gaps', () => {
     const { insights, report, pass } = setUp();
     const meter = insights.meterOf('main');
@@ -98,7 +104,15 @@ describe('insights', () => {
     pass(25_000);
     const { load, metrics } = report(null, 1);
     const at = load.findIndex((point) => point.at === START_MS);
-    expect(load[at]).toEqual({ at: START_MS, cpu: 0.1, storage: 0, lock: 0, quorum: 0.4, client: 0 });
+    expect(load[at]).toEqual({
+      at: START_MS,
+      cpu: 0.1,
+      storage: 0,
+      lock: 0,
+      quorum: 0.4,
+      client: 0,
+      model: 0,
+    });
     expect(load.slice(at).map(({ quorum }) => quorum)).toEqual([0.4, 0, 0]);
     expect(metrics[at]).toEqual({ at: START_MS, commits: 0.1, ackMs: 4_000, cacheHits: 0.5 });
     expect(metrics.at(-1)).toMatchObject({ commits: 0, ackMs: null, cacheHits: null });
