@@ -13,6 +13,7 @@ import { MAX_SQL_BYTES } from '../../src/base/limits.ts';
 import { tokensOf, withSemicolon } from '../engine/sql/tokens.ts';
 import { eachExactRow } from './exact-rows.ts';
 import { quoteName, sqlLiteral } from './literals.ts';
+import { mayReferToRowids, rowidName, wouldRenumber } from './rowids.ts';
 import { type DumpSource, query, type SqlClient, StatementError } from './sql-client.ts';
 import { insertableColumns, listTables } from './tables.ts';
 
@@ -21,7 +22,7 @@ type Write = (text: string) => void | Promise<void>;
 export interface DumpOptions {
   /** A LIKE pattern for table names; null for everything. */
   readonly pattern: string | null;
-  /** Rows keep their rowids, also in tables without an INTEGER PRIMARY KEY. */
+  /** All rows keep their rowids, even if nothing in the schema refers to them (rowids.ts). */
   readonly keepsRowids: boolean;
 }
 
@@ -106,6 +107,8 @@ class Dumper {
   longRows = 0;
   /** True once the dump has written `PRAGMA writable_schema=ON`. */
   #isSchemaWritable = false;
+  /** True if the schema may refer to rowids. */
+  #hasReferences = false;
 
   constructor(client: DumpSource, write: Write, keepsRowids: boolean) {
     this.#keepsRowids = keepsRowids;
@@ -114,6 +117,7 @@ class Dumper {
   }
 
   async all(pattern: string | null): Promise<void> {
+    this.#hasReferences = await mayReferToRowids(this.#client);
     const kinds = new Map((await listTables(this.#client)).map(({ name, kind }) => [name, kind]));
     const rows = await query(
       this.#client,
@@ -162,22 +166,16 @@ class Dumper {
       await this.#write(`${withSemicolon(sql)}\n`);
     }
     const columns = await insertableColumns(this.#client, name);
-    const rowid = this.#keepsRowids ? await this.#rowidName(name) : null;
-    const list = [...(rowid === null ? [] : [rowid]), ...columns.map(quoteName)];
-    await this.#rows(name, list, rowid === null ? '' : `(${list.join(',')})`);
-  }
-
-  /** Returns a name for the rowid, or null if the table has none, is internal, or hides all three names. */
-  async #rowidName(table: string): Promise<string | null> {
-    if (table.startsWith('sqlite_')) return null;
-    const columns = await query(
-      this.#client,
-      `SELECT lower(c.name) FROM pragma_table_list(?1) AS l JOIN pragma_table_xinfo(?1) AS c
-       WHERE l.schema = 'main' AND NOT l.wr`,
-      [table],
+    const rowid = this.#keepsRowids || this.#hasReferences ? await rowidName(this.#client, name) : null;
+    const isKept = rowid !== null && (this.#keepsRowids || (await wouldRenumber(this.#client, name, rowid)));
+    const list = [...(isKept ? [rowid] : []), ...columns.map(quoteName)];
+    // SQLite may otherwise read the rows in the order of a covering index.
+    await this.#rows(
+      name,
+      list,
+      isKept ? `(${list.join(',')})` : '',
+      rowid === null ? '' : ` ORDER BY ${rowid}`,
     );
-    if (columns.length === 0) return null;
-    return ['rowid', '_rowid_', 'oid'].find((name) => !columns.some(([taken]) => taken === name)) ?? null;
   }
 
   /** Writes the entry in exactly the sqlite3 tool's form, which is the only one that Tidemark accepts. */
@@ -222,9 +220,9 @@ class Dumper {
     }
   }
 
-  async #rows(table: string, columns: readonly string[], into: string): Promise<void> {
+  async #rows(table: string, columns: readonly string[], into: string, order = ''): Promise<void> {
     const head = `INSERT INTO ${quoteName(table)}${into} VALUES(`;
-    await eachExactRow(this.#client, columns, quoteName(table), async (rows) => {
+    await eachExactRow(this.#client, columns, quoteName(table) + order, async (rows) => {
       let text = '';
       for (const row of rows) {
         const statement = `${head}${row.map(sqlLiteral).join(',')});\n`;

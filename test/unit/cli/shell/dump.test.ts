@@ -115,3 +115,41 @@ it('keeps the index of a contentless table whose options have comments', async (
   expect(copy.script(d, await dumpOf(h, c))).toBe(null);
   expect(copy.rows(d, "SELECT rowid FROM words WHERE words MATCH 'low'")).toEqual([[3n]]);
 });
+
+it.each([
+  [
+    'an external-content index',
+    "CREATE VIRTUAL TABLE found USING fts5(name, content=fruit); INSERT INTO found(found) VALUES ('rebuild')",
+  ],
+  [
+    'an index that the application fills',
+    'CREATE VIRTUAL TABLE found USING fts5(name); INSERT INTO found(rowid, name) SELECT rowid, name FROM fruit',
+  ],
+  ['an R-tree', 'CREATE VIRTUAL TABLE box USING rtree(id, x0, x1)'],
+  ['a trigger', 'CREATE TRIGGER log AFTER DELETE ON fruit BEGIN INSERT INTO bare VALUES (old._ROWID_); END'],
+  ['a view', 'CREATE VIEW numbered AS SELECT "oid", name FROM fruit'],
+])('keeps the rowids that %s may refer to', async (_, reference) => {
+  const h = await CoreHarness.create();
+  const c = h.connect();
+  const script = `
+    CREATE TABLE fruit (name TEXT PRIMARY KEY);
+    INSERT INTO fruit VALUES ('plum'), ('fig'), ('pear'); DELETE FROM fruit WHERE name = 'fig';
+    CREATE TABLE bare (rowid); INSERT INTO bare(oid, rowid) VALUES (-1, 'a'), (2, 'b');
+    CREATE TABLE falling (id INTEGER PRIMARY KEY DESC); INSERT INTO falling(oid, id) VALUES (4, 9);
+    CREATE TABLE dense (name TEXT PRIMARY KEY); INSERT INTO dense VALUES ('z'), ('a');
+    CREATE TABLE keyed (id INTEGER PRIMARY KEY); INSERT INTO keyed VALUES (7);`;
+  expect(h.script(c, script)).toBe(null);
+  expect(await dumpOf(h, c)).toContain("INSERT INTO fruit VALUES('pear');");
+  h.ok(c, 'ROLLBACK');
+  expect(h.script(c, reference)).toBe(null);
+  const text = await dumpOf(h, c);
+  expect(text).toContain("INSERT INTO dense VALUES('z');");
+  expect(text).toContain('INSERT INTO keyed VALUES(7);');
+  const copy = await CoreHarness.create();
+  const d = copy.connect();
+  expect(copy.script(d, text)).toBe(null);
+  for (const table of ['fruit', 'bare', 'falling', 'dense', 'keyed']) {
+    const rows = `SELECT oid, * FROM ${table} ORDER BY oid`;
+    expect(copy.rows(d, rows)).toEqual(h.rows(c, rows));
+  }
+});
