@@ -6,6 +6,9 @@ import { AbstractIterator, type AbstractIteratorOptions } from 'abstract-level';
 import { type Entry, type Range, type RangeOptions, rangeOf, type Table } from './table.ts';
 
 const PAGE_ENTRIES = 1_000;
+/** A seek is often followed by a few reads and another seek, so pages start small after it and then grow. */
+const ENTRIES_AFTER_SEEK = 16;
+const PAGE_GROWTH = 4;
 const DEFAULT_PAGE_BYTES = 1024 * 1024;
 /** This leaves room for one more large entry within the limit of one response. */
 const MAX_PAGE_BYTES = 16 * DEFAULT_PAGE_BYTES;
@@ -23,6 +26,7 @@ export class TableIterator<Database> extends AbstractIterator<Database, Uint8Arr
   /** The part of the range that has not been read, or null if none is left. */
   #unread: Range | null;
   #buffered: Entry[] = [];
+  #pageEntries = PAGE_ENTRIES;
 
   constructor(database: Database, table: Table, options: IteratorOptions) {
     super(database, options as AbstractIteratorOptions<Uint8Array, Uint8Array>);
@@ -42,13 +46,14 @@ export class TableIterator<Database> extends AbstractIterator<Database, Uint8Arr
   async _nextv(size: number): Promise<Entry[]> {
     if (this.#buffered.length === 0 && this.#unread !== null) {
       const { entries, isLast } = await this.#table.page(this.#unread, {
-        entries: Math.min(PAGE_ENTRIES, this.limit - this.count),
+        entries: Math.min(Math.max(size, this.#pageEntries), PAGE_ENTRIES, this.limit - this.count),
         bytes: this.#pageBytes,
         hasValues: this.#hasValues,
       });
       const key = isLast ? undefined : entries.at(-1)?.[0].slice();
       this.#unread = key === undefined ? null : { ...this.#range, start: { key, isInclusive: false } };
       this.#buffered = entries;
+      this.#pageEntries = Math.min(PAGE_GROWTH * this.#pageEntries, PAGE_ENTRIES);
     }
     return this.#buffered.splice(0, size);
   }
@@ -62,6 +67,7 @@ export class TableIterator<Database> extends AbstractIterator<Database, Uint8Arr
       ? null
       : { ...this.#range, start: { key: Uint8Array.from(key), isInclusive: true } };
     this.#buffered = [];
+    this.#pageEntries = ENTRIES_AFTER_SEEK;
   }
 }
 

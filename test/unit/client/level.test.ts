@@ -42,6 +42,25 @@ describe('VolumeLevel', () => {
     expect((await db.values({ gt: '0009', limit: 1_500 }).all()).at(-1)).toBe(1_509);
   });
 
+  it('fetches few entries after a seek, and more as the reader goes on', async () => {
+    const fetched: number[] = [];
+    const execute: SqlClient['execute'] = async (statement) => {
+      const result = await client.execute(statement);
+      fetched.push(result.rows.length);
+      return result;
+    };
+    const db = new VolumeLevel({ execute, batch: client.batch.bind(client) }, 'sought');
+    await db.batch(Array.from({ length: 1_500 }, (_, i) => ({ type: 'put', key: keyOf(i), value: '' })));
+    fetched.length = 0;
+    const keys = db.keys();
+    keys.seek(keyOf(100));
+    for (let i = 100; i < 1_500; i++) expect(await keys.next()).toBe(keyOf(i));
+    keys.seek(keyOf(7));
+    expect(await keys.nextv(40)).toHaveLength(40);
+    await keys.close();
+    expect(fetched).toEqual([16, 64, 256, 1_000, 64, 40]);
+  });
+
   it('reads a range that is larger than one response', async () => {
     const db = new VolumeLevel<string, Uint8Array>(client, 'large', { valueEncoding: 'view' });
     for (let i = 0; i < 6; i++) await db.put(keyOf(i), new Uint8Array(700_000).fill(i));
