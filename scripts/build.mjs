@@ -1,6 +1,6 @@
 // @ts-check
 /**
- * Implements `npm run build`. `npm start`, `npm test` and npm's `prepare` run it first with `--if-changed`.
+ * Implements `npm run build`. `npm start`, `npm test` `prepare` and `prepack` run it with `--if-changed`.
  * The build itself is in another file, so that an old Node.js can still load this one and print the error.
  */
 import { nodeTooOld } from '../src/adapters/node-version.js';

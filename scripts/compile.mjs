@@ -38,8 +38,15 @@ const PAGE = 'console';
  * @param {{ readonly ifChanged: boolean }} options
  */
 export async function build({ ifChanged }) {
-  const sources = digestOf([...SETTINGS, ...compiledFolders(), 'proto']);
   const missing = missingConsolePackage();
+  if (missing !== null && process.env.npm_lifecycle_event === 'prepack') {
+    process.stderr.write(
+      `Tidemark cannot be packed: ${missing}, a development dependency, is not installed.\n  Run \`npm ci --include=dev\`.\n`,
+    );
+    process.exitCode = 1;
+    return;
+  }
+  const sources = digestOf([...SETTINGS, ...compiledFolders(), 'proto']);
   const page =
     missing === null
       ? digestOf(['scripts/console.mjs', 'package-lock.json', ...CONSOLE_SOURCES])

@@ -1,4 +1,14 @@
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
@@ -32,4 +42,13 @@ it('replaces changed files, leaves unchanged ones alone, and removes obsolete on
   ]);
   expect(statSync(join(dist, 'cli/main.js')).ino).toBe(before.ino);
   expect(readFileSync(join(dist, '.sources'), 'utf8')).toBe('second');
+});
+
+it('makes `npm pack` fail in a checkout that cannot be built', () => {
+  for (const path of ['package.json', 'scripts', 'src/adapters/node-version.js'])
+    cpSync(join(import.meta.dirname, '../../..', path), join(folder, path), { recursive: true });
+  const env = { ...process.env, NODE_PATH: '', npm_config_update_notifier: 'false' };
+  const { status, stderr } = spawnSync('npm', ['pack', '--dry-run'], { cwd: folder, env, encoding: 'utf8' });
+  expect(stderr).toContain('Tidemark cannot be packed');
+  expect(status).toBe(1);
 });
