@@ -6,6 +6,8 @@
  * order and stop at the first error.
  */
 import type { BatchEvent } from '../../compute-node/engine/api.ts';
+import { withLoadOrderAdvice } from '../../compute-node/engine/sql/load-order.ts';
+import { firstWords } from '../../compute-node/engine/sql/words.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { SqlClient } from '../../compute-node/dump/sql-client.ts';
 import type { Target } from '../client/target.ts';
@@ -110,7 +112,9 @@ export class Shell implements ShellState {
           failed = event.step;
           const { text, line } = statements[event.step]!;
           const place = where === null ? null : placeText(where, line);
-          await this.#fail(describeError(event.error, text, place, this.options.errorStyle));
+          const isLoading = where !== null && firstWords(text, 1)[0] === 'INSERT';
+          const error = isLoading ? withLoadOrderAdvice(event.error) : event.error;
+          await this.#fail(describeError(error, text, place, this.options.errorStyle));
         },
       );
     } catch (error) {

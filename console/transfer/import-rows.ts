@@ -24,6 +24,7 @@ export const DETECTED: ImportOptions = {
   encoding: null,
   decimal: null,
   numbers: null,
+  blobs: null,
   again: null,
 };
 

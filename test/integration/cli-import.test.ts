@@ -89,6 +89,9 @@ describe('an import in parts', () => {
     first: null,
     firstNonNumber: null,
     hasLargeInteger: false,
+    hasBlobForm: false,
+    firstNonBlob: null,
+    firstNonVector: null,
   };
 
   const loaderOf = (again: 'resume' | null, resumed: { rowCount: number; digest: string } | null): Loader =>

@@ -8,7 +8,7 @@ import type { ImportOptions } from './options.ts';
 import { optionsText } from './options-text.ts';
 import { type Plan, valuesOf } from './plan.ts';
 import type { FileRow } from './records.ts';
-import { RowError, Stage } from './stage.ts';
+import { charsOf, RowError, Stage } from './stage.ts';
 import type { ImportRecord, Unfinished } from './unfinished.ts';
 
 /**
@@ -90,7 +90,7 @@ export class Loader {
       return;
     }
     const values = valuesOf(row, this.#options.plan.columns);
-    for (const value of values) this.#chars += typeof value === 'string' ? value.length : 8;
+    for (const value of values) this.#chars += charsOf(value);
     this.#staged++;
     await this.#stage!.add(row.line, values);
     if (this.#staged % MARKED_ROWS === 0) this.#mark();

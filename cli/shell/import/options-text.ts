@@ -12,10 +12,12 @@ export function optionsText(options: Partial<ImportOptions>): string {
   if (options.encoding != null) words.push(`--encoding ${options.encoding.name}`);
   if (options.decimal != null) words.push(`--decimal ${options.decimal}`);
   if (options.numbers != null) words.push(options.numbers ? '--numbers' : '--no-numbers');
+  if (options.blobs != null)
+    words.push(options.blobs.length === 0 ? '--no-blobs' : `--blobs ${quoted(options.blobs.join())}`);
   if (options.again != null) words.push(`--${options.again}`);
   return words.join(' ');
 }
 
 function quoted(separator: string): string {
-  return separator === '\t' ? "'\\t'" : /^[\w,.:]$/.test(separator) ? separator : `'${separator}'`;
+  return separator === '\t' ? "'\\t'" : /^[\w,.:]+$/.test(separator) ? separator : `'${separator}'`;
 }

@@ -21,12 +21,14 @@ export interface ImportOptions {
   readonly decimal: ',' | '.' | null;
   /** Whether 12.50 in a new table becomes the number 12.5. If null, it stays text, with a warning. */
   readonly numbers: boolean | null;
+  /** The columns whose values are encoded blobs. If null, the columns' declared types decide. */
+  readonly blobs: readonly string[] | null;
   /** Whether an unfinished import continues after its loaded rows or loads all rows again. */
   readonly again: 'resume' | 'restart' | null;
 }
 
 export const IMPORT_USAGE =
-  '.import FILE TABLE [--csv|--tsv|--json] [--separator TEXT] [--header|--no-header] [--skip LINES] [--skip-unknown] [--numbers|--no-numbers] [--decimal ,|.] [--encoding NAME] [--resume|--restart]';
+  '.import FILE TABLE [--csv|--tsv|--json] [--separator TEXT] [--header|--no-header] [--skip LINES] [--skip-unknown] [--numbers|--no-numbers] [--decimal ,|.] [--blobs COLUMNS|--no-blobs] [--encoding NAME] [--resume|--restart]';
 
 const KNOWN = {
   csv: 'alone',
@@ -43,6 +45,8 @@ const KNOWN = {
   skip: 'with-value',
   encoding: 'with-value',
   decimal: 'with-value',
+  blobs: 'with-value',
+  'no-blobs': 'alone',
 } as const;
 
 export interface ImportWords {
@@ -74,6 +78,7 @@ export function parseImport(args: readonly string[], encoding: Encoding | null):
       encoding: named === undefined ? encoding : encodingNamed(named),
       decimal: decimal ?? null,
       numbers: options.has('numbers') ? true : options.has('no-numbers') ? false : null,
+      blobs: options.get('blobs')?.split(',') ?? (options.has('no-blobs') ? [] : null),
       again: options.has('resume') ? 'resume' : options.has('restart') ? 'restart' : null,
     },
   };

@@ -5,6 +5,7 @@
 import type { SqlValue } from '../../../compute-node/engine/api.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { quoteName, realText } from '../../../compute-node/dump/literals.ts';
+import { type BlobEncoding, decodeBlob, isBlobType, isVectorType } from './blobs.ts';
 import type { Layout } from './layout.ts';
 import { type Kind, kindOf, numberIn, withPoint } from './numbers.ts';
 import { likelyNumber, quoted, nonNumericNote, textNote, thousandsNote } from './notes.ts';
@@ -55,22 +56,27 @@ export function valuesOf({ names, values }: FileRow, columns: readonly PlannedCo
 
 function newTable({ table, layout, survey, options, canAsk }: PlanRequest): Plan {
   const isJson = layout.kind === 'json';
-  const typed = survey.columns.map((from, i) => ({
+  const named = survey.columns.map((from, i) => ({ from, name: from.name || `column${i + 1}` }));
+  const blobs = namedBlobs(
+    options.blobs ?? [],
+    named.map(({ name }) => name),
+  );
+  const typed = named.map(({ from, name }) => ({
     from,
-    name: from.name === null || from.name === '' ? `column${i + 1}` : from.name,
-    type: isJson ? jsonType(from) : textType(from, options),
+    name,
+    type: blobs.has(name) ? 'BLOB' : isJson ? jsonType(from) : textType(from, options),
   }));
   const texts = isJson ? [] : typed.filter(({ type }) => type === 'TEXT');
   const hasCommas = options.decimal === null && survey.columns.some(({ seen }) => seen.has('comma'));
-  const doubtful = hasCommas ? typed.filter(({ type }) => type !== 'TEXT') : [];
+  const doubtful = hasCommas ? typed.filter(({ type }) => type !== 'TEXT' && type !== 'BLOB') : [];
   if (canAsk) for (const { from, name } of texts) askAboutNumbers(from, name, options);
   const lines = typed.map(({ name, type }) => `  ${quoteName(name)}${type === '' ? '' : ` ${type}`}`);
   return {
-    columns: typed.map(({ from, name, type }) => ({
-      from,
-      name,
-      convert: isJson || type === 'TEXT' ? null : converterOf(type, options),
-    })),
+    columns: typed.map(({ from, name, type }) =>
+      type === 'BLOB'
+        ? blobColumn(from, name, layout)
+        : { from, name, convert: isJson || type === 'TEXT' ? null : converterOf(type, options) },
+    ),
     create: `CREATE TABLE ${quoteName(table)} (\n${lines.join(',\n')}\n)`,
     notes: [
       ...texts.flatMap(({ from, name }) => textNote(from, name, options)),
@@ -108,16 +114,18 @@ function existingTable(request: PlanRequest): Plan {
   const { layout, survey, options } = request;
   const isNamed = layout.kind === 'json' || layout.hasNames;
   const matched = isNamed ? byName(request) : inOrder(request);
-  if (layout.kind === 'json') {
-    return {
-      columns: matched.map(({ from, to }) => ({ from, name: to.name, convert: null })),
-      create: null,
-      notes: [],
-    };
-  }
-  if (!layout.hasNames && layout.isHeadGuessed) refuseLikelyNames(survey.columns, request);
+  if (!isNamed && layout.isHeadGuessed) refuseLikelyNames(survey.columns, request);
+  const blobs =
+    options.blobs === null
+      ? declaredBlobs(matched, layout)
+      : namedBlobs(
+          options.blobs,
+          matched.map(({ to }) => to.name),
+        );
   const notes: string[] = [];
   const columns = matched.map(({ from, to }) => {
+    if (blobs.has(to.name)) return blobColumn(from, to.name, layout);
+    if (layout.kind === 'json' || isVectorType(to.type)) return { from, name: to.name, convert: null };
     const affinity = affinityOf(to.type);
     const isNumeric = affinity !== 'TEXT' && affinity !== 'BLOB';
     if (isNumeric) {
@@ -136,6 +144,53 @@ function existingTable(request: PlanRequest): Plan {
 interface Match {
   readonly from: FileColumn;
   readonly to: InsertableColumn;
+}
+
+function encodingOf(layout: Layout): BlobEncoding {
+  return layout.kind === 'json' ? 'base64' : 'hexadecimal';
+}
+
+function blobColumn(from: FileColumn, name: string, layout: Layout): PlannedColumn {
+  const encoding = encodingOf(layout);
+  return { from, name, convert: (value) => decodeBlob(value, encoding) };
+}
+
+/** Returns those of `columns` that `--blobs` names. */
+function namedBlobs(names: readonly string[], columns: readonly string[]): ReadonlySet<string> {
+  return new Set(
+    names.map((name) => {
+      const column = columns.find((known) => known.toLowerCase() === name.toLowerCase());
+      if (column !== undefined) return column;
+      throw new TidemarkError('BAD_REQUEST', `--blobs names "${name}", which is not an imported column`, {
+        nextStep: `The columns are ${columns.join(', ')}.`,
+      });
+    }),
+  );
+}
+
+/**
+ * Returns the columns that are declared as blobs, unless the file has only other text for them. Throws an
+ * ImportQuestion for a mixture, in which `cafe` may be a word as well as two bytes.
+ */
+function declaredBlobs(matched: readonly Match[], layout: Layout): ReadonlySet<string> {
+  const declared = matched.filter(
+    ({ from, to }) => isBlobType(to.type) && (from.hasBlobForm || from.firstNonBlob === null),
+  );
+  const names = declared.map(({ to }) => to.name);
+  const encoding = encodingOf(layout);
+  for (const { from, to } of declared) {
+    const other = isVectorType(to.type) ? from.firstNonVector : from.firstNonBlob;
+    if (other === null) continue;
+    const rest = names.filter((name) => name !== to.name);
+    throw new ImportQuestion(
+      `${to.name} is ${to.type}, and has ${encoding} values but also ${quoted(other)}`,
+      [
+        { label: `blobs where a value is ${encoding}, and text elsewhere`, options: { blobs: names } },
+        { label: 'text, as written', options: { blobs: rest } },
+      ],
+    );
+  }
+  return new Set(names);
 }
 
 function byName({ survey, existing, table, options }: PlanRequest): Match[] {

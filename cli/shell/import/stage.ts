@@ -66,7 +66,7 @@ export class Stage {
 
   async add(line: number, values: readonly SqlValue[]): Promise<void> {
     this.#waiting.push([BigInt(line), ...values]);
-    for (const value of values) this.#waitingChars += typeof value === 'string' ? value.length : 8;
+    for (const value of values) this.#waitingChars += charsOf(value);
     if (this.#waiting.length >= MESSAGE_ROWS || this.#waitingChars >= MESSAGE_CHARS) await this.#send();
   }
 
@@ -172,6 +172,12 @@ export class Stage {
     const message = `${error.error.message}: it refers to a row of ${row[1]} that does not exist`;
     return new RowError(new StatementError({ ...error.error, message }, error.sql), Number(row[0]));
   }
+}
+
+/** Estimates a value's size in a request, where a blob is in base64. */
+export function charsOf(value: SqlValue): number {
+  if (value instanceof Uint8Array) return Math.ceil((4 * value.length) / 3);
+  return typeof value === 'string' ? value.length : 8;
 }
 
 /** Returns true for infinities and negative zero, which JSON cannot represent. */

@@ -5,6 +5,7 @@
 import type { SqlValue } from '../../../compute-node/engine/api.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { ReadText } from '../../text/text-reader.ts';
+import { isEncodedBlob } from './blobs.ts';
 import type { Layout } from './layout.ts';
 import { type Kind, kindOf, numberIn, REAL_DIGITS } from './numbers.ts';
 import { OddRows } from './odd-rows.ts';
@@ -30,6 +31,11 @@ export interface FileColumn {
   readonly firstNonNumber: Seen | null;
   /** True if the column has an integer that a REAL may not represent exactly. */
   readonly hasLargeInteger: boolean;
+  /** True if a value that is not empty has the form of a blob (blobs.ts). */
+  readonly hasBlobForm: boolean;
+  /** The first text that does not have that form, and the first such text that is no JSON array either. */
+  readonly firstNonBlob: Seen | null;
+  readonly firstNonVector: Seen | null;
 }
 
 export interface Survey {
@@ -47,6 +53,9 @@ interface Column extends FileColumn {
   first: Kind | null;
   firstNonNumber: Seen | null;
   hasLargeInteger: boolean;
+  hasBlobForm: boolean;
+  firstNonBlob: Seen | null;
+  firstNonVector: Seen | null;
 }
 
 export interface SurveyOptions {
@@ -140,6 +149,7 @@ class ColumnList {
         column.firstNonNumber = { count: 1, line: row.line, value };
       if (typeof value === 'string' && value.length > REAL_DIGITS && column.firstNonNumber === null)
         column.hasLargeInteger ||= typeof numberIn(value, this.#decimal) === 'bigint';
+      if (typeof value === 'string') noteBlobForm(column, value, row);
       const seen = column.seen.get(kind);
       if (seen === undefined) column.seen.set(kind, { count: 1, line: row.line, value: String(value) });
       else seen.count++;
@@ -163,11 +173,24 @@ class ColumnList {
       first: null,
       firstNonNumber: null,
       hasLargeInteger: false,
+      hasBlobForm: false,
+      firstNonBlob: null,
+      firstNonVector: null,
     };
     if (name !== null) this.#byName.set(name, column);
     this.#columns.push(column);
     return column;
   }
+}
+
+function noteBlobForm(column: Column, value: string, { line, names }: FileRow): void {
+  if (isEncodedBlob(value, names === null ? 'hexadecimal' : 'base64')) {
+    column.hasBlobForm ||= value !== '';
+    return;
+  }
+  column.firstNonBlob ??= { count: 1, line, value };
+  if (column.firstNonVector === null && !/^\s*\[/.test(value))
+    column.firstNonVector = { count: 1, line, value };
 }
 
 /** Classifies a JSON value. An integer that a REAL column would round is `number-like`. */

@@ -16,6 +16,7 @@ import {
   type ConflictPolicy,
   type EngineLimits,
   NOTHING_DONE,
+  type SqlError,
   type SqlFailure,
   type Statement,
   type StatementDescription,
@@ -42,6 +43,7 @@ import { ReadClock } from './read-clock.ts';
 import type { Wait, Wake, Work } from './scheduler.ts';
 import { asSqlFailure, failure, TIME_SLICE_EXCEEDED } from './sqlite/sql-errors.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
+import { defersForeignKeys, withLoadOrderAdvice } from '../sql/load-order.ts';
 import { isTransactionKeyword, kindOf, looksLikeRead } from '../sql/text.ts';
 import type { PreparedStatement } from './sqlite/statement.ts';
 import { StatementExecution } from './statement-execution.ts';
@@ -125,7 +127,7 @@ export class BatchExecution {
       holdsWriterLock: this.#connection.holdsWriterLock(),
       hasState: this.#connection.hasState,
       ...(this.#connection.lost === null ? null : { isLost: true }),
-      error: error?.error ?? null,
+      error: error === null ? null : explained(error, source),
       ...(source.kind === 'script' && this.#statements.meter !== null
         ? { use: this.#statements.meter.use }
         : null),
@@ -419,4 +421,8 @@ export class BatchExecution {
     const deadlineMs = connection.transactionDeadlineMs;
     if (deadlineMs !== null && this.#env.nowMs() >= deadlineMs) loseTransaction(connection, this.#env.limits);
   }
+}
+
+function explained({ error }: SqlFailure, source: BatchSource | ReadSource): SqlError {
+  return source.kind === 'script' && defersForeignKeys(source.sql) ? withLoadOrderAdvice(error) : error;
 }
