@@ -65,6 +65,7 @@ export interface PassNeeds {
 }
 
 const FUNCTION_NAME = /model_(?:embed|complete)/i;
+const STORED_CALL = /^unsafe use of model_(?:embed|complete)\(\)$/i;
 const MISSING_FUNCTION = /^no such function: model_(?:embed|complete)$/i;
 
 /** Returns true if the SQL text may call a model. */
@@ -72,8 +73,10 @@ export function mentionsModel(sql: string): boolean {
   return FUNCTION_NAME.test(sql);
 }
 
-/** Returns the next step for SQLite's error message if a model function is missing, otherwise null. */
+/** Returns the next step for SQLite's error message if it is about a model function, otherwise null. */
 export function missingModelsAdvice(message: string): string | null {
+  if (STORED_CALL.test(message))
+    return 'The schema cannot call a model. Remove the call from the trigger, view, default or index that has it.';
   if (!MISSING_FUNCTION.test(message)) return null;
   return 'This compute node declares no models. Declare them on every compute node with --models, or with the option `models` of open().';
 }

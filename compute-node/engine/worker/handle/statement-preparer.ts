@@ -8,6 +8,7 @@ import type { Lsn } from '../../../../src/log/lsn.ts';
 import type { SqlFailure, SqlRole, SqlValue } from '../../api.ts';
 import { kindOf, type StatementKind } from '../../sql/text.ts';
 import { isBlank } from '../../sql/words.ts';
+import { refuseStoredModelCall } from '../models/schema-calls.ts';
 import {
   evaluatePragma,
   type PragmaResult,
@@ -19,13 +20,19 @@ import { failure, noMemory } from '../sqlite/sql-errors.ts';
 import type { Pointer } from '../sqlite/sqlite-library.ts';
 import { PreparedStatement } from '../sqlite/statement.ts';
 import { mayCreateVectorIndex } from '../vectors/index-definition.ts';
-import { completeVectorIndex } from '../vectors/index-schema.ts';
+import {
+  createsGraphTable,
+  fillsGraphTable,
+  mayCreateGraphTable,
+  missingGraphTable,
+} from '../vectors/libsql-graph.ts';
 import { LOCK, type VolumeFile } from '../vfs/volume-file.ts';
 import { alterColumn, type SchemaEditor } from './alter-column.ts';
 import type { Authorizer } from './authorizer.ts';
 import { replaceConcurrentKeyword } from './begin-concurrent.ts';
 import type { ChangeCounts } from './change-counts.ts';
 import { type ColumnChange, parseColumnChange } from './column-change.ts';
+import { createVectorIndex } from './create-vector-index.ts';
 import { DumpedTables } from './dumped-tables.ts';
 import { type FailureReasons, tooBig } from './failure-reasons.ts';
 import type { ForeignKeys } from './foreign-keys.ts';
@@ -93,12 +100,14 @@ export class StatementPreparer {
   #dumpedEntry: PreparedStatement | null = null;
   /** Maps each placeholder statement to its ALTER COLUMN, which SQLite cannot parse. */
   readonly #columnChanges = new WeakMap<PreparedStatement, ColumnChange>();
-  /** The text of each statement that may create a vector index. */
-  readonly #vectorIndexes = new WeakMap<PreparedStatement, string>();
+  /** The text of each schema change. */
+  readonly #schemaChanges = new WeakMap<PreparedStatement, string>();
   /** The engine's result for the PRAGMA that was prepared most recently. */
   #pragmaResult: PragmaResult | null = null;
   #isForeignKeysSet = false;
   #hasExtension = false;
+  readonly #query = (sql: string, args?: readonly SqlValue[]): SqlValue[][] =>
+    this.#handle.queryRows(sql, args);
 
   constructor(env: PreparerEnvironment, handle: OwningHandle, parts: SharedParts) {
     this.#env = env;
@@ -194,9 +203,17 @@ export class StatementPreparer {
   /** Runs a schema change that SQLite cannot run as written. Returns false for any other statement. */
   runEmulated(statement: PreparedStatement): boolean {
     const columnChange = this.#columnChanges.get(statement);
-    if (columnChange === undefined) return this.#createVectorIndex(statement);
-    this.#alterColumn(columnChange);
-    return true;
+    if (columnChange !== undefined) {
+      this.#keepingCounts(() =>
+        this.#authorizer.bypass(() => alterColumn(this.#env.lib, this.#handle, columnChange)),
+      );
+      return true;
+    }
+    const sql = this.#schemaChanges.get(statement);
+    if (sql === undefined || statement.isExplain) return false;
+    if (!this.#authorizer.isBypassed) refuseStoredModelCall(sql);
+    if (mayCreateVectorIndex(sql)) return this.#keepingCounts(() => createVectorIndex(this.#handle, sql));
+    return mayCreateGraphTable(sql) && createsGraphTable(this.#query, sql);
   }
 
   /** Records that the statement has run to its end. */
@@ -218,27 +235,15 @@ export class StatementPreparer {
     return this.#pragmaResult;
   }
 
-  #alterColumn(change: ColumnChange): void {
-    const { lib, changeCounts } = this.#env;
+  /** In SQLite, a schema change does not affect the change counts. */
+  #keepingCounts<T>(change: () => T): T {
+    const { changeCounts } = this.#env;
     const changes = changeCounts.get(this.#handle.database);
     try {
-      this.#authorizer.bypass(() => alterColumn(lib, this.#handle, change));
+      return change();
     } finally {
-      // In SQLite, a schema change does not affect the change counts.
       changeCounts.set(this.#handle.database, changes);
     }
-  }
-
-  /**
-   * Runs a CREATE INDEX with the options that a vector index needs, or returns false if it needs none. The
-   * column is inspected only now, when no other writer can change it any more.
-   */
-  #createVectorIndex(statement: PreparedStatement): boolean {
-    const sql = this.#vectorIndexes.get(statement);
-    if (sql === undefined) return false;
-    const complete = completeVectorIndex(sql, (query, args) => this.#handle.queryRows(query, args));
-    if (complete !== null) this.#handle.queryRows(complete);
-    return complete !== null;
   }
 
   /** Prepares the first statement at `at`, a NUL-terminated string of `length` bytes. */
@@ -271,11 +276,19 @@ export class StatementPreparer {
         code === CODE_TOO_BIG
           ? tooBig('the SQL text of a statement', this.#env.limits.maxSqlBytes)
           : this.#handle.lastError();
+      const graphTable = this.#handle.role === 'schema' ? missingGraphTable(refusal.message) : null;
+      if (graphTable !== null) {
+        const skipped = this.#skipFillingOfGraph(graphTable, at, length, sql);
+        if (skipped === null) throw refusal;
+        return skipped;
+      }
       const text = sql ?? lib.text(at, length);
       const columnChange = parseColumnChange(text);
       if (columnChange !== null) {
         if (this.#handle.role !== 'schema') throw roleFailure('schema', this.#handle.role);
-        return this.#preparePlaceholder(columnChange, text, at, length);
+        const statement = this.#preparePlaceholder(text, at, length);
+        this.#columnChanges.set(statement, columnChange);
+        return { statement, tail: at + Buffer.byteLength(text.slice(0, columnChange.end)) };
       }
       isEntry = this.#dumpedTables.beginEntry(text);
       if (!isEntry) throw refusal;
@@ -294,7 +307,7 @@ export class StatementPreparer {
     const statement = new PreparedStatement(lib, pointer, kindOf(text));
     statement.isConcurrentBegin = isConcurrentBegin;
     if (isEntry) this.#dumpedEntry = statement;
-    if (statement.kind === 'schema' && mayCreateVectorIndex(text)) this.#vectorIndexes.set(statement, text);
+    if (statement.kind === 'schema') this.#schemaChanges.set(statement, text);
     if (this.#authorizer.showsStatements) this.#statements.forgetOthers();
     if (this.#isForeignKeysSet) {
       this.#isForeignKeysSet = false;
@@ -303,23 +316,36 @@ export class StatementPreparer {
     return { statement, tail };
   }
 
-  /** Prepares a placeholder for an ALTER COLUMN. `text` is stored at `at` and may hold more statements. */
-  #preparePlaceholder(
-    change: ColumnChange,
-    text: string,
-    at: Pointer,
-    length: number,
-  ): { readonly statement: PreparedStatement; readonly tail: Pointer } {
+  /** Prepares a statement that does nothing, in place of `text`. That is stored at `at`, in `length` bytes. */
+  #preparePlaceholder(text: string, at: Pointer, length: number): PreparedStatement {
     const { lib } = this.#env;
     const { statement } = lib.withString(UNKNOWN_PRAGMA, (pragma, bytes) =>
       this.#prepareAt(pragma, bytes, 'ALTER'),
     );
     assert(statement !== null, 'could not prepare a placeholder statement');
-    this.#columnChanges.set(statement, change);
     // Preparing the placeholder may have overwritten the scratch memory.
     lib.heap.write(text, at, length, 'utf8');
-    lib.heap[at + length] = 0;
-    return { statement, tail: at + Buffer.byteLength(text.slice(0, change.end)) };
+    return statement;
+  }
+
+  /** Returns a placeholder if the statement that has just failed fills a dropped table of libSQL's graph. */
+  #skipFillingOfGraph(
+    table: string,
+    at: Pointer,
+    length: number,
+    sql: string | null,
+  ): { readonly statement: PreparedStatement; readonly tail: Pointer } | null {
+    const { lib } = this.#env;
+    // SQLite looks for the table only when it has read the whole statement.
+    const tail = lib.pointer(lib.out + 4);
+    const text = lib.text(at, tail - at);
+    if (!fillsGraphTable(this.#query, text, table)) return null;
+    // A script has memory of its own, so the rest of it need not be restored.
+    const statement =
+      sql === null
+        ? this.#preparePlaceholder(text, at, tail - at)
+        : this.#preparePlaceholder(sql, at, length);
+    return { statement, tail };
   }
 
   /** Prepares the engine's answer to the PRAGMA just prepared, or returns null if SQLite handles it. */

@@ -10,7 +10,7 @@ import { quoted } from '../../sql/names.ts';
 import type { PlainDatabase } from '../sqlite/plain-database.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { INDEX_FUNCTION } from '../vectors/index-definition.ts';
-import { dropVectorShadowTables } from './vector-indexes.ts';
+import { dropGraph } from '../vectors/libsql-graph.ts';
 
 const ABSENT =
   /^(?:(?:no such|unknown) (function|collation sequence|module)|no such (tokenizer)): (.*?)(?:\(\))?$/;
@@ -106,7 +106,7 @@ export function reportMissingExtensions(db: PlainDatabase): readonly string[] {
     const because = missingExtensionError(db, `REINDEX main.${quoted(String(name))}`);
     if (because === null) continue;
     db.execute(`DROP INDEX ${quoted(String(name))}`);
-    if (because.includes(INDEX_FUNCTION)) dropVectorShadowTables(db, String(name));
+    if (because.includes(INDEX_FUNCTION)) dropGraph((query, args) => db.query(query, args), String(name));
     notes.push(`index ${name} of table ${table} was skipped: ${because}`);
   }
   const tables = db.query(

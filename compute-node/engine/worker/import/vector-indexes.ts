@@ -8,8 +8,8 @@ import { quoted } from '../../sql/names.ts';
 import type { PlainDatabase } from '../sqlite/plain-database.ts';
 import { mayCreateVectorIndex, parseVectorIndex } from '../vectors/index-definition.ts';
 import { completeVectorIndex } from '../vectors/index-schema.ts';
+import { dropGraph } from '../vectors/libsql-graph.ts';
 
-const METADATA_TABLE = 'libsql_vector_meta_shadow';
 /** The new indexes stay in memory until the import ends, within the limit of patched-file.ts. */
 const MAX_REBUILT_BYTES = 384 * MIB;
 /** What an index entry takes besides a byte per dimension, at most. */
@@ -23,9 +23,10 @@ export function rebuildVectorIndexes(db: PlainDatabase): readonly string[] {
     "SELECT name, tbl_name, sql FROM sqlite_schema WHERE type = 'index' AND sql NOT NULL ORDER BY rowid",
   );
   for (const [name, table, sql] of indexes.map((row) => row.map(String) as [string, string, string])) {
+    // An index that Tidemark built has a graph if an earlier release loaded it from a dump.
+    if (mayCreateVectorIndex(sql)) dropGraph((query, args) => db.query(query, args), name);
     if (!isFromLibsql(sql)) continue;
     db.execute(`DROP INDEX ${quoted(name)}`);
-    dropVectorShadowTables(db, name);
     const skip = (why: string): number => notes.push(`index ${name} of table ${table} was skipped: ${why}`);
     try {
       // libSQL accepts UNIQUE here, but does not enforce it.
@@ -44,14 +45,6 @@ export function rebuildVectorIndexes(db: PlainDatabase): readonly string[] {
     }
   }
   return notes;
-}
-
-export function dropVectorShadowTables(db: PlainDatabase, index: string): void {
-  db.execute(`DROP TABLE IF EXISTS ${quoted(`${index}_shadow`)}`);
-  if (db.query('SELECT 1 FROM sqlite_schema WHERE name = ?1', [METADATA_TABLE]).length === 0) return;
-  db.query(`DELETE FROM ${METADATA_TABLE} WHERE name = ?1`, [index]);
-  if (db.query(`SELECT 1 FROM ${METADATA_TABLE} LIMIT 1`).length === 0)
-    db.execute(`DROP TABLE ${METADATA_TABLE}`);
 }
 
 function isFromLibsql(sql: string): boolean {

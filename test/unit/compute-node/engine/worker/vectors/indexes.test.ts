@@ -25,6 +25,59 @@ const nearest = (index = 'near', connection = c): unknown[] =>
 const definition = (name: string): unknown =>
   h.rows(c, 'SELECT sql FROM sqlite_schema WHERE name = ?', name)[0]?.[0];
 
+describe("a dump with libSQL's graphs", () => {
+  const libsql = new Database(':memory:');
+  libsql.exec(`CREATE TABLE film (id INTEGER PRIMARY KEY, v F32_BLOB(2));
+    CREATE TABLE tag (k TEXT PRIMARY KEY, v F32_BLOB(2)) WITHOUT ROWID;
+    CREATE INDEX film_near ON film (libsql_vector_idx(v));
+    CREATE INDEX tag_near ON tag (libsql_vector_idx(v));
+    INSERT INTO film VALUES (1, vector('[1,0]')), (2, vector('[0,1]'));
+    INSERT INTO tag VALUES ('é;', vector('[1,0]'))`);
+  const all = (sql: string) => libsql.prepare(sql).raw().all() as string[][];
+  const definitions = (rest: string) =>
+    all(`SELECT sql FROM sqlite_schema WHERE sql NOT NULL ${rest}`).flat();
+  const rows = all("SELECT name FROM sqlite_schema WHERE type = 'table'").flatMap(([table]) => {
+    const values = all(`SELECT 'quote(' || name || ')' FROM pragma_table_info('${table}')`);
+    return all(`SELECT ${values} FROM ${table}`).map((row) => `INSERT INTO "${table}" VALUES (${row})`);
+  });
+  const tables = definitions("AND type = 'table'");
+  const names = () =>
+    h.rows(c, "SELECT name FROM sqlite_schema WHERE name GLOB '*_[ns][eh]a*' ORDER BY 1").flat();
+
+  it.each([
+    ['the indexes last', [...tables, ...rows, ...definitions("AND type = 'index'")]],
+    ['the indexes by name', [...tables, ...rows, ...definitions("AND type = 'index' ORDER BY name")]],
+    ['the rows last', [...definitions(''), ...rows]],
+    ['the graphs after their indexes', [...definitions("ORDER BY name LIKE '%shadow%', rowid"), ...rows]],
+  ])('leaves no graph with %s', (_, statements) => {
+    const loads = [
+      () => expect(h.script(c, `BEGIN; ${statements.join(';\n')}; COMMIT`)).toBeNull(),
+      () => h.ok(c, ...statements),
+    ];
+    for (const load of loads) {
+      load();
+      expect(names()).toEqual(['film_near', 'tag_near']);
+      expect([nearest('film_near'), nearest('tag_near')]).toEqual([[2n, 1n], ['é;']]);
+      h.ok(c, 'DROP TABLE film', 'DROP TABLE tag');
+    }
+  });
+
+  it('keeps the graph if the index cannot be created', () => {
+    h.ok(c, ...tables, ...rows, "UPDATE film SET v = vector('[1]')");
+    const before = names();
+    expect(h.script(c, 'CREATE INDEX film_near ON film (libsql_vector_idx(v))')).not.toBeNull();
+    expect(names()).toEqual(before);
+  });
+
+  it("is not confused with a user's table that has a graph's name", () => {
+    expect(h.script(c, 'INSERT INTO far_shadow VALUES (1)')?.message).toBe('no such table: far_shadow');
+    expect(h.script(c, 'SELECT * FROM near_shadow')?.message).toBe('no such table: near_shadow');
+    h.ok(c, 'CREATE TABLE near_shadow (note)', 'INSERT INTO near_shadow VALUES (1)', 'DROP INDEX near');
+    h.ok(c, 'CREATE INDEX near ON t (libsql_vector_idx(v))');
+    expect(h.rows(c, 'SELECT * FROM near_shadow')).toEqual([[1n]]);
+  });
+});
+
 describe('a vector index', () => {
   it('refuses what libSQL refuses, with its words', () => {
     const libsql = new Database(':memory:');

@@ -1,0 +1,37 @@
+/**
+ * Refuses definitions that call a model. SQLite accepts such a trigger, view or default, and then fails every
+ * statement that uses it.
+ */
+import { mentionsModel } from '../../model-calls.ts';
+import { type Token, tokensOf } from '../../sql/tokens.ts';
+import { failure } from '../sqlite/sql-errors.ts';
+
+const FUNCTION = /(?:^|-)(model_(?:embed|complete))$/i;
+/** After these tokens, a name with a parenthesis is a table with its columns. */
+const BEFORE_TABLE = /^(?:TABLE|VIEW|EXISTS|INTO|REFERENCES|WITH|RECURSIVE|\.)$/i;
+
+/** Throws if the schema change would store a call. A temporary object affects only its own connection. */
+export function refuseStoredModelCall(sql: string): void {
+  if (!mentionsModel(sql)) return;
+  const tokens = tokensOf(sql).filter(({ kind }) => kind !== 'semicolon');
+  const kind = tokens[1]?.text.toLowerCase() ?? '';
+  if (!['trigger', 'view', 'table'].includes(kind) || (kind === 'table' && isFromQuery(tokens))) return;
+  for (const [at, { text }] of tokens.entries()) {
+    const name = FUNCTION.exec(text)?.[1];
+    if (name === undefined || tokens[at + 1]?.text !== '(' || BEFORE_TABLE.test(tokens[at - 1]?.text ?? ''))
+      continue;
+    throw failure(
+      'SQLITE_ERROR',
+      `unsafe use of ${name}(): the definition of a ${kind} cannot call a model`,
+      {
+        nextStep: 'Call the model in the INSERT, UPDATE or SELECT that the client sends.',
+      },
+    );
+  }
+}
+
+/** `CREATE TABLE … AS SELECT` stores only the query's results. */
+function isFromQuery(tokens: readonly Token[]): boolean {
+  const next = tokens.find(({ kind, text }) => kind !== 'quoted' && /^(?:AS|\()$/i.test(text));
+  return tokens[0]?.text.toUpperCase() === 'CREATE' && next?.text !== '(';
+}
