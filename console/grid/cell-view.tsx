@@ -1,17 +1,19 @@
 /** Shows one value in a grid. Values are always rendered as text, never as markup. */
+import { isVectorType } from '../../cli/shell/import/blobs.ts';
 import { bytesText, type Cell, partsOf } from './cell.ts';
 
 /** A column cannot show more characters than this. */
 const SHOWN_CHARACTERS = 160;
 
-export function CellView({ cell }: { readonly cell: Cell }) {
+/** `type` is the declared type of the cell's column. */
+export function CellView({ cell, type = '' }: { readonly cell: Cell; readonly type?: string | undefined }) {
   switch (cell.type) {
     case 'null':
       return <i class="word">NULL</i>;
     case 'default':
       return <i class="word">default</i>;
     case 'blob':
-      return <i class="word">{bytesText(cell.sizeBytes)}</i>;
+      return <i class="word">{isVectorType(type) ? 'vector' : bytesText(cell.sizeBytes)}</i>;
     case 'integer':
     case 'float':
       return cell.text;

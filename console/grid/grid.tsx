@@ -210,7 +210,7 @@ export function Grid(props: GridProps) {
                   }}
                   onDblClick={() => onOpen?.({ row, column })}
                 >
-                  {isEdited ? editor.view : <CellView cell={cell} />}
+                  {isEdited ? editor.view : <CellView cell={cell} type={props.columns[column]?.type} />}
                   {link != null && (
                     <a
                       class="grid-link"

@@ -1,11 +1,22 @@
 /** Shows one complete value, or the first bytes of a blob. */
 import type { Value } from '../api/value.ts';
 import { bytesText, cellOf, partsOf } from './cell.ts';
+import { shownVector } from './vector.ts';
 
 /** This is enough to recognize the file type. */
 const SHOWN_BYTES = 512;
 
-export function WholeValue({ value }: { readonly value: Value }) {
+/** `type` is the declared type of the value's column. */
+export function WholeValue({ value, type }: { readonly value: Value; readonly type: string }) {
+  const vector = shownVector(value, type);
+  if (vector !== null) {
+    return (
+      <>
+        <p>{vector.summary}</p>
+        <pre class="value-text">{vector.text}</pre>
+      </>
+    );
+  }
   const cell = cellOf(value);
   if (value.type === 'blob') {
     const bytes = Array.from(atob(value.base64.slice(0, 4 * Math.ceil(SHOWN_BYTES / 3))));

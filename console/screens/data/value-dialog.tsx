@@ -83,7 +83,7 @@ export function ValueDialog(props: ValueDialogProps) {
           {problem === null ? 'Valid JSON' : `Not valid JSON: ${problem}`}
         </p>
       )}
-      {value !== null && !mayEdit && <WholeValue value={value} />}
+      {value !== null && !mayEdit && <WholeValue value={value} type={column.type} />}
     </Dialog>
   );
 }

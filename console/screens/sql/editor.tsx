@@ -6,6 +6,7 @@ import {
   autocompletion,
   closeBrackets,
   closeBracketsKeymap,
+  type CompletionContext,
   completionKeymap,
 } from '@codemirror/autocomplete';
 import { defaultKeymap, history, historyKeymap } from '@codemirror/commands';
@@ -23,6 +24,7 @@ import {
 import { tags } from '@lezer/highlight';
 import { useEffect, useRef } from 'preact/hooks';
 import type { Table } from '../../state/schema.ts';
+import { completeNames } from './completion.ts';
 
 export interface EditorHandle {
   readonly text: string;
@@ -34,6 +36,7 @@ export interface EditorHandle {
 interface EditorProps {
   readonly start: string;
   readonly tables: readonly Table[];
+  readonly functions: readonly string[];
   readonly onChange: (text: string) => void;
   /** Called at the start, and whenever the text or the selection changes. */
   readonly onMove: () => void;
@@ -104,7 +107,7 @@ export function Editor(props: EditorProps) {
           closeBrackets(),
           autocompletion(),
           syntaxHighlighting(COLOURS),
-          language.current.of(languageOf(props.tables)),
+          language.current.of(languageOf(props)),
           EditorView.lineWrapping,
           EditorView.contentAttributes.of({ 'aria-label': 'SQL', spellcheck: 'false' }),
           EditorView.updateListener.of((update) => {
@@ -148,16 +151,20 @@ export function Editor(props: EditorProps) {
   }, []);
 
   useEffect(() => {
-    view.current?.dispatch({ effects: language.current.reconfigure(languageOf(props.tables)) });
-  }, [props.tables]);
+    view.current?.dispatch({ effects: language.current.reconfigure(languageOf(props)) });
+  }, [props.tables, props.functions]);
 
   return <div ref={host} class="editor" />;
 }
 
-/** Configures completion of table and column names. */
-function languageOf(tables: readonly Table[]): Extension {
+/** Configures completion of keywords, tables, columns and functions. */
+function languageOf({ tables, functions }: EditorProps): Extension {
   const schema = Object.fromEntries(
     tables.map(({ name, columns }) => [name, columns.map((column) => column.name)]),
   );
-  return sql({ dialect: SQLite, schema, upperCaseKeywords: true });
+  const autocomplete = (context: CompletionContext) => completeNames(context, tables, functions);
+  return [
+    sql({ dialect: SQLite, schema, upperCaseKeywords: true }),
+    SQLite.language.data.of({ autocomplete }),
+  ];
 }

@@ -15,9 +15,11 @@ import { go, type Place, source } from '../../state/place.ts';
 import { reloadData } from '../../state/revision.ts';
 import { useSchema } from '../../state/schema.ts';
 import { useStore } from '../../state/store.ts';
+import { useRequest } from '../../state/use-request.ts';
 import { type CopySource, copySelection } from '../../transfer/copy.ts';
 import { type ExportSource, streamRows } from '../../transfer/export.ts';
 import { CopyMenu, ExportMenu } from '../../transfer/menus.tsx';
+import { readFunctions } from './functions.ts';
 import { Editor, type EditorHandle } from './editor.tsx';
 import { forgetAll, statementHistory, remember } from './statement-history.ts';
 import { Plan } from './plan.tsx';
@@ -29,6 +31,7 @@ import './sql.css';
 const drafts = new Map<string, string>();
 
 const NO_TABLES = [] as const;
+const NO_FUNCTIONS = [] as const;
 
 type Ran =
   | { readonly kind: 'running'; readonly sql: string; readonly stop: () => void }
@@ -38,6 +41,7 @@ type Ran =
 export function SqlScreen({ here }: { readonly here: Place }) {
   const from = source(here);
   const known = useSchema(from);
+  const functions = useRequest((signal) => readFunctions(from, signal), [from]);
   const editor = useRef<EditorHandle | null>(null);
   const [ran, setRan] = useState<Ran | null>(null);
   /** The statement whose plan is shown instead of the result. */
@@ -115,6 +119,7 @@ export function SqlScreen({ here }: { readonly here: Place }) {
         <Editor
           start={given ?? drafts.get(here.volume) ?? ''}
           tables={known?.tables ?? NO_TABLES}
+          functions={functions.value ?? NO_FUNCTIONS}
           onChange={(text) => drafts.set(here.volume, text)}
           onMove={() => setNextPart(chosen().part)}
           onRun={() => start(chosen())}
@@ -192,7 +197,10 @@ function textOf(pieces: readonly Piece[]): string {
 
 function Shown({ from, ran }: { readonly from: string; readonly ran: Ran | null }) {
   const selection = useRef<Selection | null>(null);
-  const [opened, setOpened] = useState<{ readonly name: string; readonly value: Value } | null>(null);
+  const [opened, setOpened] = useState<{
+    readonly column: Outcome['columns'][number];
+    readonly value: Value;
+  } | null>(null);
   if (ran === null) return <p class="empty">Write SQL, and run the statement at the cursor.</p>;
   if (ran.kind === 'running') return <p class="waiting">Running…</p>;
   if (ran.kind === 'failed') {
@@ -238,12 +246,12 @@ function Shown({ from, ran }: { readonly from: string; readonly ran: Ran | null 
           rows={cellsOf(rows)}
           selection={selection}
           onCopy={(chosen) => void copySelection(copied, chosen)}
-          onOpen={({ row, column }) => setOpened({ name: columns[column]!.name, value: rows[row]![column]! })}
+          onOpen={({ row, column }) => setOpened({ column: columns[column]!, value: rows[row]![column]! })}
         />
       )}
       {opened !== null && (
-        <Dialog title={opened.name} isWide onClose={() => setOpened(null)}>
-          <WholeValue value={opened.value} />
+        <Dialog title={opened.column.name} isWide onClose={() => setOpened(null)}>
+          <WholeValue value={opened.value} type={opened.column.decltype ?? ''} />
         </Dialog>
       )}
     </>
