@@ -22,6 +22,7 @@ export interface ChangesQuery {
   readonly format?: string | undefined;
   readonly 'with-schema'?: boolean | undefined;
   readonly keyed?: boolean | undefined;
+  readonly tombstones?: boolean | undefined;
 }
 
 export interface ReceivedLines {
@@ -53,6 +54,7 @@ export async function* followChanges(
         const failure = lines.at(-1)?.startsWith(ERROR_LINE) ? lines.pop() : undefined;
         let text = '';
         for (const line of lines) {
+          if (line === '') continue;
           const found = CURSOR_LINE.exec(line)?.[1];
           cursor = found ?? cursor;
           isInCommit = found === undefined;

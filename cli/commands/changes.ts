@@ -9,6 +9,7 @@ import { followChanges } from '../client/changes.ts';
 import { checkVolume } from '../client/target.ts';
 import type { CliContext, OutputStream } from '../terminal/context.ts';
 import { EXIT_INTERRUPTED, EXIT_OK } from '../terminal/exit.ts';
+import { PipedCommand } from '../terminal/piped-command.ts';
 import { printable, printableJsonText } from '../terminal/width.ts';
 import { writeWhole } from '../text/write-file.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
@@ -22,6 +23,8 @@ interface ChangesFlags extends TargetFlags {
   readonly format: string;
   readonly withSchema?: boolean;
   readonly keyed?: boolean;
+  readonly tombstones?: boolean;
+  readonly pipeTo?: string;
 }
 
 /** After a signal, the command waits this long for its output to be read, so that it can save the cursor. */
@@ -41,6 +44,10 @@ export function addChangesCommand(program: Command, context: CliContext): void {
       name,
     ])
     .option('--cursor-file <FILE>', 'keep the cursor in this file, and resume from it if it exists')
+    .option(
+      '--pipe-to <COMMAND>',
+      'run COMMAND on each batch of lines, and save the cursor once it has succeeded',
+    )
     .option('--net', 'when behind, merge the waiting commits into one')
     .addOption(
       new Option('--format <FORMAT>', 'format of the lines')
@@ -49,6 +56,7 @@ export function addChangesCommand(program: Command, context: CliContext): void {
     )
     .option('--with-schema', 'with --format debezium, add Kafka Connect’s schema to each line')
     .option('--keyed', 'with --format debezium, print the key, a tab and the value')
+    .option('--tombstones', 'with --keyed, print the key without a value after each delete')
     .action((volume: string | undefined, flags: ChangesFlags) => printChanges(volume, flags, context));
 }
 
@@ -57,15 +65,18 @@ async function printChanges(
   flags: ChangesFlags,
   context: CliContext,
 ): Promise<void> {
-  const { snapshot, table, net, format, withSchema, keyed } = flags;
+  const { snapshot, table, net, format, withSchema, keyed, tombstones, pipeTo } = flags;
   if (format !== 'debezium' && (withSchema === true || keyed === true))
     throw new TidemarkError('BAD_REQUEST', '--with-schema and --keyed need --format debezium');
+  if (tombstones === true && keyed !== true)
+    throw new TidemarkError('BAD_REQUEST', '--tombstones needs --keyed');
   const target = targetOf(flags, context);
   const volume = name ?? target.volume;
   checkVolume(volume);
   const file = flags.cursorFile === undefined ? null : new CursorFile(flags.cursorFile, context.stdout);
   const from = (await file?.read()) ?? flags.from;
-  const query = { from, snapshot, table, net, format, 'with-schema': withSchema, keyed };
+  const query = { from, snapshot, table, net, format, 'with-schema': withSchema, keyed, tombstones };
+  const command = pipeTo === undefined ? null : new PipedCommand(pipeTo, (cursor) => file?.save(cursor));
   const onReconnect = ({ message }: TidemarkError): void =>
     void context.stderr.write(`${printable(message)}; reconnecting\n`);
 
@@ -73,6 +84,7 @@ async function printChanges(
   let isExiting = false;
   const exit = (signal: NodeJS.Signals): void => {
     isExiting = true;
+    command?.abandon();
     const code = signal === 'SIGINT' ? EXIT_INTERRUPTED : EXIT_OK;
     setTimeout(() => process.exit(code), EXIT_TIMEOUT_MS);
     printing
@@ -86,11 +98,13 @@ async function printChanges(
   try {
     for await (const { text, cursor } of followChanges(target, volume, query, onReconnect)) {
       if (isExiting) return;
-      printing = flush(context.stdout, text).then(() => file?.save(cursor));
+      printing =
+        command?.write(printableJsonText(text), cursor) ??
+        flush(context.stdout, text).then(() => file?.save(cursor));
       await printing;
     }
   } finally {
-    await file?.saved();
+    await (command?.flush() ?? Promise.resolve()).finally(() => file?.saved());
   }
 }
 

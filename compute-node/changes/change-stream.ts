@@ -33,6 +33,8 @@ const STALL_MS = 15_000;
 const MAX_HOLD_BEYOND_WINDOW_MS = 3_600_000;
 /** JSON allows whitespace before a value, so this keeps a connection alive where no line may be sent. */
 const KEEP_ALIVE = Buffer.from(' ');
+/** Kafka partitions by a key's bytes, so nothing may precede a key on its line. */
+const KEYED_KEEP_ALIVE = Buffer.from('\n');
 
 export interface StreamParts {
   readonly start: StreamStart;
@@ -89,8 +91,8 @@ export class ChangeStream implements AsyncIterable<Uint8Array>, EndWatcher {
   }
 
   /**
-   * Yields chunks of whole lines. A chunk may instead be a space, which belongs to the next line. Leaving the
-   * loop closes the stream.
+   * Yields chunks of whole lines. A chunk may instead be a space, which belongs to the next line, or in a
+   * keyed stream an empty line. Leaving the loop closes the stream.
    */
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
     try {
@@ -214,7 +216,8 @@ export class ChangeStream implements AsyncIterable<Uint8Array>, EndWatcher {
     this.#sentAtMs = this.#nowMs();
     this.#sentCursor = cursor;
     const { format } = this.#parts.start;
-    if (this.#isInCommit || (format.kind === 'debezium' && !format.withCursors)) return KEEP_ALIVE;
+    if (this.#isInCommit || (format.kind === 'debezium' && !format.withCursors))
+      return format.kind === 'debezium' && format.isKeyed ? KEYED_KEEP_ALIVE : KEEP_ALIVE;
     return Buffer.from(`${JSON.stringify(heartbeatEvent(cursor))}\n`);
   }
 

@@ -23,7 +23,9 @@ import { StateReader } from './state-reader.ts';
 import { ContinuedStream, type Crossing, openCrossing, switchFrom } from './switches.ts';
 
 /** The limit on live streams, and separately on bounded ones. Each has a thread and a page cache. */
-export const MAX_CHANGE_STREAMS = 16;
+const MAX_STREAMS = 32;
+/** One client's share of them. Without tokens, all clients count as one. */
+const MAX_STREAMS_PER_CLIENT = 16;
 
 export interface ChangeStreamOptions {
   /** A cursor or a point in time. Without it, the stream starts now. */
@@ -37,6 +39,8 @@ export interface ChangeStreamOptions {
   readonly format?: ChangeFormat | undefined;
   /** Ends the stream at this point in time, or for null at the newest commit. If absent, the stream is live. */
   readonly to?: PointInTime | null | undefined;
+  /** The identity of the client's token. */
+  readonly subject?: string | undefined;
 }
 
 export interface CommitRange {
@@ -56,8 +60,9 @@ export interface ChangeStreamsContext extends Omit<LiveEndContext, 'volumes'>, T
 export class ChangeStreams {
   readonly #context: ChangeStreamsContext;
   readonly #threads: DecoderThreads;
-  readonly #live = new Set<ChangeStream>();
-  readonly #bounded = new Set<ChangeStream>();
+  /** The open streams, with the subjects of their clients. */
+  readonly #live = new Map<ChangeStream, string>();
+  readonly #bounded = new Map<ChangeStream, string>();
   /** The followed volumes, by id. */
   readonly #ends = new Map<string, LiveEnd>();
   #isClosed = false;
@@ -158,7 +163,9 @@ export class ChangeStreams {
   /** Ends all streams, and refuses new ones. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    await Promise.all([...this.#live, ...this.#bounded].map((stream) => stream.close(stopping())));
+    await Promise.all(
+      [...this.#live.keys(), ...this.#bounded.keys()].map((stream) => stream.close(stopping())),
+    );
     await this.#threads.close();
   }
 
@@ -172,15 +179,8 @@ export class ChangeStreams {
     const isLive = options.to === undefined;
     const streams = isLive ? this.#live : this.#bounded;
     if (this.#isClosed) throw stopping();
-    if (streams.size >= MAX_CHANGE_STREAMS) {
-      throw new TidemarkError(
-        'OVERLOADED',
-        `this compute node already serves ${MAX_CHANGE_STREAMS} change streams`,
-        {
-          nextStep: 'Close one, or use another compute node. One stream can carry several tables.',
-        },
-      );
-    }
+    const { subject = '' } = options;
+    requireRoom([...streams.values()], subject);
     const live = isLive && crossing === null ? this.#liveEndOf(last) : null;
     const thread = this.#threads.take();
     const { tables = [], format = { kind: 'tidemark' } } = options;
@@ -212,7 +212,7 @@ export class ChangeStreams {
         return this.#threads.release(thread);
       },
     });
-    streams.add(stream);
+    streams.set(stream, subject);
     live?.watchers.add(stream);
     live?.reportHolds();
     return stream;
@@ -252,6 +252,18 @@ export class ChangeStreams {
     const { clusterId, constants } = directory.cluster;
     return { clients, clock, timers, clusterId, lal: constants.lal };
   }
+}
+
+/** Throws OVERLOADED unless the client may open another stream besides those that `holders` have. */
+function requireRoom(holders: readonly string[], subject: string): void {
+  const isShareUsed = holders.filter((holder) => holder === subject).length >= MAX_STREAMS_PER_CLIENT;
+  if (!isShareUsed && holders.length < MAX_STREAMS) return;
+  const served = isShareUsed
+    ? `${MAX_STREAMS_PER_CLIENT} change streams${subject === '' ? '' : ' for this token'}`
+    : `${MAX_STREAMS} change streams`;
+  throw new TidemarkError('OVERLOADED', `this compute node already serves ${served}`, {
+    nextStep: 'Close one, or use another compute node. One stream can carry several tables.',
+  });
 }
 
 function stopping(): TidemarkError {

@@ -2,12 +2,16 @@
  * Converts diffs, merges and row restores to the JSON of the admin API. An integer that a JSON number cannot
  * hold exactly becomes `{"integer": "…"}`, and a blob becomes `{"blob": "base64"}`. A real that JSON cannot
  * represent or would change becomes, for example, `{"real": "Infinity"}`. Text that is not UTF-8 becomes
- * `{"blob": "base64", "isText": true}`.
+ * `{"blob": "base64", "isText": true}`. In a column without a type, which keeps 5 and 5.0 apart, a whole real
+ * becomes `{"real": "5.0"}`.
  */
+import { realText } from '../dump/literals.ts';
 import type { SqlValue } from '../engine/api.ts';
 import { encodeExactText, hasEscapedBytes } from '../engine/exact-text.ts';
+import { affinityOf } from '../engine/worker/sqlite/table-layout.ts';
 import type { DiffEvent } from './diff.ts';
 import type { NumberChange } from './numbers.ts';
+import type { ComparedTable } from './rows.ts';
 import type { Row } from './side.ts';
 
 export type ValueJson =
@@ -75,13 +79,16 @@ export function diffEventToJson(event: DiffEvent): DiffEventJson {
     }
     case 'row': {
       const { kind, key, before, after } = event.change;
-      const table = event.table.name;
+      const { name, columns, keyColumns } = event.table;
+      const untyped = untypedColumns(event.table);
+      const toJson = (row: Row, names: readonly string[]): RowJson =>
+        row.map((value, i) => (untyped.has(names[i] ?? '') ? untypedToJson(value) : valueToJson(value)));
       return {
         kind,
-        table,
-        key: rowToJson(key),
-        before: before && rowToJson(before),
-        after: after && rowToJson(after),
+        table: name,
+        key: toJson(key, keyColumns),
+        before: before && toJson(before, columns),
+        after: after && toJson(after, columns),
       };
     }
     case 'end':
@@ -97,7 +104,32 @@ export function rowToJson(row: Row): RowJson {
   return row.map(valueToJson);
 }
 
-function valueToJson(value: SqlValue): ValueJson {
+const UNTYPED = new WeakMap<ComparedTable, ReadonlySet<string>>();
+
+/** Returns the columns that have no affinity on at least one side. */
+function untypedColumns(table: ComparedTable): ReadonlySet<string> {
+  let names = UNTYPED.get(table);
+  if (names === undefined) {
+    const columns = table.shapes.flatMap(
+      (shape) =>
+        shape?.columns.filter(({ declaredType }) => affinityOf(declaredType, shape.isStrict) === 'none') ??
+        [],
+    );
+    names = new Set(columns.map(({ name }) => name));
+    UNTYPED.set(table, names);
+  }
+  return names;
+}
+
+/** Converts a value of a column without affinity, whose declaration does not tell a real from an integer. */
+export function untypedToJson(value: SqlValue): ValueJson {
+  const json = valueToJson(value);
+  return typeof value === 'number' && typeof json === 'number' && Number.isInteger(value)
+    ? { real: realText(value) }
+    : json;
+}
+
+export function valueToJson(value: SqlValue): ValueJson {
   if (typeof value === 'bigint') {
     const number = Number(value);
     return Number.isSafeInteger(number) ? number : { integer: String(value) };

@@ -117,7 +117,7 @@ function isNumber(value: RawValue): value is Extract<RawValue, { kind: 'integer'
 function compareText(a: Uint8Array, b: Uint8Array, collation: string): number {
   switch (collation.toUpperCase()) {
     case 'NOCASE':
-      return compareBytes(folded(a), folded(b));
+      return compareBytes(folded(a), folded(b)) || a.length - b.length;
     case 'RTRIM':
       return compareBytes(trimmed(a), trimmed(b));
     default:
@@ -134,9 +134,10 @@ function compareBytes(a: Uint8Array, b: Uint8Array): number {
   return a.length - b.length;
 }
 
-/** Converts ASCII letters to lower case. */
+/** Converts ASCII letters to lower case. SQLite's NOCASE compares only the lengths after a shared NUL. */
 function folded(bytes: Uint8Array): Uint8Array {
-  return bytes.map((byte) => (byte >= 0x41 && byte <= 0x5a ? byte + 0x20 : byte));
+  const end = bytes.indexOf(0) + 1 || bytes.length;
+  return bytes.subarray(0, end).map((byte) => (byte >= 0x41 && byte <= 0x5a ? byte + 0x20 : byte));
 }
 
 function trimmed(bytes: Uint8Array): Uint8Array {

@@ -160,6 +160,7 @@ export class CatalogReader {
         declaredType: type,
         slot,
         isReal: affinity === 'real',
+        isUntyped: affinity === 'none',
         initial: this.#initialValue(initial, affinity),
       };
     });

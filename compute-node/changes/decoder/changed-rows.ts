@@ -15,11 +15,10 @@ import { type CellPair, changedCells } from './changed-cells.ts';
 import type { DirtyPages } from './dirty-pages.ts';
 import type { StepPages } from './pages.ts';
 import { decodeRow } from './records.ts';
+import { detached, type KeyedCell, memoryOf, SpilledCells } from './spilled-cells.ts';
 
 /** The memory for rows that wait for a row with the same key under another rowid. */
 export const MAX_MOVED_BYTES = 32 * MIB;
-/** The approximate memory overhead of one such row. */
-const MOVED_ROW_BYTES = 300;
 
 export interface TableStep {
   readonly pages: StepPages;
@@ -64,11 +63,11 @@ export function* changedRows(step: TableStep): Generator<DecodedRowChange> {
 
 /**
  * Handles a table whose primary key is not its rowid, so that a row can move to another rowid. If the rows
- * that came or went exceed the memory limit, the tree is walked again for each of several groups of keys.
+ * that came or went exceed the memory limit, the tree is walked a second time.
  */
 function* matchedByKey(step: TableStep, pairs: () => Iterable<CellPair>): Generator<DecodedRowChange> {
   let moved: MovedRows | null = new MovedRows();
-  const bytes = [0, 0];
+  const bytes: [number, number] = [0, 0];
   for (const pair of pairs()) {
     const rows = rowsOf(step, pair);
     const [old, now] = rows;
@@ -76,32 +75,43 @@ function* matchedByKey(step: TableStep, pairs: () => Iterable<CellPair>): Genera
       if (isChange(old, now)) yield { kind: 'row', before: old, after: now };
       continue;
     }
-    for (const [side, key, cell] of keyedCells(pair, rows)) {
-      bytes[side] = (bytes[side] ?? 0) + MOVED_ROW_BYTES + 2 * key.length + cell.local.length;
-      moved?.add(side, key, cell);
+    for (const keyed of keyedCells(pair, rows)) {
+      bytes[keyed[0]] += memoryOf(keyed);
+      moved?.add(keyed);
     }
-    if ((bytes[0] ?? 0) + (bytes[1] ?? 0) > step.maxMovedBytes) moved = null;
+    if (bytes[0] + bytes[1] > step.maxMovedBytes) moved = null;
   }
-  if (moved !== null) {
-    yield* moved.changes(step);
-    return;
-  }
-  const isOneSided = bytes.includes(0);
-  const groups = isOneSided ? 1 : Math.ceil(((bytes[0] ?? 0) + (bytes[1] ?? 0)) / step.maxMovedBytes);
-  for (let group = 0; group < groups; group += 1) {
-    const ofGroup = new MovedRows();
-    for (const pair of pairs()) {
-      const rows = rowsOf(step, pair);
-      const [old, now] = rows;
-      if (old !== null && now !== null && hasSameKey(old, now)) continue;
-      if (isOneSided) {
-        yield { kind: 'row', before: old, after: now };
-        continue;
-      }
-      for (const [side, key, cell] of keyedCells(pair, rows))
-        if (hashOfKey(rows[side] as DecodedRow) % groups === group) ofGroup.add(side, key, cell);
+  if (moved !== null) yield* moved.changes(step);
+  else if (!bytes.includes(0)) yield* matchedOnDisk(step, pairs(), bytes[0] + bytes[1]);
+  else for (const [, [before, after]] of unmatched(step, pairs())) yield { kind: 'row', before, after };
+}
+
+/** Pairs rows that take `sizeBytes` in all, in groups of keys that each fit into memory. */
+function* matchedOnDisk(
+  step: TableStep,
+  pairs: Iterable<CellPair>,
+  sizeBytes: number,
+): Generator<DecodedRowChange> {
+  const spilled = new SpilledCells(Math.ceil(sizeBytes / step.maxMovedBytes), step.maxMovedBytes);
+  try {
+    for (const [pair, rows] of unmatched(step, pairs))
+      for (const keyed of keyedCells(pair, rows)) spilled.add(hashOfKey(rows[keyed[0]] as DecodedRow), keyed);
+    for (const group of spilled.groups()) {
+      const moved = new MovedRows();
+      for (const keyed of group) moved.add(keyed);
+      yield* moved.changes(step);
     }
-    yield* ofGroup.changes(step);
+  } finally {
+    spilled.close();
+  }
+}
+
+/** Yields the pairs in which a row left its rowid or arrived at it. */
+function* unmatched(step: TableStep, pairs: Iterable<CellPair>): Generator<readonly [CellPair, RowPair]> {
+  for (const pair of pairs) {
+    const rows = rowsOf(step, pair);
+    const [old, now] = rows;
+    if (old === null || now === null || !hasSameKey(old, now)) yield [pair, rows];
   }
 }
 
@@ -109,9 +119,8 @@ function* matchedByKey(step: TableStep, pairs: () => Iterable<CellPair>): Genera
 class MovedRows {
   readonly #sides = [new Map<string, Cell>(), new Map<string, Cell>()] as const;
 
-  add(side: 0 | 1, key: string, cell: Cell): void {
-    // The copy keeps the cell from holding its whole page in memory.
-    this.#sides[side].set(key, { ...cell, local: Buffer.from(cell.local) });
+  add([side, key, cell]: KeyedCell): void {
+    this.#sides[side].set(key, detached(cell));
   }
 
   *changes(step: TableStep): Generator<DecodedRowChange> {
@@ -131,7 +140,7 @@ function rowsOf({ pages, before, after }: TableStep, [old, now]: CellPair): RowP
   return [old && decodeRow(pages.before, before, old), now && decodeRow(pages.after, after, now)];
 }
 
-function* keyedCells(cells: CellPair, rows: RowPair): Generator<readonly [0 | 1, string, Cell]> {
+function* keyedCells(cells: CellPair, rows: RowPair): Generator<KeyedCell> {
   for (const side of [0, 1] as const) {
     const [cell, row] = [cells[side], rows[side]];
     if (cell === null || row === null) continue;
@@ -142,7 +151,11 @@ function* keyedCells(cells: CellPair, rows: RowPair): Generator<readonly [0 | 1,
 
 /** Returns a hash that is equal for keys that any collation treats as equal. */
 function hashOfKey(row: DecodedRow): number {
-  const parts = row.table.key.map((index) => String(row.values[index]).trimEnd().toLowerCase());
+  const parts = row.table.key.map((index) => {
+    const text = String(row.values[index]).replace(/\0.*/s, '');
+    // NOCASE ignores what follows a NUL, apart from its length.
+    return text.trimEnd().toLowerCase();
+  });
   const text = needsRowid(row) ? `${row.rowid}` : parts.join();
   let hash = 0x811c9dc5;
   for (let at = 0; at < text.length; at += 1) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193);

@@ -2,7 +2,7 @@
 import type { SchemaObject } from '../../diff/schema.ts';
 import { u32 } from '../../engine/database-file/sqlite-header.ts';
 import type { NumberEvent, SchemaEvent } from '../format/events.ts';
-import { changeValue } from '../format/tidemark.ts';
+import { changeValue, columnValue } from '../format/tidemark.ts';
 import type { Catalog, StoredTable } from './catalog.ts';
 import { haveSameKey } from './changed-rows.ts';
 import type { StatePages } from './pages.ts';
@@ -55,7 +55,7 @@ function schemaEvent(
   const columns = stored.columns.map((column) => ({
     name: column.name,
     type: column.declaredType,
-    default: changeValue(column.initial),
+    default: columnValue(column.initial, column),
   }));
   return { ...event, columns, keyColumns: stored.key.flatMap((index) => columns[index]?.name ?? []) };
 }

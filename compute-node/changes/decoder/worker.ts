@@ -34,6 +34,8 @@ function serve(port: MessagePort, { pagesPort, signal }: DecoderSetup, catalogs:
 
   port.on('message', (message: ToDecoder) => {
     try {
+      // A stream that was closed in the middle of a commit may have left a temporary file open.
+      if (message.kind !== 'more') outputs?.return?.();
       if (message.kind === 'start') producer = new LineProducer(message, catalogs, fetch);
       if (message.kind !== 'more') outputs = producer?.run(message) ?? null;
       const output: DecoderOutput | undefined = outputs?.next().value;

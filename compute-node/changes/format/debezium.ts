@@ -4,9 +4,11 @@
  *
  * Invariants
  * 1. A row carries the cursor from before its commit, except for the commit's last row. A consumer that
- *    resumes from the last cursor it has seen therefore misses nothing.
+ *    resumes from the last cursor it has seen therefore misses nothing. A tombstone has no cursor, so the
+ *    delete before it never counts as the last row.
  * 2. No line carries the cursor after a commit that could not be represented in full.
  */
+import { realText } from '../../dump/literals.ts';
 import { SqlFailure, type SqlValue } from '../../engine/api.ts';
 import { hasEscapedBytes } from '../../engine/exact-text.ts';
 import { affinityOf } from '../../engine/worker/sqlite/table-layout.ts';
@@ -137,6 +139,8 @@ export class DebeziumEncoder implements ChangeEncoder {
       ? null
       : { id: `${lsn}`, total_order: this.#rows, data_collection_order: order };
     const key = this.#options.isKeyed ? `${this.#key(row, fields)}\t` : '';
+    const tombstone = op === 'd' && this.#options.withTombstones === true ? `${key}\n` : '';
+    const previousCursor = this.#previousCursor;
     return (cursor, isSnapshotEnd) => {
       const source: Record<keyof typeof SOURCE_FIELDS, string | number> = {
         connector: 'tidemark',
@@ -147,10 +151,10 @@ export class DebeziumEncoder implements ChangeEncoder {
         db: this.#volumeName,
         table: row.table.name,
         lsn,
-        cursor,
+        cursor: tombstone === '' ? cursor : previousCursor,
       };
       const rest = JSON.stringify({ source, op, ts_ms: Date.now(), transaction }).slice(1);
-      return `${key}${this.#wrap(this.#formOf(row.table).valueSchema, `{"before":${beforeJson},"after":${afterJson},${rest}`)}\n`;
+      return `${key}${this.#wrap(this.#formOf(row.table).valueSchema, `{"before":${beforeJson},"after":${afterJson},${rest}`)}\n${tombstone}`;
     };
   }
 
@@ -253,8 +257,10 @@ function fieldJson(value: SqlValue, type: FieldType, withSchema: boolean): strin
     return type === 'bytes' || type === 'any' ? `"${Buffer.from(value).toString('base64')}"` : null;
   if (typeof value === 'number' && !Number.isFinite(value)) return null;
   switch (type) {
-    case 'any':
-      return withSchema ? `"${value}"` : `${value}`;
+    case 'any': {
+      const text = typeof value === 'number' ? realText(value) : `${value}`;
+      return withSchema ? `"${text}"` : text;
+    }
     case 'int64':
       return typeof value === 'bigint' ? `${value}` : null;
     case 'double':

@@ -6,6 +6,8 @@ import type { CommitEvent, NumberEvent, SchemaEvent } from './events.ts';
 export interface StreamedColumn {
   readonly name: string;
   readonly declaredType: string;
+  /** True if the column has no affinity, so that it keeps 5 and 5.0 apart. */
+  readonly isUntyped: boolean;
   /** The value of this column in rows that were written before it was added. */
   readonly initial: SqlValue;
 }
@@ -61,6 +63,8 @@ export type ChangeFormat =
       readonly kind: 'debezium';
       readonly withSchema: boolean;
       readonly isKeyed: boolean;
+      /** Adds a line with the key and no value after each delete. It needs `isKeyed`. */
+      readonly withTombstones?: boolean;
       /** Adds the `commit` and `heartbeat` lines of Tidemark's format, for a client that removes them. */
       readonly withCursors: boolean;
     };

@@ -1,5 +1,6 @@
 /** Encodes changes in Tidemark's own format (events.ts). Rows are the hot path, so their JSON is built as text. */
-import { rowToJson } from '../../diff/json.ts';
+import { untypedToJson, valueToJson } from '../../diff/json.ts';
+import { realText } from '../../dump/literals.ts';
 import type { SqlValue } from '../../engine/api.ts';
 import { type ChangeCursor, formatCursor } from './cursor.ts';
 import {
@@ -8,6 +9,7 @@ import {
   type DecodedChange,
   type DecodedRow,
   needsRowid,
+  type StreamedColumn,
   type StreamedTable,
 } from './encoder.ts';
 import type { ChangeValue, CommitEvent, HeartbeatEvent } from './events.ts';
@@ -54,7 +56,11 @@ export function heartbeatEvent(cursor: ChangeCursor): HeartbeatEvent {
 }
 
 export function changeValue(value: SqlValue): ChangeValue {
-  const [json = null] = rowToJson([value]);
+  return columnValue(value, undefined);
+}
+
+export function columnValue(value: SqlValue, column: StreamedColumn | undefined): ChangeValue {
+  const json = column?.isUntyped === true ? untypedToJson(value) : valueToJson(value);
   return typeof json === 'object' && json !== null && 'isText' in json ? { text: json.blob } : json;
 }
 
@@ -80,7 +86,9 @@ export function quotedNames(table: StreamedTable): QuotedNames {
 
 export function keyJson(row: DecodedRow): string {
   const { columns } = quotedNames(row.table);
-  const fields = row.table.key.map((index) => `${columns[index]}:${valueJson(row.values[index] ?? null)}`);
+  const fields = row.table.key.map(
+    (index) => `${columns[index]}:${valueJson(row.values[index] ?? null, row.table.columns[index])}`,
+  );
   if (needsRowid(row)) fields.push(`"_rowid_":${valueJson(row.rowid)}`);
   return `{${fields.join()}}`;
 }
@@ -88,9 +96,11 @@ export function keyJson(row: DecodedRow): string {
 function rowJson(row: DecodedRow | null): string {
   if (row === null) return 'null';
   const { columns } = quotedNames(row.table);
-  return `{${row.values.map((value, index) => `${columns[index]}:${valueJson(value)}`).join()}}`;
+  return `{${row.values.map((value, index) => `${columns[index]}:${valueJson(value, row.table.columns[index])}`).join()}}`;
 }
 
-function valueJson(value: SqlValue): string {
-  return JSON.stringify(changeValue(value));
+/** A whole real is written as 5.0, which parsers outside JavaScript read as a real. */
+function valueJson(value: SqlValue, column?: StreamedColumn): string {
+  const json = columnValue(value, column);
+  return typeof value === 'number' && typeof json === 'number' ? realText(value) : JSON.stringify(json);
 }

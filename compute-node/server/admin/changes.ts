@@ -24,7 +24,7 @@ export const CHANGE_ROUTES = {
     what: 'streams row and schema changes',
     need: { volume: 'read' },
     handle: ({ node, name, search, request, client }) => {
-      const options = optionsOf(search, request.url ?? '');
+      const options = { ...optionsOf(search, request.url ?? ''), subject: client.subject };
       return new Streamed<ChangeEvent>(async (response) =>
         sendChanges(await node.changes.open(name, options), response, client.expiresAtMs),
       );
@@ -48,7 +48,9 @@ function formatOf(search: URLSearchParams): ChangeFormat {
   const [withSchema = false, isKeyed = false, withCursors = false] = ['with-schema', 'keyed', 'cursors'].map(
     (name) => flagParameter(search, name),
   );
-  if (kind === 'debezium') return { kind, withSchema, isKeyed, withCursors };
+  const withTombstones = flagParameter(search, 'tombstones');
+  if (withTombstones && !isKeyed) throw bad('"tombstones" needs "keyed"');
+  if (kind === 'debezium') return { kind, withSchema, isKeyed, withTombstones, withCursors };
   if (kind !== 'tidemark') throw bad('"format" must be tidemark or debezium');
   if (withSchema || isKeyed) throw bad('"with-schema" and "keyed" need the format debezium');
   return { kind };

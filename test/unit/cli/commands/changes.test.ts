@@ -63,6 +63,23 @@ async function run(
   return { code, out, queries };
 }
 
+describe('tidemark changes --pipe-to', () => {
+  const pipeTo = (command: string) =>
+    run(['changes', '--cursor-file', file, '--pipe-to', command], [[ROW, commit(2), failure('GONE')]]);
+
+  it('saves the cursor after the command has read all lines and succeeded', async () => {
+    const copy = join(folder, 'copy');
+    expect(await pipeTo(`cat > '${copy}' && test ! -e '${file}'`)).toMatchObject({ code: 'GONE', out: '' });
+    expect(readFileSync(copy, 'utf8')).toBe(textOf([ROW, commit(2)]));
+    expect(readFileSync(file, 'utf8')).toBe('v.2.0\n');
+  });
+
+  it.each(['cat > /dev/null; exit 3', 'exit 3'])('saves no cursor after `%s`', async (command) => {
+    expect((await pipeTo(command)).code).toBe('BAD_REQUEST');
+    expect(existsSync(file)).toBe(false);
+  });
+});
+
 describe('tidemark changes', () => {
   it('saves a cursor only after its lines have been flushed', async () => {
     let wasSavedEarly = false;

@@ -147,6 +147,10 @@ test('ends with GONE and its position if the history is collected while it reads
   });
 });
 
+test('sends empty lines instead of spaces where a key follows', async () => {
+  expect(await scripted({ format: { ...DEBEZIUM, isKeyed: true } }).take(2)).toEqual(['\n', '\n']);
+});
+
 test("sends spaces instead of heartbeats in Debezium's format", async () => {
   expect(await scripted({ format: DEBEZIUM }).take(2)).toEqual([' ', ' ']);
 });

@@ -137,6 +137,14 @@ test('a node serves 16 live streams, and searches of the log do not count', asyn
   expect(starts).toHaveLength(18);
 });
 
+test('one token gets at most half of the streams', async () => {
+  const open = (subject: string) => streams.open('main', { subject });
+  for (let i = 0; i < 16; i += 1) await open('a');
+  await expect(open('a')).rejects.toThrow('16 change streams for this token');
+  for (let i = 0; i < 16; i += 1) await open('b');
+  await expect(open('c')).rejects.toThrow('32 change streams');
+});
+
 test('a cluster that has not been upgraded refuses streams', async () => {
   level.inForce -= 1;
   await expect(streams.open('main')).rejects.toMatchObject({ code: 'UNSUPPORTED' });

@@ -46,6 +46,21 @@ test('sends only rows, and the new cursor only with the last', () => {
   ]);
 });
 
+test('follows a delete with a tombstone, which a consumer cannot miss by resuming after the delete', () => {
+  const format = { ...PLAIN, isKeyed: true, withTombstones: true };
+  const { lines } = outputOf('UPDATE t SET n = 5 WHERE id = 1; DELETE FROM t WHERE id = 2', format);
+  const fields = lines.map((line) => line.split('\t'));
+  expect(fields.map(([key]) => key)).toEqual(['{"id":1}', '{"id":2}', '{"id":2}']);
+  expect(JSON.parse(fields[1]?.[1] ?? '')).toMatchObject({ op: 'd', source: { cursor: 'v.1.1000' } });
+  expect(fields[2]?.[1]).toBe('');
+});
+
+test('keeps a whole real of a column without a type apart from an integer', () => {
+  expect(outputOf('CREATE TABLE u (a, b); INSERT INTO u VALUES (5, 5.0)').lines[0]).toContain(
+    '"a":5,"b":5.0,',
+  );
+});
+
 test('marks the rows of a snapshot', () => {
   const stream = volume.stream({ format: PLAIN, cursor: { ...volume.cursor, snapshot: [] } });
   expect(stream.events<Envelope>({ kind: 'snapshot' })).toMatchObject([

@@ -1,5 +1,6 @@
 /** What the change stream says about single commits. */
-import { beforeEach, describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { BtreePage } from '../../../../compute-node/changes/decoder/cells.ts';
 import { ChangeDecoder } from '../../../../compute-node/changes/decoder/decoder.ts';
 import { formatCursor, parseCursor } from '../../../../compute-node/changes/format/cursor.ts';
 import type { ChangeEvent, CommitSummary } from '../../../../compute-node/changes/format/events.ts';
@@ -255,6 +256,49 @@ describe('records', () => {
         0.1,
       ].map((v) => ({ v })),
     );
+  });
+
+  test('a whole real differs from an integer, also as a key and a default', () => {
+    const stream = volume.stream();
+    const step = volume.commit(
+      'CREATE TABLE t (k PRIMARY KEY, v DEFAULT 2.0, r REAL); INSERT INTO t VALUES (1.0, 5, 5)',
+    );
+    const text = [...stream.outputs(step)].map(({ bytes }) => Buffer.from(bytes).toString()).join('');
+    expect(text).toContain('"default":{"real":"2.0"}');
+    expect(text).toContain(
+      '"key":{"k":{"real":"1.0"}},"before":null,"after":{"k":{"real":"1.0"},"v":5,"r":5.0}',
+    );
+  });
+
+  test('NOCASE keys that contain NUL are in the order of SQLite', () => {
+    volume.commit(`CREATE TABLE t (k TEXT COLLATE NOCASE PRIMARY KEY, n, v) WITHOUT ROWID;
+      INSERT INTO t SELECT 'a' || char(0) || (999 - n) || printf('%.*c', n, 'x'), n, 0 FROM ${series(200)}`);
+    for (let n = 1; n <= 200; n += 13) {
+      const sql = `UPDATE t SET v = 1 WHERE n = ${n}; DELETE FROM t WHERE n = ${n + 1}`;
+      expect(kinds(changesOf(sql))).toEqual(['update', 'delete']);
+    }
+  });
+
+  test('rows that move beyond the memory limit are paired with two walks of the table', () => {
+    volume.commit(
+      `CREATE TABLE t (k TEXT PRIMARY KEY, v); INSERT INTO t SELECT 'k' || n, n FROM ${series(2_000)}`,
+    );
+    const { catalogs, fetch, cursor } = volume;
+    const decoder = new ChangeDecoder({
+      catalogs,
+      fetch,
+      lsn: cursor.lsn,
+      tables: null,
+      maxMovedBytes: 50_000,
+    });
+    const step = volume.commit('UPDATE t SET rowid = rowid + 5000, v = iif(v = 7, 0, v)');
+    const cellReads = vi.spyOn(BtreePage.prototype, 'cell');
+    onTestFinished(() => cellReads.mockRestore());
+    expect([...decoder.commit(step)]).toMatchObject([
+      { before: { values: ['k7', 7n] }, after: { values: ['k7', 0n] } },
+    ]);
+    // Each walk reads a cell once or twice. One walk for each group of keys would read it about 40 times.
+    expect(cellReads.mock.calls.length).toBeLessThan(6 * 4_000);
   });
 
   test('an integer in a REAL column is a real', () => {

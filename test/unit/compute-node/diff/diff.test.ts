@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { ChangesetWriter } from '../../../../compute-node/diff/changeset.ts';
 import { type DiffEvent, diff } from '../../../../compute-node/diff/diff.ts';
+import { diffEventToJson } from '../../../../compute-node/diff/json.ts';
 import type { DiffSide, Row } from '../../../../compute-node/diff/side.ts';
 import { ChangesetApplier } from '../../../../compute-node/engine/worker/handle/apply-changeset.ts';
 import { PlainDatabase, differingPages } from '../../../support/diff-database.ts';
@@ -348,4 +349,14 @@ describe('a changeset', () => {
     );
     expect(rows.map(([id]) => id)).toEqual([1n, 2n, 5n, 6n]);
   });
+});
+
+test('JSON tells a whole real from an integer where the column does not', async () => {
+  const events = await eventsOf(
+    'CREATE TABLE t (id INTEGER PRIMARY KEY, v, price REAL); INSERT INTO t VALUES (1, 5, 2)',
+    'UPDATE t SET v = 5.0, price = 3',
+  );
+  expect(events.filter(({ kind }) => kind === 'row').map(diffEventToJson)).toMatchObject([
+    { key: [1], before: [1, 5, 2], after: [1, { real: '5.0' }, 3] },
+  ]);
 });
