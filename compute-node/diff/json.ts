@@ -5,7 +5,6 @@
  * `{"blob": "base64", "isText": true}`. In a column without a type, which keeps 5 and 5.0 apart, a whole real
  * becomes `{"real": "5.0"}`.
  */
-import { realText } from '../dump/literals.ts';
 import type { SqlValue } from '../engine/api.ts';
 import { encodeExactText, hasEscapedBytes } from '../engine/exact-text.ts';
 import { affinityOf } from '../engine/worker/sqlite/table-layout.ts';
@@ -125,8 +124,14 @@ function untypedColumns(table: ComparedTable): ReadonlySet<string> {
 export function untypedToJson(value: SqlValue): ValueJson {
   const json = valueToJson(value);
   return typeof value === 'number' && typeof json === 'number' && Number.isInteger(value)
-    ? { real: realText(value) }
+    ? { real: realJson(value) }
     : json;
+}
+
+/** Returns the JSON of a finite real, which never looks like an integer. */
+export function realJson(value: number): string {
+  const text = String(value);
+  return /[.e]/.test(text) ? text : `${text}.0`;
 }
 
 export function valueToJson(value: SqlValue): ValueJson {

@@ -8,7 +8,7 @@
  *    delete before it never counts as the last row.
  * 2. No line carries the cursor after a commit that could not be represented in full.
  */
-import { realText } from '../../dump/literals.ts';
+import { realJson } from '../../diff/json.ts';
 import { SqlFailure, type SqlValue } from '../../engine/api.ts';
 import { hasEscapedBytes } from '../../engine/exact-text.ts';
 import { affinityOf } from '../../engine/worker/sqlite/table-layout.ts';
@@ -258,7 +258,7 @@ function fieldJson(value: SqlValue, type: FieldType, withSchema: boolean): strin
   if (typeof value === 'number' && !Number.isFinite(value)) return null;
   switch (type) {
     case 'any': {
-      const text = typeof value === 'number' ? realText(value) : `${value}`;
+      const text = typeof value === 'number' ? realJson(value) : `${value}`;
       return withSchema ? `"${text}"` : text;
     }
     case 'int64':

@@ -1,6 +1,5 @@
 /** Encodes changes in Tidemark's own format (events.ts). Rows are the hot path, so their JSON is built as text. */
-import { untypedToJson, valueToJson } from '../../diff/json.ts';
-import { realText } from '../../dump/literals.ts';
+import { realJson, untypedToJson, valueToJson } from '../../diff/json.ts';
 import type { SqlValue } from '../../engine/api.ts';
 import { type ChangeCursor, formatCursor } from './cursor.ts';
 import {
@@ -102,5 +101,5 @@ function rowJson(row: DecodedRow | null): string {
 /** A whole real is written as 5.0, which parsers outside JavaScript read as a real. */
 function valueJson(value: SqlValue, column?: StreamedColumn): string {
   const json = columnValue(value, column);
-  return typeof value === 'number' && typeof json === 'number' ? realText(value) : JSON.stringify(json);
+  return typeof value === 'number' && typeof json === 'number' ? realJson(value) : JSON.stringify(json);
 }

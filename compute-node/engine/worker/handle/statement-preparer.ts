@@ -8,7 +8,6 @@ import type { Lsn } from '../../../../src/log/lsn.ts';
 import type { SqlFailure, SqlRole, SqlValue } from '../../api.ts';
 import { kindOf, type StatementKind } from '../../sql/text.ts';
 import { isBlank } from '../../sql/words.ts';
-import { refuseStoredModelCall } from '../models/schema-calls.ts';
 import {
   evaluatePragma,
   type PragmaResult,
@@ -40,6 +39,7 @@ import type { ConnectionSetup } from './open-connection.ts';
 import { roleFailure } from './policy.ts';
 import type { PreparedStatements } from './prepared-statements.ts';
 import type { CachedSchema } from './schema-versions.ts';
+import { refuseStoredModelCall } from './stored-model-calls.ts';
 
 const PREPARE_PERSISTENT = 1;
 const CODE_TOO_BIG = 18;

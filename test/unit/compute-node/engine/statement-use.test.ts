@@ -1,0 +1,26 @@
+import { expect, it } from 'vitest';
+import { NOTHING_DONE } from '../../../../compute-node/engine/api.ts';
+import { BatchUse, type StatementUse } from '../../../../compute-node/engine/statement-use.ts';
+import { stepOf } from '../../../support/core-harness.ts';
+
+it("attributes a batch's wait for models to the statement that calls one", () => {
+  let nowMs = 0;
+  class ClockedUse extends BatchUse {
+    override nowMs(): number {
+      return nowMs;
+    }
+  }
+  const measured: StatementUse[] = [];
+  const use = new ClockedUse({ isMeasuring: true, took: (one) => void measured.push(one) });
+  const steps = ['BEGIN', "SELECT model_embed('m', 'a')", 'COMMIT'].map((sql) => stepOf(sql));
+  nowMs += 6_000;
+  use.awaitedModels(0);
+  for (const step of steps.keys()) use.note({ ...NOTHING_DONE, step, durationMs: 2 });
+  nowMs += 6;
+  use.report({ kind: 'steps', steps });
+  expect(measured.map(({ elapsedMs, modelMs }) => [elapsedMs, modelMs])).toEqual([
+    [2, 0],
+    [6_002, 6_000],
+    [2, 0],
+  ]);
+});
