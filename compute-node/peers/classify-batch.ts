@@ -5,13 +5,15 @@
 import type { Condition, Step } from '../engine/api.ts';
 import { firstWords } from '../engine/sql/words.ts';
 import { kindOf, looksLikeRead } from '../engine/sql/text.ts';
+import {
+  mayEndTransaction,
+  transactionEffect,
+  transactionStatementOf,
+} from '../engine/sql/transaction-statement.ts';
 
 /** The results of these functions and tables depend on the connection's history or settings. */
 const OWN_STATE = /\b(?:last_insert_rowid|changes|total_changes)\s*\(|\bpragma_|\bsqlite_(?:temp|stmt)/i;
 const WRITES = /\b(?:INSERT|UPDATE|DELETE|REPLACE)\b/i;
-/** The statements after one of these may form a transaction of their own. */
-const ENDS_TRANSACTION = /\b(?:COMMIT|END|RELEASE|ROLLBACK)\b/i;
-const ONLY_ENDS = /^\s*(?:COMMIT|END|ROLLBACK)(?:\s+TRANSACTION)?[\s;]*$/i;
 
 type BatchText =
   | { readonly kind: 'steps'; readonly steps: readonly Step[] }
@@ -57,22 +59,23 @@ function holdsWhileOpen(condition: Condition, commit: number): boolean {
 }
 
 function isEnd({ statement }: Step): boolean {
-  return ONLY_ENDS.test(statement.sql);
+  const { effect, isAlone } = transactionStatementOf(statement.sql);
+  return isAlone && (effect === 'commit' || effect === 'rollback');
 }
 
 /** Returns true if the batch may commit. `wasAutocommit` means that it began outside a transaction. */
 export function mayCommit(batch: BatchText, wasAutocommit: boolean): boolean {
   if (batch.kind === 'describe') return false;
-  if (batch.kind === 'script') return wasAutocommit || ENDS_TRANSACTION.test(batch.sql);
+  if (batch.kind === 'script') return wasAutocommit || mayEndTransaction(batch.sql);
   if (wasAutocommit && isReadRequest(batch.steps)) return false;
   let isInTransaction = !wasAutocommit;
   for (const { statement, condition } of batch.steps) {
     const { sql } = statement;
-    const kind = kindOf(sql);
+    const effect = transactionEffect(sql);
     if (isPlainRead(sql)) continue;
-    if (kind === 'commit' || firstWords(sql, 1)[0] === 'RELEASE') return true;
-    if (kind === 'rollback') isInTransaction = false;
-    else if (kind === 'begin' || kind === 'begin-readonly') isInTransaction ||= condition === null;
+    if (effect === 'commit' || effect === 'release') return true;
+    if (effect === 'rollback') isInTransaction = false;
+    else if (effect === 'begin') isInTransaction ||= condition === null;
     else if (!isInTransaction) return true;
   }
   return false;

@@ -11,8 +11,9 @@
  * 2. BEGIN ends it once the loss was reported. SAVEPOINT does not: ORMs use it for nested transactions.
  * 3. Reads run once the client has received the error.
  */
+import { transactionEffect } from '../engine/sql/transaction-statement.ts';
 import { SessionError, type SessionErrorCode } from './errors.ts';
-import { isOneStatement, onlyReads, type RequestText, transactionEffect } from './transaction-effect.ts';
+import { isOneStatement, onlyReads, type RequestText } from './transaction-effect.ts';
 
 type LostVerdict = 'run' | 'pretend' | 'refuse';
 

@@ -4,34 +4,14 @@
  */
 import type { Step } from '../engine/api.ts';
 import { tokensOf } from '../engine/sql/tokens.ts';
+import { transactionEffect } from '../engine/sql/transaction-statement.ts';
 import { firstWords } from '../engine/sql/words.ts';
 import { looksLikeRead } from '../engine/sql/text.ts';
 
 /** The steps of a batch, or a script. */
 export type RequestText = readonly Step[] | string;
 
-type TransactionEffect = 'begin' | 'savepoint' | 'commit' | 'rollback' | 'other';
-
 const WRITES = /\b(?:INSERT|UPDATE|DELETE|REPLACE)\b/i;
-
-/** Classifies one statement. Any text after the first statement is ignored. */
-export function transactionEffect(sql: string): TransactionEffect {
-  const words = firstWords(sql, 3);
-  switch (words[0]) {
-    case 'BEGIN':
-      return 'begin';
-    case 'SAVEPOINT':
-      return 'savepoint';
-    case 'COMMIT':
-    case 'END':
-      return 'commit';
-    case 'ROLLBACK':
-      // ROLLBACK [TRANSACTION] TO [SAVEPOINT] name leaves the transaction open.
-      return words[1] === 'TO' || (words[1] === 'TRANSACTION' && words[2] === 'TO') ? 'other' : 'rollback';
-    default:
-      return 'other';
-  }
-}
 
 export function isOneStatement(request: RequestText): boolean {
   return statementsOf(request).length === 1;

@@ -1,6 +1,6 @@
 /** Classifies statements by their first words. */
-import { tokensOf } from './tokens.ts';
-import { firstWords, skipBlank } from './words.ts';
+import { transactionStatementOf } from './transaction-statement.ts';
+import { firstWords } from './words.ts';
 
 /** Returns true if `sql` looks like a read. A WITH may still end in a write, which SQLite detects later. */
 export function looksLikeRead(sql: string): boolean {
@@ -14,12 +14,10 @@ export function changesExistingRows(sql: string): boolean {
   return first === 'UPDATE' || first === 'DELETE';
 }
 
-const TRANSACTION_WORDS =
-  /^[\s;]*(?:BEGIN(?:\s+DEFERRED)?(?:\s+TRANSACTION)?(?:\s+READONLY)?|(?:COMMIT|END|ROLLBACK)(?:\s+TRANSACTION)?)[\s;]*$/i;
-
 /** Returns true if `sql` only begins or ends a transaction, without reading anything. */
 export function isTransactionKeyword(sql: string): boolean {
-  return TRANSACTION_WORDS.test(sql);
+  const { effect, mode, isAlone } = transactionStatementOf(sql);
+  return isAlone && (effect === 'commit' || effect === 'rollback' || mode === 'deferred');
 }
 
 /** A statement's category, which determines its effect on the transaction and what is counted for it. */
@@ -36,18 +34,11 @@ export type StatementKind =
   | 'other';
 
 export function kindOf(sql: string): StatementKind {
-  const [first, second, third] = firstWords(sql, 3);
-  switch (first) {
-    case 'BEGIN':
-      // libSQL's clients send this form. SQLite parses READONLY as the transaction's name.
-      return second === 'READONLY' || (second === 'TRANSACTION' && third === 'READONLY')
-        ? 'begin-readonly'
-        : 'begin';
-    case 'COMMIT':
-    case 'END':
-      return 'commit';
-    case 'ROLLBACK':
-      return second === 'TO' || (second === 'TRANSACTION' && hasWordTo(sql)) ? 'other' : 'rollback';
+  const { effect, mode, name } = transactionStatementOf(sql);
+  // libSQL's clients send BEGIN TRANSACTION READONLY. SQLite parses READONLY as the transaction's name.
+  if (effect === 'begin') return mode === 'deferred' && name === 'readonly' ? 'begin-readonly' : 'begin';
+  if (effect === 'commit' || effect === 'rollback') return effect;
+  switch (firstWords(sql, 1)[0]) {
     case 'INSERT':
     case 'REPLACE':
     case 'UPDATE':
@@ -67,10 +58,4 @@ export function kindOf(sql: string): StatementKind {
     default:
       return 'other';
   }
-}
-
-/** In ROLLBACK TRANSACTION [name] TO savepoint, the transaction's name may precede TO. */
-function hasWordTo(sql: string): boolean {
-  const tokens = tokensOf(sql.slice(skipBlank(sql)), true);
-  return tokens.some(({ kind, text }) => kind === 'word' && text.toUpperCase() === 'TO');
 }

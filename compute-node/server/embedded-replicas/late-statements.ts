@@ -10,7 +10,7 @@
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { digestOf } from '../../embedded-replicas/client-register.ts';
 import type { Step } from '../../engine/api.ts';
-import { transactionEffect } from '../../session/transaction-effect.ts';
+import { transactionEffect } from '../../engine/sql/transaction-statement.ts';
 import type { ReplicaCall } from './call.ts';
 
 /** Above this many clients or sockets, the one that has been silent longest is forgotten. */

@@ -4,7 +4,7 @@ import type { BatchEvent, Step } from '../../engine/api.ts';
 import { STRONG } from '../../session/consistency.ts';
 import { reportError } from '../../session/errors.ts';
 import type { SessionStream } from '../../session/session-stream.ts';
-import { transactionEffect } from '../../session/transaction-effect.ts';
+import { endsTransaction } from '../../engine/sql/transaction-statement.ts';
 import { failureOf, ResultCollector } from '../hrana/collect-result.ts';
 import type { ResponseAccount } from '../hrana/response-budget.ts';
 import { noteIfBug, type ServerContext } from '../http/server-context.ts';
@@ -76,7 +76,5 @@ async function cancelBegin(stream: SessionStream): Promise<void> {
 
 /** Returns true if the client has asked to end its transaction in one of the steps up to `lastStep`. */
 function endsBy(steps: readonly Step[], lastStep: number): boolean {
-  return steps
-    .slice(0, lastStep + 1)
-    .some(({ statement }) => ['commit', 'rollback'].includes(transactionEffect(statement.sql)));
+  return steps.slice(0, lastStep + 1).some(({ statement }) => endsTransaction(statement.sql));
 }

@@ -18,7 +18,7 @@ import type { Step } from '../../engine/api.ts';
 import { outcomeUnknown } from '../../engine/outcome.ts';
 import { reportError, SessionError } from '../../session/errors.ts';
 import { LostTransaction } from '../../session/lost-transaction.ts';
-import { transactionEffect } from '../../session/transaction-effect.ts';
+import { endsTransaction, transactionEffect } from '../../engine/sql/transaction-statement.ts';
 import type { ResponseAccount } from '../hrana/response-budget.ts';
 import { releaseWhenTaken } from '../http/account.ts';
 import { noteIfBug } from '../http/server-context.ts';
@@ -51,7 +51,7 @@ export async function handleDescribe(call: ReplicaCall, connections: ClientConne
   const { clientId, sql } = readDescribe(call.message);
   requireCurrentState(call);
   // These have no columns or parameters, and a client must be able to prepare the ROLLBACK of a lost transaction.
-  if (transactionEffect(sql) !== 'other') {
+  if (['begin', 'savepoint', 'commit', 'rollback'].includes(transactionEffect(sql))) {
     const description = { columns: [], parameters: [], isExplain: false, isReadonly: true };
     return replyMessage(response, PROXY_ENCODING.description(description));
   }
@@ -107,7 +107,7 @@ export async function handleExecute(call: ReplicaCall, connections: ClientConnec
 /** Invariant 3. The client sends COMMIT and ROLLBACK only in a transaction that it knows of. */
 function knowsOfBegin({ receipt }: ReplicaConnection, steps: readonly Step[]): boolean {
   if (receipt === null || receipt.hasArrived) return true;
-  return ['commit', 'rollback'].includes(transactionEffect(steps[0]?.statement.sql ?? ''));
+  return endsTransaction(steps[0]?.statement.sql ?? '');
 }
 
 /** Responds for a lost connection (invariant 2). Returns null, after unlisting, if the steps may run. */

@@ -7,7 +7,8 @@
  * client has ended its lost transaction.
  */
 import { SessionError } from '../../session/errors.ts';
-import { onlyReads, transactionEffect } from '../../session/transaction-effect.ts';
+import { transactionEffect } from '../../engine/sql/transaction-statement.ts';
+import { onlyReads } from '../../session/transaction-effect.ts';
 import type { StreamRequest } from '../hrana/stream-request.ts';
 import { type BatonClaim, invalidBaton } from './baton.ts';
 

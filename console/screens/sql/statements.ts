@@ -1,5 +1,6 @@
 /** Finds the boundaries of the statements in a text, and the statement at the cursor. */
 import { SqlSplitter } from '../../../cli/shell/splitter.ts';
+import { isOpenAfter } from '../../../compute-node/engine/sql/transaction-statement.ts';
 
 export interface Piece {
   readonly sql: string;
@@ -58,20 +59,5 @@ export function choose(text: string, selection: { readonly from: number; readonl
 }
 
 export function leavesTransactionOpen(sqls: readonly string[]): boolean {
-  /** The names of the open savepoints. A null stands for BEGIN. */
-  let open: (string | null)[] = [];
-  for (const sql of sqls) {
-    const words: readonly string[] =
-      sql
-        .replace(/--.*|\/\*[\s\S]*?\*\//g, ' ')
-        .toUpperCase()
-        .match(/\w+/g) ?? [];
-    const [verb] = words;
-    const name = words.at(-1) ?? '';
-    if (verb === 'BEGIN') open.push(null);
-    else if (verb === 'SAVEPOINT') open.push(name);
-    else if (verb === 'RELEASE' && open.includes(name)) open = open.slice(0, open.lastIndexOf(name));
-    else if (verb === 'COMMIT' || verb === 'END' || (verb === 'ROLLBACK' && !words.includes('TO'))) open = [];
-  }
-  return open.length > 0;
+  return isOpenAfter(sqls);
 }

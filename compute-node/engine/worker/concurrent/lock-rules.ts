@@ -1,7 +1,7 @@
 /** Decides which transactions begin without the writer lock, and when they must take it. */
 import type { Statement } from '../../api.ts';
 import { kindOf } from '../../sql/text.ts';
-import { firstWords } from '../../sql/words.ts';
+import { transactionStatementOf } from '../../sql/transaction-statement.ts';
 import type { SqlHandle } from '../handle/sql-handle.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
 import type { Concurrency } from './concurrency.ts';
@@ -15,7 +15,7 @@ export function asksForConcurrent(
 ): boolean {
   if (begin.isConcurrentBegin) return true;
   // Merges and restores begin their transactions with scripts, and rely on the lock.
-  return concurrency.isDefault && !isScript && firstWords(begin.sql, 2)[1] === 'IMMEDIATE';
+  return concurrency.isDefault && !isScript && transactionStatementOf(begin.sql).mode === 'immediate';
 }
 
 /** Returns true if a concurrent transaction must become an ordinary one before `request` is prepared. */

@@ -22,8 +22,7 @@ import {
   type PassNeeds,
   type PassSetup,
 } from '../../model-calls.ts';
-import { kindOf } from '../../sql/text.ts';
-import { firstWords } from '../../sql/words.ts';
+import { mayEndTransaction, transactionEffect } from '../../sql/transaction-statement.ts';
 import type { SqlHandle } from '../handle/sql-handle.ts';
 import { failure } from '../sqlite/sql-errors.ts';
 import { IN_INTERACTIVE_TRANSACTION, ModelFunctions } from './functions.ts';
@@ -31,7 +30,6 @@ import { ModelPass, resultKey } from './pass.ts';
 
 /** Three rounds of requests allow a chain of three calls. An input made with random() never settles. */
 const MAX_PASSES = 4;
-const MAY_END_TRANSACTION = /\b(?:COMMIT|END|RELEASE|ROLLBACK)\b/i;
 /** Leaves a script, so that it can run again from the start of its current unit. */
 const REPEAT = failure('SQLITE_INTERRUPT', 'the statement must run again');
 
@@ -104,10 +102,10 @@ export class ModelPasses<Wait, Wake> {
     for (let i = index + 1; i < steps.length; i += 1) {
       const { statement, condition } = steps[i] as Step;
       mayCall ||= mentionsModel(statement.sql);
-      isReleased ||= firstWords(statement.sql, 1)[0] === 'RELEASE';
-      if (condition === null && kindOf(statement.sql) === 'commit') break;
+      isReleased ||= transactionEffect(statement.sql) === 'release';
+      if (condition === null && transactionEffect(statement.sql) === 'commit') break;
     }
-    const isSavepoint = kindOf(sql) === 'other';
+    const isSavepoint = transactionEffect(sql) === 'savepoint';
     if (mayCall && ((isSavepoint && isReleased) || this.#host.endsLater(index)))
       this.#begin(index, true, handle());
   }
@@ -149,7 +147,7 @@ export class ModelPasses<Wait, Wake> {
         if (unit === null || needs === null) return;
         rest = Buffer.from(rest).toString('utf8', unit.start);
         unit.start = 0;
-        yield* this.#prepareNextPass(unit, needs, MAY_END_TRANSACTION.test(rest) ? error : null);
+        yield* this.#prepareNextPass(unit, needs, mayEndTransaction(rest) ? error : null);
       }
     } finally {
       this.#end();
@@ -255,8 +253,8 @@ function startPass(handle: SqlHandle, setup: PassSetup): ModelPass {
 }
 
 function beginsTransaction(sql: string): boolean {
-  const [first] = firstWords(sql, 1);
-  return first === 'BEGIN' || first === 'SAVEPOINT';
+  const effect = transactionEffect(sql);
+  return effect === 'begin' || effect === 'savepoint';
 }
 
 /** `error` ended the previous pass. A constraint that rejects placeholders reveals only one input per pass. */

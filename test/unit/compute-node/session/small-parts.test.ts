@@ -4,10 +4,8 @@ import { parseConsistency, STRONG } from '../../../../compute-node/session/consi
 import { isExpected, reportError, SessionError } from '../../../../compute-node/session/errors.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../../compute-node/session/limits.ts';
 import { StoredSql } from '../../../../compute-node/session/stored-sql.ts';
-import {
-  leavesTransactionOpen,
-  transactionEffect,
-} from '../../../../compute-node/session/transaction-effect.ts';
+import { transactionEffect } from '../../../../compute-node/engine/sql/transaction-statement.ts';
+import { leavesTransactionOpen } from '../../../../compute-node/session/transaction-effect.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 
 describe('transactionEffect', () => {
@@ -21,9 +19,9 @@ describe('transactionEffect', () => {
     ['ROLLBACK', 'rollback'],
     ['rollback transaction;', 'rollback'],
     ['rollback; to', 'rollback'],
-    ['ROLLBACK TO a', 'other'],
-    ['rollback /**/ transaction to savepoint a', 'other'],
-    ['release a', 'other'],
+    ['ROLLBACK TO a', 'rollback-to'],
+    ['rollback /**/ transaction to savepoint a', 'rollback-to'],
+    ['release a', 'release'],
     ['select 1', 'other'],
     ['beginning', 'other'],
     ['', 'other'],

@@ -72,7 +72,7 @@ describe('statement kinds', () => {
       ['begin', 'begin'],
       ['BEGIN IMMEDIATE', 'begin'],
       [' /* x */ BEGIN TRANSACTION READONLY', 'begin-readonly'],
-      ['BEGIN READONLY', 'begin-readonly'],
+      ['BEGIN READONLY', 'other'],
       ['COMMIT', 'commit'],
       ['end transaction', 'commit'],
       ['ROLLBACK', 'rollback'],

@@ -1,0 +1,143 @@
+/**
+ * Recognizes the statements that begin or end a transaction or a savepoint. It follows SQLite's grammar and
+ * tokenizer, because a statement that SQLite rejects leaves the transaction as it is.
+ */
+import { foldName } from './names.ts';
+
+export type TransactionEffect =
+  | 'begin'
+  | 'commit'
+  | 'rollback'
+  | 'savepoint'
+  | 'release'
+  /** ROLLBACK TO, which leaves the transaction open. */
+  | 'rollback-to'
+  | 'other';
+
+export interface TransactionStatement {
+  readonly effect: TransactionEffect;
+  /** The name of the savepoint or of the transaction, in lower case. */
+  readonly name: string | null;
+  /** The mode of a BEGIN. */
+  readonly mode: string | null;
+  /** True if no other statement follows in the text. */
+  readonly isAlone: boolean;
+}
+
+const OTHER: TransactionStatement = { effect: 'other', name: null, mode: null, isAlone: false };
+const VERBS = /begin|commit|end|rollback|savepoint|release/iy;
+const MODES = ['deferred', 'immediate', 'exclusive', 'concurrent'];
+const BLANK = /[ \t\n\f\r][ \t-\r]*|\ufeff|--[^\n]*|\/\*[\s\S]*?(?:\*\/|$)/y;
+const WORD = /[A-Za-z_\u0080-\uffff][\w$\u0080-\uffff]*/y;
+const QUOTED = /(?:'[^']*')+|(?:"[^"]*")+|(?:`[^`]*`)+|\[[^\]]*\]/y;
+const ENDING_WORD = /\b(?:COMMIT|END|RELEASE|ROLLBACK)\b/i;
+
+/** Classifies the first statement of `sql`. */
+export function transactionStatementOf(sql: string): TransactionStatement {
+  const reader = new Reader(sql);
+  reader.skipSemicolons();
+  if (reader.peek(VERBS) === null) return OTHER;
+  const statement = readStatement(reader);
+  if (statement === null || !(reader.skipSemicolons() || reader.isAtEnd)) return OTHER;
+  return { name: null, mode: null, ...statement, isAlone: reader.isAtEnd };
+}
+
+export function transactionEffect(sql: string): TransactionEffect {
+  return transactionStatementOf(sql).effect;
+}
+
+/** Returns true for COMMIT and ROLLBACK, which end a transaction however it began. */
+export function endsTransaction(sql: string): boolean {
+  const effect = transactionEffect(sql);
+  return effect === 'commit' || effect === 'rollback';
+}
+
+/** Returns false only if no statement of the script can end a transaction. It does not parse the script. */
+export function mayEndTransaction(script: string): boolean {
+  return ENDING_WORD.test(script);
+}
+
+/** Returns true if a transaction is open after the statements, which start outside one. */
+export function isOpenAfter(statements: readonly string[]): boolean {
+  /** The names of the open savepoints. A null stands for BEGIN. */
+  const open: (string | null)[] = [];
+  for (const sql of statements) {
+    const { effect, name } = transactionStatementOf(sql);
+    const position = open.lastIndexOf(name);
+    if (effect === 'begin' && open.length === 0) open.push(null);
+    else if (effect === 'savepoint') open.push(name);
+    else if (effect === 'commit' || effect === 'rollback') open.length = 0;
+    else if (effect === 'release' && position >= 0) open.length = position;
+    else if (effect === 'rollback-to' && position >= 0) open.length = position + 1;
+  }
+  return open.length > 0;
+}
+
+function readStatement(
+  reader: Reader,
+): { effect: TransactionEffect; name?: string | null; mode?: string } | null {
+  const named = (effect: TransactionEffect) => {
+    if (effect !== 'savepoint') reader.take('savepoint');
+    const name = reader.name();
+    return name === null ? null : { effect, name };
+  };
+  if (reader.take('savepoint')) return named('savepoint');
+  if (reader.take('release')) return named('release');
+  const verb = ['begin', 'commit', 'end', 'rollback'].find((word) => reader.take(word));
+  if (verb === undefined) return null;
+  const mode = verb === 'begin' ? (MODES.find((word) => reader.take(word)) ?? 'deferred') : null;
+  const name = reader.take('transaction') ? reader.name() : null;
+  if (mode !== null) return { effect: 'begin', name, mode };
+  if (verb !== 'rollback') return { effect: 'commit', name };
+  return reader.take('to') ? named('rollback-to') : { effect: 'rollback', name };
+}
+
+/** Reads tokens on demand, so that the length of the text does not matter. */
+class Reader {
+  readonly #sql: string;
+  #at = 0;
+
+  constructor(sql: string) {
+    this.#sql = sql;
+    this.#advance(0);
+  }
+
+  /** SQLite stops at a NUL. */
+  get isAtEnd(): boolean {
+    return (this.#sql[this.#at] ?? '\0') === '\0';
+  }
+
+  peek(pattern: RegExp): string | null {
+    pattern.lastIndex = this.#at;
+    return pattern.exec(this.#sql)?.[0] ?? null;
+  }
+
+  /** Returns true if there was a semicolon. */
+  skipSemicolons(): boolean {
+    const start = this.#at;
+    while (this.#sql[this.#at] === ';') this.#advance(1);
+    return this.#at > start;
+  }
+
+  take(keyword: string): boolean {
+    const word = this.peek(WORD);
+    if (word?.length !== keyword.length || foldName(word) !== keyword) return false;
+    this.#advance(word.length);
+    return true;
+  }
+
+  name(): string | null {
+    const word = this.peek(WORD);
+    const text = word ?? this.peek(QUOTED);
+    if (text === null || foldName(text) === 'to') return null;
+    this.#advance(text.length);
+    const quote = text.charAt(0);
+    const inside = text.slice(1, -1);
+    return foldName(word ?? (quote === '[' ? inside : inside.replaceAll(quote + quote, quote)));
+  }
+
+  #advance(length: number): void {
+    this.#at += length;
+    for (let blank = this.peek(BLANK); blank !== null; blank = this.peek(BLANK)) this.#at += blank.length;
+  }
+}
