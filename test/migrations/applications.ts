@@ -111,6 +111,7 @@ export function randomTable(random: SeededRandom, schema: Schema, usedNames: rea
   const table = tableWith(name, key, identity);
   const reference = shape !== 'composite' && random.chance(0.6) && referenceColumn(random, schema, false);
   if (reference) table.columns.push(reference);
+  if (shape === 'none' && random.chance(0.7)) table.columns.push(randomColumn(random, table, 'flag'));
   if (hasIntegerKey(table) && random.chance(0.15)) table.columns.push(...rangeColumns(random));
   for (let left = 1 + random.below(4); left > 0; left -= 1) table.columns.push(randomColumn(random, table));
   return table;

@@ -15,9 +15,10 @@ import { type Contents, contentsOf } from './contents.ts';
 import { createFeatureSql, hasVirtualTable } from './features.ts';
 import { JOURNALS } from './journals.ts';
 import { columnOf, createTableSql, type Schema, type Table, tableOf, typeAndConstraints } from './schema.ts';
-import { addColumn, randomStep, randomTarget, type StepContext, type StepName } from './steps.ts';
+import { addColumn, randomStep, randomTarget, stepContext, type StepName } from './steps.ts';
 import {
   type Avoided,
+  fillNewColumns,
   fillTable,
   generateWrites,
   readRows,
@@ -150,7 +151,7 @@ function generateBase(random: SeededRandom, database: PlainDatabase): { before: 
     statements.push(...writesSql(schema, fillTable(random, database, schema, table, count)));
   }
   // Rows that predate a column do not store its value.
-  const context = { random, schema, usedNames: [], writtenTables: new Set<string>() };
+  const context = stepContext(random, schema, new Set());
   const earlier = random.chance(0.2) ? addColumn(context, randomTarget(context)) : [];
   database.run([...earlier, 'COMMIT'].join(';'));
   return { before: schema, setup: [...pragmas, transaction([...statements, ...earlier])] };
@@ -210,13 +211,20 @@ function generateMigration(
   { ownWritesChance }: ScenarioOptions,
 ): Pick<Scenario, 'after' | 'steps' | 'migration'> | null {
   const schema = structuredClone(before);
-  const usedNames = before.tables.map(({ name }) => name);
-  const context: StepContext = { random, schema, usedNames, writtenTables: changes.tables };
+  const context = stepContext(random, schema, changes.tables);
   const hasOwnWrites = random.chance(ownWritesChance);
+  const oldTables = (hasOwnWrites ? before.tables : []).map((table) => {
+    const ids = table.columns.map(({ id }) => id);
+    return { table, oldRows: readRows(database, before, table, ids) };
+  });
   const groups: string[][] = [];
   const write = (): void => {
-    if (!hasOwnWrites || random.chance(0.4)) return;
-    const writes = generateWrites(random, database, schema, 3, avoiding(before, schema, changes));
+    if (!hasOwnWrites) return;
+    const avoided = avoiding(before, schema, changes);
+    const writes = [
+      ...oldTables.flatMap((old) => fillNewColumns(random, database, schema, old, avoided)),
+      ...generateWrites(random, database, schema, random.pick([0, 0, 2, 4]), avoided),
+    ];
     if (writes.length > 0) groups.push(writesSql(schema, writes));
   };
   const steps: StepName[] = [];

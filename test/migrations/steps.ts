@@ -30,10 +30,21 @@ import {
 export interface StepContext {
   readonly random: SeededRandom;
   readonly schema: Schema;
+  /** The ids of the columns that predate the migration. */
+  readonly oldColumns: ReadonlySet<string>;
   /** The names of all tables that have existed. */
   readonly usedNames: string[];
   /** The tables whose rows the other side changes. */
   readonly writtenTables: ReadonlySet<string>;
+}
+
+export function stepContext(
+  random: SeededRandom,
+  schema: Schema,
+  writtenTables: ReadonlySet<string>,
+): StepContext {
+  const oldColumns = new Set(schema.tables.flatMap(({ columns }) => columns.map(({ id }) => id)));
+  return { random, schema, oldColumns, usedNames: schema.tables.map(({ name }) => name), writtenTables };
 }
 
 type Step = (context: StepContext, table: Table) => string[] | null;
@@ -55,7 +66,7 @@ const STEPS = {
   'drop feature': dropFeature,
   'add table': addTable,
   'drop table': dropTable,
-  vacuum: () => ['VACUUM'],
+  vacuum,
 } satisfies Record<string, Step>;
 
 export type StepName = keyof typeof STEPS;
@@ -76,7 +87,7 @@ const WEIGHTS: Readonly<Record<StepName, number>> = {
   'drop feature': 4,
   'add table': 4,
   'drop table': 12,
-  vacuum: 3,
+  vacuum: 12,
 };
 
 export function randomStep(context: StepContext): { name: StepName; statements: string[] } {
@@ -171,7 +182,10 @@ function successorOf(random: SeededRandom, table: Table, old: Column): Column {
 
 function dropAndAdd(context: StepContext, table: Table): string[] | null {
   const { random, schema } = context;
-  const old = pickOrNull(random, droppable(schema, table));
+  const candidates = droppable(schema, table);
+  // The new column takes the position of the last one, and flags have the same few values.
+  const lookalikes = candidates.filter((column) => column.kind === 'flag' || column === table.columns.at(-1));
+  const old = pickOrNull(random, [...candidates, ...lookalikes, ...lookalikes]);
   if (old === null) return null;
   const column = successorOf(random, table, old);
   return random.chance(0.5)
@@ -196,7 +210,7 @@ function reuseName(context: StepContext, table: Table): string[] | null {
 }
 
 /** Changes the model in one of the ways that make a tool rebuild a table. Returns what must run first. */
-function redefine({ random, schema }: StepContext, table: Table): string[] {
+function redefine({ random, schema, oldColumns }: StepContext, table: Table): string[] {
   const data = table.columns.filter(({ id, kind }) => isDataKind(kind) && !table.identity.includes(id));
   const change = weighted(random, { rename: 3, default: 3, add: 3, drop: 2, require: 1, move: 1, check: 1 });
   const insert = (column: Column): void => {
@@ -205,7 +219,8 @@ function redefine({ random, schema }: StepContext, table: Table): string[] {
   const column = pickOrNull(random, change === 'drop' ? droppable(schema, table) : data);
   if (change === 'add' || column === null) insert(randomColumn(random, table));
   else if (change === 'drop') return removeColumn(schema, table, column);
-  else if (change === 'default')
+  // A new column that gets a second default would have been backfilled with its first.
+  else if (change === 'default' && oldColumns.has(column.id))
     column.defaultValue = otherDefault(random, column.kind, column.defaultValue) ?? column.defaultValue;
   else if (change === 'rename' && renamable(schema, table).includes(column))
     setName(table, column, otherName(random, table, column));
@@ -292,4 +307,9 @@ function dropTable({ random, schema, writtenTables }: StepContext, table: Table)
   const statements = removeFeatures(schema, features);
   schema.tables = schema.tables.filter((other) => other !== table);
   return [...statements, `DROP TABLE ${quote(schema, table.name)}`];
+}
+
+/** VACUUM matters most where it can renumber rows. */
+function vacuum({ random, schema }: StepContext): string[] | null {
+  return schema.tables.some(({ key }) => key === 'none') || random.chance(0.2) ? ['VACUUM'] : null;
 }

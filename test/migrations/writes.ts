@@ -49,7 +49,43 @@ export function generateWrites(
   avoided?: Avoided,
 ): Write[] {
   const writer = new Writer(random, database, schema, avoided);
-  for (let left = count; left > 0; left -= 1) writer.writeTo(random.pick(schema.tables));
+  // If rows without a key are paired wrongly, most writes conflict. Only a flag ends up in the wrong row.
+  const isOnlyFlags = random.chance(schema.tables.some(({ key }) => key === 'none') ? 0.4 : 0.05);
+  for (let left = count; left > 0; left -= 1) {
+    const table = random.pick(schema.tables);
+    if (isOnlyFlags) writer.setFlag(table);
+    else writer.writeTo(table);
+  }
+  return writer.writes;
+}
+
+/**
+ * Gives chosen rows values in the columns that the old table lacks, and applies the writes. The values may be those
+ * that a dropped column had in `oldRows`, which is a coincidence that looks like a rename.
+ */
+export function fillNewColumns(
+  random: SeededRandom,
+  database: PlainDatabase,
+  schema: Schema,
+  before: { readonly table: Table; readonly oldRows: readonly Values[] },
+  avoided: Avoided,
+): Write[] {
+  const table = tableOf(schema, before.table.name);
+  if (table === undefined) return [];
+  const writer = new Writer(random, database, schema, avoided);
+  const dropped = before.table.columns.filter(({ id }) => columnOf(table, id) === undefined);
+  for (const column of table.columns.filter(({ id }) => columnOf(before.table, id) === undefined)) {
+    const twin = dropped.find(({ kind }) => kind === column.kind);
+    if (twin === undefined || random.chance(0.3)) {
+      for (let left = random.below(3); left > 0; left -= 1) writer.update(table, (other) => other === column);
+      continue;
+    }
+    for (const old of before.oldRows) {
+      const row = identityOf(table, old);
+      if (avoided.rows.has(rowName(table, row))) continue;
+      writer.apply(table, { kind: 'update', table: table.name, row, values: { [column.id]: old[twin.id]! } });
+    }
+  }
   return writer.writes;
 }
 
@@ -87,6 +123,10 @@ export function writeSql(schema: Schema, { kind, table: name, row, values }: Wri
 
 export function writesSql(schema: Schema, writes: readonly Write[]): string[] {
   return writes.flatMap((write) => writeSql(schema, write) ?? []);
+}
+
+function identityOf(table: Table, values: Values): Values {
+  return Object.fromEntries(table.identity.map((id) => [id, values[id]!]));
 }
 
 export function rowName(table: Table, row: Values): string {
@@ -136,37 +176,44 @@ class Writer {
     if (action === 'insert') this.insert(table);
     else if (action === 'delete') this.delete(table);
     else if (action === 'reuse') this.insert(table, this.delete(table) ?? {});
-    else this.#update(table, action === 'rekey');
+    else this.update(table, ({ id }) => table.identity.includes(id) === (action === 'rekey'));
+  }
+
+  setFlag(table: Table): void {
+    this.update(
+      table,
+      ({ id, kind }) => (kind === 'flag' || kind === 'status') && !table.identity.includes(id),
+    );
   }
 
   insert(table: Table, identity: Values = {}): void {
     const values = { ...this.#valuesFor(table, table.columns), ...identity };
-    const row = Object.fromEntries(table.identity.map((id) => [id, values[id]!]));
+    const row = identityOf(table, values);
     const write = { kind: 'insert', table: table.name, row, values } as const;
-    this.#apply(table, write);
+    this.apply(table, write);
     // Only a table without a key can have the same row twice.
-    if (table.key === 'none' && this.#random.chance(0.1)) this.#apply(table, write);
+    if (table.key === 'none' && this.#random.chance(0.1)) this.apply(table, write);
   }
 
   /** Returns the identity of the deleted row. */
   delete(table: Table): Values | null {
     if (this.#avoided !== undefined && childrenOf(this.#schema, table).length > 0) return null;
     const rows = this.#freeRows(table);
-    // SQLite gives the rowid of the last row to the next one.
-    const row = this.#random.chance(0.25) ? rows.at(-1) : pickOrNull(this.#random, rows);
-    return row && this.#apply(table, { kind: 'delete', table: table.name, row, values: {} }) ? row : null;
+    // A gap at the start makes VACUUM move every row, and SQLite reuses the rowid of the last row.
+    const row = this.#random.pick([rows[0], rows.at(-1), pickOrNull(this.#random, rows)]);
+    return row && this.apply(table, { kind: 'delete', table: table.name, row, values: {} }) ? row : null;
   }
 
-  #update(table: Table, isKeyChanged: boolean): void {
+  update(table: Table, mayChange: (column: Column) => boolean): void {
     const row = pickOrNull(this.#random, this.#freeRows(table));
-    const candidates = table.columns.filter(({ id }) => table.identity.includes(id) === isKeyChanged);
+    const candidates = table.columns.filter(mayChange);
     if (row === null || candidates.length === 0) return;
     const chosen = this.#random.pick(candidates);
     const columns = candidates.filter((column) => column === chosen || this.#random.chance(0.3));
-    this.#apply(table, { kind: 'update', table: table.name, row, values: this.#valuesFor(table, columns) });
+    this.apply(table, { kind: 'update', table: table.name, row, values: this.#valuesFor(table, columns) });
   }
 
-  #apply(table: Table, write: Write): boolean {
+  apply(table: Table, write: Write): boolean {
     if (this.#avoided?.allows(write.kind, table) === false) return false;
     try {
       this.#database.run(writeSql(this.#schema, write)!);
