@@ -7,10 +7,11 @@ import { checkVolume } from '../client/target.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { mergeText } from '../reports/differences-report.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';
+import { type DeclarationFlags, addDeclarationOptions } from './declaration-options.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 import { printableJson } from '../terminal/width.ts';
 
-interface MergeFlags extends TargetFlags {
+interface MergeFlags extends TargetFlags, DeclarationFlags {
   readonly base?: string;
   readonly policy: ConflictPolicy;
   readonly dryRun?: boolean;
@@ -18,7 +19,7 @@ interface MergeFlags extends TargetFlags {
 }
 
 export function addMergeCommand(program: Command, context: CliContext): void {
-  addTargetOptions(
+  const command = addTargetOptions(
     program
       .command('merge')
       .description('Atomically apply to one volume the changes made in another since they diverged.'),
@@ -33,7 +34,8 @@ export function addMergeCommand(program: Command, context: CliContext): void {
     .option(
       '--base <VOLUME@WHEN>',
       'take the changes in FROM since this point in time, instead of since the volumes diverged',
-    )
+    );
+  addDeclarationOptions(command)
     .option('--dry-run', 'show what would change without applying it')
     .option('--json', 'print JSON')
     .action(async (from: string, into: string, flags: MergeFlags) => {
@@ -44,7 +46,7 @@ export function addMergeCommand(program: Command, context: CliContext): void {
       const isDryRun = flags.dryRun === true;
       const client = new DifferencesClient(targetOf(flags, context));
       const merged = await client.merge({
-        ...{ from, into, policy, dryRun: isDryRun },
+        ...{ from, into, policy, dryRun: isDryRun, renames: flags.rename, drops: flags.drop },
         ...(base === undefined ? {} : { base }),
       });
       context.stdout.write(

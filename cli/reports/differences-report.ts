@@ -1,5 +1,6 @@
 /** Formats the results of diff, merge and restore-rows for display. */
 import type { ConflictJson, MergeJson, RestoreJson } from '../../compute-node/server/admin/api.ts';
+import { optionFor } from '../../compute-node/diff/identity/declarations.ts';
 import type { DiffEventJson, NumberJson, RowJson, ValueJson } from '../../compute-node/diff/json.ts';
 import type { Style } from '../terminal/style.ts';
 import { printableLine } from '../terminal/width.ts';
@@ -126,6 +127,7 @@ export function mergeText(
   ]
     .concat(
       merge.numbers.map((number) => `  ${numberText(number)}\n`),
+      (merge.migrations ?? []).map((line) => `Recognised: ${printableLine(line)}\n`),
       merge.conflictCount === 0 ? [] : [`Conflicts with ${into}:\n`, ...conflicts],
       (merge.warnings ?? []).map((warning) => `${style.yellow('Warning:')} ${printableLine(warning)}\n`),
       outcomeText(merge, into, isDryRun, style),
@@ -137,11 +139,14 @@ function outcomeText(merge: MergeJson, into: string, isDryRun: boolean, { green,
   if (merge.applied) return green(`Merged into ${into} (LSN ${merge.lsn}).\n`);
   if (merge.unsettled === 0 && isDryRun)
     return `Dry run: the changes would be merged into ${into}; nothing was changed.\n`;
+  const dropped = merge.conflicts.flatMap(({ table, droppedColumn: column }) =>
+    table === null || column === undefined ? [] : [optionFor({ table, column, fate: null })],
+  );
   const hint =
-    merge.policy === 'abort' && merge.conflicts.every(({ reason }) => reason === undefined)
-      ? `  --policy theirs takes the rows of the merged volume, --policy ours keeps those of ${into}.\n`
-      : merge.conflicts.some(({ droppedColumn }) => droppedColumn !== undefined) && merge.policy !== 'abort'
-        ? '  Only the policy of the side that dropped a column can discard its values.\n'
+    dropped.length > 0
+      ? `  ${printableLine([...new Set(dropped)].join(' '))} discards the values in dropped columns. If a new column replaces one, pass --rename TABLE.OLD=NEW.\n`
+      : merge.policy === 'abort' && merge.conflicts.every(({ reason }) => reason === undefined)
+        ? `  --policy theirs takes the rows of the merged volume, --policy ours keeps those of ${into}.\n`
         : '  No policy can resolve these conflicts; change the rows first.\n';
   return `${red(`Nothing was merged: ${plural(merge.unsettled, 'conflict')}.`)}\n${hint}`;
 }

@@ -29,6 +29,9 @@ export function MergeDialog({ from, onClose }: MergeDialogProps) {
   const others = known.map(({ name }) => name).filter((name) => name !== own && rights.has('branch', name));
   const [into, setInto] = useState(others.find((name) => name === parent) ?? others[0] ?? '');
   const [policy, setPolicy] = useState<keyof typeof POLICIES>('abort');
+  const [renamed, setRenamed] = useState('');
+  const [dropped, setDropped] = useState('');
+  const [renames, drops] = [listOf(renamed), listOf(dropped)];
   const [tried, setTried] = useState<MergeJson | null>(null);
   const [error, setError] = useState<unknown>(null);
   const [isBusy, setBusy] = useState(false);
@@ -36,7 +39,7 @@ export function MergeDialog({ from, onClose }: MergeDialogProps) {
     setBusy(true);
     setError(null);
     try {
-      const outcome = await admin.merge({ from, into, policy, dryRun });
+      const outcome = await admin.merge({ from, into, policy, dryRun, renames, drops });
       if (outcome.applied) {
         notifyCommit(into, `Merged ${from} into ${into}`, outcome.lsn);
         onClose();
@@ -102,13 +105,40 @@ export function MergeDialog({ from, onClose }: MergeDialogProps) {
           ))}
         </select>
       </label>
+      <label class="labelled">
+        Renamed columns (--rename), if the merge asks
+        <input
+          class="field"
+          placeholder="users.mail=email, …"
+          value={renamed}
+          onInput={(event) => change(() => setRenamed(event.currentTarget.value))}
+        />
+      </label>
+      <label class="labelled">
+        Dropped columns (--drop), whose new values are discarded
+        <input
+          class="field"
+          placeholder="users.newsletter, …"
+          value={dropped}
+          onInput={(event) => change(() => setDropped(event.currentTarget.value))}
+        />
+      </label>
       <Command
-        text={`tidemark merge ${quoted(from)} ${into || 'VOLUME'}${policy === 'abort' ? '' : ` --policy ${policy}`}`}
+        text={[
+          `tidemark merge ${quoted(from)} ${into || 'VOLUME'}`,
+          ...(policy === 'abort' ? [] : [`--policy ${policy}`]),
+          ...renames.map((text) => `--rename ${quoted(text)}`),
+          ...drops.map((text) => `--drop ${quoted(text)}`),
+        ].join(' ')}
       />
       {tried !== null && <Tried outcome={tried} policy={policy} />}
       {error !== null && <ErrorNotice error={error} />}
     </Dialog>
   );
+}
+
+function listOf(text: string): string[] {
+  return text.split(',').flatMap((item) => item.trim() || []);
 }
 
 const UNSETTLED = 'Some conflicts remain whichever side wins: change those rows in one volume first.';
@@ -121,7 +151,7 @@ function migrationProblem({ table, reason, droppedColumn }: MergeJson['conflicts
 }
 
 function Tried({
-  outcome: { tables, schema, conflictCount, unsettled, conflicts, warnings = [] },
+  outcome: { tables, schema, conflictCount, unsettled, conflicts, warnings = [], migrations = [] },
   policy,
 }: {
   readonly outcome: MergeJson;
@@ -144,6 +174,9 @@ function Tried({
           </li>
         ))}
       </ul>
+      {migrations.map((line) => (
+        <p key={line}>Recognised: {line}</p>
+      ))}
       {warnings.map((warning) => (
         <p key={warning}>{warning}</p>
       ))}

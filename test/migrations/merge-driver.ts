@@ -1,7 +1,7 @@
 /** Merges the two sides of a scenario in memory, in either direction, and compares the result with the oracle. */
 import type { MergeOutcome } from '../../compute-node/diff/merge/outcome.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { Branches, databaseFrom } from '../support/plain-merge.ts';
+import { Branches } from '../support/plain-merge.ts';
 import { type Contents, contentsOf, differences } from './contents.ts';
 import { type ColumnFate, columnFates, generateScenario, openDatabase, scenarioSql } from './scenario.ts';
 import type { Verdict } from './verdict.ts';
@@ -24,12 +24,10 @@ interface Attempt {
   readonly target: Uint8Array;
 }
 
-async function attemptMerge({ source, target }: States, _answers: Answers): Promise<Attempt> {
-  const files = [source[0]!, source.at(-1)!, target.at(-1)!];
-  const databases = await Promise.all(files.map((file) => databaseFrom(file, '')));
-  const branches: Branches = Reflect.construct(Branches, databases);
+async function attemptMerge(states: States, answers: Answers): Promise<Attempt> {
+  const branches = await Branches.fromStates(states);
   try {
-    const result = await branches.merge('abort').catch((error: Error) => error);
+    const result = await branches.merge('abort', false, answers).catch((error: Error) => error);
     return { result, target: branches.target.bytes() };
   } finally {
     branches.close();

@@ -1,6 +1,7 @@
 /** Runs the real merge between plain in-memory databases that start from the same bytes, without threads. */
 import { diff, type Projections } from '../../compute-node/diff/diff.ts';
 import type { Comparer } from '../../compute-node/diff/comparer.ts';
+import type { Declarations } from '../../compute-node/diff/identity/declarations.ts';
 import { merge } from '../../compute-node/diff/merge/merge.ts';
 import type { MergeOutcome } from '../../compute-node/diff/merge/outcome.ts';
 import type { Row } from '../../compute-node/diff/side.ts';
@@ -15,6 +16,7 @@ import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite/sqlite-li
 import { enableVectors } from '../../compute-node/engine/worker/vectors/extension.ts';
 import { LEVELS } from '../../src/level/levels.ts';
 import { PlainDatabase, type Snapshot, differingPages } from './diff-database.ts';
+import { historyOf } from './schema-history.ts';
 
 const lib = await SqliteLibrary.load();
 enableVectors(lib, LEVELS.vectors);
@@ -32,8 +34,12 @@ export async function databaseFrom(bytes: Uint8Array | null, sql: string): Promi
 }
 
 interface Point {
+  readonly name: 'base' | 'source' | 'target';
   readonly snapshot: Snapshot;
 }
+
+/** A side's file at the base and after each commit. */
+type States = Record<'source' | 'target', Uint8Array[]>;
 
 export class Branches {
   readonly base: PlainDatabase;
@@ -41,23 +47,49 @@ export class Branches {
   readonly target: PlainDatabase;
   /** SQL that the target commits just before the next merge gets the writer lock. */
   racingSql: string | null = null;
+  readonly #states: States;
 
-  private constructor(base: PlainDatabase, source: PlainDatabase, target: PlainDatabase) {
-    this.base = base;
-    this.source = source;
-    this.target = target;
+  private constructor([base, source, target]: PlainDatabase[], states: States) {
+    [this.base, this.source, this.target] = [base!, source!, target!];
+    this.#states = states;
   }
 
   static async of(sql: { base: string; source: string; target?: string }): Promise<Branches> {
     const base = await databaseFrom(null, sql.base);
-    return new Branches(
-      base,
-      await databaseFrom(base.bytes(), sql.source),
-      await databaseFrom(base.bytes(), sql.target ?? ''),
-    );
+    const branches = await Branches.fromStates({ source: [base.bytes()], target: [base.bytes()] });
+    base.close();
+    branches.commit('source', sql.source);
+    branches.commit('target', sql.target ?? '');
+    return branches;
   }
 
-  async merge(policy: ConflictPolicy = 'abort', dryRun = false): Promise<MergeOutcome> {
+  static async fromStates({
+    source,
+    target,
+  }: Record<keyof States, readonly Uint8Array[]>): Promise<Branches> {
+    const files = [source[0]!, source.at(-1)!, target.at(-1)!];
+    const databases = await Promise.all(files.map((file) => databaseFrom(file, '')));
+    return new Branches(databases, { source: [...source], target: [...target] });
+  }
+
+  /** Runs a script on one side, and records each of its commits in that side's history. */
+  commit(side: keyof States, script: string): void {
+    const { db } = this[side];
+    let statement = '';
+    for (const part of `${script};`.split(/(?<=;)/)) {
+      statement += part;
+      if (lib.sqlite3.capi.sqlite3_complete(statement) === 0) continue;
+      this[side].run(statement);
+      statement = '';
+      if (lib.c.sqlite3_get_autocommit(db) !== 0) this.#states[side].push(this[side].bytes());
+    }
+  }
+
+  async merge(
+    policy: ConflictPolicy = 'abort',
+    dryRun = false,
+    declared: Partial<Declarations> = {},
+  ): Promise<MergeOutcome> {
     const snapshots = {
       base: await this.base.snapshot(),
       source: await this.source.snapshot(),
@@ -68,7 +100,7 @@ export class Branches {
       ...connectionTo(() => target),
       runScript: async (sql: string) => {
         if (sql === 'BEGIN IMMEDIATE' && this.racingSql !== null) {
-          target.run(this.racingSql);
+          this.commit('target', this.racingSql);
           this.racingSql = null;
           snapshots.target.database.close();
           snapshots.target = await target.snapshot();
@@ -94,6 +126,8 @@ export class Branches {
         snapshot: snapshots[name],
       }),
       openSide: async ({ snapshot }: Point) => ({ side: snapshot, close: async () => {} }),
+      schemaHistory: async (_: unknown, _base: Point, { name, snapshot }: Point) =>
+        historyOf([...this.#states[name as keyof States], snapshot.bytes]),
       comparePoints: (
         _: unknown,
         { snapshot: a }: Point,
@@ -103,9 +137,16 @@ export class Branches {
       ) => diff({ sides: [a, b], changedPages: differingPages(a.bytes, b.bytes), table, projections }),
     } as unknown as Comparer;
     try {
-      return await merge(differences, { from: 'source', into: 'target', base: 'base', policy, dryRun });
+      return await merge(differences, {
+        from: 'source',
+        into: 'target',
+        base: 'base',
+        policy,
+        dryRun,
+        ...declared,
+      });
     } finally {
-      target.run('PRAGMA foreign_keys = OFF');
+      this.commit('target', 'PRAGMA foreign_keys = OFF');
       for (const { database } of Object.values(snapshots)) database.close();
     }
   }
@@ -119,7 +160,9 @@ export class Branches {
 export function contentsOf(database: PlainDatabase): Record<string, unknown> {
   const objects = database.rows("SELECT type, name, sql FROM sqlite_schema WHERE name NOT LIKE 'sqlite_%'");
   const rowsOf = (table: string): Row[] => {
-    const columns = database.rows('SELECT cid + 1 FROM pragma_table_xinfo(?1)', [table]).join(', ');
+    const columns = database
+      .rows('SELECT cid + 1 FROM pragma_table_xinfo(?1) WHERE hidden <> 1', [table])
+      .join(', ');
     return database.rows(`SELECT * FROM "${table}" ORDER BY ${columns}`);
   };
   return Object.fromEntries(

@@ -5,6 +5,7 @@ import { definitionOf } from '../migration/definitions.ts';
 
 export interface StoredColumn {
   readonly name: string;
+  /** The type, with the default and the constraints that only ALTER COLUMN can change. */
   readonly type: string;
 }
 
@@ -18,7 +19,8 @@ export interface Alterations {
   readonly pairs: readonly ColumnPair[];
 }
 
-const CONSTRAINT = /^(?:constraint|primary|not|null|unique|check|default|collate|references|generated|as)$/i;
+/** A rename can change the names in these constraints. */
+const WITH_NAMES = /^(?:check|references)$/i;
 /** The tokenizer ends a word at characters that SQLite allows in a name. */
 const BARE_NAME = /^[\w$\u{80}-\u{10ffff}]+/u;
 
@@ -33,7 +35,7 @@ export function columnsOf(createTable: string): readonly StoredColumn[] {
       if (kind === 'word' && depth === 0 && foldName(text) === 'as') return [];
     }
     const end = tokens.findIndex(
-      ({ kind, text }) => kind === 'end' || (kind === 'word' && CONSTRAINT.test(text)),
+      ({ kind, text }) => kind === 'end' || (kind === 'word' && WITH_NAMES.test(text)),
     );
     const type = tokens.slice(0, end).map(({ text }) => foldName(text));
     return [{ name: bare ?? name, type: type.join(' ') }];

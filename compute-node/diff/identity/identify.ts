@@ -15,7 +15,7 @@ import {
   optionFor,
 } from './declarations.ts';
 import type { SchemaHistory } from './history.ts';
-import { type TableOnSide, sample } from './samples.ts';
+import { type Overlap, type TableOnSide, sample } from './samples.ts';
 import { StepEvidence, type TableStep } from './step.ts';
 import type { SchemaEntry } from './stored-schema.ts';
 
@@ -45,8 +45,7 @@ export async function identifyTables(
   declarations: Declarations,
 ): Promise<ReadonlyMap<string, TableIdentity>> {
   const declared = declaredColumns(declarations, before.schema);
-  const stray = declared.find(({ table }) => !after.schema.tables.has(table));
-  if (stray !== undefined) throw badDeclaration(stray, 'names a table that the migration dropped');
+  refuseDroppedTables(declared, after.schema);
   const steps: StepEvidence[] = [];
   for (const step of history.steps) steps.push(await StepEvidence.read(step, history.direction !== 'none'));
   const identities = new Map<string, TableIdentity>();
@@ -62,18 +61,14 @@ export async function identifyTables(
     const isByName = changes.some((change) => change.isByName);
     await weighValues(fates, { side: before.side, shape: old }, { side: after.side, shape: now }, isByName);
     excludeTakenNames(fates);
-    declare(
-      fates,
-      now,
-      declared.filter(({ table }) => table === name),
-    );
     const isMoved = history.direction === 'forward' && newName !== null && after.schema.tables.has(newName);
-    identities.set(name, {
+    const identity: TableIdentity = {
       columns: fates,
       isRebuilt: changes.some(({ isRebuilt }) => isRebuilt),
       keepsRowids: changes.every(({ keepsRowids }) => keepsRowids),
       movedTo: isMoved ? newName : null,
-    });
+    };
+    identities.set(name, withDeclarations(identity, now, declared));
   }
   return identities;
 }
@@ -136,17 +131,26 @@ async function weighValues(
   after: TableOnSide,
   isByName: boolean,
 ): Promise<void> {
-  const settled = [...fates.values()].filter(({ length }) => length === 1).flat();
+  const ownName = (name: string): Fate =>
+    fates.get(name)?.find((fate) => fate !== null && isSameName(fate, name)) ?? null;
+  const samples = new Map<string, ReadonlyMap<string, Overlap>>();
+  /** The new columns that provably continue an old one, or that have its name and its values. */
+  const taken = new Set<Fate>();
   for (const column of before.shape.columns) {
-    const possible = fates.get(column.name) ?? [];
-    const own = possible.find((fate) => fate !== null && isSameName(fate, column.name)) ?? null;
-    if (possible.length === 1 && possible[0] !== null && !(isByName && own !== null)) continue;
-    const overlaps = await sample(before, after, column);
-    const overlap = (fate: Fate) => (fate === null ? null : (overlaps.get(fate) ?? 'unknown'));
-    const copies = [...overlaps.keys()].filter((name) => overlap(name) === 'most');
-    if (own !== null && overlap(own) === 'most') {
+    const [first = null, ...others] = fates.get(column.name) ?? [];
+    const own = ownName(column.name);
+    if (first !== null && others.length === 0 && !(isByName && own !== null)) taken.add(first);
+    else samples.set(column.name, await sample(before, after, column));
+    if (own !== null && samples.get(column.name)?.get(own) === 'most') taken.add(own);
+  }
+  const vanished = [...samples.keys()].filter((name) => ownName(name) === null);
+  for (const [name, overlaps] of samples) {
+    const [possible = [], own] = [fates.get(name), ownName(name)];
+    const overlap = (fate: Fate): Overlap | null =>
+      fate === null ? null : (overlaps.get(fate) ?? 'unknown');
+    if (overlap(own) === 'most') {
       fates.set(
-        column.name,
+        name,
         possible.filter((fate) => overlap(fate) === 'most'),
       );
       continue;
@@ -155,11 +159,20 @@ async function weighValues(
       fate !== own && (overlap(fate) === 'unfilled' || (own !== null && overlap(fate) === 'none'));
     const left = possible.filter((fate) => !isRuledOut(fate));
     // The values may have been copied to a new column, or exchanged with those of another column in a rebuild.
-    const suggested = own === null ? copies.filter((name) => !settled.includes(name)) : copies;
-    const isEmptied = own === null || overlap(own) !== 'unknown';
-    fates.set(column.name, [
-      ...new Set([...(left.length > 0 ? left : possible), ...(isEmptied ? suggested : [])]),
-    ]);
+    const copies = [...overlaps.keys()].filter((now) => overlap(now) === 'most' && !taken.has(now));
+    fates.set(name, [...new Set([...(left.length > 0 ? left : possible), ...copies])]);
+  }
+  const allow = (name: string, fate: Fate): unknown =>
+    fates.set(name, [...new Set([...(fates.get(name) ?? []), fate])]);
+  for (const [name, overlaps] of samples) {
+    const own = ownName(name);
+    if (own === null || taken.has(own)) continue;
+    // A column that has lost its values may have been dropped, so that a column that is gone could take its name.
+    const isReplaced = overlaps.get(own) === 'none' || overlaps.get(own) === 'unfilled';
+    for (const other of vanished)
+      if (isByName && isReplaced && (samples.get(other)?.get(own) ?? 'unknown') === 'unknown')
+        allow(other, own);
+    if (vanished.some((other) => fates.get(other)?.includes(own))) allow(name, null);
   }
 }
 
@@ -179,11 +192,19 @@ function excludeTakenNames(fates: Map<string, readonly Fate[]>): void {
   }
 }
 
-function declare(
-  fates: Map<string, readonly Fate[]>,
+export function refuseDroppedTables(declared: readonly DeclaredColumn[], { tables }: Schema): void {
+  const stray = declared.find(({ table }) => !tables.has(table));
+  if (stray !== undefined) throw badDeclaration(stray, 'names a table that was dropped');
+}
+
+/** Applies the declarations about a table, whose migrated shape is `now`. They override the history. */
+export function withDeclarations(
+  identity: TableIdentity,
   now: TableShape,
-  declared: readonly DeclaredColumn[],
-): void {
+  all: readonly DeclaredColumn[],
+): TableIdentity {
+  const declared = all.filter(({ table }) => table === now.name);
+  const fates = new Map(identity.columns);
   for (const one of declared) {
     const fate =
       one.fate === null ? null : now.columns.find(({ name }) => isSameName(name, one.fate ?? ''))?.name;
@@ -195,10 +216,22 @@ function declare(
         its[0] === fate &&
         !declared.some((other) => other.column === column),
     ) ?? [null];
-    if (owner !== null) throw badDeclaration(one, `names the column that continues '${owner}'`);
+    if (owner !== null) {
+      const option = optionFor({ table: one.table, column: owner, fate: null });
+      throw badDeclaration(
+        one,
+        `names the column that continues '${owner}'; add ${option} if that was dropped`,
+      );
+    }
     fates.set(one.column, [fate]);
   }
-  if (declared.length > 0) excludeTakenNames(fates);
+  excludeTakenNames(fates);
+  return { ...identity, columns: fates };
+}
+
+/** Returns true if the table may have been replaced, or one of its columns renamed or dropped. */
+export function hasLostNames({ columns, movedTo }: TableIdentity): boolean {
+  return movedTo !== null || [...columns].some(([name, fates]) => fates.some((fate) => fate !== name));
 }
 
 /** Returns a line for each rename and rebuild that was recognised. */

@@ -8,9 +8,14 @@ import type { Projector } from '../migration/projector.ts';
 import type { NumberChange } from '../numbers.ts';
 import { type ComparedTable, type RowChange, sizeOfRow, textOfRow } from '../rows.ts';
 import type { Row } from '../side.ts';
+import { ContentChanges } from './by-content.ts';
 
 export interface MergeChanges {
   readonly writer: ChangesetWriter;
+  /** The changes to each shadow table, which are applied whole or not at all (virtual-tables.ts). */
+  readonly shadows: ReadonlyMap<string, ChangesetWriter>;
+  /** The changes to each table's rows that no key identifies. */
+  readonly byContent: ReadonlyMap<string, ContentChanges>;
   readonly numbers: readonly NumberChange[];
   readonly tables: ReadonlyMap<ComparedTable, { inserts: number; updates: number; deletes: number }>;
   /** The updated rows as `from` has them. Policy `theirs` reinserts those that the target has deleted. */
@@ -27,12 +32,16 @@ function tooManyUpdates(): TidemarkError {
   });
 }
 
+/** `renumbered` has the tables whose rows are matched by content, and says if the source may have renumbered them. */
 export async function collectChanges(
   events: AsyncIterable<DiffEvent>,
   projector: Projector,
   policy: ConflictPolicy,
+  renumbered: ReadonlyMap<string, boolean>,
 ): Promise<MergeChanges> {
   const writer = new ChangesetWriter();
+  const shadows = new Map<string, ChangesetWriter>();
+  const byContent = new Map<string, ContentChanges>();
   const numbers: NumberChange[] = [];
   const tables = new Map<ComparedTable, { inserts: number; updates: number; deletes: number }>();
   const updated = new Map<string, { table: ComparedTable; change: RowChange }>();
@@ -43,13 +52,33 @@ export async function collectChanges(
     const { table, change } = event;
     const counts = tables.get(table) ?? { inserts: 0, updates: 0, deletes: 0 };
     tables.set(table, counts);
+    if (change.hasNullKey || renumbered.has(table.name)) {
+      const rows = byContent.get(table.name) ?? new ContentChanges(table, renumbered.get(table.name) ?? true);
+      byContent.set(table.name, rows);
+      rows.add(change);
+      continue;
+    }
     counts[`${change.kind}s`] += 1;
     if (event.kind === 'skipped') continue;
+    if (table.shapes[1]?.isShadow === true) {
+      const own = shadows.get(table.name) ?? new ChangesetWriter();
+      shadows.set(table.name, own);
+      own.add(table, change);
+      continue;
+    }
     writer.add(table, change);
     if (policy !== 'theirs' || change.kind !== 'update' || change.after === null) continue;
     updated.set(rowName(table.name, change.key), { table, change: { ...change, before: null } });
     updatedBytes += sizeOfRow(change.after);
     if (updatedBytes > MAX_UPDATED_BYTES) throw tooManyUpdates();
+  }
+  for (const [table, counts] of tables) {
+    for (const { before, after } of byContent.get(table.name)?.edits() ?? [])
+      counts[before === null ? 'inserts' : after === null ? 'deletes' : 'updates'] += 1;
+    if (counts.inserts + counts.updates + counts.deletes > 0) continue;
+    // The rows have only been renumbered.
+    tables.delete(table);
+    byContent.delete(table.name);
   }
   const { firstLeftOut } = writer;
   if (firstLeftOut !== null) {
@@ -61,7 +90,7 @@ export async function collectChanges(
       },
     );
   }
-  return { writer, numbers, tables, updated };
+  return { writer, shadows, byContent, numbers, tables, updated };
 }
 
 export function rowName(table: string, key: Row): string {

@@ -6,28 +6,33 @@
  *
  * Invariants
  * 1. A merge is atomic. If it is not applied, its transaction is rolled back.
- * 2. Nothing is applied that does not match the target's schema (fit.ts), or to a virtual table's
- *    shadow table that both sides changed.
+ * 2. Nothing is applied that does not match the target's schema (fit.ts), and a virtual table matches the merged
+ *    rows (virtual-tables.ts).
  * 3. No policy attaches a row to a parent other than the one that it referred to (reassigned-rows.ts).
  * 4. A value that one side wrote is never dropped by the other side's migration without a conflict
  *    (migration/lost-writes.ts).
+ * 5. Columns and rows are matched only by proof or by declaration (identity/identify.ts, by-content.ts). Where
+ *    several readings fit, the merge continues only if they all give the same result.
  */
-import { TidemarkError } from '../../../src/base/errors.ts';
+import { TidemarkError, isTidemarkError } from '../../../src/base/errors.ts';
 import { type Naming, namingOf } from '../../../src/register/deployment.ts';
 import { commonPoint } from '../../../src/timeline/ancestry.ts';
-import { type ConflictPolicy, SqlFailure } from '../../engine/api.ts';
+import { type ConflictPolicy, type MergeConnection, SqlFailure } from '../../engine/api.ts';
 import type { ResolvedPoint } from '../../volumes/timelines/point-in-time-resolver.ts';
 import type { Comparer } from '../comparer.ts';
 import { sqlSide } from '../engine-side.ts';
+import type { Declarations } from '../identity/declarations.ts';
+import { openQuestion } from '../identity/identify.ts';
 import { Lineage } from '../lineage.ts';
 import { collectChanges } from './changes.ts';
 import type { MergeOutcome } from './outcome.ts';
-import { mergeInTransaction } from './transaction.ts';
+import { mergeInTransaction, schemaVersionOf } from './transaction.ts';
 import { refuseOrphanedDependents } from '../migration/dependents.ts';
-import { planMigration } from '../migration/plan.ts';
+import { type TargetChanges, hasRowChanges } from '../migration/lost-writes.ts';
+import { type MergeInputs, type MigrationPlan, planMigration } from '../migration/plan.ts';
 import { Projector } from '../migration/projector.ts';
 
-export interface MergeRequest {
+export interface MergeRequest extends Partial<Declarations> {
   /** The source, as NAME or NAME@WHEN. Its changes since it diverged from `into` are merged. */
   readonly from: string;
   readonly into: string;
@@ -41,7 +46,7 @@ export interface MergeRequest {
   readonly dryRun: boolean;
 }
 
-/** How often a merge is planned, if the target's schema changes before the merge gets the writer lock. */
+/** How often a merge is planned, if the target changes in a way that outdates the plan before the merge gets the writer lock. */
 const MAX_ATTEMPTS = 3;
 
 export async function merge(differences: Comparer, request: MergeRequest): Promise<MergeOutcome> {
@@ -76,28 +81,87 @@ export async function merge(differences: Comparer, request: MergeRequest): Promi
     };
     const connection = kept(await engine.connectToMerge());
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
-      const plan = await planMigration(sides, into);
-      refuseOrphanedDependents(plan);
-      const projector = new Projector(plan, sides, policy);
-      const events = differences.comparePoints(lineage, base, theirs, null, projector.projections);
-      const changes = await collectChanges(events, projector, policy);
-      const outcome = await mergeInTransaction(connection, {
-        ...{ sides, plan, projector, changes, policy, dryRun: request.dryRun },
-        async *targetChanges(since, table) {
-          const left = since === 'base' ? base : theirs;
-          yield* differences.comparePoints(lineage, left, await differences.resolve(into), table);
-        },
-      });
+      const outcome = await tryMerge({ differences, lineage, base, theirs, sides, connection }, request);
       if (outcome !== null) return { ...outcome, policy, base: { volume: base.name, lsn: base.point.lsn } };
     }
-    throw new TidemarkError('MERGE_CONFLICT', `the schema of '${into}' kept changing during the merge`, {
-      nextStep: 'Merge again after its migration has finished.',
-    });
-  } catch (error) {
-    throw error instanceof SqlFailure ? asRefusal(error, into) : error;
+    throw new TidemarkError(
+      'MERGE_CONFLICT',
+      `the schema of '${into}' or its rowids kept changing during the merge`,
+      {
+        nextStep: 'Merge again after its migration has finished.',
+      },
+    );
   } finally {
     await Promise.all(opened.map((resource) => resource.close()));
   }
+}
+
+interface OpenedMerge {
+  readonly differences: Comparer;
+  readonly lineage: Lineage;
+  readonly base: ResolvedPoint;
+  readonly theirs: ResolvedPoint;
+  readonly sides: MergeInputs;
+  readonly connection: MergeConnection;
+}
+
+async function tryMerge(
+  { differences, lineage, base, theirs, sides, connection }: OpenedMerge,
+  { into, policy, dryRun, renames = [], drops = [] }: MergeRequest,
+): ReturnType<typeof mergeInTransaction> {
+  const targetChanges: TargetChanges = async function* (since, table) {
+    yield* differences.comparePoints(
+      lineage,
+      since === 'base' ? base : theirs,
+      await differences.resolve(into),
+      table,
+    );
+  };
+  let plan: MigrationPlan | null = null;
+  try {
+    // The version is read first, so a schema change that the history lacks outdates the plan.
+    const schemaVersion = await schemaVersionOf(sides.target);
+    const histories = {
+      source: await differences.schemaHistory(lineage, base, theirs),
+      target: await differences.schemaHistory(lineage, base, await differences.resolve(into)),
+    };
+    plan = await planMigration({ sides, histories, declarations: { renames, drops }, into });
+    refuseOrphanedDependents(plan);
+    // A renumbered table that the target has not changed can become a copy of the source's, rowid by rowid.
+    const renumbered = new Map<string, boolean>();
+    const untouched: string[] = [];
+    for (const { name, key, isRenumbered } of plan.tables) {
+      if (key === null || !(isRenumbered.source || isRenumbered.target)) continue;
+      if (await hasRowChanges(targetChanges('base', name))) renumbered.set(name, isRenumbered.source);
+      else untouched.push(name);
+    }
+    const projector = new Projector(plan, sides, policy, new Set(renumbered.keys()));
+    const events = differences.comparePoints(lineage, base, theirs, null, projector.projections);
+    const changes = await collectChanges(events, projector, policy, renumbered);
+    return await mergeInTransaction(connection, {
+      ...{ sides, plan, projector, changes, policy, dryRun, schemaVersion, untouched, targetChanges },
+      sourceChanges: (table, projections) =>
+        differences.comparePoints(lineage, base, theirs, table, projections),
+    });
+  } catch (error) {
+    throw withOpenColumn(error instanceof SqlFailure ? asRefusal(error, into) : error, plan);
+  }
+}
+
+/** A column whose fate is open counts as dropped, which may be the only reason for a refusal. */
+function withOpenColumn(error: unknown, plan: MigrationPlan | null): unknown {
+  const [question] = (plan?.tables ?? []).flatMap(({ name, openColumns }) =>
+    [...openColumns].map(([column, fates]) => openQuestion(name, column, fates)),
+  );
+  if (
+    question === undefined ||
+    !isTidemarkError(error, 'MERGE_CONFLICT') ||
+    error.nextStep?.startsWith('Pass --')
+  )
+    return error;
+  return new TidemarkError('MERGE_CONFLICT', `${error.message}; ${question.message}`, {
+    nextStep: `${question.nextStep} If the problem remains: ${error.nextStep}`,
+  });
 }
 
 async function baseOf(

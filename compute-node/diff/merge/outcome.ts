@@ -22,6 +22,8 @@ export interface MergeOutcome {
   /** The number of row changes in each table of `from` since the base. */
   readonly tables: readonly TableCounts[];
   readonly schema: readonly { readonly kind: string; readonly type: string; readonly name: string }[];
+  /** The renames and rebuilds that the merge recognised or was told about, as sentences. */
+  readonly migrations: readonly string[];
   /** The metadata numbers, such as `user_version`, that the merge sets. */
   readonly numbers: readonly NumberChange[];
   /** The conflicts, with at most 1,000 from each check. */

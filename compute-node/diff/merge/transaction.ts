@@ -1,40 +1,45 @@
 /** Runs a merge's transaction: it changes the schema, applies the rows, checks the result and commits. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import type { ConflictPolicy, MergeConnection } from '../../engine/api.ts';
+import type { ConflictPolicy, MergeConnection, SqlValue } from '../../engine/api.ts';
 import { sqlSide } from '../engine-side.ts';
 import { Conflicts, type MergeConflict } from '../migration/conflicts.ts';
-import { refuseBrokenDependents } from '../migration/dependents.ts';
-import { type TargetChanges, lostTargetWrites } from '../migration/lost-writes.ts';
-import type { MergeInputs, MigrationPlan } from '../migration/plan.ts';
+import { refuseBrokenDependents, refuseUnindexedForeignKeys } from '../migration/dependents.ts';
+import { hasRowChanges, lostTargetWrites } from '../migration/lost-writes.ts';
+import type { MigrationPlan } from '../migration/plan.ts';
 import type { Projector } from '../migration/projector.ts';
 import { Migrator } from '../migration/migrator.ts';
 import { isSameValue } from '../rows.ts';
-import { type Schema, readSchema, schemaChanges } from '../schema.ts';
-import type { DiffSide, Row } from '../side.ts';
+import { type Schema, readSchema } from '../schema.ts';
+import { type DiffSide, type Row, queryOne } from '../side.ts';
 import { type AppliedRows, applyChanges } from './apply-rows.ts';
-import type { MergeChanges } from './changes.ts';
 import { danglingRows, newDanglingRows, without } from './dangling-rows.ts';
 import { refuseIncompatibleTables } from './fit.ts';
 import { mergeNumbers } from './numbers.ts';
 import { type MergeOutcome, danglingConflict, numberConflict, reassignedConflict } from './outcome.ts';
 import { type ContestedReference, contestedReferences, reassignedRows } from './reassigned-rows.ts';
+import { type VirtualInputs, VirtualTables } from './virtual-tables.ts';
 
-export interface PreparedMerge {
-  /** While the merge holds the writer lock, `sides.target` reads the target as it was before the merge. */
-  readonly sides: MergeInputs;
-  readonly plan: MigrationPlan;
+/** While the merge holds the writer lock, `sides.target` reads the target as it was before the merge. */
+export interface PreparedMerge extends VirtualInputs {
   readonly projector: Projector;
-  readonly changes: MergeChanges;
   readonly policy: ConflictPolicy;
   readonly dryRun: boolean;
-  readonly targetChanges: TargetChanges;
+  /** The target's schema version that the plan was made for. */
+  readonly schemaVersion: SqlValue;
+  /** The renumbered tables that can be merged by rowid only while the target has not changed them. */
+  readonly untouched: readonly string[];
 }
 
 const STRONG = { consistency: 'strong' } as const;
 const KEEP_ALIVE_MS = 1_000;
 
-/** Returns null, and changes nothing, if the target's schema is no longer the one that was planned for. */
+/** VACUUM changes the version too. */
+export async function schemaVersionOf(side: DiffSide): Promise<SqlValue> {
+  return (await queryOne(side, 'PRAGMA schema_version'))[0]?.[0] ?? null;
+}
+
+/** Returns null, and changes nothing, if the target is no longer in the state that was planned for. */
 export async function mergeInTransaction(
   connection: MergeConnection,
   merge: PreparedMerge,
@@ -42,30 +47,43 @@ export async function mergeInTransaction(
   const { sides, plan, projector, changes, policy } = merge;
   const side = sqlSide(connection);
   // A merge must not leave orphaned rows, whatever clients have set. With enforcement on, DROP TABLE would
-  // delete child rows, so a migration turns it off and checks the foreign keys at its end.
-  await connection.runScript(`PRAGMA foreign_keys = ${plan.altersTables ? 'OFF' : 'ON'}`, STRONG);
+  // delete child rows, and so would a DELETE. Such a merge turns it off and checks the foreign keys at its end.
+  const checksAtEnd = plan.altersTables || changes.byContent.size > 0;
+  await connection.runScript(`PRAGMA foreign_keys = ${checksAtEnd ? 'OFF' : 'ON'}`, STRONG);
   await connection.runScript('BEGIN IMMEDIATE', STRONG);
   let isOpen = true;
   try {
-    if (schemaChanges(plan.schemas.target, await readSchema(side)).length > 0) return null;
-    const lost = await keepingAlive(side, async () => {
-      await refuseChangedShadowTables(merge);
-      return lostTargetWrites(merge, projector.rewrittenColumns);
+    if ((await schemaVersionOf(side)) !== merge.schemaVersion) return null;
+    const checked = await keepingAlive(side, async () => {
+      for (const name of merge.untouched)
+        if (await hasRowChanges(merge.targetChanges('base', name))) return null;
+      return [
+        await lostTargetWrites(merge, projector.rewrittenColumns),
+        await VirtualTables.plan(merge),
+      ] as const;
     });
+    if (checked === null) return null;
+    const [lost, virtualTables] = checked;
 
     const migrator = new Migrator(side, plan);
-    const changedTables = [...changes.tables.keys()].map(({ name }) => name);
+    const ordinary = [...changes.tables.keys()].filter(({ name }) => !changes.shadows.has(name));
+    const changedTables = ordinary.map(({ name }) => name);
     await migrator.beforeRows(changedTables);
     const loose =
       plan.changes.length === 0 && !plan.altersTables ? plan.schemas.target : await readSchema(side);
-    refuseIncompatibleTables(changes.tables.keys(), loose.tables, migrator.created, plan.into);
+    refuseIncompatibleTables(ordinary, loose.tables, migrator.created, plan.into);
     const rows = await applyChanges(connection, changes, policy);
+    for (const shape of loose.tables.values())
+      await changes.byContent.get(shape.name)?.apply(sides.base, side, shape);
     const violations = await migrator.afterRows(changes.numbers);
     const schema = loose === plan.schemas.target ? loose : await readSchema(side);
     await refuseBrokenDependents(side, plan);
+    if (plan.changes.length > 0) await refuseUnindexedForeignKeys(side, sides);
+    if (rows.unsettled + violations.count === 0)
+      await virtualTables.apply(connection, side, schema, new Set(rows.listed.map(({ table }) => table)));
     const numbers = await mergeNumbers(side, schema, changes.numbers, policy);
 
-    const isChecked = plan.altersTables && violations.count === 0;
+    const isChecked = checksAtEnd && violations.count === 0;
     const orphans = isChecked
       ? await newDanglingRows(side, sides.target, [...migrator.changed, ...changedTables])
       : [];
@@ -96,6 +114,7 @@ export async function mergeInTransaction(
       applied: isApplied,
       tables: [...changes.tables].map(([{ name }, counts]) => ({ table: name, ...counts })),
       schema: plan.changes.map(({ kind, object: { type, name } }) => ({ kind, type, name })),
+      migrations: plan.tables.flatMap(({ migrations }) => migrations),
       numbers: numbers.set,
       conflicts: all.flatMap(({ listed }) => listed).map((conflict) => withoutPlaceholders(conflict, plan)),
       conflictCount: all.reduce((sum, { count }) => sum + count, 0),
@@ -140,24 +159,6 @@ async function keepingAlive<T>(transaction: DiffSide, work: () => Promise<T>): P
   // After a failure the transaction may be over, and later statements would commit on their own.
   if (failure instanceof Error && failure.name === 'AbortError') return result;
   throw failure;
-}
-
-/** Shadow tables are meaningless row by row, so they are taken whole or not at all. */
-async function refuseChangedShadowTables({ changes, targetChanges }: PreparedMerge): Promise<void> {
-  for (const { name, shapes } of changes.tables.keys()) {
-    if (shapes[1]?.isShadow !== true) continue;
-    for await (const event of targetChanges('base', name)) {
-      if (event.kind !== 'row') continue;
-      throw new TidemarkError(
-        'MERGE_CONFLICT',
-        `table '${name}', a shadow table of a virtual table, changed on both sides`,
-        {
-          nextStep:
-            'Copy the rows manually through the virtual table, so that it maintains its shadow tables.',
-        },
-      );
-    }
-  }
 }
 
 async function findReassigned(

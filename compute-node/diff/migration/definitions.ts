@@ -58,14 +58,28 @@ export function isSameSql(a: string, b: string): boolean {
   );
 }
 
-/** Returns true if `sql` only adds columns to the table `base`, and the table `other` has them all too. */
-export function onlyAddsColumnsOf(base: string, sql: string, other: string): boolean {
-  const [before, after, { columns }] = [definitionOf(base), definitionOf(sql), definitionOf(other)];
-  return (
+/** Returns the columns that `sql` adds to the table `base`, or null if it changes anything else. */
+export function addedColumns(base: string, sql: string): readonly ColumnDefinition[] | null {
+  const [before, after] = [definitionOf(base), definitionOf(sql)];
+  const isKept =
     isSameSql(before.rest, after.rest) &&
-    before.columns.every((column, index) => isSameSql(column.sql, after.columns[index]?.sql ?? '')) &&
-    after.columns
-      .slice(before.columns.length)
-      .every((added) => columns.some((column) => isSameSql(column.sql, added.sql)))
-  );
+    before.columns.every((column, index) => isSameSql(column.sql, after.columns[index]?.sql ?? ''));
+  return isKept ? after.columns.slice(before.columns.length) : null;
+}
+
+/** Returns the table's definition after ALTER TABLE has added the columns. */
+export function withColumns(createTable: string, added: readonly ColumnDefinition[]): string {
+  const { rest } = definitionOf(createTable);
+  const head = createTable.slice(0, createTable.length - rest.length);
+  const list = added.map(({ sql }) => sql).join(', ');
+  return rest.startsWith(')') ? `${head}, ${list}${rest}` : `${head}${list}, ${rest}`;
+}
+
+/** Returns true if `sql` contains the name. With `quote`, only a name in those quotes counts. */
+export function mentions(sql: string, name: string, quote?: string): boolean {
+  return tokensOf(sql).some(({ kind, text, at }) => {
+    if (quote === undefined ? sql[at] === "'" : sql[at] !== quote) return false;
+    // The tokenizer reads `a-b` as one word, for the names of volumes.
+    return (kind === 'word' ? text.split('-') : [text]).some((word) => isSameName(word, name));
+  });
 }

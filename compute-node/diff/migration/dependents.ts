@@ -6,10 +6,11 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import { SqlFailure } from '../../engine/api.ts';
 import { isSameName, quoted } from '../../engine/sql/names.ts';
 import { tokensOf } from '../../engine/sql/tokens.ts';
+import { textOfRow } from '../rows.ts';
 import { type SchemaObject, schemaChanges } from '../schema.ts';
 import { type DiffSide, queryOne } from '../side.ts';
-import { isSameSql } from './definitions.ts';
-import type { MigrationPlan } from './plan.ts';
+import { isSameSql, mentions } from './definitions.ts';
+import type { MergeInputs, MigrationPlan } from './plan.ts';
 
 /** A table that one side migrated or dropped, and an object that only the other side has. */
 interface Dependency {
@@ -87,6 +88,38 @@ export async function refuseBrokenDependents(merged: DiffSide, plan: MigrationPl
   }
 }
 
+/**
+ * Lists the foreign keys whose parent table has no unique index on the referenced columns. SQLite accepts them, and
+ * then fails every statement that would check them.
+ */
+const UNINDEXED_FOREIGN_KEYS = `
+  WITH reference AS (
+    SELECT s.name AS child, k."table" AS parent, count(*) AS width, count(k."to") AS named,
+           json_group_array(lower(k."to") ORDER BY lower(k."to")) AS columns
+      FROM sqlite_schema s, pragma_foreign_key_list(s.name) k WHERE s.type = 'table' GROUP BY s.name, k.id)
+  SELECT child, parent FROM reference
+   WHERE EXISTS (SELECT 1 FROM pragma_table_info(parent))
+     AND NOT (SELECT iif(named = 0, count(*) = width, json_group_array(lower(name) ORDER BY lower(name)) = columns)
+                FROM pragma_table_info(parent) WHERE pk > 0)
+     AND NOT EXISTS (SELECT 1 FROM pragma_index_list(parent) l WHERE l."unique" AND NOT l.partial AND columns =
+                      (SELECT json_group_array(lower(name) ORDER BY lower(name)) FROM pragma_index_info(l.name)))`;
+
+/** Rejects a foreign key that has its unique index on each side, but not in the merged schema. */
+export async function refuseUnindexedForeignKeys(
+  merged: DiffSide,
+  { source, target }: MergeInputs,
+): Promise<void> {
+  for (const row of await queryOne(merged, UNINDEXED_FOREIGN_KEYS)) {
+    const before = await Promise.all([source, target].map((side) => queryOne(side, UNINDEXED_FOREIGN_KEYS)));
+    if (before.flat().some((other) => textOfRow(other) === textOfRow(row))) continue;
+    throw new TidemarkError(
+      'MERGE_CONFLICT',
+      `table '${row[0]}' does not fit the merged schema: its foreign key needs a unique index on '${row[1]}', which the other side dropped`,
+      { nextStep: 'Create the index again or remove the foreign key, then merge again.' },
+    );
+  }
+}
+
 async function statementUsing(side: DiffSide, { type, table, sql }: SchemaObject): Promise<string> {
   if (type === 'view') return `SELECT * FROM ${quoted(table)}`;
   const event = tokensOf(sql).find(
@@ -96,15 +129,6 @@ async function statementUsing(side: DiffSide, { type, table, sql }: SchemaObject
   if (/delete/i.test(event?.text ?? '')) return `DELETE FROM ${quoted(table)}`;
   const columns = await queryOne(side, 'SELECT name FROM pragma_table_info(?1)', [table]);
   return `UPDATE ${quoted(table)} SET ${columns.map(([name]) => `${quoted(String(name))} = NULL`).join(', ')}`;
-}
-
-/** Returns true if `sql` contains the name. With `quote`, only a name in those quotes counts. */
-function mentions(sql: string, name: string, quote?: string): boolean {
-  return tokensOf(sql).some(({ kind, text, at }) => {
-    if (quote === undefined ? sql[at] === "'" : sql[at] !== quote) return false;
-    // The tokenizer reads `a-b` as one word, for the names of volumes.
-    return (kind === 'word' ? text.split('-') : [text]).some((word) => isSameName(word, name));
-  });
 }
 
 /** Returns the columns of `parent` that a table's foreign keys name, or null if none refers to it. */

@@ -3,14 +3,21 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import type { ConflictPolicy, SqlValue } from '../../engine/api.ts';
 import { defaultOf, hasVolatileDefault } from '../defaults.ts';
 import type { DiffEvent } from '../diff.ts';
+import { type Fate, openQuestion } from '../identity/identify.ts';
 import { Conflicts, type MergeConflict } from './conflicts.ts';
 import { type RowChange, isSameValue } from '../rows.ts';
 import type { DiffSide } from '../side.ts';
 import { type MergeInputs, type MigrationPlan, droppedTables } from './plan.ts';
 import type { TablePlan } from './table-plan.ts';
+import { indexedTablesOf, isVirtual, shadowsOf } from './virtual-tables.ts';
 
 /** Compares one table of the base or the source with the target as it is now. */
 export type TargetChanges = (since: 'base' | 'source', table: string) => AsyncIterable<DiffEvent>;
+
+export async function hasRowChanges(events: AsyncIterable<DiffEvent>): Promise<boolean> {
+  for await (const { kind } of events) if (kind === 'row') return true;
+  return false;
+}
 
 /** Checks one side's changes to a table for values in the columns that the other side dropped. */
 export class DroppedColumns {
@@ -31,17 +38,24 @@ export class DroppedColumns {
 
   /**
    * Returns a conflict for each value that the change writes to a dropped column. `places` holds the positions
-   * of those columns in its rows. Throws if such a column may have been renamed instead.
+   * of those columns in its rows. Throws if the result depends on whether such a column was really dropped.
    */
   conflictsOf({ kind, key, before, after }: RowChange, places: readonly number[]): readonly MergeConflict[] {
-    const { name: table, dropped, shapes, migratedIn, possibleRenames } = this.#plan;
+    const { name: table, dropped, shapes, migratedIn, openColumns, isRenumbered, columns } = this.#plan;
     return dropped.flatMap(({ name }, index): MergeConflict[] => {
       const place = places[index] ?? -1;
       const value = after?.[place] ?? null;
       const previous = (before === null ? this.#defaults[index] : before[place]) ?? null;
-      if (value === null || isSameValue(value, previous)) return [];
-      const newName = possibleRenames.get(name);
-      if (newName !== undefined) throw ambiguousRename(this.#plan, name, newName);
+      const fates = openColumns.get(name);
+      if (fates !== undefined && after !== null) {
+        // After renumbering, the old row at this rowid may be another one.
+        const isNew = before === null || isRenumbered[migratedIn === 'source' ? 'target' : 'source'];
+        const isHarmless = isNew
+          ? columns.every((column) => !fates.includes(column.name) || isSameValue(value, column.initial))
+          : isSameValue(value, previous);
+        if (!isHarmless) throw undecidedColumn(this.#plan, name, fates);
+      }
+      if (fates !== undefined || value === null || isSameValue(value, previous)) return [];
       const { keyColumns } = shapes.base;
       return [
         {
@@ -55,17 +69,29 @@ export class DroppedColumns {
   }
 }
 
-function ambiguousRename({ name, migratedIn }: TablePlan, column: string, newName: string): TidemarkError {
-  const writer = migratedIn === 'source' ? 'target' : 'source';
-  return new TidemarkError(
-    'MERGE_CONFLICT',
-    `column '${column}' of table '${name}' was either dropped or renamed to '${newName}' in the ${migratedIn}, and the ${writer} has written to it`,
-    { nextStep: `Run the same migration in the ${writer}, then merge again.` },
-  );
+function undecidedColumn(
+  { name, migratedIn }: TablePlan,
+  column: string,
+  fates: readonly Fate[],
+): TidemarkError {
+  const { message, nextStep } = openQuestion(name, column, fates);
+  const where =
+    migratedIn === 'both'
+      ? 'on both sides, and its values differ'
+      : `in the ${migratedIn}, and the ${migratedIn === 'source' ? 'target' : 'source'} has written to it`;
+  return new TidemarkError('MERGE_CONFLICT', `${message} ${where}`, { nextStep });
+}
+
+/** Returns true if the user has agreed to lose the conflict's value. */
+export function isDeclaredDrop(
+  { declaredDrops }: MigrationPlan,
+  { table, droppedColumn }: MergeConflict,
+): boolean {
+  return declaredDrops.some((declared) => declared.table === table && declared.column === droppedColumn);
 }
 
 export function unmatchedRows({ name, migratedIn, isRekeyed }: TablePlan): TidemarkError {
-  const what = isRekeyed ? 'has a new primary key' : 'was rebuilt and its rows may have been renumbered';
+  const what = isRekeyed ? 'has a new primary key' : 'was renamed and replaced by another table';
   const problem = `table '${name}' ${what}, so the changes to its rows cannot be matched`;
   return new TidemarkError('MERGE_CONFLICT', problem, {
     nextStep:
@@ -89,13 +115,12 @@ export async function lostTargetWrites(
   rewritten: ReadonlyMap<string, ReadonlySet<string>>,
 ): Promise<{ readonly conflicts: Conflicts; readonly warnings: readonly string[] }> {
   const { plan, targetChanges } = merge;
-  const hasChanges = async (since: 'base' | 'source', table: string): Promise<boolean> => {
-    for await (const { kind } of targetChanges(since, table)) if (kind === 'row') return true;
-    return false;
-  };
-  for (const name of droppedTables(plan)) {
+  const hasChanges = (since: 'base' | 'source', table: string): Promise<boolean> =>
+    hasRowChanges(targetChanges(since, table));
+  for (const name of droppedTables(plan).flatMap((table) => tablesWithRowsOf(plan, table))) {
     if (!(await hasChanges('base', name))) continue;
     const replaced = plan.tables.find((table) => table.name === name);
+    if (replaced !== undefined && !(await hasChanges('source', name))) continue;
     if (replaced !== undefined) throw unmatchedRows(replaced);
     throw new TidemarkError(
       'MERGE_CONFLICT',
@@ -109,6 +134,7 @@ export async function lostTargetWrites(
     const { name, migratedIn, key, dropped } = table;
     if (migratedIn === 'both' && key === null && (await hasChanges('source', name)))
       throw unmatchedRows(table);
+    if (migratedIn === 'both') await refuseDifferentOpenColumns(table, targetChanges);
     if (migratedIn !== 'source' || key === null || (dropped.length === 0 && !rewritten.has(name))) continue;
     const check = await DroppedColumns.of(table, merge.sides.base);
     const places = dropped.map((column) => table.shapes.base.columns.indexOf(column));
@@ -117,7 +143,7 @@ export async function lostTargetWrites(
       if (event.kind !== 'row') continue;
       if (event.change.kind === 'insert') inserts += 1;
       for (const conflict of check.conflictsOf(event.change, places))
-        conflicts.add(conflict, merge.policy === 'theirs');
+        conflicts.add(conflict, merge.policy === 'theirs' || isDeclaredDrop(plan, conflict));
     }
     for (const column of inserts === 0 ? [] : (rewritten.get(name) ?? [])) {
       warnings.push(
@@ -126,6 +152,25 @@ export async function lostTargetWrites(
     }
   }
   return { conflicts, warnings };
+}
+
+/** A virtual table has its rows in shadow tables. If it only indexes other tables, dropping it loses nothing. */
+function tablesWithRowsOf({ schemas: { base } }: MigrationPlan, table: string): readonly string[] {
+  const virtual = base.objects.find((object) => object.name === table && isVirtual(object));
+  if (virtual === undefined) return [table];
+  return indexedTablesOf(base, virtual).length > 0 ? [] : shadowsOf(base, table).map(({ name }) => name);
+}
+
+/** If both sides made a migration that is open, the base cannot show which of them changed a value afterwards. */
+async function refuseDifferentOpenColumns(plan: TablePlan, targetChanges: TargetChanges): Promise<void> {
+  if (plan.openColumns.size === 0) return;
+  for await (const event of targetChanges('source', plan.name)) {
+    if (event.kind !== 'row' || event.change.kind !== 'update') continue;
+    const { before, after } = event.change;
+    const differing = plan.columns.filter((_, at) => !isSameValue(before?.[at] ?? null, after?.[at] ?? null));
+    for (const [column, fates] of plan.openColumns)
+      if (differing.some(({ name }) => fates.includes(name))) throw undecidedColumn(plan, column, fates);
+  }
 }
 
 export function rowsText(count: number): string {

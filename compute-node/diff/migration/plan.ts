@@ -8,61 +8,110 @@
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { hasEscapedBytes } from '../../engine/exact-text.ts';
 import { isSameName } from '../../engine/sql/names.ts';
+import {
+  type Declarations,
+  type DeclaredColumn,
+  declaredColumns,
+  NO_DECLARATIONS,
+} from '../identity/declarations.ts';
+import type { SchemaHistory } from '../identity/history.ts';
+import { identifyTables, refuseDroppedTables } from '../identity/identify.ts';
 import { type Schema, type SchemaChange, type SchemaObject, readSchema, schemaChanges } from '../schema.ts';
 import type { DiffSide } from '../side.ts';
 import { isSameSql } from './definitions.ts';
-import { type BySide, type TablePlan, planTable } from './table-plan.ts';
+import { type ByBranch, type BySide, type TablePlan, planTable } from './table-plan.ts';
+import { isVirtual } from './virtual-tables.ts';
 
 export type MergeInputs = BySide<DiffSide>;
 
 export interface MigrationPlan {
   readonly into: string;
   readonly schemas: BySide<Schema>;
-  /** The source's schema changes that the target lacks. */
+  /** The source's schema changes that the target lacks. A virtual table stands for its shadow tables too. */
   readonly changes: readonly SchemaChange[];
-  /** The tables that all three sides have, and whose definitions differ. */
+  /** The tables that all three sides have, and that a side has migrated or may have renumbered. */
   readonly tables: readonly TablePlan[];
   /** True if the merge alters, rebuilds or drops a table or an index. */
   readonly altersTables: boolean;
+  /** The columns whose values the user has agreed to discard. */
+  readonly declaredDrops: readonly DeclaredColumn[];
 }
 
-export async function planMigration(sides: MergeInputs, into: string): Promise<MigrationPlan> {
+export interface PlanRequest {
+  readonly sides: MergeInputs;
+  /** The schema changes from the base to each side. */
+  readonly histories: ByBranch<SchemaHistory>;
+  readonly declarations: Declarations;
+  readonly into: string;
+}
+
+export async function planMigration(request: PlanRequest): Promise<MigrationPlan> {
+  const { sides, histories, declarations, into } = request;
   const [base, source, target] = await Promise.all([
     readSchema(sides.base),
     readSchema(sides.source),
     readSchema(sides.target),
   ]);
+  const schemas = { base, source, target };
+  const declared = declaredColumns(declarations, base);
+  for (const schema of [source, target]) refuseDroppedTables(declared, schema);
+  const identify = (side: 'source' | 'target') =>
+    identifyTables(
+      histories[side],
+      { side: sides.base, schema: base },
+      { side: sides[side], schema: schemas[side] },
+      NO_DECLARATIONS,
+    );
+  const [ofSource, ofTarget] = [await identify('source'), await identify('target')];
   const tables: TablePlan[] = [];
   for (const [name, before] of base.tables) {
     const [theirs, ours] = [source.tables.get(name), target.tables.get(name)];
-    if (theirs === undefined || ours === undefined || (theirs.sql === before.sql && ours.sql === before.sql))
-      continue;
-    tables.push(await planTable(sides, { base: before, source: theirs, target: ours }, into));
+    const [inSource, inTarget] = [ofSource.get(name), ofTarget.get(name)];
+    if (!theirs || !ours || !inSource || !inTarget || before.isShadow || /^sqlite_/i.test(name)) continue;
+    const identities = { source: inSource, target: inTarget };
+    const table = await planTable({
+      sides,
+      shapes: { base: before, source: theirs, target: ours },
+      identities,
+      declared,
+      into,
+    });
+    if (table !== null) tables.push(table);
   }
   const changes = schemaChanges(base, source)
     .flatMap(splitRespelledTable)
+    .filter(
+      ({ kind, object }) => (kind === 'dropped' ? base : source).tables.get(object.name)?.isShadow !== true,
+    )
     .filter((change) => {
       const table =
         change.object.type === 'table' ? tables.find(({ name }) => name === change.object.name) : undefined;
       return table === undefined ? isNeeded(change, target, into) : table.migratedIn === 'source';
-    });
+    })
+    .flatMap((change) =>
+      isVirtual(change.object) || (change.kind === 'altered' && isVirtual(change.before))
+        ? split(change)
+        : [change],
+    );
   for (const change of changes) refuseUnsupported(change);
   const altersTables =
-    tables.some(({ isRekeyed }) => isRekeyed) ||
+    tables.some(({ isRekeyed, migratedIn }) => isRekeyed || migratedIn === 'source') ||
     changes.some(
       ({ kind, object: { type } }) => kind !== 'created' && (type === 'table' || type === 'index'),
     );
-  return { into, schemas: { base, source, target }, changes, tables, altersTables };
+  const declaredDrops = declared.filter(({ fate }) => fate === null);
+  return { into, schemas, changes, tables, altersTables, declaredDrops };
 }
 
 /** Rows are compared by the exact name of their table, so a change of its case drops and creates the table. */
 function splitRespelledTable(change: SchemaChange): readonly SchemaChange[] {
-  if (
-    change.kind !== 'altered' ||
-    change.object.type !== 'table' ||
-    change.before.name === change.object.name
-  )
-    return [change];
+  const isRespelled =
+    change.kind === 'altered' && change.object.type === 'table' && change.before.name !== change.object.name;
+  return isRespelled ? split(change) : [change];
+}
+
+function split(change: SchemaChange): readonly SchemaChange[] {
+  if (change.kind !== 'altered') return [change];
   return [
     { kind: 'dropped', object: change.before },
     { kind: 'created', object: change.object },
@@ -101,11 +150,6 @@ function isNeeded(change: SchemaChange, target: Schema, into: string): boolean {
 }
 
 function refuseUnsupported({ kind, object }: SchemaChange): void {
-  if (/^create\s+virtual\b/i.test(object.sql)) {
-    throw new TidemarkError('UNSUPPORTED', `virtual table '${object.name}' was ${kind}`, {
-      nextStep: 'Create or drop it manually in the target volume, then merge again.',
-    });
-  }
   if (kind === 'dropped' || !hasEscapedBytes(object.sql)) return;
   throw new TidemarkError('UNSUPPORTED', `the definition of ${object.type} '${object.name}' is not UTF-8`, {
     nextStep: 'Create it again with UTF-8 text, then merge.',

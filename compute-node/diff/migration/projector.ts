@@ -11,9 +11,9 @@ import { defaultOf } from '../defaults.ts';
 import type { DiffEvent, Projections } from '../diff.ts';
 import { Conflicts } from './conflicts.ts';
 import { type ComparedTable, type RowChange, isSameValue, sizeOfRow } from '../rows.ts';
+import { type TableShape, rowKeyOf } from '../schema.ts';
 import { type DiffSide, type Row, queryOne } from '../side.ts';
-import { DroppedColumns, rowsText, unmatchedRows } from './lost-writes.ts';
-import { rowKeyOf } from './match-columns.ts';
+import { DroppedColumns, isDeclaredDrop, rowsText, unmatchedRows } from './lost-writes.ts';
 import type { MergeInputs, MigrationPlan } from './plan.ts';
 import {
   type ColumnPlan,
@@ -23,6 +23,7 @@ import {
   isConverted,
   projectionOf,
 } from './table-plan.ts';
+import { isVirtual, shadowsOf } from './virtual-tables.ts';
 
 /** A `skipped` change counts as one of the source's, but leaves nothing to apply. */
 export type ProjectedEvent =
@@ -50,19 +51,34 @@ export class Projector {
   readonly conflicts = new Conflicts();
   /** For each table, the columns whose type and values the source changed. */
   readonly rewrittenColumns = new Map<string, Set<string>>();
+  readonly #migration: MigrationPlan;
   readonly #plans: ReadonlyMap<string, TablePlan>;
   readonly #sides: MergeInputs;
   readonly #policy: ConflictPolicy;
+  readonly #byContent: ReadonlySet<string>;
   readonly #backfilled = { source: new Map<ColumnPlan, boolean>(), target: new Map<ColumnPlan, boolean>() };
   /** The migrated tables in which the source changed rows. */
   readonly #changed = new Set<TablePlan>();
 
-  constructor({ tables, schemas }: MigrationPlan, sides: MergeInputs, policy: ConflictPolicy) {
+  /** `byContent` names the tables in which a rowid does not find the target's row. */
+  constructor(
+    migration: MigrationPlan,
+    sides: MergeInputs,
+    policy: ConflictPolicy,
+    byContent: ReadonlySet<string>,
+  ) {
+    const { tables, schemas } = migration;
+    this.#migration = migration;
     this.#plans = new Map(tables.map((table) => [table.name, table]));
     this.#sides = sides;
     this.#policy = policy;
+    this.#byContent = byContent;
     const dropped = [...schemas.base.tables.keys()].filter((name) => !schemas.source.tables.has(name));
+    const newShadows = schemas.source.objects
+      .filter((object) => isVirtual(object) && !schemas.base.objects.some(({ sql }) => sql === object.sql))
+      .flatMap(({ name }) => shadowsOf(schemas.source, name));
     this.projections = new Map([
+      ...newShadows.map((shape) => [shape.name, allRowsOf(shape)] as const),
       ...dropped.map((name) => [name, null] as const),
       ...tables.map((table) => [table.name, comparisonOf(table)] as const),
     ]);
@@ -88,13 +104,14 @@ export class Projector {
     for (const plan of this.#changed) {
       if (plan.migratedIn === 'both') continue;
       for (const column of plan.columns) {
-        if (column.isVolatile || !(await this.#isBackfilled(plan, column, plan.migratedIn))) continue;
+        const side = column.source === null ? 'target' : plan.migratedIn;
+        if (column.isVolatile || column.isOpen || !(await this.#isBackfilled(plan, column, side))) continue;
         const sql = `SELECT count(*) FROM ${quoted(plan.name)} WHERE ${quoted(column.name)} IS ?1`;
         const count = Number((await queryOne(merged, sql, [column.initial]))[0]?.[0]);
         if (count === 0) continue;
         const value = column.initial === null ? 'NULL' : 'its default';
         warnings.push(
-          `The ${plan.migratedIn} backfilled ${plan.name}.${column.name}, but it is ${value} in ${rowsText(count)} that the backfill did not see.`,
+          `The ${side} backfilled ${plan.name}.${column.name}, but it is ${value} in ${rowsText(count)} that the backfill did not see.`,
         );
       }
     }
@@ -116,7 +133,7 @@ export class Projector {
     if (plan.migratedIn === 'target') {
       const places = plan.dropped.map((_, index) => width + index);
       for (const conflict of batch.dropped.conflictsOf(change, places))
-        this.conflicts.add(conflict, this.#policy === 'ours');
+        this.conflicts.add(conflict, this.#policy === 'ours' || isDeclaredDrop(this.#migration, conflict));
     }
     const [before = null, after = null] = [change.before?.slice(0, width), change.after?.slice(0, width)];
     for (const column of changedColumns(plan, before, after)) {
@@ -136,7 +153,7 @@ export class Projector {
     batch.bytes = 0;
     const current = await this.#currentRows(plan, changes);
     for (const [index, change] of changes.entries()) {
-      const adjusted = await this.#adjust(plan, change, current[index]);
+      const adjusted = await this.#adjust(plan, change, change.hasNullKey ? undefined : current[index]);
       yield adjusted === null ? { kind: 'skipped', table, change } : { kind: 'row', table, change: adjusted };
     }
   }
@@ -144,7 +161,7 @@ export class Projector {
   /** Returns the target's row for each change, or null if it has none. The list is empty if that is unknown. */
   async #currentRows(plan: TablePlan, changes: readonly RowChange[]): Promise<readonly (Row | null)[]> {
     const names = keyOn(plan, 'target');
-    if (changes.length === 0 || names.length === 0) return [];
+    if (changes.length === 0 || names.length === 0 || this.#byContent.has(plan.name)) return [];
     const list = plan.columns.map((column) => expressionOf(plan, column, 'target') ?? 'NULL');
     const where = names.map((name) => `${name} = ?`).join(' AND ');
     const sql = `SELECT ${list.join(', ')} FROM ${quoted(plan.name)} WHERE ${where} LIMIT 1`;
@@ -187,6 +204,7 @@ export class Projector {
   /** Returns true if the side added the column and gave it a value in every row that it has from the base. */
   async #isBackfilled(plan: TablePlan, column: ColumnPlan, side: 'source' | 'target'): Promise<boolean> {
     if (column.base !== null || column[side] === null) return false;
+    if (column.isOpen) return true;
     const known = this.#backfilled[side].get(column);
     if (known !== undefined) return known;
     const isBackfilled = await hasValueInAllBaseRows(this.#sides, plan, column, side);
@@ -242,20 +260,25 @@ function changedColumns(
   return columns.filter((_, index) => !isSameValue(before[index] ?? null, after[index] ?? null));
 }
 
+/** Returns a comparison in which every row of the table is an insert. */
+export function allRowsOf(shape: TableShape): ComparedTable {
+  const { name, keyColumns, columns } = shape;
+  return {
+    ...{ name, keyColumns, columns: columns.map((column) => column.name) },
+    ...{ shapes: [null, shape], defaults: new Map(), pairing: 'ordered' },
+  };
+}
+
 /** Returns how the base and the source are compared, or null if their rows are not. */
 function comparisonOf(plan: TablePlan): ComparedTable | null {
-  const { name, merged, migratedIn, shapes } = plan;
+  const { migratedIn, shapes } = plan;
   if (plan.key === null) {
     if (migratedIn === 'both') return null;
     // A replaced table gets all of the source's rows. In the target's migration, any change is a conflict.
-    const { columns, keyColumns } = shapes.source;
-    const isReplaced = migratedIn === 'source';
-    return {
-      ...{ name, keyColumns, columns: columns.map((column) => column.name) },
-      shapes: [isReplaced ? null : shapes.base, isReplaced ? merged : shapes.source],
-      defaults: new Map(),
-      pairing: isReplaced ? 'ordered' : 'pages',
-    };
+    const table = allRowsOf(shapes.source);
+    return migratedIn === 'source'
+      ? table
+      : { ...table, shapes: [shapes.base, shapes.source], pairing: 'pages' };
   }
   const table = projectionOf(plan, 'source');
   if (migratedIn !== 'target') return table;

@@ -7,7 +7,7 @@ import { SqlFailure } from '../../engine/api.ts';
 import { quoted } from '../../engine/sql/names.ts';
 import { type Conflicts, MAX_LISTED, NO_VALUES } from './conflicts.ts';
 import { type DiffSide, type Row, queryOne } from '../side.ts';
-import { rowKeyOf } from './match-columns.ts';
+import { rowKeyOf } from '../schema.ts';
 import type { ColumnPlan, TablePlan } from './table-plan.ts';
 
 const OLD = quoted('tidemark: merge');

@@ -1,18 +1,26 @@
-/** Plans the merge of one table whose definition has changed on at least one side. */
+/** Plans the merge of one table that has been migrated or renumbered on at least one side. */
 import { randomBytes } from 'node:crypto';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { SqlValue } from '../../engine/api.ts';
 import { isSameName, quoted } from '../../engine/sql/names.ts';
 import { type Affinity, affinityOf } from '../../engine/worker/sqlite/table-layout.ts';
 import { defaultOf, hasVolatileDefault, stored } from '../defaults.ts';
-import { type ComparedTable, changedRows } from '../rows.ts';
+import type { DeclaredColumn } from '../identity/declarations.ts';
+import {
+  type Fate,
+  type TableIdentity,
+  describeIdentity,
+  hasLostNames,
+  withDeclarations,
+} from '../identity/identify.ts';
+import type { ComparedTable } from '../rows.ts';
 import type { TableColumn, TableShape } from '../schema.ts';
 import { type DiffSide, queryOne } from '../side.ts';
-import { isSameSql, onlyAddsColumnsOf } from './definitions.ts';
-import { matchColumns } from './match-columns.ts';
+import { type ColumnDefinition, addedColumns, definitionOf, isSameSql, withColumns } from './definitions.ts';
 
 export type SideName = 'base' | 'source' | 'target';
 export type BySide<T> = Readonly<Record<SideName, T>>;
+export type ByBranch<T> = Omit<BySide<T>, 'base'>;
 
 /** A column of the merged table, with the column that holds its values on each side, or null. */
 export interface ColumnPlan extends BySide<TableColumn | null> {
@@ -25,6 +33,8 @@ export interface ColumnPlan extends BySide<TableColumn | null> {
    */
   readonly initial: SqlValue;
   readonly isVolatile: boolean;
+  /** True if the column counts as added, although it may continue one of the base's. */
+  readonly isOpen: boolean;
 }
 
 export interface TablePlan {
@@ -36,7 +46,11 @@ export interface TablePlan {
   readonly columns: readonly ColumnPlan[];
   /** The base's columns that the merged table lacks. */
   readonly dropped: readonly TableColumn[];
-  readonly possibleRenames: ReadonlyMap<string, string>;
+  /**
+   * The dropped columns that may instead have been kept or renamed, with their possible fates. The merge continues
+   * only if all of those give the same result (lost-writes.ts).
+   */
+  readonly openColumns: ReadonlyMap<string, readonly Fate[]>;
   /**
    * The merged table's names for the base's primary key, by which rows are matched. It is empty for the
    * rowid, and null if rows cannot be matched across the migration.
@@ -44,67 +58,121 @@ export interface TablePlan {
   readonly key: readonly string[] | null;
   /** True if the merged table's primary key is not the base's. */
   readonly isRekeyed: boolean;
+  /** True for a side whose rowids may have been renumbered, if they are the table's only key. */
+  readonly isRenumbered: ByBranch<boolean>;
+  /** The renames and the rebuild that were recognised, as sentences. */
+  readonly migrations: readonly string[];
 }
 
-export async function planTable(
-  sides: BySide<DiffSide>,
-  shapes: BySide<TableShape>,
-  into: string,
-): Promise<TablePlan> {
-  const migratedIn = migratingSide(shapes, into);
+export interface TableInputs {
+  readonly sides: BySide<DiffSide>;
+  readonly shapes: BySide<TableShape>;
+  readonly identities: ByBranch<TableIdentity>;
+  readonly declared: readonly DeclaredColumn[];
+  readonly into: string;
+}
+
+/** Returns null if the table's rows can be merged as they are. */
+export async function planTable(undeclared: TableInputs): Promise<TablePlan | null> {
+  const inputs = withDeclared(undeclared);
+  const { sides, shapes, identities, into } = inputs;
+  const isKeyless = shapes.base.keyColumns.length === 0;
+  const isRenumbered = {
+    source: isKeyless && !identities.source.keepsRowids,
+    target: isKeyless && !identities.target.keepsRowids,
+  };
+  const isMigrated = { source: hasMigrated(inputs, 'source'), target: hasMigrated(inputs, 'target') };
+  if (![isRenumbered, isMigrated].some(({ source, target }) => source || target)) return null;
+  const { migratedIn, merged } = mergedDefinition(inputs, isMigrated);
   const leader = migratedIn === 'target' ? 'target' : 'source';
-  const [merged, other] =
-    leader === 'source' ? [shapes.source, shapes.target] : [shapes.target, shapes.source];
-  const side = sides[leader];
-  const { origins, possibleRenames } = await matchColumns(
-    { side: sides.base, shape: shapes.base },
-    { side, shape: merged },
-  );
-  const otherAdded = other.columns.slice(shapes.base.columns.length);
+  const fates = identities[leader].columns;
+  const openColumns = new Map([...fates].filter(([, { length }]) => length > 1));
   const columns: ColumnPlan[] = [];
   for (const [index, column] of merged.columns.entries()) {
-    const base = origins.get(column) ?? null;
-    const added = otherAdded.find(({ name }) => isSameName(name, column.name));
-    if (migratedIn !== 'both' && base !== null && added !== undefined)
-      throw alteredOnBothSides(merged.name, into);
-    const inherited = base === null ? added : other.columns[shapes.base.columns.indexOf(base)];
-    const inOther = (migratedIn === 'both' ? other.columns[index] : inherited) ?? null;
+    const base =
+      shapes.base.columns.find(
+        ({ name }) => !openColumns.has(name) && fates.get(name)?.[0] === column.name,
+      ) ?? null;
+    const on = (side: 'source' | 'target'): TableColumn | null => {
+      const own = shapes[side].columns;
+      if (migratedIn === 'both' || shapes[side] === merged) return own[index] ?? null;
+      const added = own.slice(shapes.base.columns.length).find(({ name }) => isSameName(name, column.name));
+      if (base !== null && added !== undefined) throw alteredOnBothSides(merged.name, into);
+      return (base === null ? added : own[shapes.base.columns.indexOf(base)]) ?? null;
+    };
     const isVolatile = base === null && hasVolatileDefault(column);
     columns.push({
-      name: column.name,
-      merged: column,
-      base,
-      source: leader === 'source' ? column : inOther,
-      target: leader === 'target' ? column : inOther,
+      ...{ name: column.name, merged: column, base, source: on('source'), target: on('target'), isVolatile },
       affinity: affinityOf(column.declaredType, merged.isStrict),
       initial: isVolatile
         ? new Uint8Array(randomBytes(16))
         : base === null
-          ? await defaultOf(side, merged, column)
+          ? await defaultOf(sides[leader], merged, column)
           : null,
-      isVolatile,
+      isOpen: [...openColumns.values()].some((possible) => possible.includes(column.name)),
     });
   }
   const key = shapes.base.keyColumns.flatMap(
     (name) => columns.find(({ base }) => base?.name === name)?.name ?? [],
   );
   const isKeyKept = key.length === shapes.base.keyColumns.length;
-  const plan: TablePlan = {
-    ...{ name: merged.name, shapes, migratedIn, merged, columns, possibleRenames, key },
+  const isRekeyed = !isKeyKept || JSON.stringify(key) !== JSON.stringify(merged.keyColumns);
+  const isMatched =
+    isKeyKept &&
+    identities[leader].movedTo === null &&
+    (!isRekeyed || (await isUnique(sides[leader], merged.name, key)));
+  return {
+    ...{ name: merged.name, shapes, migratedIn, merged, columns, openColumns, isRekeyed, isRenumbered },
     dropped: shapes.base.columns.filter((column) => !columns.some(({ base }) => base === column)),
-    isRekeyed: !isKeyKept || JSON.stringify(key) !== JSON.stringify(merged.keyColumns),
+    key: isMatched ? key : null,
+    migrations: describeIdentity(merged.name, identities[leader]).map(
+      (line) => `${line} ${migratedIn === 'both' ? 'on both sides' : `in the ${leader}`}`,
+    ),
   };
-  return isKeyKept && (await identifiesRows(plan, key, sides, leader)) ? plan : { ...plan, key: null };
 }
 
-function migratingSide({ base, source, target }: BySide<TableShape>, into: string): TablePlan['migratedIn'] {
-  if (source.sql === base.sql) return 'target';
-  if (target.sql === base.sql) return 'source';
-  if (isSameSql(source.sql, target.sql)) return 'both';
+/** Declarations describe the source's migration, or the target's if only the target has one. */
+function withDeclared(inputs: TableInputs): TableInputs {
+  const { shapes, identities, declared } = inputs;
+  const side = !hasMigrated(inputs, 'source') && hasMigrated(inputs, 'target') ? 'target' : 'source';
+  return {
+    ...inputs,
+    identities: { ...identities, [side]: withDeclarations(identities[side], shapes[side], declared) },
+  };
+}
+
+/** A migration can end with the old definition, for example if it drops a column and adds it again. */
+function hasMigrated({ shapes, identities }: TableInputs, side: 'source' | 'target'): boolean {
+  return shapes[side].sql !== shapes.base.sql || hasLostNames(identities[side]);
+}
+
+function mergedDefinition(
+  { shapes: { base, source, target }, identities, into }: TableInputs,
+  isMigrated: ByBranch<boolean>,
+): Pick<TablePlan, 'migratedIn' | 'merged'> {
+  if (!isMigrated.source) return { migratedIn: 'target', merged: target };
+  if (!isMigrated.target) return { migratedIn: 'source', merged: source };
+  if (isSameSql(source.sql, target.sql)) return { migratedIn: 'both', merged: source };
+  const [theirs, ours] = [addedColumns(base.sql, source.sql), addedColumns(base.sql, target.sql)];
+  const lacking = (wanted: readonly ColumnDefinition[], present: string): readonly ColumnDefinition[] =>
+    wanted.filter(({ sql }) => !definitionOf(present).columns.some((column) => isSameSql(column.sql, sql)));
   // An earlier merge may have carried some of the added columns already.
-  if (onlyAddsColumnsOf(base.sql, target.sql, source.sql)) return 'source';
-  if (onlyAddsColumnsOf(base.sql, source.sql, target.sql)) return 'target';
-  throw alteredOnBothSides(base.name, into);
+  if (ours !== null && lacking(ours, source.sql).length === 0)
+    return { migratedIn: 'source', merged: source };
+  if (theirs !== null && lacking(theirs, target.sql).length === 0)
+    return { migratedIn: 'target', merged: target };
+  const added = lacking(theirs ?? [], target.sql);
+  const isClashing = added.some(({ name }) => ours?.some((column) => isSameName(column.name, name)));
+  const keepsColumns = ![identities.source, identities.target].some(hasLostNames);
+  if (theirs === null || ours === null || isClashing || !keepsColumns)
+    throw alteredOnBothSides(base.name, into);
+  const columns = source.columns.filter(
+    ({ name }) => !target.columns.some((own) => isSameName(own.name, name)),
+  );
+  return {
+    migratedIn: 'source',
+    merged: { ...target, sql: withColumns(target.sql, added), columns: [...target.columns, ...columns] },
+  };
 }
 
 function alteredOnBothSides(table: string, into: string): TidemarkError {
@@ -113,39 +181,16 @@ function alteredOnBothSides(table: string, into: string): TidemarkError {
   });
 }
 
-/** Returns true if the base's key still identifies the same rows on the side that migrated. */
-async function identifiesRows(
-  plan: TablePlan,
-  key: readonly string[],
-  sides: BySide<DiffSide>,
-  leader: 'source' | 'target',
-): Promise<boolean> {
-  const { shapes, merged } = plan;
-  if (plan.isRekeyed) {
-    if (key.length === 0) return false;
-    const names = key.map(quoted);
-    const duplicates = await queryOne(
-      sides[leader],
-      `SELECT 1 FROM ${quoted(merged.name)} GROUP BY ${names.join(', ')}
-       HAVING count(*) > 1 OR ${names.map((name) => `${name} IS NULL`).join(' OR ')} LIMIT 1`,
-    );
-    return duplicates.length === 0;
-  }
-  // A rebuild may renumber rowids, and a key with a new name may be a new key. Either one would pair unrelated
-  // rows, which then appear as updates.
-  const isDeclared =
-    key.length > 0 && key.every((name, at) => isSameName(name, shapes.base.keyColumns[at] ?? ''));
-  // A small table that is dropped and created again gets its old root page, so that alone proves nothing.
-  const isSameRoot = merged.rootPage === shapes.base.rootPage;
-  if (isDeclared || (isSameRoot && key.length > 0)) return true;
-  const table = projectionOf({ ...plan, columns: plan.columns.filter(({ base }) => base !== null) }, leader);
-  // New rows normally get the highest rowids, so an insert below a changed row indicates renumbering.
-  let hasInsert = false;
-  for await (const { kind } of changedRows([sides.base, sides[leader]], table, 'all')) {
-    if (kind === 'insert') hasInsert = key.length === 0;
-    else if (hasInsert || (kind === 'update' && !isSameRoot)) return false;
-  }
-  return true;
+/** Returns true if the columns of a former primary key still identify the table's rows. */
+async function isUnique(side: DiffSide, table: string, key: readonly string[]): Promise<boolean> {
+  if (key.length === 0) return false;
+  const names = key.map(quoted);
+  const duplicates = await queryOne(
+    side,
+    `SELECT 1 FROM ${quoted(table)} GROUP BY ${names.join(', ')}
+     HAVING count(*) > 1 OR ${names.map((name) => `${name} IS NULL`).join(' OR ')} LIMIT 1`,
+  );
+  return duplicates.length === 0;
 }
 
 /** Returns true if the side stores the column's values with another affinity than the merged table. */
@@ -179,7 +224,8 @@ export function projectionOf(plan: TablePlan, side: 'source' | 'target'): Compar
 
 function pairingOf(plan: TablePlan, side: 'source' | 'target'): NonNullable<ComparedTable['pairing']> {
   const [before, after] = [plan.shapes.base, plan.shapes[side]];
-  if (before.sql === after.sql) return 'pages';
+  if (before.sql === after.sql && plan.columns.every((column) => column.base?.name === column[side]?.name))
+    return 'pages';
   const isRetyped = plan.columns.some((column) => isConverted(plan, column, 'base'));
   const isOrdered =
     before.tree.kind === 'rowid'

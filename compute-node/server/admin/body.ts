@@ -13,6 +13,9 @@ export const text: v.GenericSchema<string> = v.pipe(
   v.check((value) => value.isWellFormed(), 'must not contain half of a surrogate pair'),
 );
 
+/** A list of strings that is empty if it is absent or null. */
+export const texts = v.nullish(v.array(text, 'must be a list of strings'), []);
+
 /** A value such as "true" is refused: read as false, it would turn a dry run into a real one. */
 export const flag: v.GenericSchema<boolean> = v.boolean('must be true or false');
 

@@ -22,7 +22,7 @@ import {
   rowToJson,
 } from '../../diff/json.ts';
 import type { ComputeNode } from '../../node.ts';
-import { count, offByDefault, oneOf, text } from './body.ts';
+import { count, offByDefault, oneOf, text, texts } from './body.ts';
 import { jsonLines, route, Streamed } from './route.ts';
 
 const CHANGESET_TYPE = 'application/vnd.sqlite3.changeset';
@@ -54,6 +54,8 @@ export const DIFF_ROUTES = {
       base: v.optional(text),
       policy: v.nullish(oneOf(['abort', 'ours', 'theirs']), 'abort'),
       dryRun: offByDefault,
+      renames: texts,
+      drops: texts,
     }),
     forward: 'primary',
     handle: async ({ node: { differences }, body, client }) => {
@@ -79,9 +81,10 @@ export interface ConflictJson extends Omit<MergeOutcome['conflicts'][number], 'k
   readonly theirs: RowJson | null;
 }
 
-export interface MergeJson extends Omit<MergeOutcome, 'conflicts' | 'numbers' | 'warnings'> {
-  /** A compute node of an earlier release does not send this field. */
+export interface MergeJson extends Omit<MergeOutcome, 'conflicts' | 'numbers' | 'warnings' | 'migrations'> {
+  /** A compute node of an earlier release does not send these two fields. */
   readonly warnings?: readonly string[];
+  readonly migrations?: readonly string[];
   readonly numbers: readonly NumberJson[];
   readonly conflicts: readonly ConflictJson[];
 }

@@ -105,6 +105,18 @@ describe('columns', () => {
       ['ALTER TABLE t ADD c', 'UPDATE t SET c = b', 'ALTER TABLE t DROP b'],
       'b>-|c',
     ],
+    [
+      'a rename to the name of a dropped column',
+      FILLED,
+      [`ALTER TABLE t DROP b; ALTER TABLE t RENAME a TO b`],
+      'a>-|b b>-|b',
+    ],
+    [
+      'the same with an empty column',
+      EMPTY_B,
+      [`ALTER TABLE t DROP a; ALTER TABLE t RENAME b TO a`],
+      'a>-|a b>-|a',
+    ],
     ['exchanged values', FILLED, [rebuild('id INTEGER PRIMARY KEY, a, b', 'id, b, a')], 'a>a|b b>a|b'],
     [
       'a reused name beside a rebuild',

@@ -16,6 +16,7 @@ import { engineWorkerUrl } from '../../../support/engine-worker.ts';
 import { MemoryVolume } from '../../../support/memory-volume.ts';
 
 const NAMES = ['base', 'ours', 'theirs'] as const;
+const ALL_PAGES = new Set(Array.from({ length: 60 }, (_, i) => i + 1));
 type Name = (typeof NAMES)[number];
 const volumes = new Map<string, { readonly log: MemoryVolume; readonly engine: Engine }>();
 
@@ -73,9 +74,8 @@ async function* compare(
   projections: Projections = new Map(),
 ): AsyncGenerator<DiffEvent> {
   const [a, b] = [await openSide(left), await openSide(right)];
-  const changedPages = new Set(Array.from({ length: 60 }, (_, i) => i + 1));
   try {
-    yield* diff({ sides: [a.side, b.side], changedPages, table, maxKeys, projections });
+    yield* diff({ sides: [a.side, b.side], changedPages: ALL_PAGES, table, maxKeys, projections });
   } finally {
     await Promise.all([a.close(), b.close()]);
   }
@@ -92,11 +92,21 @@ const differences = {
     table: string | null,
     projections?: Projections,
   ) => compare(left, right, 1_000, table, projections),
+  schemaHistory: async (_: unknown, ...points: { name: string }[]) => {
+    // The volumes are built separately, so no commit leads from one to another.
+    const [before, after] = points.map(({ name }) => ({
+      readPages: async (pages: readonly number[]) => {
+        const { side, close } = await openSide({ name });
+        return side.readPages(pages).finally(close);
+      },
+    }));
+    return { steps: [{ before, after, changedPages: async () => ALL_PAGES }], direction: 'none' };
+  },
   openSide,
 } as unknown as Differences;
 
-function merged(policy: ConflictPolicy): Promise<MergeOutcome> {
-  return merge(differences, { from: 'theirs', into: 'ours', base: 'base', policy, dryRun: false });
+function merged(policy: ConflictPolicy, renames: string[] = []): Promise<MergeOutcome> {
+  return merge(differences, { from: 'theirs', into: 'ours', base: 'base', policy, dryRun: false, renames });
 }
 
 const reassignedIn = ({ conflicts }: MergeOutcome): unknown[] =>
@@ -207,12 +217,12 @@ describe('a migration through the engine', () => {
 
   it('rolls back if a row violates it, and commits once the row is repaired', async () => {
     await branch(BASE, 'INSERT INTO p VALUES (2, NULL)', REBUILD);
-    expect(await merged('abort')).toMatchObject({
+    expect(await merged('abort', ['p.name=title'])).toMatchObject({
       applied: false,
       conflicts: [{ table: 'p', key: [2n], reason: 'NOT NULL constraint failed: p.title' }],
     });
     await run('ours', "UPDATE p SET name = 'b' WHERE id = 2");
-    expect(await merged('abort')).toMatchObject({ applied: true, conflictCount: 0 });
+    expect(await merged('abort', ['p.name=title'])).toMatchObject({ applied: true, conflictCount: 0 });
     expect(await rowsOf('ours', 'SELECT title, c.id, note FROM p LEFT JOIN c ON c.p = p.id')).toEqual([
       ['a', 1n, null],
       ['b', null, null],

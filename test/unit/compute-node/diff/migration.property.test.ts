@@ -1,6 +1,6 @@
 /**
  * Compares merges with a model that knows the statements: one database that runs both sides' row changes and
- * then the migration. The merge sees only the three resulting databases.
+ * then the migration. The merge sees only each side's commits.
  */
 import { expect, test } from 'vitest';
 import { Branches, contentsOf, databaseFrom } from '../../../support/plain-merge.ts';

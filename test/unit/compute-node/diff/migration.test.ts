@@ -1,6 +1,7 @@
 /** Merges that carry migrations, case by case. */
-import { describe, expect, it, onTestFinished } from 'vitest';
-import { Branches, contentsOf } from '../../../support/plain-merge.ts';
+import { describe, expect, it } from 'vitest';
+import { contentsOf } from '../../../support/plain-merge.ts';
+import { branchesOf, expectRejected, lines, rebuild } from './merge-cases.ts';
 
 const COLUMNS = 'id INTEGER PRIMARY KEY, name TEXT, email TEXT';
 const ROWS = "INSERT INTO t VALUES (1, 'Ana', 'A@x'), (2, 'Bo', 'B@x'), (4, 'Cy', 'C@x')";
@@ -8,30 +9,9 @@ const BASE = `CREATE TABLE t (${COLUMNS}); ${ROWS}`;
 const WRITES =
   "INSERT INTO t VALUES (9, 'Di', 'D@x'); UPDATE t SET email = 'new' WHERE id = 2; DELETE FROM t WHERE id = 4";
 
-const rebuild = (definition: string, select = '*', options = ''): string =>
-  `CREATE TABLE n (${definition}) ${options}; INSERT INTO n SELECT ${select} FROM t; DROP TABLE t;
-   PRAGMA legacy_alter_table = ON; ALTER TABLE n RENAME TO t; PRAGMA legacy_alter_table = OFF`;
+const branch = (source: string, target = '', base = BASE) => branchesOf(base, source, target);
 
-async function branch(source: string, target = '', base = BASE): Promise<Branches> {
-  const branches = await Branches.of({ base, source, target });
-  onTestFinished(() => branches.close());
-  return branches;
-}
-
-const lines = ({ target }: Branches, sql = 'SELECT * FROM t ORDER BY 1'): string[] =>
-  target.rows(sql).map((row) => row.join('|'));
-
-/** Expects the merge to be rejected with the message, and to leave the target as it was. */
-async function expectRejected(branches: Branches, message: RegExp): Promise<void> {
-  const before = contentsOf(branches.target);
-  await expect(branches.merge('theirs')).rejects.toMatchObject({
-    code: 'MERGE_CONFLICT',
-    message: expect.stringMatching(message),
-  });
-  expect(contentsOf(branches.target)).toEqual(before);
-}
-
-describe.each([
+describe.each<[string, string, string[], string[]?]>([
   [
     'an added column',
     "ALTER TABLE t ADD tier TEXT NOT NULL DEFAULT 'free'",
@@ -58,6 +38,7 @@ describe.each([
     'a rebuild that reorders and renames',
     rebuild('id INTEGER PRIMARY KEY, mail TEXT NOT NULL UNIQUE, name', 'id, email, name'),
     ['1|A@x|Ana', '2|new|Bo', '9|D@x|Di'],
+    ['t.email=mail'],
   ],
   [
     'a rebuild as WITHOUT ROWID',
@@ -79,7 +60,7 @@ describe.each([
     'ALTER TABLE t ADD size AS (length(email))',
     ['1|Ana|A@x|3', '2|Bo|new|3', '9|Di|D@x|3'],
   ],
-])('%s', (_, migration, expected) => {
+])('%s', (_, migration, expected, renames = []) => {
   it('reaches an unchanged target exactly', async () => {
     const branches = await branch(migration);
     expect(await branches.merge()).toMatchObject({ applied: true, schema: [{ kind: 'altered', name: 't' }] });
@@ -91,7 +72,10 @@ describe.each([
     async (side) => {
       const branches = await (side === 'source' ? branch(migration, WRITES) : branch(WRITES, migration));
       for (const _round of [1, 2]) {
-        expect(await branches.merge()).toMatchObject({ applied: true, conflicts: [] });
+        expect(await branches.merge('abort', false, { renames })).toMatchObject({
+          applied: true,
+          conflicts: [],
+        });
         expect(lines(branches)).toEqual(expected);
       }
     },
@@ -149,26 +133,97 @@ describe('a dropped column', () => {
     expect(await branches.merge()).toMatchObject({ applied: false, conflictCount: 2 });
   });
 
-  it('is not mistaken for a rename when an unrelated flag takes its place', async () => {
-    const base =
-      'CREATE TABLE t (id INTEGER PRIMARY KEY, a); INSERT INTO t VALUES (1, 0), (2, 0), (3, 0), (4, 1)';
+  const FLAGS = 'CREATE TABLE t (id INTEGER PRIMARY KEY, a); INSERT INTO t VALUES (1, 1), (2, 0), (3, 0)';
+  const NEW_FLAG = 'ALTER TABLE t DROP a; ALTER TABLE t ADD b DEFAULT 0; UPDATE t SET b = 1 WHERE id = 1';
+
+  it.each([NEW_FLAG, `BEGIN; ${NEW_FLAG}; COMMIT`])(
+    'is not mistaken for a new flag with the same values',
+    async (source) => {
+      const branches = await branch(source, 'UPDATE t SET a = 1; INSERT INTO t VALUES (4, 1)', FLAGS);
+      await expectRejected(branches, /'a' of table 't' was either dropped or renamed to 'b'/);
+      expect(await branches.merge('abort', false, { drops: ['t.a'] })).toMatchObject({ applied: true });
+      expect(lines(branches)).toEqual(['1|1', '2|0', '3|0', '4|0']);
+    },
+  );
+
+  it('is discarded on request, under any policy', async () => {
+    for (const branches of [await branch(DROP, WRITES), await branch(WRITES, DROP)]) {
+      expect(await branches.merge('abort', false, { drops: ['t.email'] })).toMatchObject({ applied: true });
+      expect(lines(branches)).toEqual(['1|Ana', '2|Bo', '9|Di']);
+    }
+  });
+
+  it('is still dropped if a new column has its name', async () => {
+    const branches = await branch(`${DROP}; ALTER TABLE t ADD email TEXT`, WRITES);
+    expect(await branches.merge()).toMatchObject({ applied: false, conflictCount: 2 });
+  });
+});
+
+describe('a column that may have been renamed', () => {
+  const REBUILD = rebuild("id INTEGER PRIMARY KEY, name TEXT, mail TEXT DEFAULT 'none'");
+
+  it.each([
+    "UPDATE t SET email = 'new' WHERE id = 1",
+    'UPDATE t SET email = NULL WHERE id = 1',
+    "INSERT INTO t VALUES (9, 'Di', NULL)",
+  ])('needs a declaration after %s', async (write) => {
+    const expected = lines(await branch('', `${write}; ${REBUILD}`));
+    for (const branches of [await branch(REBUILD, write), await branch(write, REBUILD)]) {
+      await expect(branches.merge('theirs')).rejects.toMatchObject({
+        nextStep:
+          "Pass --drop t.email if it was dropped, or --rename t.email=mail if it was renamed to 'mail'.",
+      });
+      expect(await branches.merge('abort', false, { renames: ['t.email=mail'] })).toMatchObject({
+        applied: true,
+        migrations: [
+          expect.stringMatching(/^table t rebuilt/),
+          expect.stringMatching(/^column t.email renamed to mail/),
+        ],
+        warnings: [],
+      });
+      expect(lines(branches)).toEqual(expected);
+    }
+  });
+
+  it('needs none if both readings give the same result', async () => {
+    const writes =
+      "UPDATE t SET name = 'Al' WHERE id = 1; DELETE FROM t WHERE id = 4; INSERT INTO t VALUES (9, 'Di', 'none')";
+    for (const branches of [await branch(REBUILD, writes), await branch(writes, REBUILD)]) {
+      for (const _round of [1, 2])
+        expect(await branches.merge()).toMatchObject({ applied: true, warnings: [] });
+      expect(lines(branches)).toEqual(['1|Al|A@x', '2|Bo|B@x', '9|Di|none']);
+    }
+  });
+
+  it('needs one if both sides made the migration and its values differ', async () => {
+    const branches = await branch(`${REBUILD}; UPDATE t SET mail = 'none' WHERE id = 1`, REBUILD);
+    await expectRejected(branches, /either dropped or renamed to 'mail' on both sides/);
+    expect(await branches.merge('abort', false, { renames: ['t.email=mail'] })).toMatchObject({
+      applied: true,
+    });
+    expect(lines(branches)[0]).toBe('1|Ana|none');
+  });
+
+  it('is named when it causes another refusal', async () => {
     await expectRejected(
-      await branch(
-        'ALTER TABLE t DROP a; ALTER TABLE t ADD b; UPDATE t SET b = 0',
-        'UPDATE t SET a = 1',
-        base,
-      ),
-      /either dropped or renamed/,
+      await branch(REBUILD, 'CREATE INDEX o ON t (email)'),
+      /does not fit.*either dropped or renamed/,
     );
   });
 
-  it('is named as ambiguous if no value shows whether it was renamed', async () => {
-    const RENAME = 'ALTER TABLE t RENAME email TO mail';
-    const branches = await branch(RENAME, WRITES, `${BASE}; UPDATE t SET email = NULL`);
-    await expectRejected(branches, /'email' of table 't' was either dropped or renamed to 'mail'/);
-    branches.target.run(RENAME);
-    expect(await branches.merge()).toMatchObject({ applied: true });
-    expect(lines(branches)).toEqual(['1|Ana|', '2|Bo|new', '9|Di|D@x']);
+  it('keeps a NULL after a proven rename, although the column has only its default', async () => {
+    const base =
+      "CREATE TABLE t (id INTEGER PRIMARY KEY, plan DEFAULT 'trial'); INSERT INTO t (id) VALUES (1), (2)";
+    const branches = await branch(
+      'ALTER TABLE t RENAME plan TO tier',
+      'UPDATE t SET plan = NULL WHERE id = 1',
+      base,
+    );
+    expect(await branches.merge()).toMatchObject({
+      applied: true,
+      migrations: ['column t.plan renamed to tier in the source'],
+    });
+    expect(lines(branches)).toEqual(['1|', '2|trial']);
   });
 });
 
@@ -251,7 +306,9 @@ describe('objects that depend on a migrated table', () => {
 
   it('follow a rename and survive a rebuild, and no trigger fires', async () => {
     const branches = await branch(rebuild('id INTEGER PRIMARY KEY, name TEXT NOT NULL, mail TEXT'), OBJECTS);
-    expect(await branches.merge()).toMatchObject({ applied: true });
+    expect(await branches.merge('abort', false, { renames: ['t.email=mail'] })).toMatchObject({
+      applied: true,
+    });
     branches.target.run("INSERT INTO t VALUES (7, 'x', 'fired')");
     expect(
       lines(branches, "SELECT what FROM log, v, t INDEXED BY i WHERE v.mail = what AND t.mail = 'fired'"),
@@ -289,10 +346,12 @@ describe('a table that is copied out, dropped and created again', () => {
   it.each([
     ['overlap', "(2, 'b', 1), (3, 'c', 1)"],
     ['do not overlap', "(102, 'b', 1), (103, 'c', 1)"],
-  ])('has no matchable rows if its old and new rowids %s', async (_, rows) => {
+  ])('has its rows matched by content if its old and new rowids %s', async (_, rows) => {
     const base = `CREATE TABLE t (name, qty); INSERT INTO t (rowid, name, qty) VALUES ${rows}`;
     const source = recreate('name NOT NULL, qty', '*');
-    await expectRejected(await branch(source, "UPDATE t SET qty = 5 WHERE name = 'b'", base), /\bt\b/);
+    const branches = await branch(source, "UPDATE t SET qty = 5 WHERE name = 'b'", base);
+    expect(await branches.merge()).toMatchObject({ applied: true });
+    expect(lines(branches)).toEqual(['b|5', 'c|1']);
   });
 
   it('does not take a new column for the old one in its position', async () => {
@@ -347,7 +406,11 @@ describe('keys', () => {
   });
 
   it.each([
-    ['CREATE TABLE t (id, name, email)', rebuild('id, name, email NOT NULL'), /renumbered/],
+    [
+      `CREATE TABLE t (${COLUMNS})`,
+      `ALTER TABLE t RENAME TO old; CREATE TABLE t (${COLUMNS})`,
+      /replaced by another/,
+    ],
     [
       'CREATE TABLE t (id, name, email)',
       rebuild('k INTEGER PRIMARY KEY, id, name, email', 'NULL, *'),
@@ -356,7 +419,7 @@ describe('keys', () => {
     [
       `CREATE TABLE t (${COLUMNS})`,
       rebuild('k INTEGER PRIMARY KEY, name TEXT, email TEXT', 'NULL, name, email'),
-      /renumbered|new primary key/,
+      /new primary key/,
     ],
   ])('that do not survive allow no row changes on the other side', async (table, migration, message) => {
     const base = `${table}; ${ROWS}; DELETE FROM t WHERE id = 1`;
@@ -371,7 +434,7 @@ describe('keys', () => {
 describe('schema changes on both sides', () => {
   it('conflict if they differ, even if the target’s arrives during the merge', async () => {
     await expectRejected(
-      await branch('ALTER TABLE t ADD a', 'ALTER TABLE t ADD b'),
+      await branch('ALTER TABLE t ADD a', 'ALTER TABLE t ADD a TEXT'),
       /table 't' was altered differently/,
     );
     await expectRejected(
@@ -385,6 +448,38 @@ describe('schema changes on both sides', () => {
     const branches = await branch(rebuild(`${COLUMNS} NOT NULL`));
     branches.racingSql = 'ALTER TABLE t ADD late';
     await expect(branches.merge()).rejects.toThrow(/altered differently/);
+  });
+
+  it.each([COLUMNS, `${COLUMNS}, UNIQUE (name)`])(
+    'merge if each only adds its own columns to (%s)',
+    async (columns) => {
+      const branches = await branch(
+        "ALTER TABLE t ADD a DEFAULT 'x'; UPDATE t SET a = 'one' WHERE id = 1; INSERT INTO t (id) VALUES (8)",
+        "ALTER TABLE t ADD b DEFAULT 'y'; UPDATE t SET b = 'two' WHERE id = 1; INSERT INTO t (id) VALUES (9)",
+        `CREATE TABLE t (${columns}); ${ROWS}`,
+      );
+      for (const _round of [1, 2]) expect(await branches.merge()).toMatchObject({ applied: true });
+      expect(lines(branches, 'SELECT id, a, b FROM t')).toEqual([
+        '1|one|two',
+        '2|x|y',
+        '4|x|y',
+        '8|x|y',
+        '9|x|y',
+      ]);
+    },
+  );
+
+  it.each([
+    ['CREATE TABLE c (name REFERENCES t (name))', 'DROP INDEX i'],
+    ['DROP INDEX i', 'CREATE TABLE c (name REFERENCES t (name))'],
+  ])('conflict if a foreign key would lose its index', async (source, target) => {
+    const base = `${BASE}; CREATE UNIQUE INDEX i ON t (name)`;
+    await expectRejected(await branch(source, target, base), /needs a unique index on 't'/);
+    expect(
+      await (
+        await branch('CREATE TABLE c (a REFERENCES t (name), b REFERENCES t, c REFERENCES t (id))', '', base)
+      ).merge(),
+    ).toMatchObject({ applied: true });
   });
 
   it('merge if the source only continued after an earlier merge', async () => {

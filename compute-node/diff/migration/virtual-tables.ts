@@ -1,0 +1,42 @@
+/** Finds a virtual table's shadow tables, and the ordinary tables whose rows it indexes. */
+import { isSameName } from '../../engine/sql/names.ts';
+import { tokensOf } from '../../engine/sql/tokens.ts';
+import type { Schema, SchemaObject, TableShape } from '../schema.ts';
+import { mentions } from './definitions.ts';
+
+export function isVirtual({ sql }: SchemaObject): boolean {
+  return /^create\s+virtual\b/i.test(sql);
+}
+
+export function shadowsOf({ tables }: Schema, owner: string): readonly TableShape[] {
+  return [...tables.values()].filter(
+    ({ name, isShadow }) => isShadow && isSameName(name.replace(/_[^_]*$/, ''), owner),
+  );
+}
+
+/** Returns the table or view from which a full-text index reads its text, or null if there is none. */
+export function externalContentOf({ sql }: SchemaObject): string | null {
+  const tokens = tokensOf(sql);
+  const at = tokens.findIndex(
+    ({ text }, index) => isSameName(text, 'content') && tokens[index + 1]?.text === '=',
+  );
+  return (at >= 0 && tokens[at + 2]?.text) || null;
+}
+
+/** Returns the triggers that use the virtual table. */
+export function triggersOf({ objects }: Schema, { name }: SchemaObject): readonly SchemaObject[] {
+  return objects.filter(({ type, sql }) => type === 'trigger' && mentions(sql, name));
+}
+
+/** Returns the names of the tables that the virtual table is declared to follow, by its content or by triggers. */
+export function indexedTablesOf(schema: Schema, virtual: SchemaObject): readonly string[] {
+  const content = externalContentOf(virtual) ?? '';
+  const view = schema.objects.find(({ type, name }) => type === 'view' && isSameName(name, content));
+  const triggers = triggersOf(schema, virtual);
+  return [...schema.tables.keys()].filter(
+    (name) =>
+      isSameName(name, content) ||
+      mentions(view?.sql ?? '', name) ||
+      triggers.some(({ table }) => isSameName(table, name)),
+  );
+}
