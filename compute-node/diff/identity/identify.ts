@@ -167,12 +167,13 @@ async function weighValues(
   for (const [name, overlaps] of samples) {
     const own = ownName(name);
     if (own === null || taken.has(own)) continue;
-    // A column that has lost its values may have been dropped, so that a column that is gone could take its name.
+    // A column that has lost its values may have been dropped, so that a new or a renamed one could take its name.
     const isReplaced = overlaps.get(own) === 'none' || overlaps.get(own) === 'unfilled';
     for (const other of vanished)
       if (isByName && isReplaced && (samples.get(other)?.get(own) ?? 'unknown') === 'unknown')
         allow(other, own);
-    if (vanished.some((other) => fates.get(other)?.includes(own))) allow(name, null);
+    const isWiped = isByName && overlaps.get(own) === 'unfilled';
+    if (isWiped || vanished.some((other) => fates.get(other)?.includes(own))) allow(name, null);
   }
 }
 

@@ -92,7 +92,9 @@ export class StepEvidence {
     if (before.sql === after.sql) {
       const keepsRowids =
         (budget === 0 && !isMoved) || (needsRowids && (await this.#isUntouched(before, after)));
-      return { pairs: null, isByName: false, isRebuilt: false, keepsRowids };
+      // The table may have been rebuilt as it was, or its last column dropped and added again.
+      const isByName = !keepsRowids && budget >= FEWEST_REBUILD_STATEMENTS;
+      return { pairs: null, isByName, isRebuilt: false, keepsRowids };
     }
     const [old, now] = [columnsOf(before.sql), columnsOf(after.sql)];
     const shortest = alterations(old, now);
@@ -114,12 +116,19 @@ export class StepEvidence {
     const isRebuilt = isMoved && Number.isFinite(budget);
     const isNewName = (position: number | null): boolean =>
       byName.some(([from, to]) => from === null && to === position);
-    // Beside a rebuild, further statements may have renamed a column and given its name to a new one.
-    const inPlace = !isMoved
-      ? shortest.pairs
-      : shortest.pairs.filter(([, to]) => this.#spare > this.#usualSpare() && isNewName(to));
-    const isFeasible = shortest.statements <= budget;
-    return { pairs: [...byName, ...(isFeasible ? inPlace : [])], isByName: true, isRebuilt, keepsRowids };
+    // Further statements may have renamed or dropped a column, and given its name to a new one.
+    const hasRoom = isMoved ? this.#spare > this.#usualSpare() : budget > shortest.statements;
+    const inPlace = shortest.pairs.filter(([, to]) => !isMoved || (hasRoom && isNewName(to)));
+    const redefined = byName.flatMap(([from, to]): ColumnPair[] =>
+      from !== null && to !== null && old[from]?.type !== now[to]?.type && hasRoom
+        ? [
+            [from, null],
+            [null, to],
+          ]
+        : [],
+    );
+    const pairs = [...byName, ...(shortest.statements <= budget ? inPlace : []), ...redefined];
+    return { pairs, isByName: true, isRebuilt, keepsRowids };
   }
 
   async #isUntouched(before: SchemaEntry, after: SchemaEntry): Promise<boolean> {

@@ -102,12 +102,14 @@ export class Migrator {
     const clashing = dropped.filter(({ name }) => columns.some((column) => isSameName(column.name, name)));
     const rename = (from: string, to: string): Promise<void> =>
       this.#run(`ALTER TABLE ${quoted(table)} RENAME COLUMN ${quoted(from)} TO ${to}`);
-    // Temporary names allow columns to exchange their names.
-    for (const [index, { from }] of renamed.entries()) await rename(from, `tidemark_renamed_${index}`);
+    // A column whose name another one needs first gets a temporary name. A direct rename is easier to prove later.
+    const isNeeded = (from: string): boolean => renamed.some(({ name }) => isSameName(name, from));
+    for (const [index, { from }] of renamed.entries())
+      if (isNeeded(from)) await rename(from, `tidemark_renamed_${index}`);
     for (const [index, { name }] of clashing.entries()) await rename(name, `tidemark_dropped_${index}`);
-    for (const [index, { name }] of renamed.entries()) {
+    for (const [index, { from, name }] of renamed.entries()) {
       const spelling = definitions.find((column) => column.name === name)?.spelling;
-      await rename(`tidemark_renamed_${index}`, spelling ?? quoted(name));
+      await rename(isNeeded(from) ? `tidemark_renamed_${index}` : from, spelling ?? quoted(name));
     }
   }
 

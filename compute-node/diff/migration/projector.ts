@@ -109,9 +109,9 @@ export class Projector {
         const sql = `SELECT count(*) FROM ${quoted(plan.name)} WHERE ${quoted(column.name)} IS ?1`;
         const count = Number((await queryOne(merged, sql, [column.initial]))[0]?.[0]);
         if (count === 0) continue;
-        const value = column.initial === null ? 'NULL' : 'its default';
+        const value = column.initial === null ? 'is NULL' : 'has its default';
         warnings.push(
-          `The ${side} backfilled ${plan.name}.${column.name}, but it is ${value} in ${rowsText(count)} that the backfill did not see.`,
+          `The ${side} backfilled ${plan.name}.${column.name}, but it ${value} in ${rowsText(count)} that the backfill did not see.`,
         );
       }
     }

@@ -117,6 +117,13 @@ describe('columns', () => {
       [`ALTER TABLE t DROP a; ALTER TABLE t RENAME b TO a`],
       'a>-|a b>-|a',
     ],
+    ['a column that was emptied', FILLED, ['ALTER TABLE t DROP b; ALTER TABLE t ADD b TEXT'], 'b>-|b'],
+    [
+      'a new definition of an empty column',
+      EMPTY_B,
+      ['ALTER TABLE t DROP b; ALTER TABLE t ADD b INT'],
+      'b>-|b',
+    ],
     ['exchanged values', FILLED, [rebuild('id INTEGER PRIMARY KEY, a, b', 'id, b, a')], 'a>a|b b>a|b'],
     [
       'a reused name beside a rebuild',

@@ -235,6 +235,13 @@ describe('values in a new column', () => {
     ]);
   });
 
+  it('cause that warning if the column’s default was changed after it was added', async () => {
+    const source = `ALTER TABLE t ADD n DEFAULT 1; ${rebuild(`${COLUMNS}, n DEFAULT 2`)}`;
+    expect((await (await branch(source, WRITES)).merge()).warnings).toEqual([
+      'The source backfilled t.n, but it has its default in 1 row that the backfill did not see.',
+    ]);
+  });
+
   it('conflict with a delete unless they are a backfill', async () => {
     const NOTE = "ALTER TABLE t ADD note; UPDATE t SET note = 'keep' WHERE id = 4";
     expect(await (await branch(NOTE, WRITES)).merge()).toMatchObject({
