@@ -3,7 +3,6 @@ import type { TimelineContext } from '../volumes/timelines/context.ts';
 import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
 import type { DiffEvent, Projections } from './diff.ts';
 import type { EngineSide } from './engine-side.ts';
-import type { SchemaHistory } from './identity/history.ts';
 import type { Lineage } from './lineage.ts';
 
 export interface Comparer {
@@ -18,6 +17,5 @@ export interface Comparer {
     table: string | null,
     projections?: Projections,
   ): AsyncGenerator<DiffEvent>;
-  schemaHistory(lineage: Lineage, from: ResolvedPoint, to: ResolvedPoint): Promise<SchemaHistory>;
   openSide(point: ResolvedPoint): Promise<{ readonly side: EngineSide; readonly close: () => Promise<void> }>;
 }

@@ -9,7 +9,6 @@ import type { TimelinesOnNode } from '../volumes/timelines/timelines.ts';
 import type { Comparer } from './comparer.ts';
 import { type DiffEvent, type Projections, diff } from './diff.ts';
 import { EngineSide } from './engine-side.ts';
-import { type SchemaHistory, readSchemaHistory } from './identity/history.ts';
 import { Lineage } from './lineage.ts';
 import { pagesBetween } from './point-pages.ts';
 import { type RestoreOutcome, type RestoreRequest, restoreRows } from './restore-rows.ts';
@@ -61,10 +60,6 @@ export class Differences implements Comparer {
     } finally {
       await Promise.all(opened.map(({ close }) => close()));
     }
-  }
-
-  schemaHistory(lineage: Lineage, from: ResolvedPoint, to: ResolvedPoint): Promise<SchemaHistory> {
-    return readSchemaHistory(this.context, lineage, from, to);
   }
 
   async openSide(

@@ -126,8 +126,6 @@ export class Branches {
         snapshot: snapshots[name],
       }),
       openSide: async ({ snapshot }: Point) => ({ side: snapshot, close: async () => {} }),
-      schemaHistory: async (_: unknown, _base: Point, { name, snapshot }: Point) =>
-        historyOf([...this.#states[name as keyof States], snapshot.bytes]),
       comparePoints: (
         _: unknown,
         { snapshot: a }: Point,
@@ -137,13 +135,10 @@ export class Branches {
       ) => diff({ sides: [a, b], changedPages: differingPages(a.bytes, b.bytes), table, projections }),
     } as unknown as Comparer;
     try {
-      return await merge(differences, {
-        from: 'source',
-        into: 'target',
-        base: 'base',
-        policy,
-        dryRun,
-        ...declared,
+      const request = { from: 'source', into: 'target', base: 'base', policy, dryRun, ...declared };
+      return await merge(differences, request, async (_context, _lineage, _base, point) => {
+        const { name, snapshot } = point as unknown as Point;
+        return historyOf([...this.#states[name as keyof States], snapshot.bytes]);
       });
     } finally {
       this.commit('target', 'PRAGMA foreign_keys = OFF');

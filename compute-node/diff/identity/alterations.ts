@@ -1,9 +1,9 @@
 /** Finds the shortest sequences of ALTER TABLE statements that turn one list of columns into another. It is pure. */
 import { foldName } from '../../engine/sql/names.ts';
 import { tokensOf } from '../../engine/sql/tokens.ts';
-import { definitionOf } from '../migration/definitions.ts';
+import { definitionOf } from '../definitions.ts';
 
-export interface StoredColumn {
+export interface DefinedColumn {
   readonly name: string;
   /** The type, with the default and the constraints that only ALTER COLUMN can change. */
   readonly type: string;
@@ -25,7 +25,7 @@ const WITH_NAMES = /^(?:check|references)$/i;
 const BARE_NAME = /^[\w$\u{80}-\u{10ffff}]+/u;
 
 /** Returns the columns of a CREATE TABLE statement, without the generated ones. */
-export function columnsOf(createTable: string): readonly StoredColumn[] {
+export function columnsOf(createTable: string): readonly DefinedColumn[] {
   return definitionOf(createTable).columns.flatMap(({ name, spelling, sql }) => {
     const bare = BARE_NAME.exec(sql)?.[0];
     const tokens = tokensOf(sql.slice((bare ?? spelling).length));
@@ -47,8 +47,8 @@ export function columnsOf(createTable: string): readonly StoredColumn[] {
  * to have kept their positions.
  */
 export function alterations(
-  before: readonly StoredColumn[],
-  after: readonly StoredColumn[],
+  before: readonly DefinedColumn[],
+  after: readonly DefinedColumn[],
   fixed = 0,
 ): Alterations {
   const keep = (old: number, now: number): number => {
@@ -88,7 +88,7 @@ export function alterations(
 }
 
 /** Pairs columns of the same name. Each other column may have been renamed to any new name, or dropped. */
-export function pairsByName(before: readonly StoredColumn[], after: readonly StoredColumn[]): ColumnPair[] {
+export function pairsByName(before: readonly DefinedColumn[], after: readonly DefinedColumn[]): ColumnPair[] {
   const positions = new Map(after.map(({ name }, now) => [foldName(name), now]));
   const kept = before.map(({ name }) => positions.get(foldName(name)));
   const added = [...after.keys()].filter((now) => !kept.includes(now));

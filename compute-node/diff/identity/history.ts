@@ -12,12 +12,12 @@ import type { TimelineContext } from '../../volumes/timelines/context.ts';
 import type { ResolvedPoint } from '../../volumes/timelines/point-in-time-resolver.ts';
 import type { Lineage } from '../lineage.ts';
 import { openLog, pagesBetween } from '../point-pages.ts';
-import { type PageSource, schemaCookie } from './stored-schema.ts';
+import { type PastPages, schemaCookie } from './stored-schema.ts';
 
 /** One commit that changed the schema, or several commits if the states between them have expired. */
 export interface SchemaStep {
-  readonly before: PageSource;
-  readonly after: PageSource;
+  readonly before: PastPages;
+  readonly after: PastPages;
   /** Returns a superset of the pages that differ. */
   changedPages(): Promise<ReadonlySet<number>>;
 }
@@ -35,7 +35,7 @@ export interface SchemaHistory {
 /** After this many steps, the remaining commits are not told apart. That proves less, but nothing false. */
 const MAX_STEPS = 200;
 
-interface State extends PageSource {
+interface State extends PastPages {
   readonly point: ResolvedPoint;
   readonly cookie: number;
 }
@@ -94,7 +94,7 @@ class StepSearch {
   }
 
   async stateAt(point: ResolvedPoint): Promise<State> {
-    const readPages: PageSource['readPages'] = async (pages) => {
+    const readPages: PastPages['readPages'] = async (pages) => {
       const log = openLog(this.#context, point);
       const versions = await log.readPages(log.vdl, pages.map(toPageNumber)).finally(() => log.close());
       return versions.map(({ data }) => (data.length === 0 ? null : data));

@@ -16,7 +16,7 @@ import {
 } from './declarations.ts';
 import type { SchemaHistory } from './history.ts';
 import { type Overlap, type TableOnSide, sample } from './samples.ts';
-import { StepEvidence, type TableStep } from './step.ts';
+import { StepEvidence, type TableEvidence } from './step.ts';
 import type { SchemaEntry } from './stored-schema.ts';
 
 /** A column's name after the migration, or null if it was dropped. */
@@ -77,8 +77,8 @@ export async function identifyTables(
 async function changesOf(
   steps: readonly StepEvidence[],
   { name, tree }: TableShape,
-): Promise<{ readonly changes: readonly TableStep[]; readonly newName: string | null }> {
-  const changes: TableStep[] = [];
+): Promise<{ readonly changes: readonly TableEvidence[]; readonly newName: string | null }> {
+  const changes: TableEvidence[] = [];
   let newName: string | null = null;
   let last: SchemaEntry | undefined;
   for (const step of steps) {
@@ -100,16 +100,16 @@ async function changesOf(
 
 const REBUILT = { isByName: true, isRebuilt: true, keepsRowids: false } as const;
 
-function inverse(change: TableStep): TableStep {
+function inverse(change: TableEvidence): TableEvidence {
   return { ...change, pairs: change.pairs?.map(([from, to]): ColumnPair => [to, from]) ?? null };
 }
 
 function fatesOf(
-  changes: readonly TableStep[],
+  changes: readonly TableEvidence[],
   old: TableShape,
   now: TableShape,
 ): Map<string, readonly Fate[]> {
-  const follow = (positions: readonly (number | null)[], { pairs }: TableStep): (number | null)[] => [
+  const follow = (positions: readonly (number | null)[], { pairs }: TableEvidence): (number | null)[] => [
     ...new Set(
       positions.flatMap((at) =>
         at === null || pairs === null ? [at] : pairs.filter(([from]) => from === at).map(([, to]) => to),

@@ -9,14 +9,14 @@
  */
 import { foldName } from '../../engine/sql/names.ts';
 import { tokensOf } from '../../engine/sql/tokens.ts';
-import { definitionOf } from '../migration/definitions.ts';
+import { definitionOf } from '../definitions.ts';
 import { isSameValue } from '../rows.ts';
 import type { Row } from '../side.ts';
 import { type ColumnPair, alterations, columnsOf, pairsByName } from './alterations.ts';
 import type { SchemaStep } from './history.ts';
 import { type SchemaEntry, firstRecords, isUntouched, readEntries, schemaCookie } from './stored-schema.ts';
 
-export interface TableStep {
+export interface TableEvidence {
   /** Every pairing of columns that fits the evidence, or null if each column keeps its position. */
   readonly pairs: readonly ColumnPair[] | null;
   /** True if the pairs rest on the columns' names instead of a proof. */
@@ -79,7 +79,7 @@ export class StepEvidence {
   }
 
   /** Both entries have the same name. Without `needsRowids`, `keepsRowids` may be false although it is provable. */
-  async changeOf(before: SchemaEntry, after: SchemaEntry, needsRowids: boolean): Promise<TableStep> {
+  async changeOf(before: SchemaEntry, after: SchemaEntry, needsRowids: boolean): Promise<TableEvidence> {
     const budget = this.#spare + fewestFor(before, after);
     const isMoved = !isSamePlace(before, after);
     // A table that is dropped and created again gets its old place back only if no entry follows it.

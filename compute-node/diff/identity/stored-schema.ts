@@ -12,7 +12,7 @@ import { decodeRecord, toSqlValue } from '../record.ts';
 import type { SchemaObject } from '../schema.ts';
 import type { DiffSide, Row } from '../side.ts';
 
-export type PageSource = Pick<DiffSide, 'readPages'>;
+export type PastPages = Pick<DiffSide, 'readPages'>;
 
 /** A row of sqlite_schema. ALTER TABLE keeps a table's `rowid` and `rootPage`, and most rebuilds change them. */
 export interface SchemaEntry extends SchemaObject {
@@ -23,13 +23,13 @@ export interface SchemaEntry extends SchemaObject {
 const BATCH_PAGES = 256;
 
 /** Returns the number that SQLite raises by one with each statement that changes the schema, and with VACUUM. */
-export async function schemaCookie(source: PageSource): Promise<number> {
+export async function schemaCookie(source: PastPages): Promise<number> {
   const [header] = await source.readPages([1]);
   return header ? u32(header, SCHEMA_COOKIE_AT) : 0;
 }
 
 /** Returns the objects that users have created. */
-export async function readEntries(source: PageSource): Promise<readonly SchemaEntry[]> {
+export async function readEntries(source: PastPages): Promise<readonly SchemaEntry[]> {
   const entries: SchemaEntry[] = [];
   for (let level = [1]; level.length > 0; ) {
     const pages = await readAll(source, level);
@@ -48,7 +48,7 @@ export async function readEntries(source: PageSource): Promise<readonly SchemaEn
 
 /** Returns true if no page of the b-tree is among `changed`. It reads the interior pages and one leaf. */
 export async function isUntouched(
-  source: PageSource,
+  source: PastPages,
   rootPage: number,
   changed: ReadonlySet<number>,
 ): Promise<boolean> {
@@ -62,7 +62,7 @@ export async function isUntouched(
 }
 
 /** Returns the stored values of the rows in the b-tree's first leaf. */
-export async function firstRecords(source: PageSource, rootPage: number): Promise<readonly Row[]> {
+export async function firstRecords(source: PastPages, rootPage: number): Promise<readonly Row[]> {
   const [[page, data] = [0, new Uint8Array()]] = await readAll(source, [rootPage]);
   const [child] = childrenOf(page, data);
   if (child !== undefined) return firstRecords(source, child);
@@ -79,7 +79,7 @@ function childrenOf(page: number, data: Uint8Array): readonly number[] {
 }
 
 /** Leaves out pages that were never written. */
-async function readAll(source: PageSource, pages: readonly number[]): Promise<[number, Uint8Array][]> {
+async function readAll(source: PastPages, pages: readonly number[]): Promise<[number, Uint8Array][]> {
   const found: [number, Uint8Array][] = [];
   for (let at = 0; at < pages.length; at += BATCH_PAGES) {
     const batch = pages.slice(at, at + BATCH_PAGES);
@@ -89,7 +89,7 @@ async function readAll(source: PageSource, pages: readonly number[]): Promise<[n
   return found;
 }
 
-async function valuesOf(source: PageSource, { local, sizeBytes, overflowPage }: Payload): Promise<Row> {
+async function valuesOf(source: PastPages, { local, sizeBytes, overflowPage }: Payload): Promise<Row> {
   const record = new Uint8Array(sizeBytes);
   record.set(local);
   for (let at = local.length, page = overflowPage; at < sizeBytes; at += OVERFLOW_CONTENT_BYTES) {

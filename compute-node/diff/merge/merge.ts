@@ -22,6 +22,7 @@ import type { ResolvedPoint } from '../../volumes/timelines/point-in-time-resolv
 import type { Comparer } from '../comparer.ts';
 import { sqlSide } from '../engine-side.ts';
 import type { Declarations } from '../identity/declarations.ts';
+import { readSchemaHistory } from '../identity/history.ts';
 import { openQuestion } from '../identity/identify.ts';
 import { Lineage } from '../lineage.ts';
 import { collectChanges } from './changes.ts';
@@ -49,7 +50,11 @@ export interface MergeRequest extends Partial<Declarations> {
 /** How often a merge is planned, if the target changes in a way that outdates the plan before the merge gets the writer lock. */
 const MAX_ATTEMPTS = 3;
 
-export async function merge(differences: Comparer, request: MergeRequest): Promise<MergeOutcome> {
+export async function merge(
+  differences: Comparer,
+  request: MergeRequest,
+  readHistory: typeof readSchemaHistory = readSchemaHistory,
+): Promise<MergeOutcome> {
   const { into, policy } = request;
   if (into.includes('@')) {
     throw new TidemarkError(
@@ -81,7 +86,10 @@ export async function merge(differences: Comparer, request: MergeRequest): Promi
     };
     const connection = kept(await engine.connectToMerge());
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
-      const outcome = await tryMerge({ differences, lineage, base, theirs, sides, connection }, request);
+      const outcome = await tryMerge(
+        { differences, lineage, base, theirs, sides, connection, readHistory },
+        request,
+      );
       if (outcome !== null) return { ...outcome, policy, base: { volume: base.name, lsn: base.point.lsn } };
     }
     throw new TidemarkError(
@@ -103,10 +111,11 @@ interface OpenedMerge {
   readonly theirs: ResolvedPoint;
   readonly sides: MergeInputs;
   readonly connection: MergeConnection;
+  readonly readHistory: typeof readSchemaHistory;
 }
 
 async function tryMerge(
-  { differences, lineage, base, theirs, sides, connection }: OpenedMerge,
+  { differences, lineage, base, theirs, sides, connection, readHistory }: OpenedMerge,
   { into, policy, dryRun, renames = [], drops = [] }: MergeRequest,
 ): ReturnType<typeof mergeInTransaction> {
   const targetChanges: TargetChanges = async function* (since, table) {
@@ -122,8 +131,8 @@ async function tryMerge(
     // The version is read first, so a schema change that the history lacks outdates the plan.
     const schemaVersion = await schemaVersionOf(sides.target);
     const histories = {
-      source: await differences.schemaHistory(lineage, base, theirs),
-      target: await differences.schemaHistory(lineage, base, await differences.resolve(into)),
+      source: await readHistory(differences.context, lineage, base, theirs),
+      target: await readHistory(differences.context, lineage, base, await differences.resolve(into)),
     };
     plan = await planMigration({ sides, histories, declarations: { renames, drops }, into });
     refuseOrphanedDependents(plan);

@@ -8,7 +8,7 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import type { MergeConnection } from '../../engine/api.ts';
 import { quoted } from '../../engine/sql/names.ts';
 import { tokensOf } from '../../engine/sql/tokens.ts';
-import { isSameSql } from '../migration/definitions.ts';
+import { isSameSql } from '../definitions.ts';
 import { type TargetChanges, hasRowChanges } from '../migration/lost-writes.ts';
 import { type MergeInputs, type MigrationPlan, findObject } from '../migration/plan.ts';
 import {

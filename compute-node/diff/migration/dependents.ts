@@ -9,7 +9,7 @@ import { tokensOf } from '../../engine/sql/tokens.ts';
 import { textOfRow } from '../rows.ts';
 import { type SchemaObject, schemaChanges } from '../schema.ts';
 import { type DiffSide, queryOne } from '../side.ts';
-import { isSameSql, mentions } from './definitions.ts';
+import { isSameSql, mentions } from '../definitions.ts';
 import type { MergeInputs, MigrationPlan } from './plan.ts';
 
 /** A table that one side migrated or dropped, and an object that only the other side has. */

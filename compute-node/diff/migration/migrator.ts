@@ -10,7 +10,7 @@ import { Conflicts } from './conflicts.ts';
 import { type NumberChange, raiseCounter } from '../numbers.ts';
 import type { SchemaObject } from '../schema.ts';
 import { type DiffSide, type Row, queryOne } from '../side.ts';
-import { definitionOf, isSameSql } from './definitions.ts';
+import { definitionOf, isSameSql } from '../definitions.ts';
 import { type MigrationPlan, droppedTables, findObject, isReplaced } from './plan.ts';
 import { isConstraintFailure, loosen, tighten } from './rebuild.ts';
 import type { TablePlan } from './table-plan.ts';

@@ -18,7 +18,7 @@ import type { SchemaHistory } from '../identity/history.ts';
 import { identifyTables, refuseDroppedTables } from '../identity/identify.ts';
 import { type Schema, type SchemaChange, type SchemaObject, readSchema, schemaChanges } from '../schema.ts';
 import type { DiffSide } from '../side.ts';
-import { isSameSql } from './definitions.ts';
+import { isSameSql } from '../definitions.ts';
 import { type ByBranch, type BySide, type TablePlan, planTable } from './table-plan.ts';
 import { isVirtual } from './virtual-tables.ts';
 
@@ -37,7 +37,7 @@ export interface MigrationPlan {
   readonly declaredDrops: readonly DeclaredColumn[];
 }
 
-export interface PlanRequest {
+export interface MigrationRequest {
   readonly sides: MergeInputs;
   /** The schema changes from the base to each side. */
   readonly histories: ByBranch<SchemaHistory>;
@@ -45,7 +45,7 @@ export interface PlanRequest {
   readonly into: string;
 }
 
-export async function planMigration(request: PlanRequest): Promise<MigrationPlan> {
+export async function planMigration(request: MigrationRequest): Promise<MigrationPlan> {
   const { sides, histories, declarations, into } = request;
   const [base, source, target] = await Promise.all([
     readSchema(sides.base),

@@ -16,7 +16,7 @@ import {
 import type { ComparedTable } from '../rows.ts';
 import type { TableColumn, TableShape } from '../schema.ts';
 import { type DiffSide, queryOne } from '../side.ts';
-import { type ColumnDefinition, addedColumns, definitionOf, isSameSql, withColumns } from './definitions.ts';
+import { type ColumnDefinition, addedColumns, definitionOf, isSameSql, withColumns } from '../definitions.ts';
 
 export type SideName = 'base' | 'source' | 'target';
 export type BySide<T> = Readonly<Record<SideName, T>>;

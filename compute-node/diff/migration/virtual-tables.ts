@@ -2,7 +2,7 @@
 import { isSameName } from '../../engine/sql/names.ts';
 import { tokensOf } from '../../engine/sql/tokens.ts';
 import type { Schema, SchemaObject, TableShape } from '../schema.ts';
-import { mentions } from './definitions.ts';
+import { mentions } from '../definitions.ts';
 
 export function isVirtual({ sql }: SchemaObject): boolean {
   return /^create\s+virtual\b/i.test(sql);

@@ -13,7 +13,7 @@ import type { Offload } from './connection.ts';
 import { PageCache } from './vfs/page-cache.ts';
 import { PageSource } from './vfs/page-source.ts';
 import { ReadSchemaVersions } from './handle/read-schema-versions.ts';
-import { type SchemaHistory, SchemaVersions, ReportedSchemaVersions } from './handle/schema-versions.ts';
+import { type KnownSchemas, SchemaVersions, ReportedSchemaVersions } from './handle/schema-versions.ts';
 import type { VolumeFile, VolumeView } from './vfs/volume-file.ts';
 
 interface VolumeStateOptions {
@@ -33,7 +33,7 @@ export class VolumeState implements VolumeView {
   /** The reads that are running in reader threads. */
   readonly offloads = new Set<Offload>();
   readonly reportedSchemas = new ReportedSchemaVersions();
-  readonly schemas: SchemaHistory;
+  readonly schemas: KnownSchemas;
   readonly #isWrittenElsewhere: boolean;
   readonly #host: Host;
   readonly #onSubmit: VolumeStateOptions['onSubmit'];

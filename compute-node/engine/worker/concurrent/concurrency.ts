@@ -1,6 +1,6 @@
 /** The state that the concurrent transactions of one volume share. */
 import type { Lsn } from '../../../../src/log/lsn.ts';
-import type { SchemaHistory, SchemaVersion } from '../handle/schema-versions.ts';
+import type { KnownSchemas, SchemaVersion } from '../handle/schema-versions.ts';
 import type { SqlHandle } from '../handle/sql-handle.ts';
 import type { SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
@@ -14,7 +14,7 @@ import { Transcript, type TranscriptMemory } from './transcript.ts';
 export const CONCURRENT_IDLE_MS = 60_000;
 
 interface Volume {
-  readonly schemas: SchemaHistory;
+  readonly schemas: KnownSchemas;
   head(): Lsn;
 }
 

@@ -6,7 +6,7 @@ import type { Lsn } from '../../../../src/log/lsn.ts';
 import { SCHEMA_COOKIE_AT, u32 } from '../../database-file/sqlite-header.ts';
 import type { PageSource, Reader } from '../vfs/page-source.ts';
 import { ReadAhead } from '../vfs/read-ahead.ts';
-import type { SchemaHistory, SchemaVersion } from './schema-versions.ts';
+import type { KnownSchemas, SchemaVersion } from './schema-versions.ts';
 
 /** An internal reader, whose pages are never shown to a client. */
 const READER: Reader = {
@@ -17,7 +17,7 @@ const READER: Reader = {
   taken: { pages: 0, fetched: 0, waitedMs: 0 },
 };
 
-export class ReadSchemaVersions implements SchemaHistory {
+export class ReadSchemaVersions implements KnownSchemas {
   readonly only = null;
   readonly #source: Pick<PageSource, 'read'>;
   #last: { readonly readPoint: Lsn; readonly version: SchemaVersion } | null = null;

@@ -17,14 +17,14 @@ const MAX_REPORTED = 1_000;
 /** Stands for an unknown version. A connection that has it cached reloads the schema. */
 const UNREPORTED: SchemaVersion = -1;
 
-export interface SchemaHistory {
+export interface KnownSchemas {
   /** The version common to all read points that can be taken now, or null if they may differ. */
   readonly only: SchemaVersion | null;
   at(readPoint: Lsn): SchemaVersion;
 }
 
 /** The schema history in the writer thread, which makes the changes. */
-export class SchemaVersions implements SchemaHistory {
+export class SchemaVersions implements KnownSchemas {
   /** Each version with its first LSN, ascending and never empty. No read point is below the first. */
   readonly #versions: { readonly from: Lsn; readonly version: SchemaVersion }[];
 
@@ -53,7 +53,7 @@ export class SchemaVersions implements SchemaHistory {
 }
 
 /** The schema history in a reader thread, which receives the version with each offloaded read point. */
-export class ReportedSchemaVersions implements SchemaHistory {
+export class ReportedSchemaVersions implements KnownSchemas {
   readonly only = null;
   /** The received versions by read point, oldest first. */
   readonly #reported = new Map<Lsn, SchemaVersion>();
@@ -71,13 +71,13 @@ export class ReportedSchemaVersions implements SchemaHistory {
 
 /** Tracks which schema version one SQLite connection has cached. */
 export class CachedSchema {
-  readonly #versions: SchemaHistory;
+  readonly #versions: KnownSchemas;
   /** The version at the most recent read point. */
   #read: SchemaVersion = 0;
   /** The cached version: 'none' if nothing is cached yet, 'unknown' if it could be one of several. */
   #cached: SchemaVersion | 'none' | 'unknown' = 'none';
 
-  constructor(versions: SchemaHistory) {
+  constructor(versions: KnownSchemas) {
     this.#versions = versions;
   }
 

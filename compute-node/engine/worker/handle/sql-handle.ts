@@ -31,7 +31,7 @@ import {
   protectDatabase,
 } from './open-connection.ts';
 import { PreparedStatements } from './prepared-statements.ts';
-import { CachedSchema, type SchemaHistory, type SchemaVersion } from './schema-versions.ts';
+import { CachedSchema, type KnownSchemas, type SchemaVersion } from './schema-versions.ts';
 import { type ScriptStep, StatementPreparer } from './statement-preparer.ts';
 
 const ROW = 100;
@@ -40,7 +40,7 @@ const CODE_INTERRUPT = 9;
 
 export interface HandleEnvironment extends ConnectionSetup {
   readonly view: VolumeView;
-  readonly schemas: SchemaHistory;
+  readonly schemas: KnownSchemas;
   readonly readonlyReason: string | null;
   readonly changesets: ChangesetApplier;
   readonly changeCounts: ChangeCounts;

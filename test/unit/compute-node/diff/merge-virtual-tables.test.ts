@@ -44,11 +44,11 @@ describe.each([
 
   it('is dropped although the other side has written to it', async () => {
     const drop = 'DROP TRIGGER i; DROP TRIGGER d; DROP TABLE f';
-    for (const sides of [
+    for (const [source, target] of [
       [drop, add('fig')],
       [add('fig'), drop],
     ] as const) {
-      const branches = await branchesOf(`${TABLE}; ${create}`, ...sides);
+      const branches = await branchesOf(`${TABLE}; ${create}`, source, target);
       expect(await branches.merge()).toMatchObject({ applied: true });
       expect(lines(branches, "SELECT name FROM sqlite_schema WHERE type = 'table'")).toEqual(['t']);
     }

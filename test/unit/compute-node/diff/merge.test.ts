@@ -6,6 +6,7 @@ import { decodeExactText, encodeExactText } from '../../../../compute-node/engin
 import { type DiffEvent, type Projections, diff } from '../../../../compute-node/diff/diff.ts';
 import type { Differences } from '../../../../compute-node/diff/differences.ts';
 import { EngineSide, runQueries } from '../../../../compute-node/diff/engine-side.ts';
+import type { readSchemaHistory } from '../../../../compute-node/diff/identity/history.ts';
 import { merge } from '../../../../compute-node/diff/merge/merge.ts';
 import type { MergeOutcome } from '../../../../compute-node/diff/merge/outcome.ts';
 import { restoreRows } from '../../../../compute-node/diff/restore-rows.ts';
@@ -92,21 +93,27 @@ const differences = {
     table: string | null,
     projections?: Projections,
   ) => compare(left, right, 1_000, table, projections),
-  schemaHistory: async (_: unknown, ...points: { name: string }[]) => {
-    // The volumes are built separately, so no commit leads from one to another.
-    const [before, after] = points.map(({ name }) => ({
-      readPages: async (pages: readonly number[]) => {
-        const { side, close } = await openSide({ name });
-        return side.readPages(pages).finally(close);
-      },
-    }));
-    return { steps: [{ before, after, changedPages: async () => ALL_PAGES }], direction: 'none' };
-  },
   openSide,
 } as unknown as Differences;
 
+/** The volumes are built separately, so no commit leads from one to another. */
+const readHistory: typeof readSchemaHistory = async (_context, _lineage, from, to) => {
+  const pagesOf = (point: { name: string }) => ({
+    readPages: async (pages: readonly number[]) => {
+      const { side, close } = await openSide(point);
+      return side.readPages(pages).finally(close);
+    },
+  });
+  const step = { before: pagesOf(from), after: pagesOf(to), changedPages: async () => ALL_PAGES };
+  return { steps: [step], direction: 'none' };
+};
+
 function merged(policy: ConflictPolicy, renames: string[] = []): Promise<MergeOutcome> {
-  return merge(differences, { from: 'theirs', into: 'ours', base: 'base', policy, dryRun: false, renames });
+  return merge(
+    differences,
+    { from: 'theirs', into: 'ours', base: 'base', policy, dryRun: false, renames },
+    readHistory,
+  );
 }
 
 const reassignedIn = ({ conflicts }: MergeOutcome): unknown[] =>

@@ -1,6 +1,6 @@
 /** Reads and compares the CREATE statements in sqlite_schema. */
-import { isSameName } from '../../engine/sql/names.ts';
-import { type Token, tokensOf } from '../../engine/sql/tokens.ts';
+import { isSameName } from '../engine/sql/names.ts';
+import { type Token, tokensOf } from '../engine/sql/tokens.ts';
 
 export interface ColumnDefinition {
   readonly name: string;
