@@ -15,6 +15,7 @@ export const CONSOLE_SOURCES = [
   'cli/text',
   'compute-node/dump',
   'compute-node/engine/api.ts',
+  'compute-node/engine/sql',
   'compute-node/engine/worker/sqlite/sql-errors.ts',
   'compute-node/engine/worker/vectors/formats.ts',
   'compute-node/server/admin/api.ts',
