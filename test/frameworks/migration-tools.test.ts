@@ -1,0 +1,133 @@
+/**
+ * The migrators of Drizzle and Prisma migrate a clone or green while the other side is written. The merge or the
+ * switch must give what the same writes and migrations give in a local file.
+ */
+import { join } from 'node:path';
+import { type Client, createClient } from '@libsql/client';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { RealCluster } from '../support/real-cluster.ts';
+import { eventually } from '../support/until.ts';
+import { areToolsInstalled, type MigrationTool, openDrizzle, openPrisma } from './migration-tools.ts';
+
+const MISSING = "drizzle-kit or Prisma's engine is not installed: run `npm ci --prefix test/frameworks`.";
+if (!areToolsInstalled && process.env.CI !== undefined) throw new Error(MISSING);
+if (!areToolsInstalled) console.warn(`Skipping the migration tools. ${MISSING}`);
+
+const ROWS = `INSERT INTO users (email) VALUES ('ana'), ('bo'), ('cy');
+  INSERT INTO posts VALUES ('first', 1), ('second', 2), ('third', 3)`;
+const WRITES = `PRAGMA foreign_keys = ON;
+  INSERT INTO users (email) VALUES ('dee');
+  INSERT INTO users (email, role) VALUES ('eli', NULL);
+  UPDATE users SET role = 'editor' WHERE email = 'ana';
+  DELETE FROM users WHERE email = 'bo';
+  INSERT INTO posts VALUES ('fourth', 4)`;
+
+async function withClient<T>(url: string, work: (client: Client) => Promise<T>): Promise<T> {
+  const client = createClient({ url });
+  try {
+    return await work(client);
+  } finally {
+    client.close();
+  }
+}
+
+function run(url: string, script: string): Promise<void> {
+  return withClient(url, (client) => client.executeMultiple(script));
+}
+
+async function contentsAt(url: string, { journal }: MigrationTool): Promise<unknown[][][]> {
+  const queries = [
+    'SELECT * FROM users ORDER BY id',
+    'SELECT * FROM posts ORDER BY id',
+    `SELECT count(*) FROM ${journal}`,
+    "SELECT type, name FROM sqlite_schema WHERE name NOT LIKE 'sqlite_%' ORDER BY name",
+    `SELECT name, type, "notnull", dflt_value, pk FROM pragma_table_info('users')`,
+    'SELECT * FROM pragma_foreign_key_check',
+  ];
+  const results = await withClient(url, (client) => client.batch(queries, 'deferred'));
+  return results.map(({ rows }) => rows.map((row) => Array.from(row)));
+}
+
+describe.runIf(areToolsInstalled)('the migrator', () => {
+  let cluster: RealCluster;
+
+  beforeAll(async () => {
+    cluster = await RealCluster.start({ separate: [] });
+  });
+
+  afterAll(() => cluster.destroy());
+
+  const urlOf = (volume: string): string => `${cluster.url()}/${volume}/`;
+
+  /** Returns the last line of the response. */
+  async function admin(method: string, path: string, body?: object): Promise<Record<string, unknown>> {
+    const response = await fetch(`${cluster.url()}/-/${path}`, { method, body: JSON.stringify(body) });
+    const text = await response.text();
+    expect(response.ok && !text.includes('"error":{'), text).toBe(true);
+    return JSON.parse(text.trim().split('\n').at(-1) ?? '');
+  }
+
+  describe.each([
+    ['drizzle', openDrizzle],
+    ['prisma', openPrisma],
+  ])('of %s', (name, open) => {
+    let tool: MigrationTool;
+    let expected: unknown[][][];
+
+    beforeAll(async () => {
+      tool = await open();
+      const file = `file:${join(cluster.directory, `${name}.sqlite`)}`;
+      await tool.install(file);
+      await run(file, `${ROWS}; ${WRITES}`);
+      await tool.upgrade(file);
+      expected = await contentsAt(file, tool);
+      expect(expected[0]).toEqual([
+        [1, 'ana', 'editor', 0],
+        [3, 'cy', 'reader', 0],
+        [4, 'dee', 'reader', 0],
+        [5, 'eli', null, 0],
+      ]);
+    });
+
+    afterAll(() => tool.close());
+
+    async function install(volume: string): Promise<void> {
+      await admin('POST', 'volumes', { name: volume });
+      await tool.install(urlOf(volume));
+      await run(urlOf(volume), ROWS);
+    }
+
+    /** A second upgrade would fail or change something if the journal lacked a migration. */
+    async function expectUpgraded(volume: string): Promise<void> {
+      expect(await contentsAt(urlOf(volume), tool)).toEqual(expected);
+      await tool.upgrade(urlOf(volume));
+      expect(await contentsAt(urlOf(volume), tool)).toEqual(expected);
+    }
+
+    it('migrates a clone, which is merged', async () => {
+      const [volume, clone] = [`${name}-merged`, `${name}-clone`];
+      await install(volume);
+      await admin('POST', 'clones', { source: volume, name: clone });
+      await tool.upgrade(urlOf(clone));
+      await run(urlOf(volume), WRITES);
+      expect(await admin('POST', 'merge', { from: clone, into: volume })).toMatchObject({ applied: true });
+      await expectUpgraded(volume);
+    });
+
+    it('migrates green, which is deployed', async () => {
+      const volume = `${name}-deployed`;
+      const deployment = `deployments/${volume}`;
+      await install(volume);
+      await admin('POST', deployment);
+      await tool.upgrade(urlOf(`${volume}-green`));
+      await run(urlOf(volume), WRITES);
+      await admin('POST', `${deployment}/follow`, { own: [tool.journal] });
+      expect(await admin('POST', `${deployment}/verify`)).toMatchObject({ hasPassed: true });
+      // A switch is given up if a busy machine misses its time limits.
+      await eventually(async () => {
+        if ((await admin('GET', deployment)).live !== 'green') await admin('POST', `${deployment}/switch`, {});
+      });
+      await expectUpgraded(volume);
+    });
+  });
+});

@@ -1,0 +1,146 @@
+/** Has Drizzle and Prisma write the migrations of one small application, and applies them with their migrators. */
+import { execFile } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { createRequire } from 'node:module';
+import { dirname, join } from 'node:path';
+import { promisify } from 'node:util';
+import { createClient } from '@libsql/client';
+import { PrismaLibSql } from '@prisma/adapter-libsql';
+import { bindMigrationAwareSqlAdapterFactory } from '@prisma/driver-adapter-utils';
+import { drizzle } from 'drizzle-orm/libsql';
+import { migrate } from 'drizzle-orm/libsql/migrator';
+
+const MODULES = join(import.meta.dirname, 'node_modules');
+const DRIZZLE_KIT = join(MODULES, 'drizzle-kit/bin.cjs');
+const PRISMA_ENGINE = join(MODULES, '@prisma/schema-engine-wasm/schema_engine_bg.js');
+
+export const areToolsInstalled = existsSync(DRIZZLE_KIT) && existsSync(PRISMA_ENGINE);
+
+/** The versions of the application's schema. A new default needs a rebuild of `users`, which has children. */
+const VERSIONS = [
+  { role: 'reader', hasAdmins: false },
+  { role: 'guest', hasAdmins: false },
+  { role: 'guest', hasAdmins: true },
+] as const;
+
+export interface MigrationTool {
+  /** The table in which the tool records its migrations. */
+  readonly journal: string;
+  /** Applies the first migration, which creates the tables. */
+  install(url: string): Promise<void>;
+  /** Applies the migrations that the database lacks. */
+  upgrade(url: string): Promise<void>;
+  close(): Promise<void>;
+}
+
+export async function openDrizzle(): Promise<MigrationTool> {
+  // The schema must be where it can import drizzle-orm.
+  await mkdir(join(MODULES, '.cache'), { recursive: true });
+  const cwd = await mkdtemp(join(MODULES, '.cache/drizzle-'));
+  const generate = async (out: string, { role, hasAdmins }: (typeof VERSIONS)[number]): Promise<void> => {
+    await writeFile(
+      join(cwd, 'schema.ts'),
+      `import { integer, sqliteTable, text } from 'drizzle-orm/sqlite-core';
+      export const users = sqliteTable('users', {
+        id: integer().primaryKey({ autoIncrement: true }),
+        email: text().notNull().unique(),
+        role: text().default('${role}'),
+        ${hasAdmins ? 'is_admin: integer().notNull().default(0),' : ''}
+      });
+      export const posts = sqliteTable('posts', {
+        id: text().primaryKey(),
+        author: integer().notNull().references(() => users.id, { onDelete: 'cascade' }),
+      });`,
+    );
+    const options = ['--dialect=sqlite', '--schema=schema.ts', `--out=${out}`];
+    await promisify(execFile)(process.execPath, [DRIZZLE_KIT, 'generate', ...options], { cwd });
+  };
+  for (const version of VERSIONS) {
+    await generate('all', version);
+    if (version === VERSIONS[0]) await cp(join(cwd, 'all'), join(cwd, 'first'), { recursive: true });
+  }
+  const apply = async (url: string, folder: string): Promise<void> => {
+    const client = createClient({ url });
+    try {
+      await migrate(drizzle(client), { migrationsFolder: join(cwd, folder) });
+    } finally {
+      client.close();
+    }
+  };
+  return {
+    journal: '__drizzle_migrations',
+    install: (url) => apply(url, 'first'),
+    upgrade: (url) => apply(url, 'all'),
+    close: () => rm(cwd, { recursive: true }),
+  };
+}
+
+/** What this file uses of Prisma's schema engine. The type check must work without the package. */
+interface SchemaEngine {
+  diff(request: object): Promise<{ stdout: string }>;
+  applyMigrations(request: object): Promise<unknown>;
+  free(): void;
+}
+
+/**
+ * Uses the WebAssembly build of Prisma's schema engine, as `prisma migrate diff` and `prisma migrate deploy` use
+ * the native one. The `prisma` command would download the native one from outside the package registry.
+ */
+export async function openPrisma(): Promise<MigrationTool> {
+  const bindings = createRequire(import.meta.url)(PRISMA_ENGINE);
+  const code = await readFile(join(dirname(PRISMA_ENGINE), 'schema_engine_bg.wasm'));
+  const { WebAssembly } = globalThis as unknown as {
+    WebAssembly: { instantiate(code: Uint8Array, imports: object): Promise<{ instance: { exports: { __wbindgen_start(): void } } }> };
+  };
+  const { instance } = await WebAssembly.instantiate(code, { './schema_engine_bg.js': bindings });
+  bindings.__wbg_set_wasm(instance.exports);
+  instance.exports.__wbindgen_start();
+
+  const withEngine = async <T>(url: string, work: (engine: SchemaEngine) => Promise<T>): Promise<T> => {
+    const adapter = bindMigrationAwareSqlAdapterFactory(new PrismaLibSql({ url }));
+    const engine: SchemaEngine = await bindings.SchemaEngine.new({}, () => {}, adapter);
+    try {
+      return await work(engine);
+    } finally {
+      engine.free();
+    }
+  };
+  const filters = { externalTables: [], externalEnums: [] };
+  const migrations: object[] = [];
+  let from: object = { tag: 'empty' };
+  for (const { role, hasAdmins } of VERSIONS) {
+    const content = `datasource db {
+        provider = "sqlite"
+      }
+      model users {
+        id Int @id @default(autoincrement())
+        email String @unique
+        role String? @default("${role}")
+        ${hasAdmins ? 'is_admin Int @default(0)' : ''}
+        posts posts[]
+      }
+      model posts {
+        id String @id
+        author Int
+        user users @relation(fields: [author], references: [id], onDelete: Cascade)
+      }`;
+    const to = { tag: 'schemaDatamodel', files: [{ path: 'schema.prisma', content }] };
+    const request = { from, to, script: true, exitCode: null, filters };
+    const { stdout } = await withEngine(':memory:', (engine) => engine.diff(request));
+    const migrationFile = { path: 'migration.sql', content: { tag: 'ok', value: stdout } };
+    migrations.push({ path: `${migrations.length}_migration`, migrationFile });
+    from = to;
+  }
+  const apply = async (url: string, migrationDirectories: readonly object[]): Promise<void> => {
+    const lockfile = { path: 'migration_lock.toml', content: 'provider = "sqlite"' };
+    const migrationsList = { baseDir: 'migrations', lockfile, shadowDbInitScript: '', migrationDirectories };
+    await withEngine(url, (engine) => engine.applyMigrations({ migrationsList, filters }));
+  };
+  return {
+    journal: '_prisma_migrations',
+    install: (url) => apply(url, migrations.slice(0, 1)),
+    upgrade: (url) => apply(url, migrations),
+    close: async () => {},
+  };
+}
