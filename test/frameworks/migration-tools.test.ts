@@ -125,7 +125,8 @@ describe.runIf(areToolsInstalled)('the migrator', () => {
       expect(await admin('POST', `${deployment}/verify`)).toMatchObject({ hasPassed: true });
       // A switch is given up if a busy machine misses its time limits.
       await eventually(async () => {
-        if ((await admin('GET', deployment)).live !== 'green') await admin('POST', `${deployment}/switch`, {});
+        if ((await admin('GET', deployment)).live !== 'green')
+          await admin('POST', `${deployment}/switch`, {});
       });
       await expectUpgraded(volume);
     });

@@ -91,7 +91,12 @@ export async function openPrisma(): Promise<MigrationTool> {
   const bindings = createRequire(import.meta.url)(PRISMA_ENGINE);
   const code = await readFile(join(dirname(PRISMA_ENGINE), 'schema_engine_bg.wasm'));
   const { WebAssembly } = globalThis as unknown as {
-    WebAssembly: { instantiate(code: Uint8Array, imports: object): Promise<{ instance: { exports: { __wbindgen_start(): void } } }> };
+    WebAssembly: {
+      instantiate(
+        code: Uint8Array,
+        imports: object,
+      ): Promise<{ instance: { exports: { __wbindgen_start(): void } } }>;
+    };
   };
   const { instance } = await WebAssembly.instantiate(code, { './schema_engine_bg.js': bindings });
   bindings.__wbg_set_wasm(instance.exports);
