@@ -243,6 +243,8 @@ export class ComputeNode {
       volumes: this.#volumes,
       peers: this.#peers,
       replicas,
+      others: async () =>
+        (await this.#computeNodes.others()).map(({ incarnation, url }) => ({ computeId: incarnation, url })),
     });
     this.#failovers = new PlannedFailovers({
       volumes: this.#volumes,

@@ -34,8 +34,11 @@ export class TimelinesClient {
     return this.#change('DELETE /-/volumes/NAME', { names: [volume], query: force ? { force } : {} });
   }
 
-  backtrack(volume: string, to: string): Promise<Backtracked> {
-    return this.#change('POST /-/volumes/NAME/backtrack', { names: [volume], body: { to } });
+  backtrack(volume: string, to: string, force = false): Promise<Backtracked> {
+    return this.#change('POST /-/volumes/NAME/backtrack', {
+      names: [volume],
+      body: force ? { to, force } : { to },
+    });
   }
 
   /** Creates a snapshot at the point in time `at`, or of the current state if `at` is null. */

@@ -72,20 +72,23 @@ export function addTimelineCommands(program: Command, context: CliContext): void
   )
     .argument('<VOLUME>')
     .requiredOption('--to <WHEN>', 'timestamp, relative time such as -15m, lsn:N or snapshot name')
+    .option('--force', 'backtrack a global volume even if --max-lag may stop it afterwards')
     .option('--json', 'print JSON')
-    .action(async (name: string, flags: TimelineFlags & { readonly to: string }) => {
-      checkVolume(name);
-      parsePointInTime(flags.to);
-      const target = targetOf(flags, context);
-      const done = await new TimelinesClient(target).backtrack(name, flags.to);
-      print(
-        context,
-        flags,
-        done,
-        `Backtracked volume ${done.name} to ${pointInTimeText(done.to.point.lsn, done.to.committedAtMicros)}.\n` +
-          `It was at ${done.undo}. To undo the backtrack:\n  tidemark backtrack ${done.name} --to ${done.undo}${urlOption(target)}\n`,
-      );
-    });
+    .action(
+      async (name: string, flags: TimelineFlags & { readonly to: string; readonly force?: boolean }) => {
+        checkVolume(name);
+        parsePointInTime(flags.to);
+        const target = targetOf(flags, context);
+        const done = await new TimelinesClient(target).backtrack(name, flags.to, flags.force === true);
+        print(
+          context,
+          flags,
+          done,
+          `Backtracked volume ${done.name} to ${pointInTimeText(done.to.point.lsn, done.to.committedAtMicros)}.\n` +
+            `It was at ${done.undo}. To undo the backtrack:\n  tidemark backtrack ${done.name} --to ${done.undo}${urlOption(target)}\n`,
+        );
+      },
+    );
 
   addTargetOptions(
     program

@@ -30,20 +30,38 @@ export function globalText(statuses: readonly GlobalStatus[], style: Style): str
   );
 }
 
-function notesText(
-  { name, state, problem, isBlocked, otherRegion, tail }: GlobalStatus,
-  style: Style,
-): string {
+function notesText(status: GlobalStatus, style: Style): string {
+  const { name, state, problem, isBlocked, otherRegion, tail } = status;
   const notes = [
     isBlocked &&
       style.red(`${name} accepts no writes until region '${otherRegion}' has caught up (--max-lag).`),
     problem !== null && style.yellow(`${name}: ${problem}.`),
-    state === 'stale' && `Run \`tidemark global detach ${name}\`, drop the copy, and add the region again.`,
-    tail !== null &&
-      `${name} had commits that were not replicated before a promotion. See them with \`tidemark diff ${name}@${tail.base} ${name}@${tail.snapshot}\`. ` +
-        `While this is the primary region, \`tidemark merge ${name}@${tail.snapshot} ${name} --base ${name}@${tail.base}\` applies them.`,
+    state === 'stale' && staleText(status, style),
+    tail !== null && tailText(name, tail),
   ];
   return notes.flatMap((note) => (note === false ? [] : [`${note}\n`])).join('');
+}
+
+function staleText({ name, role, region, otherRegion, isDiverged }: GlobalStatus, style: Style): string {
+  const [primary, copy] = role === 'primary' ? [region, otherRegion] : [otherRegion, region];
+  const resume = `run \`tidemark global detach ${name}\`, drop the copy in region '${copy}', and add the region again`;
+  if (!isDiverged)
+    return `To resume, ${resume}. The drop also removes that copy's snapshots, such as an unmerged tail.`;
+  return (
+    style.red(
+      `Region '${copy}' may hold the only copy of acknowledged commits that region '${primary}' lacks.`,
+    ) +
+    ` First keep them there, with \`tidemark clone ${name} NEW\` or \`tidemark export\`. Only then ${resume}.`
+  );
+}
+
+function tailText(name: string, { snapshot, base }: NonNullable<GlobalStatus['tail']>): string {
+  const what = `${name} had commits that were not replicated before a promotion.`;
+  if (base === null) return `${what} The snapshot ${name}@${snapshot} has them. Drop it when you are done.`;
+  return (
+    `${what} See them with \`tidemark diff ${name}@${base} ${name}@${snapshot}\`. ` +
+    `While this is the primary region, \`tidemark merge ${name}@${snapshot} ${name} --base ${name}@${base}\` applies them.`
+  );
 }
 
 export function verifiedText({ name, lsn, pages, differingPages, examples }: Verified): string {

@@ -31,8 +31,13 @@ export interface GlobalStatus {
   /** True while the primary region holds writes and strong reads because of `maxLagMs`. */
   readonly isBlocked: boolean;
   readonly problem: string | null;
-  /** The snapshots that this region made when it last rejoined with commits that had not been replicated. */
-  readonly tail: { readonly snapshot: string; readonly base: string } | null;
+  /** True if the copy is stale, and may hold acknowledged commits that the primary region lacks. */
+  readonly isDiverged: boolean;
+  /**
+   * The snapshots that this region made when it last rejoined with commits that had not been replicated.
+   * `tail` is null once `snapshot` is dropped, and `base` is null if only that one is.
+   */
+  readonly tail: { readonly snapshot: string; readonly base: string | null } | null;
 }
 
 export interface AddRequest {

@@ -16,6 +16,7 @@ import { READER_EXPIRY_MS } from '../log/write/io/floor-keeper.ts';
 import { RetainedState } from '../volumes/timelines/retained-state.ts';
 import { namedOf, readRetention } from '../volumes/timelines/volume-registers.ts';
 import type { PageProgress } from './api.ts';
+import { requireRoom } from './capacity.ts';
 import { type GlobalContext, requireAddressee, unknownRegion } from './link/context.ts';
 import type { RegionLink } from './link/link.ts';
 import { dataLsnOf, headState } from './link/history.ts';
@@ -106,6 +107,8 @@ export async function receiveCopy(
           lastPage = page;
         }
       } else if (frame.kind === 'end' && load !== null) {
+        // Other copies may have arrived since the sender asked.
+        await requireRoom(context, name);
         await load.finish(Math.max(1, lastPage));
         context.backups?.onChanged(name);
         context.logger.log('info', 'received the first copy of a global volume', {

@@ -11,15 +11,19 @@
  */
 import { runsAround } from '../../src/backup/states.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
+import type { Lsn } from '../../src/log/lsn.ts';
 import { type ClockReading, readClocks } from '../cluster/clock-readings.ts';
 import { interrupted } from '../engine/outcome.ts';
 import type { Gate } from '../volumes/registry.ts';
 import type { RegionLink } from './link/link.ts';
 import type { View } from './link/messages.ts';
+import { requireRepeatable } from './log/backtrack-check.ts';
 
 const FIRST_ANSWER_MS = 1_000;
 
 export class PrimaryGate implements Gate {
+  /** True in the first run after this region's own promotion. Nothing can have outranked it before. */
+  readonly isJustPromoted: boolean;
   readonly #link: RegionLink;
   #awaitsFirstAnswer: boolean;
   /** When the latest question was sent that a following secondary region has answered. */
@@ -29,10 +33,9 @@ export class PrimaryGate implements Gate {
     const { state, log } = link;
     const { runs } = log.past.manifest;
     this.#link = link;
-    // In the first run after its own promotion, nothing can have outranked this region yet.
-    const isJustPromoted =
+    this.isJustPromoted =
       state.promotion !== null && runsAround(runs, state.promotion.start.lsn).next === runs.at(-1);
-    this.#awaitsFirstAnswer = !isJustPromoted;
+    this.#awaitsFirstAnswer = !this.isJustPromoted;
     void link.pause(FIRST_ANSWER_MS).then(() => link.hasEnded || this.onAnswer(null, null));
   }
 
@@ -62,6 +65,10 @@ export class PrimaryGate implements Gate {
     if (isFollowing) this.#askedAt = askedAt;
     this.#awaitsFirstAnswer = false;
     this.#link.notify();
+  }
+
+  checkBacktrack(lsn: Lsn): Promise<void> {
+    return requireRepeatable(this.#link, lsn);
   }
 
   async whenOpen(signal?: AbortSignal): Promise<void> {

@@ -8,8 +8,9 @@ import { VolumeHeld } from '../cluster/io/primary-survey.ts';
 import { volumeDropped } from '../log/write/writer-errors.ts';
 import type { FromPrimary, Peer, PeerChannel, ToPrimary } from '../peers/messages.ts';
 import type { ServedLink } from '../peers/served-link.ts';
-import { modeOf } from '../volumes/modes.ts';
+import { modeChanged, modeOf } from '../volumes/modes.ts';
 import type { AddRequest, Detached, GlobalStatus, PageObserver, PromoteRequest, Verified } from './api.ts';
+import { globalNames, requireRoom } from './capacity.ts';
 import { type GlobalContext, notReady, unknownRegion } from './link/context.ts';
 import { nameTaken, receiveCopy, sendCopy } from './first-copy.ts';
 import type { RegionLink } from './link/link.ts';
@@ -21,6 +22,7 @@ import { firstState, globalStateOf, isSource, modeWith } from './link/state.ts';
 import { statusOf } from './status.ts';
 import { GlobalSupervisor } from './supervisor.ts';
 import { ANSWER_TIMEOUT_MS, handOver } from './switchover.ts';
+import { checkTail } from './tail.ts';
 import { verify } from './verify.ts';
 
 const PAIR_ID_CHARS = 24;
@@ -49,14 +51,8 @@ export class GlobalDatabases {
   }
 
   /** Returns the names of all global volumes of the cluster. */
-  async names(): Promise<readonly string[]> {
-    const { directory } = this.#context;
-    const named = await directory.list();
-    const settings = await directory.settings.readAll(named.map(({ volume }) => volume));
-    return named
-      .filter(({ volume }) => globalStateOf(settings.get(volume)?.mode) !== null)
-      .map(({ name }) => name)
-      .sort();
+  names(): Promise<readonly string[]> {
+    return globalNames(this.#context);
   }
 
   /** Opens the global volumes that have no primary. If both regions were down, nothing else would. */
@@ -75,13 +71,14 @@ export class GlobalDatabases {
   async status(name: string): Promise<GlobalStatus> {
     const link = await this.#linkOf(name);
     await link.until(() => link.heardAtMs !== null, link.openedAtMs + FIRST_CONTACT_MS - link.nowMs);
+    await checkTail(link);
     return statusOf(link);
   }
 
   /** Resolves when the copy serves clients. */
   async add(name: string, request: AddRequest, { onProgress, signal }: PageObserver): Promise<GlobalStatus> {
     const { regions } = this.#context;
-    const { copying } = this.#supervisor;
+    const { copying, adding } = this.#supervisor;
     if (!regions.peers.includes(request.to)) {
       if (regions.peers.length === 0) throw unknownRegion(request.to, 'BAD_REQUEST');
       const what = request.to === regions.own ? "is this cluster's own region" : 'is not a known region';
@@ -95,7 +92,7 @@ export class GlobalDatabases {
     copying.add(name);
     let link: RegionLink | null = null;
     try {
-      link = await this.#beginAdding(name, request);
+      link = await adding.take('', () => this.#beginAdding(name, request));
       if (link.state.phase === 'adding')
         await sendCopy(link, (progress) => onProgress({ kind: 'progress', ...progress }), signal);
     } finally {
@@ -133,6 +130,7 @@ export class GlobalDatabases {
         `the regions of volume '${name}' are already changing their roles`,
         'Retry when that has ended.',
       );
+    if (to === region && isSource(phase)) await this.#confirmPrimary(name);
     if (to === otherRegion && isSource(phase)) await handOver(this.#supervisor, link);
     if (to === region && !isSource(phase)) {
       await link
@@ -153,6 +151,7 @@ export class GlobalDatabases {
         `volume '${name}' is frozen here, because region '${otherRegion}' may have become its primary region`,
         `If that region is lost, run \`tidemark global detach ${name} --force\`.`,
       );
+    if (isSource(phase)) await this.#confirmPrimary(name);
     if (phase === 'secondary') {
       if (maxLagMs !== null && !isArmed && !force)
         throw notReady(
@@ -170,6 +169,13 @@ export class GlobalDatabases {
 
   /** Ends the replication. Both copies become ordinary volumes. */
   async detach(name: string, force: boolean): Promise<Detached> {
+    const { detaching } = this.#supervisor;
+    if (!force || detaching.has(name)) return this.#detach(name, force);
+    detaching.add(name);
+    return this.#detach(name, force).finally(() => detaching.delete(name));
+  }
+
+  async #detach(name: string, force: boolean): Promise<Detached> {
     const link = await this.#linkOf(name);
     const { otherRegion, number } = link.state;
     if (this.#supervisor.copying.has(name))
@@ -247,6 +253,7 @@ export class GlobalDatabases {
     if (mode.kind !== 'writable' || mode.manager !== null)
       throw modeRefusal(name, mode, 'get a secondary region');
     directory.settings.requireModes();
+    await requireRoom(this.#context, name);
     const question = { kind: 'prepare', from: region } as const;
     if ((await regions.call(name, { to, view: null, question }, STEP_TIMEOUT_MS)).hasVolume)
       throw nameTaken(name, to);
@@ -271,6 +278,32 @@ export class GlobalDatabases {
     throw new TidemarkError('GLOBAL_NOT_FOUND', `volume '${name}' is not replicated to another region`, {
       nextStep: `Add a region with \`tidemark global add ${name} --to REGION\`.`,
     });
+  }
+
+  /**
+   * A command that finds this region in the primary role has nothing to do, unless the other region was
+   * promoted unnoticed. This region cannot know the number that it would have to outrank then, so it refuses.
+   */
+  async #confirmPrimary(name: string): Promise<void> {
+    const member = await this.#supervisor.memberOf(name);
+    if (member === null) throw modeChanged(name);
+    const { link, gate } = member;
+    // The command was repeated, and the other region has not been heard of since the promotion.
+    if (gate?.isJustPromoted === true && link.other === null) return;
+    const { region, otherRegion, number } = link.state;
+    const { view } = await link.callCopy({ kind: 'exchange' }).catch((error: unknown) => {
+      link.requireOpen();
+      if (!isTidemarkError(error)) throw error;
+      throw notReady(
+        `region '${region}' already acts as the primary region of volume '${name}', but cannot confirm that region '${otherRegion}' has not been promoted since: ${error.message}`,
+        `Nothing was changed. If it has, commits here will move to a tail when it returns. To keep them in the volume, run \`tidemark global detach ${name} --force\`.`,
+      );
+    });
+    if (view.number <= number && view.phase !== 'promoting') return;
+    throw notReady(
+      `region '${otherRegion}' has been promoted, so this region becomes the secondary region of volume '${name}'`,
+      `When it has rejoined, run \`tidemark global switchover ${name} --to ${region}\`.`,
+    );
   }
 
   /** A region that has just returned may still take itself for the primary region, or be rejoining. */

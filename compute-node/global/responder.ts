@@ -1,5 +1,6 @@
 /** Answers the other region's requests, at the volume's primary. */
-import { isTidemarkError } from '../../src/base/errors.ts';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { requireRoom } from './capacity.ts';
 import { type GlobalContext, notReady, requireAddressee, unknownRegion } from './link/context.ts';
 import type { RegionLink } from './link/link.ts';
 import {
@@ -9,9 +10,10 @@ import {
   type RegionRequest,
   type View,
 } from './link/messages.ts';
+import { whyNotRepeatable } from './log/backtrack-check.ts';
 import { unpinTargets } from './log/rewind.ts';
 import { dropIfUnused } from './replace-unused.ts';
-import { isSource } from './link/state.ts';
+import { globalStateOf, isSource } from './link/state.ts';
 import type { GlobalSupervisor, Member } from './supervisor.ts';
 import { handOver } from './switchover.ts';
 import { digestsAt } from './verify.ts';
@@ -56,7 +58,19 @@ async function prepare(
 ): Promise<RegionReply> {
   if (!context.regions.peers.includes(from)) throw unknownRegion(from, 'BAD_REQUEST');
   context.directory.settings.requireModes();
-  return { ...EMPTY_REPLY, hasVolume: !(await dropIfUnused(context, await supervisor.open(name))) };
+  await requireRoom(context, name);
+  const own = context.regions.own as string;
+  const freeName = async (): Promise<RegionReply> => {
+    const opened = await supervisor.open(name);
+    if (globalStateOf(opened.mode)?.phase === 'adding')
+      throw new TidemarkError('IN_USE', `region '${own}' is already copying its own volume '${name}'`, {
+        nextStep: `See \`tidemark global status ${name}\` there.`,
+      });
+    return { ...EMPTY_REPLY, hasVolume: !(await dropIfUnused(context, opened)) };
+  };
+  // If both regions add the volume at once, each would drop its unused one for the other. The region whose
+  // name sorts first therefore finishes its own attempt before it answers.
+  return own < from ? supervisor.adding.take('', freeName) : freeName();
 }
 
 async function answer(
@@ -72,6 +86,8 @@ async function answer(
     await source.waitBeyond(after.lsn, asker.position?.other === after.lsn ? PULL_WAIT_MS : CONFIRM_WAIT_MS);
     link.requireOpen();
     reply = { ...reply, ...(await source.read(after)) };
+  } else if (question.kind === 'backtrack') {
+    reply = { ...reply, gone: await whyNotRepeatable(link, question.target) };
   } else if (question.kind === 'digest') {
     reply = { ...reply, bytes: await digestsAt(link, question.lsn, question.pages) };
   } else if (question.kind === 'switchover' && isPartner() && isSource(link.state.phase)) {

@@ -1,6 +1,7 @@
 /** Describes a global volume from what its compute node already knows, without any request. */
 import type { GlobalStatus } from './api.ts';
 import type { RegionLink } from './link/link.ts';
+import { ROLLED_BACK } from './link/messages.ts';
 import { isSource, type Phase } from './link/state.ts';
 
 /** The regions exchange views every second. */
@@ -19,7 +20,15 @@ export function statusOf(link: RegionLink): GlobalStatus {
   const isPrimary = isSource(phase);
   const stale = state.stale ?? (isPrimary ? (partner?.stale ?? null) : null);
   const silentMs = nowMs - (heardAtMs ?? openedAtMs);
-  const isFollowed = partner !== null && silentMs < SILENT_MS;
+  const hasContact = partner !== null && silentMs < SILENT_MS;
+  // One direction can work alone, for example if only one region's token is refused.
+  const stalled = isPrimary ? (hasContact ? (partner.stalled ?? null) : null) : link.stalled;
+  const atRest = stalled === null ? 'replicating' : 'disconnected';
+  const problem =
+    isPrimary && stalled !== null
+      ? `region '${otherRegion}' cannot follow: ${stalled}`
+      : (stalled ?? [...link.problems.values()][0]?.message);
+  const isDemoted = (isPrimary ? partner?.phase : phase) === 'demoted';
   const knownLagMs = nowMs - Math.max(openedAtMs, link.lag.oldestMs ?? nowMs);
   const otherState = partner === null ? undefined : TRANSITIONS[partner.phase];
   return {
@@ -30,14 +39,15 @@ export function statusOf(link: RegionLink): GlobalStatus {
     state:
       stale !== null
         ? 'stale'
-        : (TRANSITIONS[phase] ?? (isFollowed ? (otherState ?? 'replicating') : 'disconnected')),
+        : (TRANSITIONS[phase] ?? (hasContact ? (otherState ?? atRest) : 'disconnected')),
     // A secondary region without contact cannot know what it lacks.
-    lagMs: Math.round(isPrimary || isFollowed ? knownLagMs : Math.max(knownLagMs, silentMs)),
+    lagMs: Math.round(isPrimary || hasContact ? knownLagMs : Math.max(knownLagMs, silentMs)),
     lastContactMs: heardAtMs === null ? null : Math.round(silentMs),
     maxLagMs,
     isMaxLagEnforced: isArmed,
     isBlocked: isArmed && link.opened.gate?.isOpen === false,
-    problem: stale ?? [...link.problems.values()][0] ?? null,
-    tail: tail === null ? null : { snapshot: tail.snapshot, base: tail.base },
+    problem: stale ?? problem ?? null,
+    isDiverged: stale !== null && (isDemoted || stale === ROLLED_BACK),
+    tail: tail === null ? null : { snapshot: tail.snapshot, base: link.isForkDropped ? null : tail.base },
   };
 }

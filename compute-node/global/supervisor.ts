@@ -3,13 +3,16 @@
  * with the other region, applies its log, and takes the steps that the state calls for.
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import type { VolumeMode } from '../../src/register/mode.ts';
 import { readClocks } from '../cluster/clock-readings.ts';
+import { KeyedMutex } from '../cluster/io/keyed-mutex.ts';
+import { Ineligible } from '../volumes/eligibility.ts';
 import { modeChanged } from '../volumes/modes.ts';
 import type { VolumeWatcher } from '../volumes/open.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
 import type { GlobalContext } from './link/context.ts';
 import { PrimaryGate } from './gate.ts';
-import { RegionLink } from './link/link.ts';
+import { FOLLOW_TASK, RegionLink } from './link/link.ts';
 import { LogApplier } from './log/applier.ts';
 import { LogSource } from './log/source.ts';
 import { isBeingReplaced, settleReplaced } from './replace-unused.ts';
@@ -18,12 +21,14 @@ import { GatedEngine } from './sql/gated-engine.ts';
 import { SqlLinks } from './sql/sql-links.ts';
 import { globalStateOf } from './link/state.ts';
 import { nextStep, type StepParts } from './steps.ts';
+import { checkTail } from './tail.ts';
 
 const EXCHANGE_INTERVAL_MS = 1_000;
 /** With a limit on the lag, this many questions fit into it, so that a slow answer does not stop writes. */
 const QUESTIONS_PER_LIMIT = 5;
 /** A region at rest checks for due steps this often, even without news. */
 const REST_MS = 1_000;
+const TAIL_CHECK_INTERVAL_MS = 2_000;
 
 export interface Member extends StepParts {
   readonly source: LogSource;
@@ -32,6 +37,10 @@ export interface Member extends StepParts {
 export class GlobalSupervisor implements VolumeWatcher {
   /** The volumes whose first copy this node is sending. */
   readonly copying = new Set<string>();
+  /** The volumes that `detach --force` is working on. It needs no address of the other region. */
+  readonly detaching = new Set<string>();
+  /** Orders the first steps of `global add` on this node, and the other region's requests for a name. */
+  readonly adding = new KeyedMutex();
   readonly #context: GlobalContext;
   readonly #sqlLinks: SqlLinks;
   readonly #members = new Map<OpenedVolume, Member>();
@@ -41,6 +50,7 @@ export class GlobalSupervisor implements VolumeWatcher {
     this.#context = context;
     this.#sqlLinks = new SqlLinks(context.regions, context.timers);
     context.volumes.watch(this);
+    context.volumes.eligibility.rule = (name, mode) => this.#refusalOf(name, mode);
   }
 
   get links(): readonly RegionLink[] {
@@ -107,9 +117,22 @@ export class GlobalSupervisor implements VolumeWatcher {
     this.#sqlLinks.close();
   }
 
+  /** A primary that cannot reach the other region would neither replicate nor hear of a promotion. */
+  #refusalOf(name: string, mode: VolumeMode): Ineligible | null {
+    const state = globalStateOf(mode);
+    if (state === null || this.detaching.has(name)) return null;
+    const { region, otherRegion } = state;
+    const { own, peers } = this.#context.regions;
+    if (own === region && peers.includes(otherRegion)) return null;
+    return new Ineligible(
+      `volume '${name}' is global, so only a compute node that knows both regions can be its primary`,
+      `Start one with --region ${region} and --peer-region ${otherRegion}=URL, or end the replication with \`tidemark global detach ${name} --force\`.`,
+    );
+  }
+
   async #run(member: Member): Promise<void> {
     const { link } = member;
-    const { phase } = link.state;
+    const { phase, tail } = link.state;
     const applier = phase === 'secondary' ? new LogApplier(link) : null;
     if (phase === 'offering') {
       this.#sqlLinks.prepare(link.name, link.state);
@@ -118,7 +141,11 @@ export class GlobalSupervisor implements VolumeWatcher {
     await Promise.all([
       link.repeat('reach the other region', () => exchange(member)),
       link.repeat('change the role of a region', () => takeStep(member)),
-      applier && link.repeat('apply the commits of the primary region', () => applier.step()),
+      applier && link.repeat(FOLLOW_TASK, () => applier.step()),
+      tail &&
+        link.repeat('look for the snapshots of the tail', () =>
+          checkTail(link).then(() => link.pause(TAIL_CHECK_INTERVAL_MS)),
+        ),
     ]);
   }
 }

@@ -203,7 +203,7 @@ export function metricsText(
     ),
     gauge(
       'global_replicating',
-      '0 while the regions have no contact, are changing roles, or the copy is stale.',
+      '0 while the regions have no contact, are changing roles, or the copy does not follow.',
       perGlobal(({ state }) => (state === 'replicating' || state === 'copying' ? 1 : 0)),
     ),
     gauge(

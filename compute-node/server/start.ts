@@ -22,6 +22,7 @@ import { startHttpServer } from './http-server.ts';
 import { DEFAULT_HRANA_LIMITS } from './transport/limits.ts';
 import { DEFAULT_VOLUME } from './http/routes.ts';
 import { metricsText } from './metrics.ts';
+import { Ineligible } from '../volumes/eligibility.ts';
 import { ComputeNode } from '../node.ts';
 import type { StorageProbe } from '../monitoring/storage-probe.ts';
 import { awaitStorage } from './await-storage.ts';
@@ -240,6 +241,8 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
     try {
       await made.ensureVolume(DEFAULT_VOLUME);
       await made.volume(DEFAULT_VOLUME).catch((error: unknown) => {
+        if (error instanceof Ineligible)
+          return logger.log('warn', error.message, { nextStep: error.nextStep });
         // Another compute node is or is becoming the primary. This node will forward requests to it.
         if (!isTidemarkError(error, 'VOLUME_HELD') && !isTidemarkError(error, 'DEPOSED')) throw error;
         logger.log('info', error.message, { volume: DEFAULT_VOLUME });

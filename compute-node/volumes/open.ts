@@ -24,6 +24,7 @@ import type { TakenOver } from '../log/take-over/taken-over.ts';
 import type { AdministeredLog, VolumeLog } from '../log/volume-log.ts';
 import { finishRegisterMove } from '../log/write/io/register-mover.ts';
 import { openWrittenLog } from '../log/write/io/written-log.ts';
+import { Eligibility } from './eligibility.ts';
 import type { Engines } from './engines.ts';
 import { RestrictedEngine } from './restricted-engine.ts';
 import { TakeoverBackoff } from './takeover-backoff.ts';
@@ -78,6 +79,7 @@ const IDLE_POINTS_IN_TIME_INTERVAL_MS = 30_000;
 const SURVEY_TIMEOUT_MS = 5_000;
 
 export class OpenVolumes {
+  readonly eligibility: Eligibility;
   readonly #options: OpenVolumesOptions;
   readonly #takeoverBackoff: TakeoverBackoff;
   readonly #registry: VolumeRegistry;
@@ -92,6 +94,10 @@ export class OpenVolumes {
   constructor(options: OpenVolumesOptions) {
     const { maxOpenVolumes, logger, timers } = options;
     this.#options = options;
+    this.eligibility = new Eligibility({
+      readMode: (volume) => options.directory.settings.readMode(volume),
+      primaryElsewhere: (named) => this.primaryElsewhere(named),
+    });
     this.#takeoverBackoff = new TakeoverBackoff(options.clock);
     this.#registry = new VolumeRegistry({
       open: (name, onEnded) => this.#open(() => this.#takeOverByName(name), onEnded),
@@ -109,9 +115,13 @@ export class OpenVolumes {
     }
   }
 
+  get maxOpenVolumes(): number {
+    return this.#options.maxOpenVolumes;
+  }
+
   /**
    * Returns the volume, after taking it over if it is not open here. Rejects with VOLUME_NOT_FOUND,
-   * VOLUME_HELD if another node is the primary, or a takeover error such as NO_QUORUM.
+   * VOLUME_HELD if another node is the primary, Ineligible, or a takeover error such as NO_QUORUM.
    */
   get(name: string): Promise<OpenedVolume> {
     const handOver = this.#handOvers.get(name);
@@ -125,7 +135,8 @@ export class OpenVolumes {
    * volume on this node wait for that takeover.
    */
   async takeFrom(name: string, primary: string): Promise<{ readonly opening: Promise<OpenedVolume> }> {
-    // The current primary keeps serving until a thread is ready here.
+    // The current primary keeps serving until this node is known to be eligible, and a thread is ready here.
+    if (this.eligibility.rule !== null) await this.eligibility.requireStored(await this.lookup(name));
     await this.#options.engines.whenReady();
     return this.#registry.enter(name, (onEnded) =>
       this.#open(async () => this.#takeOver(await this.lookup(name), { awaits: primary }), onEnded),
@@ -415,6 +426,7 @@ export class OpenVolumes {
 
   async #applyMode({ name, log, engine }: OpenedVolume, mode: VolumeMode): Promise<OpenedVolume> {
     try {
+      this.eligibility.require(log, mode);
       // A primary that was deposed before it read the mode does not know where the volume ends.
       await log.confirmReadable();
       let opened: OpenedVolume =
@@ -458,6 +470,7 @@ export class OpenVolumes {
     const find = async (): Promise<NamedVolume> => {
       // The manifest may name nodes that have only just joined.
       const [found] = await Promise.all([this.lookup(name), this.#options.directory.view.refresh()]);
+      if (this.eligibility.wasRefused(found.volume)) await this.eligibility.beforeTakeover(found);
       return found;
     };
     const { monotonicMs } = this.#options.clock.now();

@@ -15,6 +15,7 @@
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
+import type { Lsn } from '../../src/log/lsn.ts';
 import type { VolumeMode } from '../../src/register/mode.ts';
 import type { Engine } from '../engine/api.ts';
 import type { AdministeredLog, VolumeLog } from '../log/volume-log.ts';
@@ -41,6 +42,8 @@ export interface Gate {
   readonly isOpen: boolean;
   /** Rejects with UNAVAILABLE if the gate stays closed, and with DEPOSED if the volume is closed first. */
   whenOpen(signal?: AbortSignal): Promise<void>;
+  /** Rejects with GLOBAL_NOT_READY if a backtrack to `lsn` could close the gate for good. */
+  checkBacktrack?(lsn: Lsn): Promise<void>;
 }
 
 /** Called when the engine has failed or the writer's epoch has ended. */

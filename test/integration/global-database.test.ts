@@ -299,6 +299,17 @@ it('promotes during a partition, and keeps the commits of the old primary region
   await expectEqualCopies('split', 'eu');
 });
 
+it('with --max-lag, backtracks to before the copy only after a confirmation', async () => {
+  const us = await addVolume('asked', 'CREATE TABLE t (v); CREATE SNAPSHOT early; INSERT INTO t VALUES (1)', {
+    maxLagMs: 3_600_000,
+  });
+  await expect(us.execute("BACKTRACK TO 'early'")).rejects.toThrow(/--max-lag/);
+  expect(await column(us, 'SELECT v FROM t')).toEqual([1]);
+  expect(await tidemark('us', 'backtrack', 'asked', '--to', 'early', '--force')).toMatch(/Backtracked/);
+  await reaches('us', 'asked', { state: 'stale', isDiverged: false });
+  await admin('us', 'POST', 'global/asked/detach', {});
+});
+
 it('with --max-lag, stops the old primary region before the promoted one writes', async () => {
   const us = await addVolume('bound', 'CREATE TABLE t (v)', { maxLagMs: 2_000 });
   expect(await status('eu', 'bound')).toMatchObject({ isMaxLagEnforced: true });

@@ -16,9 +16,19 @@ import type { OpenedVolume } from '../../volumes/registry.ts';
 import type { GlobalContext } from './context.ts';
 import { type Position, positionOf } from './anchors.ts';
 import { LagMeter } from './lag-meter.ts';
-import type { Question, RegionReply, ReplicatedSettings, View } from './messages.ts';
+import {
+  MAX_REASON_CHARS,
+  type Question,
+  type RegionReply,
+  type ReplicatedSettings,
+  type View,
+} from './messages.ts';
 import { type GlobalState, globalStateOf, isSource, modeWith } from './state.ts';
 
+/** The background task in which a secondary region pulls and applies the log. */
+export const FOLLOW_TASK = 'apply the commits of the primary region';
+/** Following fails briefly at every takeover. A failure that lasts this long is an interruption. */
+const STALLED_AFTER_MS = 3_000;
 const CALL_TIMEOUT_MS = 5_000;
 /** A view may carry settings that are this old. */
 const SETTINGS_AGE_MS = 1_000;
@@ -39,8 +49,10 @@ export class RegionLink {
   heardAtMs: number | null = null;
   /** True once this opening of a secondary region has its anchor. */
   isAnchored = false;
-  /** The latest failure of each background task that is failing. */
-  readonly problems = new Map<string, string>();
+  /** True if the operator has dropped the snapshot of the tail's fork. */
+  isForkDropped = false;
+  /** The latest failure of each background task that is failing, and when its first failed attempt began. */
+  readonly problems = new Map<string, { readonly message: string; readonly sinceMs: number }>();
   readonly #ending = new AbortController();
   readonly #waiters = new Set<() => void>();
   readonly #mutex = new KeyedMutex();
@@ -97,6 +109,13 @@ export class RegionLink {
     return this.partner?.phase === 'offering' && this.partner.lastOffer > this.state.lastOffer;
   }
 
+  /** The reason why this secondary region has been failing to follow for a while, or null. */
+  get stalled(): string | null {
+    const problem = this.problems.get(FOLLOW_TASK);
+    if (problem === undefined || this.nowMs - problem.sinceMs < STALLED_AFTER_MS) return null;
+    return problem.message.slice(0, MAX_REASON_CHARS);
+  }
+
   hasApplied(lsn: Lsn): boolean {
     return (this.position?.other ?? -1) >= lsn;
   }
@@ -109,7 +128,7 @@ export class RegionLink {
   async view(): Promise<View> {
     const settings = await this.#recentSettings();
     const { pair, phase, number, promotion, lastOffer, isArmed, stale } = this.state;
-    const { position, log } = this;
+    const { position, stalled, log } = this;
     const view = {
       pair,
       phase,
@@ -118,6 +137,7 @@ export class RegionLink {
       lastOffer,
       isArmed,
       stale,
+      stalled,
       lsn: log.vdl,
       position,
       settings,
@@ -243,23 +263,24 @@ export class RegionLink {
   /** Runs `work` again and again until the link ends. After a failure it pauses, and keeps the reason. */
   async repeat(task: string, work: () => Promise<void>): Promise<void> {
     for (let retryMs = FIRST_RETRY_MS; !this.hasEnded; ) {
+      const beganAtMs = this.nowMs;
       try {
         await work();
         this.problems.delete(task);
         retryMs = FIRST_RETRY_MS;
       } catch (error) {
-        if (!this.hasEnded) this.#noteProblem(task, error);
+        if (!this.hasEnded) this.#noteProblem(task, error, beganAtMs);
         await this.pause(retryMs);
         retryMs = Math.min(LAST_RETRY_MS, 2 * retryMs);
       }
     }
   }
 
-  #noteProblem(task: string, error: unknown): void {
+  #noteProblem(task: string, error: unknown, beganAtMs: number): void {
     const message = error instanceof Error ? error.message : String(error);
-    const isNew = !this.problems.has(task);
-    this.problems.set(task, message);
-    if (isNew || !isTidemarkError(error))
+    const known = this.problems.get(task);
+    this.problems.set(task, { message, sinceMs: known?.sinceMs ?? beganAtMs });
+    if (known === undefined || !isTidemarkError(error))
       this.context.logger.log(isTidemarkError(error) ? 'warn' : 'error', `could not ${task}; will retry`, {
         name: this.name,
         region: this.state.otherRegion,

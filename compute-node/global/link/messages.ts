@@ -13,6 +13,10 @@ import { PHASES, type GlobalState } from './state.ts';
 
 /** The most pages in one request for digests. */
 export const DIGEST_PAGES = 2_048;
+export const MAX_REASON_CHARS = 1_000;
+/** The reason for a stale copy that has commits which the primary region has lost. */
+export const ROLLED_BACK =
+  'the primary region never had the state of the copy; its disks may have been rolled back';
 
 export interface ReplicatedSettings {
   readonly foreignKeys: boolean;
@@ -22,11 +26,19 @@ export interface ReplicatedSettings {
 /** What a region has durably committed, as confirmed by its volume's current primary. */
 export interface View
   extends Pick<GlobalState, 'pair' | 'phase' | 'number' | 'promotion' | 'lastOffer' | 'isArmed' | 'stale'> {
+  /** The reason why a secondary region keeps failing to follow, or null. Release 0.3.0 does not send it. */
+  readonly stalled?: string | null;
   /** The sender's VDL. */
   readonly lsn: Lsn;
   /** The newest durable state of a secondary region that is following. Otherwise null. */
   readonly position: Position | null;
   readonly settings: ReplicatedSettings;
+}
+
+/** The target of a backtrack: in the primary region's LSNs and, if known, in the secondary region's. */
+export interface BacktrackTarget {
+  readonly lsn: Lsn;
+  readonly yours: Lsn | null;
 }
 
 export type Question =
@@ -35,6 +47,8 @@ export type Question =
   | { readonly kind: 'prepare'; readonly from: string }
   /** Requests the log after a state. The reply waits a moment if there is none. */
   | { readonly kind: 'pull'; readonly after: State }
+  /** Asks whether the secondary region could repeat a backtrack. */
+  | { readonly kind: 'backtrack'; readonly target: BacktrackTarget }
   | { readonly kind: 'digest'; readonly lsn: Lsn; readonly pages: readonly PageNumber[] };
 
 export interface RegionRequest {
@@ -47,8 +61,8 @@ export interface RegionRequest {
 
 /** The start of a run in the primary region. */
 export interface Opening extends State {
-  /** If the run began with a backtrack, its target: in the sender's LSNs and, if known, in the receiver's. */
-  readonly backtrack: { readonly lsn: Lsn; readonly yours: Lsn | null } | null;
+  /** If the run began with a backtrack, its target. */
+  readonly backtrack: BacktrackTarget | null;
 }
 
 export interface RegionReply {
@@ -59,7 +73,7 @@ export interface RegionReply {
   readonly bytes: Uint8Array;
   /** The runs that begin after those records. */
   readonly openings: readonly Opening[];
-  /** The reason why the requested log cannot be read, now or later. */
+  /** The reason why the requested log or state cannot be read, now or later. */
   readonly gone: string | null;
 }
 
@@ -107,8 +121,9 @@ const lsn = v.pipe(
   v.transform((value) => value as Lsn),
 );
 const word = v.pipe(v.string(), v.maxLength(63));
-const reason = v.nullable(v.pipe(v.string(), v.maxLength(1_000)));
+const reason = v.nullable(v.pipe(v.string(), v.maxLength(MAX_REASON_CHARS)));
 const state = v.object({ lsn, micros: count });
+const target = v.object({ lsn, yours: v.nullable(lsn) });
 const settings = { foreignKeys: v.boolean(), concurrentTransactions: v.boolean() };
 const page = v.pipe(
   count,
@@ -128,6 +143,7 @@ const view = v.nullable(
     lastOffer: count,
     isArmed: v.boolean(),
     stale: reason,
+    stalled: v.optional(reason, null),
     lsn,
     position: v.nullable(v.object({ own: lsn, other: lsn, micros: count })),
     settings: v.object(settings),
@@ -141,6 +157,7 @@ export const REGION_REQUEST: v.GenericSchema<unknown, RegionRequest> = v.object(
     v.object({ kind: v.picklist(['exchange', 'switchover', 'detach']) }),
     v.object({ kind: v.literal('prepare'), from: word }),
     v.object({ kind: v.literal('pull'), after: state }),
+    v.object({ kind: v.literal('backtrack'), target }),
     v.object({ kind: v.literal('digest'), lsn, pages }),
   ]),
 });
@@ -149,9 +166,7 @@ export const REGION_REPLY: v.GenericSchema<unknown, RegionReply> = v.object({
   view,
   hasVolume: v.boolean(),
   bytes,
-  openings: v.array(
-    v.object({ ...state.entries, backtrack: v.nullable(v.object({ lsn, yours: v.nullable(lsn) })) }),
-  ),
+  openings: v.array(v.object({ ...state.entries, backtrack: v.nullable(target) })),
   gone: reason,
 });
 

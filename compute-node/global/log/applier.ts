@@ -12,7 +12,7 @@ import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { decodeHistoryRecords, type HistoryRecord } from '../../../src/log/history-records.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import type { RegionLink } from '../link/link.ts';
-import type { Opening } from '../link/messages.ts';
+import type { BacktrackTarget, Opening } from '../link/messages.ts';
 import { isSource } from '../link/state.ts';
 import { type Anchor, closedAt, type Position, positionOf, translate, withAnchor } from '../link/anchors.ts';
 import { pinTarget, showPosition } from './rewind.ts';
@@ -100,7 +100,7 @@ export class LogApplier {
     link.notify();
   }
 
-  async #backtrack(opening: Opening, { lsn, yours }: NonNullable<Opening['backtrack']>): Promise<void> {
+  async #backtrack(opening: Opening, { lsn, yours }: BacktrackTarget): Promise<void> {
     const link = this.#link;
     await link.log.whenDurable(link.log.headLsn);
     const own = translate(closedAt(link.state.anchors, this.#end()), 'other', lsn) ?? yours;
@@ -134,7 +134,7 @@ export class LogApplier {
   async #becomeStale(stale: string): Promise<void> {
     const { context, name } = this.#link;
     await this.#link.update(() => ({ stale }));
-    context.logger.log('warn', 'replication has stopped; detach the volume and add it again', {
+    context.logger.log('warn', 'replication has stopped; see `tidemark global status`', {
       name,
       reason: stale,
     });

@@ -21,9 +21,9 @@ import { type DurableEnd, durableEndOf } from '../../log/read/durable-end.ts';
 import { HistoryPuller } from '../../log/read/io/pull-history.ts';
 import { READER_EXPIRY_MS } from '../../log/write/io/floor-keeper.ts';
 import type { RegionLink } from '../link/link.ts';
-import type { Opening, RegionReply } from '../link/messages.ts';
-import { translate } from '../link/anchors.ts';
-import { dataLsnOf, hasShown, isSameData } from '../link/history.ts';
+import { type Opening, type RegionReply, ROLLED_BACK } from '../link/messages.ts';
+import { hasShown, isSameData } from '../link/history.ts';
+import { targetOf } from './backtrack-check.ts';
 
 /** The name under which the secondary region holds back the GC horizon. */
 export const LOG_READER = 'secondary region';
@@ -53,10 +53,7 @@ export class LogSource {
   async read(after: State): Promise<Pulled> {
     const { log } = this.#link;
     const end = durableEndOf(log);
-    if (!hasShown(end.manifest, end.lsn, after))
-      return {
-        gone: 'the primary region never had the state of the copy; its disks may have been rolled back',
-      };
+    if (!hasShown(end.manifest, end.lsn, after)) return { gone: ROLLED_BACK };
     if (after.lsn > this.#heldLsn || after.lsn === end.lsn)
       log.past.holdReadPoint(LOG_READER, after.lsn, READER_EXPIRY_MS);
     this.#heldLsn = Math.max(this.#heldLsn, after.lsn);
@@ -109,13 +106,8 @@ export class LogSource {
     let before = run;
     for (const next of manifest.runs.slice(manifest.runs.indexOf(run) + 1)) {
       const opening = openingOf(next);
-      if (!isSameData(manifest, before.lastLsn as Lsn, opening.lsn)) {
-        const lsn = dataLsnOf(manifest, opening.lsn);
-        return [
-          ...openings,
-          { ...opening, backtrack: { lsn, yours: translate(this.#link.state.anchors, 'own', lsn) } },
-        ];
-      }
+      if (!isSameData(manifest, before.lastLsn as Lsn, opening.lsn))
+        return [...openings, { ...opening, backtrack: targetOf(this.#link, opening.lsn) }];
       openings.push({ ...opening, backtrack: null });
       if (next.lastLsn !== opening.lsn || openings.length === MAX_OPENINGS) break;
       before = next;

@@ -5,7 +5,7 @@
 import * as v from 'valibot';
 import { parsePointInTime, splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import type { ResolvedPointInTime } from '../../volumes/timelines/api.ts';
-import { count, text } from './body.ts';
+import { count, offByDefault, text } from './body.ts';
 import { route } from './route.ts';
 
 export const TIMELINE_ROUTES = {
@@ -46,9 +46,11 @@ export const TIMELINE_ROUTES = {
   'POST /-/volumes/NAME/backtrack': route({
     what: 'backtracks the volume',
     need: { volume: 'branch' },
-    body: v.object({ to: text }),
+    body: v.object({ to: text, force: offByDefault }),
     handle: async ({ node, name: volume, body }) => {
-      const { name, to, undo } = await node.timelines.backtrack(volume, parsePointInTime(body.to));
+      const { name, to, undo } = await node.timelines.backtrack(volume, parsePointInTime(body.to), {
+        force: body.force,
+      });
       return { name, to: pointInTimeBody(to), undo };
     },
   }),

@@ -13,6 +13,7 @@ import type { PeerLinks } from '../../peers/links.ts';
 import type { Peer } from '../../peers/messages.ts';
 import type { ReadReplica, ReadReplicas } from './read-replicas.ts';
 import type { OutgoingFailovers } from './outgoing-failovers.ts';
+import { Ineligible } from '../eligibility.ts';
 import type { OpenVolumes } from '../open.ts';
 
 /** How long a request waits for the volume to have a primary before it fails. */
@@ -29,6 +30,8 @@ interface VolumeLocatorOptions {
   readonly peers: PeerLinks;
   readonly replicas: Pick<ReadReplicas, 'peek' | 'whenOpen'>;
   readonly outgoingFailovers: Pick<OutgoingFailovers, 'inProgress'>;
+  /** Lists the other compute nodes, which are asked to open a volume that this one must not. */
+  readonly others?: () => Promise<readonly Peer[]>;
   readonly clock: Clock;
   readonly timers: Timers;
 }
@@ -99,10 +102,10 @@ export class VolumeLocator {
     return this.#primaries.get(name) ?? null;
   }
 
-  async #connectAtSuccessor(name: string, role: Role): Promise<PrimaryConnection> {
+  async #connectAtAnother(name: string, role: Role, candidates: readonly Peer[]): Promise<PrimaryConnection> {
     const { peers, incarnation } = this.#options;
     let failure: unknown = null;
-    for (const successor of this.#successors) {
+    for (const successor of candidates) {
       try {
         const link = await peers.to(successor);
         await link.take(name, incarnation).isOver;
@@ -126,12 +129,16 @@ export class VolumeLocator {
       if (link !== null) return { connection: link.connect(name, role), isHere: false };
       this.#primaries.delete(name);
     }
-    if (!isHere && this.#successors.length > 0) return this.#connectAtSuccessor(name, role);
+    if (!isHere && this.#successors.length > 0) return this.#connectAtAnother(name, role, this.#successors);
     try {
       const { engine } = await volumes.get(name);
       this.#primaries.delete(name);
       return { connection: await engine.connect({ readonly: false, role }), isHere: true };
     } catch (error) {
+      if (error instanceof Ineligible) {
+        const others = (await this.#options.others?.()) ?? [];
+        return this.#connectAtAnother(name, role, others).catch(() => Promise.reject(error));
+      }
       if (!(error instanceof VolumeHeld)) throw error;
       const link = await peers.to(error.primary);
       this.#primaries.set(name, error.primary);

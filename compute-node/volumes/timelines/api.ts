@@ -50,6 +50,11 @@ export interface Clone {
   readonly from: ResolvedPointInTime;
 }
 
+export interface BacktrackOptions {
+  /** Backtracks a global volume even if `--max-lag` may stop it afterwards. */
+  readonly force?: boolean;
+}
+
 export interface Backtracked {
   readonly name: string;
   readonly to: ResolvedPointInTime;
@@ -117,7 +122,7 @@ export interface Timelines {
    * Rewinds the volume in place. Open sessions get BACKTRACKED, and their next statement works. Rejects like
    * `resolve`.
    */
-  backtrack(name: string, to: PointInTime): Promise<Backtracked>;
+  backtrack(name: string, to: PointInTime, options?: BacktrackOptions): Promise<Backtracked>;
   /** Rejects like `resolve`, or with SNAPSHOT_EXISTS or BAD_NAME. */
   createSnapshot(name: string, snapshot: string, pointInTime: PointInTime | null): Promise<Snapshot>;
   dropSnapshot(name: string, snapshot: string): Promise<Snapshot>;

@@ -21,7 +21,7 @@ import type { Lsn } from '../../../src/log/lsn.ts';
 import { formatPointInTime, type PointInTime } from '../../../src/timeline/point-in-time.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
 import { MOVED, retryWhileMoving } from '../../cluster/io/retry-while-moving.ts';
-import type { Backtracked } from './api.ts';
+import type { Backtracked, BacktrackOptions } from './api.ts';
 import type { TimelineContext } from './context.ts';
 import type { PointInTimeResolver } from './point-in-time-resolver.ts';
 import { backtrackPin, replaceBacktrackPin, unpin } from './pins.ts';
@@ -43,15 +43,15 @@ export class Backtracks {
     this.#resolver = resolver;
   }
 
-  backtrack(name: string, to: PointInTime): Promise<Backtracked> {
+  backtrack(name: string, to: PointInTime, options: BacktrackOptions = {}): Promise<Backtracked> {
     return retryWhileMoving(this.#context, MOVED, async () => {
       try {
         await this.#context.volumes.get(name);
       } catch (error) {
         if (!isTidemarkError(error, 'VOLUME_HELD')) throw error;
-        return this.#atPrimary(name, to, error);
+        return this.#atPrimary(name, to, options, error);
       }
-      return this.#mutex.take(name, () => this.#backtrack(name, to));
+      return this.#mutex.take(name, () => this.#backtrack(name, to, options));
     });
   }
 
@@ -61,7 +61,7 @@ export class Backtracks {
     await Promise.all(this.#unpinning.values());
   }
 
-  async #backtrack(name: string, to: PointInTime): Promise<Backtracked> {
+  async #backtrack(name: string, to: PointInTime, options: BacktrackOptions): Promise<Backtracked> {
     await this.#unpinning.get(name);
     const { directory, logger, random } = this.#context;
     const { registers } = directory;
@@ -70,6 +70,8 @@ export class Backtracks {
     checkManifestSize(name, manifest);
     const mode = await this.#context.readMode?.(named.volume);
     if (mode !== undefined) requireWritable(name, mode, 'be backtracked');
+    if (options.force !== true && mode?.manager != null)
+      await (await this.#context.volumes.get(name)).gate?.checkBacktrack?.(point.lsn);
     const pin = { name: backtrackPin(random.id(ATTEMPT_CHARS)), point };
     await replaceBacktrackPin(registers, named, manifest, pin);
     let leftAtLsn: Lsn;
@@ -79,7 +81,7 @@ export class Backtracks {
     } catch (error) {
       // Another node took the volume while it was closed here. That node backtracks to the same LSN.
       if (!isTidemarkError(error, 'VOLUME_HELD')) throw error;
-      return await this.#atPrimary(name, { kind: 'lsn', lsn: point.lsn }, error);
+      return await this.#atPrimary(name, { kind: 'lsn', lsn: point.lsn }, options, error);
     } finally {
       const unpinning = this.#unpin(named, pin.name).finally(() => this.#unpinning.delete(name));
       this.#unpinning.set(name, unpinning);
@@ -103,12 +105,17 @@ export class Backtracks {
     });
   }
 
-  async #atPrimary(name: string, to: PointInTime, held: TidemarkError): Promise<Backtracked> {
+  async #atPrimary(
+    name: string,
+    to: PointInTime,
+    options: BacktrackOptions,
+    held: TidemarkError,
+  ): Promise<Backtracked> {
     const { primaries, volumes } = this.#context;
     const primary = await volumes.findPrimary(await volumes.lookup(name));
     // The primary has closed the volume meanwhile: the retry opens it here.
     if (primary === null) throw held;
-    return primaries.backtrack(primary, name, to);
+    return primaries.backtrack(primary, name, to, options);
   }
 }
 

@@ -10,7 +10,7 @@ import type { AgoFrom } from '../../../src/timeline/resolve-point-in-time.ts';
 import type { ReadPoint } from '../../../src/log/run.ts';
 import { callComputeNode, type Credentials } from '../../cluster/io/compute-node-request.ts';
 import type { VolumePrimary } from '../../cluster/io/primary-survey.ts';
-import type { Backtracked } from './api.ts';
+import type { Backtracked, BacktrackOptions } from './api.ts';
 
 const RESOLVE_TIMEOUT_MS = 15_000;
 /** A drop waits for the volume's last backup uploads. */
@@ -36,7 +36,12 @@ export interface PrimaryAccess {
     pointInTime: PointInTime | null,
     agoFrom: AgoFrom,
   ): Promise<PointInTimeJson>;
-  backtrack(primary: VolumePrimary, name: string, to: PointInTime): Promise<Backtracked>;
+  backtrack(
+    primary: VolumePrimary,
+    name: string,
+    to: PointInTime,
+    options?: BacktrackOptions,
+  ): Promise<Backtracked>;
   /** Rejects IN_USE if the volume has connections. */
   drop(primary: VolumePrimary, name: string): Promise<void>;
   /** Notifies the primary that the volume's settings have changed. */
@@ -57,11 +62,11 @@ export function httpPrimaryAccess(credentials: Credentials): PrimaryAccess {
       const nodeRequest = { path, body: null, credentials, timeoutMs: RESOLVE_TIMEOUT_MS };
       return (await callComputeNode(primary, nodeRequest)) as PointInTimeJson;
     },
-    async backtrack(primary, name, to) {
+    async backtrack(primary, name, to, options) {
       const path = `${pathOf(name)}/backtrack`;
       const nodeRequest = {
         path,
-        body: { to: formatPointInTime(to) },
+        body: { ...options, to: formatPointInTime(to) },
         credentials,
         timeoutMs: BACKTRACK_TIMEOUT_MS,
       };

@@ -3,6 +3,7 @@ import type { PointInTime } from '../../../src/timeline/point-in-time.ts';
 import type { AgoFrom } from '../../../src/timeline/resolve-point-in-time.ts';
 import type {
   Backtracked,
+  BacktrackOptions,
   Clone,
   HistoryWindow,
   OpenedPointInTime,
@@ -107,8 +108,8 @@ export class TimelinesOnNode implements Timelines {
     return this.#drops.sweep();
   }
 
-  backtrack(name: string, to: PointInTime): Promise<Backtracked> {
-    return this.#backtracks.backtrack(name, to);
+  backtrack(name: string, to: PointInTime, options?: BacktrackOptions): Promise<Backtracked> {
+    return this.#backtracks.backtrack(name, to, options);
   }
 
   createSnapshot(name: string, snapshot: string, pointInTime: PointInTime | null): Promise<Snapshot> {

@@ -35,10 +35,12 @@ function rolesText({ role, region, otherRegion }: GlobalStatus): string {
     : `primary ${otherRegion}, secondary ${here}`;
 }
 
-function noteText({ isBlocked, problem, tail }: GlobalStatus): string {
+function noteText({ isBlocked, isDiverged, problem, tail }: GlobalStatus): string {
   return [
     isBlocked && 'Writes are stopped by --max-lag.',
     problem !== null && sentence(problem),
+    isDiverged &&
+      'The copy may hold commits that the primary region lacks. Clone or export it before you drop it.',
     tail !== null && `Unreplicated commits were kept in the snapshot ${tail.snapshot}.`,
   ]
     .filter((note) => note !== false)

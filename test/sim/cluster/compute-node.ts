@@ -542,7 +542,8 @@ export class SimComputeNode implements LinkAcceptor {
     return {
       resolve: (primary, name, pointInTime, agoFrom) =>
         request(primary, (timelines) => timelines.resolveHeld(name, pointInTime, agoFrom)),
-      backtrack: (primary, name, to) => request(primary, (timelines) => timelines.backtrack(name, to)),
+      backtrack: (primary, name, to, options) =>
+        request(primary, (timelines) => timelines.backtrack(name, to, options)),
       drop: (primary, name) => request(primary, async (timelines) => void (await timelines.drop(name))),
       flushBackup: (primary, name) =>
         request(

@@ -123,7 +123,7 @@ export class Operator {
         ledger.onBacktrackRequested(primary, target.elements);
         const to = { kind: 'lsn', lsn: target.lsn } as const;
         return this.#send(action, primary, async (compute) =>
-          (await compute.timelines()).backtrack(VOLUME, to),
+          (await compute.timelines()).backtrack(VOLUME, to, { force: true }),
         );
       }
       case 'failover':

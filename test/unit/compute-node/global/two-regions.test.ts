@@ -1,144 +1,37 @@
-/** Two regions over real storage-node cores in memory, for the rules that the simulator does not reach. */
+/** The rules of two regions that the simulator does not reach. */
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { NodeBulkLoader } from '../../../../compute-node/bulk-load/bulk-loader.ts';
-import { openDirectory } from '../../../../compute-node/cluster/io/directory.ts';
-import { StorageLinks } from '../../../../compute-node/cluster/io/storage-links.ts';
-import { GlobalDatabases } from '../../../../compute-node/global/global-databases.ts';
-import { type GlobalContext, NO_REGIONS } from '../../../../compute-node/global/link/context.ts';
 import { headState } from '../../../../compute-node/global/link/history.ts';
 import type { RegionLink } from '../../../../compute-node/global/link/link.ts';
-import type { Question, Regions, View } from '../../../../compute-node/global/link/messages.ts';
-import { type GlobalState, globalStateOf } from '../../../../compute-node/global/link/state.ts';
+import type { View } from '../../../../compute-node/global/link/messages.ts';
+import type { GlobalState } from '../../../../compute-node/global/link/state.ts';
 import { LOG_READER, LogSource } from '../../../../compute-node/global/log/source.ts';
 import { HistoryPuller } from '../../../../compute-node/log/read/io/pull-history.ts';
 import { READER_EXPIRY_MS } from '../../../../compute-node/log/write/io/floor-keeper.ts';
 import { modeOf, VolumeModes } from '../../../../compute-node/volumes/modes.ts';
-import { OpenVolumes } from '../../../../compute-node/volumes/open.ts';
 import { Drops } from '../../../../compute-node/volumes/timelines/drops.ts';
 import { pinPoint } from '../../../../compute-node/volumes/timelines/pins.ts';
 import { pointOf } from '../../../../compute-node/volumes/timelines/retained-state.ts';
-import { nodeClock } from '../../../../src/adapters/clock.ts';
-import { nodeCrc32 } from '../../../../src/adapters/crc32.ts';
-import { silentLogger } from '../../../../src/adapters/logger.ts';
-import { nodeRandom } from '../../../../src/adapters/random.ts';
-import { nodeTimers } from '../../../../src/adapters/timers.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
-import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import { decodeHistoryRecords } from '../../../../src/log/history-records.ts';
-import { toLsn, toPageNumber, type VolumeId } from '../../../../src/log/lsn.ts';
+import { toLsn } from '../../../../src/log/lsn.ts';
 import { SNAPSHOT_PIN_PREFIX } from '../../../../src/timeline/resolve-point-in-time.ts';
-import { MemoryEngine } from '../../../support/memory-engine.ts';
-import { TEST_NODES } from '../../../support/storage-cluster.ts';
-import { MemoryTransport } from '../../../support/writer-memory-transport.ts';
+import {
+  closeRegions,
+  common,
+  cut,
+  POLLING,
+  type Region,
+  read,
+  twoRegions,
+  UNOBSERVED,
+  write,
+} from '../../../support/memory-regions.ts';
 import { untilTruthy } from '../../../support/until.ts';
-
-const common = {
-  clock: nodeClock,
-  timers: nodeTimers,
-  random: nodeRandom,
-  logger: silentLogger,
-  crc32: nodeCrc32,
-};
-const UNOBSERVED = { onProgress: () => {}, signal: new AbortController().signal };
-const POLLING = { interval: 10 };
-const closing: (() => Promise<void>)[] = [];
 
 afterEach(async () => {
   vi.restoreAllMocks();
-  await Promise.all(closing.splice(0).map((close) => close()));
+  await closeRegions();
 });
-
-async function region(own: string, peer: string, other: () => GlobalDatabases, lal: number) {
-  const transport = new MemoryTransport();
-  const { clients } = transport;
-  const settings = { defaultPgPages: 100, lal };
-  const directory = await openDirectory({ ...common, clients, nodes: TEST_NODES, settings });
-  const { clusterId } = directory.cluster;
-  const parts = { ...common, clients, directory, computeId: own, commitTimeoutMs: 60_000 };
-  const links = new StorageLinks({ ...parts, clusterId, computeUrl: 'http://here' });
-  const unused = (): Promise<never> => Promise.reject(new Error('not used'));
-  const volumes = new OpenVolumes({
-    ...parts,
-    links,
-    maxOpenVolumes: 10,
-    engines: {
-      whenReady: async () => {},
-      open: async (opening, _onEnded, onMode) => {
-        const { mode } = await directory.settings.read((await opening).volume);
-        if (mode !== undefined) onMode?.(mode);
-        return new MemoryEngine();
-      },
-      openPast: unused,
-      openReplica: unused,
-    },
-  });
-  const network = { isCut: false };
-  const cross = async <T>(message: T): Promise<T> =>
-    network.isCut ? Promise.reject(new TidemarkError('UNAVAILABLE', 'cut')) : message;
-  const regions: Regions = {
-    ...NO_REGIONS,
-    own,
-    peers: [peer],
-    call: async (name, request) => cross(await other().respond(name, await cross(request))),
-    upload: (_region, name, frames) => other().receiveCopy(name, frames),
-  };
-  const nothing = async (): Promise<void> => {};
-  const context = {
-    ...{ ...parts, links, volumes, regions, followSettings: nothing, clearAway: nothing },
-    modes: new VolumeModes({ ...parts, volumes }),
-    bulkLoader: new NodeBulkLoader({ ...parts, giveUp: nothing }),
-    isFailingOver: () => false,
-    readMode: (volume: VolumeId) => directory.settings.readMode(volume),
-  } as unknown as GlobalContext;
-  const global = new GlobalDatabases(context);
-  closing.push(async () => {
-    global.close();
-    await volumes.close();
-    links.close();
-    directory.close();
-    transport.close();
-  });
-  await directory.createVolume('main', { foreignKeys: own === 'eu' });
-  const open = () => volumes.get('main');
-  const state = async () => globalStateOf((await open()).mode) as GlobalState;
-  return { context, directory, volumes, global, regions, network, open, state };
-}
-
-type Region = Awaited<ReturnType<typeof region>>;
-
-async function twoRegions(secondLal = 1_000) {
-  const us: Region = await region('us', 'eu', (): GlobalDatabases => eu.global, 1_000);
-  const eu: Region = await region('eu', 'us', (): GlobalDatabases => us.global, secondLal);
-  await write(us, 1, 0);
-  const add = (maxLagMs: number | null = null) => us.global.add('main', { to: 'eu', maxLagMs }, UNOBSERVED);
-  /** Sends a request to `us` as if `eu` had this view. */
-  const ask = async (question: Question, fields: Partial<View> = {}) => {
-    const settings = { foreignKeys: false, concurrentTransactions: false };
-    const view = { ...(await eu.state()), lsn: toLsn(1), position: null, settings, ...fields };
-    return us.global.respond('main', { to: 'us', view, question });
-  };
-  return { us, eu, add, ask };
-}
-
-/** Fills a page with `byte`. Zeros in page 1 mean that the database has no pages. */
-async function write({ open }: Region, page: number, byte: number): Promise<void> {
-  const { log } = await open();
-  const body = new Uint8Array(PAGE_SIZE_BYTES).fill(byte);
-  await log.whenDurable(log.submit({ changes: [{ page: toPageNumber(page), kind: 'image', body }] }).cpl);
-}
-
-async function read({ open }: Region, page: number): Promise<number | undefined> {
-  const { log } = await open();
-  return (await log.readPages(log.vdl, [toPageNumber(page)]))[0]?.data[0];
-}
-
-/** Fails the requests between the regions, also those in flight. Returns the function that undoes this. */
-function cut(...sides: Region[]): () => void {
-  for (const { network } of sides) network.isCut = true;
-  return () => {
-    for (const { network } of sides) network.isCut = false;
-  };
-}
 
 describe('the first copy', () => {
   it("replaces an unused volume, and has the settings and the pages beyond the database's end", async () => {

@@ -1,0 +1,158 @@
+import { NodeBulkLoader } from '../../compute-node/bulk-load/bulk-loader.ts';
+import { openDirectory, type VolumeDirectory } from '../../compute-node/cluster/io/directory.ts';
+import { StorageLinks } from '../../compute-node/cluster/io/storage-links.ts';
+import { GlobalDatabases } from '../../compute-node/global/global-databases.ts';
+import { type GlobalContext, NO_REGIONS } from '../../compute-node/global/link/context.ts';
+import type { Question, Regions, View } from '../../compute-node/global/link/messages.ts';
+import { type GlobalState, globalStateOf } from '../../compute-node/global/link/state.ts';
+import { VolumeModes } from '../../compute-node/volumes/modes.ts';
+import { OpenVolumes } from '../../compute-node/volumes/open.ts';
+import { nodeClock } from '../../src/adapters/clock.ts';
+import { nodeCrc32 } from '../../src/adapters/crc32.ts';
+import { silentLogger } from '../../src/adapters/logger.ts';
+import { nodeRandom } from '../../src/adapters/random.ts';
+import { nodeTimers } from '../../src/adapters/timers.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
+import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
+import { toLsn, toPageNumber, type VolumeId } from '../../src/log/lsn.ts';
+import { MemoryEngine } from './memory-engine.ts';
+import { TEST_NODES } from './storage-cluster.ts';
+import { MemoryTransport } from './writer-memory-transport.ts';
+
+export const common = {
+  clock: nodeClock,
+  timers: nodeTimers,
+  random: nodeRandom,
+  logger: silentLogger,
+  crc32: nodeCrc32,
+};
+export const UNOBSERVED = { onProgress: () => {}, signal: new AbortController().signal };
+export const PATIENTLY = { timeout: 60_000, interval: 10 };
+const closing: (() => Promise<void>)[] = [];
+
+/** Call it after each test. */
+export async function closeRegions(): Promise<void> {
+  await Promise.all(closing.splice(0).map((close) => close()));
+}
+
+function computeNode(
+  { clients }: MemoryTransport,
+  directory: VolumeDirectory,
+  computeId: string,
+  regions: Regions,
+) {
+  const { clusterId } = directory.cluster;
+  const parts = { ...common, clients, directory, computeId, commitTimeoutMs: 60_000 };
+  const links = new StorageLinks({ ...parts, clusterId, computeUrl: 'http://here' });
+  const unused = (): Promise<never> => Promise.reject(new Error('not used'));
+  const volumes = new OpenVolumes({
+    ...parts,
+    links,
+    maxOpenVolumes: 10,
+    engines: {
+      whenReady: async () => {},
+      open: async (opening, _onEnded, onMode) => {
+        const { mode } = await directory.settings.read((await opening).volume);
+        if (mode !== undefined) onMode?.(mode);
+        return new MemoryEngine();
+      },
+      openPast: unused,
+      openReplica: unused,
+    },
+  });
+  const nothing = async (): Promise<void> => {};
+  const context = {
+    ...{ ...parts, links, volumes, regions, followSettings: nothing, clearAway: nothing },
+    modes: new VolumeModes({ ...parts, volumes }),
+    bulkLoader: new NodeBulkLoader({ ...parts, giveUp: nothing }),
+    isFailingOver: () => false,
+    readMode: (volume: VolumeId) => directory.settings.readMode(volume),
+  } as unknown as GlobalContext;
+  const global = new GlobalDatabases(context);
+  const close = async (): Promise<void> => {
+    global.close();
+    await volumes.close();
+    links.close();
+  };
+  return { context, volumes, global, close };
+}
+
+async function region(own: string, peer: string, other: () => GlobalDatabases, lal: number) {
+  const transport = new MemoryTransport();
+  const settings = { defaultPgPages: 100, lal };
+  const directory = await openDirectory({
+    ...common,
+    clients: transport.clients,
+    nodes: TEST_NODES,
+    settings,
+  });
+  const network = { isCut: false };
+  const cross = async <T>(message: T): Promise<T> =>
+    network.isCut ? Promise.reject(new TidemarkError('UNAVAILABLE', 'cut')) : message;
+  const regions: Regions = {
+    ...NO_REGIONS,
+    own,
+    peers: [peer],
+    call: async (name, request) => cross(await other().respond(name, await cross(request))),
+    upload: (_region, name, frames) => other().receiveCopy(name, frames),
+  };
+  const nodes: ReturnType<typeof computeNode>[] = [];
+  /** Starts a compute node of this cluster, which knows the given regions. */
+  const startNode = (known: Regions) => {
+    const node = computeNode(transport, directory, `${own}-${nodes.length}`, known);
+    nodes.push(node);
+    return node;
+  };
+  const { context, volumes, global } = startNode(regions);
+  closing.push(async () => {
+    await Promise.all(nodes.map(({ close }) => close()));
+    directory.close();
+    transport.close();
+  });
+  await directory.createVolume('main', { foreignKeys: own === 'eu' });
+  const open = () => volumes.get('main');
+  const state = async () => globalStateOf((await open()).mode) as GlobalState;
+  return { context, directory, volumes, global, regions, network, open, state, startNode };
+}
+
+export type Region = Awaited<ReturnType<typeof region>>;
+
+/** Each region has a volume `main`, which was never written to. */
+export async function unusedRegions(secondLal = 1_000) {
+  const us: Region = await region('us', 'eu', (): GlobalDatabases => eu.global, 1_000);
+  const eu: Region = await region('eu', 'us', (): GlobalDatabases => us.global, secondLal);
+  return { us, eu };
+}
+
+export async function twoRegions(secondLal = 1_000) {
+  const { us, eu } = await unusedRegions(secondLal);
+  await write(us, 1, 0);
+  const add = (maxLagMs: number | null = null) => us.global.add('main', { to: 'eu', maxLagMs }, UNOBSERVED);
+  /** Sends a request to `us` as if `eu` had this view. */
+  const ask = async (question: Question, fields: Partial<View> = {}) => {
+    const settings = { foreignKeys: false, concurrentTransactions: false };
+    const view = { ...(await eu.state()), lsn: toLsn(1), position: null, settings, ...fields };
+    return us.global.respond('main', { to: 'us', view, question });
+  };
+  return { us, eu, add, ask };
+}
+
+/** Fills a page with `byte`. Zeros in page 1 mean that the database has no pages. */
+export async function write({ open }: Region, page: number, byte: number): Promise<void> {
+  const { log } = await open();
+  const body = new Uint8Array(PAGE_SIZE_BYTES).fill(byte);
+  await log.whenDurable(log.submit({ changes: [{ page: toPageNumber(page), kind: 'image', body }] }).cpl);
+}
+
+export async function read({ open }: Region, page: number): Promise<number | undefined> {
+  const { log } = await open();
+  return (await log.readPages(log.vdl, [toPageNumber(page)]))[0]?.data[0];
+}
+
+/** Fails the requests between the regions, also those in flight. Returns the function that undoes this. */
+export function cut(...sides: Region[]): () => void {
+  for (const { network } of sides) network.isCut = true;
+  return () => {
+    for (const { network } of sides) network.isCut = false;
+  };
+}
