@@ -38,7 +38,11 @@ const LEVELS: readonly Level[] = [
     cases: LEVEL_4_CASES,
     frozen: 'cd096fd7e16e440421f289577cf8250ae72d985cad24545aacd1fd54ea41a6d0',
   },
-  { folder: 'v5', cases: [...level5Cases(), ...LEVEL_5_CASES], frozen: null },
+  {
+    folder: 'v5',
+    cases: [...level5Cases(), ...LEVEL_5_CASES],
+    frozen: '74861307bc9e17942e397b852d313fe059970a337e16b6733d8013c08d8ade04',
+  },
 ];
 const BYTES_PER_LINE = 32;
 const isUpdating = process.env.UPDATE_GOLDEN === '1';

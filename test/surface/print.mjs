@@ -44,7 +44,8 @@ const all = (text, pattern) => [...text.matchAll(pattern)].map((match) => match[
 function declarations() {
   const read = (/** @type {string} */ path) => readFileSync(join(dist, path), 'utf8');
   const logger = read('src/adapters/logger.d.ts').split('export interface LoggerOptions')[0] ?? '';
-  return [logger, ...['types', 'errors', 'config', 'open'].map((name) => read(`client/${name}.d.ts`))]
+  const client = ['types', 'errors', 'config', 'retry', 'open'].map((name) => read(`client/${name}.d.ts`));
+  return [logger, read('compute-node/changes/format/events.d.ts'), ...client]
     .join('\n')
     .replace(/^(?:import|export(?: type)?) \{[^}]*\}.*\n/gm, '')
     .replace(/^import .*\n/gm, '')
@@ -56,6 +57,8 @@ async function packageExports() {
   const { exports, bin } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   promise('package', [...Object.keys(exports), ...Object.keys(bin).map((name) => `bin:${name}`)]);
   promise('exports', Object.keys(await import(pathToFileURL(join(dist, 'client/open.js')).href)));
+  const level = pathToFileURL(join(dist, 'client/level/volume-level.js')).href;
+  promise('exports ./level', Object.keys(await import(level)));
 }
 
 // The command
@@ -136,6 +139,9 @@ function jsonPaths(text) {
     return text.split('\n').flatMap((line) => (line.trim() === '' ? [] : pathsOf(JSON.parse(line), '')));
   }
 }
+
+/** These routes report their progress only if they take a while. */
+const SOMETIMES_PROGRESS = /^\/-\/deployments\/|\/log$/;
 
 /** Hrana stream requests, such as `{"type": "execute", …}`. */
 const STREAM_REQUESTS = [
@@ -218,6 +224,17 @@ const REQUESTS = [
   ['GET', '/-/volumes/main/commits'],
   ['DELETE', '/-/volumes/main/snapshots/before'],
   ['DELETE', '/-/volumes/copy?force=true'],
+  ['GET', '/-/volumes/main/log'],
+  ['GET', '/-/global'],
+  ['POST', '/other/v1/execute', { stmt: { sql: 'CREATE TABLE t(a INTEGER PRIMARY KEY, b)' } }],
+  ['POST', '/-/deployments/other', {}],
+  ['POST', '/other-green/v1/execute', { stmt: { sql: 'ALTER TABLE t ADD c' } }],
+  ['POST', '/-/deployments/other/follow', { maps: { t: 'SELECT *, b AS c FROM t' } }],
+  ['POST', '/-/deployments/other/verify', {}],
+  ['GET', '/-/deployments/other'],
+  ['POST', '/-/deployments/other/switch', {}],
+  ['POST', '/-/deployments/other/rollback', {}],
+  ['POST', '/-/deployments/other/finish', {}],
 ];
 
 const STATEMENTS = [
@@ -241,6 +258,7 @@ const COMMANDS = [
   'insights main',
   'upgrade',
   'backup status',
+  'global status',
   'diff main cli',
   'merge cli main --dry-run',
   'snapshot drop main s',
@@ -254,7 +272,8 @@ async function reportResponses(url) {
       method,
       ...(body === undefined ? {} : { body: JSON.stringify(body) }),
     });
-    const text = await response.text();
+    const whole = await response.text();
+    const text = SOMETIMES_PROGRESS.test(path) ? whole.replace(/^.*"kind":"progress".*$/gm, '') : whole;
     const isJson = response.headers.get('content-type')?.includes('json') === true;
     const headers = [...response.headers.keys()]
       .filter((name) => name.startsWith('tidemark-'))

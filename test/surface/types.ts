@@ -5,6 +5,7 @@
 import type * as today from '../../client/open.ts';
 import type * as first from './first-release.d.ts';
 import type * as second from './second-release.d.ts';
+import type * as third from './third-release.d.ts';
 
 /** Does not compile unless every Given is a Wanted. */
 type Fits<Given extends Wanted, Wanted> = [Given, Wanted];
@@ -67,4 +68,44 @@ export type GivenBySecond = [
   Fits<typeof today.open, typeof second.open>,
   Fits<typeof today.LibsqlError, typeof second.LibsqlError>,
   Fits<typeof today.LibsqlBatchError, typeof second.LibsqlBatchError>,
+];
+
+/** The same for the third release. */
+export type TakenByThird = [
+  Fits<third.OpenConfig, today.OpenConfig>,
+  Fits<third.StorageNodeAddress, today.StorageNodeAddress>,
+  Fits<third.VolumeOptions, today.VolumeOptions>,
+  Fits<keyof third.OpenTls, keyof today.OpenTls>,
+  Fits<keyof third.OpenBackup, keyof NonNullable<today.OpenConfig['backup']>>,
+  Fits<keyof third.OpenConfig, keyof today.OpenConfig>,
+  Fits<keyof third.StorageNodeAddress, keyof today.StorageNodeAddress>,
+  Fits<keyof third.VolumeOptions, keyof today.VolumeOptions>,
+  Fits<third.OpenModel, today.OpenModel>,
+  Fits<third.ChangesOptions, today.ChangesOptions>,
+  Fits<third.ConcurrentOptions, today.ConcurrentOptions>,
+  Fits<keyof third.OpenModel, keyof today.OpenModel>,
+  Fits<keyof third.ChangesOptions, keyof today.ChangesOptions>,
+  Fits<keyof third.ConcurrentOptions, keyof today.ConcurrentOptions>,
+  Fits<third.InStatement, today.InStatement>,
+  Fits<third.InArgs, today.InArgs>,
+  Fits<third.InValue, today.InValue>,
+  Fits<third.IntMode, today.IntMode>,
+  Fits<third.TransactionMode, today.TransactionMode>,
+];
+
+export type GivenByThird = [
+  Fits<today.Client, third.Client>,
+  Fits<today.Transaction, third.Transaction>,
+  Fits<today.ResultSet, third.ResultSet>,
+  Fits<today.Row, third.Row>,
+  Fits<today.Value, third.Value>,
+  Fits<today.LibsqlError, third.LibsqlError>,
+  Fits<today.LibsqlBatchError, third.LibsqlBatchError>,
+  Fits<today.ChangeEvent, third.ChangeEvent>,
+  Fits<typeof today.isConflict, typeof third.isConflict>,
+  Fits<typeof today.retryOnConflict, typeof third.retryOnConflict>,
+  Fits<typeof today.concurrentTransaction, typeof third.concurrentTransaction>,
+  Fits<typeof today.open, typeof third.open>,
+  Fits<typeof today.LibsqlError, typeof third.LibsqlError>,
+  Fits<typeof today.LibsqlBatchError, typeof third.LibsqlBatchError>,
 ];

@@ -1,0 +1,139 @@
+/**
+ * Continues the work that two regions of a released build were interrupted in. test/fixtures/make-regions.mjs
+ * describes their state. The clock is days ahead, so the data is always older than any window.
+ */
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { brotliDecompressSync } from 'node:zlib';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { buildChanged, clockAhead } from '../support/changed-build.ts';
+import { freePort } from '../support/free-port.ts';
+import { otherOf, type RegionName } from '../support/two-regions.ts';
+import { until } from '../support/until.ts';
+
+interface Answers {
+  /** A vector search in `movies`, and the titles that the release found. */
+  readonly search: string;
+  readonly nearest: readonly string[];
+  /** The acknowledged rows of `users` in `shop`. */
+  readonly emails: readonly string[];
+}
+
+const DAYS_AHEAD = 10;
+const RELEASES = join(import.meta.dirname, '../fixtures/regions');
+const POLL = { interval: 200, timeout: 180_000 };
+
+describe.each(readdirSync(RELEASES))('regions of %s', (release) => {
+  const folder = mkdtempSync(join(tmpdir(), 'tidemark-old-'));
+  const answers = JSON.parse(readFileSync(join(RELEASES, release, 'answers.json'), 'utf8')) as Answers;
+  const ports = { us: 0, eu: 0 };
+  const clusters: { readonly up: ChildProcess; readonly ended: Promise<unknown> }[] = [];
+  const urlOf = (region: RegionName): string => `http://127.0.0.1:${ports[region]}`;
+  let command = '';
+
+  async function start(region: RegionName): Promise<void> {
+    const other = otherOf(region);
+    const place = [
+      '--data',
+      join(folder, region),
+      '--port',
+      String(ports[region]),
+      '--storage-processes',
+      '1',
+    ];
+    const regions = ['--region', region, '--peer-region', `${other}=${urlOf(other)}`];
+    const up = spawn(process.execPath, [command, 'up', ...place, ...regions], {
+      stdio: ['ignore', 'ignore', 'inherit'],
+    });
+    clusters.push({ up, ended: once(up, 'exit') });
+    await until(async () => (await fetch(`${urlOf(region)}/readyz`)).ok, `region ${region}`, POLL);
+  }
+
+  /** Returns the last line of the response, or throws its error. Without a body, the request is a GET. */
+  async function request(region: RegionName, path: string, body?: object) {
+    const response = await fetch(
+      `${urlOf(region)}/${path}`,
+      body && { method: 'POST', body: JSON.stringify(body) },
+    );
+    const text = await response.text();
+    const last = JSON.parse(text.trim().split('\n').at(-1) ?? '');
+    if (!response.ok || last.error !== undefined) throw new Error(`${path}: ${text}`);
+    return last;
+  }
+
+  /** A change of roles is refused, with nothing changed, while the other side lags. */
+  async function whenCaughtUp(region: RegionName, path: string, body: object): Promise<void> {
+    await vi.waitUntil(
+      () =>
+        request(region, path, body).catch((error: Error) =>
+          /_NOT_READY/.test(error.message) ? false : Promise.reject(error),
+        ),
+      POLL,
+    );
+  }
+
+  async function column(region: RegionName, volume: string, sql: string): Promise<string[]> {
+    const { result } = await request(region, `${volume}/v1/execute`, { stmt: { sql } });
+    return result.rows.map(([{ value }]: [{ value: string }]) => value);
+  }
+
+  beforeAll(async () => {
+    const input = brotliDecompressSync(readFileSync(join(RELEASES, release, 'data.tar.br')));
+    expect(spawnSync('tar', ['-x', '-f', '-', '-C', folder], { input }).status).toBe(0);
+    mkdirSync(join(folder, 'build'));
+    command = join(await buildChanged(join(folder, 'build'), clockAhead(DAYS_AHEAD)), 'cli/main.js');
+    [ports.us, ports.eu] = [await freePort(), await freePort()];
+    await start('us');
+  }, 600_000);
+
+  afterAll(async () => {
+    for (const { up } of clusters) up.kill('SIGTERM');
+    await Promise.all(clusters.map(({ ended }) => ended));
+    rmSync(folder, { recursive: true, force: true });
+  }, 120_000);
+
+  it('searches the vector index, and keeps it current', async () => {
+    const { search, nearest } = answers;
+    const movies = (sql: string) => column('us', 'movies', sql);
+    expect(await movies(search)).toEqual(nearest);
+    await movies(`DELETE FROM movies WHERE title = '${nearest[0]}'`);
+    await movies("INSERT INTO movies VALUES ('new', vector32('[1, 2, 3]'))");
+    expect((await movies(search)).sort()).toEqual(['new', ...nearest.slice(1)].sort());
+    expect(await movies('PRAGMA integrity_check')).toEqual(['ok']);
+  });
+
+  it('follows, verifies, switches and rolls back the deployment', async () => {
+    const step = (name: string) => request('us', `-/deployments/shop/${name}`, {});
+    const users = (volume: string, name: string) =>
+      column('us', volume, `SELECT ${name} FROM users ORDER BY id`);
+    await column('us', 'shop', "INSERT INTO users (email) VALUES ('Upgraded@example.com')");
+    const emails = [...answers.emails, 'Upgraded@example.com'];
+    await until(async () => (await users('shop-green', 'id')).length === emails.length, 'green', POLL);
+    expect(await step('verify')).toMatchObject({ hasPassed: true });
+    await whenCaughtUp('us', '-/deployments/shop/switch', {});
+    expect(await users('shop', 'login')).toEqual(emails.map((email) => email.toLowerCase()));
+    await column(
+      'us',
+      'shop',
+      "INSERT INTO users (email, login) VALUES ('Green@example.com', 'green@example.com')",
+    );
+    await whenCaughtUp('us', '-/deployments/shop/rollback', {});
+    expect(await users('shop', 'email')).toEqual([...emails, 'Green@example.com']);
+    await expect(users('shop', 'login')).rejects.toThrow(/no such column/);
+    await step('finish');
+  });
+
+  it('replicates the last commit of the global volume, and switches over', async () => {
+    await start('eu');
+    const items = ['copied', 'forwarded', 'not replicated'];
+    expect(await column('eu', 'main', 'SELECT item FROM orders')).toEqual(items);
+    await whenCaughtUp('eu', '-/global/main/switchover', { to: 'eu' });
+    expect(await request('eu', '-/global/main')).toMatchObject({ role: 'primary' });
+    await column('eu', 'main', "INSERT INTO orders VALUES ('upgraded')");
+    expect(await column('us', 'main', 'SELECT item FROM orders')).toEqual([...items, 'upgraded']);
+    expect(await request('us', '-/global/main/verify', {})).toMatchObject({ differingPages: 0 });
+  });
+});
