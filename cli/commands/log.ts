@@ -65,6 +65,7 @@ async function showLog(place: string | undefined, flags: LogFlags, context: CliC
   let newest: LogEntry | null = null;
   let [listed, searched] = [0, 0];
   let end: LogEnd | null;
+  let switched: LogEnd['switch'];
   try {
     do {
       end = null;
@@ -80,6 +81,7 @@ async function showLog(place: string | undefined, flags: LogFlags, context: CliC
       }
       if (end === null) throw cutShort();
       searched += end.searched;
+      switched ??= end.switch;
       at = end.next ?? undefined;
     } while (end.next !== null && listed < limit);
   } finally {
@@ -91,8 +93,8 @@ async function showLog(place: string | undefined, flags: LogFlags, context: CliC
   const older = end.next === null ? null : command('log', `${name}@${end.next}`, ...filterWords(flags));
   await write(
     flags.json === true
-      ? `${printableJson({ ...end, searched })}\n`
-      : footerText({ volume: name, newest, searched, older, command }, context.style),
+      ? `${printableJson({ ...end, searched, switch: switched })}\n`
+      : footerText({ volume: name, newest, searched, switched, older, command }, context.style),
   );
 }
 

@@ -10,6 +10,7 @@
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Random, Timers } from '../../src/env/env.ts';
+import type { VolumeId } from '../../src/log/lsn.ts';
 import { DEFAULT_MODE, type VolumeMode } from '../../src/register/mode.ts';
 import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
 import type { SettingsChange } from '../cluster/io/volume-settings.ts';
@@ -95,6 +96,11 @@ export class VolumeModes {
   ): Promise<void> {
     if (!(await this.#options.directory.settings.swapMode(volume, expected, this.withId(next), change)))
       throw modeChanged(name);
+  }
+
+  /** Reads the stored mode of a volume, wherever it is open. */
+  read(volume: VolumeId): Promise<VolumeMode> {
+    return this.#options.directory.settings.readMode(volume);
   }
 
   withId(next: NextMode): VolumeMode {

@@ -40,9 +40,11 @@ export async function chooseState(
   const all = (await archive.survey(name)).filter((survey) => survey.archive.id.startsWith(id ?? ''));
   const then =
     pointInTime?.kind === 'time'
-      ? all.filter((survey) => existedAt(survey, pointInTime.micros))
+      ? all.filter(
+          (survey) => existedAt(survey, pointInTime.micros) && !isSucceeded(survey, all, pointInTime.micros),
+        )
       : pointInTime === null
-        ? all.filter(hasName)
+        ? all.filter((survey) => hasName(survey) && !isSucceeded(survey, all, Number.POSITIVE_INFINITY))
         : all;
   const isRelative = selection.pointInTime?.kind === 'ago';
   const outcomes = (then.length > 0 ? then : all).map(
@@ -66,6 +68,25 @@ export async function chooseState(
 /** Returns false for the side of a deployment that clients did not use when the backup was last written. */
 function hasName({ label }: ArchiveSurvey): boolean {
   return label?.namePeriods === undefined || label.namePeriods.at(-1)?.toMicros === null;
+}
+
+/**
+ * Returns true if a switch had given the name to another volume of the cluster by then. The label of the side
+ * that lost the name may be older than that switch.
+ */
+function isSucceeded({ label }: ArchiveSurvey, all: readonly ArchiveSurvey[], micros: number): boolean {
+  if (label === null) return false;
+  const starts = (label.namePeriods ?? [])
+    .map(({ fromMicros }) => fromMicros)
+    .filter((from) => from <= micros);
+  const sinceMicros = Math.max(label.begunAtMicros, ...starts);
+  const untilMicros = Math.min(micros, label.droppedAtMicros ?? micros);
+  return all
+    .flatMap(({ label: other }) => (other?.clusterId === label.clusterId ? (other.namePeriods ?? []) : []))
+    .some(
+      ({ fromMicros, toMicros }) =>
+        sinceMicros < fromMicros && fromMicros <= untilMicros && (toMicros === null || micros < toMicros),
+    );
 }
 
 function existedAt({ catalogue, label }: ArchiveSurvey, micros: number): boolean {

@@ -6,12 +6,22 @@
  * Invariants
  * 1. Each range ends at the state where the previous one began, so no commit is skipped or listed twice.
  * 2. A request starts no new range after its time is up. Its last line says where to continue.
+ * 3. A request ends at a deployment's switch, and says so: clients of the name used another volume before it.
  */
 import { openingOf, runsAround } from '../../../src/backup/states.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Clock } from '../../../src/env/env.ts';
-import type { Lsn } from '../../../src/log/lsn.ts';
+import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
 import { BULK_LOADED_LSN } from '../../../src/register/bulk-loaded.ts';
+import {
+  deploymentOf,
+  type LivePeriod,
+  namingOf,
+  otherSide,
+  standbyName,
+  type VolumeState,
+} from '../../../src/register/deployment.ts';
+import type { VolumeMode } from '../../../src/register/mode.ts';
 import type { PointInTime } from '../../../src/timeline/point-in-time.ts';
 import { isVisible, visiblePath } from '../../../src/timeline/visibility.ts';
 import type { ResolvedPoint } from '../../volumes/timelines/point-in-time-resolver.ts';
@@ -19,6 +29,7 @@ import type { ChangeStreamOptions } from '../change-streams.ts';
 import type { CommitSummary, HeartbeatEvent } from '../format/events.ts';
 import { parseLines } from '../format/parse-lines.ts';
 import {
+  type LogEnd,
   type LogEntry,
   type LogFilter,
   type LogLine,
@@ -38,6 +49,7 @@ export interface LogRequest extends LogFilter {
 export interface LogSources {
   readonly timelines: { resolve(name: string, at: PointInTime | null): Promise<ResolvedPoint> };
   readonly changes: { open(name: string, options: ChangeStreamOptions): Promise<AsyncIterable<Uint8Array>> };
+  readonly modes: { read(volume: VolumeId): Promise<VolumeMode> };
   readonly clock: Clock;
 }
 
@@ -57,19 +69,24 @@ export async function* commitLog(
   name: string,
   request: LogRequest,
 ): AsyncGenerator<LogLine> {
-  yield* new Search(sources, name, request, await sources.timelines.resolve(name, null)).lines();
+  const now = await sources.timelines.resolve(name, null);
+  yield* new Search(sources, name, request, now, await sources.modes.read(now.point.volume)).lines();
 }
 
 class Search {
   readonly #sources: LogSources;
   readonly #name: string;
   readonly #request: LogRequest;
+  readonly #mode: VolumeMode;
   #now: ResolvedPoint;
+  /** The periods in which the volume had its name, up to the one that is searched. Empty if it has lost the name. */
+  #periods: readonly LivePeriod[] = [];
   #searched = 0;
   #reachedMicros: number | null = null;
   #reportedAtMs: number;
 
-  constructor(sources: LogSources, name: string, request: LogRequest, now: ResolvedPoint) {
+  constructor(sources: LogSources, name: string, request: LogRequest, now: ResolvedPoint, mode: VolumeMode) {
+    this.#mode = mode;
     this.#sources = sources;
     this.#name = name;
     this.#request = request;
@@ -81,6 +98,8 @@ class Search {
     const { at, limit, tables, kinds, minRows } = this.#request;
     const deadlineMs = this.#nowMs() + REQUEST_MS;
     let upper: number = at === null ? this.#now.point.lsn : await this.#resolve(at);
+    const { periods = [] } = namingOf(this.#mode) ?? {};
+    if (periods.at(-1)?.to === null) this.#periods = periods.filter(({ from }) => (from?.lsn ?? 0) <= upper);
     const since = await this.#sinceLsn();
     const isFiltered = tables.length + kinds.length + minRows > 0;
     let size = isFiltered ? MIN_FILTERED_RANGE : Math.max(MIN_RANGE, 2 * limit);
@@ -102,11 +121,16 @@ class Search {
       yield* found;
       wanted -= found.length;
       upper = wanted === 0 ? (found.at(-1)?.previousLsn ?? lower) : lower;
-      const isMoreLeft = upper > Math.max(since, this.#oldestLsn()) || this.#originAt(upper, since) !== null;
+      const isMoreLeft =
+        upper > Math.max(since, this.#oldestLsn()) ||
+        this.#originAt(upper, since) !== null ||
+        this.#switchAt(upper, since) !== null;
       if (wanted === 0 || this.#nowMs() >= deadlineMs) return yield this.#end(isMoreLeft ? upper : null);
       size = Math.min(MAX_RANGE, size * GROWTH);
       yield* this.#progress();
     }
+    const start = this.#switchAt(upper, since);
+    if (start !== null) return yield* this.#endAtSwitch(start, since);
     const origin = this.#originAt(upper, since);
     if (origin !== null) yield origin;
     yield this.#end(null);
@@ -202,7 +226,37 @@ class Search {
       : null;
   }
 
+  /** Returns the state in which a switch gave the volume its name, if the search has reached it. */
+  #switchAt(lsn: number, since: number): VolumeState | null {
+    const start = this.#periods.at(-1)?.from ?? null;
+    return start?.lsn === lsn && lsn > since ? start : null;
+  }
+
+  *#endAtSwitch({ lsn, micros }: VolumeState, since: number): Generator<LogLine> {
+    const member = deploymentOf(this.#mode);
+    const isKept = member?.role === 'live' && member.hasSwitched;
+    const other = isKept ? standbyName(member.name, otherSide(member.side)) : null;
+    const entry = {
+      kind: 'commit',
+      lsn,
+      committedAtMicros: micros,
+      cause: 'switch',
+      ...{ previousLsn: null, isUndone: false, tables: [], schema: [], numbers: [] },
+    } as const;
+    const where = other === null ? '' : `; the commits before it are in ${other}`;
+    if (matches(entry, this.#request)) yield { ...entry, summary: summaryOf(entry) + where };
+    // After a rollback, the volume has had the name before. A `since` that did not resolve may lie in between.
+    const earlier = this.#periods.at(-2)?.to?.lsn ?? -1;
+    const isWanted =
+      (this.#request.since === null || since >= 0) && earlier > Math.max(since, this.#retainedLsn());
+    yield { ...this.#end(isWanted ? earlier : null), switch: { atMicros: micros, otherSide: other } };
+  }
+
   #oldestLsn(): number {
+    return Math.max(this.#retainedLsn(), this.#periods.at(-1)?.from?.lsn ?? -1);
+  }
+
+  #retainedLsn(): number {
     const { manifest, retention } = this.#now;
     const { run } = runsAround(manifest.runs, retention.floor);
     if (run === undefined) return (manifest.runs[0]?.firstLsn ?? 1) - 1;
@@ -213,7 +267,7 @@ class Search {
   async #sinceLsn(): Promise<number> {
     const { since } = this.#request;
     // An LSN from before a clone's branch point would not resolve.
-    if (since?.kind === 'lsn' && since.lsn < this.#oldestLsn()) return -1;
+    if (since?.kind === 'lsn' && since.lsn < this.#retainedLsn()) return -1;
     try {
       return since === null ? -1 : await this.#resolve(since);
     } catch (error) {
@@ -232,7 +286,7 @@ class Search {
     yield { kind: 'progress', searched: this.#searched, reachedMicros: this.#reachedMicros };
   }
 
-  #end(nextLsn: number | null): LogLine {
+  #end(nextLsn: number | null): LogEnd {
     const next = nextLsn === null ? null : `lsn:${nextLsn}`;
     return { kind: 'end', searched: this.#searched, reachedMicros: this.#reachedMicros, next };
   }

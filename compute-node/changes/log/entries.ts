@@ -7,9 +7,12 @@ export type ChangeKind = (typeof CHANGE_KINDS)[number];
 export interface LogEntry
   extends Pick<CommitSummary, 'lsn' | 'committedAtMicros' | 'tables' | 'schema' | 'numbers'> {
   readonly kind: 'commit';
-  /** `create`, `clone` and `import` begin a volume. A volume that was restored from a backup counts as imported. */
-  readonly cause: 'write' | 'backtrack' | 'create' | 'clone' | 'import';
-  /** The state just before this one, or null at the beginning of the volume. */
+  /**
+   * `create`, `clone` and `import` begin a volume. A volume that was restored from a backup counts as imported.
+   * With `switch`, a deployment gave the volume its name.
+   */
+  readonly cause: 'write' | 'backtrack' | 'create' | 'clone' | 'import' | 'switch';
+  /** The state just before this one, or null at the beginning of the volume and at a switch. */
   readonly previousLsn: number | null;
   /** True if a later backtrack has undone the commit. */
   readonly isUndone: boolean;
@@ -25,10 +28,19 @@ export interface LogProgress {
   readonly reachedMicros: number | null;
 }
 
+/** A deployment's switch or rollback. The commits just before it were made in another volume. */
+export interface LogSwitch {
+  readonly atMicros: number;
+  /** The present name of that volume, or null if the deployment has finished. */
+  readonly otherSide: string | null;
+}
+
 export interface LogEnd extends Omit<LogProgress, 'kind'> {
   readonly kind: 'end';
   /** The point in time at which the next request continues, or null if nothing older is left. */
   readonly next: string | null;
+  /** Present if the request has ended at a switch, whatever its filters. */
+  readonly switch?: LogSwitch;
 }
 
 export type LogLine = LogEntry | LogProgress | LogEnd;
@@ -50,6 +62,7 @@ const ORIGINS = {
   create: 'Volume created',
   clone: 'Volume cloned',
   import: 'Volume imported or restored',
+  switch: 'Switched by a deployment',
 } as const;
 const MAX_PARTS = 4;
 

@@ -11,11 +11,11 @@ export const LOG_ROUTES = {
   'GET /-/volumes/NAME/log': route({
     what: 'lists commits with what each one changed',
     need: { volume: 'read' },
-    handle: ({ node: { timelines, changes }, name, request }) => {
+    handle: ({ node: { timelines, changes, modes }, name, request }) => {
       // The route's own `search` keeps only the first value of a parameter.
       const query = logRequestOf(new URLSearchParams((request.url ?? '').replace(/^[^?]*/, '')));
       return jsonLines(async function* (isAbandoned) {
-        for await (const line of commitLog({ timelines, changes, clock: nodeClock }, name, query)) {
+        for await (const line of commitLog({ timelines, changes, modes, clock: nodeClock }, name, query)) {
           if (isAbandoned()) return;
           yield line;
         }

@@ -28,6 +28,7 @@ class History {
   floor = 0;
   nowMs = 0;
   msPerRange = 0;
+  features = {};
   onRange = (): void => {};
 
   commit(tables = [rows('t', 1)], records = 2, cause: 'write' | 'backtrack' = 'write'): number {
@@ -70,6 +71,7 @@ class History {
         open: async (_: string, { from, to }: { from: string; to: { lsn: number } }) =>
           this.#range(Number(from.slice(4)), to.lsn),
       },
+      modes: { read: async () => ({ features: this.features }) },
       clock: { now: () => ({ monotonicMs: this.nowMs }) },
     } as unknown as LogSources;
     const lines = [];
@@ -120,6 +122,49 @@ function historyOf(commits: number): History {
 }
 
 const lsnsOf = (entries: readonly { lsn: number }[]): number[] => entries.map(({ lsn }) => lsn);
+
+describe('the commit log of a volume that a deployment has switched', () => {
+  /** The volume had the name, lost it for one commit, and got it back by a rollback. */
+  function rolledBack() {
+    const history = historyOf(0);
+    const first = history.commit([rows('t', 0, 0, 2)]);
+    history.open();
+    const to = { lsn: history.lsn, micros: 1 };
+    history.commit([rows('t', 0, 0, 5)]);
+    history.open();
+    const from = { lsn: history.lsn, micros: 2 };
+    const last = history.commit();
+    const naming = {
+      name: 'main',
+      periods: [
+        { from: null, to },
+        { from, to: null },
+      ],
+    };
+    history.features = {
+      naming,
+      deployment: { role: 'live', name: 'main', side: 'blue', hasSwitched: true },
+    };
+    return { history, first, from, last };
+  }
+
+  it.each([1, 50])('lists the switch and only its own periods, in pages of %i', async (limit) => {
+    const { history, first, from, last } = rolledBack();
+    const entries = await history.all({ limit });
+    expect(lsnsOf(entries)).toEqual([last, from.lsn, first, 0]);
+    expect(entries[1]?.summary).toBe('Switched by a deployment; the commits before it are in main-green');
+  });
+
+  it('reports the switch although no entry passes the filters', async () => {
+    const { entries, end } = await rolledBack().history.page({ kinds: ['delete'] });
+    expect([entries, end.switch]).toEqual([[], { atMicros: 2, otherSide: 'main-green' }]);
+  });
+
+  it('does not report a switch before `since`', async () => {
+    const { history, from } = rolledBack();
+    expect((await history.page({ since: parsePointInTime(`lsn:${from.lsn}`) })).end.switch).toBeUndefined();
+  });
+});
 
 describe('the commit log', () => {
   it.each([1, 7, 500])(

@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { Archive } from '../../../../../compute-node/backup/archive/archive.ts';
 import { objectCodec } from '../../../../../compute-node/backup/archive/codec.ts';
 import { DataKeys } from '../../../../../compute-node/backup/archive/data-keys.ts';
@@ -98,6 +98,49 @@ it("chooses the side of a deployment that had the name at the time, although bot
   }
   const chosen = await Promise.all([49, 50, null].map((micros) => choose(archive, micros)));
   expect(chosen.map(({ survey }) => survey.archive.id)).toEqual(['blue.1', 'green.1', 'green.1']);
+});
+
+describe('when the side that lost the name has an outdated label', () => {
+  const period = (fromMicros: number, toMicros: number | null = null) => ({ fromMicros, toMicros });
+  async function chosenWith(labels: Record<'blue' | 'green', object>, times: readonly (number | null)[]) {
+    const archive = await archiveOf({ blue: [[10, 90]], green: [[20, 90]] });
+    for (const [volume, fields] of Object.entries(labels)) {
+      const label = {
+        epoch: 1,
+        sequence: 1,
+        damaged: [],
+        droppedAtMicros: null,
+        clusterId: 'c',
+        begunAtMicros: 10,
+      };
+      await archive
+        .at({ name: 'main', volume: volume as VolumeId, generation: 1 })
+        .putLabel({ ...label, ...fields } as never);
+    }
+    const chosen = await Promise.all(times.map((micros) => choose(archive, micros)));
+    return chosen.map(({ survey }) => survey.archive.place.volume);
+  }
+
+  it.each([{}, { namePeriods: [period(0)] }])("follows the successor's label, over %j", async (blue) => {
+    const green = { namePeriods: [period(50)] };
+    expect(await chosenWith({ blue, green }, [49, 50, null])).toEqual(['blue', 'green', 'green']);
+  });
+
+  it('follows a rollback that only one of the labels has', async () => {
+    for (const labels of [
+      { blue: { namePeriods: [period(0, 50), period(70)] }, green: { namePeriods: [period(50)] } },
+      { blue: { namePeriods: [period(0)] }, green: { namePeriods: [period(50, 70)] } },
+    ])
+      expect(await chosenWith(labels, [49, 69, 70, null])).toEqual(['blue', 'green', 'blue', 'blue']);
+  });
+
+  it.each([{ clusterId: 'another' }, { droppedAtMicros: 15 }, { begunAtMicros: 60 }])(
+    'does not take a volume with %j for the other side',
+    async (blue) => {
+      const green = { namePeriods: [period(50)] };
+      await expect(chosenWith({ blue, green }, [null])).rejects.toThrow(/several volumes/);
+    },
+  );
 });
 
 it('applies no commit to a state with the same LSN and a different stamp', async () => {
