@@ -1,11 +1,11 @@
 /**
  * Implements the operator's commands for storage nodes: list, add, drain and replace. Each volume's writer
- * does the actual work (operations/segment-mover.ts). This module decides what to request, and reports
- * progress.
+ * does the actual work (segment-mover.ts), or dropped-members.ts if the volume is dropped. This module decides
+ * what to request, and reports progress.
  */
 import type { Logger } from '../../src/adapters/logger.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
-import type { Clock, Timers } from '../../src/env/env.ts';
+import type { Clock, Random, Timers } from '../../src/env/env.ts';
 import type { StorageNodeClient } from '../../src/messages/transport.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import type { StatusReply } from '../../src/messages/status.ts';
@@ -14,8 +14,10 @@ import { addNode, isBootstrap, markDraining } from '../cluster/io/cluster-nodes.
 import type { VolumeDirectory } from '../cluster/io/directory.ts';
 import { pause } from '../cluster/io/pause.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
+import { DroppedMembers, droppedParents } from './dropped-members.ts';
 import {
   type MembersAccess,
+  type MoveOptions,
   type MoveProgress,
   moveRegistersOff,
   moveSegments,
@@ -61,6 +63,7 @@ export interface OperationsOptions {
   readonly access: (volume: string) => Promise<MembersAccess>;
   readonly clock: Clock;
   readonly timers: Timers;
+  readonly random: Random;
   readonly logger: Logger;
 }
 
@@ -141,23 +144,21 @@ export class NodeOperations {
 
   /** Reverts the unfinished changes of a `drain` or `replace`. Completed moves are not undone. */
   async revert(nodeId: NodeId): Promise<OperationProgress> {
-    const { directory, access, clock, timers } = this.#options;
+    const { directory, clock, timers } = this.#options;
     await markDraining(directory.view, nodeId, false);
-    const volumes = await this.#volumes();
-    const options = { volumes, access, clock, timers, isAbandoned: () => false };
+    const options = { ...(await this.#volumes()), clock, timers, isAbandoned: () => false };
     const revertedChanges = await revertMoves(options, nodeId);
     return { kind: 'end', node: nodeId, movedSegments: 0, revertedChanges, notes: [] };
   }
 
   async *#empty({ nodeId, choose, isAbandoned }: Emptying): AsyncGenerator<OperationProgress> {
-    const { directory, access, clock, timers } = this.#options;
+    const { directory, clock, timers } = this.#options;
     await directory.view.refresh();
     await markDraining(directory.view, nodeId, true);
-    const common = { leaving: nodeId, choose, access, clock, timers, isAbandoned };
+    const common = { leaving: nodeId, choose, clock, timers, isAbandoned };
     let moved = 0;
     for (;;) {
-      const volumes = await this.#volumes();
-      const move = moveSegments({ ...common, volumes });
+      const move = moveSegments({ ...common, ...(await this.#volumes()) });
       let found = 0;
       for await (const progress of move) {
         if (progress.phase === 'done') found += 1;
@@ -168,8 +169,7 @@ export class NodeOperations {
       if (found === 0) break;
       await pause(timers, SETTLE_PAUSE_MS);
     }
-    const volumes = await this.#volumes();
-    for await (const volume of moveRegistersOff({ ...common, volumes })) {
+    for await (const volume of moveRegistersOff({ ...common, ...(await this.#volumes()) })) {
       yield { kind: 'registers', volume };
     }
     if (isAbandoned()) return;
@@ -205,7 +205,7 @@ export class NodeOperations {
     if (segmentsLeft > 0 && !isBootstrap(cluster, nodeId)) {
       return [
         `${nodeId} still stores ${segmentsLeft} segment(s): leave it running until \`tidemark node list\` shows none.`,
-        'The segments of a dropped volume that has clones do not move. They stay until the last clone is dropped.',
+        'If they remain, run this command again.',
       ];
     }
     if (!isBootstrap(cluster, nodeId)) return [`${nodeId} can be shut down.`];
@@ -215,8 +215,23 @@ export class NodeOperations {
     ];
   }
 
-  async #volumes(): Promise<readonly string[]> {
-    return (await this.#options.directory.list()).map(({ name }) => name);
+  /**
+   * Dropped parents come last. A clone that was never opened has no segments yet, so until it is opened here,
+   * its members would not keep the parent's pages for it.
+   */
+  async #volumes(): Promise<Pick<MoveOptions, 'volumes' | 'access'>> {
+    const { directory, access } = this.#options;
+    const names = (await directory.list()).map(({ name }) => name);
+    const dropped = new Map(
+      (await droppedParents(directory)).map(({ name, volume }) => [`${name} (dropped, ${volume})`, volume]),
+    );
+    return {
+      volumes: [...names, ...dropped.keys()],
+      access: (name) => {
+        const volume = dropped.get(name);
+        return volume === undefined ? access(name) : DroppedMembers.open(this.#options, volume);
+      },
+    };
   }
 
   async #statusOf(nodeId: NodeId): Promise<StatusReply | null> {

@@ -7,7 +7,13 @@ import type { KvRange } from '../../src/env/env.ts';
 import { gossipIfDue } from './members/gossip.ts';
 import { beginHydration, copyPages, isCopyDue } from './members/hydration.ts';
 import { lacksSealed, removeData } from './members/membership.ts';
-import { coalesceRound, isBacklogFull, isRoundDue } from './pages/coalesce.ts';
+import {
+  areRoundsObsolete,
+  coalesceRound,
+  forgetRounds,
+  isBacklogFull,
+  isRoundDue,
+} from './pages/coalesce.ts';
 import { type CollectEnv, collect, isCollectionDue, reclaimAllPages } from './pages/collect.ts';
 import { refreshHotPages } from './pages/hot-pages.ts';
 import { isFlushDue, flush } from './pages/flush.ts';
@@ -61,6 +67,8 @@ export class Background {
     if (!segment.isInForce) return;
     if (ctx.freeSpace !== 'gone' && isRoundDue(segment, limits, nowMs))
       this.#begin(segment, 'coalescing', this.#coalescing(segment));
+    if (ctx.freeSpace !== 'gone' && areRoundsObsolete(segment))
+      this.#begin(segment, 'coalescing', forgetRounds(ctx, segment));
     if (!segment.isDropped && !segment.chains.long.isEmpty && !work.isRunning('freshening'))
       this.#begin(segment, 'freshening', refreshHotPages(ctx, segment));
     if (ctx.isShortOfSpace) reclaimAllPages(collectEnv, segment);

@@ -35,7 +35,7 @@ export async function closeRegions(): Promise<void> {
   await Promise.all(closing.splice(0).map((close) => close()));
 }
 
-function computeNode(
+export function computeNode(
   { clients }: MemoryTransport,
   directory: VolumeDirectory,
   computeId: string,

@@ -19,7 +19,7 @@ interface OpenStream {
 }
 
 export class MemoryTransport {
-  readonly cluster = new StorageCluster();
+  readonly cluster: StorageCluster;
   readonly clients: ReadonlyMap<NodeId, StorageNodeClient>;
   private readonly unreachable = new Set<NodeId>();
   private readonly streams = new Set<OpenStream>();
@@ -27,9 +27,10 @@ export class MemoryTransport {
   private isPumpDue = false;
   private isTimeStopped = false;
 
-  constructor() {
+  constructor(nodes = TEST_NODES) {
+    this.cluster = new StorageCluster({ nodes });
     this.syncTime();
-    this.clients = new Map(TEST_NODES.map(({ nodeId }) => [nodeId, this.clientOf(nodeId)]));
+    this.clients = new Map(nodes.map(({ nodeId }) => [nodeId, this.clientOf(nodeId)]));
     this.ticking = setInterval(() => {
       this.syncTime();
       this.cluster.advance(1);

@@ -3,14 +3,14 @@
  * again. No writer's heartbeat will announce the drop, so compute nodes send `tellRetention` until no storage
  * node has any of the volume left.
  *
- * While clones depend on a dropped volume, its segments stay for their pins and accept nothing new. Once the
- * last pin is gone, nothing can be read and no pin can be added. A tombstone then replaces each segment, and
- * the data is deleted afterwards.
+ * While clones depend on a dropped volume, its segments stay for their pins and accept no new records. They
+ * can still move to other nodes. Once the last pin is gone, nothing can be read and no pin can be added. A
+ * tombstone then replaces each segment, and the data is deleted afterwards.
  *
  * Invariants
  * 1. Data is deleted only on a committed retention value that is marked dropped *and* has no pins.
- * 2. A node that knows of the drop never acknowledges anything for the volume again. Once three of six nodes
- *    know, the writer has no quorum.
+ * 2. A node that knows of the drop never acknowledges anything to the volume's writer again. Once three of six
+ *    nodes know, the writer has no quorum.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
@@ -30,6 +30,20 @@ export function isOver({ dropped, pins }: Pick<RetentionValue, 'dropped' | 'pins
 /** Returns a refusal if this node knows that the volume was dropped, and null otherwise. */
 export function whyDropped(ctx: NodeContext, volume: VolumeId): Refusal | null {
   return ctx.segments.knownOf(volume).some((segment) => segment.isDropped) ? droppedRefusal(volume) : null;
+}
+
+/**
+ * Returns whether an install with this retention value comes from a compute node that knows of the drop, and
+ * only changes the members. It opens nothing for a writer, because appends and heartbeats stay refused.
+ */
+export function movesDropped(retention: Uint8Array): boolean {
+  try {
+    const value = retention.length === 0 ? null : decodeRetention(retention);
+    return value?.dropped === true && !isOver(value);
+  } catch (error) {
+    if (!isTidemarkError(error)) throw error;
+    return false;
+  }
 }
 
 export function onTellRetention(ctx: NodeContext, { to, body }: Request<'tellRetention'>): void {

@@ -32,7 +32,7 @@ import { RoundPages } from './round-pages.ts';
 import { findHeads } from './stored-heads.ts';
 import type { CoreLimits } from '../api/limits.ts';
 import { PageStretch } from '../segment/page-stretch.ts';
-import { type Coroutine, journaled, readRange, writeStore } from '../api/coroutine.ts';
+import { type Coroutine, journaled, readRange, writeStore, writeStoreDurably } from '../api/coroutine.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { CachedRound } from '../segment/stored-log.ts';
 
@@ -110,6 +110,29 @@ export function* coalesceRound(env: CoalesceEnv, segment: Segment, nowMs: number
   return true;
 }
 
+/** No later round would displace the last rounds of a dropped volume, so their log would stay forever. */
+export function areRoundsObsolete(segment: Segment): boolean {
+  const { isDropped, log, coalesced, work } = segment;
+  if (!isDropped || log.rounds.length === 0 || segment.isQuarantined || segment.hydration !== null)
+    return false;
+  if (work.isRunning('coalescing') || work.isRunning('repair')) return false;
+  return segment.settledLsn <= coalesced && log.lostThrough <= coalesced;
+}
+
+/** Forgets all rounds, which releases their log (collect.ts). */
+export function* forgetRounds(env: CoalesceEnv, segment: Segment): Coroutine<void> {
+  // Once the markers are gone, the loss of a round would go unnoticed.
+  yield* writeStoreDurably([]);
+  if (!segment.isInForce || segment.hydration !== null) return;
+  const { coalesced, keys, log, storedPages } = segment;
+  yield* writeStoreDurably([
+    ...log.rounds.map(({ endLsn }): KvOp => ({ type: 'del', key: keys.round(endLsn) })),
+    progressOp(env, segment, { endLsn: coalesced, roundsFrom: coalesced, highestPage: storedPages.highest }),
+  ]);
+  log.forgetRounds();
+  segment.noteFlushed(coalesced, log.neededFrom);
+}
+
 /** Counts the segment's ancestor volumes, up to IMAGES_FROM_ANCESTORS. */
 function ancestorsOf(env: CoalesceEnv, segment: Segment): number {
   let count = 0;
@@ -150,8 +173,17 @@ function roundOps(
   segment: Segment,
   round: CachedRound & { readonly fromLsn: Lsn; readonly roundsFrom: Lsn; readonly highestPage: number },
 ): KvOp[] {
+  const key = segment.keys.round(round.endLsn);
+  return [{ type: 'put', key, value: env.values.encodeRound(key, round) }, progressOp(env, segment, round)];
+}
+
+function progressOp(
+  env: CoalesceEnv,
+  segment: Segment,
+  rounds: { readonly endLsn: Lsn; readonly roundsFrom: Lsn; readonly highestPage: number },
+): KvOp {
   const { keys, vdl, tail, collected, log, storedPages } = segment;
-  const { endLsn, roundsFrom, highestPage } = round;
+  const { endLsn, roundsFrom, highestPage } = rounds;
   // While rounds are being redone, leftovers of later rounds remain above. Keep their extent in the progress
   // so that it survives another crash.
   const roundsThrough = Math.max(endLsn, log.lostThrough) as Lsn;
@@ -165,10 +197,7 @@ function roundOps(
     roundsFrom,
     roundsThrough,
   };
-  return [
-    { type: 'put', key: keys.round(endLsn), value: env.values.encodeRound(keys.round(endLsn), round) },
-    { type: 'put', key: keys.progress, value: env.values.encodeProgress(keys.progress, progress) },
-  ];
+  return { type: 'put', key: keys.progress, value: env.values.encodeProgress(keys.progress, progress) };
 }
 
 /** Estimates the net growth of a batch. Each deletion counts as one page image. */

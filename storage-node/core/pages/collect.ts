@@ -71,6 +71,8 @@ const CHUNKS_PER_STEP = 64;
  * to about 30 MiB to do so.
  */
 const RECLAIM_BYTES = 16 * MIB;
+/** A dropped volume's log does not grow any more, so it is reclaimed from this size on. */
+const DROPPED_RECLAIM_BYTES = 1 * MIB;
 /** The most batches of keys swept in one pass. Repairs have to wait for the pass to end. */
 const SWEEP_BATCHES = 128;
 
@@ -340,7 +342,7 @@ function* collectChunks(env: CollectEnv, segment: Segment, throughLsn: Lsn): Cor
     range = { ...range, gte: after(last.key) };
   }
   log.endCollecting(held.bytes + held.beyondBytes);
-  const deleted = log.takeDeleted(RECLAIM_BYTES);
+  const deleted = log.takeDeleted(segment.isDropped ? DROPPED_RECLAIM_BYTES : RECLAIM_BYTES);
   if (deleted !== null) env.reclaim(equalParts(segment, deleted));
 }
 
@@ -348,7 +350,7 @@ function* collectChunks(env: CollectEnv, segment: Segment, throughLsn: Lsn): Cor
  * Splits the deleted log into ranges of similar size, because the store rewrites a range in one operation.
  */
 function equalParts({ keys }: Segment, { afterLsn, throughLsn, bytes }: DeletedLog): readonly KvRange[] {
-  const parts = Math.floor(bytes / RECLAIM_BYTES);
+  const parts = Math.max(1, Math.floor(bytes / RECLAIM_BYTES));
   const endOf = (part: number): Lsn => Math.round(afterLsn + ((throughLsn - afterLsn) * part) / parts) as Lsn;
   return Array.from({ length: parts }, (_, part) => keys.chunksAfter(endOf(part), endOf(part + 1)));
 }

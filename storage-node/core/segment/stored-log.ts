@@ -89,6 +89,13 @@ export class StoredLog {
     this.#rounds = [...this.#rounds.slice(forgotten), round];
   }
 
+  /** Forgets all rounds. The caller has flushed them. */
+  forgetRounds(): void {
+    this.#neededFrom = this.neededWithout(this.#rounds.length);
+    this.#pastRounds.push(...this.#rounds);
+    this.#rounds = [];
+  }
+
   /** Loads the state at startup. `bytes` is the last recorded size. */
   load(rounds: readonly CachedRound[], neededFrom: Lsn, lostThrough: Lsn, bytes: number): void {
     this.#rounds = rounds;

@@ -16,7 +16,7 @@ import { decodeManifest, decodeRetention } from '../../../src/register/codec.ts'
 import type { ManifestValue } from '../../../src/register/values.ts';
 import { whyWrongConfig } from './append.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
-import { whyDropped } from '../members/drops.ts';
+import { movesDropped, whyDropped } from '../members/drops.ts';
 import type { DurableOp } from '../api/effects.ts';
 import { endBulkLoad } from './bulk-load.ts';
 import { compareManifests, configOf, hostsOf, whyNotExtends } from '../segment/manifests.ts';
@@ -124,7 +124,8 @@ export function onInstall(ctx: NodeContext, { to, body }: Request<'install'>): v
   const request = { method: 'install', body } as const;
   const refuseWith = (because: Refusal) => ctx.reply(to, refuse(request, because, ctx));
   const known = ctx.segments.known(body.volume, body.pg);
-  const unverified = ctx.whyUnverified(known) ?? whyDropped(ctx, body.volume);
+  const unverified =
+    ctx.whyUnverified(known) ?? (movesDropped(body.retention) ? null : whyDropped(ctx, body.volume));
   if (unverified !== null) {
     refuseWith(unverified);
     return;

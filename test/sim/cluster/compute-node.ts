@@ -443,6 +443,7 @@ export class SimComputeNode implements LinkAcceptor {
           clients,
           connect,
           access: (name) => this.#membersOf(name),
+          random: this.#chance,
           clock: self,
           timers: self,
           logger,

@@ -39,7 +39,7 @@ export async function moveRegisters(
 ): Promise<RegisterPlace> {
   const { registers, volume, from, clock, timers } = options;
   const retention = (await registers.readVolume('retention', volume, from)).place;
-  const to = target(options.manifestPlace(), retention, members);
+  const to = nextPlace(options.manifestPlace(), retention, members);
   await registers.moveVolume('retention', volume, from, to);
   options.moveManifest(to);
   const untilMs = clock.now().monotonicMs + TIMEOUT_MS;
@@ -81,7 +81,7 @@ export async function finishRegisterMove(
 }
 
 /** Returns the newer of the two locations if it has the wanted members, otherwise the next generation. */
-function target(
+export function nextPlace(
   manifest: RegisterPlace,
   retention: RegisterPlace,
   members: readonly NodeId[],

@@ -15,7 +15,7 @@ it.each([
   const status = { refusal: null, segments: Array.from({ length: segments }) };
   let readings = 0;
   const operations = new NodeOperations({
-    directory: { cluster, view, list: async () => [] },
+    directory: { cluster, view, list: async () => [], records: { list: async () => [] } },
     clients: new Map([[SPARE, { call: async () => status }]]),
     clock: { now: () => ({ monotonicMs: 60_000 * readings++ }) },
     timers: nodeTimers,

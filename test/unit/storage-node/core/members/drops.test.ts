@@ -142,6 +142,45 @@ describe('a dropped volume', () => {
     );
   });
 
+  test('deletes its whole log, and still serves its clones after a power failure', () => {
+    const { cluster, volume, everywhere, dropped, notify } = setUp();
+    const at = { run: 0 as RunId, lsn: 21 as Lsn };
+    const clone = new TestVolume('clone000', { pgPages: 8, cloneOf: { of: volume, ...at } });
+    everywhere(clone);
+    const chunks = () =>
+      [...cluster.disk(A).entries()].filter(
+        ([key]) => key[0] === KIND.chunk && parseKey(key)?.volume === volume.volume,
+      );
+    expect(chunks()).not.toEqual([]);
+    for (const { nodeId } of TEST_NODES)
+      notify(nodeId, dropped([{ name: 'clone:clone000', point: { volume: volume.volume, ...at } }]));
+    cluster.advance(30_000);
+    expect(chunks()).toEqual([]);
+    for (const { nodeId } of TEST_NODES) cluster.crash(nodeId);
+    for (const { nodeId } of TEST_NODES) cluster.restart(nodeId);
+    cluster.advance(5_000);
+    const { pages } = cluster.ask(A, 'readPages', clone.readPages([1, 6], { lsn: at.lsn }));
+    expect(pages.map(({ data }) => Buffer.from(data))).toEqual(
+      [1, 6].map((page) => Buffer.from(clone.replay({ volume: clone.volume, ...at }, page) ?? [])),
+    );
+  });
+
+  test('accepts an install only from a sender that knows of the drop, and still no writer', () => {
+    const { cluster, volume, dropped, notify, codes } = setUp();
+    const value = dropped([
+      { name: 'clone:c', point: { volume: volume.volume, run: 0 as RunId, lsn: 21 as Lsn } },
+    ]);
+    notify(A, value);
+    const install = (retention: RetentionValue) =>
+      cluster.ask(A, 'install', { ...volume.install(), retention: encodeRetention(retention) }).refusal?.code;
+    expect([install({ ...value, dropped: false }), install(dropped()), install(value)]).toEqual([
+      'VOLUME_DROPPED',
+      'VOLUME_DROPPED',
+      undefined,
+    ]);
+    expect(codes(A)).toEqual(ALL_DROPPED);
+  });
+
   test('keeps its pages on a node that does not yet know the run that a clone depends on', () => {
     const { cluster, volume, dropped, notify } = setUp();
     const others = cluster.nodeIds.filter((node) => node !== A);

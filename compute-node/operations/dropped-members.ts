@@ -1,0 +1,221 @@
+/**
+ * Changes the membership of a dropped volume that clones still read, such as the old side of a deployment. It
+ * has no writer, so whichever compute node runs the operator's command commits its manifests.
+ *
+ * The log of such a volume is final and no quorum of it is counted any more. A change only has to keep six
+ * copies of what the clones read.
+ *
+ * Invariants
+ * 1. A member is removed only after its replacement is hydrated.
+ * 2. A manifest changes only in its members and its epoch. The epoch exceeds every known promise, because a
+ *    takeover that the drop interrupted may have left one behind.
+ * 3. Only a committed manifest is installed.
+ */
+import { isTidemarkError } from '../../src/base/errors.ts';
+import type { Random } from '../../src/env/env.ts';
+import { compareEpochs, NO_EPOCH } from '../../src/log/epoch.ts';
+import type { NodeId, PgIndex, VolumeId } from '../../src/log/lsn.ts';
+import type { SegmentStatus } from '../../src/messages/status.ts';
+import { QuorumSet } from '../../src/quorum/quorum-set.ts';
+import { decodeManifest, decodeRetention, encodeManifest } from '../../src/register/codec.ts';
+import { placeOf } from '../../src/register/place.ts';
+import type { ManifestValue, PgConfig } from '../../src/register/values.ts';
+import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
+import type { StorageNodeClients } from '../cluster/io/registers.ts';
+import { nextPlace } from '../log/write/io/register-mover.ts';
+import { volumeDropped } from '../log/write/writer-errors.ts';
+import type { MembersAccess, MembersReading } from './segment-mover.ts';
+
+const CALL_TIMEOUT_MS = 2_000;
+const WRITER_ID_CHARS = 16;
+
+export interface DroppedContext {
+  readonly directory: VolumeDirectory;
+  readonly clients: StorageNodeClients;
+  readonly random: Random;
+}
+
+/** The volume's segments on each storage node that responded, without bases. */
+type Reports = ReadonlyMap<NodeId, readonly SegmentStatus[]>;
+
+/** Returns the records of the dropped volumes that still have clones. */
+export async function droppedParents(directory: VolumeDirectory): Promise<readonly NamedVolume[]> {
+  const named = new Set((await directory.list()).map(({ volume }) => volume));
+  const parents: NamedVolume[] = [];
+  for (const record of await directory.records.list())
+    if (!named.has(record.volume) && (await pinnedRetention(directory, record)) !== null)
+      parents.push(record);
+  return parents;
+}
+
+export class DroppedMembers implements MembersAccess {
+  readonly #context: DroppedContext;
+  readonly #record: NamedVolume;
+  readonly #retention: Uint8Array;
+
+  /** Rejects with VOLUME_DROPPED once the last clone is gone, and nothing is left to move. */
+  static async open(context: DroppedContext, volume: VolumeId): Promise<DroppedMembers> {
+    const record = await context.directory.records.read(volume);
+    const retention = record === null ? null : await pinnedRetention(context.directory, record);
+    if (record === null || retention === null) throw volumeDropped(record?.name ?? volume);
+    return new DroppedMembers(context, record, retention);
+  }
+
+  private constructor(context: DroppedContext, record: NamedVolume, retention: Uint8Array) {
+    this.#context = context;
+    this.#record = record;
+    this.#retention = retention;
+  }
+
+  /** Also does a writer's work: it completes the changes that are ready, and installs the manifest. */
+  async read(): Promise<MembersReading> {
+    const { registers } = this.#context.directory;
+    const { content } = await registers.readVolume('manifest', this.#record.volume, placeOf(this.#record));
+    let manifest = decodeManifest(content.value as Uint8Array);
+    const reports = await this.#reports(manifest);
+    if (manifest.pgs.some((config) => isHydrated(config, reports)))
+      manifest = await this.#commit(reports, (config) =>
+        isHydrated(config, reports) ? next(config, config.proposed ?? config.members, null) : config,
+      );
+    else if (manifest.pgs.some(({ proposed }) => proposed !== null) && isOutbid(manifest, reports))
+      manifest = await this.#commit(reports, (config) => ({ ...config }));
+    await this.#install(manifest, reports);
+    const changes = manifest.pgs.flatMap(({ pg, members, proposed }) =>
+      proposed === null ? [] : [{ pg, from: members, to: proposed, phase: 'filling' as const }],
+    );
+    return { pgs: manifest.pgs, changes, registers: placeOf(this.#record) };
+  }
+
+  async propose(pg: PgIndex, members: readonly NodeId[]): Promise<void> {
+    // Another command may have changed the members since the caller read them.
+    const isDue = (config: PgConfig): boolean =>
+      config.pg === pg &&
+      config.proposed === null &&
+      members.filter((node) => !config.members.includes(node)).length === 1;
+    await this.#change((config) => (isDue(config) ? next(config, config.members, members) : config));
+  }
+
+  async revert(pg: PgIndex): Promise<void> {
+    await this.#change((config) =>
+      config.pg === pg && config.proposed !== null ? next(config, config.members, null) : config,
+    );
+  }
+
+  async moveRegisters(members: readonly NodeId[]): Promise<void> {
+    const { registers, records } = this.#context.directory;
+    const { volume } = this.#record;
+    const from = placeOf(this.#record);
+    const manifest = await registers.readVolume('manifest', volume, from);
+    const retention = await registers.readVolume('retention', volume, from);
+    const to = nextPlace(manifest.place, retention.place, members);
+    await registers.moveVolume('retention', volume, from, to);
+    await registers.moveVolume('manifest', volume, from, to);
+    await records.lead(volume, to);
+  }
+
+  async #change(change: (config: PgConfig) => PgConfig): Promise<void> {
+    const manifest = await this.#commit(new Map(), change);
+    await this.#install(manifest, await this.#reports(manifest));
+  }
+
+  /** Returns the committed manifest. Nothing is written if `change` returns every argument itself. */
+  async #commit(reports: Reports, change: (config: PgConfig) => PgConfig): Promise<ManifestValue> {
+    const { directory, random } = this.#context;
+    const promised = [...reports.values()].flat().map(({ promisedEpoch }) => promisedEpoch?.number ?? 0);
+    const writerId = random.id(WRITER_ID_CHARS);
+    const changeBytes = (bytes: Uint8Array | null): Uint8Array | null => {
+      const current = decodeManifest(bytes as Uint8Array);
+      const pgs = current.pgs.map(change);
+      if (pgs.every((config, pg) => config === current.pgs[pg])) return null;
+      const number = promised.reduce((a, b) => Math.max(a, b), current.epoch.number) + 1;
+      return encodeManifest({ ...current, epoch: { number, writerId }, pgs });
+    };
+    const { volume } = this.#record;
+    const place = placeOf(this.#record);
+    const { content } = await directory.registers.changeVolume('manifest', volume, place, changeBytes);
+    return decodeManifest(content.value as Uint8Array);
+  }
+
+  /** Sends the manifest to the present and former hosts that lack it. Gossip reaches those that fail. */
+  async #install(manifest: ManifestValue, reports: Reports): Promise<void> {
+    const { clients, directory } = this.#context;
+    const { volume, epoch } = manifest;
+    const { clusterId } = directory.cluster;
+    const request = {
+      clusterId,
+      volume,
+      epoch,
+      manifest: encodeManifest(manifest),
+      retention: this.#retention,
+    };
+    for (const config of manifest.pgs) {
+      const { pg } = config;
+      const behind = [...reports].filter(([node, segments]) => {
+        const segment = segments.find((one) => one.pg === pg);
+        if (segment === undefined) return QuorumSet.of(config).nodes.includes(node);
+        const order = compareEpochs(segment.installedEpoch ?? NO_EPOCH, epoch);
+        return order < 0 || segment.configVersion < config.configVersion;
+      });
+      await Promise.all(
+        behind.map(([node]) =>
+          clients
+            .get(node)
+            ?.call('install', { ...request, pg }, { timeoutMs: CALL_TIMEOUT_MS })
+            .catch(ignore),
+        ),
+      );
+    }
+  }
+
+  async #reports({ volume }: ManifestValue): Promise<Reports> {
+    const { clients, directory } = this.#context;
+    const { clusterId, nodes } = directory.cluster;
+    const reports = new Map<NodeId, readonly SegmentStatus[]>();
+    await Promise.all(
+      nodes.map(async ({ nodeId }) => {
+        const status = await clients
+          .get(nodeId)
+          ?.call('status', { clusterId, onlyVolume: volume }, { timeoutMs: CALL_TIMEOUT_MS })
+          .catch(ignore);
+        if (status?.refusal !== null) return;
+        reports.set(
+          nodeId,
+          status.segments.filter((one) => one.volume === volume && !one.isBase),
+        );
+      }),
+    );
+    return reports;
+  }
+}
+
+/** Returns the retention value if it is marked as dropped and has pins, and otherwise null. */
+async function pinnedRetention(
+  { registers }: VolumeDirectory,
+  record: NamedVolume,
+): Promise<Uint8Array | null> {
+  const { value } = (await registers.readVolume('retention', record.volume, placeOf(record))).content;
+  const retention = value === null ? null : decodeRetention(value);
+  return retention?.dropped === true && retention.pins.length > 0 ? value : null;
+}
+
+/** Returns true if the PG has a pending change, and its newcomers have reported that they are hydrated for it. */
+function isHydrated({ pg, configVersion, members, proposed }: PgConfig, reports: Reports): boolean {
+  const isReady = (segment: SegmentStatus): boolean =>
+    segment.pg === pg && segment.configVersion === configVersion && segment.hydrated && !segment.quarantined;
+  return proposed?.every((node) => members.includes(node) || reports.get(node)?.some(isReady)) === true;
+}
+
+/** A segment that has promised a higher epoch would refuse the manifest. */
+function isOutbid({ epoch }: ManifestValue, reports: Reports): boolean {
+  return [...reports.values()]
+    .flat()
+    .some(({ promisedEpoch }) => compareEpochs(promisedEpoch ?? NO_EPOCH, epoch) > 0);
+}
+
+function next(config: PgConfig, members: readonly NodeId[], proposed: readonly NodeId[] | null): PgConfig {
+  return { ...config, configVersion: config.configVersion + 1, members, proposed };
+}
+
+function ignore(error: unknown): undefined {
+  if (!isTidemarkError(error)) throw error;
+}
