@@ -8,11 +8,11 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { brotliDecompressSync } from 'node:zlib';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { buildChanged, clockAhead } from '../support/changed-build.ts';
 import { freePort } from '../support/free-port.ts';
 import { otherOf, type RegionName } from '../support/two-regions.ts';
-import { until } from '../support/until.ts';
+import { until, untilTruthy } from '../support/until.ts';
 
 interface Answers {
   /** A vector search in `movies`, and the titles that the release found. */
@@ -24,7 +24,7 @@ interface Answers {
 
 const DAYS_AHEAD = 10;
 const RELEASES = join(import.meta.dirname, '../fixtures/regions');
-const POLL = { interval: 200, timeout: 180_000 };
+const POLL = { interval: 200 };
 
 describe.each(readdirSync(RELEASES))('regions of %s', (release) => {
   const folder = mkdtempSync(join(tmpdir(), 'tidemark-old-'));
@@ -66,7 +66,7 @@ describe.each(readdirSync(RELEASES))('regions of %s', (release) => {
 
   /** A change of roles is refused, with nothing changed, while the other side lags. */
   async function whenCaughtUp(region: RegionName, path: string, body: object): Promise<void> {
-    await vi.waitUntil(
+    await untilTruthy(
       () =>
         request(region, path, body).catch((error: Error) =>
           /_NOT_READY/.test(error.message) ? false : Promise.reject(error),

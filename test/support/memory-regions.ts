@@ -27,7 +27,7 @@ export const common = {
   crc32: nodeCrc32,
 };
 export const UNOBSERVED = { onProgress: () => {}, signal: new AbortController().signal };
-export const PATIENTLY = { timeout: 60_000, interval: 10 };
+export const POLLING = { interval: 10 };
 const closing: (() => Promise<void>)[] = [];
 
 /** Call it after each test. */

@@ -12,7 +12,7 @@ import { SNAPSHOT_PIN_PREFIX } from '../../../../src/timeline/resolve-point-in-t
 import {
   closeRegions,
   cut,
-  PATIENTLY,
+  POLLING,
   type Region,
   read,
   twoRegions,
@@ -20,6 +20,7 @@ import {
   unusedRegions,
   write,
 } from '../../../support/memory-regions.ts';
+import { eventually, untilTruthy } from '../../../support/until.ts';
 
 const PROMOTION = { allowDataLoss: true, force: false, keyGap: 0 };
 const PLAIN = new Proxy({}, { get: () => (text: string) => text }) as Style;
@@ -30,11 +31,11 @@ afterEach(async () => {
 });
 
 function reaches({ global }: Region, wanted: Partial<GlobalStatus>): Promise<GlobalStatus> {
-  return vi.waitFor(async () => {
+  return eventually(async () => {
     const status = await global.status('main');
     expect(status).toMatchObject(wanted);
     return status;
-  }, PATIENTLY);
+  }, POLLING);
 }
 
 describe('a compute node that does not know both regions', () => {
@@ -58,9 +59,9 @@ describe('a compute node that does not know both regions', () => {
     await expect(volumes.takeFrom('main', 'us-0')).rejects.toBeInstanceOf(Ineligible);
     expect(volumes.names()).toEqual([]);
     await us.startNode(us.regions).volumes.get('main');
-    await vi.waitFor(
+    await eventually(
       () => expect(volumes.get('main')).rejects.toMatchObject({ code: 'VOLUME_HELD' }),
-      PATIENTLY,
+      POLLING,
     );
   });
 
@@ -138,7 +139,7 @@ describe('the status', () => {
     const status = await us.global.status('main');
     expect(globalText([status], PLAIN)).toMatch(/The snapshot main@tail-1 has them/);
     await unpin(us.directory.registers, named, `${SNAPSHOT_PIN_PREFIX}tail-1`);
-    await vi.waitUntil(() => us.global.held[0]?.tail === null, PATIENTLY);
+    await untilTruthy(() => us.global.held[0]?.tail === null, POLLING);
   });
 });
 
@@ -185,7 +186,7 @@ it('refuses a backtrack with --max-lag unless the copy is known to have its targ
   await add(60_000);
   const later = await lsnAfter(3);
   await lsnAfter(4);
-  await vi.waitUntil(async () => (await read(eu, 2)) === 4, PATIENTLY);
+  await untilTruthy(async () => (await read(eu, 2)) === 4, POLLING);
   const check = async (lsn: number) => (await us.open()).gate!.checkBacktrack!(toLsn(lsn));
   await expect(check(early)).rejects.toThrow(/its copy begins after that point in time/);
   await check(copied);

@@ -1,13 +1,14 @@
 /** Moves a dropped volume that has a clone, over real storage-node cores in memory. */
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { openDirectory } from '../../../../compute-node/cluster/io/directory.ts';
 import { NO_REGIONS } from '../../../../compute-node/global/link/context.ts';
 import { DroppedMembers, droppedParents } from '../../../../compute-node/operations/dropped-members.ts';
 import { TimelinesOnNode } from '../../../../compute-node/volumes/timelines/timelines.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import { type NodeId, toPageNumber, toPgIndex } from '../../../../src/log/lsn.ts';
-import { common, computeNode, PATIENTLY } from '../../../support/memory-regions.ts';
+import { common, computeNode, POLLING } from '../../../support/memory-regions.ts';
 import { TEST_NODES } from '../../../support/storage-cluster.ts';
+import { untilTruthy } from '../../../support/until.ts';
 import { MemoryTransport } from '../../../support/writer-memory-transport.ts';
 
 const PG = toPgIndex(0);
@@ -53,14 +54,14 @@ it('removes a member only after its replacement has the pages', async () => {
   await drop();
   for (const member of members) transport.cluster.cut(taker, member);
   await (await access()).propose(PG, six);
-  await vi.waitUntil(async () => (await (await access()).read()) && segmentOn(taker), PATIENTLY);
+  await untilTruthy(async () => (await (await access()).read()) && segmentOn(taker), POLLING);
   expect((await (await access()).read()).pgs).toMatchObject([{ members, proposed: six }]);
   expect(segmentOn(leaving)).not.toBeNull();
 
   transport.cluster.heal();
-  await vi.waitUntil(async () => (await (await access()).read()).changes.length === 0, PATIENTLY);
+  await untilTruthy(async () => (await (await access()).read()).changes.length === 0, POLLING);
   expect(segmentOn(taker)).toMatchObject({ isHydrated: true, isDropped: true, scl: vdl });
-  await vi.waitUntil(async () => (await (await access()).read()) && segmentOn(leaving) === null, PATIENTLY);
+  await untilTruthy(async () => (await (await access()).read()) && segmentOn(leaving) === null, POLLING);
 });
 
 it('moves although an interrupted takeover has left a higher promise', async () => {
@@ -72,7 +73,7 @@ it('moves although an interrupted takeover has left a higher promise', async () 
   transport.cluster.ask(leaving, 'fence', { clusterId, volume, pg: PG, configVersion, epoch });
   await drop();
   await (await access()).propose(PG, six);
-  await vi.waitUntil(async () => (await (await access()).read()) && segmentOn(leaving) === null, PATIENTLY);
+  await untilTruthy(async () => (await (await access()).read()) && segmentOn(leaving) === null, POLLING);
   expect((await (await access()).read()).pgs[0]?.members).not.toEqual(members);
 });
 
@@ -91,5 +92,5 @@ it('reverts a move, moves the registers, and is still deleted with its last clon
   });
   await timelines.drop('clone', { force: true });
   await expect(access()).rejects.toMatchObject({ code: 'VOLUME_DROPPED' });
-  await vi.waitUntil(() => [...members, taker].every((node) => segmentOn(node) === null), PATIENTLY);
+  await untilTruthy(() => [...members, taker].every((node) => segmentOn(node) === null), POLLING);
 });
