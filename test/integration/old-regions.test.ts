@@ -11,6 +11,7 @@ import { brotliDecompressSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { buildChanged, clockAhead } from '../support/changed-build.ts';
 import { freePort } from '../support/free-port.ts';
+import { TEST_DEADLINE_FACTOR } from '../support/real-cluster.ts';
 import { otherOf, type RegionName } from '../support/two-regions.ts';
 import { until, untilTruthy } from '../support/until.ts';
 
@@ -46,6 +47,7 @@ describe.each(readdirSync(RELEASES))('regions of %s', (release) => {
     ];
     const regions = ['--region', region, '--peer-region', `${other}=${urlOf(other)}`];
     const up = spawn(process.execPath, [command, 'up', ...place, ...regions], {
+      env: { ...process.env, TIDEMARK_DEADLINE_FACTOR: String(TEST_DEADLINE_FACTOR) },
       stdio: ['ignore', 'ignore', 'inherit'],
     });
     clusters.push({ up, ended: once(up, 'exit') });
