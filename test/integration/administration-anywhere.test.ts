@@ -80,6 +80,38 @@ describe('a volume whose primary is another compute node', () => {
     const { rows: back } = await client.execute('SELECT text FROM notes WHERE id = 100001');
     expect(back[0]?.text).toBe('from a clone');
   });
+
+  it('merges a migration that spans a failover and a backtrack, and asks about what it cannot prove', async () => {
+    await client.executeMultiple(`CREATE TABLE users (id INTEGER PRIMARY KEY, plan TEXT, mail TEXT);
+      INSERT INTO users VALUES (1, NULL, 'ana@x')`);
+    await tidemark('compute-2', 'clone', 'main', 'migrated');
+    const run = (sql: string) => tidemark('compute-2', 'sql', 'migrated', '-e', `${sql}; SELECT 1`);
+    await run("UPDATE notes SET text = 'a' WHERE id = 1; ALTER TABLE users RENAME plan TO level");
+    await tidemark('compute-2', 'snapshot', 'create', 'migrated', 'good');
+    await run('ALTER TABLE users DROP level; ALTER TABLE users ADD tier TEXT');
+    await tidemark('compute-2', 'backtrack', 'migrated', '--to', 'good');
+    await run("UPDATE notes SET text = 'b' WHERE id = 1; ALTER TABLE users RENAME level TO tier");
+    await tidemark('compute-2', 'failover', 'migrated');
+    await run(`BEGIN; CREATE TABLE n (id INTEGER PRIMARY KEY, tier TEXT, email TEXT); INSERT INTO n SELECT * FROM users;
+      DROP TABLE users; ALTER TABLE n RENAME TO users; COMMIT; UPDATE notes SET text = 'c' WHERE id = 1`);
+    await client.execute("INSERT INTO users VALUES (2, 'gold', 'bo@x')");
+
+    await expect(tidemark('compute-2', 'merge', 'migrated', 'main')).rejects.toThrow(
+      '--rename users.mail=email',
+    );
+    expect(
+      await tidemark('compute-2', 'merge', 'migrated', 'main', '--rename', 'users.mail=email'),
+    ).toMatchObject({
+      applied: true,
+      migrations: [
+        'table users rebuilt in the source',
+        'column users.plan renamed to tier in the source',
+        'column users.mail renamed to email in the source',
+      ],
+    });
+    const { rows } = await client.execute('SELECT tier, email FROM users WHERE id = 2');
+    expect(rows).toEqual([{ tier: 'gold', email: 'bo@x' }]);
+  });
 });
 
 describe('an unused volume', () => {

@@ -286,6 +286,32 @@ describe('what a merge carries besides rows', () => {
     expect(await rowsOf(main, 'pragma user_version')).toEqual([[3]]);
   });
 
+  it('is the undoing of a rename, with the values that were written since', async () => {
+    await main.execute('create table pet (id integer primary key, kind text)');
+    const before = await lsnOf('main');
+    await main.execute('alter table pet rename kind to species');
+    const renamed = await lsnOf('main');
+    await main.execute("insert into pet values (1, 'cat')");
+    expect(
+      await merge({ from: `main@lsn:${before}`, base: `main@lsn:${renamed}`, into: 'main' }),
+    ).toMatchObject({
+      applied: true,
+      migrations: ['column pet.species renamed to kind in the source'],
+    });
+    expect(await rowsOf(main, 'select kind from pet')).toEqual([['cat']]);
+  });
+
+  it('is a change to a row that VACUUM has renumbered', async () => {
+    await main.executeMultiple(
+      "create table task (title, done); insert into task (rowid, title) values (2, 'a'), (3, 'b')",
+    );
+    await main.execute('create clone tidy from main');
+    await client('tidy').executeMultiple("vacuum; delete from task where title = 'b'");
+    await main.execute("update task set done = 1 where title = 'a'");
+    expect(await merge({ from: 'tidy', into: 'main' })).toMatchObject({ applied: true });
+    expect(await rowsOf(main, 'select * from task')).toEqual([['a', 1]]);
+  });
+
   it('names rows that would refer to nothing', async () => {
     await main.batch([
       'create table owner (id integer primary key)',

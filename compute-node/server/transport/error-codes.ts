@@ -169,8 +169,8 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
   },
   MERGE_CONFLICT: {
     status: 409,
-    meaning: 'Both sides changed the same rows. Nothing was applied.',
-    advice: 'Choose which side wins with `--policy ours` or `--policy theirs`.',
+    meaning: 'The changes of the two sides do not fit together, or a migration has several readings. Nothing was applied.',
+    advice: 'Do what the message says, such as passing `--rename` or `--drop`, and merge again.',
   },
   CHANGE_UNDER_WAY: {
     status: 409,
