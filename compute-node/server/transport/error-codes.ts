@@ -169,7 +169,8 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
   },
   MERGE_CONFLICT: {
     status: 409,
-    meaning: 'The changes of the two sides do not fit together, or a migration has several readings. Nothing was applied.',
+    meaning:
+      'The changes of the two sides do not fit together, or a migration has several readings. Nothing was applied.',
     advice: 'Do what the message says, such as passing `--rename` or `--drop`, and merge again.',
   },
   CHANGE_UNDER_WAY: {

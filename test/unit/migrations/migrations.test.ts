@@ -1,0 +1,19 @@
+/** Runs a sample of the seeds of `npm run migrations`. */
+import { expect, it } from 'vitest';
+import { DRIVERS } from '../../migrations/drivers.ts';
+import { describeVerdict, Tally } from '../../migrations/verdict.ts';
+
+const SEEDS = 100;
+
+it.each(Object.entries(DRIVERS))(
+  "%s gives plain SQLite's result, and seldom refuses",
+  async (name, driver) => {
+    const tally = new Tally();
+    for (let seed = 1; seed <= SEEDS; seed += 1) {
+      const verdict = await driver(seed);
+      expect(verdict.kind, describeVerdict(name, seed, verdict)).not.toBe('wrong');
+      tally.add(seed, verdict);
+    }
+    expect(tally.hasPassed, [tally.summary(), ...tally.reasons()].join('\n')).toBe(true);
+  },
+);
