@@ -58,8 +58,7 @@ export async function identifyTables(
       old,
       now,
     );
-    const isByName = changes.some((change) => change.isByName);
-    await weighValues(fates, { side: before.side, shape: old }, { side: after.side, shape: now }, isByName);
+    await weighValues(fates, { side: before.side, shape: old }, { side: after.side, shape: now }, changes);
     excludeTakenNames(fates);
     const isMoved = history.direction === 'forward' && newName !== null && after.schema.tables.has(newName);
     const identity: TableIdentity = {
@@ -129,8 +128,10 @@ async function weighValues(
   fates: Map<string, readonly Fate[]>,
   before: TableOnSide,
   after: TableOnSide,
-  isByName: boolean,
+  changes: readonly TableEvidence[],
 ): Promise<void> {
+  const isByName = changes.some((change) => change.isByName);
+  const isReordered = changes.some((change) => change.isReordered);
   const ownName = (name: string): Fate =>
     fates.get(name)?.find((fate) => fate !== null && isSameName(fate, name)) ?? null;
   const samples = new Map<string, ReadonlyMap<string, Overlap>>();
@@ -151,7 +152,7 @@ async function weighValues(
     if (overlap(own) === 'most') {
       fates.set(
         name,
-        possible.filter((fate) => overlap(fate) === 'most'),
+        possible.filter((fate) => (fate === null ? isReordered : overlap(fate) === 'most')),
       );
       continue;
     }

@@ -21,6 +21,8 @@ export interface TableEvidence {
   readonly pairs: readonly ColumnPair[] | null;
   /** True if the pairs rest on the columns' names instead of a proof. */
   readonly isByName: boolean;
+  /** Set if ALTER TABLE cannot have kept the columns that kept their names, although no rebuild is evident. */
+  readonly isReordered?: boolean;
   readonly isRebuilt: boolean;
   readonly keepsRowids: boolean;
 }
@@ -128,7 +130,16 @@ export class StepEvidence {
         : [],
     );
     const pairs = [...byName, ...(shortest.statements <= budget ? inPlace : []), ...redefined];
-    return { pairs, isByName: true, isRebuilt, keepsRowids };
+    const isReordered =
+      !isMoved &&
+      byName.some(
+        ([from, to]) =>
+          from !== null &&
+          to !== null &&
+          !isNewName(to) &&
+          !shortest.pairs.some((pair) => pair[0] === from && pair[1] === to),
+      );
+    return { pairs, isByName: true, isReordered, isRebuilt, keepsRowids };
   }
 
   async #isUntouched(before: SchemaEntry, after: SchemaEntry): Promise<boolean> {

@@ -5,6 +5,7 @@
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { SqlFailure } from '../../engine/api.ts';
 import { isSameName, quoted } from '../../engine/sql/names.ts';
+import { tokensOf } from '../../engine/sql/tokens.ts';
 import { mayCreateVectorIndex, parseVectorIndex } from '../../engine/worker/vectors/index-definition.ts';
 import { Conflicts } from './conflicts.ts';
 import { type NumberChange, raiseCounter } from '../numbers.ts';
@@ -78,7 +79,6 @@ export class Migrator {
   /** Completes the schema, and returns the rows that violate a constraint of a rebuilt table. */
   async afterRows(numbers: readonly NumberChange[]): Promise<Conflicts> {
     const violations = new Conflicts();
-    if (this.#plan.changes.length === 0 && !this.#plan.altersTables) return violations;
     for (const table of this.#loose) {
       await tighten(this.#side, table, violations, async () => {
         await this.#restoreCounter(table, numbers);
@@ -86,7 +86,8 @@ export class Migrator {
           if (isSameName(index.table, table.name)) await this.#run(index.sql);
       });
     }
-    for (const table of this.#plan.tables.filter(isReplaced)) await this.#restoreCounter(table, []);
+    for (const table of this.#plan.tables) await this.#restoreCounter(table, []);
+    if (this.#plan.changes.length === 0 && !this.#plan.altersTables) return violations;
     for (const type of ['index', 'view', 'trigger'])
       for (const { sql } of await this.#missing(type)) await this.#run(sql);
     await this.#verifyTables();
@@ -179,9 +180,15 @@ export class Migrator {
   }
 
   async #restoreCounter({ name, merged }: TablePlan, numbers: readonly NumberChange[]): Promise<void> {
-    if (!/\bautoincrement\b/i.test(merged.sql)) return;
+    if (!tokensOf(merged.sql).some(({ kind, text }) => kind === 'word' && isSameName(text, 'autoincrement')))
+      return;
     const own = this.#counters.find(([table]) => table === name)?.[1];
-    for (const value of [own, numbers.find(({ table }) => table === name)?.after])
+    // A rebuild counts the highest key too, even if an UPDATE assigned it.
+    const [[highest] = []] = await queryOne(
+      this.#side,
+      `SELECT max(${quoted(merged.keyColumns[0] ?? '')}) FROM ${quoted(name)}`,
+    );
+    for (const value of [own, highest, numbers.find(({ table }) => table === name)?.after])
       if (typeof value === 'bigint') await raiseCounter(this.#side, name, value);
   }
 

@@ -124,6 +124,12 @@ describe('columns', () => {
       ['ALTER TABLE t DROP b; ALTER TABLE t ADD b INT'],
       'b>-|b',
     ],
+    [
+      'a column that was added again and given its old values',
+      FILLED,
+      [`ALTER TABLE t DROP a; ALTER TABLE t ADD a TEXT; UPDATE t SET a = 'a' || id; ${NOISE}`],
+      'a>-|a',
+    ],
     ['exchanged values', FILLED, [rebuild('id INTEGER PRIMARY KEY, a, b', 'id, b, a')], 'a>a|b b>a|b'],
     [
       'a reused name beside a rebuild',
