@@ -1,7 +1,7 @@
 /**
- * libSQL's clients and tools leave the volume out of the path: they send `x-namespace`, or ask for `/dump`
- * and `/info`. The volume is written into the target here, once, so that the role check, the endpoint, the
- * audit log and any compute node that the request is forwarded to all see the same one.
+ * libSQL's clients and tools leave the volume out of the path: they send `x-namespace` or `x-namespace-bin`,
+ * or ask for `/dump` and `/info`. The volume is written into the target here, once, so that the role check, the
+ * endpoint, the audit log and any compute node that the request is forwarded to all see the same one.
  */
 import type { IncomingMessage } from 'node:http';
 import { RESERVED_VOLUME_NAMES, VOLUME_NAME_PATTERN } from '../../../src/base/limits.ts';
@@ -12,6 +12,7 @@ export type HasVolume = (name: string) => Promise<boolean>;
 
 /** What libSQL's server calls its first database. */
 const DEFAULT_NAMESPACE = 'default';
+const BASE64 = /^[A-Za-z\d+/]+={0,2}$/;
 /**
  * Paths of libSQL's server that are also valid names of volumes. A volume with such a name keeps its routes.
  */
@@ -20,16 +21,35 @@ const AMBIGUOUS_PATH = /^\/(dump|info)\/?(?:\?|$)/;
 /** Returns false for nearly all requests, which then need no lookup. `route` is the original target's. */
 export function needsVolumeInTarget(request: IncomingMessage, route: Route): boolean {
   if (route.kind !== 'volume') return false;
-  return (route.isImplied && request.headers['x-namespace'] !== undefined) || ambiguousName(request) !== null;
+  return (route.isImplied && namespaceOf(request) !== null) || ambiguousName(request) !== null;
 }
 
 /** Rewrites the target of a request that passes `needsVolumeInTarget`. Rejects with BAD_NAME or NO_QUORUM. */
 export async function targetWithVolume(request: IncomingMessage, hasVolume: HasVolume): Promise<string> {
-  const { url = '/', headers } = request;
-  const namespace = headers['x-namespace'];
-  if (namespace !== undefined) return `/${await volumeOf(String(namespace), hasVolume)}${url}`;
+  const { url = '/' } = request;
+  const namespace = namespaceOf(request);
+  if (namespace !== null) return `/${await volumeOf(namespace, hasVolume)}${url}`;
   const name = ambiguousName(request);
   return name !== null && (await hasVolume(name)) ? url : `/${DEFAULT_VOLUME}${url}`;
+}
+
+/**
+ * An embedded replica always sends `x-namespace-bin`, in Base64. Unless its program has chosen a namespace, the
+ * header holds the first label of the host's name, or `default` if the name has no dot.
+ */
+function namespaceOf({ headers }: IncomingMessage): string | null {
+  const { 'x-namespace': plain, 'x-namespace-bin': encoded } = headers;
+  if (plain !== undefined) return String(plain);
+  if (encoded === undefined) return null;
+  // Node.js would skip invalid characters, and could decode a repeated header to its first value.
+  if (!BASE64.test(String(encoded))) return `${encoded} (not Base64)`;
+  const namespace = Buffer.from(String(encoded), 'base64').toString();
+  const forwardedHost = /\bhost="?([^;,"]+)/i.exec(headers.forwarded ?? '')?.[1];
+  const hosts = [headers.host, headers['x-forwarded-host'], forwardedHost];
+  const isOfHost = hosts.some(
+    (host) => /^([^.,]+)\./.exec(String(host))?.[1]?.toLowerCase() === namespace.toLowerCase(),
+  );
+  return isOfHost || namespace === DEFAULT_NAMESPACE ? null : namespace;
 }
 
 function ambiguousName({ method, url = '/', headers }: IncomingMessage): string | null {
