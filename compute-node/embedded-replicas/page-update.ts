@@ -6,25 +6,38 @@
  * 1. An update has page 1, every page with a record that only one of the two states sees, and every page
  *    beyond the earlier size. The last matters because a page can return unchanged after a truncation.
  * 2. If the earlier state is unknown or no longer retained, the update has all pages.
+ * 3. There is no update to a state whose schema a replica cannot parse (client-syntax.ts).
  */
-import { isTidemarkError } from '../../src/base/errors.ts';
+import { isTidemarkError, type TidemarkError } from '../../src/base/errors.ts';
 import { type Lsn, type PageNumber, toPageNumber } from '../../src/log/lsn.ts';
 import { seenOnlyBy } from '../../src/timeline/ancestry.ts';
 import { isRetained } from '../../src/timeline/retained.ts';
 import { closingTail, runOf } from '../../src/timeline/visibility.ts';
+import { readEntries } from '../diff/identity/stored-schema.ts';
 import { Lineage } from '../diff/lineage.ts';
 import { openLog } from '../diff/point-pages.ts';
-import { databasePages, LOCK_BYTE_PAGE } from '../engine/database-file/sqlite-header.ts';
+import {
+  databasePages,
+  LOCK_BYTE_PAGE,
+  SCHEMA_COOKIE_AT,
+  u32,
+} from '../engine/database-file/sqlite-header.ts';
 import { changedPages } from '../log/read/io/changed-pages.ts';
 import type { PastLog } from '../log/read/io/past-log.ts';
 import type { TimelineContext } from '../volumes/timelines/context.ts';
 import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
 import { readRetention } from '../volumes/timelines/volume-registers.ts';
 import type { Page, PageUpdate } from './api.ts';
+import { refusalOf } from './client-syntax.ts';
 
 export const PAGES_PER_READ = 64;
 /** How long each read protects the state from garbage collection. A client may stall for half of that. */
 const HOLD_MS = 10 * 60_000;
+
+const MAX_CHECKED_SCHEMAS = 1_000;
+
+/** The refusal for each schema that was checked, or null if replicas can read it. */
+export type CheckedSchemas = Map<string, TidemarkError | null>;
 
 /** What a replica already has. */
 export interface EarlierState {
@@ -38,6 +51,7 @@ export async function openPageUpdate(
   context: TimelineContext,
   current: ResolvedPoint,
   sinceLsn: Lsn | null,
+  checked: CheckedSchemas,
 ): Promise<PageUpdate> {
   const { name, point } = current;
   const log = openLog(context, current);
@@ -59,13 +73,34 @@ export async function openPageUpdate(
   };
   try {
     hold(HOLD_MS);
-    const [size, earlier] = await Promise.all([sizeAt(log), earlierState(context, current, sinceLsn)]);
+    const [first, earlier] = await Promise.all([firstPage(log), earlierState(context, current, sinceLsn)]);
+    if (first !== null) await checkSchema(checked, current, first, read);
+    const size = sizeOf(first);
     const { count, pages } = pagesToSend(earlier, size);
     return { databasePages: size, pageCount: count, read: () => readAhead(pages(), read), close };
   } catch (error) {
     close();
     throw error;
   }
+}
+
+/** Applies invariant 3. After a backtrack, which starts a run, one cookie can stand for another schema. */
+async function checkSchema(
+  checked: CheckedSchemas,
+  { point }: ResolvedPoint,
+  first: Uint8Array,
+  read: (pages: readonly PageNumber[]) => Promise<readonly Page[]>,
+): Promise<void> {
+  const key = `${point.volume} ${point.run} ${u32(first, SCHEMA_COOKIE_AT)}`;
+  let refusal = checked.get(key);
+  if (refusal === undefined) {
+    const readPages = async (pages: readonly number[]): Promise<(Uint8Array | null)[]> =>
+      (await read(pages.map(toPageNumber))).map(({ data }) => (data.length === 0 ? null : data));
+    refusal = refusalOf(await readEntries({ readPages }));
+    if (checked.size >= MAX_CHECKED_SCHEMAS) checked.clear();
+    checked.set(key, refusal);
+  }
+  if (refusal !== null) throw refusal;
 }
 
 /** Applies invariant 1. The lock-byte page is left out, because SQLite never writes it. */
@@ -112,8 +147,8 @@ async function earlierState(
   if (earlier === null) return NOTHING;
   const log = openLog(context, earlier);
   try {
-    const [size, changed] = await Promise.all([sizeAt(log), pagesBetween(context, earlier, current)]);
-    return changed === null ? NOTHING : { databasePages: size, changed };
+    const [first, changed] = await Promise.all([firstPage(log), pagesBetween(context, earlier, current)]);
+    return changed === null ? NOTHING : { databasePages: sizeOf(first), changed };
   } catch (error) {
     if (isTidemarkError(error, 'GONE') || isTidemarkError(error, 'CUT')) return NOTHING;
     throw error;
@@ -144,9 +179,14 @@ async function pagesBetween(
   return isRetained(current.manifest.runs, retention, earlier.point) ? new Set([...removed, ...added]) : null;
 }
 
-async function sizeAt(log: PastLog): Promise<number> {
+/** Returns null for a volume without pages. */
+async function firstPage(log: PastLog): Promise<Uint8Array | null> {
   const [first] = await log.readPages(log.vdl, [toPageNumber(1)]);
-  return first === undefined || first.data.length === 0 ? 1 : Math.max(1, databasePages(first.data));
+  return first === undefined || first.data.length === 0 ? null : first.data;
+}
+
+function sizeOf(first: Uint8Array | null): number {
+  return first === null ? 1 : Math.max(1, databasePages(first));
 }
 
 async function* readAhead(

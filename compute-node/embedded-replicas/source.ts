@@ -6,7 +6,7 @@ import type { TimelineContext } from '../volumes/timelines/context.ts';
 import type { TimelinesOnNode } from '../volumes/timelines/timelines.ts';
 import type { ReplicaSource, CurrentState } from './api.ts';
 import { ClientRegister, type NodeAddress } from './client-register.ts';
-import { openPageUpdate } from './page-update.ts';
+import { type CheckedSchemas, openPageUpdate } from './page-update.ts';
 
 type Timelines = Pick<TimelinesOnNode, 'resolve' | 'settings'>;
 
@@ -15,6 +15,7 @@ export class ReplicaSourceOnNode implements ReplicaSource {
   closeIdleConnections = async (_name: string): Promise<void> => {};
   readonly #context: TimelineContext;
   readonly #timelines: Timelines;
+  readonly #checkedSchemas: CheckedSchemas = new Map();
 
   constructor(context: TimelineContext, timelines: Timelines) {
     const { registers, cluster } = context.directory;
@@ -25,7 +26,10 @@ export class ReplicaSourceOnNode implements ReplicaSource {
 
   async currentState(name: string): Promise<CurrentState> {
     const current = await this.#timelines.resolve(name, null);
-    return { point: current.point, updateFrom: (lsn) => openPageUpdate(this.#context, current, lsn) };
+    return {
+      point: current.point,
+      updateFrom: (lsn) => openPageUpdate(this.#context, current, lsn, this.#checkedSchemas),
+    };
   }
 
   isPrimary(name: string): boolean {

@@ -159,7 +159,9 @@ describe('an embedded replica', () => {
       await expectSynced(replica, 'story');
     };
     await syncAfter(NOTES, insert('a'), filler(300), 'CREATE SNAPSHOT full');
-    await syncAfter('DELETE FROM filler WHERE i > 20', 'VACUUM');
+    await run('story', ['CREATE VIEW newer AS SELECT 1_000']);
+    await expect(replica.call('sync')).rejects.toThrow(/UNSUPPORTED.*view.*newer.*underscore/);
+    await syncAfter('DROP VIEW newer', 'DELETE FROM filler WHERE i > 20', 'VACUUM');
     await syncAfter("BACKTRACK story TO 'full'");
     await syncAfter('ALTER TABLE note ADD COLUMN first');
     expect(await column(replica, 'SELECT first FROM note')).toEqual([null]);
