@@ -36,7 +36,7 @@ export interface ReplicaSource {
   enforcesForeignKeys(name: string): Promise<boolean>;
   /** Throws NOT_UPGRADED while the cluster's level does not allow replicas to write. */
   requireLevel(): void;
-  readonly clients: Pick<ClientRegister, 'find' | 'replace'>;
+  readonly clients: Pick<ClientRegister, 'find' | 'replace' | 'noteRollback'>;
   /** Closes the connections to a volume that have nothing to lose. The protocol server sets it. */
   closeIdleConnections: (name: string) => Promise<void>;
 }

@@ -10,6 +10,7 @@
  * 1. A listing is replaced or removed only by a caller that names its id, so a delayed request cannot remove
  *    the listing of a newer transaction.
  * 2. The listing of a transaction that may write is evicted only from a full register, and only after a day.
+ * 3. A client's latest rollback is stored as a second listing, which has nothing to lose and is evicted first.
  */
 import { createHash } from 'node:crypto';
 import { softCrc32 } from '../../src/base/crc32.ts';
@@ -25,6 +26,9 @@ const REGISTERS_PER_NAME = 16;
 /** A full register has about 40 KiB, which every change rewrites. */
 export const MAX_LISTINGS = 256;
 export const ABANDONED_AFTER_MS = 24 * 3_600_000;
+/** This exceeds the time for which a request can be on its way to a handler. */
+const ROLLBACK_KEPT_MS = 15 * 60_000;
+const ROLLBACK_SUFFIX = ' rollback';
 const MAX_TEXT_CHARS = 2_048;
 
 export interface NodeAddress {
@@ -51,6 +55,19 @@ export interface StoredListing extends Listing {
   readonly listedAtMs: number;
 }
 
+/** The end of a transaction that did not commit (server/embedded-replicas/late-statements.ts). */
+export interface Rollback {
+  readonly id: string;
+  /** A digest of the id of the socket that carried it. */
+  readonly socket: string;
+  readonly ageMs: number;
+}
+
+export interface ClientRecord {
+  readonly listing: Listing | null;
+  readonly rollback: Rollback | null;
+}
+
 export class ClientRegister {
   readonly #registers: Pick<Registers, 'read' | 'change'>;
   readonly #members: readonly NodeId[];
@@ -62,11 +79,31 @@ export class ClientRegister {
     this.#clock = clock;
   }
 
-  /** Returns the client's committed listing, or null if it has none. Rejects with NO_QUORUM. */
-  async find(name: string, clientId: string): Promise<Listing | null> {
+  /** Returns what is committed about the client. Rejects with NO_QUORUM. */
+  async find(name: string, clientId: string): Promise<ClientRecord> {
     const client = digestOf(clientId);
     const { value } = await this.#registers.read(keyOf(name, client), this.#members);
-    return decodeListings(value).find((listing) => listing.client === client) ?? null;
+    const listings = decodeListings(value);
+    const stored = listings.find((listing) => listing.client === client + ROLLBACK_SUFFIX);
+    return {
+      listing: listings.find((listing) => listing.client === client) ?? null,
+      rollback: stored
+        ? { id: stored.id, socket: stored.subject, ageMs: this.#nowMs - stored.listedAtMs }
+        : null,
+    };
+  }
+
+  /** Stores the client's latest rollback. A full register takes one more entry for it. Rejects with NO_QUORUM. */
+  async noteRollback(name: string, clientId: string, { id, socket }: Omit<Rollback, 'ageMs'>): Promise<void> {
+    const client = digestOf(clientId);
+    const listedAtMs = this.#nowMs;
+    const nothingToLose = { owner: null, mayWrite: false, isInTransaction: false, hasState: false };
+    const stored = { ...nothingToLose, client: client + ROLLBACK_SUFFIX, listedAtMs, id, subject: socket };
+    await this.#registers.change(keyOf(name, client), this.#members, (value) => {
+      const others = currentListings(value, listedAtMs).filter((listing) => listing.client !== stored.client);
+      const evicted = others.length < MAX_LISTINGS ? undefined : others.find(isRollback);
+      return encodeListings([...others.filter((listing) => listing !== evicted), stored]);
+    });
   }
 
   /**
@@ -81,10 +118,10 @@ export class ClientRegister {
     next: Listing | null,
   ): Promise<void> {
     const client = digestOf(clientId);
-    const listedAtMs = Math.floor(this.#clock.now().wallMicros / 1_000);
+    const listedAtMs = this.#nowMs;
     let refusal: TidemarkError | null = null;
     await this.#registers.change(keyOf(name, client), this.#members, (value) => {
-      const listings = decodeListings(value);
+      const listings = currentListings(value, listedAtMs);
       const current = listings.find((listing) => listing.client === client);
       const others = listings.filter((listing) => listing !== current);
       // A retry may see the value of its own earlier attempt.
@@ -98,6 +135,20 @@ export class ClientRegister {
     });
     if (refusal !== null) throw refusal;
   }
+
+  get #nowMs(): number {
+    return Math.floor(this.#clock.now().wallMicros / 1_000);
+  }
+}
+
+function isRollback({ client }: StoredListing): boolean {
+  return client.endsWith(ROLLBACK_SUFFIX);
+}
+
+function currentListings(value: Uint8Array | null, nowMs: number): readonly StoredListing[] {
+  return decodeListings(value).filter(
+    (listing) => !isRollback(listing) || nowMs - listing.listedAtMs < ROLLBACK_KEPT_MS,
+  );
 }
 
 export function digestOf(text: string): string {
@@ -116,6 +167,7 @@ function withoutOne(
   nowMs: number,
 ): readonly StoredListing[] | null {
   const evicted =
+    listings.find(isRollback) ??
     listings.find(({ mayWrite }) => !mayWrite) ??
     listings.find(({ isInTransaction }) => newcomer.mayWrite && !isInTransaction) ??
     listings.find(({ listedAtMs }) => newcomer.mayWrite && nowMs - listedAtMs > ABANDONED_AFTER_MS);

@@ -23,6 +23,8 @@ export interface ReplicaCall {
   readonly path: string;
   /** Identifies the client's TCP connection. It is null behind an HTTP proxy. */
   readonly socketId: string | null;
+  /** When the request's headers arrived, by `performance.now()`. */
+  readonly startedMs: number;
   readonly body: Buffer;
   readonly message: MessageReader;
   readonly request: IncomingMessage;

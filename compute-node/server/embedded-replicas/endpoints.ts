@@ -41,6 +41,7 @@ export class ReplicaEndpoints {
     const context = this.#context;
     const source = this.#source();
     const maxBytes = path.startsWith('proxy.') ? context.limits.maxRequestBytes : MAX_SYNC_REQUEST_BYTES;
+    const startedMs = performance.now();
     const body = await readBody(request, maxBytes);
     const { name, pointInTime } = splitPointInTime(volume);
     const call: ReplicaCall = {
@@ -51,6 +52,7 @@ export class ReplicaEndpoints {
       hasPointInTime: pointInTime !== null,
       path,
       socketId: socketIdOf(request, caller),
+      startedMs,
       body,
       message: readMessage(body),
       request,

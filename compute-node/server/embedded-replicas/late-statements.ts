@@ -1,14 +1,18 @@
 /**
  * Recognizes a statement that the network delivers after its client has given up on it and rolled back. It
  * would commit on its own, or as part of the next transaction. Requests are not numbered, so there are only
- * two signs:
+ * three signs:
  *
  * 1. It arrives on a socket (client-socket.ts) that the client used last just before a ROLLBACK. A new
  *    statement comes on the socket of that ROLLBACK, or of a later request.
  * 2. The client prepared it directly before a ROLLBACK, did not execute it, and has not prepared it again.
+ * 3. It arrives soon after a rollback, on a socket that has carried nothing since. The client sends one request
+ *    at a time on a socket, so a statement that follows a later request is certainly new. The rollback is in
+ *    the client's register, so this sign survives a change of primary. It ends with the keep-alive time: by
+ *    then the server has closed the sockets from before the rollback, and an idle client needs a new one.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { digestOf } from '../../embedded-replicas/client-register.ts';
+import { digestOf, type Rollback } from '../../embedded-replicas/client-register.ts';
 import type { Step } from '../../engine/api.ts';
 import { transactionEffect } from '../../engine/sql/transaction-statement.ts';
 import type { ReplicaCall } from './call.ts';
@@ -31,6 +35,10 @@ interface ClientHistory {
   prepared: string | null;
   /** Digests of the statements that were still in that state at a ROLLBACK. */
   missing: readonly string[];
+  /** The client's latest rollback, and the first request at this node that certainly followed it. */
+  known: { readonly id: string; readonly since: number } | null;
+  /** A ROLLBACK with the third sign. Another request on its socket shows that it was not late. */
+  doubted: { readonly listingId: string; readonly socketId: string; readonly request: number } | null;
 }
 
 export class LateStatements {
@@ -45,8 +53,11 @@ export class LateStatements {
     if (socketId !== null) remember(this.#sockets, socketId, this.#requests);
   }
 
-  /** Looks for the first sign, at every node that an `Execute` passes. Throws UNAVAILABLE. */
-  checkSocket(call: ReplicaCall, clientId: string, steps: readonly Step[]): void {
+  /**
+   * Looks for the first sign, at every node that an `Execute` passes. Throws UNAVAILABLE. Returns the number of
+   * the socket's previous request, or 0.
+   */
+  checkSocket(call: ReplicaCall, clientId: string, steps: readonly Step[]): number {
     const history = this.#historyOf(call, clientId);
     const lastUse = call.socketId === null ? undefined : this.#sockets.get(call.socketId);
     this.noteRequest(call);
@@ -59,6 +70,44 @@ export class LateStatements {
       history.rollbacks = [...history.rollbacks, interval].slice(-MAX_ROLLBACKS);
     }
     history.lastStatement = this.#requests;
+    return lastUse ?? 0;
+  }
+
+  /** Call this when the register has shown or taken a rollback. Returns the first request that follows it. */
+  noteRollback(call: ReplicaCall, clientId: string, id: string): number {
+    const history = this.#historyOf(call, clientId);
+    if (history.known?.id !== id) {
+      this.noteRequest(call);
+      history.known = { id, since: this.#requests };
+    }
+    return history.known.since;
+  }
+
+  /** Looks for the third sign, at the node that serves the client. `lastUse` comes from `checkSocket`. */
+  mayPrecede(call: ReplicaCall, clientId: string, rollback: Rollback | null, lastUse: number): boolean {
+    if (rollback === null || call.socketId === null) return false;
+    const since = this.noteRollback(call, clientId, rollback.id);
+    const ageMs = rollback.ageMs - (performance.now() - call.startedMs);
+    return (
+      ageMs < call.context.limits.keepAliveMs &&
+      lastUse < since &&
+      digestOf(call.socketId) !== rollback.socket
+    );
+  }
+
+  doubtRollback(call: ReplicaCall, clientId: string, listingId: string): void {
+    const socketId = call.socketId ?? '';
+    this.#historyOf(call, clientId).doubted = {
+      listingId,
+      socketId,
+      request: this.#sockets.get(socketId) ?? 0,
+    };
+  }
+
+  /** Returns true if the client has received the response to a doubted ROLLBACK of this listing. */
+  isRollbackConfirmed(call: ReplicaCall, clientId: string, listingId: string): boolean {
+    const { doubted } = this.#historyOf(call, clientId);
+    return doubted?.listingId === listingId && (this.#sockets.get(doubted.socketId) ?? 0) > doubted.request;
   }
 
   notePrepared(call: ReplicaCall, clientId: string, sql: string): void {
@@ -86,6 +135,8 @@ export class LateStatements {
       rollbacks: [],
       prepared: null,
       missing: [],
+      known: null,
+      doubted: null,
     };
     remember(this.#clients, key, history);
     return history;
@@ -102,7 +153,7 @@ function remember<Value>(map: Map<string, Value>, key: string, value: Value): vo
   if (map.size > MAX_REMEMBERED) map.delete(map.keys().next().value as string);
 }
 
-function lateStatement(): TidemarkError {
+export function lateStatement(): TidemarkError {
   return new TidemarkError(
     'UNAVAILABLE',
     'the statement did not run, because it may belong to a transaction that its client has rolled back',

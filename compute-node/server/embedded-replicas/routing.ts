@@ -16,6 +16,7 @@ import {
   type Listing,
   listingChanged,
   type NodeAddress,
+  type Rollback,
 } from '../../embedded-replicas/client-register.ts';
 import { SessionError } from '../../session/errors.ts';
 import { queryOf } from '../transport/request-target.ts';
@@ -28,6 +29,7 @@ export interface LocalClient {
   readonly key: string;
   readonly self: NodeAddress;
   readonly listing: Listing | null;
+  readonly rollback: Rollback | null;
   /**
    * The connection, which the handler must keep or discard. If it is null although there is a listing, the
    * listed connection is lost.
@@ -49,7 +51,7 @@ export async function routeRequest(
 
   /** Serves the request here and returns null, or returns the node that should serve it. */
   const attempt = async (): Promise<{ to: NodeAddress; listing: Listing | null } | null> => {
-    const listing = await source.clients.find(name, clientId);
+    const { listing, rollback } = await source.clients.find(name, clientId);
     checkListing(call, listing);
     const owner = listing?.owner ?? null;
     const prefersPrimary = listing === null && !caller.isProxied && unreachable.size === 0;
@@ -64,7 +66,7 @@ export async function routeRequest(
       void connections.discard(connection);
       connection = null;
     }
-    await serve({ clientId, key, self: { incarnation, url }, listing, connection });
+    await serve({ clientId, key, self: { incarnation, url }, listing, rollback, connection });
     return null;
   };
 

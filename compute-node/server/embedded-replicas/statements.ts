@@ -8,7 +8,7 @@
  *    BEGIN. The loss is committed to the listing before it is reported, because the connection may be alive
  *    on an unreachable node, where a later COMMIT would commit the transaction without the refused statement.
  * 3. A transaction is lost if its client may have missed the response to BEGIN (begin-receipts.ts).
- * 4. A statement that may have been delayed past its ROLLBACK does not run (late-statements.ts).
+ * 4. A statement that may have been delayed past its ROLLBACK does not run (screen-statement.ts).
  * 5. Behind an HTTP proxy, where 3 and 4 can fail, no transaction that may write outlasts its request, unless
  *    the operator allows it (behind-proxy.ts).
  */
@@ -36,6 +36,7 @@ import {
 } from './results.ts';
 import { type LocalClient, routeRequest } from './routing.ts';
 import { runSteps } from './run-steps.ts';
+import { screenStatement } from './screen-statement.ts';
 
 const SETS_FOREIGN_KEYS = /^\s*PRAGMA\s+foreign_keys\s*=\s*(?:(on|true|yes|1)|off|false|no|0)[\s;]*$/i;
 const MAY_SET_STATE = /\b(?:PRAGMA|TEMP|TEMPORARY)\b/i;
@@ -56,6 +57,7 @@ export async function handleDescribe(call: ReplicaCall, connections: ClientConne
     return replyMessage(response, PROXY_ENCODING.description(description));
   }
   await routeRequest(call, connections, { clientId, mayWrite: false }, async (client) => {
+    if (client.rollback !== null) connections.lateStatements.noteRollback(call, clientId, client.rollback.id);
     const connection = client.connection ?? connections.open(client.key, name, caller);
     try {
       const description = await connection.stream.describe(sql);
@@ -77,14 +79,13 @@ export async function handleExecute(call: ReplicaCall, connections: ClientConnec
   requireCurrentState(call);
   call.source.requireLevel();
   checkTransaction(call, steps);
-  connections.lateStatements.checkSocket(call, clientId, steps);
+  const lastUse = connections.lateStatements.checkSocket(call, clientId, steps);
   await routeRequest(call, connections, { clientId, mayWrite: true }, async (client) => {
-    const { listing, connection } = client;
-    try {
-      connections.lateStatements.checkText(call, clientId, steps);
-    } catch (error) {
-      if (connection !== null) connections.keep(connection);
-      throw error;
+    const { connection } = client;
+    const { listing, isDoubted } = await screenStatement(call, connections, client, steps, lastUse);
+    if (isDoubted) {
+      const results = withoutResults(steps.length, null);
+      return replyMessage(response, encodeExecuted({ results, isInTransaction: false, lsn: NO_LSN }));
     }
     const isUnconfirmed = connection !== null && !knowsOfBegin(connection, steps);
     if (isUnconfirmed) await connections.discard(connection);

@@ -40,8 +40,11 @@ describe('the register of embedded replicas', () => {
     const { clients, values } = new MemoryRegisters();
     const name = 'n'.repeat(63);
     await clients.replace(name, 'a', null, OPEN);
-    expect(await clients.find(name, 'a')).toMatchObject(OPEN);
-    expect([await clients.find(name, 'b'), await clients.find('other', 'a')]).toEqual([null, null]);
+    expect((await clients.find(name, 'a')).listing).toMatchObject(OPEN);
+    expect([(await clients.find(name, 'b')).listing, (await clients.find('other', 'a')).listing]).toEqual([
+      null,
+      null,
+    ]);
     expect([...values.keys()]).toEqual([expect.stringMatching(/^retention\/[\w-]{1,64}$/)]);
   });
 
@@ -50,14 +53,14 @@ describe('the register of embedded replicas', () => {
     await clients.replace('main', 'a', null, { ...OPEN, id: 'second' });
     await expect(clients.replace('main', 'a', OPEN, null)).rejects.toMatchObject({ code: 'UNAVAILABLE' });
     await expect(clients.replace('main', 'a', null, OPEN)).rejects.toMatchObject({ code: 'UNAVAILABLE' });
-    expect((await clients.find('main', 'a'))?.id).toBe('second');
+    expect((await clients.find('main', 'a')).listing?.id).toBe('second');
   });
 
   it('accepts a change that has already taken effect', async () => {
     const { clients } = new MemoryRegisters();
     for (let i = 0; i < 2; i++) await clients.replace('main', 'a', null, OPEN);
     for (let i = 0; i < 2; i++) await clients.replace('main', 'a', OPEN, null);
-    expect(await clients.find('main', 'a')).toBeNull();
+    expect((await clients.find('main', 'a')).listing).toBeNull();
   });
 
   it('refuses a new transaction rather than forget one that is less than a day old', async () => {
