@@ -13,7 +13,8 @@ import { type Lsn, NO_LSN, toLsn } from '../../../../src/log/lsn.ts';
 import type { ChangesetOutcome, ConflictPolicy, SqlFailure, SqlRole, SqlValue } from '../../api.ts';
 import type { ClientMemory } from '../../client-memory.ts';
 import type { PragmaResult, PragmaSettings } from '../sqlite/pragmas.ts';
-import { explainChangesetFailure, CODE_NO_MEMORY, failure } from '../sqlite/sql-errors.ts';
+import { RegexpFunctions } from '../sqlite/regexp-functions.ts';
+import { explainChangesetFailure, CODE_NO_MEMORY, failure, noMemory } from '../sqlite/sql-errors.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
 import type { VfsClient } from '../vfs/vfs.ts';
@@ -479,6 +480,8 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   #open(): void {
     this.#db = openConnection(this.#env, this);
     if (this.#env.lib.c.sqlite3_extended_errcode(this.#db) !== 0) throw this.lastError();
+    if (!RegexpFunctions.of(this.#env.lib).addTo(this.#db, () => this.onProgress() !== 0))
+      throw noMemory(this.#env.lib);
     this.execute(CONNECTION_SETTINGS);
     protectDatabase(this.#env.lib, this.#db);
     this.#authorizer.isBypassed = false;

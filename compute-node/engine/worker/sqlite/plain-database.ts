@@ -5,6 +5,7 @@
 import type { SqlValue, Statement } from '../../api.ts';
 import { failure, noMemory } from './sql-errors.ts';
 import { kindOf } from '../../sql/text.ts';
+import { RegexpFunctions } from './regexp-functions.ts';
 import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
 import { PreparedStatement } from './statement.ts';
 
@@ -37,7 +38,10 @@ export class PlainDatabase {
       database.close();
       throw error;
     }
-    if (lib.extension?.addTo(database.pointer) === false) {
+    if (
+      !RegexpFunctions.of(lib).addTo(database.pointer) ||
+      lib.extension?.addTo(database.pointer) === false
+    ) {
       database.close();
       throw noMemory(lib);
     }
