@@ -23,6 +23,8 @@ interface DeployFlags extends TargetFlags {
   readonly map?: readonly string[];
   readonly mapBack?: readonly string[];
   readonly own?: readonly string[];
+  readonly rename?: readonly string[];
+  readonly drop?: readonly string[];
   readonly discardWrites?: boolean;
   readonly force?: boolean;
 }
@@ -85,6 +87,8 @@ export function addDeployCommand(program: Command, context: CliContext): void {
         maps: mapsOf('--map', flags.map),
         mapsBack: mapsOf('--map-back', flags.mapBack),
         own: [...(flags.own ?? [])],
+        renames: [...(flags.rename ?? [])],
+        drops: [...(flags.drop ?? [])],
       };
       let plan: FollowPlan | null = null;
       const status = await resultOf(
@@ -109,7 +113,9 @@ export function addDeployCommand(program: Command, context: CliContext): void {
       '--own <TABLE>',
       'table of green that does not follow, such as a list of migrations; repeatable',
       collect,
-    );
+    )
+    .option('--rename <TABLE.OLD=NEW>', 'declare that the migration renamed a column; repeatable', collect)
+    .option('--drop <TABLE.COLUMN>', 'declare that the migration dropped a column; repeatable', collect);
 
   sub('status', 'Show the state, lag and verification of the deployment.', async (admin, name, flags) => {
     print(flags, await admin.call('GET /-/deployments/NAME', { names: [name] }), (status) =>

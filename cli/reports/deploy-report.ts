@@ -12,17 +12,20 @@ import { formatDuration } from '../terminal/progress.ts';
 import type { Style } from '../terminal/style.ts';
 import { tableText } from './status-report.ts';
 
-export function planText({ tables, triggers, rollback }: FollowPlan, style: Style): string {
+export function planText({ tables, recognized, triggers, rollback }: FollowPlan, style: Style): string {
+  // A compute node of release 0.3.0 does not send these.
+  const found = (recognized ?? []).map((line) => `Recognized: ${line}.\n`).join('');
   const rows = tables.map((table) => [table.table, table.kind, detailOf(table)]);
   const fired =
-    triggers.length === 0 ? '' : `New triggers that fire while green follows: ${triggers.join(', ')}.\n`;
+    triggers.length === 0 ? '' : `Triggers that fire while green follows: ${triggers.join(', ')}.\n`;
   const back = rollback.keepsWrites
     ? 'Rollback is possible, and keeps the writes made to the followed tables after the switch.\n'
     : `${style.yellow('Rollback would discard the writes made after the switch')}: ${rollback.reason}\n`;
-  return `${tableText(['table', 'plan', ''], rows, new Set(), style)}${fired}${back}`;
+  return `${tableText(['table', 'plan', ''], rows, new Set(), style)}${found}${fired}${back}`;
 }
 
-function detailOf({ table, kind, source, defaulted }: PlannedTable): string {
+function detailOf({ table, kind, source, defaulted, isMaintained }: PlannedTable): string {
+  if (isMaintained === true) return 'an index that green keeps current itself';
   if (kind === 'own') return "green's own; it does not follow";
   if (kind === 'dropped') return 'only in blue; green ignores writes to it';
   const parts = [

@@ -244,7 +244,7 @@ export class ChangeStream implements AsyncIterable<Uint8Array>, EndWatcher {
   }
 }
 
-function taskOf(advance: LogAdvance): DecoderTask {
+export function taskOf(advance: LogAdvance): DecoderTask {
   if (advance.kind === 'opening') return advance;
   if (advance.kind === 'jump') return { ...advance, pages: Uint32Array.from(advance.pages) };
   const writer = new StepWriter();

@@ -1,26 +1,22 @@
-/**
- * Reads a volume's net changes on request, for a deployment's applier. One read may span failovers and
- * backtracks, so a row that was written and then repaired never appears in its first version.
- */
+/** Reads a volume's changes on request, for a deployment's applier. One read may span failovers and backtracks. */
 import type { State } from '../../src/backup/piece.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
-import { MIB, sizeText } from '../../src/base/limits.ts';
 import type { DurableEnd } from '../log/read/durable-end.ts';
 import type { CommitReader, LogAdvance } from '../log/read/io/commit-reader.ts';
-import type { DecoderOutput, StreamStart, ToDecoder } from './decoder/messages.ts';
+import { taskOf } from './change-stream.ts';
+import type { DecoderOutput, DecoderTask, StreamStart, ToDecoder } from './decoder/messages.ts';
 import type { DecoderThread } from './decoder-threads.ts';
 import type { StateReader } from './state-reader.ts';
 
 /** A limited read ends at the first commit boundary after this many records or changed pages. */
 const STEP_RECORDS = 20_000;
 const STEP_PAGES = 2_000;
-/** The memory for the changes of one read. */
-const MAX_BYTES = 512 * MIB;
 
-export interface NetStep {
-  /** The changes, in the format of format/replay.ts. */
-  readonly chunks: readonly Uint8Array[];
-  readonly state: State;
+export interface ReadOptions {
+  readonly isLimited: boolean;
+  /** If true, each commit is decoded. Otherwise all appear as one, which costs less. */
+  readonly isByCommit: boolean;
+  /** Receives the changes, in the format of format/replay.ts. */
+  readonly onChunk: (chunk: Uint8Array) => void;
 }
 
 export interface NetChangesParts {
@@ -42,27 +38,31 @@ export class NetChanges {
     await this.#request(start, end);
   }
 
-  /** Returns the changes up to `end`, or with `isLimited` up to an earlier commit. Rejects with TOO_LARGE. */
-  async read(end: DurableEnd, isLimited: boolean): Promise<NetStep> {
+  /** Passes on the changes up to `end`, or up to an earlier commit, and returns the state after them. */
+  async read(end: DurableEnd, { isLimited, isByCommit, onChunk }: ReadOptions): Promise<State> {
     const { commits } = this.#parts;
+    const decode = async (task: DecoderTask): Promise<void> => {
+      for (let message: ToDecoder = task; ; message = { kind: 'more' }) {
+        const output = await this.#request(message, end);
+        if (output.bytes.length > 0) onChunk(output.bytes);
+        if (!output.hasMore) return;
+      }
+    };
     const pages = new Set<number>();
+    const limitLsn = commits.position.lsn + STEP_RECORDS;
     while (commits.position.lsn < end.lsn) {
-      const advances = await commits.next(end, true, isLimited ? STEP_RECORDS : undefined);
-      for (const advance of advances) for (const page of pagesOf(advance)) pages.add(page);
-      if (isLimited && advances.length > 0 && pages.size >= STEP_PAGES) break;
+      const advances = await commits.next(end, !isByCommit, isLimited ? STEP_RECORDS : undefined);
+      for (const advance of advances) {
+        for (const page of pagesOf(advance)) pages.add(page);
+        if (isByCommit) await decode(taskOf(advance));
+      }
+      const isFull =
+        pages.size >= STEP_PAGES || (isByCommit && pages.size > 0 && commits.position.lsn >= limitLsn);
+      if (isLimited && advances.length > 0 && isFull) break;
     }
     const state = commits.position;
-    const chunks: Uint8Array[] = [];
-    let bytes = 0;
-    let message: ToDecoder = { kind: 'jump', cause: 'write', state, pages: Uint32Array.from(pages) };
-    for (; ; message = { kind: 'more' }) {
-      const output = await this.#request(message, end);
-      if (output.bytes.length > 0) chunks.push(output.bytes);
-      bytes += output.bytes.length;
-      if (bytes > MAX_BYTES)
-        throw new TidemarkError('TOO_LARGE', `the changes to apply at once exceed ${sizeText(MAX_BYTES)}`);
-      if (!output.hasMore) return { chunks, state };
-    }
+    if (!isByCommit) await decode({ kind: 'jump', cause: 'write', state, pages: Uint32Array.from(pages) });
+    return state;
   }
 
   close(): Promise<void> {

@@ -1,8 +1,9 @@
 /** What the routes of a deployment return. docs/deployments.md describes it for users. */
 import type { Side, VerificationRecord } from '../../src/register/deployment.ts';
-import type { Comparison, VerifyProgress } from './verify.ts';
+import type { FollowPlan, FollowRequest, PlannedTable } from './rules/follow.ts';
+import type { Comparison, VerifyProgress } from './check/verify.ts';
 
-export type { Comparison };
+export type { Comparison, FollowPlan, FollowRequest, PlannedTable };
 
 export interface Halt {
   readonly message: string;
@@ -30,29 +31,6 @@ export interface DeploymentStatus {
   readonly verification: VerificationRecord | null;
   /** Whether a rollback keeps the writes made after the switch. Null before `follow`. */
   readonly rollback: { readonly keepsWrites: boolean; readonly reason: string | null } | null;
-}
-
-export interface FollowRequest {
-  readonly maps: Readonly<Record<string, string>>;
-  readonly mapsBack: Readonly<Record<string, string>>;
-  readonly own: readonly string[];
-}
-
-export interface PlannedTable {
-  readonly table: string;
-  /** `dropped` is a table of blue that no table of green reads. */
-  readonly kind: 'copied' | 'mapped' | 'own' | 'dropped';
-  /** The table of blue that a copied or mapped table follows. */
-  readonly source: string | null;
-  /** The columns in which new rows get their default. */
-  readonly defaulted: readonly string[];
-}
-
-export interface FollowPlan {
-  readonly tables: readonly PlannedTable[];
-  /** Green's new triggers, which fire while it follows. */
-  readonly triggers: readonly string[];
-  readonly rollback: NonNullable<DeploymentStatus['rollback']>;
 }
 
 export type Progress =

@@ -6,7 +6,7 @@ import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { deploymentOf, type LiveMember, otherSide, standbyName } from '../../src/register/deployment.ts';
 import { modeRefusal } from '../../src/register/mode.ts';
 import { checkVolumeName, volumeExists } from '../cluster/io/directory.ts';
-import type { EngineConnection } from '../engine/api.ts';
+import type { Engine } from '../engine/api.ts';
 import { modeOf } from '../volumes/modes.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
 import type { DeploymentStatus, Finished, FollowRequest, Switched, Comparison, Observer } from './api.ts';
@@ -14,11 +14,18 @@ import type { DeployContext } from './context.ts';
 import { create } from './create.ts';
 import type { Follower } from './follower.ts';
 import { changeRole, holdStandby, liveOf, standbyNameOf, updateLive } from './members.ts';
-import { type CheckedRules, checkRules } from './rules.ts';
-import { notFound, notReady, statusOf } from './status.ts';
+import { withBothSides, withMigration } from './read-points.ts';
+import { type CheckedRules, checkRules, recheckRules } from './rules/rules.ts';
+import {
+  foreignKeyProblems,
+  guardedTables,
+  type Problem,
+  requireMatchingIndexes,
+} from './check/soundness.ts';
+import { notFound, notReady, requireSound, statusOf } from './status.ts';
 import { Supervisor } from './supervisor.ts';
 import { decide, handOver } from './switch.ts';
-import { verify } from './verify.ts';
+import { verify } from './check/verify.ts';
 
 const PROGRESS_MS = 500;
 /** A switch begins only if the standby lags by less than this. */
@@ -54,9 +61,13 @@ export class Deployments {
           'Roll back or finish the deployment.',
         );
       const { rules, plan } =
-        member.phase === 'migrating'
+        member.rules === null
           ? await this.#endMigration(live, member, request)
-          : await checkRules(live.engine, (await holdStandby(context, live)).engine, request);
+          : await recheckRules(
+              { blue: live.engine, green: (await holdStandby(context, live)).engine },
+              member.rules,
+              request,
+            );
       await this.#supervisor.stopFollower(name);
       await updateLive(context, live, { phase: 'following', rules, verification: null });
       watch.onProgress({ kind: 'plan', plan });
@@ -83,37 +94,22 @@ export class Deployments {
 
   /** Compares the standby with the live volume, without blocking either, and records the outcome. */
   async verify(name: string, watch: Observer): Promise<Comparison> {
-    const { timelines, clock } = this.#context;
+    const { clock } = this.#context;
     const { member } = await this.#withLive(name, async (found) => found);
     const follower = this.#requireFollower(name, member);
     await this.#catchUp(follower, watch);
-    const [plan, ...points] = await follower.betweenSteps((current, { lsn }) =>
-      Promise.all([
-        current,
-        timelines.resolve(name, { kind: 'lsn', lsn }),
-        timelines.resolve(follower.standbyName, null),
-      ]),
-    );
-    const connections: EngineConnection[] = [];
-    let result: Comparison;
-    try {
-      for (const point of points) {
-        const { engine, release } = await timelines.openPoint(point);
-        connections.push(await engine.connect({ readonly: true, isInternal: true }).finally(release));
-      }
-      const [source, target] = connections as [EngineConnection, EngineConnection];
-      let reportedAtMs = clock.now().monotonicMs;
-      result = await verify({
-        ...{ plan, source, target, expectsDefaults: !member.hasSwitched, signal: watch.signal },
+    const indexProblems = await this.#reportingLag(follower, watch, () => follower.checkIndexes());
+    let reportedAtMs = clock.now().monotonicMs;
+    const result = await withBothSides(this.#context, follower, (sides) =>
+      verify({
+        ...{ ...sides, indexProblems, expectsDefaults: !member.hasSwitched, signal: watch.signal },
         onProgress: (progress) => {
           if (clock.now().monotonicMs - reportedAtMs < PROGRESS_MS) return;
           reportedAtMs = clock.now().monotonicMs;
           watch.onProgress({ kind: 'progress', step: 'verifying', ...progress });
         },
-      });
-    } finally {
-      await Promise.all(connections.map((connection) => connection.close()));
-    }
+      }),
+    );
     await this.#withLive(name, async ({ live, member: now }) => {
       const identity = ({ standby, generation, rules }: LiveMember): string =>
         JSON.stringify([standby, generation, rules]);
@@ -157,6 +153,7 @@ export class Deployments {
       check(found.member);
       // A drop that began before green followed may have taken its name, and would go on to destroy it.
       await this.#requireGreen(found.member);
+      requireSound(found.member, await this.#problems(name, watch));
       return this.#swap(found, await this.#caughtUp(name, watch));
     });
   }
@@ -173,7 +170,15 @@ export class Deployments {
       let obstacle = member.rules?.rollbackObstacle ?? null;
       let follower: Follower | null = null;
       try {
-        if (obstacle === null) follower = await this.#caughtUp(name, watch);
+        if (obstacle === null) {
+          const problems = await this.#problems(name, watch);
+          // Release 0.3.0 may have stored a promise that the plan does not keep.
+          obstacle = await this.#requireFollower(name).betweenSteps(
+            async (_, __, session) => session.rollbackObstacle,
+          );
+          if (obstacle === null && !discardWrites) requireSound(member, problems);
+          if (obstacle === null && problems.length === 0) follower = await this.#caughtUp(name, watch);
+        }
       } catch (error) {
         if (!isTidemarkError(error, 'DEPLOYMENT_HALTED')) throw error;
         obstacle = `${error.message}. ${error.nextStep ?? ''}`;
@@ -246,16 +251,22 @@ export class Deployments {
     const context = this.#context;
     await this.#requireGreen(member);
     let green = await holdStandby(context, live);
+    const check = (): Promise<CheckedRules> =>
+      withMigration(context, member, (states) => checkRules(green.engine, states, request));
     if (deploymentOf(green.mode)?.role === 'draft') {
       if (modeOf(green).manager !== null) throw modeRefusal(green.name, modeOf(green), 'follow');
-      await checkRules(live.engine, green.engine, request);
+      await check();
       green = await changeRole(context, green, 'standby');
     }
     // The schema may have changed until green became read-only.
-    return checkRules(live.engine, green.engine, request).catch(async (error: unknown) => {
+    try {
+      const checked = await check();
+      await requireMatchingIndexes(green.unrestricted as Engine, checked.forward);
+      return checked;
+    } catch (error) {
       await changeRole(context, green, 'draft');
       throw error;
-    });
+    }
   }
 
   async #swap({ live, member }: Live, follower: Follower | null): Promise<Switched> {
@@ -288,6 +299,20 @@ export class Deployments {
     return { name, live: otherSide(side), standby, pauseMs, hasDiscardedWrites: follower === null };
   }
 
+  /** Checks the foreign keys and indexes of the standby, while clients continue. */
+  async #problems(name: string, watch: Observer): Promise<readonly Problem[]> {
+    const follower = this.#requireFollower(name);
+    await this.#catchUp(follower, watch);
+    return this.#reportingLag(follower, watch, async () => {
+      const tables = await follower.betweenSteps(async (plan) => guardedTables(plan));
+      const ofKeys =
+        tables.length === 0
+          ? []
+          : await withBothSides(this.#context, follower, (sides) => foreignKeyProblems(sides, tables));
+      return [...ofKeys, ...(await follower.checkIndexes())];
+    });
+  }
+
   /** Returns the follower once it lags by less than the limit. */
   async #caughtUp(name: string, watch: Observer): Promise<Follower> {
     const follower = this.#requireFollower(name);
@@ -301,10 +326,14 @@ export class Deployments {
     );
   }
 
-  async #catchUp(follower: Follower, { onProgress, signal }: Observer): Promise<void> {
+  #catchUp(follower: Follower, watch: Observer): Promise<void> {
+    return this.#reportingLag(follower, watch, () => follower.catchUp(watch.signal));
+  }
+
+  #reportingLag<T>(follower: Follower, { onProgress }: Observer, work: () => Promise<T>): Promise<T> {
     const report = (): void => onProgress({ kind: 'progress', step: 'catching-up', lagMs: follower.lagMs });
     const timer = this.#context.timers.every(PROGRESS_MS, report);
-    await follower.catchUp(signal).finally(() => timer.cancel());
+    return work().finally(() => timer.cancel());
   }
 
   async #requireBackup(green: string, { onProgress }: Observer): Promise<void> {

@@ -11,7 +11,7 @@ import { volumeDropped } from '../log/write/writer-errors.ts';
 import { modeOf } from '../volumes/modes.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
 import { keyPrefix } from '../volumes/timelines/open-points-in-time.ts';
-import { dropCursor } from './applier.ts';
+import { dropCursor } from './apply/applier.ts';
 import type { DeployContext } from './context.ts';
 import {
   demotePredecessor,

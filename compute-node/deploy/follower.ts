@@ -1,5 +1,5 @@
 /**
- * Keeps the standby current: it reads the live volume's net changes in steps and passes them to the applier.
+ * Keeps the standby current: it reads the live volume's changes in steps and passes them to the applier.
  * A step that fails halts the deployment and is retried from the stored cursor, with all later changes, so a row
  * that was repaired in the meantime passes. Nothing here delays the live volume's commits.
  */
@@ -16,17 +16,14 @@ import { durableEndOf } from '../log/read/durable-end.ts';
 import type { NetChanges } from '../changes/net-changes.ts';
 import { KeyedMutex } from '../cluster/io/keyed-mutex.ts';
 import { pause } from '../cluster/io/pause.ts';
-import { sqlSide } from '../diff/engine-side.ts';
-import { readSchema, type Schema } from '../diff/schema.ts';
-import { queryOne } from '../diff/side.ts';
 import { type Engine, SqlFailure } from '../engine/api.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
 import type { Halt } from './api.ts';
-import { Applier } from './applier.ts';
 import type { DeployContext } from './context.ts';
-import { Mapper } from './mapper.ts';
 import { holdFollowingStandby, liveOf, standbyNameOf } from './members.ts';
-import { makePlan, type ApplyPlan } from './plan.ts';
+import type { ApplyPlan } from './plan/plan.ts';
+import { type Reach, Session, withWideningReach } from './session.ts';
+import { indexProblems, needsFinalCheck, type Problem } from './check/soundness.ts';
 
 /** Commits are collected for this long, because each step has a fixed cost. */
 const STEP_MS = 200;
@@ -43,9 +40,8 @@ const HALTED_RETRY_FACTOR = 5;
 /** How long each step protects the history after the cursor from garbage collection. */
 const HOLD_MS = 10 * 60_000;
 
-interface Session {
-  readonly plan: ApplyPlan;
-  readonly applier: Applier;
+interface OpenSession {
+  readonly session: Session;
   readonly changes: NetChanges;
 }
 
@@ -59,7 +55,9 @@ export class Follower {
   readonly #resources: { close(): Promise<void> }[] = [];
   #live: OpenedVolume;
   #unsubscribe: () => void = () => {};
-  #session: Session | null = null;
+  #open: OpenSession | null = null;
+  /** True if no change has been applied since all indexes passed their check. */
+  #areIndexesSound = false;
   #cursor: VolumeState | null = null;
   #behindSinceMs: number | null;
   #timer: Timer | null = null;
@@ -112,17 +110,33 @@ export class Follower {
   }
 
   /** Runs `work` between two steps, while the standby corresponds to the state `cursor` of the live volume. */
-  betweenSteps<T>(work: (plan: ApplyPlan, cursor: VolumeState) => Promise<T>): Promise<T> {
+  betweenSteps<T>(work: (plan: ApplyPlan, cursor: VolumeState, session: Session) => Promise<T>): Promise<T> {
     return this.#mutex.take('', async () => {
-      const { plan, applier } = this.#session ?? {};
-      const cursor = await applier?.readCursor();
-      if (plan !== undefined && cursor != null) return work(plan, cursor);
+      const session = this.#open?.session;
+      const cursor = await session?.applier.readCursor();
+      if (session !== undefined && cursor != null) return work(session.plan, cursor, session);
       throw this.halt === null
         ? new TidemarkError('DEPOSED', `'${this.standbyName}' is being reopened`, {
             nextStep: 'Retry the request.',
           })
         : haltError(this.standbyName, this.halt);
     });
+  }
+
+  /** Checks all indexes of the standby, which does not follow meanwhile. */
+  checkIndexes(): Promise<readonly Problem[]> {
+    return this.betweenSteps(async ({ indexes }, _, { standby }) => {
+      const problems = await indexProblems(standby, indexes);
+      this.#areIndexesSound = problems.length === 0;
+      return problems;
+    });
+  }
+
+  /** Checks the indexes that the changes since `checkIndexes` may have left behind. */
+  recheckIndexes(): Promise<readonly Problem[]> {
+    return this.betweenSteps(({ indexes }, _, { standby }) =>
+      indexProblems(standby, this.#areIndexesSound ? [] : indexes.filter(needsFinalCheck)),
+    );
   }
 
   /** Resolves once nothing more will be written to the standby. */
@@ -161,11 +175,9 @@ export class Follower {
     return this.#mutex.take('', async () => {
       if (this.#isStopped) return false;
       try {
-        await this.#apply(true).catch(async (error: unknown) => {
-          if (!isTidemarkError(error, 'DEPLOYMENT_HALTED')) throw error;
-          // A limited step may have ended at a state whose row was repaired later.
-          await this.#closeSession();
-          await this.#apply(false);
+        await withWideningReach(async (reach) => {
+          if (reach !== 'limited') await this.#closeSession();
+          await this.#apply(reach);
         });
         this.halt = null;
         return true;
@@ -177,49 +189,46 @@ export class Follower {
     });
   }
 
-  async #apply(isLimited: boolean): Promise<void> {
-    if (this.#session?.applier.hasEnded === true) await this.#closeSession();
-    const isFirst = this.#session === null;
-    this.#session ??= await this.#openSession();
-    const { applier, changes } = this.#session;
+  async #apply(reach: Reach): Promise<void> {
+    if (this.#open?.session.applier.hasEnded === true) await this.#closeSession();
+    const isFirst = this.#open === null;
+    this.#open ??= await this.#openSession();
+    const { session, changes } = this.#open;
     const { log } = this.#live;
     const end = durableEndOf(log);
     const takenAtMs = this.#nowMs();
     if (isFirst || this.#cursor?.lsn !== end.lsn) {
-      const { chunks, state } = await changes.read(end, isLimited);
-      await applier.apply(chunks, state);
+      const wereSound = this.#areIndexesSound;
+      this.#areIndexesSound = false;
+      const { state, hasChanges } = await session.step(reach, (options) => changes.read(end, options));
+      this.#areIndexesSound = wereSound && !hasChanges;
       this.#cursor = state;
       if (!this.#isStopped) log.past.holdReadPoint('deployment', state.lsn, HOLD_MS);
     }
     if (this.#cursor?.lsn === end.lsn) this.#behindSinceMs = this.#live.log.vdl > end.lsn ? takenAtMs : null;
   }
 
-  async #openSession(): Promise<Session> {
+  async #openSession(): Promise<OpenSession> {
     const live = this.#live;
     const { name, side, generation, rules, start } = this.#member;
     const standby = await holdFollowingStandby(this.#context, live);
-    const engine = standby.unrestricted as Engine;
-    const [source, target] = await Promise.all([inspect(live.engine), inspect(engine)]);
-    const mapper = this.#keep(await Mapper.open(engine));
-    const plan = await makePlan({
-      source: source.schema,
-      target: target.schema,
-      targetSide: otherSide(side),
-      rules: rules as FollowRules,
-      mapper,
-    });
     const { volume } = live.log;
-    const names = { source: name, target: standby.name };
-    const applier = this.#keep(
-      await Applier.open(engine, { plan, mapper, names, stream: `${volume}.${generation}` }),
+    const session = this.#keep(
+      await Session.open({
+        live: live.engine,
+        standby: standby.unrestricted as Engine,
+        targetSide: otherSide(side),
+        rules: rules as FollowRules,
+        names: { source: name, target: standby.name },
+        stream: `${volume}.${generation}`,
+      }),
     );
-    const cursor = (await applier.readCursor()) ?? start;
+    const cursor = (await session.applier.readCursor()) ?? start;
     this.#cursor = cursor;
     const changes = this.#keep(
       await this.#context.changes.openNet(name, { ...cursor, volume, snapshot: null }),
     );
-    await applier.raiseCounters(source.counters);
-    return { plan, applier, changes };
+    return { session, changes };
   }
 
   #keep<T extends { close(): Promise<void> }>(resource: T): T {
@@ -228,7 +237,7 @@ export class Follower {
   }
 
   async #closeSession(): Promise<void> {
-    this.#session = null;
+    this.#open = null;
     await Promise.allSettled(this.#resources.splice(0).map((resource) => resource.close()));
   }
 
@@ -276,20 +285,4 @@ function haltError(standby: string, { message, nextStep }: Halt): TidemarkError 
     `'${standby}' has stopped following: ${message}`,
     nextStep === null ? {} : { nextStep },
   );
-}
-
-/** Reads a volume's schema and its AUTOINCREMENT counters. */
-export async function inspect(
-  engine: Pick<Engine, 'connect'>,
-): Promise<{ readonly schema: Schema; readonly counters: readonly (readonly [string, bigint])[] }> {
-  const connection = await engine.connect({ readonly: true, isInternal: true });
-  try {
-    const side = sqlSide(connection);
-    const schema = await readSchema(side);
-    const sql = "SELECT name, seq FROM sqlite_sequence WHERE typeof(seq) = 'integer'";
-    const rows = schema.tables.has('sqlite_sequence') ? await queryOne(side, sql) : [];
-    return { schema, counters: rows.map(([name, value]) => [String(name), value as bigint] as const) };
-  } finally {
-    await connection.close();
-  }
 }

@@ -4,6 +4,7 @@ import type { LiveMember } from '../../src/register/deployment.ts';
 import type { DeploymentStatus } from './api.ts';
 import type { Follower } from './follower.ts';
 import { standbyNameOf } from './members.ts';
+import type { Problem } from './check/soundness.ts';
 
 const STATES = {
   creating: 'migrating',
@@ -32,6 +33,20 @@ export function statusOf(member: LiveMember, follower: Follower | null): Deploym
 
 export function notReady(message: string, nextStep: string): TidemarkError {
   return new TidemarkError('DEPLOYMENT_NOT_READY', message, { nextStep });
+}
+
+/** Throws if the check before a move of the name has found a problem in the standby. */
+export function requireSound(member: LiveMember, [problem]: readonly Problem[]): void {
+  if (problem === undefined) return;
+  const { name, side } = member;
+  const otherwise =
+    side === 'blue'
+      ? `or correct the migration in a new deployment, after \`tidemark deploy finish ${name}\``
+      : 'or add --discard-writes to roll back to blue as it is';
+  throw notReady(
+    `'${standbyNameOf(member)}' cannot get the name, because of table '${problem.table}': ${problem.message}`,
+    `Nothing was changed. Repair the rows in '${name}', ${otherwise}.`,
+  );
 }
 
 /** `liveName` is given if the volume is the other side of a deployment. */

@@ -2,7 +2,8 @@
  * Moves the name from the live volume to the standby. A rollback is the same procedure.
  *
  * Invariants
- * 1. The switch is decided only after the standby has applied the frozen volume's final state.
+ * 1. The switch is decided only after the standby has applied the frozen volume's final state, and its
+ *    foreign keys and indexes are sound in that state (check/soundness.ts).
  * 2. One compare-and-set on the frozen volume's mode decides between switching and giving up. Whichever node
  *    opens that volume afterwards completes the switch, and every later step can be repeated.
  * 3. The successor has no name at the moment when it becomes writable, so a client of its old name never
@@ -25,7 +26,7 @@ import { headRun } from '../../src/timeline/visibility.ts';
 import type { Engine } from '../engine/api.ts';
 import { modeChanged, modeOf, type NextMode } from '../volumes/modes.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
-import { dropCursor } from './applier.ts';
+import { dropCursor } from './apply/applier.ts';
 import type { DeployContext } from './context.ts';
 import type { Follower } from './follower.ts';
 import {
@@ -39,6 +40,7 @@ import {
 } from './members.ts';
 import { carrySettings } from './settings.ts';
 import { deadlinesOf } from '../../src/base/deadlines.ts';
+import { requireSound } from './status.ts';
 
 /** A name's history keeps this many switches. */
 const MAX_SWITCHES = 64;
@@ -63,7 +65,10 @@ export async function decide(
   const frozen = await context.modes.change(live, switching, { mustDrain: true });
   if (follower !== null) {
     follower.follow(frozen);
-    await inTime(context, (signal) => follower.catchUp(signal));
+    await inTime(context, async (signal) => {
+      await follower.catchUp(signal);
+      requireSound(member, await follower.recheckIndexes());
+    });
   }
   await updateLive(context, frozen, { phase: 'decided', keepsStandby: follower === null });
   return frozen;

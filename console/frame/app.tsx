@@ -6,7 +6,7 @@ import { ErrorNotice } from '../design/error-notice.tsx';
 import { DataScreen } from '../screens/data/data-screen.tsx';
 import { usePoll } from '../state/use-request.ts';
 import { action } from '../state/actions.ts';
-import { refreshVolumes, fetchLiveStatus, volumes } from '../state/cluster.ts';
+import { readOnlyReasonOf, refreshVolumes, fetchLiveStatus, volumes } from '../state/cluster.ts';
 import { isSettled, settleAddress, stamps, timeText } from '../state/point-in-time.ts';
 import { notifyFailure } from '../state/notices.ts';
 import { go, type Place, place, type Screen } from '../state/place.ts';
@@ -104,7 +104,7 @@ function Console() {
       )}
       <main tabIndex={-1} class={here.pointInTime === null ? '' : 'past'}>
         <Outage />
-        {here.pointInTime !== null && <PastNote here={here} />}
+        {here.pointInTime === null ? <ReadOnlyNote here={here} /> : <PastNote here={here} />}
         <Gate here={here}>
           {/* Until the point in time is resolved to an LSN, two requests could see different states. */}
           {isSettled(here.pointInTime) && <Screen key={here.volume} here={here} />}
@@ -120,6 +120,19 @@ function Console() {
 /** The breakpoint must match app.css. */
 function isNarrow(): boolean {
   return matchMedia('(max-width: 900px)').matches;
+}
+
+function ReadOnlyNote({ here }: ScreenProps) {
+  useStore(volumes);
+  const reason = readOnlyReasonOf(here.volume);
+  if (reason === null) return null;
+  return (
+    <p class="past-note">
+      <span>
+        <b>{here.volume}</b> is read-only, because it {reason}.
+      </span>
+    </p>
+  );
 }
 
 function PastNote({ here }: ScreenProps) {

@@ -25,6 +25,11 @@ export const heartbeat = new Store<Heartbeat | null>(null);
 /** True unless the current volume is known to have no quorum. */
 export const hasQuorum = new Store(true);
 
+/** Returns why clients cannot write to the volume, as in "follows 'main' in a deployment", or null if they can. */
+export function readOnlyReasonOf(volume: string): string | null {
+  return volumes.value?.all.find(({ name }) => name === volume)?.readOnlyReason ?? null;
+}
+
 export async function refreshVolumes(): Promise<void> {
   try {
     volumes.set({ all: await admin.tree(), error: null });

@@ -1,6 +1,6 @@
-/** Decides which actions the page offers, from the token's roles and the presence of a quorum. */
+/** Decides which actions the page offers, from the token's roles, the volume's mode and the presence of a quorum. */
 import { covers, type Role, roleAt } from '../../src/access/roles.ts';
-import { hasQuorum } from './cluster.ts';
+import { hasQuorum, readOnlyReasonOf, volumes } from './cluster.ts';
 import { session } from './session.ts';
 import { useStore } from './store.ts';
 
@@ -9,7 +9,7 @@ export { EVERY_VOLUME as CLUSTER } from '../../src/access/roles.ts';
 interface Rights {
   /** Returns true if the token has the role on that volume, or on `CLUSTER`. */
   has(role: Role, volume: string): boolean;
-  /** Like `has`, but also requires a quorum. */
+  /** Like `has`, but also requires a quorum, and for `write` and `schema` a volume that accepts writes. */
   can(role: Role, volume: string): boolean;
   /** Like `can`, but for any volume name. Use it for volumes that do not exist yet. */
   canSomewhere(role: Role): boolean;
@@ -20,7 +20,10 @@ export function currentRights(): Rights {
   const has = (role: Role, volume: string): boolean => covers(roleAt(grants, volume), role);
   return {
     has,
-    can: (role, volume) => hasQuorum.value && has(role, volume),
+    can: (role, volume) =>
+      hasQuorum.value &&
+      has(role, volume) &&
+      ((role !== 'write' && role !== 'schema') || readOnlyReasonOf(volume) === null),
     canSomewhere: (role) => hasQuorum.value && grants.some((grant) => covers(grant.role, role)),
   };
 }
@@ -28,5 +31,6 @@ export function currentRights(): Rights {
 export function useRights(): Rights {
   useStore(session);
   useStore(hasQuorum);
+  useStore(volumes);
   return currentRights();
 }

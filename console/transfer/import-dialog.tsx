@@ -7,7 +7,7 @@ import { notifyCommit } from '../actions/committed.ts';
 import { Dialog } from '../design/dialog.tsx';
 import { ErrorNotice } from '../design/error-notice.tsx';
 import { closeAction } from '../state/actions.ts';
-import { refreshVolumes, volumes } from '../state/cluster.ts';
+import { readOnlyReasonOf, refreshVolumes, volumes } from '../state/cluster.ts';
 import { notify, notifyFailure } from '../state/notices.ts';
 import { go } from '../state/place.ts';
 import { useRights } from '../state/rights.ts';
@@ -37,6 +37,8 @@ export function ImportDialog({ volume }: { readonly volume: string }) {
   const existing = tables.find((table) => table.name.toLowerCase() === name.toLowerCase());
   const obstacle = ((): string | null => {
     if (!isDatabase) {
+      const reason = readOnlyReasonOf(volume);
+      if (reason !== null) return `${volume} is read-only, because it ${reason}.`;
       if (!rights.can('write', volume)) return `Importing rows needs the write role on ${volume}.`;
       return existing !== undefined || rights.can('schema', volume)
         ? null

@@ -21,8 +21,22 @@ export interface FollowRules {
   readonly own: readonly string[];
   /** The tables of green whose rowids are not blue's. */
   readonly rebuilt: readonly string[];
+  /**
+   * The virtual tables of both sides whose shadow tables differ, and so are not copied. They are also listed in
+   * `own`, which makes release 0.3.0 halt rather than copy them. That release stores neither this field nor the next.
+   */
+  readonly divergedIndexes?: readonly string[];
+  /** What the migration did to the tables that both sides have, for a repeated `follow`. */
+  readonly migrated?: readonly MigratedTable[];
   /** Why blue cannot follow green, or null if it can. */
   readonly rollbackObstacle: string | null;
+}
+
+export interface MigratedTable {
+  readonly table: string;
+  /** Each column of blue that did not simply stay, with every name that it may have in green; null means dropped. */
+  readonly columns: readonly (readonly [string, readonly (string | null)[]])[];
+  readonly isRebuilt: boolean;
 }
 
 export interface VerificationRecord {

@@ -289,6 +289,9 @@ describe.skipIf(isSkipped)('the console', () => {
     await cluster.admin('POST', 'volumes', { name: 'site' });
     await cluster.sql('CREATE TABLE page(id INTEGER PRIMARY KEY)', 'site/');
     for (const step of ['', '/follow']) await deploy(step);
+    const green = await open('#/site-green/history');
+    await green.getByText("is read-only, because it follows 'site' in a deployment").waitFor();
+    await green.close();
     const page = await open('#/site/history');
     const deployment = page.getByRole('region', { name: 'Deployment' });
     for (const text of ['following', 'not run', /^\d+ ms$/]) await deployment.getByText(text).waitFor();

@@ -296,9 +296,10 @@ describe('the applier', () => {
     await run('steps', "UPDATE users SET email = 'b' WHERE id = 2");
     const limits: boolean[] = [];
     const { read } = NetChanges.prototype;
-    vi.spyOn(NetChanges.prototype, 'read').mockImplementation(function (this: NetChanges, end, isLimited) {
-      if (limits.push(isLimited) === 1) throw new TidemarkError('TOO_LARGE', 'no row caused this halt');
-      return read.call(this, isLimited ? { ...end, lsn: brokenLsn } : end, isLimited);
+    vi.spyOn(NetChanges.prototype, 'read').mockImplementation(function (this: NetChanges, end, options) {
+      if (limits.push(options.isLimited) === 1)
+        throw new TidemarkError('TOO_LARGE', 'no row caused this halt');
+      return read.call(this, options.isLimited ? { ...end, lsn: brokenLsn } : end, options);
     });
     await follow('steps');
     await until(async () => (await node.deployments.status('steps')).lagMs === 0);
@@ -311,6 +312,48 @@ describe('the applier', () => {
     const follower = supervisorOf(node).followerOf('idle') as Follower;
     await follower.betweenSteps(() => moveToOther('idle-green'));
     expect(await problems('idle')).toEqual([]);
+  });
+
+  it('follows a rename in both directions, and tells a new row from the deleted one whose key it has', async () => {
+    await create(
+      'renamed',
+      `${USERS}; INSERT INTO users VALUES (1, 'a'), (2, 'b')`,
+      "ALTER TABLE users RENAME email TO mail; ALTER TABLE users ADD role DEFAULT 'member'",
+    );
+    expect((await follow('renamed')).plan?.recognized).toEqual(['column users.email renamed to mail']);
+    await switchOver('renamed');
+    await run('renamed', "UPDATE users SET mail = upper(mail), role = 'admin'");
+    await moveFrom('green', 'renamed');
+    expect(await problems('renamed')).toEqual([]);
+    const follower = supervisorOf(node).followerOf('renamed') as Follower;
+    await follower.betweenSteps(() =>
+      run(
+        'renamed',
+        "DELETE FROM users WHERE id = 2; INSERT INTO users (email) VALUES ('c'); UPDATE users SET email = email || '!'",
+      ),
+    );
+    await moveFrom('blue', 'renamed');
+    expect(await rows('renamed', 'SELECT * FROM users')).toEqual(['1|A!|admin', '2|c!|member']);
+  });
+
+  it('checks an index before the switch, and again for the writes that follow that check', async () => {
+    await create(
+      'stale-index',
+      `${USERS}; INSERT INTO users VALUES (1, 'a')`,
+      `CREATE VIEW emails AS SELECT id, email FROM users;
+       CREATE VIRTUAL TABLE search USING fts5(email, content = emails, content_rowid = id);
+       INSERT INTO search (search) VALUES ('rebuild')`,
+    );
+    await follow('stale-index');
+    expect(await problems('stale-index')).toEqual([]);
+    const stale = /'search': the index does not match the rows of 'emails'/;
+    beforeNext(NameMoves.prototype, 'reserve', () => run('stale-index', "UPDATE users SET email = 'b'"));
+    await expect(moveFrom('blue', 'stale-index')).rejects.toThrow(stale);
+    const freeze = vi.spyOn(VolumeModes.prototype, 'change');
+    await expect(moveFrom('blue', 'stale-index')).rejects.toThrow(stale);
+    expect(freeze).not.toHaveBeenCalled();
+    await run('stale-index', "UPDATE users SET email = 'a'");
+    await switchOver('stale-index');
   });
 
   it('keeps a vector index current', async () => {
@@ -340,14 +383,14 @@ describe('a deployment', () => {
       await expect(follow('refused', { maps: { users: map } })).rejects.toThrow(reason);
     for (const [change, reason, undo] of [
       [
-        'CREATE TRIGGER t AFTER INSERT ON users BEGIN INSERT INTO bare VALUES (1); END',
-        /trigger 't' writes to 'bare'/,
-        'DROP TRIGGER t',
+        'CREATE TABLE log (v); CREATE TRIGGER t AFTER INSERT ON users BEGIN INSERT INTO log VALUES (1); END',
+        /trigger 't' writes to 'log'/,
+        'DROP TRIGGER t; DROP TABLE log',
       ],
       ['ALTER TABLE users RENAME TO people', /may be a renamed table/, 'ALTER TABLE people RENAME TO users'],
       [
-        'CREATE TABLE n (v TEXT); DROP TABLE bare; ALTER TABLE n RENAME TO bare',
-        /rebuilt and has no primary key/,
+        'BEGIN; CREATE TABLE n (w); DROP TABLE bare; ALTER TABLE n RENAME TO bare; COMMIT',
+        /'v' of table 'bare' was either dropped or renamed to 'w'/,
         'DROP TABLE bare',
       ],
     ] as const) {
@@ -528,24 +571,20 @@ describe('a deployment', () => {
     await create(
       'lossy',
       `${USERS}; INSERT INTO users VALUES (1, 'a')`,
-      'ALTER TABLE users RENAME COLUMN email TO mail',
+      'ALTER TABLE users DROP COLUMN email',
     );
-    const maps = { users: 'SELECT id, email AS mail FROM users' };
-    const withBack = await follow('lossy', {
-      maps,
-      mapsBack: { users: 'SELECT id, mail AS email FROM users' },
-    });
+    const withBack = await follow('lossy', { mapsBack: { users: 'SELECT * FROM users' } });
     expect(withBack.rollback).toEqual({ keepsWrites: true, reason: null });
-    expect((await follow('lossy', { maps })).rollback?.reason).toMatch(/green lacks column 'email'/);
+    expect((await follow('lossy')).rollback?.reason).toMatch(/green lacks column 'email'/);
     await switchOver('lossy');
-    await run('lossy', "INSERT INTO users VALUES (2, 'b')");
+    await run('lossy', 'INSERT INTO users VALUES (2)');
     await expect(node.deployments.rollback('lossy', false, WATCH)).rejects.toThrow(/would lose writes/);
     expect(await node.deployments.rollback('lossy', true, WATCH)).toMatchObject({ hasDiscardedWrites: true });
-    await run('lossy-green', "INSERT INTO users VALUES (3, 'c')");
+    await run('lossy-green', 'INSERT INTO users VALUES (3)');
     expect([
       await rows('lossy', 'SELECT email FROM users'),
-      await rows('lossy-green', 'SELECT mail FROM users'),
-    ]).toEqual([['a'], ['a', 'b', 'c']]);
+      await rows('lossy-green', 'SELECT id FROM users'),
+    ]).toEqual([['a'], ['1', '2', '3']]);
     await expect(node.deployments.status('lossy')).rejects.toMatchObject({ code: 'DEPLOYMENT_NOT_FOUND' });
     await node.createVolume('lossy-old');
   });

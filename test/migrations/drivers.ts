@@ -1,7 +1,9 @@
 /** Lists the features that the scenarios are run through. */
+import { deployDriver } from './deploy-driver.ts';
 import { mergeDriver } from './merge-driver.ts';
 import type { Driver } from './verdict.ts';
 
 export const DRIVERS: Readonly<Record<string, Driver>> = {
   merge: mergeDriver,
+  deploy: deployDriver,
 };

@@ -3,20 +3,25 @@
  * as their table's b-tree does, includes shadow tables and rowids, and preserves the type of every value.
  */
 import type { SqlValue } from '../../engine/api.ts';
-import type { ChangeEncoder, DecodedChange, DecodedRow, StreamedTable } from './encoder.ts';
+import type { ChangeEncoder, CommitStart, DecodedChange, DecodedRow, StreamedTable } from './encoder.ts';
 import type { NumberEvent, SchemaEvent } from './events.ts';
 import { parseLines } from './parse-lines.ts';
 
 /** The values of a table's ordinary columns, followed by the rowid, or by null if the table has none. */
 export type ReplayRow = readonly SqlValue[];
 
+/** A `ReplayRow` as JSON values, which are equal only for equal rows. */
+export type EncodedRow = readonly Encoded[];
+
 export type ReplayChange =
   | {
       readonly kind: 'row';
       readonly table: string;
-      readonly before: ReplayRow | null;
-      readonly after: ReplayRow | null;
+      readonly before: EncodedRow | null;
+      readonly after: EncodedRow | null;
     }
+  /** Precedes the changes of each commit. */
+  | { readonly kind: 'begin'; readonly isBacktrack: boolean }
   /** Precedes the first row of each table. */
   | { readonly kind: 'columns'; readonly table: string; readonly columns: readonly string[] }
   | SchemaEvent
@@ -24,17 +29,29 @@ export type ReplayChange =
 
 /** A bare number is an integer. */
 type Encoded = null | string | number | readonly ['integer' | 'real' | 'blob', string];
-type RowLine = readonly [table: string, before: readonly Encoded[] | null, after: readonly Encoded[] | null];
+type RowLine = readonly [table: string, before: EncodedRow | null, after: EncodedRow | null];
 
 export class ReplayEncoder implements ChangeEncoder {
   readonly problem = null;
   #table: StreamedTable | null = null;
+  #begin = '';
 
-  begin(): void {
+  begin({ cause }: CommitStart): void {
     this.#table = null;
+    this.#begin = `${JSON.stringify({ kind: 'begin', isBacktrack: cause === 'backtrack' })}\n`;
   }
 
   change(change: DecodedChange): string {
+    const lines = this.#begin + this.#linesOf(change);
+    this.#begin = '';
+    return lines;
+  }
+
+  end(): string {
+    return '';
+  }
+
+  #linesOf(change: DecodedChange): string {
     if (change.kind !== 'row') return `${JSON.stringify(change)}\n`;
     const { table } = (change.after ?? change.before) as DecodedRow;
     const line = `${JSON.stringify([table.name, encodeRow(change.before), encodeRow(change.after)])}\n`;
@@ -43,21 +60,21 @@ export class ReplayEncoder implements ChangeEncoder {
     const columns = table.columns.map(({ name }) => name);
     return `${JSON.stringify({ kind: 'columns', table: table.name, columns })}\n${line}`;
   }
-
-  end(): string {
-    return '';
-  }
 }
 
 export function parseReplay(chunk: Uint8Array): readonly ReplayChange[] {
   return Array.from(parseLines<RowLine | Exclude<ReplayChange, { kind: 'row' }>>(chunk), (line) => {
     if ('kind' in line) return line;
     const [table, before, after] = line;
-    return { kind: 'row', table, before: before?.map(decode) ?? null, after: after?.map(decode) ?? null };
+    return { kind: 'row', table, before, after };
   });
 }
 
-function encodeRow(row: DecodedRow | null): readonly Encoded[] | null {
+export function decodeReplayRow(row: EncodedRow): ReplayRow {
+  return row.map(decode);
+}
+
+function encodeRow(row: DecodedRow | null): EncodedRow | null {
   return row === null ? null : [...row.values, row.rowid].map(encode);
 }
 

@@ -25,7 +25,13 @@ export const DEPLOYMENT_ROUTES = {
   'POST /-/deployments/NAME/follow': route({
     ...COMMON,
     what: `makes green follow blue${ALSO}`,
-    body: v.object({ maps, mapsBack: maps, own: v.nullish(v.array(text, 'must be a list of tables'), []) }),
+    body: v.object({
+      maps,
+      mapsBack: maps,
+      own: v.nullish(v.array(text, 'must be a list of tables'), []),
+      renames: v.nullish(v.array(text, 'must be a list of TABLE.OLD=NEW'), []),
+      drops: v.nullish(v.array(text, 'must be a list of TABLE.COLUMN'), []),
+    }),
     handle: ({ node, name, body }) =>
       withProgress((watch: Observer) => node.deployments.follow(name, body, watch)),
   }),

@@ -91,6 +91,8 @@ export interface VolumeNode {
   readonly foreignKeys: boolean;
   /** Absent in the response of an older release. */
   readonly concurrentTransactions?: boolean;
+  /** Present if clients cannot write to the volume. It completes "the volume …". */
+  readonly readOnlyReason?: string;
 }
 
 export interface Timelines {

@@ -42,6 +42,8 @@ export async function volumeTree(context: TimelineContext): Promise<readonly Vol
     const { windowMs, pins } = decodeRetention(value);
     const parent = parents.get(volume) ?? null;
     const ancestors = ancestorsOf(volume, parents);
+    const mode = settings.get(volume)?.mode;
+    const isReadOnly = mode?.kind === 'following' || mode?.kind === 'secondary';
     return [
       {
         name,
@@ -53,6 +55,7 @@ export async function volumeTree(context: TimelineContext): Promise<readonly Vol
         snapshots: pins.filter((pin) => pin.name.startsWith(SNAPSHOT_PIN_PREFIX)).length,
         foreignKeys: settings.get(volume)?.foreignKeys === true,
         concurrentTransactions: settings.get(volume)?.concurrentTransactions === true,
+        ...(isReadOnly && { readOnlyReason: mode.manager?.role ?? `is ${mode.kind}` }),
       },
     ];
   });

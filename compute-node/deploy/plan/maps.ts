@@ -2,9 +2,9 @@
  * A map is a `SELECT` over one table that computes each row of another table. This file checks by its text
  * that every result row depends on exactly one source row, and on nothing else.
  */
-import { TidemarkError } from '../../src/base/errors.ts';
-import { type Token, tokensOf } from '../engine/sql/tokens.ts';
-import { keywordOf } from './sql.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { type Token, tokensOf } from '../../engine/sql/tokens.ts';
+import { isName, keywordOf, namesIn, splitAtCommas } from './sql.ts';
 
 export interface ParsedMap {
   /** The name of the table that the map reads. */
@@ -13,9 +13,21 @@ export interface ParsedMap {
   readonly afterSelect: string;
   /** The lower-case names of the functions that it calls. */
   readonly functions: readonly string[];
-  /** The lower-case names of the result columns that are not simply a column of the same name. */
-  readonly computed: readonly string[];
+  readonly results: readonly MapResult[];
+  /** The statement from the word FROM on. */
+  readonly from: string;
   readonly hasFilter: boolean;
+}
+
+/** One item of the list after SELECT. */
+export interface MapResult {
+  readonly sql: string;
+  /** The name of the result column, `*` for all columns, or null for an expression without a name. */
+  readonly name: string | null;
+  /** The column that is the whole expression, or null if the value is computed. */
+  readonly copyOf: string | null;
+  /** The names in the expression, which include those of the columns that it reads. */
+  readonly mentions: readonly string[];
 }
 
 const ROW_BY_ROW =
@@ -87,13 +99,10 @@ export function parseMap(table: string, sql: string): ParsedMap {
     source: source.text,
     afterSelect: sql.slice(columns[0]?.at, tokens.at(-1)?.end),
     functions,
-    computed: splitAtCommas(columns).flatMap(computedName),
+    results: splitAtCommas(columns).map((item) => resultOf(sql, item)),
+    from: sql.slice(rest[from]?.at, tokens.at(-1)?.end),
     hasFilter: where >= 0,
   };
-}
-
-function isName({ kind }: Token): boolean {
-  return kind === 'word' || kind === 'quoted';
 }
 
 /** `tokens` begins after the call's opening parenthesis. */
@@ -109,23 +118,25 @@ function readsClock(name: string, tokens: readonly Token[]): boolean {
   );
 }
 
-/** Splits a list at its own commas. It ends at a closing parenthesis that has no opening one. */
-function splitAtCommas(tokens: readonly Token[]): readonly (readonly Token[])[] {
-  const items: Token[][] = [[]];
-  let depth = 0;
-  for (const token of tokens) {
-    const word = keywordOf(token);
-    depth += Number(word === '(') - Number(word === ')');
-    if (depth < 0) break;
-    if (word === ',' && depth === 0) items.push([]);
-    else items.at(-1)?.push(token);
-  }
-  return items;
+function resultOf(sql: string, item: readonly Token[]): MapResult {
+  const text = sql.slice(item[0]?.at, item.at(-1)?.end);
+  const last = item.at(-1);
+  if (keywordOf(last) === '*') return { sql: text, name: '*', copyOf: null, mentions: [] };
+  const isColumn = (token: Token | undefined): token is Token =>
+    token !== undefined && isName(token) && !/^['\d]/.test(sql.charAt(token.at)) && !isSubtraction(token);
+  const columnOf = (tokens: readonly Token[]): string | null => {
+    const column = tokens.at(-1);
+    const isAlone = tokens.length === 1 || (tokens.length === 3 && keywordOf(tokens[1]) === '.');
+    return isAlone && isColumn(column) ? column.text : null;
+  };
+  const plain = columnOf(item);
+  if (plain !== null) return { sql: text, name: plain, copyOf: plain, mentions: [plain] };
+  const name = item.length > 1 && last !== undefined && isName(last) ? last.text : null;
+  const expression = name === null ? item : item.slice(0, keywordOf(item.at(-2)) === 'AS' ? -2 : -1);
+  const mentions = namesIn(expression.filter(({ at }) => sql[at] !== "'"));
+  return { sql: text, name, copyOf: columnOf(expression), mentions };
 }
 
-/** Returns the name of a result column, unless it is `*`, `name` or `table.name`. */
-function computedName(item: readonly Token[]): readonly string[] {
-  const last = item.at(-1);
-  const isPlain = item.length === 1 || (item.length === 3 && keywordOf(item[1]) === '.');
-  return isPlain || last === undefined || !isName(last) ? [] : [last.text.toLowerCase()];
+function isSubtraction({ kind, text }: Token): boolean {
+  return kind === 'word' && text.includes('-');
 }

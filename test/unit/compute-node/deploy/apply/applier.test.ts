@@ -1,24 +1,22 @@
 /** The applier on a real SQL thread, with changes that the decoder reads from blue's pages. */
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { Applier } from '../../../../compute-node/deploy/applier.ts';
-import type { FollowRequest } from '../../../../compute-node/deploy/api.ts';
-import { inspect } from '../../../../compute-node/deploy/follower.ts';
-import { Mapper } from '../../../../compute-node/deploy/mapper.ts';
-import { makePlan } from '../../../../compute-node/deploy/plan.ts';
-import { runQueries } from '../../../../compute-node/diff/engine-side.ts';
-import { readSchema } from '../../../../compute-node/diff/schema.ts';
-import { openEngine } from '../../../../compute-node/engine/engine.ts';
-import { testLimits } from '../../../support/core-harness.ts';
-import { engineWorkerUrl } from '../../../support/engine-worker.ts';
-import { MemoryChanges } from '../../../support/memory-changes.ts';
-import { MemoryVolume } from '../../../support/memory-volume.ts';
+import type { FollowRequest } from '../../../../../compute-node/deploy/api.ts';
+import { Session, withWideningReach } from '../../../../../compute-node/deploy/session.ts';
+import { runQueries } from '../../../../../compute-node/diff/engine-side.ts';
+import { openEngine } from '../../../../../compute-node/engine/engine.ts';
+import type { FollowRules } from '../../../../../src/register/deployment.ts';
+import { testLimits } from '../../../../support/core-harness.ts';
+import { engineWorkerUrl } from '../../../../support/engine-worker.ts';
+import { MemoryVolume } from '../../../../support/memory-volume.ts';
+import { PlainDeployment } from '../../../../support/plain-deployment.ts';
 
 const USERS = 'CREATE TABLE users (id INTEGER PRIMARY KEY, email TEXT)';
 
 /** Creates blue, and a green that has run the migration too. */
 async function deployment(schema: string, migration: string, request: Partial<FollowRequest> = {}) {
-  const blue = await MemoryChanges.open();
-  blue.commit(schema);
+  const plain = await PlainDeployment.create(schema, migration);
+  await plain.follow(request);
+  const { blue } = plain;
   const accessFor = vi.fn(() => []);
   const green = await openEngine({
     models: { accessFor } as never,
@@ -29,32 +27,29 @@ async function deployment(schema: string, migration: string, request: Partial<Fo
   onTestFinished(() => green.close());
   const client = await green.connect({ readonly: false });
   await client.runScript(`${schema}; ${migration}`, { consistency: 'strong' });
-  const mapper = await Mapper.open(green);
-  const plan = await makePlan({
-    source: await readSchema(await blue.database.snapshot()),
-    target: (await inspect(green)).schema,
-    targetSide: 'green',
-    rules: { maps: {}, mapsBack: {}, own: [], ...request },
-    mapper,
-  });
-  const open = (): Promise<Applier> =>
-    Applier.open(green, { plan, mapper, names: { source: 'main', target: 'main-green' }, stream: 's' });
-  let applier = await open();
-  const start = blue.cursor;
+  const open = (): Promise<Session> =>
+    Session.open({
+      ...{ live: blue, standby: green, targetSide: 'green', rules: plain.rules as FollowRules },
+      ...{ names: { source: 'main', target: 'main-green' }, stream: 's' },
+    });
+  let session = await open();
+  const start = blue.end;
   return {
     green,
     accessFor,
-    cursor: () => applier.readCursor(),
+    cursor: () => session.applier.readCursor(),
     /** Commits in blue, and applies everything since the stored cursor, as the follower does. */
-    async step(sql: string): Promise<void> {
-      blue.commit(sql);
-      const cursor = { ...start, ...(await applier.readCursor()) };
-      const outputs = blue.stream({ cursor, format: { kind: 'replay' } }).outputs(blue.jumpFrom(cursor.lsn));
-      const chunks = Array.from(outputs, ({ bytes }) => bytes.slice()).filter(({ length }) => length > 0);
-      await applier.apply(chunks, blue.cursor).catch(async (error: unknown) => {
-        await applier.close();
-        applier = await open();
-        throw error;
+    async step(...commits: readonly string[]): Promise<void> {
+      await plain.write(...commits);
+      await withWideningReach(async (reach) => {
+        const cursor = (await session.applier.readCursor()) ?? start;
+        await session
+          .step(reach, (options) => blue.readChanges(cursor, options))
+          .catch(async (error: unknown) => {
+            await session.close();
+            session = await open();
+            throw error;
+          });
       });
     },
     async rows(sql: string): Promise<string[]> {
@@ -67,9 +62,9 @@ it('commits a step and its cursor together, or neither', async () => {
   const { green, step, cursor, rows } = await deployment(USERS, 'CREATE UNIQUE INDEX one ON users (email)');
   const { commits } = green.status();
   await step("INSERT INTO users VALUES (1, 'a'), (2, 'b')");
-  expect([green.status().commits - commits, (await cursor())?.lsn]).toEqual([1, 2]);
+  expect([green.status().commits - commits, (await cursor())?.lsn]).toEqual([1, 1]);
   await expect(step("DELETE FROM users WHERE id = 2; INSERT INTO users VALUES (3, 'a')")).rejects.toThrow();
-  expect([await rows('SELECT id FROM users'), (await cursor())?.lsn]).toEqual([['1', '2'], 2]);
+  expect([await rows('SELECT id FROM users'), (await cursor())?.lsn]).toEqual([['1', '2'], 1]);
   await step("UPDATE users SET email = iif(id = 1, 'c', 'd')");
   await step("UPDATE users SET email = iif(id = 1, 'd', 'c')");
   expect(await rows('SELECT * FROM users')).toEqual(['1|d', '3|c']);
@@ -118,6 +113,20 @@ it('keeps the rowids of a rebuilt table to which a full-text index refers', asyn
   ]);
 });
 
+it("runs the actions of a foreign key in green's own table, also when two rows swap their keys", async () => {
+  const { step, rows } = await deployment(
+    "CREATE TABLE users (id INTEGER PRIMARY KEY, email TEXT UNIQUE); INSERT INTO users VALUES (1, 'a'), (2, 'b'), (3, 'c')",
+    `CREATE TABLE rights (email REFERENCES users (email) ON DELETE CASCADE ON UPDATE CASCADE, user);
+     INSERT INTO rights SELECT email, id FROM users`,
+  );
+  await step(
+    "UPDATE users SET email = 'x' WHERE id = 1; UPDATE users SET email = 'a' WHERE id = 2; UPDATE users SET email = 'b' WHERE id = 1",
+    'DELETE FROM users WHERE id = 3',
+    "INSERT INTO users VALUES (3, 'c')",
+  );
+  expect(await rows('SELECT * FROM rights')).toEqual(['b|1', 'a|2']);
+});
+
 it('applies an update although a new trigger forbids deletes', async () => {
   const { step, rows } = await deployment(
     `${USERS}; INSERT INTO users VALUES (1, 'a')`,
@@ -146,6 +155,7 @@ it("halts at a change of blue's schema or version, and at a write to green's own
   });
   for (const [change, reason, undo] of [
     ['CREATE TABLE late (v)', /table 'late' was created/, 'DROP TABLE late'],
+    ['ALTER TABLE users ADD late', /table 'users' was altered/, 'ALTER TABLE users DROP late'],
     ['PRAGMA user_version = 2', /user_version was set/, 'PRAGMA user_version = 0'],
     ['INSERT INTO versions VALUES (3)', /'versions' is green's own/, 'DELETE FROM versions'],
   ] as const) {

@@ -3,14 +3,15 @@
  * and the definition of each source table, so a map sees the same affinities, collations and generated
  * columns as on the source itself.
  */
-import type { ReplayRow } from '../changes/format/replay.ts';
-import { runQueries } from '../diff/engine-side.ts';
-import type { TableShape } from '../diff/schema.ts';
-import type { Row } from '../diff/side.ts';
-import { type Engine, type EngineConnection, SqlFailure } from '../engine/api.ts';
-import { quoted } from '../engine/sql/names.ts';
+import type { ReplayRow } from '../../changes/format/replay.ts';
+import { runQueries } from '../../diff/engine-side.ts';
+import { textOfRow } from '../../diff/rows.ts';
+import type { TableShape } from '../../diff/schema.ts';
+import type { Row } from '../../diff/side.ts';
+import { type Engine, type EngineConnection, SqlFailure } from '../../engine/api.ts';
+import { quoted } from '../../engine/sql/names.ts';
 import { InvalidMap } from './maps.ts';
-import { placeholders } from './sql.ts';
+import { pick, placeholders } from './sql.ts';
 
 const DETERMINISTIC = 0x800;
 const IMPURE_FUNCTIONS = `
@@ -62,18 +63,30 @@ export class Mapper {
     }
   }
 
-  /** Returns the map's result for these rows, which must all come from one state of the source. */
-  async map(source: TableShape, select: string, rows: readonly ReplayRow[]): Promise<readonly Row[]> {
+  /**
+   * Returns the map's result for each row, or null where the map's filter rejects it. The rows must all come from
+   * one state of the source.
+   */
+  async map(
+    source: TableShape,
+    select: string,
+    rows: readonly ReplayRow[],
+  ): Promise<readonly (Row | null)[]> {
     const rowid = hiddenRowid(source);
     const columns = [...source.columns.map(({ name }) => name), ...(rowid === null ? [] : [rowid])];
+    const identity = rowid === null ? source.keyColumns : [rowid];
     const table = `temp.${quoted(source.name)}`;
     const sql = `INSERT OR ABORT INTO ${table} (${columns.map(quoted).join()}) VALUES (${placeholders(columns.length)})`;
     const results = await runQueries(this.#connection, [
       { sql: `DELETE FROM ${table}`, args: [] },
       ...rows.map((row) => ({ sql, args: row.slice(0, columns.length) })),
-      { sql: select, args: [] },
+      { sql: `SELECT ${identity.map(quoted).join()},${select.slice('SELECT'.length)}`, args: [] },
     ]);
-    return results.at(-1) ?? [];
+    const mapped = new Map(
+      results.at(-1)?.map((row) => [textOfRow(row.slice(0, identity.length)), row.slice(identity.length)]),
+    );
+    const places = identity.map((name) => columns.indexOf(name));
+    return rows.map((row) => mapped.get(textOfRow(pick(row, places))) ?? null);
   }
 
   close(): Promise<void> {

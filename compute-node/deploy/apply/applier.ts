@@ -1,0 +1,226 @@
+/**
+ * Writes the live volume's changes to the standby.
+ *
+ * Invariants
+ * 1. The changes of one step and the cursor after it are committed together, or not at all.
+ * 2. An updated row is updated, so it keeps what only the standby has. A new row inherits nothing from a deleted one.
+ * 3. No trigger and no foreign key action runs, except those of the plan.
+ */
+import type { Lsn } from '../../../src/log/lsn.ts';
+import { CURSOR_TABLE, type VolumeState } from '../../../src/register/deployment.ts';
+import type { ReplayRow } from '../../changes/format/replay.ts';
+import { runQueries, sqlSide } from '../../diff/engine-side.ts';
+import { raiseCounter } from '../../diff/numbers.ts';
+import { textOfRow } from '../../diff/rows.ts';
+import type { Row } from '../../diff/side.ts';
+import { type EngineConnection, SqlFailure } from '../../engine/api.ts';
+import { ForeignKeyGuard } from './foreign-keys.ts';
+import { columnNames } from '../plan/inspect.ts';
+import type { Mapper } from '../plan/mapper.ts';
+import { type NetRow, type NetRows, type RowText, rowOf } from './net-rows.ts';
+import type { ApplyPlan } from '../plan/plan.ts';
+import { BATCH_ROWS, type RowUpdate, RowWriter, repairIn, type VolumeNames } from './row-writer.ts';
+import { type Connectable, halted, keyText, pick, runAll, withConnection } from '../plan/sql.ts';
+import type { ApplyStep } from './step.ts';
+import type { FollowedTable } from '../plan/table-plan.ts';
+
+export interface ApplierOptions {
+  readonly plan: ApplyPlan;
+  readonly mapper: Pick<Mapper, 'map'>;
+  readonly names: VolumeNames;
+  /** Distinguishes this applier's cursor from one that the standby has inherited as a clone. */
+  readonly stream: string;
+}
+
+/** The target's versions of a changed row. One is null if the row is new or deleted, or if a filter rejects it. */
+type MappedRow = readonly [before: Row | null, after: Row | null];
+
+interface TableChanges {
+  readonly table: FollowedTable;
+  readonly rows: NetRows;
+  readonly writer: RowWriter;
+}
+
+/** A batch of large rows ends after this much text. */
+const BATCH_LENGTH = 256 * 1024;
+
+export class Applier {
+  readonly #connection: EngineConnection;
+  readonly #options: ApplierOptions;
+  readonly #foreignKeys: ForeignKeyGuard;
+
+  private constructor(connection: EngineConnection, options: ApplierOptions) {
+    this.#connection = connection;
+    this.#options = options;
+    this.#foreignKeys = new ForeignKeyGuard(connection, options.plan.foreignKeys, options.names);
+  }
+
+  /** After a failed call, the applier must be closed, which rolls its transaction back. */
+  static async open(engine: Connectable, options: ApplierOptions): Promise<Applier> {
+    const connection = await engine.connect({ readonly: false, isInternal: true, isApplier: true });
+    const applier = new Applier(connection, options);
+    try {
+      await runAll(
+        connection,
+        'PRAGMA foreign_keys = OFF',
+        `CREATE TABLE IF NOT EXISTS ${CURSOR_TABLE} (stream TEXT PRIMARY KEY, lsn INT, micros INT) WITHOUT ROWID`,
+        ...applier.#foreignKeys.setup,
+        ...options.plan.triggers.setup,
+      );
+      return applier;
+    } catch (error) {
+      await applier.close();
+      throw error;
+    }
+  }
+
+  /** True if the standby has moved or was closed. */
+  get hasEnded(): boolean {
+    return this.#connection.hasEnded;
+  }
+
+  /** Returns the state of the source that has been applied, or null before the first step. */
+  async readCursor(): Promise<VolumeState | null> {
+    const sql = `SELECT lsn, micros FROM ${CURSOR_TABLE} WHERE stream = ?`;
+    const [[row] = []] = await runQueries(this.#connection, [{ sql, args: [this.#options.stream] }]);
+    return row === undefined ? null : { lsn: Number(row[0]) as Lsn, micros: Number(row[1]) };
+  }
+
+  /** Raises AUTOINCREMENT counters to the source's, given by table. Rebuilding a table lowers its counter. */
+  async raiseCounters(counters: Iterable<readonly [string, bigint]>): Promise<void> {
+    for (const [name, value] of counters)
+      for (const { source, target, hasCounter } of this.#options.plan.tables)
+        if (hasCounter && source.name === name)
+          await raiseCounter(sqlSide(this.#connection), target.name, value);
+  }
+
+  /** Applies one step, and resolves once it is durable. */
+  async apply(step: ApplyStep, cursor: VolumeState): Promise<void> {
+    const { plan, names, stream } = this.#options;
+    const changed = step.finish();
+    const tables = plan.tables.flatMap((table): readonly TableChanges[] => {
+      const rows = changed.get(table.source.name);
+      return rows === undefined
+        ? []
+        : [{ table, rows, writer: new RowWriter(this.#connection, table, names) }];
+    });
+    await runQueries(this.#connection, [
+      { sql: 'BEGIN', args: [] },
+      {
+        sql: `REPLACE INTO ${CURSOR_TABLE} VALUES (?, ?, ?)`,
+        args: [stream, BigInt(cursor.lsn), BigInt(cursor.micros)],
+      },
+    ]);
+    for (const changes of tables.toReversed()) await this.#delete(changes, false);
+    await this.#foreignKeys.checkDeletes();
+    // Restoring a deleted row is how a user ends a halt at that delete, so these come after the check.
+    for (const changes of tables.toReversed()) await this.#delete(changes, true);
+    for (const changes of tables) {
+      await this.#update(changes);
+      await this.#insert(changes);
+    }
+    await this.#foreignKeys.checkStep();
+    await this.raiseCounters(step.counters);
+    await runAll(this.#connection, 'COMMIT');
+  }
+
+  close(): Promise<void> {
+    return this.#connection.close();
+  }
+
+  async #delete({ table, rows, writer }: TableChanges, areRestored: boolean): Promise<void> {
+    const filtered = table.map?.hasFilter === true && !areRestored ? rows.updates() : [];
+    for await (const batch of this.#mapped(table, rows.deletes(areRestored), filtered)) {
+      const gone = batch.flatMap(([before, after]) => (before !== null && after === null ? [before] : []));
+      await writer.delete(gone, { mayBeMissing: areRestored });
+    }
+  }
+
+  async #update({ table, rows, writer }: TableChanges): Promise<void> {
+    const together: RowUpdate[] = [];
+    for await (const batch of this.#mapped(table, rows.updates())) {
+      const updates = batch.filter((row): row is RowUpdate => !row.includes(null));
+      if (table.key.length > 0) together.push(...(await writer.update(updates)));
+      // A row that is found by its values must not be mistaken for one that has just been given them.
+      else together.push(...updates.filter(([before, after]) => textOfRow(before) !== textOfRow(after)));
+    }
+    await writer.updateTogether(together);
+    if (table.hasCounter && rows.updates().next().done !== true) await writer.raiseCounter();
+  }
+
+  async #insert({ table, rows, writer }: TableChanges): Promise<void> {
+    const filtered = table.map?.hasFilter === true ? rows.updates() : [];
+    for await (const batch of this.#mapped(table, filtered, rows.inserts()))
+      await writer.insert(
+        batch.flatMap(([before, after]) => (before === null && after !== null ? [after] : [])),
+      );
+  }
+
+  async *#mapped(
+    table: FollowedTable,
+    ...lists: readonly Iterable<NetRow>[]
+  ): AsyncGenerator<readonly MappedRow[]> {
+    for (const batch of batchesOf(lists)) {
+      const befores = await this.#versions(
+        table,
+        batch.map(({ before }) => before),
+      );
+      const afters = await this.#versions(
+        table,
+        batch.map(({ after }) => after),
+      );
+      yield batch.map((_, at) => [befores[at] ?? null, afters[at] ?? null]);
+    }
+  }
+
+  async #versions(
+    table: FollowedTable,
+    texts: readonly (RowText | null)[],
+  ): Promise<readonly (Row | null)[]> {
+    const rows = texts.filter((text) => text !== null).map(rowOf);
+    const results = (table.map === null || rows.length === 0 ? rows : await this.#map(table, rows)).values();
+    return texts.map((text) => {
+      const row = text === null ? null : results.next().value;
+      return row == null ? null : pick(row, table.positions);
+    });
+  }
+
+  async #map(table: FollowedTable, rows: readonly ReplayRow[]): Promise<readonly (Row | null)[]> {
+    const { source, select } = table;
+    try {
+      return await this.#options.mapper.map(source, select, rows);
+    } catch (error) {
+      if (!(error instanceof SqlFailure)) throw error;
+      const [row = []] = rows;
+      // Mapping the rows one by one finds the one that fails.
+      if (rows.length > 1) for (const one of rows) await this.#map(table, [one]);
+      const key = source.keyColumns.map((name) => row[columnNames(source).indexOf(name)] ?? null);
+      const which = key.length > 0 ? keyText(source.keyColumns, key) : keyText(['rowid'], row.slice(-1));
+      throw halted(
+        `the row of table '${source.name}' with ${which} fails in the map: ${error.message}`,
+        repairIn(this.#options.names),
+      );
+    }
+  }
+}
+
+/** Removes the cursor table before the standby becomes live. */
+export async function dropCursor(engine: Connectable): Promise<void> {
+  await withConnection(engine, { readonly: false }, (connection) =>
+    runAll(connection, `DROP TABLE IF EXISTS ${CURSOR_TABLE}`),
+  );
+}
+
+function* batchesOf(lists: readonly Iterable<NetRow>[]): Generator<readonly NetRow[]> {
+  let batch: NetRow[] = [];
+  let length = 0;
+  for (const rows of lists) {
+    for (const row of rows) {
+      length += (row.before?.length ?? 0) + (row.after?.length ?? 0);
+      if (batch.push(row) < BATCH_ROWS && length < BATCH_LENGTH) continue;
+      yield batch;
+      [batch, length] = [[], 0];
+    }
+  }
+  if (batch.length > 0) yield batch;
+}

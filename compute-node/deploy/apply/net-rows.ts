@@ -1,0 +1,190 @@
+/**
+ * Merges one table's changes in consecutive commits, and keeps track of which row is which.
+ *
+ * A row that one commit deletes and a later one inserts is two rows. Within a commit, only the states before and
+ * after it are known, so a row is identified by its primary key, or by its rowid if it has no key. The exceptions:
+ * - A key that returns under another rowid with other values was replaced, because an update keeps the rowid.
+ * - A row had its key updated if it has other columns, and equals exactly one deleted row in all of them.
+ * - The rows of a table without a key were renumbered, as by VACUUM, if they only moved to lower rowids.
+ */
+import { decodeReplayRow, type EncodedRow, type ReplayRow } from '../../changes/format/replay.ts';
+import type { TableShape } from '../../diff/schema.ts';
+import { columnNames } from '../plan/inspect.ts';
+import { hiddenRowid } from '../plan/mapper.ts';
+import { pick } from '../plan/sql.ts';
+
+/** A row in JSON, which takes a fraction of the memory of its values. */
+export type RowText = string;
+
+/** At least one version is present. */
+export interface NetRow {
+  readonly before: RowText | null;
+  readonly after: RowText | null;
+}
+
+interface Version {
+  readonly id: string;
+  readonly text: RowText;
+}
+
+/** The approximate memory for a changed row, besides its text. */
+const ROW_OVERHEAD_BYTES = 100;
+
+export function rowOf(text: RowText): ReplayRow {
+  return decodeReplayRow(JSON.parse(text));
+}
+
+export class NetRows {
+  /** The approximate memory that the changes take. */
+  bytes = 0;
+  readonly #key: readonly number[];
+  readonly #hasHiddenRowid: boolean;
+  /** The changed rows that exist now, by their present identity. */
+  readonly #present = new Map<string, NetRow>();
+  /** The first versions of the rows that were deleted, by the identity that they had then. */
+  readonly #deleted = new Map<string, RowText>();
+  /** The versions that the current commit removed or added, and that `endCommit` has yet to pair. */
+  #left: Version[] = [];
+  #arrived: Version[] = [];
+  #isBacktrack = false;
+
+  constructor(table: TableShape) {
+    this.#key = table.keyColumns.map((name) => columnNames(table).indexOf(name));
+    this.#hasHiddenRowid = hiddenRowid(table) !== null;
+  }
+
+  /** Adds the change of one place in the table's b-tree. */
+  add(before: EncodedRow | null, after: EncodedRow | null, isBacktrack: boolean): void {
+    this.#isBacktrack = isBacktrack;
+    const [old, now] = [before && this.#versionOf(before), after && this.#versionOf(after)];
+    if (old !== null && now !== null && old.id === now.id && this.#key.length > 0) {
+      this.#put(now, this.#take(old));
+      return;
+    }
+    if (old !== null) this.#left.push(old);
+    if (now !== null) this.#arrived.push(now);
+  }
+
+  endCommit(): void {
+    const [left, arrived] = [this.#left, this.#arrived];
+    [this.#left, this.#arrived] = [[], []];
+    const predecessors = this.#pair(left, arrived);
+    const firsts = new Map(left.map((old) => [old, this.#take(old)]));
+    const kept = new Set(predecessors.values());
+    for (const [old, first] of firsts) {
+      if (kept.has(old) || first === null) continue;
+      this.#deleted.set(first === old.text ? old.id : this.#idOf(JSON.parse(first)), first);
+    }
+    for (const now of arrived) {
+      const old = predecessors.get(now);
+      this.#put(now, old === undefined ? null : (firsts.get(old) ?? null));
+    }
+  }
+
+  /** Yields the deleted rows: either those for which an equal row was inserted later, or the others. */
+  *deletes(areRestored: boolean): Generator<NetRow> {
+    for (const [id, before] of this.#deleted) {
+      const now = this.#present.get(id);
+      const isRestored = now?.before === null && valuesOf(now.after ?? '') === valuesOf(before);
+      if (isRestored === areRestored) yield { before, after: null };
+    }
+  }
+
+  *updates(): Generator<NetRow> {
+    for (const row of this.#present.values()) if (row.before !== null && row.before !== row.after) yield row;
+  }
+
+  *inserts(): Generator<NetRow> {
+    for (const row of this.#present.values()) if (row.before === null) yield row;
+  }
+
+  /** True if the table has the rows that it had at first. */
+  get isUnchanged(): boolean {
+    const isEmpty = (rows: Iterator<NetRow>): boolean => rows.next().done === true;
+    return (
+      isEmpty(this.deletes(false)) &&
+      isEmpty(this.updates()) &&
+      [...this.inserts()].length === this.#deleted.size
+    );
+  }
+
+  #versionOf(row: EncodedRow): Version {
+    const text = JSON.stringify(row);
+    this.bytes += text.length + ROW_OVERHEAD_BYTES;
+    return { id: this.#idOf(row), text };
+  }
+
+  /** A primary key that contains NULL does not identify its row. */
+  #idOf(row: EncodedRow): string {
+    const key = pick(row, this.#key);
+    return JSON.stringify(key.length === 0 || key.includes(null) ? row.at(-1) : key);
+  }
+
+  /** Removes a row, and returns its first version, or null if it is new. */
+  #take({ id, text }: Version): RowText | null {
+    const known = this.#present.get(id);
+    if (known === undefined) return text;
+    this.#present.delete(id);
+    this.bytes -= 2 * (text.length + ROW_OVERHEAD_BYTES);
+    return known.before;
+  }
+
+  #put({ id, text }: Version, first: RowText | null): void {
+    // A backtrack brings the deleted row itself back.
+    const isUndone = this.#isBacktrack && first === null && this.#deleted.get(id) === text;
+    if (isUndone) this.#deleted.delete(id);
+    this.#present.set(id, { before: isUndone ? text : first, after: text });
+  }
+
+  /** Returns the earlier version of each row that is not new. */
+  #pair(left: readonly Version[], arrived: readonly Version[]): ReadonlyMap<Version, Version> {
+    const pairs = new Map<Version, Version>();
+    if (left.length === 0 || arrived.length === 0) return pairs;
+    if (this.#key.length === 0 && isRenumbering(left, arrived))
+      return new Map(arrived.map((now, at) => [now, left[at] as Version]));
+    const unpaired = new Map(left.map((old) => [old.id, old]));
+    const added = arrived.filter((now) => {
+      const old = unpaired.get(now.id);
+      if (old === undefined) return true;
+      unpaired.delete(now.id);
+      if (this.#key.length === 0 || this.#isBacktrack || valuesOf(old.text) === valuesOf(now.text))
+        pairs.set(now, old);
+      return false;
+    });
+    if (this.#key.length === 0 || unpaired.size === 0 || added.length === 0) return pairs;
+    const olds = this.#byOtherValues(unpaired.values());
+    for (const [values, now] of this.#byOtherValues(added)) {
+      const old = olds.get(values);
+      if (now !== null && old != null) pairs.set(now, old);
+    }
+    return pairs;
+  }
+
+  /** Finds rows by their values besides the key. It omits rows without such values, and has null for ambiguous ones. */
+  #byOtherValues(versions: Iterable<Version>): ReadonlyMap<string, Version | null> {
+    const found = new Map<string, Version | null>();
+    for (const version of versions) {
+      const row: EncodedRow = JSON.parse(version.text);
+      const rest = row.slice(0, -1).filter((_, at) => !this.#key.includes(at));
+      const values = JSON.stringify(this.#hasHiddenRowid ? [...rest, row.at(-1)] : rest);
+      if (rest.length > 0) found.set(values, found.has(values) ? null : version);
+    }
+    return found;
+  }
+}
+
+function isRenumbering(left: readonly Version[], arrived: readonly Version[]): boolean {
+  return (
+    left.length === arrived.length &&
+    left.every((old, at) => {
+      const now = arrived[at] as Version;
+      // The id of a very large rowid is no number, and that rowid can only have become lower.
+      return !(Number(now.id) > Number(old.id)) && valuesOf(now.text) === valuesOf(old.text);
+    })
+  );
+}
+
+/** Returns the row without its rowid. */
+function valuesOf(text: RowText): string {
+  return text.slice(0, text.endsWith(']]') ? text.lastIndexOf(',[') : text.lastIndexOf(','));
+}

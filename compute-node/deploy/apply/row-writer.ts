@@ -1,0 +1,186 @@
+/**
+ * Writes single rows of the standby's tables, inside the applier's transaction. Nothing is replaced or skipped: a
+ * row that breaks a constraint, or that is not there to change, halts the deployment and is named.
+ */
+import { sqlSide, stepOf } from '../../diff/engine-side.ts';
+import { raiseCounter } from '../../diff/numbers.ts';
+import { isSameValue } from '../../diff/rows.ts';
+import type { Query, Row } from '../../diff/side.ts';
+import { type BatchEvent, type EngineConnection, type SqlError, SqlFailure } from '../../engine/api.ts';
+import { quoted } from '../../engine/sql/names.ts';
+import { ForeignKeyGuard } from './foreign-keys.ts';
+import { halted, pick, placeholders, runAll } from '../plan/sql.ts';
+import { type FollowedTable, rowText } from '../plan/table-plan.ts';
+
+/** The names of the live volume and the standby, for messages. */
+export interface VolumeNames {
+  readonly source: string;
+  readonly target: string;
+}
+
+/** Two versions of a row, in the order of the plan's columns. */
+export type RowUpdate = readonly [before: Row, after: Row];
+
+interface Outcome {
+  readonly rows: Row[];
+  affectedRows: number;
+  error: SqlError | null;
+}
+
+export const BATCH_ROWS = 1_000;
+/** A failure that ends the transaction must not let the next statement commit by itself. */
+const IN_TRANSACTION = { kind: 'not', cond: { kind: 'is-autocommit' } } as const;
+
+export class RowWriter {
+  readonly #connection: EngineConnection;
+  readonly #table: FollowedTable;
+  readonly #names: VolumeNames;
+  readonly #name: string;
+
+  constructor(connection: EngineConnection, table: FollowedTable, names: VolumeNames) {
+    this.#connection = connection;
+    this.#table = table;
+    this.#names = names;
+    this.#name = `main.${quoted(table.target.name)}`;
+  }
+
+  async delete(rows: readonly Row[], { mayBeMissing }: { readonly mayBeMissing: boolean }): Promise<void> {
+    const outcomes = await this.#run(rows.map((row) => this.#deleteOf(row, [])));
+    for (const [at, row] of rows.entries())
+      if (!mayBeMissing || outcomes[at]?.error !== null) this.#require(row, outcomes[at]);
+  }
+
+  async insert(rows: readonly Row[]): Promise<void> {
+    const sql = this.#insertSql(this.#table.columns);
+    const outcomes = await this.#run(rows.map((args) => ({ sql, args })));
+    for (const [at, row] of rows.entries()) this.#require(row, outcomes[at]);
+  }
+
+  /** Returns the updates that a constraint refused, perhaps because another row has yet to give up a value. */
+  async update(updates: readonly RowUpdate[]): Promise<readonly RowUpdate[]> {
+    const outcomes = await this.#run(updates.map((update) => this.#updateOf(update)));
+    return updates.filter(([before], at) => {
+      if (outcomes[at]?.error?.code.startsWith('SQLITE_CONSTRAINT') && !this.#connection.isAutocommit)
+        return true;
+      this.#require(before, outcomes[at]);
+      return false;
+    });
+  }
+
+  /** Makes updates that are valid only together, such as a swap of unique values, by taking all their rows out first. */
+  async updateTogether(updates: readonly RowUpdate[]): Promise<void> {
+    const { columns, unmapped, ownRowid } = this.#table;
+    const keptColumns = ownRowid === null ? unmapped : [...unmapped, ownRowid];
+    const kept: Row[] = [];
+    const inBatches = async (version: 0 | 1, queryOf: (row: Row, at: number) => Query): Promise<void> => {
+      for (let from = 0; from < updates.length; from += BATCH_ROWS) {
+        const rows = updates.slice(from, from + BATCH_ROWS).map((update) => update[version]);
+        const queries = rows.flatMap((row, at) => [
+          ForeignKeyGuard.moving(from + at),
+          queryOf(row, from + at),
+        ]);
+        const outcomes = await this.#run([...queries, ForeignKeyGuard.moving(null)]);
+        for (const [at, row] of rows.entries()) {
+          const [returned = []] = this.#require(row, outcomes[2 * at + 1]).rows;
+          if (version === 0) kept.push(returned);
+        }
+      }
+    };
+    await inBatches(0, (row) => this.#deleteOf(row, keptColumns));
+    const sql = this.#insertSql([...columns, ...keptColumns]);
+    await inBatches(1, (row, at) => ({ sql, args: [...row, ...(kept[at] ?? [])] }));
+    // An index that includes this row's values in the entries of another table has only a trigger for updates.
+    for (let from = 0; from < updates.length; from += BATCH_ROWS)
+      await this.update(updates.slice(from, from + BATCH_ROWS).map(([, after]) => [after, after]));
+  }
+
+  /** An update can raise a key above the AUTOINCREMENT counter, which a rebuild of the table would have noticed. */
+  async raiseCounter(): Promise<void> {
+    const { target } = this.#table;
+    const [[highest] = []] = await runAll(
+      this.#connection,
+      `SELECT max(${quoted(target.keyColumns[0] ?? '')}) FROM ${this.#name}`,
+    );
+    if (typeof highest === 'bigint') await raiseCounter(sqlSide(this.#connection), target.name, highest);
+  }
+
+  #insertSql(columns: readonly string[]): string {
+    return `INSERT OR ABORT INTO ${this.#name} (${columns.map(quoted).join()}) VALUES (${placeholders(columns.length)})`;
+  }
+
+  #deleteOf(row: Row, returned: readonly string[]): Query {
+    const { sql, args } = this.#finderOf(row);
+    const returning = returned.length === 0 ? '' : ` RETURNING ${returned.map(quoted).join()}`;
+    return { sql: `DELETE FROM ${this.#name} WHERE ${sql}${returning}`, args };
+  }
+
+  #updateOf([before, after]: RowUpdate): Query {
+    const { columns, key, copiedRowid } = this.#table;
+    const all = [...columns.keys()];
+    const needed = all.filter(
+      (at) =>
+        (!key.includes(at) && columns[at] !== copiedRowid) ||
+        !isSameValue(before[at] ?? null, after[at] ?? null),
+    );
+    const set = needed.length > 0 ? needed : all;
+    const assignments = pick(columns, set).map((column) => `${quoted(column)} = ?`);
+    const { sql, args } = this.#finderOf(before);
+    return {
+      sql: `UPDATE OR ABORT ${this.#name} SET ${assignments.join()} WHERE ${sql}`,
+      args: [...pick(after, set), ...args],
+    };
+  }
+
+  /** If the key is missing or contains NULL, a copied rowid finds the row, or else its values do. */
+  #finderOf(row: Row): Query {
+    const { columns, key, copiedRowid, ownRowid } = this.#table;
+    const args = pick(row, key);
+    if (args.length > 0 && !args.includes(null))
+      return {
+        sql: pick(columns, key)
+          .map((column) => `${quoted(column)} = ?`)
+          .join(' AND '),
+        args,
+      };
+    if (copiedRowid !== null) return { sql: `${copiedRowid} = ?`, args: row.slice(-1) };
+    const isEqual = columns.map((column) => `${quoted(column)} IS ? COLLATE BINARY`).join(' AND ');
+    if (ownRowid === null) return { sql: isEqual, args: row };
+    return { sql: `${ownRowid} = (SELECT ${ownRowid} FROM ${this.#name} WHERE ${isEqual})`, args: row };
+  }
+
+  /** Runs every statement, also after one has failed. */
+  async #run(queries: readonly Query[]): Promise<readonly Outcome[]> {
+    if (queries.length === 0) return [];
+    const outcomes = queries.map((): Outcome => ({ rows: [], affectedRows: 0, error: null }));
+    const at = (step: number): Outcome => outcomes[step] as Outcome;
+    let current = 0;
+    const onEvent = (event: BatchEvent): void => {
+      if (event.kind === 'step-begin') current = event.step;
+      else if (event.kind === 'rows') at(current).rows.push(...event.rows);
+      else if (event.kind === 'step-end') at(event.step).affectedRows = event.affectedRows;
+      else if (event.kind === 'step-error') at(event.step).error = event.error;
+    };
+    const steps = queries.map((query) => ({ ...stepOf(query, 0), condition: IN_TRANSACTION }));
+    await this.#connection.run(steps, { onEvent, consistency: 'snapshot' });
+    for (const { error } of outcomes)
+      if (error !== null && !/^SQLITE_(?:CONSTRAINT|MISMATCH|ERROR|TOOBIG)/.test(error.code))
+        throw new SqlFailure(error);
+    return outcomes;
+  }
+
+  /** Throws unless the statement affected exactly one row. */
+  #require(row: Row, outcome: Outcome | undefined): Outcome {
+    if (outcome?.error === null && outcome.affectedRows === 1) return outcome;
+    const which = `the row of table '${this.#table.target.name}' with ${rowText(this.#table, row)}`;
+    if (outcome?.error == null)
+      throw halted(`${which} matches ${outcome?.affectedRows} rows in '${this.#names.target}'`);
+    throw halted(
+      `${which} cannot be written to '${this.#names.target}': ${outcome.error.message}`,
+      repairIn(this.#names),
+    );
+  }
+}
+
+export function repairIn({ source }: VolumeNames): string {
+  return `Repair or delete the row in '${source}'; the deployment then continues.`;
+}

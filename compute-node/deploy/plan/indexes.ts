@@ -1,0 +1,240 @@
+/**
+ * Decides how each virtual table of the standby follows. This file calls them indexes, because that is what the
+ * available modules, FTS5 and R-tree, provide.
+ *
+ * Shadow tables are copied only while they are equal on both sides, and are computed from the same rows by the same
+ * triggers. Any other index is maintained by the standby.
+ */
+import type { Schema, SchemaObject } from '../../diff/schema.ts';
+import { foldName, isSameName, quoted } from '../../engine/sql/names.ts';
+import { type Token, tokensOf } from '../../engine/sql/tokens.ts';
+import { columnNames, findTable, virtualTables } from './inspect.ts';
+import { cannotFollow, hasName, isName, keywordOf, namesIn, splitAtCommas } from './sql.ts';
+import { copiedColumn, type FollowedTable } from './table-plan.ts';
+import { type Trigger, tempTrigger, triggersOf, writes } from './trigger-syntax.ts';
+
+export interface PlannedIndex {
+  readonly name: string;
+  readonly module: string;
+  /**
+   * - shadow-tables: its shadow tables are copied.
+   * - rows: the rows that the source's FTS5 table stores are written to it.
+   * - content: it indexes exactly the rows of its content table, and triggers of the applier keep it so.
+   * - triggers: the standby's own triggers write it.
+   * - nothing: it does not follow.
+   */
+  readonly follows: 'shadow-tables' | 'rows' | 'content' | 'triggers' | 'nothing';
+  /** True if it must agree with an external content table or view. */
+  readonly mustMatchContent: boolean;
+  readonly definition: IndexDefinition;
+}
+
+interface IndexDefinition {
+  readonly columns: readonly string[];
+  /** FTS5's option: null if the index stores its rows, and empty if it has none. */
+  readonly content: string | null;
+  readonly contentRowid: string;
+}
+
+export interface IndexRequest {
+  readonly source: Schema;
+  readonly target: Schema;
+  /** The target's ordinary tables that follow. */
+  readonly tables: readonly FollowedTable[];
+  readonly declaredOwn: readonly string[];
+  readonly diverged: readonly string[];
+}
+
+/** Throws UNSUPPORTED if an index that the source has too would miss its changes. */
+export function planIndexes(request: IndexRequest): readonly PlannedIndex[] {
+  return virtualTables(request.target).map((object) => {
+    const { module, definition } = parseIndex(object);
+    const follows = wayOf(request, object, module, definition);
+    const isOfView = request.target.objects.some(
+      ({ type, name }) => type === 'view' && isSameName(name, definition.content ?? ''),
+    );
+    const mustMatchContent =
+      follows === 'content' ||
+      (isOfView && follows !== 'shadow-tables' && !hasName(request.declaredOwn, object.name));
+    return { name: object.name, module, follows, mustMatchContent, definition };
+  });
+}
+
+function wayOf(
+  request: IndexRequest,
+  index: SchemaObject,
+  module: string,
+  { columns, content }: IndexDefinition,
+): PlannedIndex['follows'] {
+  const { source, target, declaredOwn, diverged } = request;
+  const { name } = index;
+  if (module === 'fts5vocab' || module === 'dbstat') return 'nothing';
+  const other = hasName(declaredOwn, name)
+    ? undefined
+    : virtualTables(source).find((table) => isSameName(table.name, name));
+  const fillers = fillersOf(target, name).filter(({ table }) => findTable(target, table) !== undefined);
+  if (other !== undefined && textOf(tokensOf(other.sql)) === textOf(tokensOf(index.sql))) {
+    const isAlike = hasSameInputs(request, index, content);
+    const stored = findTable(source, `${name}_content`);
+    const storesRows = module === 'fts5' && content === null && stored?.columns.length === columns.length + 1;
+    // A side without triggers cannot maintain it, so the other side must not make their shadow tables diverge.
+    const isOneSided =
+      !content && !storesRows && (fillers.length === 0 || fillersOf(source, name).length === 0);
+    if ((isAlike || isOneSided) && !hasName(diverged, name)) return 'shadow-tables';
+    if (storesRows && (isAlike || fillers.length === 0)) return 'rows';
+  }
+  if (content !== null && findTable(target, content) !== undefined) {
+    const isExact = fillers.every((one) => isSameName(one.table, content) && indexesRowAsItIs(one, name));
+    if (isExact && (fillers.length > 0 || !hasName(declaredOwn, name))) return 'content';
+  }
+  if (fillers.length > 0) return 'triggers';
+  if (other === undefined) return 'nothing';
+  throw cannotFollow(
+    `virtual table '${name}' differs between the two sides, and no trigger keeps it current`,
+    `Create the triggers that fill it, or pass --own ${name} if it is not written during the deployment.`,
+  );
+}
+
+/** Returns the triggers that write the index, with only the statements that do. */
+function fillersOf(schema: Schema, index: string): readonly Trigger[] {
+  return triggersOf(schema)
+    .map((trigger) => ({ ...trigger, statements: trigger.statements.filter((one) => writes(one, index)) }))
+    .filter(({ statements }) => statements.length > 0);
+}
+
+/** Returns true if the same writes give the index the same entries on both sides. */
+function hasSameInputs(
+  { source, target, tables }: IndexRequest,
+  index: SchemaObject,
+  content: string | null,
+): boolean {
+  const tokensIn = ({ condition, statements }: Trigger): readonly Token[] => [
+    ...condition,
+    ...statements.flatMap(({ tokens }) => tokens),
+  ];
+  const fingerprint = (schema: Schema): string =>
+    fillersOf(schema, index.name)
+      .map((one) => `${one.event} ${textOf([...tokensOf(one.scope), ...tokensIn(one)])}`)
+      .sort()
+      .join('\n');
+  if (fingerprint(source) !== fingerprint(target)) return false;
+  const fillers = fillersOf(target, index.name);
+  const mentioned = new Set(
+    [
+      ...fillers.flatMap((trigger) => [trigger.table, ...namesIn(tokensIn(trigger))]),
+      ...(content ? namesIn(tokensOf(index.sql)) : []),
+    ].map(foldName),
+  );
+  // A set's iterator also visits the names that a view adds.
+  for (const name of mentioned) {
+    const view = target.objects.find((object) => object.type === 'view' && isSameName(object.name, name));
+    if (view === undefined) continue;
+    if (!source.objects.some(({ sql }) => sql === view.sql)) return false;
+    for (const more of namesIn(tokensOf(view.sql))) mentioned.add(foldName(more));
+  }
+  return [...mentioned].every((name) => {
+    if (findTable(target, name) === undefined) return findTable(source, name) === undefined;
+    const table = tables.find((one) => isSameName(one.target.name, name));
+    return table !== undefined && isCopiedIn(table, mentioned);
+  });
+}
+
+/** Returns true if the table has the source's rows and rowids, and its values in the named columns. */
+function isCopiedIn(table: FollowedTable, names: ReadonlySet<string>): boolean {
+  const { source, target, map, ownRowid } = table;
+  if (!isSameName(source.name, target.name) || map?.hasFilter === true) return false;
+  const isByRowid = ['rowid', '_rowid_', 'oid'].some((name) => names.has(name));
+  if (isByRowid && ownRowid !== null) return false;
+  return target.columns.every(({ name, declaredType, keyPlace }) => {
+    if (keyPlace === 0 && !names.has(foldName(name))) return true;
+    const old = source.columns.find((column) => column.name === copiedColumn(table, name));
+    return old !== undefined && isSameName(old.name, name) && isSameName(old.declaredType, declaredType);
+  });
+}
+
+/** Returns false if the trigger leaves rows out of the index, or indexes other values than the row's. */
+function indexesRowAsItIs({ event, condition, statements }: Trigger, index: string): boolean {
+  if (event !== 'INSERT') return true;
+  const isPlain = (tokens: readonly Token[]): boolean => {
+    const words = tokens.map(keywordOf);
+    const [names = [], values = []] = [words.indexOf('('), words.indexOf('VALUES') + 1].map((at) =>
+      splitAtCommas(tokens.slice(at + 1)),
+    );
+    return (
+      words.includes('VALUES') &&
+      values.every((value, at) => {
+        const [column = '', read = ''] = [names[at]?.[0]?.text, value[2]?.text];
+        const isColumn = value.length === 3 && keywordOf(value[0]) === 'NEW';
+        return isColumn && (isSameName(column, read) || isSameName(column, 'rowid'));
+      })
+    );
+  };
+  return condition.length === 0 && statements.every((one) => !writes(one, index) || isPlain(one.tokens));
+}
+
+/** Returns the triggers for an index that follows its content table. */
+export function contentTriggers({ name, definition }: PlannedIndex): readonly string[] {
+  const { columns, content, contentRowid } = definition;
+  const [index, table] = [quoted(name), `main.${quoted(content ?? '')}`];
+  const list = ['rowid', ...columns.map(quoted)].join();
+  const valuesOf = (row: string): string =>
+    [contentRowid, ...columns].map((column) => `${row}.${quoted(column)} COLLATE BINARY`).join();
+  const add = `INSERT INTO ${index} (${list}) VALUES (${valuesOf('new')})`;
+  const remove = `INSERT INTO ${index} (${index}, ${list}) VALUES ('delete', ${valuesOf('old')})`;
+  const isChanged = `(${valuesOf('old')}) IS NOT (${valuesOf('new')})`;
+  return [
+    tempTrigger(`_tidemark_insert_${name}`, `AFTER INSERT ON ${table}`, [add]),
+    tempTrigger(`_tidemark_delete_${name}`, `AFTER DELETE ON ${table}`, [remove]),
+    tempTrigger(`_tidemark_update_${name}`, `AFTER UPDATE ON ${table} WHEN ${isChanged}`, [remove, add]),
+  ];
+}
+
+/** Returns the plan for an index that follows by its rows, which FTS5 stores as `id, c0, c1, …`. */
+export function storedRows({ name, definition }: PlannedIndex, schema: Schema): readonly FollowedTable[] {
+  const source = findTable(schema, `${name}_content`);
+  if (source === undefined) return [];
+  const columns = ['rowid', ...definition.columns];
+  const target = {
+    ...{ ...source, name, keyColumns: ['rowid'] },
+    columns: source.columns.map((column, at) => ({ ...column, name: columns[at] ?? '' })),
+  };
+  const select = `SELECT ${columnNames(source).map(quoted).join()}, NULL FROM ${quoted(source.name)}`;
+  return [
+    {
+      ...{ source, target, select, columns, positions: columns.map((_, at) => at), key: [0] },
+      ...{
+        map: null,
+        origins: new Map(),
+        unmapped: [],
+        ownRowid: null,
+        copiedRowid: null,
+        hasCounter: false,
+      },
+    },
+  ];
+}
+
+function parseIndex({ sql }: SchemaObject): Pick<PlannedIndex, 'module' | 'definition'> {
+  const tokens = tokensOf(sql);
+  const using = tokens.findIndex((token) => keywordOf(token) === 'USING');
+  const module = foldName(tokens[using + 1]?.text ?? '');
+  const items = module === 'fts5' ? splitAtCommas(tokens.slice(using + 3)) : [];
+  const isOption = (item: readonly Token[]): boolean => keywordOf(item[1]) === '=';
+  const option = (name: string): string | undefined => {
+    const item = items.find((one) => isOption(one) && isSameName(one[0]?.text ?? '', name));
+    return item === undefined ? undefined : (item[2]?.text ?? '');
+  };
+  const definition = {
+    columns: items.flatMap((item) => (isOption(item) ? [] : (item[0]?.text ?? []))),
+    content: option('content') ?? null,
+    contentRowid: option('content_rowid') ?? 'rowid',
+  };
+  return { module, definition };
+}
+
+/** Returns text that ignores spacing, comments, the quotes of names, and the case of keywords. */
+function textOf(tokens: readonly Token[]): string {
+  return JSON.stringify(
+    tokens.map((token) => (token.kind === 'word' || !isName(token) ? foldName(token.text) : token.text)),
+  );
+}

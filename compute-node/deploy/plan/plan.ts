@@ -1,0 +1,140 @@
+/**
+ * Derives from two schemas and the rules how the standby (the target) follows the live volume (the source). Each
+ * followed table is a row-by-row function of one source table. Anything else is refused with the reason.
+ */
+import type { FollowRules, Side } from '../../../src/register/deployment.ts';
+import type { TableShape } from '../../diff/schema.ts';
+import { isSameName } from '../../engine/sql/names.ts';
+import { type GuardedKey, guardedKeys } from './guarded-keys.ts';
+import { type PlannedIndex, planIndexes, storedRows } from './indexes.ts';
+import { findTable, ownerOf, type SideSchema, userTables } from './inspect.ts';
+import type { Mapper } from './mapper.ts';
+import { InvalidMap, parseMap } from './maps.ts';
+import { cannotFollow, hasName } from './sql.ts';
+import { type FollowedTable, planTable } from './table-plan.ts';
+import { planTriggers, type TriggerPlan } from './triggers.ts';
+
+export interface ApplyPlan {
+  /** In the order in which their rows are inserted. */
+  readonly tables: readonly FollowedTable[];
+  readonly indexes: readonly PlannedIndex[];
+  readonly foreignKeys: readonly GuardedKey[];
+  readonly triggers: Omit<TriggerPlan, 'ordered'>;
+  /** The target's ordinary tables that do not follow. */
+  readonly own: readonly string[];
+  /** The source's tables that nothing in the target follows. */
+  readonly unread: readonly string[];
+  /** The source's tables to which a write halts the deployment. */
+  readonly forbidden: readonly TableShape[];
+  /** True if the target attaches data of its own to rows, so that a replaced row differs from an updated one. */
+  readonly needsCommits: boolean;
+}
+
+export type PlanRules = Omit<FollowRules, 'rollbackObstacle'>;
+
+export interface PlanRequest {
+  readonly source: SideSchema;
+  readonly target: SideSchema;
+  readonly targetSide: Side;
+  readonly rules: PlanRules;
+  readonly mapper: Pick<Mapper, 'prepare'>;
+}
+
+/** Throws UNSUPPORTED if the target cannot follow. */
+export async function makePlan(request: PlanRequest): Promise<ApplyPlan> {
+  const { source, target, targetSide, rules } = request;
+  const declaredOwn = declaredOwnOf(rules);
+  const ordinary = await planOrdinaryTables(request);
+  const diverged = rules.divergedIndexes ?? [];
+  const indexes = planIndexes({ source, target, tables: ordinary, declaredOwn, diverged });
+  const tables = [...ordinary];
+  for (const index of indexes) {
+    if (index.follows === 'rows') tables.push(...storedRows(index, source));
+    if (index.follows === 'shadow-tables') tables.push(...(await planShadowTables(request, index.name)));
+  }
+  const rest = userTables(source).filter((table) => !tables.some((plan) => plan.source === table));
+  const accounted = [...declaredOwn, ...indexes.map(({ name }) => name)];
+  const { ordered, ...triggers } = planTriggers({ source, target, tables, indexes });
+  const foreignKeys = guardedKeys(source, target, ordinary);
+  return {
+    ...{ tables: ordered, indexes, foreignKeys, triggers },
+    own: userTables(target)
+      .filter((table) => !table.isShadow && !ordinary.some((plan) => plan.target === table))
+      .map(({ name }) => name),
+    unread: [...new Set(rest.map((table) => ownerOf(source, table)))].filter(
+      (name) => !hasName(accounted, name),
+    ),
+    forbidden: rest.filter((table) => targetSide === 'green' && hasName(declaredOwn, ownerOf(source, table))),
+    needsCommits:
+      ordinary.some(({ unmapped, key }) => unmapped.length > 0 || key.length === 0) ||
+      foreignKeys.some(({ isLocal }) => isLocal),
+  };
+}
+
+/** Returns the tables that the user named with `--own`. */
+function declaredOwnOf({ own, divergedIndexes = [] }: PlanRules): readonly string[] {
+  return own.filter((name) => !hasName(divergedIndexes, name));
+}
+
+export async function planOrdinaryTables(request: PlanRequest): Promise<readonly FollowedTable[]> {
+  const { source, target, targetSide, rules, mapper } = request;
+  const isForward = targetSide === 'green';
+  const maps = Object.entries(isForward ? rules.maps : rules.mapsBack);
+  checkNames(request, maps);
+  const tables: FollowedTable[] = [];
+  for (const table of userTables(target)) {
+    if (table.isShadow || hasName(rules.own, table.name)) continue;
+    const sql = maps.find(([name]) => isSameName(name, table.name))?.[1];
+    const map = sql === undefined ? null : parseMap(table.name, sql);
+    const from = findTable(source, map?.source ?? table.name);
+    if (map !== null && from === undefined) {
+      throw new InvalidMap(
+        table.name,
+        `reads '${map.source}', which is not an ordinary table of ${isForward ? 'blue' : 'green'}`,
+        'Correct the name. A map cannot read a view or a virtual table.',
+      );
+    }
+    if (from === undefined) continue;
+    const hasSameRowids = !rules.rebuilt.includes((isForward ? table : from).name);
+    tables.push(await planTable({ target: table, source: from, targetSide, map, hasSameRowids, mapper }));
+  }
+  return tables;
+}
+
+/** Plans to copy the shadow tables that an index has in the same form on both sides. */
+export async function planShadowTables(
+  { source, target, targetSide, mapper }: PlanRequest,
+  index: string,
+): Promise<readonly FollowedTable[]> {
+  const tables: FollowedTable[] = [];
+  for (const shadow of userTables(target).filter(
+    (table) => table.isShadow && ownerOf(target, table) === index,
+  )) {
+    const from = findTable(source, shadow.name);
+    if (from?.columns.length !== shadow.columns.length) continue;
+    tables.push(
+      await planTable({ target: shadow, source: from, targetSide, map: null, hasSameRowids: true, mapper }),
+    );
+  }
+  return tables;
+}
+
+function checkNames(
+  { target, targetSide, rules }: PlanRequest,
+  maps: readonly (readonly [string, string])[],
+): void {
+  for (const [name] of maps) {
+    if (findTable(target, name)?.isShadow !== false)
+      throw new InvalidMap(
+        name,
+        `is of no use, because ${targetSide} has no such ordinary table`,
+        'Correct the name before "=".',
+      );
+    if (hasName(rules.own, name)) throw new InvalidMap(name, 'contradicts --own', 'Use only one of the two.');
+  }
+  if (targetSide === 'blue') return;
+  const tables = target.objects.filter(({ type }) => type === 'table').map(({ name }) => name);
+  const unknown = rules.own.find((name) => !hasName(tables, name));
+  if (unknown !== undefined)
+    throw cannotFollow(`--own names '${unknown}', but green has no such table`, 'Correct the name.');
+}

@@ -1,0 +1,105 @@
+/** Helps to read and write the SQL of a deployment, and describes rows in its messages. */
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { runQueries } from '../../diff/engine-side.ts';
+import type { Row } from '../../diff/side.ts';
+import type { Engine, EngineConnection, SqlValue } from '../../engine/api.ts';
+import { isSameName } from '../../engine/sql/names.ts';
+import type { Token } from '../../engine/sql/tokens.ts';
+
+export type Connectable = Pick<Engine, 'connect'>;
+
+export const START_AGAIN =
+  'Undo that change, or end the deployment with `tidemark deploy finish` and create a new one.';
+const MAX_SHOWN_CHARS = 60;
+
+export function placeholders(count: number): string {
+  return Array.from({ length: count }, () => '?').join();
+}
+
+/** Returns a token's text in upper case if it can be a keyword or punctuation, otherwise an empty string. */
+export function keywordOf(token: Token | undefined): string {
+  return token?.kind === 'word' || token?.kind === 'other' ? token.text.toUpperCase() : '';
+}
+
+export function isName({ kind }: Token): boolean {
+  return kind === 'word' || kind === 'quoted';
+}
+
+/** Returns every word that may be a name. A hyphen between two words is a subtraction. */
+export function namesIn(tokens: readonly Token[]): readonly string[] {
+  return tokens.filter(isName).flatMap(({ kind, text }) => (kind === 'word' ? text.split('-') : text));
+}
+
+export function hasName(names: readonly string[], name: string): boolean {
+  return names.some((other) => isSameName(other, name));
+}
+
+/** Splits a list at its own commas. It ends at a closing parenthesis that has no opening one. */
+export function splitAtCommas(tokens: readonly Token[]): readonly (readonly Token[])[] {
+  const items: Token[][] = [[]];
+  let depth = 0;
+  for (const token of tokens) {
+    const word = keywordOf(token);
+    depth += Number(word === '(') - Number(word === ')');
+    if (depth < 0) break;
+    if (word === ',' && depth === 0) items.push([]);
+    else items.at(-1)?.push(token);
+  }
+  return items;
+}
+
+/** Returns the rows of the last statement. */
+export async function runAll(
+  connection: EngineConnection,
+  ...statements: readonly string[]
+): Promise<readonly Row[]> {
+  if (statements.length === 0) return [];
+  const results = await runQueries(
+    connection,
+    statements.map((sql) => ({ sql, args: [] })),
+  );
+  return results.at(-1) ?? [];
+}
+
+/** Runs `work` on a connection of its own. Closing that rolls back what `work` has not committed. */
+export async function withConnection<T>(
+  engine: Connectable,
+  { readonly }: { readonly readonly: boolean },
+  work: (connection: EngineConnection) => Promise<T>,
+): Promise<T> {
+  const connection = await engine.connect({ readonly, isInternal: true });
+  try {
+    return await work(connection);
+  } finally {
+    await connection.close();
+  }
+}
+
+export function pick<T>(values: readonly T[], indexes: readonly number[]): readonly T[] {
+  return indexes.map((index) => values[index] as T);
+}
+
+/** Returns text such as `id = 3, email = 'a@b.c'`. */
+export function keyText(columns: readonly string[], values: Row): string {
+  return columns.map((column, index) => `${column} = ${valueText(values[index] ?? null)}`).join(', ');
+}
+
+export function valueText(value: SqlValue): string {
+  if (value === null) return 'NULL';
+  if (typeof value !== 'string' && !(value instanceof Uint8Array)) return String(value);
+  const start = value.slice(0, MAX_SHOWN_CHARS);
+  const rest = value.length > MAX_SHOWN_CHARS ? '…' : '';
+  return typeof start === 'string'
+    ? `'${start.toWellFormed().replaceAll("'", "''")}${rest}'`
+    : `x'${Buffer.from(start).toString('hex')}${rest}'`;
+}
+
+/** The error for a schema or a map that cannot be followed. */
+export function cannotFollow(reason: string, nextStep: string): TidemarkError {
+  return new TidemarkError('UNSUPPORTED', reason, { nextStep });
+}
+
+/** The error for a change that the standby cannot apply. */
+export function halted(reason: string, nextStep = START_AGAIN): TidemarkError {
+  return new TidemarkError('DEPLOYMENT_HALTED', reason, { nextStep });
+}

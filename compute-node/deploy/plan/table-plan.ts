@@ -1,0 +1,143 @@
+/** Derives how one table of the standby (the target) follows one table of the live volume (the source). */
+import type { Side } from '../../../src/register/deployment.ts';
+import type { TableShape } from '../../diff/schema.ts';
+import type { Row } from '../../diff/side.ts';
+import { isSameName, quoted } from '../../engine/sql/names.ts';
+import { tokensOf } from '../../engine/sql/tokens.ts';
+import { columnNames } from './inspect.ts';
+import { hiddenRowid, type Mapper } from './mapper.ts';
+import { InvalidMap, type ParsedMap } from './maps.ts';
+import { cannotFollow, hasName, keyText, keywordOf, pick } from './sql.ts';
+
+/** Where a column of the target gets its value. */
+export interface Origin {
+  /** The source's column that it copies, or null if a map computes it. */
+  readonly copyOf: string | null;
+  /** The source's columns on which it depends. */
+  readonly reads: readonly string[];
+}
+
+export interface FollowedTable {
+  readonly target: TableShape;
+  readonly source: TableShape;
+  /** Null if the columns of the same name are copied. */
+  readonly map: ParsedMap | null;
+  /** Reads the source. Without a map, its result has the layout of a `ReplayRow`. */
+  readonly select: string;
+  /** The target's columns that get a value, followed by its rowid if that is copied. */
+  readonly columns: readonly string[];
+  /** For each of `columns`, its position in a result row of `select`. */
+  readonly positions: readonly number[];
+  /** The origin of each of `columns`, except the rowid. */
+  readonly origins: ReadonlyMap<string, Origin>;
+  /** The indexes in `columns` of the primary key, or else of a copied rowid. Without either, values find a row. */
+  readonly key: readonly number[];
+  /** The other columns. A new row gets their defaults, and an updated row keeps their values. */
+  readonly unmapped: readonly string[];
+  /** The name of a rowid that is no column. The target either assigns it, or copies it from the source. */
+  readonly ownRowid: string | null;
+  readonly copiedRowid: string | null;
+  readonly hasCounter: boolean;
+}
+
+export interface TableRequest {
+  readonly target: TableShape;
+  readonly source: TableShape;
+  readonly targetSide: Side;
+  readonly map: ParsedMap | null;
+  readonly hasSameRowids: boolean;
+  readonly mapper: Pick<Mapper, 'prepare'>;
+}
+
+const SOURCE_ROWID = '_tidemark_rowid_';
+
+/** Throws UNSUPPORTED if the table cannot follow. */
+export async function planTable(request: TableRequest): Promise<FollowedTable> {
+  const { target, source, map, mapper } = request;
+  const [targetRowid, sourceRowid] = [hiddenRowid(target), hiddenRowid(source)];
+  const copiedRowid = sourceRowid !== null && request.hasSameRowids ? targetRowid : null;
+  const rowid = `${copiedRowid === null ? 'NULL' : sourceRowid} AS ${SOURCE_ROWID}`;
+  const select =
+    map === null
+      ? `SELECT ${columnNames(source).map(quoted).join()}, ${rowid} FROM ${quoted(source.name)}`
+      : `SELECT ${rowid}, ${map.afterSelect}`;
+  const results =
+    map === null
+      ? [...columnNames(source), SOURCE_ROWID]
+      : await mapper.prepare(target.name, source, select, map.functions);
+  // In `SELECT *, trim(name) AS name`, the later column counts.
+  const positionOf = (name: string): number => results.findLastIndex((result) => isSameName(result, name));
+  const names = columnNames(target);
+  const stray = map?.results.find(
+    ({ name, copyOf }) => name !== null && name !== copyOf && positionOf(name) >= 0 && !hasName(names, name),
+  );
+  if (stray !== undefined) {
+    throw new InvalidMap(
+      target.name,
+      `computes '${stray.name}', which is not an ordinary column of that table`,
+      'Correct the name after AS.',
+    );
+  }
+  const mapped = names.filter((name) => positionOf(name) >= 0);
+  const unmapped = names.filter((name) => !mapped.includes(name));
+  requireValues(request, unmapped);
+  if (
+    target.keyColumns.length === 0 &&
+    copiedRowid === null &&
+    (targetRowid === null || mapped.length === 0)
+  ) {
+    throw cannotFollow(
+      `table '${target.name}' has no primary key, and nothing else matches its rows with those of '${source.name}'`,
+      'Give the table a primary key.',
+    );
+  }
+  const columns = copiedRowid === null ? mapped : [...mapped, copiedRowid];
+  return {
+    ...{ target, source, map, select, columns, unmapped, copiedRowid },
+    positions: [...mapped.map(positionOf), ...(copiedRowid === null ? [] : [results.indexOf(SOURCE_ROWID)])],
+    origins: new Map(mapped.map((name) => [name, originIn(map, source, name)])),
+    key:
+      target.keyColumns.length > 0
+        ? target.keyColumns.map((name) => columns.indexOf(name))
+        : copiedRowid === null
+          ? []
+          : [mapped.length],
+    ownRowid: copiedRowid === null ? targetRowid : null,
+    hasCounter: tokensOf(target.sql).some((token) => keywordOf(token) === 'AUTOINCREMENT'),
+  };
+}
+
+/** Returns the source's column that the target's column copies, or null. */
+export function copiedColumn({ origins }: FollowedTable, column: string): string | null {
+  return [...origins].find(([name]) => isSameName(name, column))?.[1].copyOf ?? null;
+}
+
+/** Names a row by its key, or else by its values. */
+export function rowText({ columns, key }: FollowedTable, row: Row): string {
+  return key.length === 0 ? keyText(columns, row) : keyText(pick(columns, key), pick(row, key));
+}
+
+function originIn(map: ParsedMap | null, source: TableShape, column: string): Origin {
+  const names = columnNames(source);
+  const result = map?.results.findLast(({ name }) =>
+    name === '*' ? hasName(names, column) : name !== null && isSameName(name, column),
+  );
+  const { copyOf, mentions } =
+    result === undefined || result.name === '*' ? { copyOf: column, mentions: [column] } : result;
+  const reads = names.filter((name) => hasName(mentions, name));
+  return { copyOf: copyOf === null ? null : (reads[0] ?? null), reads };
+}
+
+function requireValues({ target, source, targetSide }: TableRequest, unmapped: readonly string[]): void {
+  for (const { name, keyPlace, isNotNull, defaultSql } of target.columns) {
+    if (!unmapped.includes(name) || (keyPlace === 0 && (isNotNull !== true || defaultSql !== null))) continue;
+    const what =
+      keyPlace > 0
+        ? `is part of the primary key of table '${target.name}', but`
+        : `of table '${target.name}' is NOT NULL and has no default, and`;
+    throw cannotFollow(
+      `column '${name}' ${what} no column of '${source.name}' provides its value`,
+      `Compute it with ${targetSide === 'green' ? '--map' : '--map-back'} '${target.name}=SELECT *, … AS ${name} FROM ${source.name}'.`,
+    );
+  }
+}

@@ -1,0 +1,79 @@
+/** Opens the fixed states of the two sides that the commands examine. */
+import { isTidemarkError } from '../../src/base/errors.ts';
+import { type LiveMember, namingOf } from '../../src/register/deployment.ts';
+import { readSchemaHistory } from '../diff/identity/history.ts';
+import { Lineage } from '../diff/lineage.ts';
+import type { EngineConnection } from '../engine/api.ts';
+import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
+import type { DeployContext } from './context.ts';
+import type { Follower } from './follower.ts';
+import { standbyNameOf } from './members.ts';
+import type { MigrationStates } from './rules/migration.ts';
+import type { ForeignKeyCheck } from './check/soundness.ts';
+
+/** Runs `work` on green and on the state of blue that it was cloned from. */
+export async function withMigration<T>(
+  context: DeployContext,
+  member: LiveMember,
+  work: (states: MigrationStates) => Promise<T>,
+): Promise<T> {
+  const { timelines, directory } = context;
+  const [from, to] = await Promise.all([
+    timelines.resolve(member.name, { kind: 'lsn', lsn: member.start.lsn }),
+    timelines.resolve(standbyNameOf(member), null),
+  ]);
+  const history = await readSchemaHistory(context, new Lineage(directory), from, to);
+  return withPoints(context, async (open) =>
+    work({ history, base: await open(from), green: await open(to) }),
+  );
+}
+
+/** Runs `work` on a state of the standby and on the state of the live volume to which that corresponds. */
+export async function withBothSides<T>(
+  context: DeployContext,
+  follower: Follower,
+  work: (sides: ForeignKeyCheck) => Promise<T>,
+): Promise<T> {
+  const { timelines } = context;
+  const { live, standbyName } = follower;
+  const [plan, source, target] = await follower.betweenSteps((current, { lsn }) =>
+    Promise.all([
+      current,
+      timelines.resolve(live.name, { kind: 'lsn', lsn }),
+      timelines.resolve(standbyName, null),
+    ]),
+  );
+  const last = namingOf(live.mode)?.switches.at(-1);
+  const earlier =
+    last?.from === target.point.volume && plan.foreignKeys.length > 0
+      ? await timelines.resolve(standbyName, { kind: 'lsn', lsn: last.end.lsn }).catch((error: unknown) => {
+          if (isTidemarkError(error, 'GONE')) return null;
+          throw error;
+        })
+      : null;
+  return withPoints(context, async (open) =>
+    work({
+      plan,
+      source: await open(source),
+      target: await open(target),
+      earlier: earlier && (await open(earlier)),
+    }),
+  );
+}
+
+async function withPoints<T>(
+  { timelines }: DeployContext,
+  work: (open: (point: ResolvedPoint) => Promise<EngineConnection>) => Promise<T>,
+): Promise<T> {
+  const connections: EngineConnection[] = [];
+  try {
+    return await work(async (point) => {
+      const { engine, release } = await timelines.openPoint(point);
+      const connection = await engine.connect({ readonly: true, isInternal: true }).finally(release);
+      connections.push(connection);
+      return connection;
+    });
+  } finally {
+    await Promise.all(connections.map((connection) => connection.close()));
+  }
+}

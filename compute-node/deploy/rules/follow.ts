@@ -1,0 +1,31 @@
+/** What `follow` takes, and the plan that it reports. */
+
+export interface FollowRequest {
+  readonly maps: Readonly<Record<string, string>>;
+  readonly mapsBack: Readonly<Record<string, string>>;
+  readonly own: readonly string[];
+  /** What became of columns, where the history leaves that open: TABLE.OLD=NEW, and TABLE.COLUMN. */
+  readonly renames?: readonly string[];
+  readonly drops?: readonly string[];
+}
+
+export interface PlannedTable {
+  readonly table: string;
+  /** `dropped` is a table of blue that no table of green reads. */
+  readonly kind: 'copied' | 'mapped' | 'own' | 'dropped';
+  /** The table of blue that a copied or mapped table follows. */
+  readonly source: string | null;
+  /** The columns in which new rows get their default. */
+  readonly defaulted: readonly string[];
+  /** Present for an index of green's own that green keeps current while it follows. */
+  readonly isMaintained?: boolean;
+}
+
+export interface FollowPlan {
+  readonly tables: readonly PlannedTable[];
+  /** A line for each rename, dropped column and rebuild. */
+  readonly recognized: readonly string[];
+  /** Green's triggers that take effect while it follows. */
+  readonly triggers: readonly string[];
+  readonly rollback: { readonly keepsWrites: boolean; readonly reason: string | null };
+}

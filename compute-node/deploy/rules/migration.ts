@@ -1,0 +1,139 @@
+/** Finds out what the migration did: which column is which, which rowids were kept, and which indexes were written. */
+import type { MigratedTable } from '../../../src/register/deployment.ts';
+import { sqlSide } from '../../diff/engine-side.ts';
+import { badDeclaration, type Declarations, declaredColumns } from '../../diff/identity/declarations.ts';
+import type { SchemaHistory } from '../../diff/identity/history.ts';
+import { type Fate, identifyTables } from '../../diff/identity/identify.ts';
+import type { EngineConnection } from '../../engine/api.ts';
+import { isSameName } from '../../engine/sql/names.ts';
+import {
+  columnNames,
+  findTable,
+  ownerOf,
+  readSideSchema,
+  type SideSchema,
+  userTables,
+} from '../plan/inspect.ts';
+import type { PlanRules } from '../plan/plan.ts';
+import { hasName, pick } from '../plan/sql.ts';
+import type { FollowedTable } from '../plan/table-plan.ts';
+import { isEqual } from '../check/verify.ts';
+
+export interface Migration {
+  readonly blue: SideSchema;
+  readonly green: SideSchema;
+  readonly tables: readonly MigratedTable[];
+  /** Pairs of a table of blue and the name under which it lives on, where another table has taken its name. */
+  readonly moved: readonly (readonly [string, string])[];
+  /** Takes the plan that a table would have with copied rowids. */
+  hasSameRowids(table: FollowedTable): Promise<boolean>;
+  hasSameShadowTable(table: FollowedTable): Promise<boolean>;
+}
+
+/** Green, and the state of blue that it was cloned from. Neither changes while the connections are open. */
+export interface MigrationStates {
+  readonly base: EngineConnection;
+  readonly green: EngineConnection;
+  readonly history: SchemaHistory;
+}
+
+/** Works from the evidence. Green must not have followed yet. */
+export async function examineMigration(
+  states: MigrationStates,
+  declarations: Declarations,
+): Promise<Migration> {
+  const sides = [sqlSide(states.base), sqlSide(states.green)] as const;
+  const [blue, green] = await Promise.all([readSideSchema(sides[0]), readSideSchema(sides[1])]);
+  const identities = await identifyTables(
+    states.history,
+    { side: sides[0], schema: blue },
+    { side: sides[1], schema: green },
+    ofKeptTables(declarations, blue, green),
+  );
+  const ordinary = [...identities].filter(([name]) => findTable(green, name)?.isShadow === false);
+  const isSame = (table: FollowedTable): Promise<boolean> => isEqual(table, states.base, states.green);
+  return {
+    ...{ blue, green, hasSameShadowTable: isSame },
+    tables: ordinary
+      .map(([table, { columns, isRebuilt }]) => ({ table, isRebuilt, columns: changedColumns(columns) }))
+      .filter(({ columns, isRebuilt }) => isRebuilt || columns.length > 0),
+    moved: ordinary.flatMap(([name, { movedTo }]) => (movedTo === null ? [] : [[name, movedTo] as const])),
+    hasSameRowids: async (table) =>
+      (table.source.name === table.target.name && identities.get(table.source.name)?.keepsRowids === true) ||
+      isSame(table.target.keyColumns.length === 0 ? table : keysAndRowids(table)),
+  };
+}
+
+/** Works from the rules of an earlier `follow`, because green has since been written. */
+export function recallMigration(
+  blue: SideSchema,
+  green: SideSchema,
+  earlier: PlanRules,
+  followed: readonly FollowedTable[],
+  declarations: Declarations,
+): Migration {
+  const declared = declaredColumns(ofKeptTables(declarations, blue, green), blue);
+  for (const one of declared) {
+    const table = findTable(green, one.table);
+    if (table === undefined || (one.fate !== null && !hasName(columnNames(table), one.fate)))
+      throw badDeclaration(one, 'names a table or column that green lacks');
+  }
+  const tables = userTables(blue).flatMap((old): readonly MigratedTable[] => {
+    const now = findTable(green, old.name);
+    if (now === undefined || now.isShadow) return [];
+    const known = earlier.migrated?.find(({ table }) => table === old.name);
+    const own = declared.filter(({ table }) => table === old.name);
+    const added = columnNames(now).filter((name) => !hasName(columnNames(old), name));
+    const isTaken = (fate: Fate): boolean =>
+      fate !== null && own.some((one) => isSameName(one.fate ?? '', fate));
+    const columns = changedColumns(
+      columnNames(old).map((column) => {
+        const declaration = own.find((one) => one.column === column);
+        if (declaration !== undefined) return [column, [declaration.fate]];
+        // Release 0.3.0 stored no evidence, so a missing column may have become any new one.
+        const byName = hasName(columnNames(now), column) ? [column] : [null, ...added];
+        const possible = (known?.columns.find(([name]) => name === column)?.[1] ?? byName).filter(
+          (fate) => !isTaken(fate),
+        );
+        return [column, possible.length > 0 ? possible : [null]];
+      }),
+    );
+    const isRebuilt = known?.isRebuilt ?? false;
+    return isRebuilt || columns.length > 0 ? [{ table: old.name, columns, isRebuilt }] : [];
+  });
+  return {
+    ...{ blue, green, tables, moved: [] },
+    hasSameRowids: async ({ source, target }) =>
+      followed.some(
+        (old) =>
+          old.source.name === source.name && old.target.name === target.name && old.copiedRowid !== null,
+      ),
+    hasSameShadowTable: async ({ target }) =>
+      ![...earlier.own, ...(earlier.divergedIndexes ?? [])].some((name) =>
+        isSameName(name, ownerOf(green, target)),
+      ),
+  };
+}
+
+/** A column can also be dropped from a table that a map has renamed. moved-data.ts reads those declarations. */
+function ofKeptTables({ renames, drops }: Declarations, blue: SideSchema, green: SideSchema): Declarations {
+  const declared = declaredColumns({ renames: [], drops }, blue);
+  return {
+    renames,
+    drops: drops.filter((_, at) => findTable(green, declared[at]?.table ?? '') !== undefined),
+  };
+}
+
+function changedColumns(fates: Iterable<readonly [string, readonly Fate[]]>): MigratedTable['columns'] {
+  return [...fates].filter(([column, possible]) => possible.length !== 1 || possible[0] !== column);
+}
+
+function keysAndRowids(table: FollowedTable): FollowedTable {
+  const compared = [...table.key, table.columns.length - 1];
+  return {
+    ...table,
+    columns: pick(table.columns, compared),
+    positions: pick(table.positions, compared),
+    key: [...table.key.keys()],
+  };
+}

@@ -1,0 +1,74 @@
+/** Refuses a plan under which green may miss blue's writes to data that the migration has moved to another table. */
+import { declaredColumns, optionFor } from '../../diff/identity/declarations.ts';
+import type { TableShape } from '../../diff/schema.ts';
+import type { FollowRequest } from './follow.ts';
+import { columnNames, findTable } from '../plan/inspect.ts';
+import type { Migration } from './migration.ts';
+import type { ApplyPlan } from '../plan/plan.ts';
+import { cannotFollow, hasName } from '../plan/sql.ts';
+
+/**
+ * A new table without a map misses blue's later writes. If it replaces a dropped table or column, `finish` would
+ * destroy the only copy of them. Even an empty table may replace one that had no rows yet.
+ */
+export function refuseMovedData(
+  { own, unread, tables }: ApplyPlan,
+  { blue, green, moved }: Migration,
+  request: FollowRequest,
+): void {
+  const undeclared = own.filter((name) => !hasName(request.own, name));
+  for (const [old, name] of moved) {
+    if (!undeclared.includes(name)) continue;
+    throw cannotFollow(
+      `blue's table '${old}' is named '${name}' in green, and another table has taken its name`,
+      `Pass --map '${name}=SELECT * FROM ${old}' if '${name}' should get blue's writes, or --own ${name} if it should not. Add --own ${old} if the new '${old}' should not get them.`,
+    );
+  }
+  const [name] = undeclared;
+  if (name === undefined) return;
+  const dropped = unread.flatMap((one) => findTable(blue, one) ?? []);
+  const columns = columnNames(findTable(green, name) as TableShape).join();
+  const old = dropped.find((table) => columnNames(table).join() === columns) ?? dropped[0];
+  if (old !== undefined) {
+    throw cannotFollow(
+      `green has a new table '${name}' and lacks blue's table '${old.name}', which may be a renamed table`,
+      `Pass --map '${name}=SELECT * FROM ${old.name}' if it is, or --own ${name} if it is not.`,
+    );
+  }
+  for (const { source } of tables.filter((table) => !table.source.isShadow)) {
+    const copied = tables.flatMap((table) => (table.source === source ? [...table.origins] : []));
+    const column = columnNames(source).find(
+      (one) =>
+        !copied.some(([heir, { copyOf, reads }]) => copyOf === one || (heir === one && reads.includes(one))),
+    );
+    if (column === undefined) continue;
+    throw cannotFollow(
+      `green has a new table '${name}' and lacks column '${column}' of table '${source.name}', whose values may have moved there`,
+      `Pass --map '${name}=SELECT … FROM ${source.name}' if they have, or --own ${name} if they have not.`,
+    );
+  }
+}
+
+/** The history explains only the columns of tables that kept their names. In others, the map or `--drop` must. */
+export function refuseRenamedColumns(
+  { tables }: ApplyPlan,
+  { blue, green }: Migration,
+  { drops = [] }: FollowRequest,
+): void {
+  const dropped = declaredColumns({ renames: [], drops }, blue);
+  for (const { source, target, unmapped } of tables) {
+    const [added] = unmapped;
+    if (added === undefined || findTable(green, source.name) !== undefined) continue;
+    const origins = tables.flatMap((table) => (table.source === source ? [...table.origins.values()] : []));
+    const column = columnNames(source).find(
+      (name) =>
+        !origins.some(({ reads }) => reads.includes(name)) &&
+        !dropped.some((one) => one.table === source.name && one.column === name),
+    );
+    if (column === undefined) continue;
+    throw cannotFollow(
+      `no map reads column '${column}' of table '${source.name}', which may have been renamed to '${added}' in '${target.name}'`,
+      `Add ${column} AS ${added} to the map if it was, or pass ${optionFor({ table: source.name, column, fate: null })} if it was dropped.`,
+    );
+  }
+}

@@ -1,0 +1,180 @@
+/** Checks, for `follow`, that green can follow blue and whether blue can follow green, and derives the rules. */
+import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import { KIB, sizeText } from '../../../src/base/limits.ts';
+import { type FollowRules, otherSide, type Side } from '../../../src/register/deployment.ts';
+import type { Declarations } from '../../diff/identity/declarations.ts';
+import type { FollowPlan, FollowRequest } from './follow.ts';
+import { mapsWithRenames } from './columns.ts';
+import { describePlan } from './describe-plan.ts';
+import { inspect, type SideSchema, virtualTables } from '../plan/inspect.ts';
+import { Mapper } from '../plan/mapper.ts';
+import { InvalidMap, parseMap } from '../plan/maps.ts';
+import { examineMigration, type Migration, type MigrationStates, recallMigration } from './migration.ts';
+import { refuseMovedData, refuseRenamedColumns } from './moved-data.ts';
+import {
+  type ApplyPlan,
+  makePlan,
+  type PlanRequest,
+  type PlanRules,
+  planOrdinaryTables,
+  planShadowTables,
+} from '../plan/plan.ts';
+import { type Connectable, hasName } from '../plan/sql.ts';
+import { refuseStaleData } from '../plan/triggers.ts';
+import { requireWayBack } from './way-back.ts';
+
+/** The rules are stored in the volume's mode, which must keep room for the record of its switches. */
+const MAX_RULES_BYTES = 128 * KIB;
+
+export interface CheckedRules {
+  readonly rules: FollowRules;
+  readonly plan: FollowPlan;
+  readonly forward: ApplyPlan;
+}
+
+type Schemas = Readonly<Record<Side, SideSchema>>;
+
+/** For the first `follow`. Throws UNSUPPORTED if green cannot follow, or if a given reverse map is invalid. */
+export async function checkRules(
+  engine: Connectable,
+  states: MigrationStates,
+  request: FollowRequest,
+): Promise<CheckedRules> {
+  requireRoom(request);
+  return deriveRules(engine, await examineMigration(states, declarationsOf(request)), request);
+}
+
+/** For a repeated `follow`, which replaces the `stored` rules. */
+export async function recheckRules(
+  engines: Readonly<Record<Side, Connectable>>,
+  stored: FollowRules,
+  request: FollowRequest,
+): Promise<CheckedRules> {
+  requireRoom(request);
+  const [blue, green] = await Promise.all([inspect(engines.blue), inspect(engines.green)]);
+  const earlier = await upgradeRules(engines.green, { blue, green }, stored);
+  const followed = await planning(engines.green, { blue, green }, 'green', earlier, planOrdinaryTables);
+  const migration = recallMigration(blue, green, earlier, followed, declarationsOf(request));
+  return deriveRules(engines.green, migration, request);
+}
+
+/** Adds to the rules of release 0.3.0 what it did not store, and corrects its promise to keep writes. */
+export async function upgradeRules(
+  engine: Connectable,
+  schemas: Schemas,
+  rules: FollowRules,
+): Promise<FollowRules> {
+  if (rules.divergedIndexes !== undefined) return rules;
+  const complete = await completeRules(
+    engine,
+    schemas,
+    { ...rules, divergedIndexes: [] },
+    Object.keys(rules.mapsBack),
+  );
+  return { ...complete.rules, rollbackObstacle: rules.rollbackObstacle ?? complete.rules.rollbackObstacle };
+}
+
+async function deriveRules(
+  engine: Connectable,
+  migration: Migration,
+  request: FollowRequest,
+): Promise<CheckedRules> {
+  const { blue, green } = migration;
+  for (const [table, sql] of Object.entries(request.mapsBack)) parseMap(table, sql);
+  const maps = mapsWithRenames(blue, green, migration.tables, request);
+  const given = { ...maps, own: request.own, migrated: migration.tables, rebuilt: [] };
+  const rebuilt: string[] = [];
+  const divergedIndexes: string[] = [];
+  await planning(engine, migration, 'green', given, async (planRequest) => {
+    for (const table of await planOrdinaryTables(planRequest))
+      if (table.copiedRowid !== null && !(await migration.hasSameRowids(table)))
+        rebuilt.push(table.target.name);
+    for (const index of sharedIndexes(migration, request.own))
+      for (const table of await planShadowTables(planRequest, index))
+        if (!divergedIndexes.includes(index) && !(await migration.hasSameShadowTable(table)))
+          divergedIndexes.push(index);
+  });
+  const { rules, forward } = await completeRules(
+    engine,
+    migration,
+    { ...given, rebuilt, divergedIndexes },
+    Object.keys(request.mapsBack),
+  );
+  refuseMovedData(forward, migration, request);
+  refuseRenamedColumns(forward, migration, request);
+  refuseStaleData(green, forward.tables, request.own);
+  requireRoom(rules);
+  return { rules, forward, plan: describePlan(forward, rules, migration, request) };
+}
+
+/** Plans both directions. An index that either of them maintains has diverged for the other too. */
+async function completeRules(
+  engine: Connectable,
+  schemas: Schemas,
+  given: PlanRules,
+  userMapsBack: readonly string[],
+): Promise<Omit<CheckedRules, 'plan'>> {
+  const planFor = (side: Side, rules: PlanRules): Promise<ApplyPlan> =>
+    planning(engine, schemas, side, rules, makePlan);
+  const shared = sharedIndexes(schemas, given.own);
+  for (let divergedIndexes = given.divergedIndexes ?? []; ; ) {
+    const rules = { ...given, divergedIndexes, own: [...given.own, ...divergedIndexes] };
+    const forward = await planFor('green', rules);
+    const plans = [forward];
+    let rollbackObstacle: string | null = null;
+    try {
+      const back = await planFor('blue', rules);
+      plans.push(back);
+      requireWayBack(forward, back, userMapsBack);
+    } catch (error) {
+      // A mistake in a reverse map must not silently cost the way back.
+      if (!isTidemarkError(error, 'UNSUPPORTED') || error instanceof InvalidMap) throw error;
+      rollbackObstacle = `${error.message}. ${error.nextStep}`;
+    }
+    const maintained = plans.flatMap(({ indexes }) =>
+      indexes.filter(({ follows }) => follows !== 'shadow-tables').map(({ name }) => name),
+    );
+    const more = shared.filter((name) => hasName(maintained, name) && !divergedIndexes.includes(name));
+    if (more.length === 0) return { rules: { ...rules, rollbackObstacle }, forward };
+    divergedIndexes = [...divergedIndexes, ...more];
+  }
+}
+
+function sharedIndexes({ blue, green }: Schemas, own: readonly string[]): readonly string[] {
+  const ofBlue = virtualTables(blue).map(({ name }) => name);
+  return virtualTables(green)
+    .map(({ name }) => name)
+    .filter((name) => hasName(ofBlue, name) && !hasName(own, name));
+}
+
+async function planning<T>(
+  engine: Connectable,
+  schemas: Schemas,
+  targetSide: Side,
+  rules: PlanRules,
+  work: (request: PlanRequest) => Promise<T>,
+): Promise<T> {
+  const mapper = await Mapper.open(engine);
+  try {
+    return await work({
+      source: schemas[otherSide(targetSide)],
+      target: schemas[targetSide],
+      targetSide,
+      rules,
+      mapper,
+    });
+  } finally {
+    await mapper.close();
+  }
+}
+
+function declarationsOf({ renames = [], drops = [] }: FollowRequest): Declarations {
+  return { renames, drops };
+}
+
+function requireRoom(rules: object): void {
+  if (Buffer.byteLength(JSON.stringify(rules)) <= MAX_RULES_BYTES) return;
+  throw new TidemarkError('TOO_LARGE', `the maps of a deployment exceed ${sizeText(MAX_RULES_BYTES)}`, {
+    nextStep: 'Shorten them, or migrate in several deployments.',
+  });
+}

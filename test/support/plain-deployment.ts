@@ -1,0 +1,133 @@
+/** Runs a deployment between two plain volumes, with the real rules, plan, decoder, applier and checks. */
+import type { Comparison, FollowPlan, FollowRequest } from '../../compute-node/deploy/api.ts';
+import { dropCursor } from '../../compute-node/deploy/apply/applier.ts';
+import type { ApplyPlan } from '../../compute-node/deploy/plan/plan.ts';
+import { checkRules, recheckRules } from '../../compute-node/deploy/rules/rules.ts';
+import { Session, withWideningReach } from '../../compute-node/deploy/session.ts';
+import {
+  type ForeignKeyCheck,
+  foreignKeyProblems,
+  guardedTables,
+  indexProblems,
+  requireMatchingIndexes,
+} from '../../compute-node/deploy/check/soundness.ts';
+import { withConnection } from '../../compute-node/deploy/plan/sql.ts';
+import { notReady } from '../../compute-node/deploy/status.ts';
+import { verify } from '../../compute-node/deploy/check/verify.ts';
+import { type FollowRules, otherSide, type Side } from '../../src/register/deployment.ts';
+import { databaseFrom } from './plain-merge.ts';
+import { PlainVolume } from './plain-volume.ts';
+import { historyOf } from './schema-history.ts';
+
+const READ = { readonly: true };
+
+export class PlainDeployment {
+  readonly blue: PlainVolume;
+  readonly green: PlainVolume;
+  rules: FollowRules | null = null;
+  #side: Side = 'blue';
+  #switches = 0;
+  #start;
+
+  constructor(base: Uint8Array) {
+    [this.blue, this.green] = [new PlainVolume(base), new PlainVolume(base)];
+    this.#start = this.blue.end;
+  }
+
+  /** Each of the migration's scripts is one commit. */
+  static async create(schema: string, ...migration: readonly string[]): Promise<PlainDeployment> {
+    const database = await databaseFrom(null, schema);
+    const deployment = new PlainDeployment(database.bytes());
+    database.close();
+    for (const script of migration) await deployment.green.commit(`PRAGMA foreign_keys = OFF; ${script}`);
+    return deployment;
+  }
+
+  get live(): PlainVolume {
+    return this[this.#side];
+  }
+
+  get standby(): PlainVolume {
+    return this[otherSide(this.#side)];
+  }
+
+  async follow(given: Partial<FollowRequest> = {}): Promise<FollowPlan> {
+    const request = { maps: {}, mapsBack: {}, own: [], ...given };
+    const { green, rules: stored } = this;
+    const [base, migrated] = [await green.connect(READ, 0), await green.connect(READ)];
+    try {
+      const { rules, plan, forward } = await (stored === null
+        ? checkRules(green, { base, green: migrated, history: historyOf(green.states) }, request)
+        : recheckRules(this, stored, request));
+      if (stored === null) await requireMatchingIndexes(green, forward);
+      this.rules = rules;
+      return plan;
+    } finally {
+      await Promise.all([base.close(), migrated.close()]);
+    }
+  }
+
+  /** Commits each script in the live volume. The standby follows at the next command. */
+  async write(...scripts: readonly string[]): Promise<void> {
+    for (const script of scripts) await this.live.commit(script);
+  }
+
+  /** Rejects with DEPLOYMENT_HALTED. */
+  async catchUp(): Promise<Session> {
+    const { live, standby } = this;
+    const options = { live, standby, targetSide: otherSide(this.#side), rules: this.rules as FollowRules };
+    let session!: Session;
+    await withWideningReach(async (reach) => {
+      const names = { source: 'live', target: 'standby' };
+      session = await Session.open({ ...options, names, stream: `${this.#switches}` });
+      const cursor = (await session.applier.readCursor()) ?? this.#start;
+      await session.step(reach, (read) => live.readChanges(cursor, read)).finally(() => session.close());
+    });
+    return session;
+  }
+
+  async verify(): Promise<Comparison> {
+    const { plan } = await this.catchUp();
+    const request = {
+      indexProblems: await indexProblems(this.standby, plan.indexes),
+      expectsDefaults: this.#switches === 0,
+      signal: new AbortController().signal,
+      onProgress: () => {},
+    };
+    return this.#withSides(plan, (sides) => verify({ ...sides, ...request }));
+  }
+
+  /** Switches or rolls back. */
+  async move(): Promise<void> {
+    if (this.#side === 'green') requireNone(this.rules?.rollbackObstacle);
+    const { plan, rollbackObstacle } = await this.catchUp();
+    if (this.#side === 'green') requireNone(rollbackObstacle);
+    const ofKeys = await this.#withSides(plan, (sides) => foreignKeyProblems(sides, guardedTables(plan)));
+    const [problem] = [...ofKeys, ...(await indexProblems(this.standby, plan.indexes))];
+    requireNone(problem && `${problem.table}: ${problem.message}`);
+    await dropCursor(this.standby);
+    this.#side = otherSide(this.#side);
+    this.#switches += 1;
+    this.#start = this.live.end;
+  }
+
+  /** Queries the live volume, and joins each row's values with `|`. */
+  async rows(sql: string): Promise<string[]> {
+    const database = await databaseFrom(this.live.file, '');
+    try {
+      return database.rows(sql).map((row) => row.join('|'));
+    } finally {
+      database.close();
+    }
+  }
+
+  #withSides<T>(plan: ApplyPlan, work: (sides: ForeignKeyCheck) => Promise<T>): Promise<T> {
+    return withConnection(this.live, READ, (source) =>
+      withConnection(this.standby, READ, (target) => work({ plan, source, target, earlier: null })),
+    );
+  }
+}
+
+function requireNone(obstacle: string | null | undefined): void {
+  if (obstacle != null) throw notReady(obstacle, 'Nothing was changed.');
+}
