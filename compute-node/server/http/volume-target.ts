@@ -28,6 +28,8 @@ export function needsVolumeInTarget(request: IncomingMessage, route: Route): boo
 export async function targetWithVolume(request: IncomingMessage, hasVolume: HasVolume): Promise<string> {
   const { url = '/' } = request;
   const namespace = namespaceOf(request);
+  if (namespace !== null && mayBeHostLabel(request) && !(await isVolume(namespace, hasVolume)))
+    return `/${DEFAULT_VOLUME}${url}`;
   if (namespace !== null) return `/${await volumeOf(namespace, hasVolume)}${url}`;
   const name = ambiguousName(request);
   return name !== null && (await hasVolume(name)) ? url : `/${DEFAULT_VOLUME}${url}`;
@@ -50,6 +52,22 @@ function namespaceOf({ headers }: IncomingMessage): string | null {
     (host) => /^([^.,]+)\./.exec(String(host))?.[1]?.toLowerCase() === namespace.toLowerCase(),
   );
   return isOfHost || namespace === DEFAULT_NAMESPACE ? null : namespace;
+}
+
+/** Returns true if a proxy may have replaced the host's name, from which a replica takes its default namespace. */
+function mayBeHostLabel({ httpVersion, headers }: IncomingMessage): boolean {
+  if ('x-namespace' in headers || 'x-forwarded-host' in headers || /\bhost=/i.test(headers.forwarded ?? ''))
+    return false;
+  // An embedded replica itself sends none of these.
+  return (
+    httpVersion === '1.0' ||
+    headers.connection === 'close' ||
+    ['x-forwarded-for', 'x-real-ip', 'forwarded', 'via'].some((name) => name in headers)
+  );
+}
+
+async function isVolume(name: string, hasVolume: HasVolume): Promise<boolean> {
+  return VOLUME_NAME_PATTERN.test(name) && (await hasVolume(name));
 }
 
 function ambiguousName({ method, url = '/', headers }: IncomingMessage): string | null {

@@ -4,7 +4,7 @@ import { targetWithVolume } from '../../../../compute-node/server/http/volume-ta
 
 const PATH = '/proxy.Proxy/Execute';
 const targetOf = (headers: IncomingMessage['headers']): Promise<string> =>
-  targetWithVolume({ method: 'POST', url: PATH, headers } as IncomingMessage, async () => true);
+  targetWithVolume({ method: 'POST', url: PATH, headers } as IncomingMessage, async (name) => name !== 'db');
 
 it.each([
   ['tenant', { host: 'db.example.com' }, 'tenant'],
@@ -14,6 +14,11 @@ it.each([
   ['My_Db', { host: 'my_db.example.com' }, 'main'],
   ['db', { host: 'node-1:8080', 'x-forwarded-host': 'db.example.com' }, 'main'],
   ['db', { host: 'node-1:8080', forwarded: 'for=client;host="db.example.com"' }, 'main'],
+  ['db', { host: 'upstream', connection: 'close' }, 'main'],
+  ['db', { host: 'upstream', 'x-forwarded-for': '127.0.0.1' }, 'main'],
+  ['tenant', { host: 'upstream', connection: 'close' }, 'tenant'],
+  ['db', { host: 'node-1:8080' }, 'db'],
+  ['db', { host: 'upstream', connection: 'close', 'x-forwarded-host': 'sql.example.com' }, 'db'],
   ['tenant', { 'x-namespace': 'other' }, 'other'],
 ])('x-namespace-bin %s with %j means %s', async (namespace, headers, volume) => {
   const encoded = btoa(namespace).replaceAll('=', '');
