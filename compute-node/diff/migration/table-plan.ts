@@ -141,9 +141,17 @@ function withDeclared(inputs: TableInputs): TableInputs {
   };
 }
 
-/** A migration can end with the old definition, for example if it drops a column and adds it again. */
+/**
+ * A migration can end with the old definition, for example if it drops a column and adds it again. If that is only
+ * a doubt and the other side has changed the definition, the names decide.
+ */
 function hasMigrated({ shapes, identities }: TableInputs, side: 'source' | 'target'): boolean {
-  return shapes[side].sql !== shapes.base.sql || hasLostNames(identities[side]);
+  const { columns, movedTo } = identities[side];
+  const isDoubt = movedTo === null && [...columns].every(([name, fates]) => fates.includes(name));
+  const isOtherAltered = shapes[side === 'source' ? 'target' : 'source'].sql !== shapes.base.sql;
+  return (
+    shapes[side].sql !== shapes.base.sql || (hasLostNames(identities[side]) && !(isDoubt && isOtherAltered))
+  );
 }
 
 function mergedDefinition(

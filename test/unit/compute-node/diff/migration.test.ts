@@ -489,6 +489,13 @@ describe('schema changes on both sides', () => {
     ).toMatchObject({ applied: true });
   });
 
+  it('merge if one side only emptied a column, in a commit that proves nothing', async () => {
+    const emptied = 'BEGIN; CREATE VIEW v AS SELECT 1; DROP VIEW v; UPDATE t SET email = NULL; COMMIT';
+    const branches = await branch('ALTER TABLE t ADD a', emptied);
+    expect(await branches.merge()).toMatchObject({ applied: true });
+    expect(lines(branches)).toEqual(['1|Ana||', '2|Bo||', '4|Cy||']);
+  });
+
   it('merge if the source only continued after an earlier merge', async () => {
     const branches = await branch("ALTER TABLE t ADD a; UPDATE t SET a = 'one' WHERE id = 1");
     await branches.merge();
