@@ -23,9 +23,9 @@ import {
   type Scenario,
   scenarioSql,
 } from './scenario.ts';
-import { columnOf, tableOf } from './schema.ts';
+import { columnOf, type Table, tableOf } from './schema.ts';
 import type { Verdict } from './verdict.ts';
-import { generateWrites, writesSql } from './writes.ts';
+import { generateWrites, type Write, writesSql } from './writes.ts';
 
 class Wrong extends Error {
   readonly problems: readonly string[];
@@ -123,7 +123,7 @@ class Run {
       else renames.add(`${table}.${column}=${newName}`);
     }
     // No scenario moves rows to a new table, so that is always green's own.
-    const named = /--own (\S+)/.exec(advice)?.[1];
+    const named = /--own ('[^']*'|\S+)/.exec(advice)?.[1]?.replaceAll("'", '');
     if (named !== undefined && tableOf(this.#scenario.before, named) === undefined) own.add(named);
     return { renames: [...renames], drops: [...drops], own: [...own] };
   }
@@ -163,10 +163,10 @@ class Run {
       const writes = await reading(this.#oracles[side].file, (copy) =>
         generateWrites(this.#random, copy, schemas[side], 1),
       );
-      changesIdentity ||= writes.some(
-        ({ kind, row, values }) =>
-          kind === 'delete' || (kind === 'update' && Object.keys(row).some((id) => id in values)),
-      );
+      // Nothing shows that a row with only a key is the same row after its key has changed.
+      if (writes.some((write) => isKeyChange(write) && hasOnlyKey(tableOf(schemas[side], write.table))))
+        continue;
+      changesIdentity ||= writes.some((write) => write.kind === 'delete' || isKeyChange(write));
       const lsns = oracles.map(([, { end }]) => end.lsn);
       const logged = new Set<string>();
       try {
@@ -229,6 +229,14 @@ class Run {
     const problems = differences(expected, await reading(this.#deployment[side].file, contentsOf));
     if (problems.length > 0) throw new Wrong(when, problems);
   }
+}
+
+function isKeyChange({ kind, row, values }: Write): boolean {
+  return kind === 'update' && Object.keys(row).some((id) => id in values);
+}
+
+function hasOnlyKey(table: Table | undefined): boolean {
+  return table?.columns.length === table?.identity.length;
 }
 
 async function reading<T>(file: Uint8Array, read: (database: PlainDatabase) => T): Promise<T> {

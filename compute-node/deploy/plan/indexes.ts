@@ -9,7 +9,7 @@ import type { Schema, SchemaObject } from '../../diff/schema.ts';
 import { foldName, isSameName, quoted } from '../../engine/sql/names.ts';
 import { type Token, tokensOf } from '../../engine/sql/tokens.ts';
 import { columnNames, findTable, virtualTables } from './inspect.ts';
-import { cannotFollow, hasName, isName, keywordOf, namesIn, splitAtCommas } from './sql.ts';
+import { cannotFollow, hasName, isName, keywordOf, namesIn, splitAtCommas, ownOption } from './sql.ts';
 import { copiedColumn, type FollowedTable } from './table-plan.ts';
 import { type Trigger, tempTrigger, triggersOf, writes } from './trigger-syntax.ts';
 
@@ -91,7 +91,7 @@ function wayOf(
   if (other === undefined) return 'nothing';
   throw cannotFollow(
     `virtual table '${name}' differs between the two sides, and no trigger keeps it current`,
-    `Create the triggers that fill it, or pass --own ${name} if it is not written during the deployment.`,
+    `Create the triggers that fill it, or pass ${ownOption(name)} if it is not written during the deployment.`,
   );
 }
 

@@ -3,7 +3,7 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import { runQueries } from '../../diff/engine-side.ts';
 import type { Row } from '../../diff/side.ts';
 import type { Engine, EngineConnection, SqlValue } from '../../engine/api.ts';
-import { isSameName } from '../../engine/sql/names.ts';
+import { isSameName, quoted } from '../../engine/sql/names.ts';
 import type { Token } from '../../engine/sql/tokens.ts';
 
 export type Connectable = Pick<Engine, 'connect'>;
@@ -92,6 +92,30 @@ export function valueText(value: SqlValue): string {
   return typeof start === 'string'
     ? `'${start.toWellFormed().replaceAll("'", "''")}${rest}'`
     : `x'${Buffer.from(start).toString('hex')}${rest}'`;
+}
+
+/** Returns `--own` for a table, as it is typed in a shell. */
+export function ownOption(table: string): string {
+  return `--own ${shellWord(table)}`;
+}
+
+/** Returns `--map` or `--map-back` with an example, as it is typed in a shell. */
+export function mapOption(
+  flag: '--map' | '--map-back',
+  target: string,
+  results: string,
+  source: string,
+): string {
+  return `${flag} ${shellWord(`${target}=SELECT ${results} FROM ${shownName(source)}`)}`;
+}
+
+/** Quotes a name in an example of SQL, unless it is a single word. */
+export function shownName(name: string): string {
+  return /^[\p{L}_][\p{L}\p{N}_]*$/u.test(name) ? name : quoted(name);
+}
+
+function shellWord(text: string): string {
+  return /^[\p{L}\p{N}_]+$/u.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
 /** The error for a schema or a map that cannot be followed. */

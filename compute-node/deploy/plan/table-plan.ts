@@ -7,7 +7,7 @@ import { tokensOf } from '../../engine/sql/tokens.ts';
 import { columnNames } from './inspect.ts';
 import { hiddenRowid, type Mapper } from './mapper.ts';
 import { InvalidMap, type ParsedMap } from './maps.ts';
-import { cannotFollow, hasName, keyText, keywordOf, pick } from './sql.ts';
+import { cannotFollow, hasName, keyText, keywordOf, pick, mapOption, shownName } from './sql.ts';
 
 /** Where a column of the target gets its value. */
 export interface Origin {
@@ -137,7 +137,7 @@ function requireValues({ target, source, targetSide }: TableRequest, unmapped: r
         : `of table '${target.name}' is NOT NULL and has no default, and`;
     throw cannotFollow(
       `column '${name}' ${what} no column of '${source.name}' provides its value`,
-      `Compute it with ${targetSide === 'green' ? '--map' : '--map-back'} '${target.name}=SELECT *, … AS ${name} FROM ${source.name}'.`,
+      `Compute it with ${mapOption(targetSide === 'green' ? '--map' : '--map-back', target.name, `*, … AS ${shownName(name)}`, source.name)}.`,
     );
   }
 }

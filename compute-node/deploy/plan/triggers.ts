@@ -7,7 +7,7 @@ import type { Schema } from '../../diff/schema.ts';
 import { isSameName } from '../../engine/sql/names.ts';
 import { contentTriggers, type PlannedIndex } from './indexes.ts';
 import { findTable } from './inspect.ts';
-import { cannotFollow, hasName, keywordOf, namesIn } from './sql.ts';
+import { cannotFollow, hasName, keywordOf, namesIn, ownOption } from './sql.ts';
 import type { FollowedTable } from './table-plan.ts';
 import { type Trigger, type TriggerStatement, tempTrigger, triggersOf, writes } from './trigger-syntax.ts';
 
@@ -113,7 +113,7 @@ export function refuseStaleData(
       if (other === undefined && findTable(green, written) !== undefined) {
         throw cannotFollow(
           `green's trigger '${name}' writes to '${written}', but does not fire before the switch`,
-          `Pass --own ${written} if that table may miss blue's writes until then, or compute it with --map.`,
+          `Pass ${ownOption(written)} if that table may miss blue's writes until then, or compute it with --map.`,
         );
       }
       const isUpdate = tokens.some((token) => keywordOf(token) === 'UPDATE');

@@ -5,7 +5,7 @@ import type { FollowRequest } from './follow.ts';
 import { columnNames, findTable } from '../plan/inspect.ts';
 import type { Migration } from './migration.ts';
 import type { ApplyPlan } from '../plan/plan.ts';
-import { cannotFollow, hasName } from '../plan/sql.ts';
+import { cannotFollow, hasName, mapOption, ownOption, shownName } from '../plan/sql.ts';
 
 /**
  * A new table without a map misses blue's later writes. If it replaces a dropped table or column, `finish` would
@@ -21,7 +21,7 @@ export function refuseMovedData(
     if (!undeclared.includes(name)) continue;
     throw cannotFollow(
       `blue's table '${old}' is named '${name}' in green, and another table has taken its name`,
-      `Pass --map '${name}=SELECT * FROM ${old}' if '${name}' should get blue's writes, or --own ${name} if it should not. Add --own ${old} if the new '${old}' should not get them.`,
+      `Pass ${mapOption('--map', name, '*', old)} if '${name}' should get blue's writes, or ${ownOption(name)} if it should not. Add ${ownOption(old)} if the new '${old}' should not get them.`,
     );
   }
   const [name] = undeclared;
@@ -32,7 +32,7 @@ export function refuseMovedData(
   if (old !== undefined) {
     throw cannotFollow(
       `green has a new table '${name}' and lacks blue's table '${old.name}', which may be a renamed table`,
-      `Pass --map '${name}=SELECT * FROM ${old.name}' if it is, or --own ${name} if it is not.`,
+      `Pass ${mapOption('--map', name, '*', old.name)} if it is, or ${ownOption(name)} if it is not.`,
     );
   }
   for (const { source } of tables.filter((table) => !table.source.isShadow)) {
@@ -44,7 +44,7 @@ export function refuseMovedData(
     if (column === undefined) continue;
     throw cannotFollow(
       `green has a new table '${name}' and lacks column '${column}' of table '${source.name}', whose values may have moved there`,
-      `Pass --map '${name}=SELECT … FROM ${source.name}' if they have, or --own ${name} if they have not.`,
+      `Pass ${mapOption('--map', name, '…', source.name)} if they have, or ${ownOption(name)} if they have not.`,
     );
   }
 }
@@ -68,7 +68,7 @@ export function refuseRenamedColumns(
     if (column === undefined) continue;
     throw cannotFollow(
       `no map reads column '${column}' of table '${source.name}', which may have been renamed to '${added}' in '${target.name}'`,
-      `Add ${column} AS ${added} to the map if it was, or pass ${optionFor({ table: source.name, column, fate: null })} if it was dropped.`,
+      `Add ${shownName(column)} AS ${shownName(added)} to the map if it was, or pass ${optionFor({ table: source.name, column, fate: null })} if it was dropped.`,
     );
   }
 }

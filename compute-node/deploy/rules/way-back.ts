@@ -6,7 +6,7 @@
 import { isSameName } from '../../engine/sql/names.ts';
 import { columnNames } from '../plan/inspect.ts';
 import type { ApplyPlan } from '../plan/plan.ts';
-import { cannotFollow, hasName } from '../plan/sql.ts';
+import { cannotFollow, hasName, mapOption } from '../plan/sql.ts';
 import type { FollowedTable } from '../plan/table-plan.ts';
 
 /** Throws UNSUPPORTED with the reason if a write to green would not reach blue. */
@@ -14,7 +14,7 @@ export function requireWayBack(forward: ApplyPlan, back: ApplyPlan, mapsBack: re
   const ordinary = forward.tables.filter(({ source }) => !source.isShadow);
   for (const table of ordinary) {
     const [blue, green] = [table.source.name, table.target.name];
-    const mapBack = `Pass --map-back '${blue}=SELECT … FROM ${green}' to \`tidemark deploy follow\``;
+    const mapBack = `Pass ${mapOption('--map-back', blue, '…', green)} to \`tidemark deploy follow\``;
     const inverse = back.tables.find(({ target }) => target.name === blue);
     if (inverse === undefined)
       throw cannotFollow(`the rows of blue's table '${blue}' are in '${green}' in green`, `${mapBack}.`);
@@ -41,7 +41,7 @@ export function requireWayBack(forward: ApplyPlan, back: ApplyPlan, mapsBack: re
     if (reason === null) continue;
     throw cannotFollow(
       reason,
-      `Pass --map-back '${table.source.name}=SELECT … FROM ${table.target.name}' to \`tidemark deploy follow\`, with a value for each column.`,
+      `Pass ${mapOption('--map-back', table.source.name, '…', table.target.name)} to \`tidemark deploy follow\`, with a value for each column.`,
     );
   }
 }
