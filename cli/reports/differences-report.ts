@@ -130,6 +130,11 @@ export function mergeText(
       (merge.migrations ?? []).map((line) => `Recognised: ${printableLine(line)}\n`),
       merge.conflictCount === 0 ? [] : [`Conflicts with ${into}:\n`, ...conflicts],
       (merge.warnings ?? []).map((warning) => `${style.yellow('Warning:')} ${printableLine(warning)}\n`),
+      merge.applied && merge.fromLsn !== undefined && !from.includes('@')
+        ? dim(
+            `To merge later changes of ${printableLine(from)}, add --base ${printableLine(from)}@lsn:${merge.fromLsn}.\n`,
+          )
+        : [],
       outcomeText(merge, into, isDryRun, style),
     )
     .join('');
@@ -142,16 +147,25 @@ function outcomeText(merge: MergeJson, into: string, isDryRun: boolean, { green,
   const dropped = merge.conflicts.flatMap(({ table, droppedColumn: column }) =>
     table === null || column === undefined ? [] : [optionFor({ table, column, fate: null })],
   );
-  const hint =
-    dropped.length > 0
-      ? `  ${printableLine([...new Set(dropped)].join(' '))} discards the values in dropped columns. If a new column replaces one, pass --rename TABLE.OLD=NEW.\n`
-      : merge.policy === 'abort' && merge.conflicts.every(({ reason }) => reason === undefined)
+  const others = merge.conflicts.filter(({ droppedColumn }) => droppedColumn === undefined);
+  const hint = [
+    dropped.length > 0 &&
+      `  ${printableLine([...new Set(dropped)].join(' '))} discards the values in dropped columns. If a new column replaces one, pass --rename TABLE.OLD=NEW.\n`,
+    others.length > 0 &&
+      (merge.policy === 'abort' && others.every(({ reason }) => reason === undefined)
         ? `  --policy theirs takes the rows of the merged volume, --policy ours keeps those of ${into}.\n`
-        : '  No policy can resolve these conflicts; change the rows first.\n';
+        : dropped.length === 0 && '  No policy can resolve these conflicts; change the rows first.\n'),
+  ]
+    .filter(Boolean)
+    .join('');
   return `${red(`Nothing was merged: ${plural(merge.unsettled, 'conflict')}.`)}\n${hint}`;
 }
 
-function conflictText(conflict: ConflictJson, { policy }: MergeJson, { yellow, dim }: Style): string {
+function conflictText(
+  conflict: ConflictJson,
+  { policy, unsettled }: MergeJson,
+  { yellow, dim }: Style,
+): string {
   if (conflict.parent !== undefined) {
     const key = conflict.keyColumns.map((name, index) => `${name} ${valueText(conflict.key[index] ?? null)}`);
     const parent = printableLine(conflict.parent);
@@ -168,7 +182,7 @@ function conflictText(conflict: ConflictJson, { policy }: MergeJson, { yellow, d
   if (conflict.droppedColumn !== undefined) {
     const [writer, other] = conflict.ours === null ? ['source', 'target'] : ['target', 'source'];
     const value = valueText((conflict.ours ?? conflict.theirs)?.[0] ?? null);
-    return `  ${row}  the ${writer} wrote ${value} to ${printableLine(conflict.droppedColumn)}, which the ${other} dropped\n`;
+    return `  ${row}  the ${writer} wrote ${value} to ${printableLine(conflict.droppedColumn)}, which the ${other} dropped${unsettled === 0 ? dim('  (discarded)') : ''}\n`;
   }
   const why = {
     changed: 'changed on both sides',

@@ -54,8 +54,11 @@ export class ChangesetWriter {
     return this.#bytes;
   }
 
-  /** The changes of one table must be added consecutively. Throws TOO_LARGE. */
-  add(table: ComparedTable, change: RowChange): void {
+  /**
+   * The changes of one table must be added consecutively. An update also checks and sets the `guarded` columns, if
+   * it leaves them unchanged. Throws TOO_LARGE.
+   */
+  add(table: ComparedTable, change: RowChange, guarded: readonly string[] = []): void {
     const because = cannotHold(table, change);
     if (because !== null) {
       this.leftOut += 1;
@@ -72,7 +75,9 @@ export class ChangesetWriter {
     }
     if (before === null || after === null) return;
     const isKey = changesetColumns(table).map((name) => keyPlaceOf(table, name) > 0);
-    const isChanged = before.map((value, index) => !isSameValue(value, after[index] ?? null));
+    const isChanged = changesetColumns(table).map(
+      (name, index) => guarded.includes(name) || !isSameValue(before[index] ?? null, after[index] ?? null),
+    );
     for (const [index, value] of before.entries())
       this.#value(isKey[index] || isChanged[index] ? value : undefined);
     for (const [index, value] of after.entries())

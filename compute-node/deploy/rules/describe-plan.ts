@@ -55,7 +55,7 @@ function migratedLines({ tables }: ApplyPlan, migration: Migration): readonly st
     if (followed === undefined) return [];
     const read = [...followed.origins.values()].flatMap(({ reads }) => reads);
     return [
-      ...describeIdentity(table, { columns: new Map(columns), isRebuilt, keepsRowids: false, movedTo: null }),
+      ...describeIdentity(table, { columns: new Map(columns), isRebuilt }),
       ...columnNames(followed.source)
         .filter((column) => !read.includes(column))
         .map((column) => `column ${table}.${column} dropped`),

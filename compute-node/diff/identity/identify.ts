@@ -3,7 +3,7 @@
  * from the commits that changed the schema (step.ts) and from the user's declarations. Where several readings fit,
  * it lists them all, and the caller must refuse unless they give the same result.
  */
-import { isSameName } from '../../engine/sql/names.ts';
+import { foldName, isSameName } from '../../engine/sql/names.ts';
 import type { Schema, TableShape } from '../schema.ts';
 import type { DiffSide } from '../side.ts';
 import { type ColumnPair, columnsOf, pairsByName } from './alterations.ts';
@@ -30,6 +30,8 @@ export interface TableIdentity {
   readonly keepsRowids: boolean;
   /** Set if the original table still exists under this name, and another table has taken its name. */
   readonly movedTo: string | null;
+  /** The names that its columns have had after any of the commits, in lower case. */
+  readonly usedNames: ReadonlySet<string>;
 }
 
 export interface SchemaOnSide {
@@ -52,7 +54,7 @@ export async function identifyTables(
   for (const [name, old] of before.schema.tables) {
     const now = after.schema.tables.get(name);
     if (now === undefined) continue;
-    const { changes, newName } = await changesOf(steps, old);
+    const { changes, newName, usedNames } = await changesOf(steps, old);
     const fates = fatesOf(
       history.direction === 'backward' ? changes.map(inverse).reverse() : changes,
       old,
@@ -66,6 +68,7 @@ export async function identifyTables(
       isRebuilt: changes.some(({ isRebuilt }) => isRebuilt),
       keepsRowids: changes.every(({ keepsRowids }) => keepsRowids),
       movedTo: isMoved ? newName : null,
+      usedNames,
     };
     identities.set(name, withDeclarations(identity, now, declared));
   }
@@ -76,8 +79,13 @@ export async function identifyTables(
 async function changesOf(
   steps: readonly StepEvidence[],
   { name, tree }: TableShape,
-): Promise<{ readonly changes: readonly TableEvidence[]; readonly newName: string | null }> {
+): Promise<{
+  readonly changes: readonly TableEvidence[];
+  readonly newName: string | null;
+  readonly usedNames: ReadonlySet<string>;
+}> {
   const changes: TableEvidence[] = [];
+  const usedNames = new Set<string>();
   let newName: string | null = null;
   let last: SchemaEntry | undefined;
   for (const step of steps) {
@@ -87,6 +95,8 @@ async function changesOf(
     newName = renamed === name ? null : (renamed ?? newName);
     last = before ?? last;
     if (after === undefined || last === undefined) continue;
+    if (after.sql !== last.sql)
+      for (const column of columnsOf(after.sql)) usedNames.add(foldName(column.name));
     const needsRowids = tree.kind === 'rowid' && changes.every(({ keepsRowids }) => keepsRowids);
     changes.push(
       before === undefined
@@ -94,7 +104,7 @@ async function changesOf(
         : await step.changeOf(before, after, needsRowids),
     );
   }
-  return { changes, newName };
+  return { changes, newName, usedNames };
 }
 
 const REBUILT = { isByName: true, isRebuilt: true, keepsRowids: false } as const;
@@ -210,7 +220,11 @@ export function withDeclarations(
   for (const one of declared) {
     const fate =
       one.fate === null ? null : now.columns.find(({ name }) => isSameName(name, one.fate ?? ''))?.name;
-    if (fate === undefined) throw badDeclaration(one, `names no column of the migrated table '${one.table}'`);
+    if (fate === undefined)
+      throw badDeclaration(
+        one,
+        `has a new name that is none of the table's columns (${now.columns.map(({ name }) => name).join(', ')})`,
+      );
     const [owner] = [...fates].find(
       ([column, its]) =>
         fate !== null &&
@@ -237,7 +251,10 @@ export function hasLostNames({ columns, movedTo }: TableIdentity): boolean {
 }
 
 /** Returns a line for each rename and rebuild that was recognised. */
-export function describeIdentity(table: string, { columns, isRebuilt }: TableIdentity): string[] {
+export function describeIdentity(
+  table: string,
+  { columns, isRebuilt }: Pick<TableIdentity, 'columns' | 'isRebuilt'>,
+): string[] {
   const renames = [...columns].flatMap(([old, [fate = null, ...others]]) =>
     fate === null || fate === old || others.length > 0 ? [] : [`column ${table}.${old} renamed to ${fate}`],
   );

@@ -6,7 +6,7 @@ import { ChangesetWriter } from '../changeset.ts';
 import type { DiffEvent } from '../diff.ts';
 import type { Projector } from '../migration/projector.ts';
 import type { NumberChange } from '../numbers.ts';
-import { type ComparedTable, type RowChange, sizeOfRow, textOfRow } from '../rows.ts';
+import { type ComparedTable, type RowChange, isSameValue, sizeOfRow, textOfRow } from '../rows.ts';
 import type { Row } from '../side.ts';
 import { ContentChanges } from './by-content.ts';
 
@@ -66,7 +66,7 @@ export async function collectChanges(
       own.add(table, change);
       continue;
     }
-    writer.add(table, change);
+    writer.add(table, change, guardedColumns(table, change));
     if (policy !== 'theirs' || change.kind !== 'update' || change.after === null) continue;
     updated.set(rowName(table.name, change.key), { table, change: { ...change, before: null } });
     updatedBytes += sizeOfRow(change.after);
@@ -91,6 +91,20 @@ export async function collectChanges(
     );
   }
   return { writer, shadows, byContent, numbers, tables, updated };
+}
+
+/**
+ * SQLite reuses rowids, so in a table without a key, what looks like an update may be another row. The two sides'
+ * changes to such a row are therefore never combined, unless the source only filled new columns.
+ */
+function guardedColumns(
+  { keyColumns, columns, expressions }: ComparedTable,
+  { before, after }: RowChange,
+): readonly string[] {
+  if (keyColumns.length > 0) return [];
+  const old = [...columns.keys()].filter((at) => expressions?.[0][at] !== null);
+  const isChanged = old.some((at) => !isSameValue(before?.[at] ?? null, after?.[at] ?? null));
+  return isChanged ? old.map((at) => columns[at] ?? '') : [];
 }
 
 export function rowName(table: string, key: Row): string {

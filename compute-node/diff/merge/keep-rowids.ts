@@ -47,8 +47,16 @@ export async function placedRows(
   return rows;
 }
 
-/** Returns false, and changes nothing, if one of the rows is missing or another row has its rowid. */
-export async function keepRowids(merged: DiffSide, shape: TableShape, rows: PlacedRows): Promise<boolean> {
+/**
+ * Returns false, and changes nothing, if one of the rows is missing or another row has its rowid. With
+ * `mayDisplace`, that other row gets a new rowid instead.
+ */
+export async function keepRowids(
+  merged: DiffSide,
+  shape: TableShape,
+  rows: PlacedRows,
+  mayDisplace: boolean,
+): Promise<boolean> {
   const { name, tree, keyColumns } = shape;
   if (rows.length === 0) return true;
   if (tree.kind !== 'rowid' || tree.isKey || keyColumns.length !== rows[0]?.key.length) return false;
@@ -66,13 +74,21 @@ export async function keepRowids(merged: DiffSide, shape: TableShape, rows: Plac
     }
   }
   const vacated = new Set(moves.map(({ from }) => from));
-  if (moves.some(({ to, isTaken }) => isTaken && !vacated.has(to))) return false;
+  const displaced = moves.filter(({ to, isTaken }) => isTaken && !vacated.has(to)).map(({ to }) => to);
+  if (displaced.length > 0 && !mayDisplace) return false;
   // Rows may exchange rowids, so all of them first move below every rowid that is in use or wanted.
-  const lowest = (await queryOne(merged, `SELECT min(${rowid}) FROM ${table}`))[0]?.[0] as bigint;
-  let free = lowest - 1n;
-  for (const { to } of moves) if (to <= free) free = to - 1n;
+  const [[lowest, highest] = []] = await queryOne(
+    merged,
+    `SELECT (SELECT min(${rowid}) FROM ${table}), (SELECT max(${rowid}) FROM ${table})`,
+  );
+  let [free, next] = [(lowest as bigint) - 1n, (highest as bigint) + 1n];
+  for (const { to } of moves) {
+    if (to <= free) free = to - 1n;
+    if (to >= next) next = to + 1n;
+  }
   const move = `UPDATE OR ABORT ${table} SET ${rowid} = ?2 WHERE ${rowid} = ?1`;
   await runWithoutTriggers(merged, name, [
+    ...displaced.map((from, index) => ({ sql: move, args: [from, next + BigInt(index)] })),
     ...moves.map(({ from }, index) => ({ sql: move, args: [from, free - BigInt(index)] })),
     ...moves.map(({ to }, index) => ({ sql: move, args: [free - BigInt(index), to] })),
   ]);

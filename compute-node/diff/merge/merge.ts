@@ -90,7 +90,13 @@ export async function merge(
         { differences, lineage, base, theirs, sides, connection, readHistory },
         request,
       );
-      if (outcome !== null) return { ...outcome, policy, base: { volume: base.name, lsn: base.point.lsn } };
+      if (outcome !== null)
+        return {
+          ...outcome,
+          policy,
+          fromLsn: theirs.point.lsn,
+          base: { volume: base.name, lsn: base.point.lsn },
+        };
     }
     throw new TidemarkError(
       'MERGE_CONFLICT',

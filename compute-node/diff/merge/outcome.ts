@@ -19,6 +19,8 @@ export interface MergeOutcome {
   readonly policy: ConflictPolicy;
   /** The volume and LSN of the merge base: the point of divergence, or the one given in the request. */
   readonly base: { readonly volume: string; readonly lsn: Lsn };
+  /** The LSN of `from` that was merged. It is the base for merging that volume's later changes. */
+  readonly fromLsn: Lsn;
   /** The number of row changes in each table of `from` since the base. */
   readonly tables: readonly TableCounts[];
   readonly schema: readonly { readonly kind: string; readonly type: string; readonly name: string }[];

@@ -1,7 +1,7 @@
 /** Runs a merge's transaction: it changes the schema, applies the rows, checks the result and commits. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import type { ConflictPolicy, MergeConnection, SqlValue } from '../../engine/api.ts';
+import type { MergeConnection, SqlValue } from '../../engine/api.ts';
 import { sqlSide } from '../engine-side.ts';
 import { Conflicts, type MergeConflict } from '../migration/conflicts.ts';
 import { refuseBrokenDependents, refuseUnindexedForeignKeys } from '../migration/dependents.ts';
@@ -23,7 +23,6 @@ import { type VirtualInputs, VirtualTables } from './virtual-tables.ts';
 /** While the merge holds the writer lock, `sides.target` reads the target as it was before the merge. */
 export interface PreparedMerge extends VirtualInputs {
   readonly projector: Projector;
-  readonly policy: ConflictPolicy;
   readonly dryRun: boolean;
   /** The target's schema version that the plan was made for. */
   readonly schemaVersion: SqlValue;
@@ -43,7 +42,7 @@ export async function schemaVersionOf(side: DiffSide): Promise<SqlValue> {
 export async function mergeInTransaction(
   connection: MergeConnection,
   merge: PreparedMerge,
-): Promise<Omit<MergeOutcome, 'policy' | 'base'> | null> {
+): Promise<Omit<MergeOutcome, 'policy' | 'base' | 'fromLsn'> | null> {
   const { sides, plan, projector, changes, policy } = merge;
   const side = sqlSide(connection);
   // A merge must not leave orphaned rows, whatever clients have set. With enforcement on, DROP TABLE would
@@ -60,10 +59,11 @@ export async function mergeInTransaction(
       return [
         await lostTargetWrites(merge, projector.rewrittenColumns),
         await VirtualTables.plan(merge),
+        await projector.outdatedBackfills(merge.targetChanges),
       ] as const;
     });
     if (checked === null) return null;
-    const [lost, virtualTables] = checked;
+    const [lost, virtualTables, outdated] = checked;
 
     const migrator = new Migrator(side, plan);
     const ordinary = [...changes.tables.keys()].filter(({ name }) => !changes.shadows.has(name));
@@ -95,7 +95,7 @@ export async function mergeInTransaction(
       await findReassigned(side, schema, rows, merge),
     ];
     const ofNumbers = Conflicts.of(numbers.conflicts.map(numberConflict), policy !== 'abort');
-    const warnings = [...lost.warnings, ...(await projector.missedBackfills(side))];
+    const warnings = [...lost.warnings, ...(await projector.missedBackfills(side)), ...outdated];
     const isDangling = rows.listed.some(({ kind }) => kind === 'foreign-key');
     const dangling = isDangling ? await danglingRows(side) : [];
     const isApplied = !merge.dryRun && [ofNumbers, rows, ...others].every(({ unsettled }) => unsettled === 0);

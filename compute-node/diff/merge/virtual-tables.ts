@@ -5,7 +5,7 @@
  * content table, or the merge is refused.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
-import type { MergeConnection } from '../../engine/api.ts';
+import type { ConflictPolicy, MergeConnection } from '../../engine/api.ts';
 import { quoted } from '../../engine/sql/names.ts';
 import { tokensOf } from '../../engine/sql/tokens.ts';
 import { isSameSql } from '../definitions.ts';
@@ -33,6 +33,7 @@ export interface VirtualInputs {
   readonly sides: MergeInputs;
   readonly plan: MigrationPlan;
   readonly changes: MergeChanges;
+  readonly policy: ConflictPolicy;
   readonly sourceChanges: SourceChanges;
   readonly targetChanges: TargetChanges;
 }
@@ -48,6 +49,8 @@ export class VirtualTables {
   readonly #merge: VirtualInputs;
   readonly #decisions: Decision[] = [];
   readonly #placed = new Map<string, PlacedRows>();
+  /** True if the target has changed a virtual table that the application fills, which may have any table's rowids. */
+  #usesTargetRowids = false;
 
   private constructor(merge: VirtualInputs) {
     this.#merge = merge;
@@ -67,15 +70,20 @@ export class VirtualTables {
     schema: Schema,
     conflicting: ReadonlySet<string | null>,
   ): Promise<void> {
-    const { changes, plan } = this.#merge;
+    const { changes, plan, policy } = this.#merge;
+    const declared = this.#decisions.flatMap(({ indexed }) => indexed);
     const misplaced = new Set<string>();
     for (const [name, rows] of this.#placed) {
       const shape = schema.tables.get(name);
-      if (shape === undefined || !(await keepRowids(merged, shape, rows))) misplaced.add(name);
+      const mayDisplace = !declared.includes(name) && !this.#usesTargetRowids;
+      if (shape === undefined || !(await keepRowids(merged, shape, rows, mayDisplace))) misplaced.add(name);
     }
     for (const { table, indexed, takenFrom } of this.#decisions) {
-      const isMixed = (name: string): boolean => misplaced.has(name) || conflicting.has(name);
-      const isStale = takenFrom === null || (takenFrom === 'source' && indexed.some(isMixed));
+      const isOverruled = takenFrom === 'source' || policy === 'theirs';
+      const isStale =
+        takenFrom === null ||
+        indexed.some((name) => misplaced.has(name) || (isOverruled && conflicting.has(name))) ||
+        (indexed.length === 0 && takenFrom === 'source' && this.#usesTargetRowids && misplaced.size > 0);
       if (isStale) await this.#requireRebuildable(table);
       else if (takenFrom === 'target') continue;
       // A rebuild makes everything but the index's settings.
@@ -119,10 +127,18 @@ export class VirtualTables {
         throw conflict(table, `changed in the source, but was dropped or replaced in '${plan.into}'`);
     }
     // An application may also fill a virtual table itself, so any table's rowids may be in one.
-    if (!this.#decisions.some(({ takenFrom }) => takenFrom === 'source')) return;
-    const indexed = this.#decisions.flatMap((decision) => decision.indexed);
+    const undeclared = this.#decisions.filter(({ indexed }) => indexed.length === 0);
+    const isAnyTable = undeclared.some(({ takenFrom }) => takenFrom === 'source');
+    for (const { table, takenFrom } of isAnyTable ? undeclared : []) {
+      const shadows = shadowsOf(target, table.name).map(({ name }) => name);
+      this.#usesTargetRowids ||= takenFrom === 'target' && (await this.#differInTarget('base', shadows));
+    }
     const changed = [...changes.tables.keys()].map(({ name }) => name);
-    for (const name of new Set([...indexed, ...changed])) {
+    // A row whose key has changed keeps its rowid, so even a virtual table that has not changed refers to it.
+    const referenced = this.#decisions.flatMap(({ indexed, takenFrom }) =>
+      indexed.filter((name) => takenFrom === 'source' || (takenFrom === 'target' && changed.includes(name))),
+    );
+    for (const name of new Set([...referenced, ...(isAnyTable ? changed : [])])) {
       const shape = source.tables.get(name);
       if (shape !== undefined && !shape.isShadow && hasHiddenRowid(shape))
         this.#placed.set(name, await placedRows(plan, shape, sourceChanges));

@@ -41,8 +41,7 @@ export class Migrator {
     if (schemas.target.tables.has('sqlite_sequence'))
       this.#counters = await queryOne(this.#side, 'SELECT name, seq FROM sqlite_sequence');
     const matched = tables.filter(
-      ({ name, key, migratedIn }) =>
-        key !== null && (migratedIn === 'source' || changedTables.includes(name)),
+      ({ name, key, altersTarget }) => key !== null && (altersTarget || changedTables.includes(name)),
     );
     for (const table of matched) if (table.migratedIn === 'source') await this.#renameColumns(table);
     await this.#dropOutdatedObjects();
@@ -59,7 +58,7 @@ export class Migrator {
       this.created.add(name);
     }
     for (const table of matched) {
-      if (!table.isRekeyed && (table.migratedIn !== 'source' || (await this.#alterInPlace(table)))) continue;
+      if (!table.isRekeyed && (!table.altersTarget || (await this.#alterInPlace(table)))) continue;
       await loosen(this.#side, table);
       this.#loose.push(table);
       this.changed.add(table.name);

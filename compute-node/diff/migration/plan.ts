@@ -86,7 +86,7 @@ export async function planMigration(request: MigrationRequest): Promise<Migratio
     .filter((change) => {
       const table =
         change.object.type === 'table' ? tables.find(({ name }) => name === change.object.name) : undefined;
-      return table === undefined ? isNeeded(change, target, into) : table.migratedIn === 'source';
+      return table === undefined ? isNeeded(change, target, into) : table.altersTarget;
     })
     .flatMap((change) =>
       isVirtual(change.object) || (change.kind === 'altered' && isVirtual(change.before))
@@ -95,7 +95,7 @@ export async function planMigration(request: MigrationRequest): Promise<Migratio
     );
   for (const change of changes) refuseUnsupported(change);
   const altersTables =
-    tables.some(({ isRekeyed, migratedIn }) => isRekeyed || migratedIn === 'source') ||
+    tables.some(({ isRekeyed, altersTarget }) => isRekeyed || altersTarget) ||
     changes.some(
       ({ kind, object: { type } }) => kind !== 'created' && (type === 'table' || type === 'index'),
     );

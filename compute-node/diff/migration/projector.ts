@@ -13,7 +13,13 @@ import { Conflicts } from './conflicts.ts';
 import { type ComparedTable, type RowChange, isSameValue, sizeOfRow } from '../rows.ts';
 import { type TableShape, rowKeyOf } from '../schema.ts';
 import { type DiffSide, type Row, queryOne } from '../side.ts';
-import { DroppedColumns, isDeclaredDrop, rowsText, unmatchedRows } from './lost-writes.ts';
+import {
+  DroppedColumns,
+  type TargetChanges,
+  isDeclaredDrop,
+  rowsText,
+  unmatchedRows,
+} from './lost-writes.ts';
 import type { MergeInputs, MigrationPlan } from './plan.ts';
 import {
   type ColumnPlan,
@@ -57,8 +63,8 @@ export class Projector {
   readonly #policy: ConflictPolicy;
   readonly #byContent: ReadonlySet<string>;
   readonly #backfilled = { source: new Map<ColumnPlan, boolean>(), target: new Map<ColumnPlan, boolean>() };
-  /** The migrated tables in which the source changed rows. */
-  readonly #changed = new Set<TablePlan>();
+  /** The migrated tables in which the source changed rows, with the number of its updates. */
+  readonly #changed = new Map<TablePlan, number>();
 
   /** `byContent` names the tables in which a rowid does not find the target's row. */
   constructor(
@@ -101,28 +107,52 @@ export class Projector {
   /** Returns a warning for each backfilled column that has rows without a value in the merged table. */
   async missedBackfills(merged: DiffSide): Promise<readonly string[]> {
     const warnings: string[] = [];
-    for (const plan of this.#changed) {
-      if (plan.migratedIn === 'both') continue;
-      for (const column of plan.columns) {
-        const side = column.source === null ? 'target' : plan.migratedIn;
-        if (column.isVolatile || column.isOpen || !(await this.#isBackfilled(plan, column, side))) continue;
-        const sql = `SELECT count(*) FROM ${quoted(plan.name)} WHERE ${quoted(column.name)} IS ?1`;
-        const count = Number((await queryOne(merged, sql, [column.initial]))[0]?.[0]);
-        if (count === 0) continue;
-        const value = column.initial === null ? 'is NULL' : 'has its default';
-        warnings.push(
-          `The ${side} backfilled ${plan.name}.${column.name}, but it ${value} in ${rowsText(count)} that the backfill did not see.`,
-        );
-      }
+    for (const { plan, column, side } of await this.#backfills()) {
+      const sql = `SELECT count(*) FROM ${quoted(plan.name)} WHERE ${quoted(column.name)} IS ?1`;
+      const count = Number((await queryOne(merged, sql, [column.initial]))[0]?.[0]);
+      if (count === 0) continue;
+      const value = column.initial === null ? 'is NULL' : 'has its default';
+      warnings.push(
+        `The ${side} backfilled ${plan.name}.${column.name}, but it ${value} in ${rowsText(count)} that the backfill did not see.`,
+      );
     }
     return warnings;
+  }
+
+  /** Returns a warning for each backfilled column of a table in which the other side has updated rows. */
+  async outdatedBackfills(targetChanges: TargetChanges): Promise<readonly string[]> {
+    const warnings: string[] = [];
+    for (const { plan, column, side } of await this.#backfills()) {
+      let count = side === 'target' ? (this.#changed.get(plan) ?? 0) : 0;
+      if (side === 'source') {
+        for await (const event of targetChanges('base', plan.name))
+          if (event.kind === 'row' && event.change.kind === 'update') count += 1;
+      }
+      if (count === 0) continue;
+      warnings.push(
+        `The ${side} backfilled ${plan.name}.${column.name} without the other side's updates to ${rowsText(count)}.`,
+      );
+    }
+    return warnings;
+  }
+
+  async #backfills(): Promise<readonly { plan: TablePlan; column: ColumnPlan; side: 'source' | 'target' }[]> {
+    const found = [];
+    for (const plan of this.#changed.keys()) {
+      for (const column of plan.columns) {
+        const side = column.source === null ? 'target' : column.target === null ? 'source' : plan.migratedIn;
+        if (side === 'both' || plan.migratedIn === 'both' || column.isVolatile || column.isOpen) continue;
+        if (await this.#isBackfilled(plan, column, side)) found.push({ plan, column, side });
+      }
+    }
+    return found;
   }
 
   async #batchFor(name: string): Promise<Batch | null> {
     const plan = this.#plans.get(name);
     if (plan === undefined || (plan.key === null && plan.migratedIn === 'source')) return null;
     if (plan.key === null) throw unmatchedRows(plan);
-    this.#changed.add(plan);
+    this.#changed.set(plan, 0);
     const dropped = await DroppedColumns.of(plan, this.#sides.base);
     return { plan, table: projectionOf(plan, 'source'), dropped, changes: [], bytes: 0 };
   }
@@ -130,6 +160,7 @@ export class Projector {
   #add(batch: Batch, change: RowChange): void {
     const { plan } = batch;
     const width = plan.columns.length;
+    if (change.kind === 'update') this.#changed.set(plan, (this.#changed.get(plan) ?? 0) + 1);
     if (plan.migratedIn === 'target') {
       const places = plan.dropped.map((_, index) => width + index);
       for (const conflict of batch.dropped.conflictsOf(change, places))

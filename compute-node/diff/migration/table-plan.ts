@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { SqlValue } from '../../engine/api.ts';
-import { isSameName, quoted } from '../../engine/sql/names.ts';
+import { foldName, isSameName, quoted } from '../../engine/sql/names.ts';
 import { type Affinity, affinityOf } from '../../engine/worker/sqlite/table-layout.ts';
 import { defaultOf, hasVolatileDefault, stored } from '../defaults.ts';
 import type { DeclaredColumn } from '../identity/declarations.ts';
@@ -16,7 +16,7 @@ import {
 import type { ComparedTable } from '../rows.ts';
 import type { TableColumn, TableShape } from '../schema.ts';
 import { type DiffSide, queryOne } from '../side.ts';
-import { type ColumnDefinition, addedColumns, definitionOf, isSameSql, withColumns } from '../definitions.ts';
+import { addedColumns, definitionOf, isSameSql, withColumns } from '../definitions.ts';
 
 export type SideName = 'base' | 'source' | 'target';
 export type BySide<T> = Readonly<Record<SideName, T>>;
@@ -42,7 +42,10 @@ export interface TablePlan {
   readonly shapes: BySide<TableShape>;
   /** The side whose definition the merged table has. With `both`, the two made the same migration. */
   readonly migratedIn: 'source' | 'target' | 'both';
+  /** That side's table, with any columns that the other side has only added. */
   readonly merged: TableShape;
+  /** True if the target's table must be changed to that definition. */
+  readonly altersTarget: boolean;
   readonly columns: readonly ColumnPlan[];
   /** The base's columns that the merged table lacks. */
   readonly dropped: readonly TableColumn[];
@@ -83,6 +86,7 @@ export async function planTable(undeclared: TableInputs): Promise<TablePlan | nu
   };
   const isMigrated = { source: hasMigrated(inputs, 'source'), target: hasMigrated(inputs, 'target') };
   if (![isRenumbered, isMigrated].some(({ source, target }) => source || target)) return null;
+  refuseOutdatedMerge(inputs);
   const { migratedIn, merged } = mergedDefinition(inputs, isMigrated);
   const leader = migratedIn === 'target' ? 'target' : 'source';
   const fates = identities[leader].columns;
@@ -95,7 +99,7 @@ export async function planTable(undeclared: TableInputs): Promise<TablePlan | nu
       ) ?? null;
     const on = (side: 'source' | 'target'): TableColumn | null => {
       const own = shapes[side].columns;
-      if (migratedIn === 'both' || shapes[side] === merged) return own[index] ?? null;
+      if (migratedIn === 'both' || side === leader) return own[index] ?? null;
       const added = own.slice(shapes.base.columns.length).find(({ name }) => isSameName(name, column.name));
       if (base !== null && added !== undefined) throw alteredOnBothSides(merged.name, into);
       return (base === null ? added : own[shapes.base.columns.indexOf(base)]) ?? null;
@@ -121,7 +125,10 @@ export async function planTable(undeclared: TableInputs): Promise<TablePlan | nu
     isKeyKept &&
     identities[leader].movedTo === null &&
     (!isRekeyed || (await isUnique(sides[leader], merged.name, key)));
+  const isCombined = merged !== shapes[leader];
+  if (isCombined && !isMatched) throw alteredOnBothSides(merged.name, into);
   return {
+    altersTarget: migratedIn === 'source' || isCombined,
     ...{ name: merged.name, shapes, migratedIn, merged, columns, openColumns, isRekeyed, isRenumbered },
     dropped: shapes.base.columns.filter((column) => !columns.some(({ base }) => base === column)),
     key: isMatched ? key : null,
@@ -161,26 +168,48 @@ function mergedDefinition(
   if (!isMigrated.source) return { migratedIn: 'target', merged: target };
   if (!isMigrated.target) return { migratedIn: 'source', merged: source };
   if (isSameSql(source.sql, target.sql)) return { migratedIn: 'both', merged: source };
-  const [theirs, ours] = [addedColumns(base.sql, source.sql), addedColumns(base.sql, target.sql)];
-  const lacking = (wanted: readonly ColumnDefinition[], present: string): readonly ColumnDefinition[] =>
-    wanted.filter(({ sql }) => !definitionOf(present).columns.some((column) => isSameSql(column.sql, sql)));
-  // An earlier merge may have carried some of the added columns already.
-  if (ours !== null && lacking(ours, source.sql).length === 0)
-    return { migratedIn: 'source', merged: source };
-  if (theirs !== null && lacking(theirs, target.sql).length === 0)
-    return { migratedIn: 'target', merged: target };
-  const added = lacking(theirs ?? [], target.sql);
-  const isClashing = added.some(({ name }) => ours?.some((column) => isSameName(column.name, name)));
-  const keepsColumns = ![identities.source, identities.target].some(hasLostNames);
-  if (theirs === null || ours === null || isClashing || !keepsColumns)
-    throw alteredOnBothSides(base.name, into);
-  const columns = source.columns.filter(
-    ({ name }) => !target.columns.some((own) => isSameName(own.name, name)),
-  );
+  const shapes = { source, target };
+  // A side that only added columns follows the other one. An earlier merge may have carried some of them already.
+  const [first] = (['target', 'source'] as const)
+    .flatMap((leader) => {
+      const other = leader === 'source' ? 'target' : 'source';
+      const present = definitionOf(shapes[leader].sql).columns;
+      const added = addedColumns(base.sql, shapes[other].sql)?.filter(
+        ({ sql }) => !present.some((column) => isSameSql(column.sql, sql)),
+      );
+      const isClashing = added?.some(({ name }) => present.some((column) => isSameName(column.name, name)));
+      const isPossible =
+        added !== undefined && !isClashing && (added.length === 0 || !hasLostNames(identities[other]));
+      return isPossible ? [{ leader, other, added } as const] : [];
+    })
+    .sort((a, b) => Number(a.added.length > 0) - Number(b.added.length > 0));
+  if (first === undefined) throw alteredOnBothSides(base.name, into);
+  const { leader, other, added } = first;
+  const own = shapes[leader];
+  if (added.length === 0) return { migratedIn: leader, merged: own };
+  const columns = shapes[other].columns.filter(({ name }) => added.some((column) => column.name === name));
   return {
-    migratedIn: 'source',
-    merged: { ...target, sql: withColumns(target.sql, added), columns: [...target.columns, ...columns] },
+    migratedIn: leader,
+    merged: { ...own, sql: withColumns(own.sql, added), columns: [...own.columns, ...columns] },
   };
+}
+
+/** Refuses a column that the target probably has from an earlier merge, and that the source has changed since. */
+function refuseOutdatedMerge({ shapes: { base, source, target }, identities, into }: TableInputs): void {
+  const has = ({ columns }: TableShape, name: string): boolean =>
+    columns.some((one) => isSameName(one.name, name));
+  const column = target.columns.find(
+    ({ name }) => !has(base, name) && !has(source, name) && identities.source.usedNames.has(foldName(name)),
+  );
+  if (column === undefined) return;
+  throw new TidemarkError(
+    'MERGE_CONFLICT',
+    `'${into}' has column '${column.name}' of table '${base.name}', which the source had too, and has since dropped or renamed`,
+    {
+      nextStep:
+        'If you merged the source before, pass the point in time of that merge as --base SOURCE@WHEN.',
+    },
+  );
 }
 
 function alteredOnBothSides(table: string, into: string): TidemarkError {

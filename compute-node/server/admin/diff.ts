@@ -81,8 +81,10 @@ export interface ConflictJson extends Omit<MergeOutcome['conflicts'][number], 'k
   readonly theirs: RowJson | null;
 }
 
-export interface MergeJson extends Omit<MergeOutcome, 'conflicts' | 'numbers' | 'warnings' | 'migrations'> {
-  /** A compute node of an earlier release does not send these two fields. */
+export interface MergeJson
+  extends Omit<MergeOutcome, 'conflicts' | 'numbers' | 'warnings' | 'migrations' | 'fromLsn'> {
+  /** A compute node of an earlier release does not send these three fields. */
+  readonly fromLsn?: number;
   readonly warnings?: readonly string[];
   readonly migrations?: readonly string[];
   readonly numbers: readonly NumberJson[];

@@ -1,7 +1,7 @@
 /**
  * Finds the tables that a statement scans, in its bytecode, which includes its views, subqueries and triggers.
  * A scan is a loop over a table or an index, however short. A lookup by rowid or by a unique key is not a
- * scan, because its result does not depend on the order of the rows.
+ * scan, because its result does not depend on the order of the rows. A computed rowid, as in `id - 1`, does.
  */
 import { KIB } from '../../../../src/base/limits.ts';
 import { firstWords, skipBlank } from '../../sql/words.ts';
@@ -14,6 +14,7 @@ const MAX_CACHED_SQL_LENGTH = 4 * KIB;
 const MAX_CACHED = 1_000;
 const OPENS_BTREE: ReadonlySet<string> = new Set(['OpenRead', 'OpenWrite', 'ReopenIdx']);
 const SCANS: ReadonlySet<string> = new Set(['Next', 'Prev', 'Last', 'Count']);
+const ARITHMETIC: ReadonlySet<string> = new Set(['Add', 'Subtract']);
 const MAIN_DATABASE = 0;
 
 interface Instruction {
@@ -64,9 +65,11 @@ function scannedRootPages(instructions: readonly Instruction[]): Set<number> {
     if (OPENS_BTREE.has(opcode) && p3 === MAIN_DATABASE) rootPages.set(cursor, p2);
     else if (opcode.includes('Open')) rootPages.delete(cursor);
     const page = rootPages.get(cursor);
+    const previous = instructions[i - 1];
     // A foreign key's loop only counts the children of one row.
-    if (page !== undefined && SCANS.has(opcode) && instructions[i - 1]?.opcode !== 'FkCounter')
-      scanned.add(page);
+    const isLoop = SCANS.has(opcode) && previous?.opcode !== 'FkCounter';
+    const isNeighbor = opcode === 'SeekRowid' && previous?.p3 === p3 && ARITHMETIC.has(previous.opcode);
+    if (page !== undefined && (isLoop || isNeighbor)) scanned.add(page);
   }
   return scanned;
 }

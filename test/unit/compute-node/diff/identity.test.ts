@@ -164,7 +164,7 @@ describe('columns', () => {
   it.each([
     [{ renames: ['t.x=c'] }, /does not name one column/],
     [{ renames: ['t.b'] }, /does not name one column/],
-    [{ renames: ['t.b=x'] }, /names no column/],
+    [{ renames: ['t.b=x'] }, /none of the table's columns \(id, a, c\)/],
     [{ renames: ['t.b=a'] }, /continues 'a'/],
     [{ renames: ['t.b=c'], drops: ['t.b'] }, /contradicts --drop t.b/],
     [{ renames: ['t.b=c', 't.a=c'] }, /contradicts/],

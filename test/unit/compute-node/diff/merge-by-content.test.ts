@@ -58,6 +58,19 @@ describe.each([
   });
 });
 
+it('does not combine one side’s update with another row that has inherited its rowid', async () => {
+  const base = "CREATE TABLE t (a, b); INSERT INTO t VALUES ('f', 3), ('g', 4)";
+  const [update, replace] = [
+    "UPDATE t SET b = 99 WHERE a = 'g'",
+    "DELETE FROM t WHERE a = 'g'; INSERT INTO t VALUES ('new', 4)",
+  ];
+  expect(await (await branchesOf(base, replace, update)).merge()).toMatchObject({ applied: false });
+  const branches = await branchesOf(base, update, replace);
+  expect(await branches.merge()).toMatchObject({ applied: false });
+  await branches.merge('theirs');
+  expect(lines(branches)).toEqual(['f|3', 'g|99']);
+});
+
 describe('rows with NULL in their key', () => {
   const BASE =
     "CREATE TABLE t (id SERIAL PRIMARY KEY, hash); INSERT INTO t VALUES (NULL, 'first'), (1, 'keyed')";

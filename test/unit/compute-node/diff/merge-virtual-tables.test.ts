@@ -42,6 +42,12 @@ describe.each([
     expectSoundIndex(branches, ['apple', 'berry']);
   });
 
+  it('follows a row whose key changed while the index did not', async () => {
+    const branches = await branchesOf(`${TABLE}; ${create}`, "UPDATE t SET id = 'z' WHERE id = 'a'");
+    expect(await branches.merge()).toMatchObject({ applied: true });
+    expectSoundIndex(branches, ['apple', 'berry']);
+  });
+
   it('is dropped although the other side has written to it', async () => {
     const drop = 'DROP TRIGGER i; DROP TRIGGER d; DROP TABLE f';
     for (const [source, target] of [
@@ -84,6 +90,28 @@ describe.each([
       /would not match the merged rows/,
     );
   });
+});
+
+it('indexes a row that a policy inserts again', async () => {
+  const branches = await branchesOf(
+    `${TABLE}; ${EXTERNAL}`,
+    'UPDATE t SET note = 1',
+    "DELETE FROM t WHERE id = 'a'",
+  );
+  expect(await branches.merge('theirs')).toMatchObject({ applied: true });
+  expectSoundIndex(branches, ['apple', 'berry']);
+});
+
+it('keeps the rowids in an index that the application fills, if the target has used them too', async () => {
+  const source = `${add('fig')}; INSERT INTO f (rowid, body) VALUES (last_insert_rowid(), 'fig')`;
+  const branches = await branchesOf(
+    `${TABLE}; CREATE VIRTUAL TABLE f USING fts5(body, content = '')`,
+    source,
+    add('grape'),
+  );
+  expect(await branches.merge()).toMatchObject({ applied: true });
+  expect(lines(branches, "SELECT t.body FROM f('fig') JOIN t ON t.rowid = f.rowid")).toEqual(['fig']);
+  expect(lines(branches, 'SELECT id FROM t ORDER BY 1')).toEqual(['a', 'b', 'f', 'g']);
 });
 
 describe('an R-tree that the application fills', () => {

@@ -232,6 +232,7 @@ describe('values in a new column', () => {
     const branches = await branch('ALTER TABLE t ADD login; UPDATE t SET login = name', WRITES);
     expect((await branches.merge()).warnings).toEqual([
       'The source backfilled t.login, but it is NULL in 1 row that the backfill did not see.',
+      "The source backfilled t.login without the other side's updates to 1 row.",
     ]);
   });
 
@@ -239,6 +240,7 @@ describe('values in a new column', () => {
     const source = `ALTER TABLE t ADD n DEFAULT 1; ${rebuild(`${COLUMNS}, n DEFAULT 2`)}`;
     expect((await (await branch(source, WRITES)).merge()).warnings).toEqual([
       'The source backfilled t.n, but it has its default in 1 row that the backfill did not see.',
+      expect.stringMatching(/updates to 1 row/),
     ]);
   });
 
@@ -453,7 +455,7 @@ describe('schema changes on both sides', () => {
       /dropped or renamed in the source, and its rows changed/,
     );
     const branches = await branch(rebuild(`${COLUMNS} NOT NULL`));
-    branches.racingSql = 'ALTER TABLE t ADD late';
+    branches.racingSql = 'ALTER TABLE t RENAME name TO late';
     await expect(branches.merge()).rejects.toThrow(/altered differently/);
   });
 
@@ -487,6 +489,36 @@ describe('schema changes on both sides', () => {
         await branch('CREATE TABLE c (a REFERENCES t (name), b REFERENCES t, c REFERENCES t (id))', '', base)
       ).merge(),
     ).toMatchObject({ applied: true });
+  });
+
+  it.each([
+    'ALTER TABLE t RENAME email TO mail; ALTER TABLE t DROP name',
+    `ALTER TABLE t RENAME email TO mail; ${rebuild('mail TEXT NOT NULL, id INTEGER PRIMARY KEY', 'mail, id')}`,
+  ])('merge if one only adds a column, and the other runs %s', async (migration) => {
+    const adding = `ALTER TABLE t ADD age DEFAULT 0; UPDATE t SET age = 30, email = 'new' WHERE id = 2;
+      INSERT INTO t VALUES (9, NULL, 'D@x', 40)`;
+    const other = `${migration}; INSERT INTO t (id, mail) VALUES (8, 'E@x')`;
+    for (const branches of [await branch(adding, other), await branch(other, adding)]) {
+      expect(await branches.merge()).toMatchObject({ applied: true, schema: [{ name: 't' }] });
+      expect(lines(branches, 'SELECT id, mail, age FROM t')).toEqual([
+        '1|A@x|0',
+        '2|new|30',
+        '4|C@x|0',
+        '8|E@x|0',
+        '9|D@x|40',
+      ]);
+    }
+  });
+
+  it.each([
+    ['ALTER TABLE t ADD a', 'ALTER TABLE t RENAME a TO b'],
+    ['ALTER TABLE t ADD a', 'ALTER TABLE t DROP a'],
+    ['ALTER TABLE t RENAME email TO a', 'ALTER TABLE t RENAME a TO email'],
+  ])('conflict if the source has revised a merged migration: %s; %s', async (first, second) => {
+    const branches = await branch(first);
+    await branches.merge();
+    branches.commit('source', second);
+    await expectRejected(branches, /has column 'a' of table 't', which the source had too/);
   });
 
   it('merge if one side only emptied a column, in a commit that proves nothing', async () => {

@@ -89,6 +89,16 @@ describe('a concurrent transaction', () => {
     expect(overtake(`${touch} RETURNING v`)).toBe('SQLITE_BUSY_SNAPSHOT');
   });
 
+  it.each([
+    ['last_insert_rowid()', undefined],
+    ['last_insert_rowid() - 1', 'SQLITE_BUSY_SNAPSHOT'],
+  ])('that is overtaken and looks up the row %s gets %s', async (id, expected) => {
+    const { h, a, b } = await withTable();
+    h.ok(a, 'BEGIN CONCURRENT', 'INSERT INTO t (v) VALUES (7)', `SELECT v FROM t WHERE id = ${id}`);
+    h.ok(b, 'INSERT INTO t (v) VALUES (8)');
+    expect(h.errorOf(a, 'COMMIT')?.extendedCode).toBe(expected);
+  });
+
   it('conflicts at a scan after it was overtaken while it had no handle', async () => {
     const { h, a, b } = await withTable();
     h.ok(a, 'BEGIN CONCURRENT', 'INSERT INTO t (v) VALUES (7)');
