@@ -1,12 +1,14 @@
 /** Finds the writes of one side that the other side's migration would discard. */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { ConflictPolicy, SqlValue } from '../../engine/api.ts';
+import { quoted } from '../../engine/sql/names.ts';
 import { defaultOf, hasVolatileDefault } from '../defaults.ts';
 import type { DiffEvent } from '../diff.ts';
 import { type Fate, openQuestion } from '../identity/identify.ts';
 import { Conflicts, type MergeConflict } from './conflicts.ts';
 import { type RowChange, isSameValue } from '../rows.ts';
-import type { DiffSide } from '../side.ts';
+import { rowKeyOf } from '../schema.ts';
+import { type DiffSide, queryOne } from '../side.ts';
 import { type MergeInputs, type MigrationPlan, droppedTables } from './plan.ts';
 import type { TablePlan } from './table-plan.ts';
 import { indexedTablesOf, isVirtual, shadowsOf } from './virtual-tables.ts';
@@ -125,9 +127,12 @@ export async function lostTargetWrites(
     throw new TidemarkError(
       'MERGE_CONFLICT',
       `table '${name}' was dropped or renamed in the source, and its rows changed in '${plan.into}'`,
-      { nextStep: `Apply the same schema change to '${plan.into}', then merge again.` },
+      {
+        nextStep: `If it was dropped, drop it in '${plan.into}' too. If it was renamed, undo that, merge, and rename it in '${plan.into}'.`,
+      },
     );
   }
+  await refuseRevivedRows(plan, merge.sides.base, targetChanges);
   const conflicts = new Conflicts();
   const warnings: string[] = [];
   for (const table of plan.tables) {
@@ -152,6 +157,40 @@ export async function lostTargetWrites(
     }
   }
   return { conflicts, warnings };
+}
+
+/** If both sides renamed a table, all its rows count as new in the source, even those that the target has deleted. */
+async function refuseRevivedRows(
+  { schemas, into }: MigrationPlan,
+  base: DiffSide,
+  targetChanges: TargetChanges,
+): Promise<void> {
+  const isOnBoth = (name: string, isPresent: boolean): boolean =>
+    [schemas.source, schemas.target].every(({ tables }) => tables.has(name) === isPresent);
+  const gone = [...schemas.base.tables.values()].filter(
+    ({ name, isShadow }) => !isShadow && isOnBoth(name, false),
+  );
+  for (const { name, isShadow } of gone.length === 0 ? [] : schemas.source.tables.values()) {
+    if (isShadow || schemas.base.tables.has(name) || !isOnBoth(name, true)) continue;
+    for await (const event of targetChanges('source', name)) {
+      if (event.kind !== 'row' || event.change.kind !== 'delete') continue;
+      for (const old of gone.filter((shape) => rowKeyOf(shape).length === event.change.key.length)) {
+        const where = rowKeyOf(old)
+          .map((column) => `${quoted(column)} = ?`)
+          .join(' AND ');
+        if (
+          (await queryOne(base, `SELECT 1 FROM ${quoted(old.name)} WHERE ${where}`, event.change.key))
+            .length === 0
+        )
+          continue;
+        throw new TidemarkError(
+          'MERGE_CONFLICT',
+          `both sides may have renamed table '${old.name}' to '${name}', and '${into}' lacks some of its rows`,
+          { nextStep: 'Give it its old name on both sides, merge, and rename it again.' },
+        );
+      }
+    }
+  }
 }
 
 /** A virtual table has its rows in shadow tables. If it only indexes other tables, dropping it loses nothing. */

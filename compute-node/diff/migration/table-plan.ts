@@ -214,7 +214,7 @@ function refuseOutdatedMerge({ shapes: { base, source, target }, identities, int
 
 function alteredOnBothSides(table: string, into: string): TidemarkError {
   return new TidemarkError('MERGE_CONFLICT', `table '${table}' was altered differently on both sides`, {
-    nextStep: `Give it the same definition in the source and in '${into}', then merge again.`,
+    nextStep: `Give it the same definition, with the same order of columns, in the source and in '${into}', then merge again.`,
   });
 }
 

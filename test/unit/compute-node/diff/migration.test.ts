@@ -521,6 +521,17 @@ describe('schema changes on both sides', () => {
     await expectRejected(branches, /has column 'a' of table 't', which the source had too/);
   });
 
+  it('do not bring rows back if both renamed a table, and merge once it has its old name', async () => {
+    const branches = await branch(
+      'ALTER TABLE t RENAME TO u',
+      'DELETE FROM t WHERE id = 2; ALTER TABLE t RENAME TO u',
+    );
+    await expectRejected(branches, /may have renamed table 't' to 'u'/);
+    for (const side of ['source', 'target'] as const) branches.commit(side, 'ALTER TABLE u RENAME TO t');
+    expect(await branches.merge()).toMatchObject({ applied: true });
+    expect(lines(branches)).toEqual(['1|Ana|A@x', '4|Cy|C@x']);
+  });
+
   it('merge if one side only emptied a column, in a commit that proves nothing', async () => {
     const emptied = 'BEGIN; CREATE VIEW v AS SELECT 1; DROP VIEW v; UPDATE t SET email = NULL; COMMIT';
     const branches = await branch('ALTER TABLE t ADD a', emptied);
