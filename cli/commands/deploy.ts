@@ -15,16 +15,15 @@ import { isConfirmed } from '../terminal/confirm.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';
 import { printableFields, printableJson, printableLine } from '../terminal/width.ts';
+import { type DeclarationFlags, addDeclarationOptions, collect } from './declaration-options.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 
-interface DeployFlags extends TargetFlags {
+interface DeployFlags extends TargetFlags, DeclarationFlags {
   readonly json?: boolean;
   readonly yes?: boolean;
   readonly map?: readonly string[];
   readonly mapBack?: readonly string[];
   readonly own?: readonly string[];
-  readonly rename?: readonly string[];
-  readonly drop?: readonly string[];
   readonly discardWrites?: boolean;
   readonly force?: boolean;
 }
@@ -79,7 +78,7 @@ export function addDeployCommand(program: Command, context: CliContext): void {
     },
   );
 
-  sub(
+  const follow = sub(
     'follow',
     'Make green read-only, and apply all changes of the volume to it.',
     async (admin, name, flags) => {
@@ -113,9 +112,8 @@ export function addDeployCommand(program: Command, context: CliContext): void {
       '--own <TABLE>',
       'table of green that does not follow, such as a list of migrations; repeatable',
       collect,
-    )
-    .option('--rename <TABLE.OLD=NEW>', 'declare that the migration renamed a column; repeatable', collect)
-    .option('--drop <TABLE.COLUMN>', 'declare that the migration dropped a column; repeatable', collect);
+    );
+  addDeclarationOptions(follow);
 
   sub('status', 'Show the state, lag and verification of the deployment.', async (admin, name, flags) => {
     print(flags, await admin.call('GET /-/deployments/NAME', { names: [name] }), (status) =>
@@ -174,10 +172,6 @@ export function addDeployCommand(program: Command, context: CliContext): void {
       );
     },
   ).option('--force', 'drop that side even if it has snapshots');
-}
-
-function collect(value: string, earlier: readonly string[] = []): readonly string[] {
-  return [...earlier, value];
 }
 
 function mapsOf(flag: string, given: readonly string[] = []): Record<string, string> {

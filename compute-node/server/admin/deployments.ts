@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { STANDBY_SUFFIXES } from '../../../src/register/deployment.ts';
 import type { Observer } from '../../deploy/api.ts';
-import { offByDefault, text } from './body.ts';
+import { offByDefault, text, texts } from './body.ts';
 import { withProgress } from './progress-lines.ts';
 import { route } from './route.ts';
 
@@ -29,8 +29,8 @@ export const DEPLOYMENT_ROUTES = {
       maps,
       mapsBack: maps,
       own: v.nullish(v.array(text, 'must be a list of tables'), []),
-      renames: v.nullish(v.array(text, 'must be a list of TABLE.OLD=NEW'), []),
-      drops: v.nullish(v.array(text, 'must be a list of TABLE.COLUMN'), []),
+      renames: texts,
+      drops: texts,
     }),
     handle: ({ node, name, body }) =>
       withProgress((watch: Observer) => node.deployments.follow(name, body, watch)),
