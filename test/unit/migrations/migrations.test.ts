@@ -2,8 +2,9 @@
 import { expect, it } from 'vitest';
 import { DRIVERS } from '../../migrations/drivers.ts';
 import { describeVerdict, Tally } from '../../migrations/verdict.ts';
+import { scaledRuns } from '../../support/property-runs.ts';
 
-const SEEDS = 100;
+const SEEDS = scaledRuns(150);
 
 it.each(Object.entries(DRIVERS))(
   "%s gives plain SQLite's result, and seldom refuses",

@@ -37,6 +37,8 @@ it('fills in defaults and ignores unknown fields', () => {
     into: 'b',
     policy: 'abort',
     dryRun: false,
+    renames: [],
+    drops: [],
   });
 });
 
