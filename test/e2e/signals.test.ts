@@ -18,7 +18,7 @@ it('shuts down cleanly when one stop request arrives as two signals', async () =
        const keep = setInterval(() => {}, 1_000);
        const close = () => new Promise((done) => setTimeout(done, 50));
        const logger = { log: (level, message) => console.log(message) };
-       await serve('compute-node', logger, async () => ({ ready: { ready: true, kind: 'compute-node', url: '' }, close }));`,
+       await serve('compute-node', logger, {}, async () => ({ ready: { ready: true, kind: 'compute-node', url: '' }, close }));`,
     ],
     { stdio: ['ignore', 'pipe', 'inherit'] },
   );
