@@ -30,7 +30,11 @@ export function replayConcurrent(
   if (transcript === null) return;
   // The counters must see every AUTOINCREMENT rowid that commits.
   const usesSequence = transcript.statements.some(({ reservation }) => reservation?.plan.key.isAutoincrement);
-  if (handle.isWriting && handle.file.isNewest && !usesSequence) return;
+  if (handle.isWriting && handle.file.isNewest && !usesSequence) {
+    // Without a replay, the times of the private run are the ones that commit.
+    for (const { inputs } of transcript.statements) concurrency.inputs.notePublicTime(inputs.timeMs ?? 0);
+    return;
+  }
 
   if (
     !canMatch(concurrency, transcript, handle.schemaVersion) ||

@@ -50,7 +50,7 @@ export class InputSource {
     });
     const currentTime = lib.callback('i(pp)', (_vfs: Pointer, out: Pointer) => {
       const timeMs = this.#timeMs();
-      if (!this.#isPrivate) this.latestTimeMs = Math.max(this.latestTimeMs, timeMs);
+      if (!this.#isPrivate) this.notePublicTime(timeMs);
       lib.view.setBigInt64(out, BigInt(timeMs) + UNIX_EPOCH_JULIAN_MS, true);
       return 0;
     });
@@ -69,6 +69,10 @@ export class InputSource {
     const source = sources.get(lib) ?? new InputSource(lib);
     sources.set(lib, source);
     return source;
+  }
+
+  notePublicTime(timeMs: number): void {
+    this.latestTimeMs = Math.max(this.latestTimeMs, timeMs);
   }
 
   /** Defines ROWID_FUNCTION on a handle that lacks it. */

@@ -99,6 +99,19 @@ describe('a concurrent transaction', () => {
     expect(h.errorOf(a, 'COMMIT')?.extendedCode).toBe(expected);
   });
 
+  it('is overtaken by the time of a transaction that commits without a replay', async () => {
+    const { h, a, b } = await withTable();
+    vi.useFakeTimers({ toFake: ['Date'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const touch = "UPDATE t SET v = datetime('now') WHERE id = 1 RETURNING v";
+    // Earlier tests have advanced the time that this SQLite has seen.
+    vi.advanceTimersByTime(60_000);
+    h.ok(a, 'BEGIN CONCURRENT', touch);
+    vi.advanceTimersByTime(5_000);
+    h.ok(b, 'BEGIN CONCURRENT', touch, 'COMMIT');
+    expect(h.errorOf(a, 'COMMIT')?.extendedCode).toBe('SQLITE_BUSY_SNAPSHOT');
+  });
+
   it('conflicts at a scan after it was overtaken while it had no handle', async () => {
     const { h, a, b } = await withTable();
     h.ok(a, 'BEGIN CONCURRENT', 'INSERT INTO t (v) VALUES (7)');
