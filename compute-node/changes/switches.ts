@@ -3,7 +3,7 @@
  * sends the difference from the successor's first state as one commit, and continues on the successor.
  */
 import type { State } from '../../src/backup/piece.ts';
-import { runsAround } from '../../src/backup/states.ts';
+import { openingOf, runsAround } from '../../src/backup/states.ts';
 import type { Lsn, PageNumber, VolumeId } from '../../src/log/lsn.ts';
 import type { Run } from '../../src/log/run.ts';
 import { type NameSwitch, namingOf } from '../../src/register/deployment.ts';
@@ -44,8 +44,15 @@ export async function openCrossing(
   now: ResolvedPoint,
   cursor: ChangeCursor,
 ): Promise<Crossing | null> {
-  const move = await switchFrom(context, now.point.volume, cursor.volume);
-  if (move === null || cursor.lsn > move.end.lsn) return null;
+  let move = await switchFrom(context, now.point.volume, cursor.volume);
+  if (move !== null && cursor.lsn > move.end.lsn) {
+    const [from, to] = await Promise.all([
+      pointOf(context, now, move.from, move.end.lsn),
+      pointOf(context, now, move.to, move.start.lsn),
+    ]);
+    move = from && to && repeatedSwitch(move, cursor, from.manifest.runs, to.manifest.runs);
+  }
+  if (move === null) return null;
   const [before, after] = await Promise.all([
     pointOf(context, now, move.from, move.end.lsn),
     pointOf(context, now, move.to, move.start.lsn),
@@ -53,6 +60,7 @@ export async function openCrossing(
   if (before === null || after === null) return null;
   await checkCursor(options, before, cursor);
   await checkCursor(options, after, { ...move.start, volume: move.to, snapshot: null });
+  const { to, start } = move;
   const [oldEnd, newEnd] = [endOf(before), endOf(after)];
   const [oldPages, newPages] = [new StateReader(context, oldEnd), new StateReader(context, newEnd)];
   const reader = new CommitReader(options, cursor);
@@ -61,7 +69,7 @@ export async function openCrossing(
     end: { current: newEnd, failure: null },
     commits: {
       get position(): State {
-        return isCrossed ? move.start : reader.position;
+        return isCrossed ? start : reader.position;
       },
       async next(_end, isNet): Promise<readonly LogAdvance[]> {
         if (reader.position.lsn < oldEnd.lsn) return reader.next(oldEnd, isNet);
@@ -71,8 +79,8 @@ export async function openCrossing(
           {
             kind: 'jump',
             cause: 'switch',
-            volume: move.to,
-            state: move.start,
+            volume: to,
+            state: start,
             pages: pages as ReadonlySet<PageNumber>,
           },
         ];
@@ -88,6 +96,31 @@ export async function openCrossing(
       },
     },
   };
+}
+
+/**
+ * A primary that completes an interrupted switch takes both volumes over again, after the switch was recorded. A
+ * stream may have seen the frozen volume's new opening. Returns the switch from there to the successor's next
+ * opening, or null if either volume has a commit in between.
+ */
+export function repeatedSwitch(
+  move: NameSwitch,
+  cursor: State,
+  oldRuns: readonly Run[],
+  newRuns: readonly Run[],
+): NameSwitch | null {
+  const openingFrom = (runs: readonly Run[], recorded: State, lsn: number): State | null => {
+    for (const run of runs.filter((one) => openingOf(one).lsn >= recorded.lsn)) {
+      if (openingOf(run).lsn >= lsn) return openingOf(run);
+      if (run.lastLsn === null || run.lastLsn >= run.firstLsn) return null;
+    }
+    return null;
+  };
+  const [end, start] = [
+    openingFrom(oldRuns, move.end, cursor.lsn),
+    openingFrom(newRuns, move.start, cursor.lsn + 1),
+  ];
+  return end?.lsn === cursor.lsn && start !== null ? { ...move, end, start } : null;
 }
 
 /** Resolves a run's opening in a volume that may have no name. Returns null if the volume was dropped. */

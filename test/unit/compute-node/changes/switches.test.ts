@@ -1,19 +1,21 @@
+/** A stream crosses a switch that a second primary had to complete. */
 import { expect, it } from 'vitest';
-import { switchFrom } from '../../../../compute-node/changes/switches.ts';
-import { toLsn, type VolumeId } from '../../../../src/log/lsn.ts';
-import type { LivePeriod, Naming } from '../../../../src/register/deployment.ts';
-import { DEFAULT_MODE } from '../../../../src/register/mode.ts';
+import { repeatedSwitch } from '../../../../compute-node/changes/switches.ts';
+import type { Run } from '../../../../src/log/run.ts';
+import type { NameSwitch } from '../../../../src/register/deployment.ts';
 
-const [BLUE, GREEN] = ['blue', 'green'] as [VolumeId, VolumeId];
-const state = (lsn: number) => ({ lsn: toLsn(lsn), micros: lsn });
-const SWITCH = { from: BLUE, end: state(10), to: GREEN, start: state(20) };
+const state = (lsn: number) => ({ lsn, micros: lsn }) as NameSwitch['end'];
+/** Each run is given by its opening and its last LSN. */
+const runs = (...spans: [number, number | null][]): Run[] =>
+  spans.map(([opening, lastLsn]) => ({ firstLsn: opening + 1, lastLsn, openedAtMicros: opening }) as Run);
+const MOVE = { from: 'old', end: state(100), to: 'new', start: state(110) } as NameSwitch;
+const OLD = runs([0, 50], [100, 100], [200, 200], [300, 305], [400, null]);
+const NEW = runs([10, 60], [110, 110], [210, 220], [410, null]);
 
-function switchKnownTo(period: LivePeriod) {
-  const naming: Naming = { name: 'main', periods: [period], switches: [SWITCH] };
-  return switchFrom({ readMode: async () => ({ ...DEFAULT_MODE, features: { naming } }) }, GREEN, BLUE);
-}
+it('leads from the frozen volume’s new opening to a higher one of the successor', () => {
+  expect(repeatedSwitch(MOVE, state(200), OLD, NEW)).toEqual({ ...MOVE, end: state(200), start: state(210) });
+});
 
-it("leads a cursor into blue's history only while green is live, so a token for the standby cannot read it", async () => {
-  expect(await switchKnownTo({ from: state(20), to: null })).toEqual(SWITCH);
-  expect(await switchKnownTo({ from: state(20), to: state(30) })).toBeNull();
+it.each([300, 305, 400])('skips no commit of either volume to reach LSN %i', (lsn) => {
+  expect(repeatedSwitch(MOVE, state(lsn), OLD, NEW)).toBeNull();
 });

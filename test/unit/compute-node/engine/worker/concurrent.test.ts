@@ -104,8 +104,6 @@ describe('a concurrent transaction', () => {
     vi.useFakeTimers({ toFake: ['Date'] });
     onTestFinished(() => void vi.useRealTimers());
     const touch = "UPDATE t SET v = datetime('now') WHERE id = 1 RETURNING v";
-    // Earlier tests have advanced the time that this SQLite has seen.
-    vi.advanceTimersByTime(60_000);
     h.ok(a, 'BEGIN CONCURRENT', touch);
     vi.advanceTimersByTime(5_000);
     h.ok(b, 'BEGIN CONCURRENT', touch, 'COMMIT');
