@@ -186,7 +186,7 @@ export class Deployments {
       if (follower === null && !discardWrites) {
         throw notReady(
           `a rollback would lose writes that were made after the switch: ${obstacle?.trim().replace(/\.$/, '')}`,
-          `To roll back without them, add --discard-writes; they stay in '${standbyName(name, 'green')}'.`,
+          `Maps cannot be changed after a switch. To roll back without those writes, add --discard-writes; they stay in '${standbyName(name, 'green')}'.`,
         );
       }
       return this.#swap(found, follower);

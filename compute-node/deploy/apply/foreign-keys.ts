@@ -62,7 +62,7 @@ export class ForeignKeyGuard {
     await this.#runUpdateActions();
     await this.#check(
       this.#keys,
-      `Repair or delete the row in '${this.#names.source}'; the deployment then continues.`,
+      `Repair or delete the row in '${this.#names.source}', or if only '${this.#names.target}' has it, restore its parent row with the old key; the deployment then continues.`,
     );
   }
 
