@@ -75,12 +75,21 @@ export interface QueryResult {
 }
 
 /** Runs the statements up to the first that fails. The results of the later ones are empty. */
-export async function tryQueries(
+export function tryQueries(
   connection: EngineConnection,
   statements: readonly Query[],
   consistency: RunOptions['consistency'],
 ): Promise<readonly QueryResult[]> {
-  const results = statements.map((): QueryResult => ({ rows: [], affectedRows: 0, error: null }));
+  return resultsOfSteps(connection, statements.map(stepOf), consistency);
+}
+
+/** Returns the result of each step. That of a step whose condition did not hold is empty. */
+export async function resultsOfSteps(
+  connection: EngineConnection,
+  steps: readonly Step[],
+  consistency: RunOptions['consistency'],
+): Promise<readonly QueryResult[]> {
+  const results = steps.map((): QueryResult => ({ rows: [], affectedRows: 0, error: null }));
   const at = (step: number): QueryResult => results[step] as QueryResult;
   let current = 0;
   const onEvent = (event: BatchEvent): void => {
@@ -89,7 +98,7 @@ export async function tryQueries(
     else if (event.kind === 'step-end') at(event.step).affectedRows = event.affectedRows;
     else if (event.kind === 'step-error') at(event.step).error = event.error;
   };
-  await connection.run(statements.map(stepOf), { onEvent, consistency });
+  await connection.run(steps, { onEvent, consistency });
   return results;
 }
 

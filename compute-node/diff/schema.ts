@@ -174,6 +174,11 @@ export function rowKeyOf({ keyColumns, tree }: TableShape): readonly string[] {
     : [tree.rowidName];
 }
 
+/** Returns the name of the virtual table that a shadow table of this name belongs to. */
+export function ownerNameOf(shadowName: string): string {
+  return shadowName.replace(/_[^_]*$/, '');
+}
+
 /** Returns every index that has its own b-tree. */
 export async function readIndexes(side: DiffSide): Promise<readonly IndexShape[]> {
   const rows = await queryOne(

@@ -2,11 +2,11 @@
  * Writes single rows of the standby's tables, inside the applier's transaction. Nothing is replaced or skipped: a
  * row that breaks a constraint, or that is not there to change, halts the deployment and is named.
  */
-import { sqlSide, stepOf } from '../../diff/engine-side.ts';
+import { type QueryResult, resultsOfSteps, sqlSide, stepOf } from '../../diff/engine-side.ts';
 import { raiseCounter } from '../../diff/numbers.ts';
 import { isSameValue } from '../../diff/rows.ts';
 import type { Query, Row } from '../../diff/side.ts';
-import { type BatchEvent, type EngineConnection, type SqlError, SqlFailure } from '../../engine/api.ts';
+import { type EngineConnection, SqlFailure } from '../../engine/api.ts';
 import { quoted } from '../../engine/sql/names.ts';
 import { ForeignKeyGuard } from './foreign-keys.ts';
 import { halted, pick, placeholders, runAll } from '../plan/sql.ts';
@@ -20,12 +20,6 @@ export interface VolumeNames {
 
 /** Two versions of a row, in the order of the plan's columns. */
 export type RowUpdate = readonly [before: Row, after: Row];
-
-interface Outcome {
-  readonly rows: Row[];
-  affectedRows: number;
-  error: SqlError | null;
-}
 
 export const BATCH_ROWS = 1_000;
 /** A failure that ends the transaction must not let the next statement commit by itself. */
@@ -149,19 +143,10 @@ export class RowWriter {
   }
 
   /** Runs every statement, also after one has failed. */
-  async #run(queries: readonly Query[]): Promise<readonly Outcome[]> {
+  async #run(queries: readonly Query[]): Promise<readonly QueryResult[]> {
     if (queries.length === 0) return [];
-    const outcomes = queries.map((): Outcome => ({ rows: [], affectedRows: 0, error: null }));
-    const at = (step: number): Outcome => outcomes[step] as Outcome;
-    let current = 0;
-    const onEvent = (event: BatchEvent): void => {
-      if (event.kind === 'step-begin') current = event.step;
-      else if (event.kind === 'rows') at(current).rows.push(...event.rows);
-      else if (event.kind === 'step-end') at(event.step).affectedRows = event.affectedRows;
-      else if (event.kind === 'step-error') at(event.step).error = event.error;
-    };
     const steps = queries.map((query) => ({ ...stepOf(query, 0), condition: IN_TRANSACTION }));
-    await this.#connection.run(steps, { onEvent, consistency: 'snapshot' });
+    const outcomes = await resultsOfSteps(this.#connection, steps, 'snapshot');
     for (const { error } of outcomes)
       if (error !== null && !/^SQLITE_(?:CONSTRAINT|MISMATCH|ERROR|TOOBIG)/.test(error.code))
         throw new SqlFailure(error);
@@ -169,7 +154,7 @@ export class RowWriter {
   }
 
   /** Throws unless the statement affected exactly one row. */
-  #require(row: Row, outcome: Outcome | undefined): Outcome {
+  #require(row: Row, outcome: QueryResult | undefined): QueryResult {
     if (outcome?.error === null && outcome.affectedRows === 1) return outcome;
     const which = `the row of table '${this.#table.target.name}' with ${rowText(this.#table, row)}`;
     if (outcome?.error == null)

@@ -11,6 +11,7 @@ import { foldName } from '../../engine/sql/names.ts';
 import { tokensOf } from '../../engine/sql/tokens.ts';
 import { definitionOf } from '../definitions.ts';
 import { isSameValue } from '../rows.ts';
+import { ownerNameOf } from '../schema.ts';
 import type { Row } from '../side.ts';
 import { type ColumnPair, alterations, columnsOf, pairsByName } from './alterations.ts';
 import type { SchemaStep } from './history.ts';
@@ -200,7 +201,7 @@ function isSamePlace(a: SchemaEntry, b: SchemaEntry): boolean {
 
 /** Returns true if a virtual table may have created the table. */
 function isShadow({ type, name }: SchemaEntry, entries: Entries): boolean {
-  const owner = entries.get(keyOf({ type: 'table', name: name.replace(/_[^_]*$/, '') }));
+  const owner = entries.get(keyOf({ type: 'table', name: ownerNameOf(name) }));
   return type === 'table' && owner !== undefined && owner.name !== name && owner.rootPage === 0;
 }
 

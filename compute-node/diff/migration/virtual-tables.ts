@@ -1,7 +1,7 @@
 /** Finds a virtual table's shadow tables, and the ordinary tables whose rows it indexes. */
 import { isSameName } from '../../engine/sql/names.ts';
 import { tokensOf } from '../../engine/sql/tokens.ts';
-import type { Schema, SchemaObject, TableShape } from '../schema.ts';
+import { type Schema, type SchemaObject, type TableShape, ownerNameOf } from '../schema.ts';
 import { mentions } from '../definitions.ts';
 
 export function isVirtual({ sql }: SchemaObject): boolean {
@@ -10,7 +10,7 @@ export function isVirtual({ sql }: SchemaObject): boolean {
 
 export function shadowsOf({ tables }: Schema, owner: string): readonly TableShape[] {
   return [...tables.values()].filter(
-    ({ name, isShadow }) => isShadow && isSameName(name.replace(/_[^_]*$/, ''), owner),
+    ({ name, isShadow }) => isShadow && isSameName(ownerNameOf(name), owner),
   );
 }
 
