@@ -18,7 +18,7 @@ import { Sessions } from '../compute-node/session/sessions.ts';
 import { DEFAULT_MAX_OPEN_VOLUMES, ENGINE_WORKER_URL, engineLimits } from '../compute-node/server/start.ts';
 import { listenForPeers } from '../compute-node/server/peer-listener.ts';
 import { dialBy } from '../compute-node/server/peers/dial.ts';
-import { sessionsOf } from '../compute-node/volumes/timelines/sql/sessions.ts';
+import { sessionsOf } from '../compute-node/timelines/sql/sessions.ts';
 import { BUILD_VERSION } from '../src/adapters/build-info.ts';
 import { awaited, becomeGuest } from '../src/adapters/guest.ts';
 import { silentLogger } from '../src/adapters/logger.ts';

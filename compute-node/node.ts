@@ -62,10 +62,10 @@ import { VolumeLocator } from './volumes/routing/locator.ts';
 import { type MovedVolume, PlannedFailovers } from './volumes/routing/planned-failovers.ts';
 import type { OpenedVolume } from './volumes/registry.ts';
 import { type RoutingOptions, localLocator, RoutedConnection } from './volumes/routing/routed-connection.ts';
-import type { TimelineContext } from './volumes/timelines/context.ts';
-import { httpPrimaryAccess } from './volumes/timelines/primary-access.ts';
-import { PageEraser } from './volumes/timelines/page-eraser.ts';
-import { TimelinesOnNode } from './volumes/timelines/timelines.ts';
+import type { ComputeContext } from './timelines/context.ts';
+import { httpPrimaryAccess } from './timelines/primary-access.ts';
+import { PageEraser } from './timelines/page-eraser.ts';
+import { TimelinesOnNode } from './timelines/timelines.ts';
 import { DEFAULT_DEADLINES, type Deadlines } from '../src/base/deadlines.ts';
 
 /** The idle timeout of HTTP connections to other compute nodes. It is far shorter than the server's. */
@@ -302,7 +302,7 @@ export class ComputeNode {
       defaults: { pgPages: options.pgPages, windowMs: options.windowMs },
       onCreated: (name) => this.backup?.volumes.onChanged(name),
     });
-    const context: TimelineContext = {
+    const context: ComputeContext = {
       ...parts,
       backups: this.backup?.volumes,
       closeIdleConnections: (name) => this.replicaSource.closeIdleConnections(name),

@@ -7,7 +7,7 @@ import type {
   Snapshot,
   VolumeNode,
   VolumeSettings,
-} from '../../compute-node/volumes/timelines/api.ts';
+} from '../../compute-node/timelines/api.ts';
 import { AdminClient } from './admin.ts';
 import type { Target } from './target.ts';
 

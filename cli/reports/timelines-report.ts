@@ -1,5 +1,5 @@
 /** Formats volumes, clones, snapshots and history windows for display. */
-import type { HistoryWindow, Snapshot, VolumeNode } from '../../compute-node/volumes/timelines/api.ts';
+import type { HistoryWindow, Snapshot, VolumeNode } from '../../compute-node/timelines/api.ts';
 import { formatTime } from '../../src/timeline/point-in-time.ts';
 import { tableText } from './status-report.ts';
 import { formatWindow, pointInTimeText } from '../terminal/points-in-time.ts';

@@ -1,6 +1,6 @@
 /** The shell's dot-commands, each with its name, usage, help text and implementation. */
 import { withSemicolon } from '../../compute-node/engine/sql/tokens.ts';
-import { STATEMENT_FORMS } from '../../compute-node/volumes/timelines/sql/statement.ts';
+import { STATEMENT_FORMS } from '../../compute-node/timelines/sql/statement.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { AdminClient } from '../client/admin.ts';
 import { query } from '../../compute-node/dump/sql-client.ts';

@@ -6,10 +6,10 @@ import type { PointInTime } from '../../src/timeline/point-in-time.ts';
 import { CommitReader } from '../log/read/io/commit-reader.ts';
 import type { HistoryOptions } from '../log/read/io/pull-history.ts';
 import { volumeDropped } from '../log/write/writer-errors.ts';
-import type { TimelineContext } from '../volumes/timelines/context.ts';
-import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
-import type { TimelinesOnNode } from '../volumes/timelines/timelines.ts';
-import { readRetention } from '../volumes/timelines/volume-registers.ts';
+import type { ComputeContext } from '../timelines/context.ts';
+import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
+import type { TimelinesOnNode } from '../timelines/timelines.ts';
+import { readRetention } from '../timelines/volume-registers.ts';
 import { ChangeStream } from './change-stream.ts';
 import { DecoderThreads } from './decoder-threads.ts';
 import { type ChangeCursor, formatCursor } from './format/cursor.ts';
@@ -51,7 +51,7 @@ export interface CommitRange {
   readonly tables?: readonly string[] | undefined;
 }
 
-export interface ChangeStreamsContext extends Omit<LiveEndContext, 'volumes'>, TimelineContext {
+export interface ChangeStreamsContext extends Omit<LiveEndContext, 'volumes'>, ComputeContext {
   readonly timelines: Pick<TimelinesOnNode, 'resolve'>;
   /** The built SQL worker. The decoder's module is found relative to it. */
   readonly workerUrl: URL;

@@ -13,7 +13,7 @@ import { isRetained } from '../../src/timeline/retained.ts';
 import { type DurableEnd, sclFor } from '../log/read/durable-end.ts';
 import { findCommit } from '../log/read/io/find-commit.ts';
 import type { HistoryOptions } from '../log/read/io/pull-history.ts';
-import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
+import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
 import { type ChangeCursor, parseCursor } from './format/cursor.ts';
 
 const START_AGAIN = 'Discard the cursor and start again with a snapshot.';

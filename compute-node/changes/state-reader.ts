@@ -8,7 +8,7 @@ import { type DurableEnd, sclFor } from '../log/read/durable-end.ts';
 import { PageReader, type ReadableLog } from '../log/read/io/page-reader.ts';
 import { runsSeenBy } from '../log/read/io/past-log.ts';
 import { ServedSegments } from '../log/read/served-segments.ts';
-import type { TimelineContext } from '../volumes/timelines/context.ts';
+import type { ComputeContext } from '../timelines/context.ts';
 
 export class StateReader {
   readonly #reader: PageReader;
@@ -17,7 +17,7 @@ export class StateReader {
   readonly #source: { -readonly [Key in keyof ReadableLog]: ReadableLog[Key] };
 
   constructor(
-    { links, clock, timers }: Pick<TimelineContext, 'links' | 'clock' | 'timers'>,
+    { links, clock, timers }: Pick<ComputeContext, 'links' | 'clock' | 'timers'>,
     { manifest, lsn }: DurableEnd,
   ) {
     this.#segments = new ServedSegments(manifest.pgs, () => this.#source.vdl);

@@ -12,9 +12,9 @@ import { pagesBetween } from '../diff/point-pages.ts';
 import { Lineage } from '../diff/lineage.ts';
 import { CommitReader, type LogAdvance } from '../log/read/io/commit-reader.ts';
 import type { HistoryOptions } from '../log/read/io/pull-history.ts';
-import type { TimelineContext } from '../volumes/timelines/context.ts';
-import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
-import { readManifest, readRetention } from '../volumes/timelines/volume-registers.ts';
+import type { ComputeContext } from '../timelines/context.ts';
+import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
+import { readManifest, readRetention } from '../timelines/volume-registers.ts';
 import type { ChangeStream, StreamParts } from './change-stream.ts';
 import type { ChangeCursor } from './format/cursor.ts';
 import { checkCursor, endOf } from './start-position.ts';
@@ -24,7 +24,7 @@ export type Crossing = Pick<StreamParts, 'end' | 'commits' | 'pages'>;
 
 /** Returns the latest switch that took the name from `volume`, according to the volume that has it now. */
 export async function switchFrom(
-  { readMode }: Pick<TimelineContext, 'readMode'>,
+  { readMode }: Pick<ComputeContext, 'readMode'>,
   current: VolumeId,
   volume: VolumeId,
 ): Promise<NameSwitch | null> {
@@ -39,7 +39,7 @@ export async function switchFrom(
  * did not hand the name over or has been dropped since. Rejects with CUT or GONE.
  */
 export async function openCrossing(
-  context: TimelineContext,
+  context: ComputeContext,
   options: HistoryOptions,
   now: ResolvedPoint,
   cursor: ChangeCursor,
@@ -125,7 +125,7 @@ export function repeatedSwitch(
 
 /** Resolves a run's opening in a volume that may have no name. Returns null if the volume was dropped. */
 async function pointOf(
-  { directory }: TimelineContext,
+  { directory }: ComputeContext,
   now: ResolvedPoint,
   volume: VolumeId,
   lsn: Lsn,

@@ -1,10 +1,10 @@
 /** The dependencies that the parts of a deployment share. */
 import type { ChangeStreams } from '../changes/change-streams.ts';
 import type { VolumeModes } from '../volumes/modes.ts';
-import type { TimelineContext } from '../volumes/timelines/context.ts';
-import type { TimelinesOnNode } from '../volumes/timelines/timelines.ts';
+import type { ComputeContext } from '../timelines/context.ts';
+import type { TimelinesOnNode } from '../timelines/timelines.ts';
 
-export interface DeployContext extends TimelineContext {
+export interface DeployContext extends ComputeContext {
   readonly modes: VolumeModes;
   readonly timelines: TimelinesOnNode;
   readonly changes: Pick<ChangeStreams, 'openNet'>;

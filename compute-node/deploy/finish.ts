@@ -10,7 +10,7 @@ import type { NamedVolume } from '../cluster/io/directory.ts';
 import { volumeDropped } from '../log/write/writer-errors.ts';
 import { modeOf } from '../volumes/modes.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
-import { keyPrefix } from '../volumes/timelines/open-points-in-time.ts';
+import { keyPrefix } from '../timelines/open-points-in-time.ts';
 import { dropCursor } from './apply/applier.ts';
 import type { DeployContext } from './context.ts';
 import {

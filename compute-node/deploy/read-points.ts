@@ -4,7 +4,7 @@ import { type LiveMember, namingOf } from '../../src/register/deployment.ts';
 import { readSchemaHistory } from '../diff/identity/history.ts';
 import { Lineage } from '../diff/lineage.ts';
 import type { EngineConnection } from '../engine/api.ts';
-import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
+import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
 import type { DeployContext } from './context.ts';
 import type { Follower } from './follower.ts';
 import { standbyNameOf } from './members.ts';

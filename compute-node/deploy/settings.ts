@@ -3,13 +3,13 @@
  * its successor. The successor keeps its own value of the others, so a migration can change a setting too.
  *
  * Invariant: the settings are read after the freeze, and a change that finds its volume frozen afterwards is
- * repeated on the successor (volumes/timelines/despite-switch.ts). So no acknowledged change is lost.
+ * repeated on the successor (timelines/despite-switch.ts). So no acknowledged change is lost.
  */
 import type { CarriedSettings, LiveMember } from '../../src/register/deployment.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
-import { changeRetention } from '../volumes/timelines/pins.ts';
-import { namedOf, readRetention } from '../volumes/timelines/volume-registers.ts';
+import { changeRetention } from '../timelines/pins.ts';
+import { namedOf, readRetention } from '../timelines/volume-registers.ts';
 import type { DeployContext } from './context.ts';
 import { liveOf } from './members.ts';
 

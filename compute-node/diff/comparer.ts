@@ -1,12 +1,12 @@
 /** Defines what merges and row restores need in order to read and compare points in time. */
-import type { TimelineContext } from '../volumes/timelines/context.ts';
-import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
+import type { ComputeContext } from '../timelines/context.ts';
+import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
 import type { DiffEvent, Projections } from './diff.ts';
 import type { EngineSide } from './engine-side.ts';
 import type { Lineage } from './lineage.ts';
 
 export interface Comparer {
-  readonly context: TimelineContext;
+  readonly context: ComputeContext;
   /** Resolves VOLUME or VOLUME@WHEN. */
   resolve(text: string): Promise<ResolvedPoint>;
   /** Yields the changes that turn `left` into `right`, in one table or, if `table` is null, in all. */

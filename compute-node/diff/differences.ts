@@ -3,9 +3,9 @@
  * row restores (restore-rows.ts).
  */
 import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
-import type { TimelineContext } from '../volumes/timelines/context.ts';
-import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
-import type { TimelinesOnNode } from '../volumes/timelines/timelines.ts';
+import type { ComputeContext } from '../timelines/context.ts';
+import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
+import type { TimelinesOnNode } from '../timelines/timelines.ts';
 import type { Comparer } from './comparer.ts';
 import { type DiffEvent, type Projections, diff } from './diff.ts';
 import { EngineSide } from './engine-side.ts';
@@ -22,10 +22,10 @@ export interface DiffOptions {
 }
 
 export class Differences implements Comparer {
-  readonly context: TimelineContext;
+  readonly context: ComputeContext;
   readonly #timelines: Pick<TimelinesOnNode, 'resolve' | 'openPoint'>;
 
-  constructor(context: TimelineContext, timelines: Pick<TimelinesOnNode, 'resolve' | 'openPoint'>) {
+  constructor(context: ComputeContext, timelines: Pick<TimelinesOnNode, 'resolve' | 'openPoint'>) {
     this.context = context;
     this.#timelines = timelines;
   }

@@ -14,9 +14,9 @@ import {
   visiblePathAcross,
 } from '../../src/timeline/visibility.ts';
 import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
-import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
-import { samePoint } from '../volumes/timelines/pins.ts';
-import { readManifest, readRetention } from '../volumes/timelines/volume-registers.ts';
+import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
+import { samePoint } from '../timelines/pins.ts';
+import { readManifest, readRetention } from '../timelines/volume-registers.ts';
 
 export class Lineage {
   readonly #directory: VolumeDirectory;

@@ -2,14 +2,14 @@
 import { seenOnlyBy } from '../../src/timeline/ancestry.ts';
 import { changedPages } from '../log/read/io/changed-pages.ts';
 import { PastLog } from '../log/read/io/past-log.ts';
-import type { TimelineContext } from '../volumes/timelines/context.ts';
-import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
-import { readManifest } from '../volumes/timelines/volume-registers.ts';
+import type { ComputeContext } from '../timelines/context.ts';
+import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
+import { readManifest } from '../timelines/volume-registers.ts';
 import type { Lineage } from './lineage.ts';
 
 /** The log does not hold back the GC horizon, so a read rejects with GONE once the point has expired. */
 export function openLog(
-  { links, clock, timers, directory }: TimelineContext,
+  { links, clock, timers, directory }: ComputeContext,
   { name, named, point, manifest, requiredScls }: ResolvedPoint,
 ): PastLog {
   const readMembers = async () => (await readManifest(directory.registers, named)).pgs;
@@ -19,7 +19,7 @@ export function openLog(
 
 /** Returns the pages that have a record visible at only one of the two read points. */
 export async function pagesBetween(
-  context: TimelineContext,
+  context: ComputeContext,
   lineage: Lineage,
   left: ResolvedPoint,
   right: ResolvedPoint,

@@ -24,9 +24,9 @@ import {
 } from '../engine/database-file/sqlite-header.ts';
 import { changedPages } from '../log/read/io/changed-pages.ts';
 import type { PastLog } from '../log/read/io/past-log.ts';
-import type { TimelineContext } from '../volumes/timelines/context.ts';
-import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
-import { readRetention } from '../volumes/timelines/volume-registers.ts';
+import type { ComputeContext } from '../timelines/context.ts';
+import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
+import { readRetention } from '../timelines/volume-registers.ts';
 import type { Page, PageUpdate } from './api.ts';
 import { refusalOf } from './client-syntax.ts';
 
@@ -48,7 +48,7 @@ export interface EarlierState {
 const NOTHING: EarlierState = { databasePages: 0, changed: new Set() };
 
 export async function openPageUpdate(
-  context: TimelineContext,
+  context: ComputeContext,
   current: ResolvedPoint,
   sinceLsn: Lsn | null,
   checked: CheckedSchemas,
@@ -139,7 +139,7 @@ export function pointAt(current: ResolvedPoint, lsn: Lsn): ResolvedPoint | null 
 }
 
 async function earlierState(
-  context: TimelineContext,
+  context: ComputeContext,
   current: ResolvedPoint,
   lsn: Lsn | null,
 ): Promise<EarlierState> {
@@ -159,7 +159,7 @@ async function earlierState(
 
 /** Returns the pages that may differ, or null if the earlier state was collected during the query. */
 async function pagesBetween(
-  { clients, clock, timers, directory }: TimelineContext,
+  { clients, clock, timers, directory }: ComputeContext,
   earlier: ResolvedPoint,
   current: ResolvedPoint,
 ): Promise<ReadonlySet<number> | null> {

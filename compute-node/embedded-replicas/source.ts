@@ -2,8 +2,8 @@
 import { TidemarkError } from '../../src/base/errors.ts';
 import { LEVELS } from '../../src/level/levels.ts';
 import { bootstrapSix } from '../cluster/placement.ts';
-import type { TimelineContext } from '../volumes/timelines/context.ts';
-import type { TimelinesOnNode } from '../volumes/timelines/timelines.ts';
+import type { ComputeContext } from '../timelines/context.ts';
+import type { TimelinesOnNode } from '../timelines/timelines.ts';
 import type { ReplicaSource, CurrentState } from './api.ts';
 import { ClientRegister, type NodeAddress } from './client-register.ts';
 import { type CheckedSchemas, openPageUpdate } from './page-update.ts';
@@ -13,11 +13,11 @@ type Timelines = Pick<TimelinesOnNode, 'resolve' | 'settings'>;
 export class ReplicaSourceOnNode implements ReplicaSource {
   readonly clients: ClientRegister;
   closeIdleConnections = async (_name: string): Promise<void> => {};
-  readonly #context: TimelineContext;
+  readonly #context: ComputeContext;
   readonly #timelines: Timelines;
   readonly #checkedSchemas: CheckedSchemas = new Map();
 
-  constructor(context: TimelineContext, timelines: Timelines) {
+  constructor(context: ComputeContext, timelines: Timelines) {
     const { registers, cluster } = context.directory;
     this.#context = context;
     this.#timelines = timelines;

@@ -10,9 +10,9 @@
 import { isTidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import { SNAPSHOT_PIN_PREFIX } from '../../src/timeline/resolve-point-in-time.ts';
-import { pinPoint } from '../volumes/timelines/pins.ts';
-import { pointOf } from '../volumes/timelines/retained-state.ts';
-import { namedOf, readRetention } from '../volumes/timelines/volume-registers.ts';
+import { pinPoint } from '../timelines/pins.ts';
+import { pointOf } from '../timelines/retained-state.ts';
+import { namedOf, readRetention } from '../timelines/volume-registers.ts';
 import type { RegionLink } from './link/link.ts';
 import { withAnchor } from './link/anchors.ts';
 import { hasShown, isSameData } from './link/history.ts';

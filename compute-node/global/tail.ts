@@ -1,6 +1,6 @@
 /** Keeps the status from naming snapshots of a tail (rejoin.ts) that the operator has dropped. */
 import { SNAPSHOT_PIN_PREFIX } from '../../src/timeline/resolve-point-in-time.ts';
-import { namedOf, readRetention } from '../volumes/timelines/volume-registers.ts';
+import { namedOf, readRetention } from '../timelines/volume-registers.ts';
 import type { RegionLink } from './link/link.ts';
 
 export async function checkTail(link: RegionLink): Promise<void> {

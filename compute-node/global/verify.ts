@@ -4,7 +4,7 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import type { Lsn, PageNumber } from '../../src/log/lsn.ts';
 import { READER_EXPIRY_MS } from '../log/write/io/floor-keeper.ts';
-import { RetainedState } from '../volumes/timelines/retained-state.ts';
+import { RetainedState } from '../timelines/retained-state.ts';
 import type { PageObserver, Verified } from './api.ts';
 import { notReady } from './link/context.ts';
 import type { RegionLink } from './link/link.ts';

@@ -35,7 +35,7 @@ import { dialBy } from './peers/dial.ts';
 import { checkRegions, type RegionsConfig } from './regions/config.ts';
 import { HttpRegions } from './regions/http-regions.ts';
 import { refuseSocket } from './ws/server.ts';
-import { sessionsOf } from '../volumes/timelines/sql/sessions.ts';
+import { sessionsOf } from '../timelines/sql/sessions.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 import { isLoopback, plainWarning } from '../../src/adapters/tls/options.ts';
 import { parseHostPort } from '../../src/register/node-list.ts';

@@ -118,7 +118,7 @@ export class SqlEngines implements Engines {
 
   /**
    * Opens an engine with the volume's settings. They are read only after this node has won the epoch, so a
-   * node that changes them later finds this primary and notifies it (volumes/timelines/settings.ts).
+   * node that changes them later finds this primary and notifies it (timelines/settings.ts).
    */
   async #open(
     options: Omit<OpenEngineOptions, 'workerUrl' | 'takeReader' | 'onWorkerFree'>,

@@ -19,13 +19,8 @@ import {
 } from '../../compute-node/server/admin/api.ts';
 import type { Topology, TopologyNode } from '../../compute-node/monitoring/topology.ts';
 import type { DiffEventJson } from '../../compute-node/diff/json.ts';
-import type {
-  Backtracked,
-  HistoryWindow,
-  Snapshot,
-  VolumeNode,
-} from '../../compute-node/volumes/timelines/api.ts';
-import type { Commits, Timeline } from '../../compute-node/volumes/timelines/history.ts';
+import type { Backtracked, HistoryWindow, Snapshot, VolumeNode } from '../../compute-node/timelines/api.ts';
+import type { Commits, Timeline } from '../../compute-node/timelines/history.ts';
 import { requestJson, requestLines } from './request.ts';
 
 export type {

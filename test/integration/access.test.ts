@@ -12,7 +12,7 @@ import { adminHandler } from '../../compute-node/server/admin/handler.ts';
 import { PeerServer } from '../../compute-node/server/peer-server.ts';
 import { readStaticFiles } from '../../compute-node/server/console/static-files.ts';
 import type { ComputeNode } from '../../compute-node/node.ts';
-import { sessionsOf } from '../../compute-node/volumes/timelines/sql/sessions.ts';
+import { sessionsOf } from '../../compute-node/timelines/sql/sessions.ts';
 import {
   STATEMENTS,
   type StatementEntry,

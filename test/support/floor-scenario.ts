@@ -6,10 +6,10 @@
  */
 import { FloorKeeper, READER_EXPIRY_MS } from '../../compute-node/log/write/io/floor-keeper.ts';
 import type { Registers } from '../../compute-node/cluster/io/registers.ts';
-import { Backtracks } from '../../compute-node/volumes/timelines/backtrack.ts';
-import type { TimelineContext } from '../../compute-node/volumes/timelines/context.ts';
-import type { PointInTimeResolver } from '../../compute-node/volumes/timelines/point-in-time-resolver.ts';
-import { isBacktrackPin } from '../../compute-node/volumes/timelines/pins.ts';
+import { Backtracks } from '../../compute-node/timelines/backtrack.ts';
+import type { ComputeContext } from '../../compute-node/timelines/context.ts';
+import type { PointInTimeResolver } from '../../compute-node/timelines/point-in-time-resolver.ts';
+import { isBacktrackPin } from '../../compute-node/timelines/pins.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn, NodeId, RunId, VolumeId } from '../../src/log/lsn.ts';
@@ -202,7 +202,7 @@ export class FloorScenario {
           return { leftAtLsn: this.#vdl };
         },
       },
-    } as unknown as TimelineContext;
+    } as unknown as ComputeContext;
     const resolver = {
       resolve: async (_name: string, { lsn }: { readonly lsn: Lsn }) => ({
         named,

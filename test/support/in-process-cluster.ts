@@ -7,10 +7,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { openDirectory, type VolumeDirectory } from '../../compute-node/cluster/io/directory.ts';
-import { type CloneSource, cloneVolume } from '../../compute-node/volumes/timelines/clone.ts';
-import type { TimelineContext } from '../../compute-node/volumes/timelines/context.ts';
-import { Drops } from '../../compute-node/volumes/timelines/drops.ts';
-import { PointInTimeResolver } from '../../compute-node/volumes/timelines/point-in-time-resolver.ts';
+import { type CloneSource, cloneVolume } from '../../compute-node/timelines/clone.ts';
+import type { ComputeContext } from '../../compute-node/timelines/context.ts';
+import { Drops } from '../../compute-node/timelines/drops.ts';
+import { PointInTimeResolver } from '../../compute-node/timelines/point-in-time-resolver.ts';
 import { nodeClock } from '../../src/adapters/clock.ts';
 import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
 import { nodeRandom } from '../../src/adapters/random.ts';
@@ -150,7 +150,7 @@ export class InProcessCluster {
       clients: mortal.clients,
       volumes,
       readMode: (volume: VolumeId) => directory.settings.readMode(volume),
-    } as unknown as TimelineContext;
+    } as unknown as ComputeContext;
     const resolver = new PointInTimeResolver(context);
     const drops = new Drops(context, 0);
     return {

@@ -1,6 +1,6 @@
 /**
  * Volumes and their history as plain lists, for tests of the layers above timelines. Names, snapshots and
- * errors follow the interface (compute-node/volumes/timelines/api.ts), but the volumes have no contents. LSN
+ * errors follow the interface (compute-node/timelines/api.ts), but the volumes have no contents. LSN
  * N was committed N seconds after the Unix epoch, and nothing below `floor` is retained.
  */
 import type {
@@ -13,7 +13,7 @@ import type {
   Timelines,
   VolumeNode,
   VolumeSettings,
-} from '../../compute-node/volumes/timelines/api.ts';
+} from '../../compute-node/timelines/api.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { VOLUME_NAME_PATTERN } from '../../src/base/limits.ts';
 import { toLsn, toRunId, type VolumeId } from '../../src/log/lsn.ts';

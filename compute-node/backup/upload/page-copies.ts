@@ -8,7 +8,7 @@ import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { PageChange } from '../../../src/log/record.ts';
 import type { PageVersion } from '../../../src/messages/pages.ts';
 import type { AdministeredLog } from '../../log/volume-log.ts';
-import { type PageList, RetainedState } from '../../volumes/timelines/retained-state.ts';
+import { type PageList, RetainedState } from '../../timelines/retained-state.ts';
 import type { VolumeArchive } from '../archive/volume-archive.ts';
 import type { BackupContext } from './context.ts';
 

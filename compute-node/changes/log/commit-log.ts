@@ -24,7 +24,7 @@ import {
 import type { VolumeMode } from '../../../src/register/mode.ts';
 import type { PointInTime } from '../../../src/timeline/point-in-time.ts';
 import { isVisible, visiblePath } from '../../../src/timeline/visibility.ts';
-import type { ResolvedPoint } from '../../volumes/timelines/point-in-time-resolver.ts';
+import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
 import type { ChangeStreamOptions } from '../change-streams.ts';
 import type { CommitSummary, HeartbeatEvent } from '../format/events.ts';
 import { parseLines } from '../format/parse-lines.ts';

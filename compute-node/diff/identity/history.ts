@@ -8,8 +8,8 @@ import { type LsnStretch, commonPoint, seenOnlyBy } from '../../../src/timeline/
 import { ANY_TIME } from '../../../src/timeline/resolve-point-in-time.ts';
 import { isRetained } from '../../../src/timeline/retained.ts';
 import { findCommit } from '../../log/read/io/find-commit.ts';
-import type { TimelineContext } from '../../volumes/timelines/context.ts';
-import type { ResolvedPoint } from '../../volumes/timelines/point-in-time-resolver.ts';
+import type { ComputeContext } from '../../timelines/context.ts';
+import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
 import type { Lineage } from '../lineage.ts';
 import { openLog, pagesBetween } from '../point-pages.ts';
 import { type PastPages, schemaCookie } from './stored-schema.ts';
@@ -41,7 +41,7 @@ interface State extends PastPages {
 }
 
 export async function readSchemaHistory(
-  context: TimelineContext,
+  context: ComputeContext,
   lineage: Lineage,
   from: ResolvedPoint,
   to: ResolvedPoint,
@@ -62,11 +62,11 @@ export async function readSchemaHistory(
 }
 
 class StepSearch {
-  readonly #context: TimelineContext;
+  readonly #context: ComputeContext;
   readonly #lineage: Lineage;
   readonly #steps: SchemaStep[] = [];
 
-  constructor(context: TimelineContext, lineage: Lineage) {
+  constructor(context: ComputeContext, lineage: Lineage) {
     this.#context = context;
     this.#lineage = lineage;
   }

@@ -18,7 +18,7 @@ import { TidemarkError, isTidemarkError } from '../../../src/base/errors.ts';
 import { type Naming, namingOf } from '../../../src/register/deployment.ts';
 import { commonPoint } from '../../../src/timeline/ancestry.ts';
 import { type ConflictPolicy, type MergeConnection, SqlFailure } from '../../engine/api.ts';
-import type { ResolvedPoint } from '../../volumes/timelines/point-in-time-resolver.ts';
+import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
 import type { Comparer } from '../comparer.ts';
 import { sqlSide } from '../engine-side.ts';
 import type { Declarations } from '../identity/declarations.ts';

@@ -3,10 +3,10 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import type { BulkLoader } from '../../bulk-load/api.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
 import type { VolumeModes } from '../../volumes/modes.ts';
-import type { TimelineContext } from '../../volumes/timelines/context.ts';
+import type { ComputeContext } from '../../timelines/context.ts';
 import type { Regions } from './messages.ts';
 
-export interface GlobalContext extends TimelineContext {
+export interface GlobalContext extends ComputeContext {
   readonly modes: VolumeModes;
   readonly bulkLoader: BulkLoader;
   readonly regions: Regions;

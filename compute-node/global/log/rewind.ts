@@ -2,9 +2,9 @@
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import { headRun } from '../../../src/timeline/visibility.ts';
-import { backtrackPin, changeRetention, pinPoint, unpin } from '../../volumes/timelines/pins.ts';
-import { pointOf } from '../../volumes/timelines/retained-state.ts';
-import { namedOf } from '../../volumes/timelines/volume-registers.ts';
+import { backtrackPin, changeRetention, pinPoint, unpin } from '../../timelines/pins.ts';
+import { pointOf } from '../../timelines/retained-state.ts';
+import { namedOf } from '../../timelines/volume-registers.ts';
 import type { RegionLink } from '../link/link.ts';
 import { positionOf } from '../link/anchors.ts';
 import { isSameData } from '../link/history.ts';

@@ -11,7 +11,7 @@ import { restoreConcurrency } from '../../backup/restore/settings.ts';
 import { type BackupStatus, statusOfOpen, type VolumeBackupStatus } from '../../backup/status.ts';
 import { checkVolumeName } from '../../cluster/io/directory.ts';
 import type { ComputeNode } from '../../node.ts';
-import type { Timeline } from '../../volumes/timelines/history.ts';
+import type { Timeline } from '../../timelines/history.ts';
 import { flag, text } from './body.ts';
 import { closingOf, loadDatabase, refuseUnlessEmpty, reportProgress } from './files.ts';
 import { route, Streamed } from './route.ts';

@@ -10,7 +10,7 @@ import type { EngineStatus } from '../../engine/api.ts';
 import type { RunningStatement } from '../../engine/running-batches.ts';
 import type { VolumeLogStatus } from '../../log/volume-log.ts';
 import type { TopologyNode } from '../../monitoring/topology.ts';
-import type { HistoryWindow, Timelines } from '../../volumes/timelines/api.ts';
+import type { HistoryWindow, Timelines } from '../../timelines/api.ts';
 import { backupStatus } from './backup.ts';
 import { bad } from './http.ts';
 import { type Identity, route, type RouteContext } from './route.ts';

@@ -4,7 +4,7 @@
  */
 import * as v from 'valibot';
 import { parsePointInTime, splitPointInTime } from '../../../src/timeline/point-in-time.ts';
-import type { ResolvedPointInTime } from '../../volumes/timelines/api.ts';
+import type { ResolvedPointInTime } from '../../timelines/api.ts';
 import { count, offByDefault, text } from './body.ts';
 import { route } from './route.ts';
 

@@ -1,6 +1,6 @@
 /** The admin routes that list, create, drop, configure and fail over volumes. */
 import * as v from 'valibot';
-import { readableVolumes } from '../../volumes/timelines/volume-tree.ts';
+import { readableVolumes } from '../../timelines/volume-tree.ts';
 import { mayRead } from '../access/require.ts';
 import { flag, text } from './body.ts';
 import { route } from './route.ts';

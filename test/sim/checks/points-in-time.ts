@@ -4,7 +4,7 @@ import { type Lsn, toPageNumber, type VolumeId } from '../../../src/log/lsn.ts';
 import { formatPointInTime, type PointInTime } from '../../../src/timeline/point-in-time.ts';
 import type { ReadPoint, Run } from '../../../src/log/run.ts';
 import { headRun, runById, visiblePath } from '../../../src/timeline/visibility.ts';
-import type { ResolvedPointInTime } from '../../../compute-node/volumes/timelines/api.ts';
+import type { ResolvedPointInTime } from '../../../compute-node/timelines/api.ts';
 import type { MicroOperation } from '../../checkers/history.ts';
 import { perform, type PlannedOperation } from '../cluster/objects.ts';
 import type { Oracle } from './oracle.ts';

@@ -14,7 +14,7 @@ import { WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
 import { decodeManifest, decodeRetention } from '../../../src/register/codec.ts';
 import { decodeMoved } from '../../../src/register/place.ts';
 import type { ManifestValue, RetentionValue } from '../../../src/register/values.ts';
-import { childOf, isClonePin } from '../../../compute-node/volumes/timelines/pins.ts';
+import { childOf, isClonePin } from '../../../compute-node/timelines/pins.ts';
 import type { World } from '../world/world.ts';
 
 const MANIFEST_PREFIX = 'manifest/';

@@ -43,9 +43,9 @@ import { OutgoingFailovers } from '../../../compute-node/volumes/routing/outgoin
 import { OpenVolumes, type OpenVolumesOptions } from '../../../compute-node/volumes/open.ts';
 import { VolumeLocator } from '../../../compute-node/volumes/routing/locator.ts';
 import { RoutedConnection } from '../../../compute-node/volumes/routing/routed-connection.ts';
-import type { TimelineContext } from '../../../compute-node/volumes/timelines/context.ts';
-import type { PrimaryAccess } from '../../../compute-node/volumes/timelines/primary-access.ts';
-import { TimelinesOnNode } from '../../../compute-node/volumes/timelines/timelines.ts';
+import type { ComputeContext } from '../../../compute-node/timelines/context.ts';
+import type { PrimaryAccess } from '../../../compute-node/timelines/primary-access.ts';
+import { TimelinesOnNode } from '../../../compute-node/timelines/timelines.ts';
 import type { Oracle } from '../checks/oracle.ts';
 import { type Host, SimClient, type Tap } from '../world/client.ts';
 import type { Links } from '../world/links.ts';
@@ -455,7 +455,7 @@ export class SimComputeNode implements LinkAcceptor {
             ? null
             : new Backups({ ...parts, ...store, primaries: this.#otherNodes(), isIncluded: () => true });
         const regions = this.#options.regionsOf?.(this) ?? null;
-        const context: TimelineContext = {
+        const context: ComputeContext = {
           ...(regions && { readMode: (volume) => directory.settings.readMode(volume) }),
           backups: this.backups ?? undefined,
           directory,

@@ -2,7 +2,7 @@
 import type { BackupShape } from '../../checks/backups.ts';
 import type { Mutant, SeedBias } from '../mutant.ts';
 
-const RETAINED_STATE = 'compute-node/volumes/timelines/retained-state.ts';
+const RETAINED_STATE = 'compute-node/timelines/retained-state.ts';
 const UPLOAD = 'compute-node/backup/upload';
 const ARCHIVE = 'compute-node/backup/archive';
 const NO_OPERATORS = { operators: 0, pauseMs: 100, kills: 0, maxVolumes: 1, backMs: 200 };
@@ -152,7 +152,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
         workload: { clients: 4, pauseMs: 20, writes: 1 },
       },
     ),
-    ['compute-node/volumes/timelines/drops.ts', 'await backups?.beforeDrop(name);', ''],
+    ['compute-node/timelines/drops.ts', 'await backups?.beforeDrop(name);', ''],
     [
       `${UPLOAD}/volume-backup.ts`,
       'this.#maintaining.stop();',

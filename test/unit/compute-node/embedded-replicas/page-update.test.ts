@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { pagesToSend, pointAt } from '../../../../compute-node/embedded-replicas/page-update.ts';
 import { LOCK_BYTE_PAGE } from '../../../../compute-node/engine/database-file/sqlite-header.ts';
-import type { ResolvedPoint } from '../../../../compute-node/volumes/timelines/point-in-time-resolver.ts';
+import type { ResolvedPoint } from '../../../../compute-node/timelines/point-in-time-resolver.ts';
 import { toLsn } from '../../../../src/log/lsn.ts';
 
 describe('the pages of an update', () => {

@@ -8,9 +8,9 @@ import { LOG_READER, LogSource } from '../../../../compute-node/global/log/sourc
 import { HistoryPuller } from '../../../../compute-node/log/read/io/pull-history.ts';
 import { READER_EXPIRY_MS } from '../../../../compute-node/log/write/io/floor-keeper.ts';
 import { modeOf, VolumeModes } from '../../../../compute-node/volumes/modes.ts';
-import { Drops } from '../../../../compute-node/volumes/timelines/drops.ts';
-import { pinPoint } from '../../../../compute-node/volumes/timelines/pins.ts';
-import { pointOf } from '../../../../compute-node/volumes/timelines/retained-state.ts';
+import { Drops } from '../../../../compute-node/timelines/drops.ts';
+import { pinPoint } from '../../../../compute-node/timelines/pins.ts';
+import { pointOf } from '../../../../compute-node/timelines/retained-state.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { decodeHistoryRecords } from '../../../../src/log/history-records.ts';
 import { toLsn } from '../../../../src/log/lsn.ts';

@@ -3,7 +3,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { openDirectory } from '../../../../compute-node/cluster/io/directory.ts';
 import { NO_REGIONS } from '../../../../compute-node/global/link/context.ts';
 import { DroppedMembers, droppedParents } from '../../../../compute-node/operations/dropped-members.ts';
-import { TimelinesOnNode } from '../../../../compute-node/volumes/timelines/timelines.ts';
+import { TimelinesOnNode } from '../../../../compute-node/timelines/timelines.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import { type NodeId, toPageNumber, toPgIndex } from '../../../../src/log/lsn.ts';
 import { common, computeNode, POLLING } from '../../../support/memory-regions.ts';

@@ -6,10 +6,10 @@ import type { BatchEvent, Engine, RunOptions } from '../../../../compute-node/en
 import type { VolumeLog } from '../../../../compute-node/log/volume-log.ts';
 import { modeOf, type NextMode, VolumeModes } from '../../../../compute-node/volumes/modes.ts';
 import { OpenVolumes } from '../../../../compute-node/volumes/open.ts';
-import { cloneVolume } from '../../../../compute-node/volumes/timelines/clone.ts';
-import type { TimelineContext } from '../../../../compute-node/volumes/timelines/context.ts';
-import { Drops } from '../../../../compute-node/volumes/timelines/drops.ts';
-import { PointInTimeResolver } from '../../../../compute-node/volumes/timelines/point-in-time-resolver.ts';
+import { cloneVolume } from '../../../../compute-node/timelines/clone.ts';
+import type { ComputeContext } from '../../../../compute-node/timelines/context.ts';
+import { Drops } from '../../../../compute-node/timelines/drops.ts';
+import { PointInTimeResolver } from '../../../../compute-node/timelines/point-in-time-resolver.ts';
 import { nodeClock } from '../../../../src/adapters/clock.ts';
 import { nodeCrc32 } from '../../../../src/adapters/crc32.ts';
 import { silentLogger } from '../../../../src/adapters/logger.ts';
@@ -77,7 +77,7 @@ function computeNode(computeId: string, beforeRead = async (_log: VolumeLog): Pr
     links.close();
   });
   const readMode = (volume: VolumeId) => directory.settings.readMode(volume);
-  const context = { ...common, directory, clients, links, volumes, readMode } as unknown as TimelineContext;
+  const context = { ...common, directory, clients, links, volumes, readMode } as unknown as ComputeContext;
   return { volumes, context, modes: new VolumeModes(context) };
 }
 

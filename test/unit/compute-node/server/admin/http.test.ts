@@ -6,7 +6,7 @@ import { adminHandler } from '../../../../../compute-node/server/admin/handler.t
 import { readJson } from '../../../../../compute-node/server/admin/http.ts';
 import type { ImportFile } from '../../../../../compute-node/engine/api.ts';
 import type { ComputeNode } from '../../../../../compute-node/node.ts';
-import { httpPrimaryAccess } from '../../../../../compute-node/volumes/timelines/primary-access.ts';
+import { httpPrimaryAccess } from '../../../../../compute-node/timelines/primary-access.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import { parsePointInTime } from '../../../../../src/timeline/point-in-time.ts';
 import { RunningOperations } from '../../../../../compute-node/operations/running-operations.ts';

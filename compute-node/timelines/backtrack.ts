@@ -1,0 +1,137 @@
+/**
+ * A backtrack makes a volume continue in place from an older point. The primary drains its writer and does a
+ * normal takeover, which closes the head run and opens a new run whose parent is the target. The undone
+ * history stays in the tree of runs, so another backtrack can return to it.
+ *
+ * Invariants
+ * 1. The target is pinned from before the takeover until the new run is installed. Otherwise any node could
+ *    raise the GC horizon past it meanwhile, and storage nodes that do not yet know that the head descends
+ *    from the target would collect its history.
+ * 2. The undo bookmark is the end of the previous state, even if the request is retried after a lost
+ *    response.
+ * 3. No SQLite connection or cached page survives a backtrack, because the engine is replaced.
+ */
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { KIB } from '../../src/base/limits.ts';
+import { encodeManifest } from '../../src/register/codec.ts';
+import { requireWritable } from '../../src/register/mode.ts';
+import type { ManifestValue } from '../../src/register/values.ts';
+import { KeyedMutex } from '../cluster/io/keyed-mutex.ts';
+import type { Lsn } from '../../src/log/lsn.ts';
+import { formatPointInTime, type PointInTime } from '../../src/timeline/point-in-time.ts';
+import type { NamedVolume } from '../cluster/io/directory.ts';
+import { MOVED, retryWhileMoving } from '../cluster/io/retry-while-moving.ts';
+import type { Backtracked, BacktrackOptions } from './api.ts';
+import type { ComputeContext } from './context.ts';
+import type { PointInTimeResolver } from './point-in-time-resolver.ts';
+import { backtrackPin, replaceBacktrackPin, unpin } from './pins.ts';
+
+const ATTEMPT_CHARS = 16;
+/** This size allows a few thousand backtracks within the window. */
+const MAX_MANIFEST_BYTES = 512 * KIB;
+
+export class Backtracks {
+  readonly #context: ComputeContext;
+  readonly #resolver: PointInTimeResolver;
+  /** A mutex per volume, so that its backtracks run one at a time. */
+  readonly #mutex = new KeyedMutex();
+  /** The unpins of finished backtracks, by volume. They run without delaying the response. */
+  readonly #unpinning = new Map<string, Promise<void>>();
+
+  constructor(context: ComputeContext, resolver: PointInTimeResolver) {
+    this.#context = context;
+    this.#resolver = resolver;
+  }
+
+  backtrack(name: string, to: PointInTime, options: BacktrackOptions = {}): Promise<Backtracked> {
+    return retryWhileMoving(this.#context, MOVED, async () => {
+      try {
+        await this.#context.volumes.get(name);
+      } catch (error) {
+        if (!isTidemarkError(error, 'VOLUME_HELD')) throw error;
+        return this.#atPrimary(name, to, options, error);
+      }
+      return this.#mutex.take(name, () => this.#backtrack(name, to, options));
+    });
+  }
+
+  /** Resolves when all backtracks and unpins on this node have finished. */
+  async stop(): Promise<void> {
+    await this.#mutex.settled();
+    await Promise.all(this.#unpinning.values());
+  }
+
+  async #backtrack(name: string, to: PointInTime, options: BacktrackOptions): Promise<Backtracked> {
+    await this.#unpinning.get(name);
+    const { directory, logger, random } = this.#context;
+    const { registers } = directory;
+    const resolved = await this.#resolver.resolve(name, to);
+    const { named, manifest, point, committedAtMicros } = resolved;
+    checkManifestSize(name, manifest);
+    const mode = await this.#context.readMode?.(named.volume);
+    if (mode !== undefined) requireWritable(name, mode, 'be backtracked');
+    if (options.force !== true && mode?.manager != null)
+      await (await this.#context.volumes.get(name)).gate?.checkBacktrack?.(point.lsn);
+    const pin = { name: backtrackPin(random.id(ATTEMPT_CHARS)), point };
+    await replaceBacktrackPin(registers, named, manifest, pin);
+    let leftAtLsn: Lsn;
+    try {
+      const reason = backtracked(name, to);
+      ({ leftAtLsn } = await this.#context.volumes.rewind(named, point, reason));
+    } catch (error) {
+      // Another node took the volume while it was closed here. That node backtracks to the same LSN.
+      if (!isTidemarkError(error, 'VOLUME_HELD')) throw error;
+      return await this.#atPrimary(name, { kind: 'lsn', lsn: point.lsn }, options, error);
+    } finally {
+      const unpinning = this.#unpin(named, pin.name).finally(() => this.#unpinning.delete(name));
+      this.#unpinning.set(name, unpinning);
+    }
+    logger.log('info', 'backtracked a volume', { name, to: point.lsn, from: leftAtLsn });
+    return {
+      name,
+      to: { name, point, committedAtMicros },
+      undo: formatPointInTime({ kind: 'lsn', lsn: leftAtLsn }),
+    };
+  }
+
+  async #unpin(named: NamedVolume, pin: string): Promise<void> {
+    const { directory, logger } = this.#context;
+    await unpin(directory.registers, named, pin).catch((error: unknown) => {
+      if (!isTidemarkError(error)) throw error;
+      logger.log('warn', 'could not release the pin of a backtrack; it remains until the next backtrack', {
+        name: named.name,
+        error,
+      });
+    });
+  }
+
+  async #atPrimary(
+    name: string,
+    to: PointInTime,
+    options: BacktrackOptions,
+    held: TidemarkError,
+  ): Promise<Backtracked> {
+    const { primaries, volumes } = this.#context;
+    const primary = await volumes.findPrimary(await volumes.lookup(name));
+    // The primary has closed the volume meanwhile: the retry opens it here.
+    if (primary === null) throw held;
+    return primaries.backtrack(primary, name, to, options);
+  }
+}
+
+/**
+ * Throws TOO_LARGE if the manifest is too big. Undone history keeps runs from being merged
+ * (src/timeline/sealed-runs.ts), and space must remain for openings, which must never be refused.
+ */
+function checkManifestSize(name: string, manifest: ManifestValue): void {
+  if (encodeManifest(manifest).length <= MAX_MANIFEST_BYTES) return;
+  throw new TidemarkError('TOO_LARGE', `volume '${name}' has reached its limit of retained backtracks`, {
+    nextStep: `Shorten its history window (\`tidemark window ${name} 1h\`) and reopen it later, or clone the point in time instead.`,
+  });
+}
+
+function backtracked(name: string, to: PointInTime): TidemarkError {
+  return new TidemarkError('BACKTRACKED', `volume '${name}' was backtracked to ${formatPointInTime(to)}`, {
+    nextStep: 'Retry; the next statement sees the volume as of that point in time.',
+  });
+}

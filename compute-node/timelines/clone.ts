@@ -1,0 +1,169 @@
+/**
+ * A clone is a new volume whose first run continues from a point in another volume. Cloning copies no data
+ * and does not interrupt the parent. It costs a few register writes, whatever the volume's size.
+ *
+ * Invariants
+ * 1. The pin in the parent is written before the name, which makes the clone visible.
+ * 2. The clone's record (volume-records.ts) and its manifest, which names the parent, are written before the
+ *    pin. A clone that a crash leaves half made therefore has a record and no name. It is cleaned up like a
+ *    dropped volume, and no pin is leaked.
+ * 3. The name is written last, and is removed again if the clone was cleaned up as an orphan meanwhile.
+ */
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import type { Now, Random } from '../../src/env/env.ts';
+import type { Epoch } from '../../src/log/epoch.ts';
+import type { NodeId, VolumeId } from '../../src/log/lsn.ts';
+import { encodeManifest, encodeRetention } from '../../src/register/codec.ts';
+import type { VolumeMode } from '../../src/register/mode.ts';
+import { placeOf } from '../../src/register/place.ts';
+import { REGISTER_FORMAT, type RetentionValue } from '../../src/register/values.ts';
+import type { PointInTime } from '../../src/timeline/point-in-time.ts';
+import { checkVolumeName, type NamedVolume, volumeExists } from '../cluster/io/directory.ts';
+import { creationTimedOut } from '../cluster/io/volume-records.ts';
+import { cloneManifest } from '../cluster/manifests.ts';
+import { placeSix } from '../cluster/placement.ts';
+import type { Clone } from './api.ts';
+import type { ComputeContext } from './context.ts';
+import type { PointInTimeResolver, ResolvedPoint } from './point-in-time-resolver.ts';
+import { clonePin, pinPoint } from './pins.ts';
+import { readRetention } from './volume-registers.ts';
+
+const ID_CHARS = 16;
+/** A clone this young cannot have been cleaned up as an orphan, because that takes minutes (drops.ts). */
+const ORPHANS_ARE_OLDER_MS = 500;
+
+export interface CloneSource {
+  readonly name: string;
+  readonly pointInTime: PointInTime | null;
+}
+
+/** What a feature that manages the clone decides in advance. */
+export interface ManagedClone {
+  /** An id from `newVolumeId`. */
+  readonly volume: VolumeId;
+  /** The clone's first mode. It never inherits its parent's. */
+  readonly mode: VolumeMode;
+}
+
+interface CloneOptions extends Partial<ManagedClone> {
+  readonly context: ComputeContext;
+  readonly resolver: PointInTimeResolver;
+  /** Cleans up the remains of a clone whose creation failed. */
+  readonly giveUp: (volume: NamedVolume) => Promise<void>;
+}
+
+export function newVolumeId(random: Random): VolumeId {
+  return random.id(ID_CHARS) as VolumeId;
+}
+
+export async function cloneVolume(options: CloneOptions, source: CloneSource, name: string): Promise<Clone> {
+  const { context, resolver, mode } = options;
+  const { directory, random } = context;
+  checkVolumeName(name);
+  if (name === source.name) {
+    throw new TidemarkError('CYCLE', `'${name}' cannot be a clone of itself`, {
+      nextStep: 'Choose another name. To rewind a volume in place, use a backtrack.',
+    });
+  }
+  const resolving = resolver.resolve(source.name, source.pointInTime);
+  resolving.catch(() => undefined);
+  if ((await directory.lookup(name)) !== null) throw volumeExists(name);
+  const from = await resolving;
+  const settings = directory.settings.read(from.named.volume);
+  settings.catch(() => undefined);
+  await announce(context, from);
+  const child: NamedVolume = {
+    format: REGISTER_FORMAT,
+    name,
+    volume: options.volume ?? newVolumeId(random),
+    registerMembers: await registerMembers(context, from.named),
+    registerGeneration: 0,
+  };
+  const epoch: Epoch = { number: 1, writerId: random.id(ID_CHARS) };
+  const startedAt = context.clock.now();
+  try {
+    const pin = { name: clonePin(child.volume), point: from.point };
+    // Each write waits for the previous one, but runs its prepare phase concurrently.
+    const entered = settled([
+      directory.records.enter(child),
+      ...firstValues(context, child, epoch, from),
+      settings.then(({ mode: _, ...ofParent }) =>
+        directory.settings.create(child.volume, { ...ofParent, ...(mode && { mode }) }),
+      ),
+    ]);
+    const pinned = pinPoint(directory.registers, from.named, from.manifest, pin, entered);
+    await directory.giveName(child, pinned);
+    const isQuick = elapsedMs(startedAt, context.clock.now()) < ORPHANS_ARE_OLDER_MS;
+    if (!isQuick && (await readRetention(directory.registers, child)).dropped) throw creationTimedOut(name);
+  } catch (error) {
+    await options.giveUp(child).catch((cause: unknown) => {
+      if (!isTidemarkError(cause)) throw cause;
+      context.logger.log('warn', 'cleanup of an incomplete clone is deferred', { name, error: cause });
+    });
+    throw error;
+  }
+  context.volumes.noteClone({ named: child, epoch });
+  context.logger.log('info', 'cloned a volume', { from: source.name, lsn: from.point.lsn, name });
+  return { name, volume: child.volume, from };
+}
+
+/**
+ * Sends the parent's VDL to its storage nodes. A PG without a record near the clone point is known to be
+ * complete up to it only by nodes that have a later VDL. The next heartbeat would carry it, but if the writer
+ * died first, the clone would wait until the parent is reopened. (A writer on another node has already
+ * announced it in PointInTimeResolver.resolveHeld.)
+ */
+async function announce(context: ComputeContext, { named }: ResolvedPoint): Promise<void> {
+  const opened = await context.volumes.peek(named.name)?.catch(() => null);
+  await opened?.log.past.announce();
+}
+
+/** Returns the parent's register members, or six newly placed ones if any is draining or removed. */
+async function registerMembers(context: ComputeContext, parent: NamedVolume): Promise<readonly NodeId[]> {
+  const { directory } = context;
+  const { draining, nodes } = directory.cluster;
+  const isGood = parent.registerMembers.every(
+    (member) => !draining.includes(member) && nodes.some(({ nodeId }) => nodeId === member),
+  );
+  return isGood ? parent.registerMembers : placeSix(nodes, await directory.loads());
+}
+
+function firstValues(
+  { directory }: ComputeContext,
+  child: NamedVolume,
+  epoch: Epoch,
+  { point, manifest, retention, committedAtMicros }: ResolvedPoint,
+): readonly Promise<unknown>[] {
+  const { volume } = child;
+  const { registers } = directory;
+  const first: RetentionValue = {
+    format: REGISTER_FORMAT,
+    volume,
+    floor: point.lsn,
+    windowMs: retention.windowMs,
+    dropped: false,
+    pins: [],
+  };
+  const origin = cloneManifest({
+    volume,
+    epoch,
+    parent: manifest,
+    at: point,
+    lastCommitTimeMicros: committedAtMicros ?? 0,
+  });
+  return [
+    registers.createVolume('retention', volume, placeOf(child), encodeRetention(first)),
+    registers.createVolume('manifest', volume, placeOf(child), encodeManifest(origin)),
+  ];
+}
+
+/** Returns the larger elapsed time of the two clocks, because one of them stops while the machine sleeps. */
+function elapsedMs(from: Now, to: Now): number {
+  return Math.max(to.monotonicMs - from.monotonicMs, (to.wallMicros - from.wallMicros) / 1_000);
+}
+
+/** Waits for all of `work` before it throws the first failure, so that no write can race with the cleanup. */
+async function settled(work: readonly Promise<unknown>[]): Promise<void> {
+  const results = await Promise.allSettled(work);
+  for (const result of results) if (result.status === 'rejected') throw result.reason;
+}

@@ -1,0 +1,45 @@
+/** Keeps a change of a volume's settings from being lost in a deployment's switch (deploy/settings.ts). */
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { deploymentOf } from '../../src/register/deployment.ts';
+import type { NamedVolume } from '../cluster/io/directory.ts';
+import { retryUntilDeadline } from '../cluster/io/retry.ts';
+import type { ComputeContext } from './context.ts';
+
+const POLICY = {
+  /** A switch that stalls is given up well before. */
+  timeoutMs: 15_000,
+  pauseMs: 100,
+  shouldRetry: (error: unknown): boolean => isTidemarkError(error, 'OUTCOME_UNKNOWN'),
+};
+/** A switch that outlasts this many attempts may have lost its compute node. */
+const PATIENT_ATTEMPTS = 20;
+
+/** Repeats `change` until the volume that it has changed still had the name, and was not frozen, afterwards. */
+export function despiteSwitch<T>(
+  context: ComputeContext,
+  name: string,
+  change: (named: NamedVolume) => Promise<T>,
+): Promise<T> {
+  const { volumes, readMode } = context;
+  let attempts = 0;
+  return retryUntilDeadline(context, POLICY, async () => {
+    const named = await volumes.lookup(name);
+    const result = await change(named);
+    const mode = await readMode?.(named.volume);
+    if (deploymentOf(mode)?.name !== name || mode?.kind === 'writable') return result;
+    attempts += 1;
+    if (attempts > PATIENT_ATTEMPTS) {
+      // Opening the volume completes the switch or gives it up.
+      await volumes.get(name).catch((error: unknown) => {
+        if (!isTidemarkError(error)) throw error;
+      });
+    }
+    throw new TidemarkError(
+      'OUTCOME_UNKNOWN',
+      `volume '${name}' is being switched, and may lose the change`,
+      {
+        nextStep: 'Retry the request.',
+      },
+    );
+  });
+}

@@ -1,0 +1,87 @@
+/**
+ * Reads and sets how far back a volume can be read: its GC horizon, the corresponding time, and the window
+ * that the horizon follows.
+ */
+import { TidemarkError } from '../../src/base/errors.ts';
+import { MAX_WINDOW_MS } from '../../src/base/limits.ts';
+import { type Lsn, toPgIndex } from '../../src/log/lsn.ts';
+import { QuorumSet } from '../../src/quorum/quorum-set.ts';
+import type { ManifestValue } from '../../src/register/values.ts';
+import { headRun } from '../../src/timeline/visibility.ts';
+import type { NamedVolume } from '../cluster/io/directory.ts';
+import type { HistoryWindow } from './api.ts';
+import type { ComputeContext } from './context.ts';
+import { despiteSwitch } from './despite-switch.ts';
+import type { PointInTimeResolver } from './point-in-time-resolver.ts';
+import { changeRetention } from './pins.ts';
+
+const STATUS_TIMEOUT_MS = 1_000;
+const MS_PER_HOUR = 3_600_000;
+
+export class HistoryWindows {
+  readonly #context: ComputeContext;
+  readonly #resolver: PointInTimeResolver;
+  readonly #onReleased: (named: NamedVolume) => void;
+
+  /** `onReleased` is called when some of a volume's history may have become collectable. */
+  constructor(
+    context: ComputeContext,
+    resolver: PointInTimeResolver,
+    onReleased: (named: NamedVolume) => void,
+  ) {
+    this.#onReleased = onReleased;
+    this.#context = context;
+    this.#resolver = resolver;
+  }
+
+  /** Does not open the volume. If it is not open here, the newest LSN is the storage nodes' last VDL. */
+  async read(name: string): Promise<HistoryWindow> {
+    const known = await this.#resolver.known(name);
+    const { manifest, retention } = known;
+    const { volume, runs } = manifest;
+    const head = headRun(runs);
+    const newestLsn = head.lastLsn ?? (await this.#durableLsn(name, manifest));
+    const newest = { volume, run: head.id, lsn: newestLsn };
+    const [oldestMicros, newestMicros] = await Promise.all([
+      this.#resolver.floorStamp(known),
+      this.#resolver.stampOf(known, newest),
+    ]);
+    return { windowMs: retention.windowMs, floorLsn: retention.floor, oldestMicros, newestLsn, newestMicros };
+  }
+
+  async set(name: string, windowMs: number): Promise<HistoryWindow> {
+    if (!Number.isSafeInteger(windowMs) || windowMs < 0 || windowMs > MAX_WINDOW_MS) {
+      throw new TidemarkError('BAD_REQUEST', `a history window of ${windowMs} ms is out of range`, {
+        nextStep: `Specify between 0 and ${MAX_WINDOW_MS / MS_PER_HOUR} hours.`,
+      });
+    }
+    const [named, committed] = await despiteSwitch(this.#context, name, async (found) => {
+      const changed = await changeRetention(this.#context.directory.registers, found, (current) =>
+        current.windowMs === windowMs ? null : { ...current, windowMs },
+      );
+      return [found, changed] as const;
+    });
+    const opened = await this.#context.volumes.peek(name)?.catch(() => null);
+    if (opened?.log.volume === named.volume) opened.log.past.noteRetention(committed);
+    this.#onReleased(named);
+    return this.read(name);
+  }
+
+  async #durableLsn(name: string, manifest: ManifestValue): Promise<Lsn> {
+    const opened = await this.#context.volumes.peek(name)?.catch(() => null);
+    if (opened != null) return opened.log.vdl;
+    const { clients, directory } = this.#context;
+    const { clusterId } = directory.cluster;
+    const first = manifest.pgs[toPgIndex(0)];
+    const nodes = first === undefined ? [] : QuorumSet.of(first).nodes;
+    const request = { clusterId, onlyVolume: manifest.volume };
+    const replies = await Promise.allSettled(
+      nodes.map((node) => clients.get(node)?.call('status', request, { timeoutMs: STATUS_TIMEOUT_MS })),
+    );
+    const segments = replies.flatMap((reply) =>
+      reply.status === 'fulfilled' ? (reply.value?.segments ?? []) : [],
+    );
+    const reported = segments.flatMap(({ volume, vdl }) => (volume === manifest.volume ? [vdl] : []));
+    return Math.max(headRun(manifest.runs).firstLsn - 1, ...reported) as Lsn;
+  }
+}

@@ -1,0 +1,130 @@
+/** Lists a volume's history for display: its runs, the clones that branch from them, and its commits. */
+import type { Lsn, RunId } from '../../src/log/lsn.ts';
+import type { RunParent } from '../../src/log/run.ts';
+import type { ManifestValue } from '../../src/register/values.ts';
+import type { PointInTime } from '../../src/timeline/point-in-time.ts';
+import { ANY_TIME } from '../../src/timeline/resolve-point-in-time.ts';
+import { type VisibleStretch, visiblePath } from '../../src/timeline/visibility.ts';
+import { type FoundCommit, findCommit } from '../log/read/io/find-commit.ts';
+import type { ComputeContext } from './context.ts';
+import type { PointInTimeResolver, ResolvedPoint } from './point-in-time-resolver.ts';
+import { childOf, isClonePin } from './pins.ts';
+
+export interface Timeline {
+  /** The runs, oldest first. Each continues from its `parent`. */
+  readonly runs: readonly {
+    readonly run: RunId;
+    readonly parent: RunParent | null;
+    readonly firstLsn: Lsn;
+    /** The run's last LSN, or null while the run is open. */
+    readonly lastLsn: Lsn | null;
+    /** The time when the run became the head, or 0 if it was never opened. */
+    readonly openedAtMicros: number;
+  }[];
+  readonly clones: readonly { readonly name: string; readonly run: RunId; readonly lsn: Lsn }[];
+  /** The periods that can be restored from backups, even if the cluster no longer retains them. */
+  readonly backups: readonly { readonly fromMicros: number; readonly toMicros: number }[];
+}
+
+export interface CommitsOptions {
+  /** Lists the commits visible at this point in time. Null means now. */
+  readonly at: PointInTime | null;
+  /** Lists only commits below this LSN. */
+  readonly before: Lsn | null;
+  readonly limit: number;
+}
+
+export interface Commits {
+  /** The commits, newest first. */
+  readonly commits: readonly { readonly lsn: Lsn; readonly committedAtMicros: number }[];
+  /** True if older commits are still retained. */
+  readonly more: boolean;
+}
+
+export class Histories {
+  readonly #context: ComputeContext;
+  readonly #resolver: PointInTimeResolver;
+
+  constructor(context: ComputeContext, resolver: PointInTimeResolver) {
+    this.#context = context;
+    this.#resolver = resolver;
+  }
+
+  async timeline(name: string): Promise<Omit<Timeline, 'backups'>> {
+    const { manifest, retention } = await this.#resolver.known(name);
+    const children = retention.pins.filter(isClonePin);
+    const names =
+      children.length === 0
+        ? new Map<string, string>()
+        : new Map<string, string>(
+            (await this.#context.directory.list()).map((named) => [named.volume, named.name]),
+          );
+    return {
+      runs: manifest.runs.map(({ id, parent, firstLsn, lastLsn, openedAtMicros }) => {
+        return { run: id, parent, firstLsn, lastLsn, openedAtMicros };
+      }),
+      clones: children.flatMap((pin) => {
+        const clone = names.get(childOf(pin));
+        // A dropped clone has no name, but keeps its pin until it is cleaned up.
+        return clone === undefined ? [] : [{ name: clone, run: pin.point.run, lsn: pin.point.lsn }];
+      }),
+    };
+  }
+
+  async commits(name: string, { at, before, limit }: CommitsOptions): Promise<Commits> {
+    const resolved = await this.#resolver.resolve(name, at);
+    const commits: Commits['commits'][number][] = [];
+    for await (const { lsn, micros } of this.#newestFirst(resolved, before)) {
+      if (lsn < resolved.retention.floor) break;
+      if (commits.length === limit) return { commits, more: true };
+      commits.push({ lsn, committedAtMicros: micros });
+    }
+    return { commits, more: false };
+  }
+
+  /** Yields the commits visible at the point, except those that a clone inherits from its parent. */
+  async *#newestFirst(resolved: ResolvedPoint, before: Lsn | null): AsyncGenerator<FoundCommit> {
+    const { point, manifest } = resolved;
+    for (const stretch of visiblePath(manifest.runs, point.run, point.lsn, point.volume)) {
+      if (stretch.volume !== point.volume) return;
+      const lastLsn = before === null ? stretch.lastLsn : (Math.min(stretch.lastLsn, before - 1) as Lsn);
+      if (lastLsn >= stretch.firstLsn) yield* this.#ofStretch(resolved, { ...stretch, lastLsn });
+    }
+  }
+
+  /** Merges the commits of all PGs, newest first. Each commit is known to only one PG. */
+  async *#ofStretch(resolved: ResolvedPoint, stretch: VisibleStretch): AsyncGenerator<FoundCommit> {
+    const next = await Promise.all(
+      resolved.manifest.pgs.map((_, pg) => this.#newestOf(resolved, pg, stretch, stretch.lastLsn)),
+    );
+    for (;;) {
+      let newest = -1;
+      for (const [pg, commit] of next.entries()) {
+        if (commit !== null && commit.lsn > (next[newest]?.lsn ?? 0)) newest = pg;
+      }
+      const commit = next[newest];
+      if (commit == null) return;
+      yield commit;
+      next[newest] = await this.#newestOf(resolved, newest, stretch, (commit.lsn - 1) as Lsn);
+    }
+  }
+
+  #newestOf(
+    { manifest, requiredScls }: ResolvedPoint,
+    index: number,
+    { run, firstLsn }: VisibleStretch,
+    throughLsn: Lsn,
+  ): Promise<FoundCommit | null> {
+    if (throughLsn < firstLsn) return Promise.resolve(null);
+    const { clients, clock, timers, directory } = this.#context;
+    const options = { clients, clusterId: directory.cluster.clusterId, clock, timers };
+    const alone: ManifestValue = { ...manifest, pgs: manifest.pgs.slice(index, index + 1) };
+    const bounds = { run, throughLsn, throughMicros: ANY_TIME };
+    return findCommit(
+      options,
+      alone,
+      bounds,
+      () => Math.min(throughLsn, requiredScls[index] ?? throughLsn) as Lsn,
+    );
+  }
+}

@@ -1,0 +1,434 @@
+/**
+ * Resolves a point in time to a read point, using the rules in src/timeline/resolve-point-in-time.ts.
+ *
+ * 1. If the volume is open here, the writer supplies the durable LSN, after confirming that it is still the
+ *    writer.
+ * 2. Otherwise, snapshots and points in closed runs are resolved from the registers, without the primary.
+ * 3. Points in the open run are resolved by the primary.
+ * 4. If there is no primary, this node takes the volume over first, because a crashed writer may never have
+ *    reported its last commits.
+ */
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import type { Lsn, PgIndex, VolumeId } from '../../src/log/lsn.ts';
+import {
+  deploymentOf,
+  namingOf,
+  otherSide,
+  precedesSwitch,
+  standbyName,
+} from '../../src/register/deployment.ts';
+import type { VolumeMode } from '../../src/register/mode.ts';
+import {
+  type ManifestValue,
+  REGISTER_FORMAT,
+  type RetentionValue,
+  type SkewedSpan,
+} from '../../src/register/values.ts';
+import { clockBehindError, skewedTimeError, stampLeadMicros } from '../../src/timeline/clock-skew.ts';
+import { isRetained } from '../../src/timeline/retained.ts';
+import { formatPointInTime, formatTime, type PointInTime } from '../../src/timeline/point-in-time.ts';
+import {
+  type AgoFrom,
+  ANY_TIME,
+  floorPoint,
+  foundPoint,
+  type KnownHistory,
+  type PointInTimePlan,
+  planPointInTime,
+  requireRetained,
+  timeAgo,
+} from '../../src/timeline/resolve-point-in-time.ts';
+import type { ReadPoint } from '../../src/log/run.ts';
+import { closingTail, headRun, runById } from '../../src/timeline/visibility.ts';
+import type { NamedVolume } from '../cluster/io/directory.ts';
+import { type FoundCommit, type CommitBounds, findCommit, stateAt } from '../log/read/io/find-commit.ts';
+import { isOrigin } from '../cluster/manifests.ts';
+import type { OpenedVolume } from '../volumes/registry.ts';
+import { MOVED_OR_UNAVAILABLE, retryWhileMoving } from '../cluster/io/retry-while-moving.ts';
+import type { ResolvedPointInTime } from './api.ts';
+import type { ComputeContext } from './context.ts';
+import type { PointInTimeJson } from './primary-access.ts';
+import { droppedMeanwhile } from './pins.ts';
+import { readManifest, readRetention } from './volume-registers.ts';
+
+/** A resolved point in time, with the values of the volume's registers at resolution. */
+export interface ResolvedPoint extends ResolvedPointInTime {
+  readonly named: NamedVolume;
+  readonly manifest: ManifestValue;
+  readonly retention: RetentionValue;
+  /** For each PG, the SCL that a segment needs to serve the point. */
+  readonly requiredScls: readonly Lsn[];
+}
+
+/** What was known about a volume at one instant. */
+export interface KnownVolume {
+  readonly named: NamedVolume;
+  readonly manifest: ManifestValue;
+  readonly retention: RetentionValue;
+  readonly history: KnownHistory;
+  readonly tailOf: (pg: PgIndex, at: Lsn) => Lsn;
+  /** The newest commit of the open run, if it is known without a request. */
+  readonly newest: FoundCommit | null;
+}
+
+type Find = Extract<PointInTimePlan, { kind: 'find' }>;
+
+export class PointInTimeResolver {
+  readonly #context: ComputeContext;
+  readonly #spansOf: (volume: VolumeId) => Promise<readonly SkewedSpan[]>;
+
+  constructor(
+    context: ComputeContext,
+    spansOf = (volume: VolumeId) => context.directory.skewedSpans.read(volume),
+  ) {
+    this.#spansOf = spansOf;
+    this.#context = context;
+  }
+
+  /** A null `pointInTime` means now. Rejects like Timelines.resolve. */
+  async resolve(
+    name: string,
+    pointInTime: PointInTime | null,
+    agoFrom: AgoFrom = 'instant',
+  ): Promise<ResolvedPoint> {
+    return retryWhileMoving(this.#context, MOVED_OR_UNAVAILABLE, async () => {
+      const opening = this.#context.volumes.peek(name);
+      if (opening !== null) return this.#fromWriter(await opening, pointInTime, agoFrom);
+      return this.#fromRegisters(name, pointInTime, agoFrom);
+    });
+  }
+
+  /** Resolves a point for another compute node. Rejects with UNAVAILABLE unless the volume is open here. */
+  async resolveHeld(
+    name: string,
+    pointInTime: PointInTime | null,
+    agoFrom: AgoFrom,
+  ): Promise<PointInTimeJson> {
+    const opening = this.#context.volumes.peek(name);
+    if (opening === null) {
+      throw new TidemarkError('UNAVAILABLE', `volume '${name}' is no longer open on this compute node`, {
+        nextStep: 'Retry; the request will go to the new primary.',
+      });
+    }
+    const opened = await opening;
+    const { point, committedAtMicros, requiredScls } = await this.#fromWriter(opened, pointInTime, agoFrom);
+    // The caller may clone at this point after this writer has died, so storage nodes need the VDL now.
+    await opened.log.past.announce();
+    return { ...point, committedAtMicros, requiredScls };
+  }
+
+  /** Returns the volume's state according to its registers. */
+  async known(name: string): Promise<KnownVolume> {
+    return this.#knownOfRegisters(await this.#context.volumes.lookup(name), 0);
+  }
+
+  /** Returns the timestamp of the oldest retained point, or null if it is unknown. */
+  floorStamp(known: KnownVolume): Promise<number | null> {
+    return this.stampOf(known, floorPoint(known.history)).catch(() => null);
+  }
+
+  /** Returns the timestamp of the newest commit visible at the point, or null if its own volume has none. */
+  async stampOf(known: Pick<KnownVolume, 'manifest' | 'tailOf'>, point: ReadPoint): Promise<number | null> {
+    const { runs, volume } = known.manifest;
+    let limit = point.lsn;
+    for (let run = runById(runs, point.run); run !== null; ) {
+      const throughLsn = Math.min(limit, run.lastLsn ?? limit) as Lsn;
+      if (throughLsn >= run.firstLsn) {
+        const bounds = { run: run.id, throughLsn, throughMicros: ANY_TIME };
+        const commit = await this.#find(known, bounds);
+        if (commit !== null) return commit.micros;
+      }
+      if (run.parent === null || run.parent.volume !== volume) return null;
+      limit = run.parent.lsn;
+      run = runById(runs, run.parent.run);
+    }
+    return null;
+  }
+
+  async #fromWriter(
+    opened: OpenedVolume,
+    pointInTime: PointInTime | null,
+    agoFrom: AgoFrom,
+  ): Promise<ResolvedPoint> {
+    return sinceSwitch(this.#fromLog(opened, pointInTime, agoFrom), pointInTime, opened.mode);
+  }
+
+  async #fromLog(
+    { name, log, mode }: OpenedVolume,
+    pointInTime: PointInTime | null,
+    agoFrom: AgoFrom,
+  ): Promise<ResolvedPoint> {
+    const { clock, volumes } = this.#context;
+    const { registers } = log.past;
+    const reading = this.#retention({
+      format: REGISTER_FORMAT,
+      name,
+      volume: log.volume,
+      registerMembers: registers.members,
+      registerGeneration: registers.generation,
+    });
+    // If the name now leads to another volume, that error is more useful than this one.
+    reading.catch(() => undefined);
+    const [named] = await Promise.all([volumes.lookup(name), log.confirmReadable()]);
+    if (named.volume !== log.volume) {
+      if (deploymentOf(mode)?.role === 'live')
+        throw new TidemarkError('DEPOSED', `volume '${name}' was switched`);
+      throw new TidemarkError('VOLUME_DROPPED', `volume '${name}' was dropped and recreated`, {
+        nextStep: 'Retry the request.',
+      });
+    }
+    const retention = await reading;
+    const { manifest, lastCommitMicros } = log.past;
+    const lsn = log.headLsn;
+    const known: KnownVolume = {
+      named,
+      manifest,
+      retention,
+      tailOf: (pg, at) => log.past.requiredScl(pg, at),
+      newest: lsn < headRun(manifest.runs).firstLsn ? null : { lsn, micros: lastCommitMicros },
+      history: {
+        name,
+        volume: log.volume,
+        runs: manifest.runs,
+        retention,
+        durableLsn: log.vdl,
+        isNewest: true,
+        nowMicros: Math.max(clock.now().wallMicros, lastCommitMicros),
+      },
+    };
+    await this.#requireRightClock(known, pointInTime, agoFrom);
+    const plan = planPointInTime(known.history, pointInTime, agoFrom);
+    if (plan.kind === 'find' && log.headLsn > log.vdl && (await this.#mayGrow(known, plan))) {
+      await log.whenDurable(log.headLsn).catch((error: unknown) => {
+        throw asUnsettled(name, error);
+      });
+      const history = { ...known.history, durableLsn: log.vdl };
+      return this.#settle({ ...known, history }, planPointInTime(history, pointInTime, agoFrom));
+    }
+    return this.#settle(known, plan);
+  }
+
+  async #fromRegisters(
+    name: string,
+    pointInTime: PointInTime | null,
+    agoFrom: AgoFrom,
+  ): Promise<ResolvedPoint> {
+    const { volumes, readMode } = this.#context;
+    const named = await volumes.lookup(name);
+    // Only a name that a deployment has moved has a past in another volume.
+    const mode =
+      pointInTime !== null && named.move !== undefined ? await readMode?.(named.volume) : undefined;
+    return sinceSwitch(this.#fromNamed(named, pointInTime, agoFrom), pointInTime, mode);
+  }
+
+  async #fromNamed(
+    named: NamedVolume,
+    pointInTime: PointInTime | null,
+    agoFrom: AgoFrom,
+  ): Promise<ResolvedPoint> {
+    const { clock, primaries, volumes } = this.#context;
+    const { name } = named;
+    const known = await this.#knownOfRegisters(named, clock.now().wallMicros);
+    await this.#requireRightClock(known, pointInTime, agoFrom);
+    const plan = planPointInTime(known.history, pointInTime, agoFrom);
+    // A volume has no segments before its first opening, so a reader or clone of this point would hang.
+    if (plan.kind !== 'unknown' && !isOrigin(known.manifest)) return this.#settle(known, plan);
+    const primary = await volumes.findPrimary(named);
+    if (primary === null) return this.#fromWriter(await volumes.get(name), pointInTime, agoFrom);
+    return this.#fromJson(named, await primaries.resolve(primary, name, pointInTime, agoFrom));
+  }
+
+  /** Rejects with CLOCK_SKEW if the time might resolve to a different state than clients saw then. */
+  async #requireRightClock(
+    known: KnownVolume,
+    pointInTime: PointInTime | null,
+    agoFrom: AgoFrom,
+  ): Promise<void> {
+    if (pointInTime?.kind !== 'time' && pointInTime?.kind !== 'ago') return;
+    // This means the newest state, whatever its timestamp.
+    if (pointInTime.kind === 'ago' && pointInTime.micros === 0 && agoFrom === 'instant') return;
+    const { clients, clock, timers, directory } = this.#context;
+    const { name, volume, durableLsn, nowMicros } = known.history;
+    const what = `volume '${name}'`;
+    const { wallMicros } = clock.now();
+    if (stampLeadMicros(nowMicros, wallMicros) > 0) {
+      if (pointInTime.kind === 'ago') throw clockBehindError(what, nowMicros, wallMicros);
+      // A later timestamp that the clock has passed proves that no commit of that time was stamped ahead.
+      const request = { clients, clusterId: directory.cluster.clusterId, clock, timers };
+      const lastRight = await stateAt(request, known.manifest, durableLsn, wallMicros, known.tailOf);
+      if (pointInTime.micros > (lastRight?.micros ?? 0)) throw clockBehindError(what, nowMicros, wallMicros);
+    }
+    const micros =
+      pointInTime.kind === 'ago' ? timeAgo(nowMicros, pointInTime.micros, agoFrom) : pointInTime.micros;
+    const error = skewedTimeError(what, await this.#spansOf(volume), micros);
+    if (error !== null) throw error;
+  }
+
+  /**
+   * Completes the primary's response. It rereads the registers, which may have changed since the last read.
+   */
+  async #fromJson(named: NamedVolume, reported: PointInTimeJson): Promise<ResolvedPoint> {
+    const { manifest, retention } = await this.#knownOfRegisters(named, 0);
+    const { volume, run, lsn, committedAtMicros, requiredScls } = reported;
+    if (volume !== named.volume || runById(manifest.runs, run) === null) {
+      throw new TidemarkError(
+        'UNAVAILABLE',
+        `the primary of volume '${named.name}' changed during the request`,
+        {
+          nextStep: 'Retry the request.',
+        },
+      );
+    }
+    const point = { volume, run, lsn };
+    return { name: named.name, point, committedAtMicros, named, manifest, retention, requiredScls };
+  }
+
+  async #knownOfRegisters(named: NamedVolume, wallMicros: number): Promise<KnownVolume> {
+    const { registers } = this.#context.directory;
+    const [manifest, retention] = await Promise.all([readManifest(registers, named), this.#retention(named)]);
+    const head = headRun(manifest.runs);
+    return {
+      named,
+      manifest,
+      retention,
+      tailOf: (_pg, at) => at,
+      newest: null,
+      history: {
+        name: named.name,
+        volume: named.volume,
+        runs: manifest.runs,
+        retention,
+        durableLsn: (head.firstLsn - 1) as Lsn,
+        isNewest: false,
+        nowMicros: Math.max(wallMicros, head.openedAtMicros),
+      },
+    };
+  }
+
+  async #retention(named: NamedVolume): Promise<RetentionValue> {
+    const retention = await readRetention(this.#context.directory.registers, named);
+    if (retention.dropped) throw droppedMeanwhile(named);
+    return retention;
+  }
+
+  /**
+   * Returns true if commits within the plan's bounds may still be in flight. None can be once a later commit
+   * is durable.
+   */
+  async #mayGrow(known: KnownVolume, { run, throughLsn, throughMicros }: Find): Promise<boolean> {
+    if (runById(known.manifest.runs, run)?.lastLsn !== null || throughMicros === ANY_TIME) return false;
+    const newest = await this.#find(known, { run, throughLsn, throughMicros: ANY_TIME });
+    return newest === null || newest.micros <= throughMicros;
+  }
+
+  async #settle(known: KnownVolume, plan: PointInTimePlan): Promise<ResolvedPoint> {
+    const { named, manifest, history } = known;
+    let { retention } = known;
+    if (plan.kind === 'unknown') {
+      throw new TidemarkError('UNAVAILABLE', `volume '${named.name}' is being opened`, {
+        nextStep: 'Retry the request.',
+      });
+    }
+    let point: ReadPoint;
+    let stamp: number | null;
+    if (plan.kind === 'point') {
+      point = plan.point;
+      await this.#requireKept(known, point);
+      stamp = point.lsn === known.newest?.lsn ? known.newest.micros : await this.stampOf(known, point);
+    } else {
+      const commit = await this.#find(known, plan);
+      point = foundPoint(history, plan, commit?.lsn ?? null);
+      // Commits below the GC horizon are collected individually, so one found there may not be the newest,
+      // even if a pin keeps it. The horizon may also have risen during the search.
+      retention = await this.#retention(named);
+      const unpinned = { ...history, retention: { ...retention, pins: [] } };
+      await this.#requireKept({ ...known, history: unpinned }, point);
+      stamp = commit === null ? await this.stampOf(known, point) : commit.micros;
+    }
+    const requiredScls = manifest.pgs.map(({ pg }) => requiredScl(known, point, pg));
+    return { name: named.name, point, committedAtMicros: stamp, named, manifest, retention, requiredScls };
+  }
+
+  async #requireKept(known: KnownVolume, point: ReadPoint): Promise<void> {
+    const { history } = known;
+    if (isRetained(history.runs, history.retention, point)) return;
+    // The error names the window's start time if possible. A failed lookup of it must not mask GONE.
+    requireRetained(history, point, await this.floorStamp(known));
+  }
+
+  #find(
+    { manifest, tailOf }: Pick<KnownVolume, 'manifest' | 'tailOf'>,
+    bounds: CommitBounds,
+  ): Promise<FoundCommit | null> {
+    const { clients, clock, timers, directory } = this.#context;
+    const { clusterId } = directory.cluster;
+    return findCommit({ clients, clusterId, clock, timers }, manifest, bounds, (pg) =>
+      tailOf(pg, bounds.throughLsn),
+    );
+  }
+}
+
+/** Rejects with GONE if clients of the name used another volume at that point in time. */
+async function sinceSwitch(
+  resolving: Promise<ResolvedPoint>,
+  pointInTime: PointInTime | null,
+  mode: VolumeMode | undefined,
+): Promise<ResolvedPoint> {
+  const naming = namingOf(mode);
+  const last = naming?.periods.at(-1);
+  if (naming === null || last?.from == null || last.to !== null) return resolving;
+  if (pointInTime === null) return resolving;
+  const when = formatPointInTime(pointInTime);
+  const member = deploymentOf(mode);
+  const elsewhere =
+    member?.role === 'live' && member.hasSwitched
+      ? `${standbyName(naming.name, otherSide(member.side))}@${when}`
+      : null;
+  if (pointInTime.kind === 'snapshot') {
+    return resolving.catch((error: unknown) => {
+      if (elsewhere === null || !isTidemarkError(error, 'SNAPSHOT_NOT_FOUND')) throw error;
+      throw new TidemarkError(error.code, error.message, {
+        nextStep: `If it was created before the switch of the deployment, use ${elsewhere}.`,
+      });
+    });
+  }
+  const resolved = await resolving.catch((error: unknown) => {
+    const isOfOther =
+      pointInTime.kind === 'lsn' && isTidemarkError(error, 'CUT') && precedesSwitch(naming, pointInTime.lsn);
+    if (isOfOther || (isTidemarkError(error, 'BEFORE_CREATION') && naming.periods[0]?.from !== null))
+      return null;
+    throw error;
+  });
+  if (resolved !== null && !precedesSwitch(naming, resolved.point.lsn)) return resolved;
+  throw new TidemarkError(
+    'GONE',
+    `${when} is before the switch of a deployment at ${formatTime(last.from.micros)}, when '${naming.name}' was another volume`,
+    {
+      nextStep:
+        elsewhere !== null
+          ? `Use ${elsewhere}.`
+          : 'That volume was dropped when the deployment finished. Restore the point in time from a backup.',
+    },
+  );
+}
+
+/**
+ * Converts OUTCOME_UNKNOWN to NO_QUORUM, because the caller wrote nothing that could have an unknown outcome.
+ */
+function asUnsettled(name: string, error: unknown): unknown {
+  if (!isTidemarkError(error, 'OUTCOME_UNKNOWN')) return error;
+  return new TidemarkError(
+    'NO_QUORUM',
+    `commits to ${name} at that time are still waiting for a write quorum`,
+    {
+      nextStep:
+        'Run `tidemark status` to check that four of six storage nodes are up, or specify an earlier point in time.',
+    },
+  );
+}
+
+function requiredScl({ manifest, tailOf }: KnownVolume, { run: id, lsn }: ReadPoint, pg: PgIndex): Lsn {
+  const run = runById(manifest.runs, id);
+  const closing = run === null ? null : closingTail(run, pg);
+  return closing === null ? tailOf(pg, lsn) : (Math.min(lsn, closing) as Lsn);
+}

@@ -1,0 +1,61 @@
+/**
+ * Caches recently resolved points in time, because over HTTP each statement opens its point again. A past
+ * time or LSN always resolves to the same point. However, the volume's name may be reused meanwhile, or the
+ * history may be collected (reads then fail with GONE).
+ */
+import type { Clock } from '../../src/env/env.ts';
+import { formatPointInTime, type PointInTime } from '../../src/timeline/point-in-time.ts';
+import type { ResolvedPoint } from './point-in-time-resolver.ts';
+
+const AGE_MS = 2_000;
+const MAX_ENTRIES = 256;
+
+interface RecentPointInTime {
+  readonly resolved: ResolvedPoint;
+  readonly untilMs: number;
+}
+
+export class RecentPointsInTime {
+  readonly #clock: Clock;
+  /** The entries, oldest first. */
+  readonly #entries = new Map<string, RecentPointInTime>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  get(name: string, pointInTime: PointInTime): ResolvedPoint | null {
+    const entry = this.#entries.get(keyOf(name, pointInTime));
+    return entry === undefined || entry.untilMs <= this.#nowMs() ? null : entry.resolved;
+  }
+
+  note(pointInTime: PointInTime, resolved: ResolvedPoint): void {
+    if (!isFixed(pointInTime)) return;
+    const key = keyOf(resolved.name, pointInTime);
+    this.#entries.delete(key);
+    this.#entries.set(key, { resolved, untilMs: this.#nowMs() + AGE_MS });
+    const oldest = this.#entries.keys().next();
+    if (this.#entries.size > MAX_ENTRIES && oldest.done !== true) this.#entries.delete(oldest.value);
+  }
+
+  /** Invalidates the entries of a name whose volume is being dropped or replaced. */
+  forget(name: string): void {
+    for (const key of [...this.#entries.keys()]) if (key.startsWith(`${name}@`)) this.#entries.delete(key);
+  }
+
+  #nowMs(): number {
+    return this.#clock.now().monotonicMs;
+  }
+}
+
+/**
+ * Returns true if the point always resolves the same way. A snapshot can be dropped and recreated, and a
+ * relative time moves with the clock.
+ */
+function isFixed({ kind }: PointInTime): boolean {
+  return kind === 'time' || kind === 'lsn';
+}
+
+function keyOf(name: string, pointInTime: PointInTime): string {
+  return `${name}@${formatPointInTime(pointInTime)}`;
+}

@@ -1,0 +1,69 @@
+/**
+ * Reads and changes a volume's settings, which apply to all its clients. A change is committed first, and
+ * then the primary is notified.
+ */
+import { isTidemarkError } from '../../src/base/errors.ts';
+import { modeRefusal } from '../../src/register/mode.ts';
+import type { SettingsChange } from '../cluster/io/volume-settings.ts';
+import type { VolumeSettings } from './api.ts';
+import type { ComputeContext } from './context.ts';
+import { despiteSwitch } from './despite-switch.ts';
+
+export class SettingsOfVolumes {
+  readonly #context: ComputeContext;
+
+  constructor(context: ComputeContext) {
+    this.#context = context;
+  }
+
+  async read(name: string): Promise<VolumeSettings> {
+    const { volume } = await this.#context.volumes.lookup(name);
+    const { foreignKeys, concurrentTransactions = false } =
+      await this.#context.directory.settings.read(volume);
+    return { name, foreignKeys, concurrentTransactions };
+  }
+
+  /**
+   * A node that opens the volume reads the settings after it has won the epoch. So it either reads the new
+   * values, or is found here as the primary and notified.
+   */
+  async change(name: string, change: SettingsChange): Promise<VolumeSettings> {
+    const { directory, primaries, logger, volumes } = this.#context;
+    const [named, changed] = await despiteSwitch(this.#context, name, async (found) => {
+      const mode = await this.#context.readMode?.(found.volume);
+      if (mode?.kind === 'secondary') throw modeRefusal(name, mode, 'change its settings');
+      return [found, await directory.settings.change(found.volume, change)] as const;
+    });
+    const { foreignKeys, concurrentTransactions = false } = changed;
+    if (!(await this.followHere(name))) {
+      const primary = await volumes.primaryElsewhere(named);
+      if (primary !== null) {
+        await primaries.followSettings(primary, name).catch((error: unknown) => {
+          if (!isTidemarkError(error)) throw error;
+          logger.log(
+            'warn',
+            'a compute node will use the old settings of a volume until it reopens the volume',
+            {
+              name,
+              computeId: primary.computeId,
+              error,
+            },
+          );
+        });
+      }
+    }
+    return { name, foreignKeys, concurrentTransactions };
+  }
+
+  /** Reloads the settings after a change. Returns false if the volume is not open here. */
+  async followHere(name: string): Promise<boolean> {
+    const opened = await this.#context.volumes.peek(name)?.catch(() => null);
+    if (opened == null) return false;
+    const { foreignKeys, concurrentTransactions = false } = await this.#context.directory.settings.read(
+      opened.log.volume,
+    );
+    opened.engine.enforceForeignKeys(foreignKeys);
+    opened.engine.beginConcurrently(concurrentTransactions);
+    return true;
+  }
+}

@@ -1,0 +1,65 @@
+/**
+ * Resolves what a client connects to: a volume name, or a read-only point in time `NAME@WHEN`. Later sessions
+ * refer to that point by its resolved LSN (`name`), so a stream keeps reading the same state however long it
+ * lives.
+ */
+import { type Role, roleAt } from '../../../src/access/roles.ts';
+import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
+import type { EngineConnection } from '../../engine/api.ts';
+import {
+  EMBEDDED_CONNECT_OPTIONS,
+  type VolumeConnectOptions,
+  type VolumeSessions,
+} from '../../session/volume-sessions.ts';
+import { noRole } from '../../session/errors.ts';
+import { volumeDropped } from '../../log/write/writer-errors.ts';
+import type { OpenedPointInTime } from '../api.ts';
+import { TimelineConnection } from './connection.ts';
+import type { TimelinesOnNode } from '../timelines.ts';
+
+interface SessionSource {
+  readonly timelines: TimelinesOnNode;
+  connect(
+    name: string,
+    routing: { readonly isNearby: boolean; readonly role: Role },
+  ): Promise<EngineConnection>;
+  reconnecting(name: string, connect: () => Promise<EngineConnection>): Promise<EngineConnection>;
+}
+
+export async function sessionsOf(
+  node: SessionSource,
+  text: string,
+  { isNearby, grants }: VolumeConnectOptions = EMBEDDED_CONNECT_OPTIONS,
+): Promise<VolumeSessions> {
+  const { name, pointInTime } = splitPointInTime(text);
+  const { timelines } = node;
+  const role = roleAt(grants, name);
+  if (role === null) throw noRole('read', name, null);
+  if (pointInTime === null) {
+    // Each connection looks up the volume again, because a backtrack replaces its engine.
+    const connect = () => node.connect(name, { isNearby, role });
+    return {
+      name,
+      connect: () => TimelineConnection.open(connect, { timelines, volume: name, pointInTime, grants }),
+    };
+  }
+  let held: OpenedPointInTime | null = await timelines.open(name, pointInTime);
+  const { point } = held;
+  const resolved = { kind: 'lsn', lsn: point.lsn } as const;
+  const connectHere = async (): Promise<EngineConnection> => {
+    const opened = held ?? (await timelines.open(name, resolved));
+    held = null;
+    try {
+      if (opened.point.volume !== point.volume) throw volumeDropped(name);
+      return await opened.engine.connect({ readonly: true, role });
+    } finally {
+      opened.release();
+    }
+  };
+  const connect = () => node.reconnecting(name, connectHere);
+  return {
+    name: `${name}@lsn:${point.lsn}`,
+    connect: () =>
+      TimelineConnection.open(connect, { timelines, volume: name, pointInTime: resolved, grants }),
+  };
+}

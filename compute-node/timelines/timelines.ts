@@ -1,0 +1,184 @@
+/** Implements Timelines for the volumes that this compute node can reach. Each operation has its own file. */
+import type { PointInTime } from '../../src/timeline/point-in-time.ts';
+import type { AgoFrom } from '../../src/timeline/resolve-point-in-time.ts';
+import type {
+  Backtracked,
+  BacktrackOptions,
+  Clone,
+  HistoryWindow,
+  OpenedPointInTime,
+  Snapshot,
+  Timelines,
+  VolumeNode,
+  VolumeSettings,
+} from './api.ts';
+import type { NamedVolume } from '../cluster/io/directory.ts';
+import type { SettingsChange } from '../cluster/io/volume-settings.ts';
+import { Backtracks } from './backtrack.ts';
+import { ClockWatch } from './clock-watch.ts';
+import { type CloneSource, cloneVolume, type ManagedClone } from './clone.ts';
+import type { ComputeContext } from './context.ts';
+import { Drops } from './drops.ts';
+import { type Commits, type CommitsOptions, Histories, type Timeline } from './history.ts';
+import { HistoryExpiry } from './history-expiry.ts';
+import { HistoryWindows } from './history-window.ts';
+import type { PointInTimeJson } from './primary-access.ts';
+import { PointInTimeResolver, type ResolvedPoint } from './point-in-time-resolver.ts';
+import { type OpenedPoint, OpenPointsInTime } from './open-points-in-time.ts';
+import { RecentPointsInTime } from './recent-points-in-time.ts';
+import { SettingsOfVolumes } from './settings.ts';
+import { Snapshots } from './snapshots.ts';
+import { volumeTree } from './volume-tree.ts';
+
+export class TimelinesOnNode implements Timelines {
+  readonly #context: ComputeContext;
+  readonly #resolver: PointInTimeResolver;
+  readonly #pointsInTime: OpenPointsInTime;
+  readonly #recent: RecentPointsInTime;
+  readonly #snapshots: Snapshots;
+  readonly #windows: HistoryWindows;
+  readonly #histories: Histories;
+  readonly #settings: SettingsOfVolumes;
+  readonly #backtracks: Backtracks;
+  readonly #drops: Drops;
+  readonly #clockWatch: ClockWatch;
+  readonly #expiry: HistoryExpiry;
+
+  /** `orphanAgeMs` is how long a nameless volume is assumed to be still in creation. */
+  constructor(context: ComputeContext, { orphanAgeMs }: { readonly orphanAgeMs?: number } = {}) {
+    this.#context = context;
+    this.#clockWatch = new ClockWatch(context);
+    this.#resolver = new PointInTimeResolver(context, (volume) => this.#clockWatch.spansOf(volume));
+    this.#pointsInTime = new OpenPointsInTime(context);
+    this.#recent = new RecentPointsInTime(context.clock);
+    this.#expiry = new HistoryExpiry(context);
+    const onReleased = (named: NamedVolume): void => this.#expiry.checkSoon(named);
+    this.#snapshots = new Snapshots(context, this.#resolver, onReleased);
+    this.#windows = new HistoryWindows(context, this.#resolver, onReleased);
+    this.#histories = new Histories(context, this.#resolver);
+    this.#settings = new SettingsOfVolumes(context);
+    this.#backtracks = new Backtracks(context, this.#resolver);
+    this.#drops = new Drops(context, orphanAgeMs, onReleased);
+    this.#drops.start();
+  }
+
+  resolve(name: string, pointInTime: PointInTime | null): Promise<ResolvedPoint> {
+    return this.#resolver.resolve(name, pointInTime);
+  }
+
+  async open(name: string, pointInTime: PointInTime): Promise<OpenedPointInTime> {
+    return this.#pointsInTime.open(
+      this.#recent.get(name, pointInTime) ?? (await this.#resolveAndNote(name, pointInTime)),
+    );
+  }
+
+  /** Opens a point in time that is already resolved. */
+  openPoint(resolved: ResolvedPoint): Promise<OpenedPoint> {
+    return this.#pointsInTime.open(resolved);
+  }
+
+  clone(source: CloneSource, newName: string, managed?: ManagedClone): Promise<Clone> {
+    const giveUp = this.#drops.clearAway.bind(this.#drops);
+    const cloning = cloneVolume(
+      { context: this.#context, resolver: this.#resolver, giveUp, ...managed },
+      source,
+      newName,
+    );
+    return this.#backedUp(newName, cloning);
+  }
+
+  drop(name: string, options?: { readonly force?: boolean }): Promise<{ readonly name: string }> {
+    this.#recent.forget(name);
+    // A point that was resolved during the drop may have been cached again.
+    return this.#drops.drop(name, options).finally(() => this.#recent.forget(name));
+  }
+
+  /** Forgets the recently resolved points in time of a name that now leads to another volume. */
+  forgetName(name: string): void {
+    this.#recent.forget(name);
+  }
+
+  /** Cleans up a volume whose creation failed, including its name if it has one. */
+  giveUp(named: NamedVolume): Promise<void> {
+    return this.#drops.clearAway(named);
+  }
+
+  /** Finds dropped and half-made volumes, and cleans up their remains. */
+  sweep(): Promise<void> {
+    return this.#drops.sweep();
+  }
+
+  backtrack(name: string, to: PointInTime, options?: BacktrackOptions): Promise<Backtracked> {
+    return this.#backtracks.backtrack(name, to, options);
+  }
+
+  createSnapshot(name: string, snapshot: string, pointInTime: PointInTime | null): Promise<Snapshot> {
+    return this.#backedUp(name, this.#snapshots.create(name, snapshot, pointInTime));
+  }
+
+  dropSnapshot(name: string, snapshot: string): Promise<Snapshot> {
+    return this.#backedUp(name, this.#snapshots.drop(name, snapshot));
+  }
+
+  snapshots(name: string): Promise<readonly Snapshot[]> {
+    return this.#snapshots.list(name);
+  }
+
+  settings(name: string): Promise<VolumeSettings> {
+    return this.#settings.read(name);
+  }
+
+  changeSettings(name: string, change: SettingsChange): Promise<VolumeSettings> {
+    return this.#backedUp(name, this.#settings.change(name, change));
+  }
+
+  /** Reloads the settings after another compute node has changed them. */
+  async followSettings(name: string): Promise<void> {
+    await this.#settings.followHere(name);
+  }
+
+  window(name: string): Promise<HistoryWindow> {
+    return this.#windows.read(name);
+  }
+
+  timeline(name: string): Promise<Omit<Timeline, 'backups'>> {
+    return this.#histories.timeline(name);
+  }
+
+  /** Rejects as `resolve` does. */
+  commits(name: string, options: CommitsOptions): Promise<Commits> {
+    return this.#histories.commits(name, options);
+  }
+
+  setWindow(name: string, windowMs: number): Promise<HistoryWindow> {
+    return this.#windows.set(name, windowMs);
+  }
+
+  volumes(): Promise<readonly VolumeNode[]> {
+    return volumeTree(this.#context);
+  }
+
+  async close(): Promise<void> {
+    this.#expiry.stop();
+    this.#clockWatch.stop();
+    await Promise.all([this.#drops.stop(), this.#backtracks.stop()]);
+    this.#pointsInTime.close();
+  }
+
+  /** Resolves a point for another compute node. The volume must be open here. */
+  resolveHeld(name: string, pointInTime: PointInTime | null, agoFrom: AgoFrom): Promise<PointInTimeJson> {
+    return this.#resolver.resolveHeld(name, pointInTime, agoFrom);
+  }
+
+  async #backedUp<T>(name: string, changing: Promise<T>): Promise<T> {
+    const changed = await changing;
+    this.#context.backups?.onChanged(name);
+    return changed;
+  }
+
+  async #resolveAndNote(name: string, pointInTime: PointInTime): Promise<ResolvedPoint> {
+    const resolved = await this.#resolver.resolve(name, pointInTime, 'second');
+    this.#recent.note(pointInTime, resolved);
+    return resolved;
+  }
+}

@@ -1,0 +1,34 @@
+/** Reads the volume's manifest, which lists its runs and the storage nodes that hold it. */
+import { TidemarkError } from '../../src/base/errors.ts';
+import { decodeManifest, decodeRetention } from '../../src/register/codec.ts';
+import { placeOf, type VolumeRegister } from '../../src/register/place.ts';
+import { type ManifestValue, REGISTER_FORMAT, type RetentionValue } from '../../src/register/values.ts';
+import type { NamedVolume } from '../cluster/io/directory.ts';
+import type { Registers } from '../cluster/io/registers.ts';
+import type { AdministeredLog } from '../log/volume-log.ts';
+
+export async function readManifest(registers: Registers, named: NamedVolume): Promise<ManifestValue> {
+  const { content } = await registers.readVolume('manifest', named.volume, placeOf(named));
+  return decodeManifest(written(named, 'manifest', content.value));
+}
+
+export async function readRetention(registers: Registers, named: NamedVolume): Promise<RetentionValue> {
+  const { content } = await registers.readVolume('retention', named.volume, placeOf(named));
+  return decodeRetention(written(named, 'retention', content.value));
+}
+
+/**
+ * Returns `value`, or throws CORRUPT if it is null: a volume is named only after both registers are
+ * committed.
+ */
+export function written(named: NamedVolume, register: VolumeRegister, value: Uint8Array | null): Uint8Array {
+  if (value !== null) return value;
+  throw new TidemarkError('CORRUPT', `the ${register} register of volume '${named.name}' is empty`, {
+    nextStep: 'Do not modify the data directories of the storage nodes, and report this error.',
+  });
+}
+
+export function namedOf({ name, volume, members }: AdministeredLog): NamedVolume {
+  const { members: registerMembers, generation: registerGeneration } = members.registers;
+  return { format: REGISTER_FORMAT, name, volume, registerMembers, registerGeneration };
+}

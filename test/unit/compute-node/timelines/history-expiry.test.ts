@@ -1,0 +1,103 @@
+import { describe, expect, it } from 'vitest';
+import type { NamedVolume } from '../../../../compute-node/cluster/io/directory.ts';
+import type { ComputeContext } from '../../../../compute-node/timelines/context.ts';
+import { HistoryExpiry } from '../../../../compute-node/timelines/history-expiry.ts';
+import { silentLogger } from '../../../../src/adapters/logger.ts';
+import type { FindCommitRequest } from '../../../../src/messages/history.ts';
+import { decodeRetention, encodeManifest, encodeRetention } from '../../../../src/register/codec.ts';
+import { TEST_NODES } from '../../../support/storage-cluster.ts';
+import { TestVolume } from '../../../support/storage-volume.ts';
+
+const HOUR_MS = 3_600_000;
+const STARTED_MICROS = 1_700_000_000_000_000;
+/** The volume has one commit per minute, the last of them when the process started. */
+const VDL = 1_000;
+const stampOf = (lsn: number): number => STARTED_MICROS - (VDL - lsn) * 60_000_000;
+
+function closedVolume({ aheadMs = 0, isHeld = false, laggard = '' } = {}) {
+  const test = new TestVolume();
+  const { volume, epoch } = test;
+  const base = test.manifest();
+  const manifest = { ...base, runs: base.runs.map((run) => ({ ...run, openedAtMicros: stampOf(0) })) };
+  let retention = encodeRetention({ ...test.retention(0), windowMs: HOUR_MS });
+  const reported = new Map<string, number>();
+  const clientOf = (nodeId: string) => ({
+    call: async (method: string, request: FindCommitRequest & { readonly retention: Uint8Array }) => {
+      if (method === 'tellRetention') reported.set(nodeId, decodeRetention(request.retention).floor);
+      const installedEpoch = nodeId === laggard ? { ...epoch, number: 0 } : epoch;
+      const lsn = Math.min(VDL, Math.floor((request.throughMicros - stampOf(0)) / 60_000_000));
+      const segments = [{ volume, vdl: VDL, installedEpoch, isBase: false }];
+      return { refusal: null, segments, lsn, commitTimeMicros: stampOf(lsn) };
+    },
+  });
+  const named = {
+    name: 'main',
+    volume,
+    registerMembers: [],
+    registerGeneration: 0,
+  } as unknown as NamedVolume;
+  let nowMs = 0;
+  let tick = (): void => {};
+  new HistoryExpiry({
+    logger: silentLogger,
+    clock: { now: () => ({ monotonicMs: nowMs, wallMicros: STARTED_MICROS + (nowMs + aheadMs) * 1_000 }) },
+    timers: {
+      every: (_ms: number, run: () => void) => {
+        tick = run;
+      },
+      after: () => ({ cancel: () => {} }),
+    },
+    clients: new Map(TEST_NODES.map(({ nodeId }) => [nodeId, clientOf(nodeId)])),
+    volumes: { opened: () => [], openPointsInTime: () => [], findPrimary: async () => (isHeld ? {} : null) },
+    directory: {
+      cluster: { clusterId: 'c' },
+      list: async () => [named],
+      registers: {
+        readVolume: async (register: string) => ({
+          content: { value: register === 'manifest' ? encodeManifest(manifest) : retention },
+        }),
+        changeVolume: async (
+          _r: string,
+          _v: string,
+          _p: unknown,
+          change: (bytes: Uint8Array) => Uint8Array | null,
+        ) => {
+          retention = change(retention) ?? retention;
+          return { content: { value: retention } };
+        },
+      },
+    },
+  } as unknown as ComputeContext);
+  const floorAfter = async (minutes: number): Promise<number> => {
+    nowMs = minutes * 60_000;
+    tick();
+    await new Promise((resolve) => setImmediate(resolve));
+    return decodeRetention(retention).floor;
+  };
+  return { floorAfter, reported };
+}
+
+describe('the history of a volume that is not open', () => {
+  it.each([0, 400 * 24 * HOUR_MS])('expires with its window, with the clock %d ms ahead', async (aheadMs) => {
+    const { floorAfter, reported } = closedVolume({ aheadMs });
+    expect(await floorAfter(1)).toBe(VDL - 60);
+    expect(await floorAfter(31)).toBe(VDL - 30);
+    expect(await floorAfter(61)).toBe(VDL);
+    expect([...reported.values()]).toEqual(TEST_NODES.map(() => VDL));
+  });
+
+  it('expires with a clock that is behind once it was watched for a whole window', async () => {
+    const { floorAfter } = closedVolume({ aheadMs: -400 * 24 * HOUR_MS });
+    expect([await floorAfter(1), await floorAfter(58), await floorAfter(61)]).toEqual([0, 0, VDL]);
+  });
+
+  it('is left to another compute node that has opened it', async () => {
+    expect(await closedVolume({ isHeld: true }).floorAfter(1)).toBe(0);
+  });
+
+  it('is not released on a storage node that lacks the newest manifest', async () => {
+    const { floorAfter, reported } = closedVolume({ laggard: 'az2-a' });
+    await floorAfter(1);
+    expect([reported.size, reported.has('az2-a')]).toEqual([5, false]);
+  });
+});
