@@ -441,7 +441,7 @@ export class ComputeNode {
     return {
       volumes: this.#volumes.opened().length,
       moments: this.#volumes.openPointsInTime().length,
-      spare: this.#engines.hasSpare ? 1 : 0,
+      spare: this.#engines.spares,
     };
   }
 

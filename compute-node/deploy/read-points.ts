@@ -66,14 +66,17 @@ async function withPoints<T>(
   work: (open: (point: ResolvedPoint) => Promise<EngineConnection>) => Promise<T>,
 ): Promise<T> {
   const connections: EngineConnection[] = [];
+  const releases: (() => void)[] = [];
   try {
     return await work(async (point) => {
       const { engine, release } = await timelines.openPoint(point);
-      const connection = await engine.connect({ readonly: true, isInternal: true }).finally(release);
+      releases.push(release);
+      const connection = await engine.connect({ readonly: true, isInternal: true });
       connections.push(connection);
       return connection;
     });
   } finally {
-    await Promise.all(connections.map((connection) => connection.close()));
+    await Promise.allSettled(connections.map((connection) => connection.close()));
+    for (const release of releases) release();
   }
 }

@@ -1,9 +1,9 @@
 /**
  * Provides worker threads for SQL engines. Starting a thread and loading SQLite takes 0.2 s of CPU time, and
  * an engine is opened while a client waits for its first row. So one spare thread is kept ready, with SQLite
- * loaded and warmed up. There is only one, because each holds about 30 MiB. When several volumes are opened
- * in a row, each thread is taken first and starts up while its volume opens. The thread of a closed volume
- * becomes the next spare.
+ * loaded and warmed up. Only one is started in advance, because each holds about 30 MiB. When several volumes
+ * are opened in a row, each thread is taken first and starts up while its volume opens. The threads of closed
+ * engines are kept for a while, because a merge or a deployment opens and closes several engines at a time.
  */
 import { isGuest } from '../../src/adapters/guest.ts';
 import { MessageChannel, type Worker } from 'node:worker_threads';
@@ -23,6 +23,10 @@ const PREPARE_DELAY_MS = 300;
  * callbacks registered with SQLite (compute-node/engine/worker).
  */
 const MAX_VOLUMES = 32;
+/** The limit on spare threads. A merge needs three. */
+const MAX_SPARES = 4;
+/** All spare threads but one are terminated when none has been added for this long. */
+const KEEP_MS = 30_000;
 /** The limit on reader threads across all volumes. A volume can always get its first one. */
 const MAX_READERS = 16;
 
@@ -50,15 +54,13 @@ interface StartedThread {
 export class EngineWorkers {
   readonly #workerUrl: URL;
   readonly #prepareDelayMs: number;
-  #spare: Worker | null = null;
-  /** Resolves when the spare thread has loaded SQLite or has exited. */
-  #spareLoaded: Promise<void> = Promise.resolve();
-  /** A second spare, which exists only after `whenReady(2)`. */
-  #reserve: StartedThread | null = null;
+  /** The spare threads, in the order in which they are taken. */
+  #spares: StartedThread[] = [];
   /** All live threads, including those in use, with the number of volumes that each has served. */
   readonly #running = new Map<Worker, number>();
   readonly #readers = new Set<Worker>();
   #timer: NodeJS.Timeout | null = null;
+  #trimTimer: NodeJS.Timeout | undefined;
   #isClosed = false;
 
   constructor(workerUrl: URL, prepareDelayMs = PREPARE_DELAY_MS) {
@@ -66,23 +68,21 @@ export class EngineWorkers {
     this.#prepareDelayMs = prepareDelayMs;
   }
 
-  /** True if a spare thread is ready or starting. */
-  get hasSpare(): boolean {
-    return this.#spare !== null;
+  /** The number of spare threads that are ready or starting. */
+  get spares(): number {
+    return this.#spares.length;
   }
 
   /** Resolves once the next `count` calls of `take` can return a thread that is ready for an engine. */
   async whenReady(count: 1 | 2 = 1): Promise<void> {
     if (this.#isClosed) return;
-    this.#prepare();
-    if (count === 2) this.#reserve ??= this.#startSpare();
-    await Promise.all([this.#spareLoaded, count === 2 && this.#reserve?.loaded]);
+    this.#prepare(count);
+    await Promise.all(this.#spares.slice(0, count).map(({ loaded }) => loaded));
   }
 
-  /** Returns the spare thread or a new one. Schedules the next spare, after `opening` if that is given. */
+  /** Returns a spare thread or a new one. Schedules the next spare, after `opening` if that is given. */
   take(opening?: Promise<unknown>): Worker {
-    const worker = this.#spare ?? this.#takeReserve()?.worker ?? this.#start(false).worker;
-    this.#spare = null;
+    const { worker } = this.#spares.shift() ?? this.#start(false);
     if (!isGuest()) worker.ref();
     const prepareLater = (): void => this.#prepareLater();
     if (opening === undefined) prepareLater();
@@ -98,17 +98,17 @@ export class EngineWorkers {
     return worker;
   }
 
-  /** Takes back a thread that has no engine, and makes it the spare. */
+  /** Takes back a thread that has no engine, and makes it a spare. */
   giveBack(worker: Worker): void {
     if (this.#isClosed || !this.#running.has(worker)) {
       void worker.terminate();
       return;
     }
-    // Prefer this thread, because the current spare may still be starting.
-    void this.#spare?.terminate();
     worker.unref();
-    this.#spare = worker;
-    this.#spareLoaded = Promise.resolve();
+    // This thread goes first, because the others may still be starting.
+    this.#spares.unshift({ worker, loaded: Promise.resolve() });
+    this.#trimTo(MAX_SPARES);
+    this.#trimLater();
   }
 
   /**
@@ -137,21 +137,9 @@ export class EngineWorkers {
   async close(): Promise<void> {
     this.#isClosed = true;
     if (this.#timer !== null) clearTimeout(this.#timer);
-    this.#spare = null;
-    this.#reserve = null;
+    clearTimeout(this.#trimTimer);
+    this.#spares = [];
     await Promise.all([...this.#running.keys()].map((worker) => worker.terminate()));
-  }
-
-  #takeReserve(): StartedThread | null {
-    const reserve = this.#reserve;
-    this.#reserve = null;
-    return reserve;
-  }
-
-  #startSpare(): StartedThread {
-    const started = this.#start(true);
-    started.worker.unref();
-    return started;
   }
 
   #start(isSpare: boolean): StartedThread {
@@ -165,8 +153,7 @@ export class EngineWorkers {
       onLoaded();
       this.#running.delete(worker);
       this.#readers.delete(worker);
-      if (this.#spare === worker) this.#spare = null;
-      if (this.#reserve?.worker === worker) this.#reserve = null;
+      this.#spares = this.#spares.filter((spare) => spare.worker !== worker);
     });
     // An error that breaks a spare thread will also break an engine's thread, which reports it.
     worker.on('error', () => {});
@@ -175,15 +162,28 @@ export class EngineWorkers {
 
   #prepareLater(): void {
     if (this.#isClosed || this.#timer !== null) return;
-    this.#timer = setTimeout(() => this.#prepare(), this.#prepareDelayMs);
+    this.#timer = setTimeout(() => {
+      this.#timer = null;
+      this.#prepare(1);
+    }, this.#prepareDelayMs);
     this.#timer.unref();
   }
 
-  #prepare(): void {
-    this.#timer = null;
-    if (this.#spare !== null) return;
-    const { worker, loaded } = this.#takeReserve() ?? this.#startSpare();
-    this.#spare = worker;
-    this.#spareLoaded = loaded;
+  #prepare(count: number): void {
+    while (this.#spares.length < count) {
+      const started = this.#start(true);
+      started.worker.unref();
+      this.#spares.push(started);
+      this.#trimLater();
+    }
+  }
+
+  #trimLater(): void {
+    clearTimeout(this.#trimTimer);
+    this.#trimTimer = setTimeout(() => this.#trimTo(1), KEEP_MS).unref();
+  }
+
+  #trimTo(count: number): void {
+    for (const { worker } of this.#spares.splice(count)) void worker.terminate();
   }
 }

@@ -72,7 +72,7 @@ export function metricsText(
     gauge('streams', 'Open client streams.', [[{}, sessions.streams]]),
     gauge(
       'engines',
-      'SQL engines by kind: for volumes, for past points in time, and one spare.',
+      'SQL engines by kind: for volumes, for past points in time, and spare ones.',
       Object.entries(node.engines).map(([kind, count]) => [{ kind }, count]),
     ),
     gauge('websockets', 'Open WebSockets.', [[{}, sessions.webSockets]]),

@@ -55,12 +55,16 @@ export class OpenPointsInTime {
     this.#timer.cancel();
   }
 
-  async open(resolved: ResolvedPoint): Promise<OpenedPoint> {
+  async open(resolved: ResolvedPoint, isBrief = false): Promise<OpenedPoint> {
     const { name, point, committedAtMicros, manifest } = resolved;
     const key = sharedKey(manifest, point);
     const reader = { name, lsn: seenAs(manifest, point).lsn, untilMs: this.#nowMs() + HOLD_MS };
     await this.#hold(key, reader);
-    const { past, release } = await this.#context.volumes.holdPast(key, () => this.#makeLog(resolved, key));
+    const { past, release } = await this.#context.volumes.holdPast(
+      key,
+      () => this.#makeLog(resolved, key),
+      isBrief,
+    );
     // A previous log with this key may have closed meanwhile and removed the hold.
     if (this.#readers.get(key) !== reader) await this.#hold(key, reader);
     return { name, point, committedAtMicros, engine: past.engine, log: past.log, release };

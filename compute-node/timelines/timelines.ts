@@ -72,9 +72,9 @@ export class TimelinesOnNode implements Timelines {
     );
   }
 
-  /** Opens a point in time that is already resolved. */
+  /** Opens a point in time that is already resolved. Its release closes it, unless it has other users. */
   openPoint(resolved: ResolvedPoint): Promise<OpenedPoint> {
-    return this.#pointsInTime.open(resolved);
+    return this.#pointsInTime.open(resolved, true);
   }
 
   clone(source: CloneSource, newName: string, managed?: ManagedClone): Promise<Clone> {

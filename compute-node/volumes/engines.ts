@@ -59,9 +59,9 @@ export class SqlEngines implements Engines {
     this.#workers = new EngineWorkers(options.workerUrl);
   }
 
-  /** True if a spare thread is ready or starting. */
-  get hasSpare(): boolean {
-    return this.#workers.hasSpare;
+  /** The number of spare threads that are ready or starting. */
+  get spares(): number {
+    return this.#workers.spares;
   }
 
   whenReady(count?: 1 | 2): Promise<void> {

@@ -230,8 +230,8 @@ export class OpenVolumes {
    * Returns the point in time with this key, and opens it with `makeLog` if necessary. It counts towards the
    * limit on open volumes, and stays open at least until it is released. Rejects with OVERLOADED.
    */
-  holdPast(key: string, makeLog: () => VolumeLog): ReturnType<VolumeRegistry['holdPast']> {
-    return this.#registry.holdPast(key, async (onEnded) => {
+  holdPast(key: string, makeLog: () => VolumeLog, isBrief = false): ReturnType<VolumeRegistry['holdPast']> {
+    const open = async (onEnded: OnEnded) => {
       const log = makeLog();
       try {
         return { name: log.name, log, engine: await this.#options.engines.openPast(log, onEnded) };
@@ -239,7 +239,8 @@ export class OpenVolumes {
         await log.close();
         throw error;
       }
-    });
+    };
+    return this.#registry.holdPast(key, open, isBrief);
   }
 
   /**

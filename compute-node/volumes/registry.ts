@@ -69,6 +69,8 @@ interface OpenEntry<T extends OpenedPast> {
   timesRequested: number;
   /** The number of uses that do not show up as connections. */
   holds: number;
+  /** True if every use of this point in time has been brief, so that none needs it after its release. */
+  isBrief: boolean;
   /** True if the last idle check found the entry unused. */
   wasIdle: boolean;
   /** The statement count and time at the last idle check that found activity. */
@@ -109,18 +111,22 @@ export class VolumeRegistry {
 
   /**
    * Returns the point in time with this key, and opens it with `open` if necessary. It stays open at least
-   * until it is released.
+   * until it is released. If all its uses are brief, it is closed then, which frees its thread for the next one.
    */
   async holdPast(
     key: string,
     open: (onEnded: OnEnded) => Promise<OpenedPast>,
+    isBrief = false,
   ): Promise<{ readonly past: OpenedPast; readonly release: () => void }> {
     const entry = await this.#use(this.#pointsInTime, key, 1, open);
+    entry.isBrief &&= isBrief;
     let isReleased = false;
     const release = (): void => {
       if (isReleased) return;
       isReleased = true;
       entry.holds -= 1;
+      if (entry.isBrief && this.#pointsInTime.get(key) === entry && isUnused(entry))
+        this.#startClosing(this.#pointsInTime, key, entry);
     };
     try {
       return { past: await entry.opening, release };
@@ -290,6 +296,7 @@ export class VolumeRegistry {
       lastUsed: 0,
       timesRequested: 0,
       holds: 0,
+      isBrief: true,
       wasIdle: false,
       activity: null,
     };

@@ -124,13 +124,15 @@ async function tryMerge(
   { differences, lineage, base, theirs, sides, connection, readHistory }: OpenedMerge,
   { into, policy, dryRun, renames = [], drops = [] }: MergeRequest,
 ): ReturnType<typeof mergeInTransaction> {
+  // The target's newest state stays open, because it may be compared once for each table.
+  let held: { close(): Promise<void> } | undefined;
   const targetChanges: TargetChanges = async function* (since, table) {
-    yield* differences.comparePoints(
-      lineage,
-      since === 'base' ? base : theirs,
-      await differences.resolve(into),
-      table,
-    );
+    const ours = await differences.resolve(into);
+    const opened = await differences.openSide(ours);
+    const previous = held;
+    held = opened;
+    await previous?.close();
+    yield* differences.comparePoints(lineage, since === 'base' ? base : theirs, ours, table);
   };
   let plan: MigrationPlan | null = null;
   try {
@@ -160,6 +162,8 @@ async function tryMerge(
     });
   } catch (error) {
     throw withOpenColumn(error instanceof SqlFailure ? asRefusal(error, into) : error, plan);
+  } finally {
+    await held?.close();
   }
 }
 

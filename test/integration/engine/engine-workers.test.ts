@@ -1,8 +1,8 @@
 /**
- * At most one spare thread with SQLite loaded is kept ready, and an engine that gets it works like any other.
+ * A spare thread with SQLite loaded is kept ready, and an engine that gets it works like any other.
  */
 import { Worker } from 'node:worker_threads';
-import { afterEach, expect, it } from 'vitest';
+import { afterEach, expect, it, vi } from 'vitest';
 import type { Engine } from '../../../compute-node/engine/api.ts';
 import { openEngine } from '../../../compute-node/engine/engine.ts';
 import { EngineWorkers } from '../../../compute-node/engine/engine-workers.ts';
@@ -16,7 +16,7 @@ const workers = new EngineWorkers(engineWorkerUrl);
 afterEach(() => workers.close());
 
 it('a spare thread is ready soon after one was taken, and works', async () => {
-  expect(workers.hasSpare).toBe(false);
+  expect(workers.spares).toBe(0);
   for (let round = 0; round < 3; round += 1) {
     const opening = openEngine({
       volume: new MemoryVolume(),
@@ -24,7 +24,7 @@ it('a spare thread is ready soon after one was taken, and works', async () => {
       worker: workers.take(),
       limits: testLimits,
     });
-    expect(workers.hasSpare).toBe(false);
+    expect(workers.spares).toBe(0);
     const engine = await opening;
     const connection = await engine.connect({ readonly: false });
     const rows: unknown[] = [];
@@ -37,20 +37,24 @@ it('a spare thread is ready soon after one was taken, and works', async () => {
     });
     expect(rows).toEqual([[2n]]);
     await engine.close();
-    await until(() => workers.hasSpare);
+    await until(() => workers.spares > 0);
   }
 });
 
-it('a thread is kept if no engine was opened on it, and no second spare is kept', async () => {
-  const own = new EngineWorkers(engineWorkerUrl);
-  const [first, second] = [own.take(), own.take()];
-  own.giveBack(first);
-  expect(own.hasSpare).toBe(true);
-  own.giveBack(second);
-  await until(() => first.threadId === -1);
-  expect(own.take()).toBe(second);
+it('up to four threads that were given back are reused, and all but one end after 30 seconds', async () => {
+  const own = new EngineWorkers(new URL('data:text/javascript,setInterval(() => {}, 1e6)'), 60_000);
+  const taken = Array.from({ length: 5 }, () => own.take());
+  const running = () => taken.map(({ threadId }) => threadId !== -1);
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  for (const worker of taken) own.giveBack(worker);
+  expect(own.spares).toBe(4);
+  expect(own.take()).toBe(taken[4]);
+  vi.advanceTimersByTime(30_000);
+  vi.useRealTimers();
+  await expect.poll(running).toEqual([false, false, false, true, true]);
+  expect(own.take()).toBe(taken[3]);
   await own.close();
-  expect(second.threadId).toBe(-1);
+  expect(running()).not.toContain(true);
 });
 
 it('two threads are started in advance on request', async () => {
@@ -108,7 +112,7 @@ it('a thread serves one volume after another, and exposes nothing of the previou
     await run(engine, 'create temp table kept (n)');
     expect(await run(engine, `select n from t${round}`)).toEqual([[BigInt(round)]]);
     await engine.close();
-    await until(() => own.hasSpare);
+    await until(() => own.spares > 0);
     expect(own.take()).toBe(worker);
   }
   await own.close();

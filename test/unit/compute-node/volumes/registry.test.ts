@@ -111,6 +111,18 @@ describe('the volumes open on a compute node', () => {
     expect(registry.openPointsInTime().map(({ name }) => name)).toEqual(['v@3']);
   });
 
+  it('closes a point in time at its last release if all its uses were brief', async () => {
+    const registry = registryOf([]);
+    const hold = (key: string, isBrief: boolean) =>
+      registry.holdPast(key, async () => pastOf(key, []), isBrief);
+    const [first, second] = [await hold('v@1', true), await hold('v@1', true)];
+    for (const isBrief of [false, true]) (await hold('v@2', isBrief)).release();
+    first.release();
+    expect(registry.openPointsInTime()).toHaveLength(2);
+    second.release();
+    expect(registry.openPointsInTime().map(({ name }) => name)).toEqual(['v@2']);
+  });
+
   it('opens a point in time once for all callers, and again after a failure', async () => {
     const registry = registryOf([]);
     let openings = 0;
