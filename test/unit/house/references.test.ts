@@ -1,4 +1,4 @@
-/** Checks that the files and pages named in comments and docs exist. */
+/** Checks that the files and pages named in comments and docs exist, and that the manual's index is complete. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { expect, it } from 'vitest';
@@ -15,7 +15,12 @@ function filesIn(folder: string): string[] {
 }
 
 const files = places.flatMap(filesIn);
-const pages = [...files.filter((file) => file.endsWith('.md')), 'README.md', 'CHANGELOG.md'];
+const pages = [
+  ...files.filter((file) => file.endsWith('.md')),
+  'README.md',
+  'CHANGELOG.md',
+  'CONTRIBUTING.md',
+];
 const read = (file: string): string => readFileSync(join(root, file), 'utf8');
 
 const COMMENT_LINE = /^\s*(?:\/?\*|\/\/)/;
@@ -34,30 +39,70 @@ it('every source file that a comment or a page names exists', () => {
   expect(lost).toEqual([]);
 });
 
+/** The files and folders that a page links to, relative to the root. */
+function targetsOf(page: string): string[] {
+  return [...read(page).matchAll(/\]\((?!https?:|#)([^)#\s]+)[^)]*\)/g)].map(([, target = '']) =>
+    join(dirname(page), target),
+  );
+}
+
+function anchorsOf(page: string): string[] {
+  const withoutCode = read(page).replace(/^```.*?^```/gms, '');
+  return [...withoutCode.matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) =>
+    heading
+      .toLowerCase()
+      .replace(/[^\w\- ]/g, '')
+      .replaceAll(' ', '-'),
+  );
+}
+
 it('every link between pages leads somewhere', () => {
   const lost = pages.flatMap((page) =>
-    [...read(page).matchAll(/\]\((?!https?:|#)([^)#\s]+)[^)]*\)/g)]
-      .map(([, target = '']) => target)
-      .filter((target) => !existsSync(resolve(root, dirname(page), target)))
+    targetsOf(page)
+      .filter((target) => !existsSync(join(root, target)))
       .map((target) => `${page} links to ${target}`),
   );
   expect(lost).toEqual([]);
 });
 
 it('every link to a heading finds it', () => {
-  const anchorsOf = (page: string): string[] =>
-    [...read(page).matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) =>
-      heading
-        .toLowerCase()
-        .replace(/[^\w\- ]/g, '')
-        .replaceAll(' ', '-'),
-    );
   const lost = pages.flatMap((page) =>
     [...read(page).matchAll(/\]\(([\w./-]*\.md|)#([\w-]+)\)/g)]
       .filter(
         ([, target, anchor = '']) => !anchorsOf(target ? join(dirname(page), target) : page).includes(anchor),
       )
       .map(([link]) => `${page} has ${link}`),
+  );
+  expect(lost).toEqual([]);
+});
+
+it('every page and heading that a message or a comment names exists', () => {
+  const lost = files
+    .filter((file) => file.endsWith('.ts'))
+    .flatMap((file) =>
+      [...read(file).matchAll(/\b(docs\/[\w/-]+\.md)(?:#([\w-]+))?/g)]
+        .filter(
+          ([, page = '', anchor]) => !pages.includes(page) || (anchor && !anchorsOf(page).includes(anchor)),
+        )
+        .map(([name]) => `${file} names ${name}`),
+    );
+  expect(lost).toEqual([]);
+});
+
+it('the index of the manual lists every page', () => {
+  const index = 'docs/README.md';
+  const listed = [index, ...targetsOf(index)];
+  expect(pages.filter((page) => dirname(page) === 'docs' && !listed.includes(page))).toEqual([]);
+});
+
+it('the package has every file that its pages link to', () => {
+  // npm always packs the README and the licence.
+  const packed: string[] = [...JSON.parse(read('package.json')).files, 'README.md', 'LICENSE'];
+  const isPacked = (path: string): boolean => packed.some((entry) => `${path}/`.startsWith(`${entry}/`));
+  const lost = pages.filter(isPacked).flatMap((page) =>
+    targetsOf(page)
+      .filter((target) => !isPacked(target))
+      .map((target) => `${page} links to ${target}`),
   );
   expect(lost).toEqual([]);
 });
