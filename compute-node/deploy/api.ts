@@ -39,7 +39,7 @@ export type Progress =
   | { readonly kind: 'progress'; readonly step: 'backing-up' }
   | ({ readonly kind: 'progress'; readonly step: 'verifying' } & VerifyProgress);
 
-/** How a long step reports its progress, and learns that its client has gone. */
+/** How a long command reports its progress, and learns that its client has disconnected. */
 export interface Observer {
   readonly onProgress: (progress: Progress) => void;
   readonly signal: AbortSignal;

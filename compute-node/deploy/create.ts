@@ -2,9 +2,10 @@
  * Begins a deployment by cloning the live volume as green.
  *
  * Invariants
- * 1. The live volume's mode names green before green exists. After a crash or a failure, the volume's primary
+ * 1. The live volume's mode has green's id before green exists. After a crash or a failure, the volume's primary
  *    finds the phase `creating` and drops green (finish.ts).
- * 2. The phase ends only after the name was claimed, so no drop can take the name from a deployment.
+ * 2. The phase `creating` ends only after the name was claimed, so a concurrent drop cannot remove the name of a
+ *    volume that has a deployment.
  */
 import type { VolumeId } from '../../src/log/lsn.ts';
 import { deploymentOf, type LiveMember, namingOf, standbyName } from '../../src/register/deployment.ts';

@@ -128,7 +128,7 @@ export class Deployments {
     return result;
   }
 
-  /** Gives the name to green. */
+  /** Makes green the live volume. */
   async switch(name: string, watch: Observer): Promise<Switched> {
     const check = (member: LiveMember): void => {
       if (member.side === 'green')
@@ -158,7 +158,7 @@ export class Deployments {
     });
   }
 
-  /** Gives the name back to blue. With `discardWrites`, it does so even if blue lacks writes of green. */
+  /** Makes blue the live volume again. With `discardWrites`, it does so even if blue lacks writes of green. */
   rollback(name: string, discardWrites: boolean, watch: Observer): Promise<Switched> {
     return this.#withLive(name, async (found) => {
       const { member } = found;
@@ -172,7 +172,7 @@ export class Deployments {
       try {
         if (obstacle === null) {
           const problems = await this.#problems(name, watch);
-          // Release 0.3.0 may have stored a promise that the plan does not keep.
+          // Rules from release 0.3.0 may wrongly say that a rollback keeps writes. The session has corrected them.
           obstacle = await this.#requireFollower(name).betweenSteps(
             async (_, __, session) => session.rollbackObstacle,
           );
@@ -224,7 +224,10 @@ export class Deployments {
     return this.#supervisor.stop();
   }
 
-  /** Runs `work` on a volume whose deployment, if any, is at rest. Completes what `work` leaves to do. */
+  /**
+   * Runs `work` under the deployment's mutex. Before and after it, the supervisor completes or undoes any
+   * unfinished creation, switch or finish.
+   */
   #atRest<T>(name: string, work: (live: OpenedVolume) => Promise<T>): Promise<T> {
     const { volumes } = this.#context;
     return this.#supervisor.exclusively(name, async () => {
@@ -246,7 +249,7 @@ export class Deployments {
     });
   }
 
-  /** Makes green read-only, unless it cannot follow or a migration is still running there. */
+  /** Makes green read-only and derives the rules. Rejects if green cannot follow or has an open transaction. */
   async #endMigration(live: OpenedVolume, member: LiveMember, request: FollowRequest): Promise<CheckedRules> {
     const context = this.#context;
     await this.#requireGreen(member);
@@ -258,7 +261,7 @@ export class Deployments {
       await check();
       green = await changeRole(context, green, 'standby');
     }
-    // The schema may have changed until green became read-only.
+    // The schema may have changed between the first check and the change of the mode.
     try {
       const checked = await check();
       await requireMatchingIndexes(green.unrestricted as Engine, checked.forward);

@@ -1,8 +1,9 @@
 /**
- * Ends a deployment whose live volume is in the phase `finishing`, or was left in `creating`. Every step can be repeated.
+ * Ends a deployment whose live volume is in the phase `finishing`, or was left in `creating`. Every step can be
+ * repeated.
  *
- * Invariant: the live volume leaves the deployment last, after its record has its name. Until then the cleanup
- * of dropped volumes leaves it alone, and its next primary resumes this procedure.
+ * Invariant: the deployment is removed from the live volume's mode last, after the volume's record was renamed.
+ * Until then, the cleanup of dropped volumes skips the volume, and its next primary resumes this procedure.
  */
 import { isTidemarkError } from '../../src/base/errors.ts';
 import { deploymentOf, type LiveMember, standbyName } from '../../src/register/deployment.ts';
@@ -61,7 +62,7 @@ async function unlessDropped(work: Promise<void>): Promise<void> {
 async function drop(context: DeployContext, standby: NamedVolume): Promise<void> {
   const { directory, volumes, modes, timelines, backups } = context;
   const { name, volume } = standby;
-  // A green that was dropped before it followed may have left its name to another volume.
+  // If green was dropped before it followed, another volume may have its name by now.
   const isNamed = (await directory.lookup(name))?.volume === volume;
   if (isNamed) await backups?.beforeDrop(name);
   await directory.names.release(name, volume);

@@ -28,8 +28,8 @@ import { indexProblems, needsFinalCheck, type Problem } from './check/soundness.
 /** Commits are collected for this long, because each step has a fixed cost. */
 const STEP_MS = 200;
 /**
- * Under heavy load the follower rests for a multiple of the duration of a step, up to a limit. That leaves the
- * CPU to clients, and a longer step reads and writes a page once for many commits.
+ * Under heavy load, the loop pauses for a multiple of a step's duration, up to a limit. That leaves CPU time to
+ * clients, and a larger step reads and writes each page once for many commits.
  */
 const REST_FACTOR = 2;
 const MAX_REST_MS = 2_000;
@@ -46,7 +46,7 @@ interface OpenSession {
 }
 
 export class Follower {
-  /** Why the last step failed, or null if it succeeded or will succeed without an operator. */
+  /** Why the deployment has halted, or null. Transient failures do not set it. */
   halt: Halt | null = null;
   readonly standbyName: string;
   readonly #context: DeployContext;
@@ -69,7 +69,7 @@ export class Follower {
     this.#live = live;
     this.standbyName = standbyNameOf(this.#member);
     this.#behindSinceMs = this.#nowMs();
-    // After a switch or a failover, the clients that have waited go first.
+    // The first step is delayed, so that requests which waited for a switch or a failover run before it.
     this.#schedule(STEP_MS);
     this.follow(live);
   }
@@ -123,7 +123,7 @@ export class Follower {
     });
   }
 
-  /** Checks all indexes of the standby, which does not follow meanwhile. */
+  /** Checks all indexes of the standby. No step runs during the check. */
   checkIndexes(): Promise<readonly Problem[]> {
     return this.betweenSteps(async ({ indexes }, _, { standby }) => {
       const problems = await indexProblems(standby, indexes);
@@ -132,7 +132,7 @@ export class Follower {
     });
   }
 
-  /** Checks the indexes that the changes since `checkIndexes` may have left behind. */
+  /** Checks the indexes that may have missed a change since `checkIndexes`. */
   recheckIndexes(): Promise<readonly Problem[]> {
     return this.betweenSteps(({ indexes }, _, { standby }) =>
       indexProblems(standby, this.#areIndexesSound ? [] : indexes.filter(needsFinalCheck)),
@@ -268,7 +268,10 @@ export class Follower {
   }
 }
 
-/** Besides the errors that a change stream outlasts, these end by themselves. The stored cursor shows the outcome. */
+/**
+ * Further transient errors, besides those of `isTransient`. The stored cursor tells the retry whether the failed
+ * step has committed.
+ */
 const PASSING: ReadonlySet<string> = new Set([
   'OUTCOME_UNKNOWN',
   'INTERRUPTED',

@@ -1,6 +1,6 @@
 /**
  * Builds the modes of a deployment's volumes, and keeps the standby in the state that the live volume's mode
- * describes. Only the live volume's primary does so, and it also holds the standby.
+ * describes. This code runs only on the live volume's primary, which is also the standby's primary.
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { VolumeId } from '../../src/log/lsn.ts';
@@ -32,7 +32,7 @@ export function standbyNameOf({ name, side }: LiveMember): string {
   return standbyName(name, otherSide(side));
 }
 
-/** Returns `mode` with another part in a deployment, or for null with none. Other features keep their state. */
+/** Returns `mode` with `member` as its deployment state, or without one for null. Other features keep their state. */
 export function withMember(
   mode: Pick<VolumeMode, 'features'>,
   kind: ModeKind,
@@ -53,7 +53,7 @@ export function withMember(
   return { kind, manager: { role, nextStep }, features };
 }
 
-/** Commits a change of the deployment's state that clients do not notice. */
+/** Commits a change of the deployment's state without reopening the volume. */
 export function updateLive(
   { modes }: DeployContext,
   live: OpenedVolume,
@@ -84,7 +84,7 @@ export async function holdStandby(context: DeployContext, live: OpenedVolume): P
   let standby = await volumes.peek(name)?.catch(() => null);
   if (standby?.log.volume !== member.standby)
     standby = await volumes.adopt(await recordOf(context, member.standby, name), modeChanged(name));
-  // A newer primary may have finished a switch meanwhile, after which nothing must be applied to this volume.
+  // Another primary may have completed a switch meanwhile. The standby would then be live, and must get no steps.
   await live.log.confirmReadable();
   return standby;
 }
@@ -110,8 +110,8 @@ export function changeRole(
 }
 
 /**
- * Completes a switch after the name has moved to `live`: the previous live volume becomes the standby, under
- * its own name. Every step is conditional, so it can be repeated.
+ * Completes a switch after the name has moved to `live`: the previous live volume becomes the standby, and gets the
+ * standby's name. Every step is conditional, so it can be repeated.
  */
 export async function demotePredecessor(context: DeployContext, live: OpenedVolume): Promise<void> {
   const { directory, modes } = context;
@@ -130,7 +130,7 @@ export async function demotePredecessor(context: DeployContext, live: OpenedVolu
   if (previous === null) return;
   if (previous.generation < generation) {
     const { periods, switches } = namingOf(mode) ?? NO_NAMING;
-    // The period lasts until the successor's begins, so that every time belongs to one of the two.
+    // The old volume's period as the live volume ends when its successor's begins, so no time falls between them.
     const to = { lsn: last.end.lsn, micros: last.start.micros };
     const naming = {
       name: ownName,

@@ -1,4 +1,4 @@
-/** Opens the fixed states of the two sides that the commands examine. */
+/** Opens read-only connections to points in time of the two sides, for the commands that examine them. */
 import { isTidemarkError } from '../../src/base/errors.ts';
 import { type LiveMember, namingOf } from '../../src/register/deployment.ts';
 import { readSchemaHistory } from '../diff/identity/history.ts';

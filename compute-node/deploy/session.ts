@@ -1,4 +1,7 @@
-/** Applies the live volume's changes to the standby, step by step. It needs no cluster: follower.ts supplies the rest. */
+/**
+ * Applies the live volume's changes to the standby, step by step. It needs no cluster, because its caller
+ * (follow-loop.ts) opens the volumes and reads the changes.
+ */
 import { isTidemarkError } from '../../src/base/errors.ts';
 import type { FollowRules, Side, VolumeState } from '../../src/register/deployment.ts';
 import type { ReadOptions } from '../changes/net-changes.ts';

@@ -1,9 +1,10 @@
 /**
- * Carries a volume's settings across a switch. Each one that has changed since the volume got the name is set on
- * its successor. The successor keeps its own value of the others, so a migration can change a setting too.
+ * Carries a volume's settings across a switch. Each setting that has changed since the deployment began, or since
+ * the last switch, is copied to the successor. The successor keeps its own value of the others, so a migration can
+ * change a setting too.
  *
- * Invariant: the settings are read after the freeze, and a change that finds its volume frozen afterwards is
- * repeated on the successor (timelines/despite-switch.ts). So no acknowledged change is lost.
+ * Invariant: no acknowledged change of a setting is lost. The settings are read after the freeze, and a change that
+ * finds its volume frozen afterwards is repeated on the successor (timelines/despite-switch.ts).
  */
 import type { CarriedSettings, LiveMember } from '../../src/register/deployment.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
@@ -25,8 +26,8 @@ export async function readSettings(
 }
 
 /**
- * Returns the settings with which the successor becomes live, after setting its window. The caller commits the
- * others together with the successor's mode.
+ * Sets the successor's history window, and returns all settings with which it becomes live. The caller commits the
+ * other settings together with the successor's mode.
  */
 export async function carrySettings(
   context: DeployContext,

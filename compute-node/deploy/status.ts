@@ -35,7 +35,7 @@ export function notReady(message: string, nextStep: string): TidemarkError {
   return new TidemarkError('DEPLOYMENT_NOT_READY', message, { nextStep });
 }
 
-/** Throws if the check before a move of the name has found a problem in the standby. */
+/** Throws if the check before a switch or rollback has found a problem in the standby. */
 export function requireSound(member: LiveMember, [problem]: readonly Problem[]): void {
   if (problem === undefined) return;
   const { name, side } = member;

@@ -53,7 +53,10 @@ export class Supervisor implements VolumeWatcher {
     return this.#mutex.take(name, () => this.#context.volumes.keepOpen(name, work));
   }
 
-  /** Does what the volume's mode calls for, until it is at rest. Call it within `exclusively`. */
+  /**
+   * Completes or undoes any unfinished creation, switch or finish, and then starts or stops the follow loop. Call
+   * it within `exclusively`.
+   */
   async settle(name: string): Promise<void> {
     const context = this.#context;
     for (;;) {

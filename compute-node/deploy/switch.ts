@@ -2,13 +2,13 @@
  * Moves the name from the live volume to the standby. A rollback is the same procedure.
  *
  * Invariants
- * 1. The switch is decided only after the standby has applied the frozen volume's final state, and its
- *    foreign keys and indexes are sound in that state (check/soundness.ts).
- * 2. One compare-and-set on the frozen volume's mode decides between switching and giving up. Whichever node
- *    opens that volume afterwards completes the switch, and every later step can be repeated.
- * 3. The successor has no name at the moment when it becomes writable, so a client of its old name never
- *    writes to it.
- * 4. The successor's new run opens above every LSN that the name has shown, so session tokens stay valid.
+ * 1. The switch is decided only after the standby has applied the frozen volume's final state, and its foreign keys
+ *    and indexes are valid in that state (check/soundness.ts).
+ * 2. One compare-and-set on the frozen volume's mode decides between switching and giving up. Whichever node opens
+ *    that volume afterwards completes the switch, and every later step can be repeated.
+ * 3. The successor has no name when it becomes writable, so a client of its old name never writes to it.
+ * 4. The successor's new run opens above every LSN that clients have seen under the name, so session tokens stay
+ *    valid.
  */
 import { openingOf } from '../../src/backup/states.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -52,8 +52,8 @@ interface Following {
 }
 
 /**
- * Freezes the live volume and decides the switch. Without a follower, the standby is taken as it is. If this
- * rejects, the volume may be left frozen for `giveUp`.
+ * Freezes the live volume and decides the switch. Without a follow loop, the standby does not catch up first. If
+ * this rejects, the volume may still be frozen, and `giveUp` makes it writable again.
  */
 export async function decide(
   context: DeployContext,

@@ -34,8 +34,8 @@ export interface GlobalStatus {
   /** True if the copy is stale, and may hold acknowledged commits that the primary region lacks. */
   readonly isDiverged: boolean;
   /**
-   * The snapshots that this region made when it last rejoined with commits that had not been replicated.
-   * `tail` is null once `snapshot` is dropped, and `base` is null if only that one is.
+   * The snapshots that keep the unreplicated commits from this region's last rejoin. `tail` is null once `snapshot`
+   * is dropped, and `base` is null if only the base snapshot was dropped.
    */
   readonly tail: { readonly snapshot: string; readonly base: string | null } | null;
 }
@@ -58,7 +58,7 @@ export interface PageProgress {
   readonly totalPages: number;
 }
 
-/** How a long command reports its progress, and learns that its client has gone. */
+/** How a long command reports its progress, and learns that its client has disconnected. */
 export interface PageObserver {
   readonly onProgress: (progress: { readonly kind: 'progress' } & PageProgress) => void;
   readonly signal: AbortSignal;

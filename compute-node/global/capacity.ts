@@ -1,4 +1,4 @@
-/** Global volumes are never closed, and one compute node may have to hold them all. */
+/** Limits the number of global volumes. They stay open, and one compute node may become the primary of them all. */
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { GlobalContext } from './link/context.ts';
 import { globalStateOf } from './link/state.ts';

@@ -68,7 +68,7 @@ export async function sendCopy(
     onProgress({ donePages: list.length, totalPages: list.length });
     yield { kind: 'end' };
   }
-  // The other region reads the log from this state on, once it has checked and named the copy.
+  // Hold the GC horizon here: the other region pulls the log from this state once its copy is complete.
   const hold = (): void => log.past.holdReadPoint(LOG_READER, lsn, READER_EXPIRY_MS);
   const holding = context.timers.every(READER_EXPIRY_MS / 3, hold);
   hold();
@@ -80,7 +80,7 @@ export async function sendCopy(
   }
 }
 
-/** Rejects with VOLUME_EXISTS, among others. Nothing stays of a copy that fails. */
+/** Bulk-loads the first copy, and discards it on any failure. Rejects with VOLUME_EXISTS if the name is taken. */
 export async function receiveCopy(
   context: GlobalContext,
   name: string,
@@ -90,7 +90,7 @@ export async function receiveCopy(
   let load: BulkLoad | null = null;
   let header: Header | null = null;
   let lastPage = 0;
-  // A sender that has gone takes the copy for failed, so it must not get its name.
+  // A sender that has disconnected assumes that the copy failed, so the volume must not get its name.
   signal?.addEventListener('abort', () => void load?.abort(), { once: true });
   try {
     for await (const frame of frames) {
@@ -107,7 +107,7 @@ export async function receiveCopy(
           lastPage = page;
         }
       } else if (frame.kind === 'end' && load !== null) {
-        // Other copies may have arrived since the sender asked.
+        // Other copies may have arrived since the sender's `prepare` request.
         await requireRoom(context, name);
         await load.finish(Math.max(1, lastPage));
         context.backups?.onChanged(name);
@@ -145,7 +145,8 @@ async function beginLoad(context: GlobalContext, name: string, header: Header): 
   directory.settings.requireModes();
   if (header.lal !== directory.cluster.constants.lal)
     throw new TidemarkError('UNSUPPORTED', 'the two clusters have different LSN allocation limits');
-  // A backtrack names its target by the last record that it shows.
+  // Both LSNs show the same data. `dataLsn` needs an anchor too, because a backtrack's target is sent as its last
+  // visible record.
   const anchors = [dataLsn, state.lsn].map((other) => ({
     own: BULK_LOADED_LSN,
     other,

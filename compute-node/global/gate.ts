@@ -1,13 +1,13 @@
 /**
- * Decides whether the primary region may write, and answer strong reads.
+ * Decides whether the primary region may write and serve strong reads.
  *
  * Invariants
- * 1. The gate is closed once the other region is known to be promoted. After an opening, it waits a moment for
- *    that news.
- * 2. With an armed limit T, it is open only while a question sent within T was answered by a secondary region
- *    that is following, and that region has every commit older than T. A promotion waits longer than T after
- *    the last such answer, so the regions never both write.
- * 3. It is closed until a promotion has advanced the AUTOINCREMENT counters.
+ * 1. The gate is closed once the other region is known to be promoted. After the volume is opened, the gate stays
+ *    closed until that region's first response, which would report a promotion, or for FIRST_RESPONSE_MS at most.
+ * 2. With an armed `--max-lag` T, the gate is open only if a following secondary region has responded to a request
+ *    that was sent within the last T, and has every commit older than T. A promotion waits longer than T after the
+ *    last such response, so the regions never both write.
+ * 3. The gate is closed until a promotion has advanced the AUTOINCREMENT counters.
  */
 import { runsAround } from '../../src/backup/states.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -22,11 +22,11 @@ import { requireRepeatable } from './log/backtrack-check.ts';
 const FIRST_ANSWER_MS = 1_000;
 
 export class PrimaryGate implements Gate {
-  /** True in the first run after this region's own promotion. Nothing can have outranked it before. */
+  /** True in the first run after this region's own promotion. The other region cannot have a higher number yet. */
   readonly isJustPromoted: boolean;
   readonly #link: RegionLink;
   #awaitsFirstAnswer: boolean;
-  /** When the latest question was sent that a following secondary region has answered. */
+  /** The send time of the latest request to which a following secondary region has responded. */
   #askedAt: ClockReading | null = null;
 
   constructor(link: RegionLink) {

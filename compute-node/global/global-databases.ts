@@ -28,7 +28,7 @@ import { verify } from './verify.ts';
 const PAIR_ID_CHARS = 24;
 /** How long a command waits for a step that needs no more than a few takeovers and round trips. */
 const STEP_TIMEOUT_MS = 20_000;
-/** A volume that has just been opened gets this long for its first contact, before its status is reported. */
+/** After the volume is opened, `status` waits up to this long for the first message from the other region. */
 const FIRST_CONTACT_MS = 500;
 
 export class GlobalDatabases {
@@ -55,7 +55,7 @@ export class GlobalDatabases {
     return globalNames(this.#context);
   }
 
-  /** Opens the global volumes that have no primary. If both regions were down, nothing else would. */
+  /** Opens the global volumes that have no primary. After an outage of both regions, no request would open them. */
   async resume(): Promise<void> {
     if (this.region === null) return;
     const logged = (error: unknown): void => {
@@ -115,7 +115,7 @@ export class GlobalDatabases {
     return verify(await this.#linkOf(name), observer);
   }
 
-  /** Makes the region `to` the primary region. Either region can be asked. */
+  /** Makes the region `to` the primary region. The command works in either region. */
   async switchover(name: string, to: string): Promise<GlobalStatus> {
     await this.#untilRolesAreKnown(name);
     const link = await this.#linkOf(name);
@@ -281,14 +281,15 @@ export class GlobalDatabases {
   }
 
   /**
-   * A command that finds this region in the primary role has nothing to do, unless the other region was
-   * promoted unnoticed. This region cannot know the number that it would have to outrank then, so it refuses.
+   * Confirms that the other region has not been promoted, before a command reports that this region is already the
+   * primary region. Rejects if it has been promoted, or does not respond: this region then cannot know which
+   * promotion number it would have to exceed.
    */
   async #confirmPrimary(name: string): Promise<void> {
     const member = await this.#supervisor.memberOf(name);
     if (member === null) throw modeChanged(name);
     const { link, gate } = member;
-    // The command was repeated, and the other region has not been heard of since the promotion.
+    // The command was repeated after a promotion here, and no message has come from the other region since.
     if (gate?.isJustPromoted === true && link.other === null) return;
     const { region, otherRegion, number } = link.state;
     const { view } = await link.callCopy({ kind: 'exchange' }).catch((error: unknown) => {
@@ -306,7 +307,7 @@ export class GlobalDatabases {
     );
   }
 
-  /** A region that has just returned may still take itself for the primary region, or be rejoining. */
+  /** Waits until this region knows its role. After an outage, it may have missed a promotion, or still be rejoining. */
   async #untilRolesAreKnown(name: string): Promise<void> {
     const link = await this.#linkOf(name);
     if (isSource(link.state.phase))
@@ -333,7 +334,10 @@ export class GlobalDatabases {
     );
   }
 
-  /** Waits for a condition across the volume's openings. It gets null if the volume is not global. */
+  /**
+   * Waits until the condition holds, even if the volume is reopened, and returns false at the timeout. The
+   * condition gets null if the volume is not global.
+   */
   async #until(name: string, condition: (link: RegionLink | null) => boolean, extraMs = 0): Promise<boolean> {
     const untilMs = this.#context.clock.now().monotonicMs + STEP_TIMEOUT_MS + extraMs;
     for (;;) {

@@ -1,11 +1,11 @@
 /**
- * Turns a region whose partner was promoted into the secondary region.
+ * Makes this region the secondary region after the other was promoted.
  *
  * Invariants
- * 1. The fork is compared with the volume's end only while the volume is frozen, and even after an offer: the
- *    other region may have been promoted without it.
- * 2. Commits after the fork are pinned by a snapshot before the volume is backtracked. Without the fork, the
- *    volume stays frozen as it is.
+ * 1. The fork is compared with the volume's end only while the volume is frozen. It is compared even if this region
+ *    offered a switchover, because the other region may have been promoted without receiving the offer.
+ * 2. Commits after the fork are pinned by a snapshot before the volume is backtracked. If the fork is no longer in
+ *    the volume's history, the volume stays frozen and unchanged.
  */
 import { isTidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
@@ -23,7 +23,7 @@ import type { GlobalState, Promotion, Tail } from './link/state.ts';
 export async function demote(link: RegionLink, { number, promotion }: View): Promise<void> {
   await link.change((state) => {
     const demoted = { ...state, phase: 'demoted', number, promotion, isArmed: false, keyGap: 0 } as const;
-    // After a switchover, clients need not wait for one more opening.
+    // A completed switchover leaves no tail. Skipping the phase `demoted` saves clients one reopening.
     return state.phase === 'offering' && endsAt(link, promotion) ? following(demoted) : demoted;
   });
   link.context.logger.log('info', 'the other region is now the primary region', { name: link.name });
@@ -91,7 +91,7 @@ async function keepTail(link: RegionLink, forkLsn: Lsn): Promise<boolean> {
   return true;
 }
 
-/** Returns false if someone has given the name to another snapshot meanwhile. */
+/** Creates a snapshot at `lsn`. Returns false if another snapshot has taken the name meanwhile. */
 async function pin({ context, log }: RegionLink, snapshot: string, lsn: Lsn): Promise<boolean> {
   const wanted = { name: SNAPSHOT_PIN_PREFIX + snapshot, point: pointOf(log, lsn) };
   const { pins } = await pinPoint(context.directory.registers, namedOf(log), log.past.manifest, wanted);

@@ -1,4 +1,4 @@
-/** Answers the other region's requests, at the volume's primary. */
+/** Handles the other region's requests, at the volume's primary. */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { requireRoom } from './capacity.ts';
 import { type GlobalContext, notReady, requireAddressee, unknownRegion } from './link/context.ts';
@@ -20,7 +20,7 @@ import { digestsAt } from './verify.ts';
 
 /** How long a request for the log waits for a commit. */
 const PULL_WAIT_MS = 1_000;
-/** It waits less if the asker still has to confirm the previous reply, which its next request does. */
+/** The shorter wait if the sender has not yet confirmed the previous records. Its next request confirms them. */
 const CONFIRM_WAIT_MS = 50;
 
 export async function respond(
@@ -39,7 +39,8 @@ export async function respond(
       try {
         return await answer(supervisor, member, view, question);
       } catch (error) {
-        // The next opening answers at once if it is on this node, which keeps a switchover's pause short.
+        // If the volume was reopened on this node, retry on the new link at once. That shortens a switchover's
+        // pause.
         if (!member.link.hasEnded || question.kind === 'switchover' || context.volumes.peek(name) === null)
           throw error;
       }
@@ -68,8 +69,8 @@ async function prepare(
       });
     return { ...EMPTY_REPLY, hasVolume: !(await dropIfUnused(context, opened)) };
   };
-  // If both regions add the volume at once, each would drop its unused one for the other. The region whose
-  // name sorts first therefore finishes its own attempt before it answers.
+  // If both regions add the volume at once, each would drop its unused volume for the other's copy. The region
+  // whose name sorts first therefore finishes the first steps of its own `add` before it responds.
   return own < from ? supervisor.adding.take('', freeName) : freeName();
 }
 

@@ -4,7 +4,7 @@ import type { RegionLink } from './link/link.ts';
 import { ROLLED_BACK } from './link/messages.ts';
 import { isSource, type Phase } from './link/state.ts';
 
-/** The regions exchange views every second. */
+/** A region counts as disconnected after this much silence. The regions exchange views at least every second. */
 const SILENT_MS = 3_000;
 
 const TRANSITIONS: Partial<Record<Phase, GlobalStatus['state']>> = {
@@ -21,7 +21,7 @@ export function statusOf(link: RegionLink): GlobalStatus {
   const stale = state.stale ?? (isPrimary ? (partner?.stale ?? null) : null);
   const silentMs = nowMs - (heardAtMs ?? openedAtMs);
   const hasContact = partner !== null && silentMs < SILENT_MS;
-  // One direction can work alone, for example if only one region's token is refused.
+  // Requests can fail in only one direction, for example if only one region's token is refused.
   const stalled = isPrimary ? (hasContact ? (partner.stalled ?? null) : null) : link.stalled;
   const atRest = stalled === null ? 'replicating' : 'disconnected';
   const problem =

@@ -26,13 +26,13 @@ export interface StepParts {
   readonly link: RegionLink;
   /** Null unless the volume is writable. */
   readonly gate: PrimaryGate | null;
-  /** The engine behind the gate. */
+  /** The volume's own engine, which bypasses the gate. */
   readonly engine: Engine;
   /** Returns true while `global add` is sending the first copy from this node. */
   readonly isCopying: () => boolean;
 }
 
-/** Returns the step that is due, or null if the region is at rest. */
+/** Returns the step that is due, or null if there is none. */
 export function nextStep({ link, gate, engine, isCopying }: StepParts): (() => Promise<void>) | null {
   const { state, partner } = link;
   if (isSource(state.phase) && link.isOutranked) return () => demote(link, link.other as View);
@@ -61,7 +61,10 @@ export function nextStep({ link, gate, engine, isCopying }: StepParts): (() => P
   }
 }
 
-/** The copy has ended, here or in a crash. Only the other region knows whether it arrived. */
+/**
+ * Ends the phase `adding` once the first copy has finished, failed or crashed. Only the other region knows whether
+ * the copy arrived.
+ */
 async function finishAdding(link: RegionLink): Promise<void> {
   const { view } = await link.call({ kind: 'exchange' });
   if (view === null) await link.change(() => null);
@@ -79,7 +82,8 @@ async function answerOffer(link: RegionLink, { lsn, lastOffer }: View): Promise<
 async function finishPromotion(link: RegionLink): Promise<void> {
   link.prepareEngine();
   await showPosition(link);
-  // This opening came after the last answer to the other region, which stops at most `maxLagMs` later.
+  // The volume was frozen and reopened after this region's last response as a secondary region. The other region's
+  // gate closes at most `maxLagMs` after that response.
   const safeAtMs = link.openedAtMs + (link.state.maxLagMs ?? 0) * (1 + 2 * CLOCK_RATE_ERROR);
   while (link.nowMs < safeAtMs && !link.hasEnded) await link.pause(safeAtMs - link.nowMs);
   await link.change((state) => promoted(link, state, Math.max(state.number, state.lastOffer) + 1));

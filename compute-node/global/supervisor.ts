@@ -1,6 +1,6 @@
 /**
- * Runs the global volumes that are open on this node. For each opening it wraps the engine, exchanges views
- * with the other region, applies its log, and takes the steps that the state calls for.
+ * Runs the global volumes that are open on this node. Whenever one is opened, the supervisor wraps its engine,
+ * exchanges views with the other region, applies that region's log, and takes the steps that are due (steps.ts).
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { VolumeMode } from '../../src/register/mode.ts';
@@ -24,9 +24,9 @@ import { nextStep, type StepParts } from './steps.ts';
 import { checkTail } from './tail.ts';
 
 const EXCHANGE_INTERVAL_MS = 1_000;
-/** With a limit on the lag, this many questions fit into it, so that a slow answer does not stop writes. */
+/** With `--max-lag`, views are exchanged at least this often per limit, so one slow response does not stop writes. */
 const QUESTIONS_PER_LIMIT = 5;
-/** A region at rest checks for due steps this often, even without news. */
+/** An idle region checks for due steps at this interval, even if no message arrives. */
 const REST_MS = 1_000;
 const TAIL_CHECK_INTERVAL_MS = 2_000;
 
@@ -37,9 +37,9 @@ export interface Member extends StepParts {
 export class GlobalSupervisor implements VolumeWatcher {
   /** The volumes whose first copy this node is sending. */
   readonly copying = new Set<string>();
-  /** The volumes that `detach --force` is working on. It needs no address of the other region. */
+  /** The volumes that `detach --force` is working on. This node may open them without the other region's address. */
   readonly detaching = new Set<string>();
-  /** Orders the first steps of `global add` on this node, and the other region's requests for a name. */
+  /** Serializes the first steps of `global add` on this node with the other region's `prepare` requests. */
   readonly adding = new KeyedMutex();
   readonly #context: GlobalContext;
   readonly #sqlLinks: SqlLinks;
@@ -92,7 +92,7 @@ export class GlobalSupervisor implements VolumeWatcher {
   /** Opens the volume if it has no primary. Rejects with VOLUME_HELD or DEPOSED if it is elsewhere. */
   async open(name: string): Promise<OpenedVolume> {
     if (this.#isStopped) throw new TidemarkError('UNAVAILABLE', 'this compute node is stopping');
-    // The other region's frequent requests must not take the volume back from its successor.
+    // During a planned failover, the other region's frequent requests must not make this node reopen the volume.
     if (this.#context.isFailingOver(name)) throw modeChanged(name);
     return this.#context.volumes.get(name);
   }
@@ -117,7 +117,10 @@ export class GlobalSupervisor implements VolumeWatcher {
     this.#sqlLinks.close();
   }
 
-  /** A primary that cannot reach the other region would neither replicate nor hear of a promotion. */
+  /**
+   * Returns why this node must not be the volume's primary, or null. Without the other region's address, it would
+   * neither replicate nor learn of a promotion.
+   */
   #refusalOf(name: string, mode: VolumeMode): Ineligible | null {
     const state = globalStateOf(mode);
     if (state === null || this.detaching.has(name)) return null;

@@ -1,13 +1,13 @@
-/** The primary region's part of a switchover. steps.ts has the answer to its offer, and what follows. */
+/** The primary region's part of a switchover. steps.ts has the secondary region's response and the later steps. */
 import { TidemarkError } from '../../src/base/errors.ts';
 import { notReady } from './link/context.ts';
 import type { RegionLink } from './link/link.ts';
 import { isSource } from './link/state.ts';
 import type { GlobalSupervisor } from './supervisor.ts';
 
-/** The secondary region must reach the primary region's end within this time, before clients are paused. */
+/** How long the secondary region may take to catch up before the volume is frozen. Clients continue meanwhile. */
 const CATCH_UP_MS = 3_000;
-/** This exceeds the time after which the secondary region refuses an offer. */
+/** How long to wait for the response to an offer. It exceeds the time after which the secondary region refuses. */
 export const ANSWER_TIMEOUT_MS = 10_000;
 
 /** Freezes the volume, and resolves once the other region is the primary region. */

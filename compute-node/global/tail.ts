@@ -1,4 +1,4 @@
-/** Keeps the status from naming snapshots of a tail (rejoin.ts) that the operator has dropped. */
+/** Notices when the operator drops the snapshots of a tail (rejoin.ts), so that the status stops listing them. */
 import { SNAPSHOT_PIN_PREFIX } from '../../src/timeline/resolve-point-in-time.ts';
 import { namedOf, readRetention } from '../timelines/volume-registers.ts';
 import type { RegionLink } from './link/link.ts';

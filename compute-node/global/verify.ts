@@ -45,7 +45,7 @@ export async function verify(link: RegionLink, { onProgress, signal }: PageObser
   }
 }
 
-/** Answers the other region's request for digests. */
+/** Handles the other region's request for digests. */
 export async function digestsAt(
   { context, log, name }: RegionLink,
   lsn: Lsn,

@@ -3,7 +3,7 @@
  *
  * Invariants
  * 1. The changes of one step and the cursor after it are committed together, or not at all.
- * 2. An updated row is updated, so it keeps what only the standby has. A new row inherits nothing from a deleted one.
+ * 2. An updated row keeps the data that only the standby has. A new row inherits nothing from a deleted one.
  * 3. No trigger and no foreign key action runs, except those of the plan.
  */
 import type { Lsn } from '../../../src/log/lsn.ts';
@@ -113,7 +113,8 @@ export class Applier {
     ]);
     for (const changes of tables.toReversed()) await this.#delete(changes, false);
     await this.#foreignKeys.checkDeletes();
-    // Restoring a deleted row is how a user ends a halt at that delete, so these come after the check.
+    // A user ends a halt at a delete by inserting the same row again. Rows that were restored in this way are
+    // therefore deleted only after the check.
     for (const changes of tables.toReversed()) await this.#delete(changes, true);
     for (const changes of tables) {
       await this.#update(changes);
@@ -141,7 +142,8 @@ export class Applier {
     for await (const batch of this.#mapped(table, rows.updates())) {
       const updates = batch.filter((row): row is RowUpdate => !row.includes(null));
       if (table.key.length > 0) together.push(...(await writer.update(updates)));
-      // A row that is found by its values must not be mistaken for one that has just been given them.
+      // Without a key, a row is found by its values. Updating such rows one by one could match a row that an
+      // earlier update has just given the same values.
       else together.push(...updates.filter(([before, after]) => textOfRow(before) !== textOfRow(after)));
     }
     await writer.updateTogether(together);

@@ -1,10 +1,11 @@
 /**
- * Enforces the standby's foreign keys that the live volume does not enforce for it. SQLite's own enforcement is off
- * for the applier, because it would repeat the actions whose effects arrive as changes. TEMP triggers take its place.
+ * Enforces those foreign keys of the standby that the live volume's keys do not already guarantee. SQLite's own
+ * enforcement is off for the applier, because it would repeat actions whose effects already arrive as changes. TEMP
+ * triggers take its place.
  *
  * Invariants
  * 1. An action runs only on data that the live volume lacks: a table that does not follow, or an unmapped column.
- * 2. Such data never comes to refer to a new row that has reused a deleted row's key.
+ * 2. Such data never ends up referring to a new row that has reused a deleted row's key.
  * 3. No step adds a violation of these keys, so a check of all rows stays valid while the standby follows.
  */
 import type { Query } from '../../diff/side.ts';
@@ -14,7 +15,7 @@ import type { GuardedKey } from '../plan/guarded-keys.ts';
 import { halted, keyText, runAll } from '../plan/sql.ts';
 import { tempTrigger } from '../plan/trigger-syntax.ts';
 
-/** While an update is made by a delete and an insert, this table has one row, which numbers that update. */
+/** While an update runs as a delete and an insert, this table has one row with the id of that update. */
 const MOVING = '_tidemark_moving';
 
 /** Works on the applier's connection, inside its transactions. */
@@ -41,7 +42,7 @@ export class ForeignKeyGuard {
     ];
   }
 
-  /** Returns the statement after which deletes and inserts are halves of the numbered update, or for null are not. */
+  /** Returns the statement that marks the next deletes and inserts as parts of update `id`. Null removes the mark. */
   static moving(id: number | null): Query {
     return id === null
       ? { sql: `DELETE FROM ${MOVING}`, args: [] }
@@ -66,7 +67,7 @@ export class ForeignKeyGuard {
     );
   }
 
-  /** All changed keys are passed on at once, because two rows may have swapped theirs. */
+  /** Runs each ON UPDATE action for all changed parent keys at once, because two rows may have swapped keys. */
   async #runUpdateActions(): Promise<void> {
     for (let isDone = false; !isDone; ) {
       isDone = true;
@@ -99,11 +100,17 @@ interface KeySql {
   readonly setup: readonly string[];
   readonly findViolation: string;
   readonly forget: string;
-  /** Present if the key has an ON UPDATE action. `last` finds the newest change that `run` has yet to pass on. */
+  /**
+   * The SQL for the key's ON UPDATE action, or null if it has none. `last` selects the rowid of the newest pending
+   * change of a parent key, and `run` applies the pending changes to the child table.
+   */
   readonly updates: { readonly last: string; run(last: bigint): readonly string[] } | null;
 }
 
-/** Each key has a table of the values that may have lost their parent, and one of the parents' changed values. */
+/**
+ * Builds the SQL for one foreign key. Triggers fill two TEMP tables: `suspects` with key values that may lack a
+ * parent row, and `changes` with the old and new values of changed parent keys.
+ */
 function sqlFor(key: GuardedKey, id: number): KeySql {
   const [suspects, changes] = [`_tidemark_suspects_${id}`, `_tidemark_changes_${id}`];
   const [child, parent] = [quoted(key.child), quoted(key.parent)];
@@ -166,7 +173,7 @@ function sqlFor(key: GuardedKey, id: number): KeySql {
       ),
     );
   }
-  // The unary plus leaves the conversion of a value to the column with which it is compared.
+  // The unary plus removes the value's affinity, so the affinity of the compared column applies.
   const values = (table: string): string => olds.map((name) => `+${table}.${name}`).join();
   const exists = (table: string, columns: readonly string[]): string =>
     `EXISTS (SELECT 1 FROM main.${table} AS t WHERE (${of('t', columns)}) = (${values('s')}))`;

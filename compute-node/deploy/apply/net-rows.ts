@@ -39,9 +39,9 @@ export class NetRows {
   bytes = 0;
   readonly #key: readonly number[];
   readonly #hasHiddenRowid: boolean;
-  /** The changed rows that exist now, by their present identity. */
+  /** The changed rows that still exist, by their current id (`#idOf`). */
   readonly #present = new Map<string, NetRow>();
-  /** The first versions of the rows that were deleted, by the identity that they had then. */
+  /** The deleted rows as they were before the step, by the id that they had then. */
   readonly #deleted = new Map<string, RowText>();
   /** The versions that the current commit removed or added, and that `endCommit` has yet to pair. */
   #left: Version[] = [];
@@ -53,7 +53,7 @@ export class NetRows {
     this.#hasHiddenRowid = hiddenRowid(table) !== null;
   }
 
-  /** Adds the change of one place in the table's b-tree. */
+  /** Adds the change of one entry in the table's b-tree. */
   add(before: EncodedRow | null, after: EncodedRow | null, isBacktrack: boolean): void {
     this.#isBacktrack = isBacktrack;
     const [old, now] = [before && this.#versionOf(before), after && this.#versionOf(after)];
@@ -81,7 +81,7 @@ export class NetRows {
     }
   }
 
-  /** Yields the deleted rows: either those for which an equal row was inserted later, or the others. */
+  /** Yields the deleted rows that were later inserted again unchanged if `areRestored`, and the others if not. */
   *deletes(areRestored: boolean): Generator<NetRow> {
     for (const [id, before] of this.#deleted) {
       const now = this.#present.get(id);
@@ -98,7 +98,7 @@ export class NetRows {
     for (const row of this.#present.values()) if (row.before === null) yield row;
   }
 
-  /** True if the table has the rows that it had at first. */
+  /** True if the changes cancel each other out. */
   get isUnchanged(): boolean {
     const isEmpty = (rows: Iterator<NetRow>): boolean => rows.next().done === true;
     return (
@@ -120,7 +120,7 @@ export class NetRows {
     return JSON.stringify(key.length === 0 || key.includes(null) ? row.at(-1) : key);
   }
 
-  /** Removes a row, and returns its first version, or null if it is new. */
+  /** Removes a row from `#present`. Returns its version from before the step, or null if the step inserted it. */
   #take({ id, text }: Version): RowText | null {
     const known = this.#present.get(id);
     if (known === undefined) return text;
@@ -130,13 +130,13 @@ export class NetRows {
   }
 
   #put({ id, text }: Version, first: RowText | null): void {
-    // A backtrack brings the deleted row itself back.
+    // A row that a backtrack restores is the deleted row, not a new one.
     const isUndone = this.#isBacktrack && first === null && this.#deleted.get(id) === text;
     if (isUndone) this.#deleted.delete(id);
     this.#present.set(id, { before: isUndone ? text : first, after: text });
   }
 
-  /** Returns the earlier version of each row that is not new. */
+  /** Maps each version in `arrived` to the version in `left` of the same row. New rows have no entry. */
   #pair(left: readonly Version[], arrived: readonly Version[]): ReadonlyMap<Version, Version> {
     const pairs = new Map<Version, Version>();
     if (left.length === 0 || arrived.length === 0) return pairs;
@@ -160,7 +160,10 @@ export class NetRows {
     return pairs;
   }
 
-  /** Finds rows by their values besides the key. It omits rows without such values, and has null for ambiguous ones. */
+  /**
+   * Indexes rows by their non-key values. Values that several rows share map to null, and rows that have only key
+   * columns are omitted.
+   */
   #byOtherValues(versions: Iterable<Version>): ReadonlyMap<string, Version | null> {
     const found = new Map<string, Version | null>();
     for (const version of versions) {
@@ -178,7 +181,7 @@ function isRenumbering(left: readonly Version[], arrived: readonly Version[]): b
     left.length === arrived.length &&
     left.every((old, at) => {
       const now = arrived[at] as Version;
-      // The id of a very large rowid is no number, and that rowid can only have become lower.
+      // A very large rowid has no numeric id, so the comparison is false. Renumbering can only have lowered it.
       return !(Number(now.id) > Number(old.id)) && valuesOf(now.text) === valuesOf(old.text);
     })
   );

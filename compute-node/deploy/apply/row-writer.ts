@@ -1,6 +1,7 @@
 /**
- * Writes single rows of the standby's tables, inside the applier's transaction. Nothing is replaced or skipped: a
- * row that breaks a constraint, or that is not there to change, halts the deployment and is named.
+ * Writes single rows of the standby's tables, inside the applier's transaction. No row is replaced or skipped. If a
+ * row violates a constraint, or the row to change is missing, the deployment halts with an error that names the
+ * row.
  */
 import { type QueryResult, resultsOfSteps, sqlSide, stepOf } from '../../diff/engine-side.ts';
 import { raiseCounter } from '../../diff/numbers.ts';
@@ -61,7 +62,10 @@ export class RowWriter {
     });
   }
 
-  /** Makes updates that are valid only together, such as a swap of unique values, by taking all their rows out first. */
+  /**
+   * Applies updates that are valid only together, such as a swap of unique values. It deletes all their rows, and
+   * then inserts the new versions.
+   */
   async updateTogether(updates: readonly RowUpdate[]): Promise<void> {
     const { columns, unmapped, ownRowid } = this.#table;
     const keptColumns = ownRowid === null ? unmapped : [...unmapped, ownRowid];
@@ -83,12 +87,16 @@ export class RowWriter {
     await inBatches(0, (row) => this.#deleteOf(row, keptColumns));
     const sql = this.#insertSql([...columns, ...keptColumns]);
     await inBatches(1, (row, at) => ({ sql, args: [...row, ...(kept[at] ?? [])] }));
-    // An index that includes this row's values in the entries of another table has only a trigger for updates.
+    // An index of another table may include this row's values, and may have only an UPDATE trigger on this table.
+    // An update that changes nothing fires that trigger.
     for (let from = 0; from < updates.length; from += BATCH_ROWS)
       await this.update(updates.slice(from, from + BATCH_ROWS).map(([, after]) => [after, after]));
   }
 
-  /** An update can raise a key above the AUTOINCREMENT counter, which a rebuild of the table would have noticed. */
+  /**
+   * Raises the AUTOINCREMENT counter to the highest key. An UPDATE can move a key above the counter, and running
+   * the migration after that UPDATE would have raised the counter when it rebuilt the table.
+   */
   async raiseCounter(): Promise<void> {
     const { target } = this.#table;
     const [[highest] = []] = await runAll(
@@ -125,7 +133,10 @@ export class RowWriter {
     };
   }
 
-  /** If the key is missing or contains NULL, a copied rowid finds the row, or else its values do. */
+  /**
+   * Returns the WHERE condition that finds a row by its key. If the table has no key or the key contains NULL, the
+   * condition uses the copied rowid, or else all values.
+   */
   #finderOf(row: Row): Query {
     const { columns, key, copiedRowid, ownRowid } = this.#table;
     const args = pick(row, key);

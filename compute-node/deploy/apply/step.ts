@@ -32,7 +32,7 @@ export class ApplyStep {
   readonly #volume: string;
   readonly #tables: ReadonlyMap<string, TableShape>;
   readonly #rows = new Map<string, NetRows>();
-  /** The schema objects and header numbers that differ from what they were at first. */
+  /** The schema objects and header values, such as `user_version`, that differ from the start of the step. */
   readonly #altered = new Map<string, { readonly first: string | null; readonly what: string }>();
   #current: NetRows | null = null;
   #isBacktrack = false;

@@ -1,7 +1,7 @@
 /**
- * Checks the standby's foreign keys and indexes. `verify` does so, and so does every move of the name before it
- * freezes the live volume. The applier then keeps them sound (apply/foreign-keys.ts, plan/indexes.ts), except for the indexes
- * that `needsFinalCheck` selects.
+ * Checks the standby's foreign keys and indexes. The check runs in `verify`, and before a switch or rollback
+ * freezes the live volume. The applier then keeps them valid (apply/foreign-keys.ts, plan/indexes.ts), except for
+ * the indexes that `needsFinalCheck` selects.
  */
 import { runQueries } from '../../diff/engine-side.ts';
 import type { Row } from '../../diff/side.ts';
@@ -20,13 +20,13 @@ export interface ForeignKeyCheck {
   readonly plan: ApplyPlan;
   readonly source: EngineConnection;
   readonly target: EngineConnection;
-  /** The target when it last had the name, if it has had it. */
+  /** The target's last state as the live volume, or null if that is not available or not needed. */
   readonly earlier: EngineConnection | null;
 }
 
 const VIOLATIONS = 'SELECT parent, count(*), min(rowid) FROM pragma_foreign_key_check(?) GROUP BY parent';
 
-/** Violations that the source has too, or that the target had when it was live, are not the deployment's. */
+/** Ignores violations that the source has too, or that the target already had when it was live. */
 export async function foreignKeyProblems(
   { plan, source, target, earlier }: ForeignKeyCheck,
   tables: readonly string[],
@@ -91,7 +91,7 @@ export async function indexProblems(
   return problems;
 }
 
-/** For `follow`, while the migration can still repair an index that green is going to maintain. */
+/** Rejects if an index of green differs from its content. `follow` checks this while a user can still rebuild it. */
 export async function requireMatchingIndexes(green: Connectable, { indexes }: ApplyPlan): Promise<void> {
   const [problem] = await indexProblems(
     green,

@@ -37,7 +37,7 @@ export interface Comparison {
 }
 
 export interface VerifyRequest extends ForeignKeyCheck {
-  /** What the check of the standby's indexes found, which needs a connection that can write. */
+  /** The problems of the standby's indexes. The caller checks them, because that needs a writable connection. */
   readonly indexProblems: readonly Problem[];
   /** False once the application has written to the standby's unmapped columns. */
   readonly expectsDefaults: boolean;
@@ -121,7 +121,7 @@ class Verifier {
     return { table, columns: [...table.columns, ...constant.map(({ name }) => name)], defaults };
   }
 
-  /** Nothing finds such a table's rows quickly, so each side's are summed up in a hash that ignores their order. */
+  /** Compares a table without a key. Looking up each row would be slow, so it compares the sums of the rows' hashes. */
   async #compareByValues({ table, columns, defaults }: Expectation): Promise<void> {
     const { source, target } = this.#request;
     const { name, isStrict } = table.target;
@@ -187,7 +187,7 @@ class Verifier {
       if (event.kind !== 'rows') return;
       for (const row of event.rows)
         waiting.push([...table.positions.map((at) => row[at] ?? null), ...defaults]);
-      // A few rows that fill a whole event are large, and are not held back.
+      // An event with few rows probably has large ones, so they are checked at once to limit memory.
       while (waiting.length >= (event.rows.length < 10 ? 1 : batchRows))
         await check(waiting.splice(0, batchRows));
     };

@@ -12,7 +12,7 @@ export interface GuardedKey extends ForeignKey {
   readonly isLocal: boolean;
 }
 
-/** Returns the target's foreign keys, except those that hold exactly if one of the source's does. */
+/** Returns the target's foreign keys, except those that an equivalent key of the source already guarantees. */
 export function guardedKeys(
   source: SideSchema,
   target: SideSchema,
@@ -50,7 +50,7 @@ export function guardedKeys(
   });
 }
 
-/** An action must not delete or change what the source provides. */
+/** Removes the ON DELETE and ON UPDATE actions that would delete or change data that comes from the source. */
 function withoutForeignActions(key: GuardedKey, child: FollowedTable | undefined): GuardedKey {
   if (child === undefined) return key;
   if (!key.from.every((column) => hasName(child.unmapped, column)))

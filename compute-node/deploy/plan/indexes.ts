@@ -17,10 +17,11 @@ export interface PlannedIndex {
   readonly name: string;
   readonly module: string;
   /**
-   * - shadow-tables: its shadow tables are copied.
-   * - rows: the rows that the source's FTS5 table stores are written to it.
-   * - content: it indexes exactly the rows of its content table, and triggers of the applier keep it so.
-   * - triggers: the standby's own triggers write it.
+   * How the index follows:
+   * - shadow-tables: the applier copies its shadow tables.
+   * - rows: the applier writes the rows that the source's FTS5 table stores to it.
+   * - content: it indexes exactly the rows of its content table, and the applier's triggers maintain it.
+   * - triggers: the standby's own triggers write to it.
    * - nothing: it does not follow.
    */
   readonly follows: 'shadow-tables' | 'rows' | 'content' | 'triggers' | 'nothing';
@@ -31,7 +32,7 @@ export interface PlannedIndex {
 
 interface IndexDefinition {
   readonly columns: readonly string[];
-  /** FTS5's option: null if the index stores its rows, and empty if it has none. */
+  /** FTS5's `content` option: the external table, null if the index stores its rows, or '' if it is contentless. */
   readonly content: string | null;
   readonly contentRowid: string;
 }
@@ -45,7 +46,7 @@ export interface IndexRequest {
   readonly diverged: readonly string[];
 }
 
-/** Throws UNSUPPORTED if an index that the source has too would miss its changes. */
+/** Throws UNSUPPORTED if an index exists on both sides, and the target's would miss the source's changes. */
 export function planIndexes(request: IndexRequest): readonly PlannedIndex[] {
   return virtualTables(request.target).map((object) => {
     const { module, definition } = parseIndex(object);
@@ -77,7 +78,8 @@ function wayOf(
     const isAlike = hasSameInputs(request, index, content);
     const stored = findTable(source, `${name}_content`);
     const storesRows = module === 'fts5' && content === null && stored?.columns.length === columns.length + 1;
-    // A side without triggers cannot maintain it, so the other side must not make their shadow tables diverge.
+    // If one side has no triggers for the index, that side can follow only by copying the shadow tables. The other
+    // side must then copy them too, so that they stay equal.
     const isOneSided =
       !content && !storesRows && (fillers.length === 0 || fillersOf(source, name).length === 0);
     if ((isAlike || isOneSided) && !hasName(diverged, name)) return 'shadow-tables';
@@ -125,7 +127,7 @@ function hasSameInputs(
       ...(content ? namesIn(tokensOf(index.sql)) : []),
     ].map(foldName),
   );
-  // A set's iterator also visits the names that a view adds.
+  // The loop also visits the names that it adds to the set, so it follows nested views.
   for (const name of mentioned) {
     const view = target.objects.find((object) => object.type === 'view' && isSameName(object.name, name));
     if (view === undefined) continue;

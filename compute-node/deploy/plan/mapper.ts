@@ -36,7 +36,10 @@ export class Mapper {
     return new Mapper(await engine.connect({ readonly: true, isInternal: true }));
   }
 
-  /** Returns the names of the map's result columns. Throws UNSUPPORTED if it is invalid or not row by row. */
+  /**
+   * Returns the names of the map's result columns. Throws UNSUPPORTED if the map is invalid, aggregates rows or is
+   * not deterministic.
+   */
   async prepare(
     table: string,
     source: TableShape,

@@ -47,7 +47,7 @@ const FORBIDDEN: Readonly<Record<string, string>> = {
   CURRENT_DATE: 'is not deterministic',
   CURRENT_TIMESTAMP: 'is not deterministic',
 };
-/** The functions that read the clock unless they get a time, with the number of arguments that includes it. */
+/** The functions that read the clock if their time argument is omitted, with that argument's position from 1. */
 const TIME_ARGUMENTS: ReadonlyMap<string, number> = new Map([
   ...['date', 'time', 'datetime', 'julianday', 'unixepoch'].map((name) => [name, 1] as const),
   ['strftime', 2],
@@ -74,7 +74,7 @@ export function parseMap(table: string, sql: string): ParsedMap {
   const functions: string[] = [];
   for (const [index, token] of rest.entries()) {
     const [word, next] = [keywordOf(token), keywordOf(rest[index + 1])];
-    // A hyphen between two words is a subtraction.
+    // The tokenizer reads `a-b` as one word, but here it is a subtraction.
     for (const part of word.split('-')) if (Object.hasOwn(FORBIDDEN, part)) refuse(FORBIDDEN[part] as string);
     if (token.kind === 'semicolon') refuse('has several statements');
     if (token.kind === 'parameter') refuse('has a parameter');

@@ -26,7 +26,10 @@ export interface ApplyPlan {
   readonly unread: readonly string[];
   /** The source's tables to which a write halts the deployment. */
   readonly forbidden: readonly TableShape[];
-  /** True if the target attaches data of its own to rows, so that a replaced row differs from an updated one. */
+  /**
+   * True if a step must read commits one by one, to tell a replaced row from an updated one. That matters if the
+   * target has its own data for a row, or finds rows by their values.
+   */
   readonly needsCommits: boolean;
 }
 

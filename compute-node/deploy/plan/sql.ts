@@ -25,7 +25,7 @@ export function isName({ kind }: Token): boolean {
   return kind === 'word' || kind === 'quoted';
 }
 
-/** Returns every word that may be a name. A hyphen between two words is a subtraction. */
+/** Returns every word that may be a name. The tokenizer reads the subtraction `a-b` as one word, so it is split. */
 export function namesIn(tokens: readonly Token[]): readonly string[] {
   return tokens.filter(isName).flatMap(({ kind, text }) => (kind === 'word' ? text.split('-') : text));
 }
@@ -34,7 +34,7 @@ export function hasName(names: readonly string[], name: string): boolean {
   return names.some((other) => isSameName(other, name));
 }
 
-/** Splits a list at its own commas. It ends at a closing parenthesis that has no opening one. */
+/** Splits a list at the commas outside parentheses. The list ends at an unmatched closing parenthesis. */
 export function splitAtCommas(tokens: readonly Token[]): readonly (readonly Token[])[] {
   const items: Token[][] = [[]];
   let depth = 0;
@@ -61,7 +61,7 @@ export async function runAll(
   return results.at(-1) ?? [];
 }
 
-/** Runs `work` on a connection of its own. Closing that rolls back what `work` has not committed. */
+/** Runs `work` on a new connection and closes it, which rolls back whatever `work` has not committed. */
 export async function withConnection<T>(
   engine: Connectable,
   { readonly }: { readonly readonly: boolean },

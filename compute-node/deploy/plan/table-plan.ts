@@ -30,11 +30,17 @@ export interface FollowedTable {
   readonly positions: readonly number[];
   /** The origin of each of `columns`, except the rowid. */
   readonly origins: ReadonlyMap<string, Origin>;
-  /** The indexes in `columns` of the primary key, or else of a copied rowid. Without either, values find a row. */
+  /** The positions in `columns` of the primary key, or else of a copied rowid. If empty, rows are found by value. */
   readonly key: readonly number[];
-  /** The other columns. A new row gets their defaults, and an updated row keeps their values. */
+  /**
+   * The target's columns that get no value from the source. A new row gets their defaults, and an update keeps
+   * them.
+   */
   readonly unmapped: readonly string[];
-  /** The name of a rowid that is no column. The target either assigns it, or copies it from the source. */
+  /**
+   * The SQL name of the target's hidden rowid: `ownRowid` if the target assigns it, and `copiedRowid` if it is
+   * copied from the source. Both are null if the table has no hidden rowid.
+   */
   readonly ownRowid: string | null;
   readonly copiedRowid: string | null;
   readonly hasCounter: boolean;

@@ -40,7 +40,7 @@ function parseTrigger({ name, table, sql }: SchemaObject): Trigger {
   const tokens = tokensOf(sql);
   const words = tokens.map(keywordOf);
   const eventAt = words.findIndex((word) => word === 'INSERT' || word === 'UPDATE' || word === 'DELETE');
-  // A column may be named `begin`, but no statement follows that.
+  // A column may be named `begin`, so the body starts at the BEGIN that a statement's first word follows.
   const beginAt = words.findIndex(
     (word, at) =>
       word === 'BEGIN' && /^(?:INSERT|REPLACE|UPDATE|DELETE|SELECT|WITH|VALUES)$/.test(words[at + 1] ?? ''),

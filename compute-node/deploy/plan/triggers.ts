@@ -1,7 +1,8 @@
 /**
- * Decides which statements of the standby's triggers run while it follows. The effects of the live volume's triggers
- * arrive as changes, and a new trigger takes effect with the switch, as if the migration had run then. That leaves
- * the statements that write an index which the standby maintains, and new checks of inserted rows.
+ * Decides which statements of the standby's triggers run while it follows. Most do not: the effects of the live
+ * volume's triggers arrive as changes, and a new trigger takes effect with the switch, as if the migration had run
+ * then. Two kinds do run: statements that write to an index which the standby maintains, and the checks in new
+ * INSERT triggers.
  */
 import type { Schema } from '../../diff/schema.ts';
 import { isSameName } from '../../engine/sql/names.ts';
@@ -97,7 +98,7 @@ function inOrder(tables: readonly FollowedTable[], triggers: readonly Trigger[])
   return ordered;
 }
 
-/** Throws if a trigger of green maintains data that only green has, which would go stale without a word. */
+/** Throws if a trigger of green maintains data that only green has, because that data would silently go stale. */
 export function refuseStaleData(
   green: Schema,
   tables: readonly FollowedTable[],

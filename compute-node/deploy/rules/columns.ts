@@ -1,6 +1,6 @@
 /**
- * Turns what is known about renamed and dropped columns into maps. Everything after `follow` then needs only the
- * maps, and so does a compute node of release 0.3.0.
+ * Turns what is known about renamed and dropped columns into maps. Later steps then need only the maps, which a
+ * compute node of release 0.3.0 can also apply.
  */
 import type { MigratedTable } from '../../../src/register/deployment.ts';
 import { type Fate, openQuestion } from '../../diff/identity/identify.ts';
@@ -15,7 +15,7 @@ type Maps = Pick<FollowRequest, 'maps' | 'mapsBack'>;
 /** A column of the source, and its name in the target. */
 type ColumnPair = readonly [from: string, to: string];
 
-/** Returns the user's maps, extended by the renames. Throws UNSUPPORTED if the fate of a column is open. */
+/** Returns the user's maps, extended by the renames. Throws UNSUPPORTED if a column's reading is ambiguous. */
 export function mapsWithRenames(
   blue: Schema,
   green: Schema,
@@ -53,7 +53,10 @@ export function mapsWithRenames(
   return { maps: Object.fromEntries(maps), mapsBack: Object.fromEntries(mapsBack) };
 }
 
-/** Returns undefined if neither the evidence nor the user's map says what became of the column. */
+/**
+ * Returns the column's name in green, null if it was dropped, or undefined if neither the evidence nor the user's
+ * map decides that.
+ */
 function settle(column: string, possible: readonly Fate[], map: ParsedMap | null): Fate | undefined {
   if (possible.length === 1) return possible[0];
   if (map === null) return undefined;
@@ -67,13 +70,13 @@ function settle(column: string, possible: readonly Fate[], map: ParsedMap | null
     ? open.find((fate) => isSameName(fate, column))
     : undefined;
   if (open.length === (kept === undefined ? 0 : 1)) return kept ?? null;
-  // A map that does nothing has no other purpose than to say that columns are matched by name.
+  // A plain `SELECT *` changes nothing, so the user can only mean that columns are matched by name.
   return map.results.length === 1 && map.results[0]?.name === '*' && !map.hasFilter
     ? (kept ?? null)
     : undefined;
 }
 
-/** Makes the target's map copy the pairs, except for columns that it computes itself. */
+/** Extends the target's map so that it copies each pair of columns, unless the map already computes that column. */
 function extend(
   maps: Map<string, string>,
   source: TableShape,

@@ -4,7 +4,7 @@ export interface FollowRequest {
   readonly maps: Readonly<Record<string, string>>;
   readonly mapsBack: Readonly<Record<string, string>>;
   readonly own: readonly string[];
-  /** What became of columns, where the history leaves that open: TABLE.OLD=NEW, and TABLE.COLUMN. */
+  /** Declarations for columns whose history is ambiguous: renames as TABLE.OLD=NEW, and drops as TABLE.COLUMN. */
   readonly renames?: readonly string[];
   readonly drops?: readonly string[];
 }
@@ -17,7 +17,7 @@ export interface PlannedTable {
   readonly source: string | null;
   /** The columns in which new rows get their default. */
   readonly defaulted: readonly string[];
-  /** Present for an index of green's own that green keeps current while it follows. */
+  /** Present for an index that is not copied from blue, and that green keeps current while it follows. */
   readonly isMaintained?: boolean;
 }
 

@@ -1,4 +1,7 @@
-/** Finds out what the migration did: which column is which, which rowids were kept, and which indexes were written. */
+/**
+ * Finds out what the migration did: which columns it renamed or dropped, which rowids it kept, and which indexes it
+ * changed.
+ */
 import type { MigratedTable } from '../../../src/register/deployment.ts';
 import { sqlSide } from '../../diff/engine-side.ts';
 import { badDeclaration, type Declarations, declaredColumns } from '../../diff/identity/declarations.ts';
@@ -23,9 +26,9 @@ export interface Migration {
   readonly blue: SideSchema;
   readonly green: SideSchema;
   readonly tables: readonly MigratedTable[];
-  /** Pairs of a table of blue and the name under which it lives on, where another table has taken its name. */
+  /** The old and new name of each renamed table whose old name now belongs to another table. */
   readonly moved: readonly (readonly [string, string])[];
-  /** Takes the plan that a table would have with copied rowids. */
+  /** Returns true if the migration kept the table's rowids. `table` must be planned as if they were copied. */
   hasSameRowids(table: FollowedTable): Promise<boolean>;
   hasSameShadowTable(table: FollowedTable): Promise<boolean>;
 }
@@ -37,7 +40,7 @@ export interface MigrationStates {
   readonly history: SchemaHistory;
 }
 
-/** Works from the evidence. Green must not have followed yet. */
+/** Derives the migration from the schema history and the data of both sides. Green must not have followed yet. */
 export async function examineMigration(
   states: MigrationStates,
   declarations: Declarations,
@@ -64,7 +67,7 @@ export async function examineMigration(
   };
 }
 
-/** Works from the rules of an earlier `follow`, because green has since been written. */
+/** Derives the migration from the rules of an earlier `follow`, because the applier has since changed green. */
 export function recallMigration(
   blue: SideSchema,
   green: SideSchema,
@@ -115,7 +118,7 @@ export function recallMigration(
   };
 }
 
-/** A column can also be dropped from a table that a map has renamed. moved-data.ts reads those declarations. */
+/** Removes the `--drop` declarations of tables that green lacks, such as renamed ones. moved-data.ts handles those. */
 function ofKeptTables({ renames, drops }: Declarations, blue: SideSchema, green: SideSchema): Declarations {
   const declared = declaredColumns({ renames: [], drops }, blue);
   return {

@@ -9,7 +9,7 @@ import { cannotFollow, hasName, mapOption, ownOption, shownName } from '../plan/
 
 /**
  * A new table without a map misses blue's later writes. If it replaces a dropped table or column, `finish` would
- * destroy the only copy of them. Even an empty table may replace one that had no rows yet.
+ * destroy the only copy of those writes. An empty table is refused too, because the old one may have been empty.
  */
 export function refuseMovedData(
   { own, unread, tables }: ApplyPlan,
@@ -49,7 +49,10 @@ export function refuseMovedData(
   }
 }
 
-/** The history explains only the columns of tables that kept their names. In others, the map or `--drop` must. */
+/**
+ * Refuses a column of a renamed table that may itself have been renamed. The schema history covers only tables that
+ * kept their names, so the map must read the column, or `--drop` must name it.
+ */
 export function refuseRenamedColumns(
   { tables }: ApplyPlan,
   { blue, green }: Migration,

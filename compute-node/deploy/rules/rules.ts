@@ -58,7 +58,7 @@ export async function recheckRules(
   return deriveRules(engines.green, migration, request);
 }
 
-/** Adds to the rules of release 0.3.0 what it did not store, and corrects its promise to keep writes. */
+/** Completes rules that release 0.3.0 stored, and checks again whether a rollback keeps writes. */
 export async function upgradeRules(
   engine: Connectable,
   schemas: Schemas,
@@ -107,7 +107,10 @@ async function deriveRules(
   return { rules, forward, plan: describePlan(forward, rules, migration, request) };
 }
 
-/** Plans both directions. An index that either of them maintains has diverged for the other too. */
+/**
+ * Plans both directions. If either plan does not copy an index's shadow tables, the index counts as diverged in
+ * both, and they are planned again.
+ */
 async function completeRules(
   engine: Connectable,
   schemas: Schemas,
@@ -127,7 +130,7 @@ async function completeRules(
       plans.push(back);
       requireWayBack(forward, back, userMapsBack);
     } catch (error) {
-      // A mistake in a reverse map must not silently cost the way back.
+      // An invalid map fails `follow`. Otherwise a typo in `--map-back` would silently make rollbacks lose writes.
       if (!isTidemarkError(error, 'UNSUPPORTED') || error instanceof InvalidMap) throw error;
       rollbackObstacle = `${error.message}. ${error.nextStep}`;
     }

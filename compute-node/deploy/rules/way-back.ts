@@ -1,7 +1,7 @@
 /**
  * Derives from the two plans whether a rollback keeps the writes made after the switch. It does if every row and
- * value that green took from blue returns to blue. Only what green computes from values that do return, and what is
- * new in green, may stay there.
+ * value that green takes from blue is also mapped back to blue. Two kinds of data need no way back: what is new in
+ * green, and what green computes from values that are mapped back.
  */
 import { isSameName } from '../../engine/sql/names.ts';
 import { columnNames } from '../plan/inspect.ts';
@@ -46,7 +46,7 @@ export function requireWayBack(forward: ApplyPlan, back: ApplyPlan, mapsBack: re
   }
 }
 
-/** Returns the first reason for which a column's values would not return, or null. */
+/** Returns the first reason why writes to a column of green would not reach blue, or null. */
 function lostValue(table: FollowedTable, inverse: FollowedTable, hasMapBack: boolean): string | null {
   const { name } = table.source;
   const isRead = (column: string): boolean =>

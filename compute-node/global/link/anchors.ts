@@ -1,20 +1,20 @@
 /**
- * Translates LSNs between two regions. Records are copied one to one, so an anchor at each opening is enough,
- * and the rest is subtraction.
+ * Translates LSNs between two regions. An anchor pairs an LSN of this region with the other region's LSN for the
+ * same data. Records are copied one to one, so later LSNs keep the same offset until either region opens a run.
  *
  * Invariants
  * 1. An anchor is committed before the records that it describes.
- * 2. Only the last anchor can be open, and no run after its own has records.
+ * 2. Only the last anchor can be open (without a length), and no run after that anchor's run has records.
  */
 import { runsAround } from '../../../src/backup/states.ts';
 import { assert } from '../../../src/base/assert.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import type { Run } from '../../../src/log/run.ts';
 
-/** The mode must stay small. A backtrack to a state before the oldest anchor makes the copy stale. */
+/** Keeps the mode small. A backtrack to a state before the oldest anchor makes the copy stale. */
 const MAX_ANCHORS = 1_000;
 
-/** One state, as each region names it. */
+/** One state of the volume, with its LSN in this region and in the other. */
 export interface Position {
   readonly own: Lsn;
   readonly other: Lsn;
@@ -23,11 +23,11 @@ export interface Position {
 }
 
 export interface Anchor extends Position {
-  /** The number of records that follow in both regions, or null if they continue to the end of the own run. */
+  /** The number of records that follow in both regions, or null if they continue to the end of the run of `own`. */
   readonly length: number | null;
 }
 
-/** Returns the newest state that both regions have. `vdl` is the end of the own head run. */
+/** Returns the newest state that both regions have. `vdl` is this region's VDL. */
 export function positionOf(anchors: readonly Anchor[], runs: readonly Run[], vdl: Lsn): Position {
   const last = anchors.at(-1);
   assert(last !== undefined, 'a secondary region has an anchor');
@@ -49,7 +49,7 @@ export function withAnchor(anchors: readonly Anchor[], next: Anchor): readonly A
   return [...kept, next].slice(-MAX_ANCHORS);
 }
 
-/** Translates an LSN that `from` has shown, or returns null if no anchor covers it. */
+/** Translates an LSN of the region `from` to the opposite region. Returns null if no anchor covers it. */
 export function translate(anchors: readonly Anchor[], from: 'own' | 'other', lsn: Lsn): Lsn | null {
   const anchor = anchors.findLast(
     ({ [from]: first, length }) => lsn >= first && (length === null || lsn <= first + length),

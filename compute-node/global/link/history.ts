@@ -1,4 +1,4 @@
-/** Answers questions about the states that a volume has shown, from its runs alone. */
+/** Identifies and compares a volume's past states, using only its runs. */
 import type { State } from '../../../src/backup/piece.ts';
 import { runsAround } from '../../../src/backup/states.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
@@ -14,8 +14,8 @@ export function headState({ runs }: Runs, lsn: Lsn): State {
 }
 
 /**
- * Returns true if the volume, which ends at `vdl`, has shown a state that `headState` named. Otherwise its
- * disks were rolled back to an older copy, and the LSN may now mean other data.
+ * Returns true if a state from `headState` is in the history of the volume, which ends at `vdl`. If it is not, the
+ * volume's disks were rolled back to an older copy, and the LSN may now mean other data.
  */
 export function hasShown({ runs }: Runs, vdl: Lsn, { lsn, micros }: State): boolean {
   const { run, next } = runsAround(runs, lsn);
@@ -25,7 +25,7 @@ export function hasShown({ runs }: Runs, vdl: Lsn, { lsn, micros }: State): bool
   return micros === run.openedAtMicros && lsn <= (run.lastLsn ?? vdl);
 }
 
-/** Returns the last record that the state at `lsn` shows. States with the same result have the same data. */
+/** Returns the LSN of the last record that is visible at `lsn`. States with the same result have the same data. */
 export function dataLsnOf({ volume, runs }: Runs, lsn: Lsn): Lsn {
   const { run } = runsAround(runs, lsn);
   const newest = run === undefined ? null : newestVisibleLsn(visiblePath(runs, run.id, lsn, volume), volume);

@@ -1,4 +1,4 @@
-/** Remembers since when the secondary region has lacked each LSN, in bounded memory. */
+/** Records how long the secondary region has lacked each LSN, in bounded memory. */
 import type { Lsn } from '../../../src/log/lsn.ts';
 
 const RESOLUTION_MS = 10;

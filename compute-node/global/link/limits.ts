@@ -3,7 +3,7 @@
 /** A link for SQL ends after this long without traffic. Long-distance networks often stall for a second. */
 export const SQL_SILENT_AFTER_MS = 5_000;
 
-/** A shorter `--max-lag` would expire between two questions over a long distance. */
+/** Over a long distance, a shorter `--max-lag` would expire between two responses and close the gate. */
 export const MIN_MAX_LAG_MS = 1_000;
-/** A promotion waits for the whole limit. */
+/** A promotion waits for the whole of `--max-lag`, so a longer one would make it impractical. */
 export const MAX_MAX_LAG_MS = 3_600_000;

@@ -1,11 +1,12 @@
 /**
- * One opening of a global volume at its primary compute node: the region's own state, and what it knows about
- * the other region. Every change of the mode's kind reopens the volume, and so begins a new link.
+ * A region link: this region's state of a global volume, and what it knows about the other region. The link lasts
+ * while the volume is open on its primary. Every change of the mode's kind reopens the volume, and so begins a new
+ * link.
  *
  * Invariants
- * 1. A view is sent only after the epoch was confirmed later than the view was read. A deposed compute node
- *    therefore promises nothing that its successor does not know.
- * 2. The state changes one step at a time, each computed from the one before.
+ * 1. The node reads a view, then confirms its epoch, and only then sends the view. A deposed primary therefore
+ *    reports nothing that its successor does not know.
+ * 2. The state changes one step at a time, and each step is computed from the state before it.
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
@@ -27,10 +28,10 @@ import { type GlobalState, globalStateOf, isSource, modeWith } from './state.ts'
 
 /** The background task in which a secondary region pulls and applies the log. */
 export const FOLLOW_TASK = 'apply the commits of the primary region';
-/** Following fails briefly at every takeover. A failure that lasts this long is an interruption. */
+/** Pulls fail briefly at every takeover, so a region reports itself as stalled only after this long. */
 const STALLED_AFTER_MS = 3_000;
 const CALL_TIMEOUT_MS = 5_000;
-/** A view may carry settings that are this old. */
+/** How long the volume's settings are cached for views. */
 const SETTINGS_AGE_MS = 1_000;
 /** The pause after a failure doubles from the first of these to the second. */
 const FIRST_RETRY_MS = 50;
@@ -42,12 +43,12 @@ export class RegionLink {
   readonly log: AdministeredLog;
   readonly openedAtMs: number;
   readonly lag = new LagMeter();
-  /** The volume as the registry has it. The supervisor sets it once it has wrapped the engine. */
+  /** The open volume that clients use. The supervisor replaces it once it has wrapped the engine. */
   opened: OpenedVolume;
   /** The other region's latest view, or null before the first. */
   other: View | null = null;
   heardAtMs: number | null = null;
-  /** True once this opening of a secondary region has its anchor. */
+  /** True once a secondary region has committed an anchor for its current run, so that its position is known. */
   isAnchored = false;
   /** True if the operator has dropped the snapshot of the tail's fork. */
   isForkDropped = false;
@@ -159,7 +160,7 @@ export class RegionLink {
 
   async call(question: Question, timeoutMs = CALL_TIMEOUT_MS): Promise<RegionReply> {
     const request = { to: this.state.otherRegion, view: await this.view(), question };
-    // A switchover or a detach is answered after this opening has ended.
+    // A switchover or a detach can end this link before its response arrives, so the end must not abort it.
     const outlasts = question.kind === 'switchover' || question.kind === 'detach';
     const reply = await this.context.regions.call(
       this.name,
@@ -218,7 +219,7 @@ export class RegionLink {
     this.#settings = { value, atMs: this.nowMs };
   }
 
-  /** Starts an SQL thread for the next opening, so that clients need not wait for one. */
+  /** Starts an SQL thread before the volume is reopened, so that clients need not wait for one. */
   prepareEngine(): void {
     void this.context.volumes.whenReady();
   }
@@ -230,7 +231,7 @@ export class RegionLink {
     for (const check of this.#waiters) check();
   }
 
-  /** Resolves with true once the condition holds, and with false at the timeout, the abort or the link's end. */
+  /** Resolves with true once the condition holds, and with false on a timeout, an abort or the end of the link. */
   until(condition: () => boolean, timeoutMs: number, signal?: AbortSignal): Promise<boolean> {
     const isOver = (): boolean => this.hasEnded || signal?.aborted === true;
     if (condition()) return Promise.resolve(true);
@@ -255,12 +256,12 @@ export class RegionLink {
     await this.until(() => false, delayMs);
   }
 
-  /** Throws DEPOSED, which makes requests go to the next opening, if this one has ended. */
+  /** Throws DEPOSED if the link has ended, so that the request is retried on the reopened volume. */
   requireOpen(): void {
     if (this.hasEnded) throw modeChanged(this.name);
   }
 
-  /** Runs `work` again and again until the link ends. After a failure it pauses, and keeps the reason. */
+  /** Runs `work` in a loop until the link ends. After a failure, it records the error in `problems` and backs off. */
   async repeat(task: string, work: () => Promise<void>): Promise<void> {
     for (let retryMs = FIRST_RETRY_MS; !this.hasEnded; ) {
       const beganAtMs = this.nowMs;

@@ -1,5 +1,5 @@
 /**
- * The messages between two regions. Each request and reply carries the sender's view, so a region learns of a
+ * The messages between two regions. Each request and response carries the sender's view, so a region learns of a
  * promotion from any message. All requests can be repeated, and may arrive late or out of order.
  */
 import * as v from 'valibot';
@@ -14,7 +14,7 @@ import { PHASES, type GlobalState } from './state.ts';
 /** The most pages in one request for digests. */
 export const DIGEST_PAGES = 2_048;
 export const MAX_REASON_CHARS = 1_000;
-/** The reason for a stale copy that has commits which the primary region has lost. */
+/** The value of `stale` if the copy has commits that the primary region has lost. */
 export const ROLLED_BACK =
   'the primary region never had the state of the copy; its disks may have been rolled back';
 
@@ -43,11 +43,11 @@ export interface BacktrackTarget {
 
 export type Question =
   | { readonly kind: 'exchange' | 'switchover' | 'detach' }
-  /** Asks whether the name is free for a first copy. A volume that was never written to is dropped. */
+  /** Checks that the name is free for a first copy. The receiver drops a volume that was never written to. */
   | { readonly kind: 'prepare'; readonly from: string }
-  /** Requests the log after a state. The reply waits a moment if there is none. */
+  /** Requests the log after a state. If there is none yet, the receiver waits briefly for a commit. */
   | { readonly kind: 'pull'; readonly after: State }
-  /** Asks whether the secondary region could repeat a backtrack. */
+  /** Checks that the secondary region could repeat a backtrack. */
   | { readonly kind: 'backtrack'; readonly target: BacktrackTarget }
   | { readonly kind: 'digest'; readonly lsn: Lsn; readonly pages: readonly PageNumber[] };
 
@@ -66,14 +66,14 @@ export interface Opening extends State {
 }
 
 export interface RegionReply {
-  /** Null if the volume is missing, or is not the other half of the sender's pair. */
+  /** Null if the volume is missing, or does not have the sender's pair id. */
   readonly view: View | null;
   readonly hasVolume: boolean;
   /** Records (src/log/history-records.ts) or digests. */
   readonly bytes: Uint8Array;
   /** The runs that begin after those records. */
   readonly openings: readonly Opening[];
-  /** The reason why the requested log or state cannot be read, now or later. */
+  /** The reason why the requested log or state is permanently unavailable, or null. */
   readonly gone: string | null;
 }
 
@@ -93,7 +93,7 @@ export type CopyFrame =
       readonly from: string;
       readonly pair: string;
       readonly state: State;
-      /** The last record that `state` shows. */
+      /** The LSN of the last record that is visible in `state`. */
       readonly dataLsn: Lsn;
       readonly lal: number;
       readonly windowMs: number;

@@ -19,7 +19,10 @@ import type { Anchor } from './anchors.ts';
 export const PHASES = ['adding', 'primary', 'offering', 'demoted', 'secondary', 'promoting'] as const;
 export type Phase = (typeof PHASES)[number];
 
-/** Both states show the same data. Their `micros` is the time at which their run was opened. */
+/**
+ * Where a promotion happened in each region's log. Both states have the same data, and their `micros` is the time
+ * at which their run was opened.
+ */
 export interface Promotion {
   /** The last state of the old primary region that the new one had. */
   readonly fork: State;
@@ -29,7 +32,7 @@ export interface Promotion {
 
 /** The snapshots that keep a demoted region's unreplicated commits. */
 export interface Tail {
-  /** The promotion that they belong to. */
+  /** The number of the promotion that left these commits behind. */
   readonly number: number;
   readonly snapshot: string;
   readonly base: string;
@@ -44,12 +47,12 @@ export interface GlobalState {
   readonly phase: Phase;
   /** The promotion number. It rises whenever the regions swap roles, and the higher one wins. */
   readonly number: number;
-  /** The promotion that began `number`, or null before the first. */
+  /** The promotion that led to the current `number`, or null before the first. */
   readonly promotion: Promotion | null;
-  /** The highest number that this region has offered or refused. */
+  /** The highest promotion number that this region has offered or refused in a switchover. */
   readonly lastOffer: number;
   readonly maxLagMs: number | null;
-  /** True once the primary region of `number` enforces `maxLagMs`. */
+  /** True once the current primary region is known to enforce `maxLagMs`. Every change of roles resets it. */
   readonly isArmed: boolean;
   /** The amount by which AUTOINCREMENT counters must still be advanced. */
   readonly keyGap: number;
@@ -72,7 +75,7 @@ export function globalStateOf(mode: VolumeMode | undefined): GlobalState | null 
   return (mode?.features.global as GlobalState | undefined) ?? null;
 }
 
-/** Returns true if a region in this phase has the newest data of its promotion number. */
+/** Returns true if a region in this phase acts as the primary region, from which the other pulls the log. */
 export function isSource(phase: Phase): boolean {
   return phase === 'adding' || phase === 'primary' || phase === 'offering';
 }

@@ -1,6 +1,6 @@
 /**
- * Pulls the primary region's log, and submits each commit unchanged to the secondary region's own log. It
- * requests the next reply while the previous one becomes durable, and holds one reply and one commit at most.
+ * Pulls the primary region's log, and submits each commit unchanged to the secondary region's own log. It sends the
+ * next request while the previous commits become durable, and buffers at most one response and one commit.
  *
  * Invariants
  * 1. Only whole commits are submitted, and only those of the region with the same promotion number.
@@ -17,9 +17,9 @@ import { isSource } from '../link/state.ts';
 import { type Anchor, closedAt, type Position, positionOf, translate, withAnchor } from '../link/anchors.ts';
 import { pinTarget, showPosition } from './rewind.ts';
 
-/** Between nearby regions, this pause lets a reply carry several commits. */
+/** Between nearby regions, this pause lets a response carry several commits. */
 const MIN_PULL_INTERVAL_MS = 20;
-/** A reply of several MiB can take long on a slow link, so the timeout doubles after each one that expires. */
+/** A response of several MiB can take long on a slow network, so the timeout doubles after each slow pull. */
 const PULL_TIMEOUT_MS = 10_000;
 const MAX_PULL_TIMEOUT_MS = 640_000;
 /** How long to wait for a region that does not act as the primary region yet. */
@@ -27,7 +27,7 @@ const PARTNER_WAIT_MS = 1_000;
 
 export class LogApplier {
   readonly #link: RegionLink;
-  /** The last record received, or null if it must be derived from the own log again. */
+  /** The last record received, or null if it must be derived from this region's log again. */
   #received: State | null = null;
   /** The records of a commit whose end has not arrived. */
   #records: HistoryRecord[] = [];
@@ -38,7 +38,7 @@ export class LogApplier {
     this.#link = link;
   }
 
-  /** Applies one reply. After a failure, the next call continues from the last submitted commit. */
+  /** Pulls and applies one response. After a failure, the next call continues from the last submitted commit. */
   async step(): Promise<void> {
     const link = this.#link;
     if (link.state.stale !== null) return link.pause(PULL_TIMEOUT_MS);
@@ -73,14 +73,14 @@ export class LogApplier {
     try {
       return await link.callCopy({ kind: 'pull', after }, this.#timeoutMs);
     } finally {
-      // If other requests got no answer either, the link was broken and not slow.
+      // If no other message arrived either, the network is down rather than slow, and a longer timeout is useless.
       const hadContact = link.nowMs - (link.heardAtMs ?? 0) < PULL_TIMEOUT_MS / 2;
       const isSlow = hadContact && link.nowMs - this.#pulledAtMs >= this.#timeoutMs / 2;
       this.#timeoutMs = isSlow ? Math.min(MAX_PULL_TIMEOUT_MS, 2 * this.#timeoutMs) : PULL_TIMEOUT_MS;
     }
   }
 
-  /** Anchors the own log's end, and returns the corresponding state of the primary region. */
+  /** Commits an anchor at the end of this region's log, and returns the corresponding state of the primary region. */
   async #resume(): Promise<State> {
     const link = this.#link;
     this.#records = [];
@@ -92,7 +92,7 @@ export class LogApplier {
     return this.#received;
   }
 
-  /** Commits that the own log's end shows the primary region's `state`. */
+  /** Commits an anchor that pairs the end of this region's log with the given state of the primary region. */
   async #skipTo({ lsn, micros }: State): Promise<void> {
     const link = this.#link;
     await this.#append(() => ({ own: link.log.vdl, other: lsn, micros, length: null }));
@@ -112,7 +112,7 @@ export class LogApplier {
       if (!isTidemarkError(error, 'GONE')) throw error;
       return this.#becomeStale(missing);
     }
-    // Until the backtrack is done, the volume does not show the state that its anchors name.
+    // Until the backtrack is done, the volume's data does not match its last anchor, so it has no position.
     link.isAnchored = false;
     await this.#append(() => ({ own, other: opening.lsn, micros: opening.micros, length: 0 }));
     await this.#resume();

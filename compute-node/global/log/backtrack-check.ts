@@ -1,6 +1,6 @@
 /**
- * A backtrack to a state that the copy does not have makes the copy stale. With `--max-lag`, that stops the
- * primary region, so it asks the other region first.
+ * A backtrack to a state that the copy does not have makes the copy stale. With `--max-lag`, a stale copy stops the
+ * primary region's writes, so the primary region checks with the other region before it backtracks.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
@@ -13,7 +13,7 @@ import { dataLsnOf, isSameData } from '../link/history.ts';
 import type { RegionLink } from '../link/link.ts';
 import type { BacktrackTarget } from '../link/messages.ts';
 
-/** Names the state at `lsn` for the secondary region. */
+/** Describes the state at `lsn` as a backtrack target for the secondary region. */
 export function targetOf({ log, state }: RegionLink, lsn: Lsn): BacktrackTarget {
   const dataLsn = dataLsnOf(log.past.manifest, lsn);
   return { lsn: dataLsn, yours: translate(state.anchors, 'own', dataLsn) };
@@ -44,7 +44,7 @@ export async function whyNotRepeatable(link: RegionLink, target: BacktrackTarget
   const retention = await readRetention(context.directory.registers, namedOf(log));
   const { position, state } = link;
   if (position === null) return state.stale ?? 'it is not following';
-  // The copy gets that state before it gets the backtrack.
+  // The copy has not passed the target yet, and will reach it before it repeats the backtrack.
   if (target.lsn >= position.other) return null;
   const own = translate(state.anchors, 'other', target.lsn) ?? target.yours;
   if (own === null) return 'its copy begins after that point in time';

@@ -20,8 +20,8 @@ export async function pinTarget({ context, log }: RegionLink, lsn: Lsn): Promise
 }
 
 /**
- * Resolves if the volume shows the state that its anchors end with. Otherwise it backtracks the volume there,
- * which ends the link, and rejects with DEPOSED.
+ * Resolves if the volume's data matches the position that its anchors give. Otherwise it backtracks the volume to
+ * that position, which ends the link, and rejects with DEPOSED.
  */
 export async function showPosition(link: RegionLink): Promise<void> {
   const { context, log, name } = link;
@@ -48,7 +48,7 @@ export async function showPosition(link: RegionLink): Promise<void> {
   throw reason;
 }
 
-/** Releases the target of a backtrack that a detach has made unnecessary. */
+/** Removes the pins of backtracks that were still pending when the volume was detached. */
 export async function unpinTargets({ context, log }: RegionLink): Promise<void> {
   await changeRetention(context.directory.registers, namedOf(log), (current) => {
     const pins = current.pins.filter(({ name }) => !name.startsWith(PIN_PREFIX));

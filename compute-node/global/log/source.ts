@@ -1,10 +1,10 @@
 /**
- * Reads the primary region's log for the secondary region. It reads from the storage nodes, one bounded reply
- * at a time, so a slow or absent region costs neither memory nor commit time.
+ * Reads the primary region's log for the secondary region. It reads from the storage nodes, one bounded response at
+ * a time, so a slow or absent region costs neither memory nor commit time.
  *
  * Invariants
- * 1. Only durable records are sent, and only after a state that this volume has shown.
- * 2. The GC horizon is held back only for a region that advances.
+ * 1. Only durable records are sent, and only if the requested start is a state in this volume's history.
+ * 2. The GC horizon is held back only while the secondary region makes progress or has caught up.
  */
 import type { State } from '../../../src/backup/piece.ts';
 import { openingOf, runsAround } from '../../../src/backup/states.ts';
@@ -27,7 +27,7 @@ import { targetOf } from './backtrack-check.ts';
 
 /** The name under which the secondary region holds back the GC horizon. */
 export const LOG_READER = 'secondary region';
-/** A reply ends with the first storage reply that reaches this size. */
+/** A response stops growing once it has reached this size. The last read from storage may exceed it. */
 const REPLY_BYTES = 4 * MIB;
 const MAX_OPENINGS = 100;
 
@@ -35,7 +35,7 @@ type Pulled = Partial<Pick<RegionReply, 'bytes' | 'openings' | 'gone'>>;
 
 export class LogSource {
   readonly #link: RegionLink;
-  /** The puller of the previous reply. It may already hold records of the next one. */
+  /** The puller of the previous response. It may already have records for the next one. */
   #puller: HistoryPuller | null = null;
   #heldLsn = -1;
 

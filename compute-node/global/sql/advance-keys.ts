@@ -1,11 +1,14 @@
 /**
- * Advances every AUTOINCREMENT counter after a promotion. The old primary region may have issued further keys,
- * and its rows can only be merged later if the new one does not issue the same.
+ * Advances every AUTOINCREMENT counter after a promotion. The old primary region may have issued keys that were not
+ * replicated. Its rows can be merged later only if the new primary region does not issue the same keys.
  */
 import { runQueries } from '../../diff/engine-side.ts';
 import type { Engine } from '../../engine/api.ts';
 
-/** A table gets its counter with its first row. A counter for a table that only mentions the word is unused. */
+/**
+ * Adds the counters of tables that never had a row. The LIKE may also match a table without AUTOINCREMENT, whose
+ * counter SQLite ignores.
+ */
 const ADD_MISSING = `INSERT INTO sqlite_sequence (name, seq)
   SELECT name, 0 FROM sqlite_schema
   WHERE type = 'table' AND sql LIKE '%autoincrement%' AND name NOT IN (SELECT name FROM sqlite_sequence WHERE name IS NOT NULL)`;

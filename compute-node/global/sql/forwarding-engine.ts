@@ -33,7 +33,10 @@ import { translate } from '../link/anchors.ts';
 import { PrimaryRegion } from './primary-region.ts';
 import type { ForwardedConnection, SqlLinks } from './sql-links.ts';
 
-/** A larger result is released in parts, each after a round trip. An event with rows has about 64 KiB. */
+/**
+ * The most row events (about 64 KiB each) that wait for the local copy to catch up. A larger result is released in
+ * parts, each after a round trip to the primary region.
+ */
 const MAX_HELD_CHUNKS = 32;
 
 type ScriptOptions = Omit<RunOptions, 'onEvent'>;

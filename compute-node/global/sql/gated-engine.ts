@@ -1,6 +1,6 @@
 /**
- * The engine of a volume in its primary region. While the gate is closed, a batch neither begins nor gets its
- * results. The exceptions are reads that accept an old state, and ROLLBACK.
+ * The engine of a volume in its primary region. While the gate is closed, new batches wait, and so do the results
+ * of running batches. The exceptions are ROLLBACK and reads that are not strong.
  */
 import type { Lsn } from '../../../src/log/lsn.ts';
 import {
@@ -87,7 +87,7 @@ class GatedConnection extends WrappedConnection {
 }
 
 function isExempt(steps: readonly Step[], { consistency }: RunOptions, wasAutocommit: boolean): boolean {
-  // Inside a transaction, a batch of reads may end with its COMMIT.
+  // Inside a transaction, `isReadRequest` is not enough: it accepts a final COMMIT, which could commit writes.
   const isRead = wasAutocommit
     ? isReadRequest(steps)
     : steps.every(({ statement }) => isPlainRead(statement.sql));

@@ -7,14 +7,14 @@ import type { RegionLink } from '../link/link.ts';
 import { isSource } from '../link/state.ts';
 import type { ForwardedConnection, SqlLinks } from './sql-links.ts';
 
-/** Strong reads that arrive within this time share a question. */
+/** Strong reads that arrive within this time share one request for the primary region's VDL. */
 const QUESTION_INTERVAL_MS = 10;
 const RETRY_MS = 100;
 
 export class PrimaryRegion {
   readonly #link: RegionLink;
   readonly #sqlLinks: SqlLinks;
-  /** The question that has not been sent yet. */
+  /** The result of the next request for the VDL. Reads can share that request until it is sent. */
   #next: Promise<Lsn> | null = null;
   #askedAtMs = Number.NEGATIVE_INFINITY;
   #latest: { readonly lsn: Lsn; readonly askedAtMs: number } | null = null;
@@ -49,8 +49,9 @@ export class PrimaryRegion {
   }
 
   /**
-   * Retries while the primary region is unreachable, so that a failover there or a promotion here is only a
-   * pause. Once that region has been silent for the whole timeout, requests get one attempt.
+   * Retries `work` while the primary region is unreachable, so that a failover there or a promotion here only
+   * delays clients. Once that region has been silent for the whole commit timeout, each call makes only one
+   * attempt.
    */
   async #patiently<T>(
     work: () => Promise<T>,

@@ -67,7 +67,8 @@ export function serveSql(
   onClosed: () => void,
 ): ServedLink {
   const { volumes, timers, logger } = context;
-  // A frozen volume refuses at once. Its switchover could not finish while batches waited here.
+  // A frozen volume refuses forwarded batches at once. If they waited here, the other region could not drain its
+  // connections to complete the switchover.
   const ifWritable = (opened: OpenedVolume): OpenedVolume => {
     if (opened.mode?.kind !== 'writable' || globalStateOf(opened.mode)?.pair !== pair)
       throw notOpenHere(name);

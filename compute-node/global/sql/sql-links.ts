@@ -7,7 +7,7 @@ import { SQL_SILENT_AFTER_MS } from '../link/limits.ts';
 import type { Regions } from '../link/messages.ts';
 import type { GlobalState } from '../link/state.ts';
 
-/** A link is closed after it was found without connections twice, at this interval. */
+/** A link is closed once two consecutive checks, at this interval, find it without connections. */
 const IDLE_CHECK_MS = 30_000;
 
 export interface ForwardedConnection {
