@@ -16,7 +16,7 @@ import { wsWay } from '../ways/ws.ts';
 import { updates } from '../workloads/update.ts';
 
 const CLIENTS = 64;
-/** The follower rests for up to two seconds, so a phase that began sooner would miss some of its work. */
+/** The follow loop rests for up to two seconds, so a phase that began sooner would miss some of its work. */
 const MIN_WARM_UP_MS = 3_000;
 const POLL_MS = 20;
 const SMALL_MB = 10;

@@ -12,7 +12,7 @@ import type { OpenedVolume } from '../volumes/registry.ts';
 import type { DeploymentStatus, Finished, FollowRequest, Switched, Comparison, Observer } from './api.ts';
 import type { DeployContext } from './context.ts';
 import { create } from './create.ts';
-import type { Follower } from './follower.ts';
+import type { FollowLoop } from './follow-loop.ts';
 import { changeRole, holdStandby, liveOf, standbyNameOf, updateLive } from './members.ts';
 import { withBothSides, withMigration } from './read-points.ts';
 import { type CheckedRules, checkRules, recheckRules } from './rules/rules.ts';
@@ -24,7 +24,7 @@ import {
 } from './check/soundness.ts';
 import { notFound, notReady, requireSound, statusOf } from './status.ts';
 import { Supervisor } from './supervisor.ts';
-import { decide, handOver } from './switch.ts';
+import { decide, completeSwitch } from './switch.ts';
 import { verify } from './check/verify.ts';
 
 const PROGRESS_MS = 500;
@@ -68,11 +68,11 @@ export class Deployments {
               member.rules,
               request,
             );
-      await this.#supervisor.stopFollower(name);
+      await this.#supervisor.stopFollowing(name);
       await updateLive(context, live, { phase: 'following', rules, verification: null });
       watch.onProgress({ kind: 'plan', plan });
     });
-    await this.#catchUp(this.#requireFollower(name), watch).catch((error: unknown) => {
+    await this.#catchUp(this.#requireFollowLoop(name), watch).catch((error: unknown) => {
       if (!isTidemarkError(error, 'DEPLOYMENT_HALTED')) throw error;
     });
     return this.status(name);
@@ -87,7 +87,7 @@ export class Deployments {
     if (member === null) throw notFound(name);
     const isStarting =
       member.phase === 'creating' ||
-      (member.phase === 'following' && this.#supervisor.followerOf(name) === null);
+      (member.phase === 'following' && this.#supervisor.followLoopOf(name) === null);
     if (!isStarting) return this.#statusOf(member);
     return this.#withLive(name, async (settled) => this.#statusOf(settled.member));
   }
@@ -96,11 +96,11 @@ export class Deployments {
   async verify(name: string, watch: Observer): Promise<Comparison> {
     const { clock } = this.#context;
     const { member } = await this.#withLive(name, async (found) => found);
-    const follower = this.#requireFollower(name, member);
-    await this.#catchUp(follower, watch);
-    const indexProblems = await this.#reportingLag(follower, watch, () => follower.checkIndexes());
+    const loop = this.#requireFollowLoop(name, member);
+    await this.#catchUp(loop, watch);
+    const indexProblems = await this.#reportingLag(loop, watch, () => loop.checkIndexes());
     let reportedAtMs = clock.now().monotonicMs;
-    const result = await withBothSides(this.#context, follower, (sides) =>
+    const result = await withBothSides(this.#context, loop, (sides) =>
       verify({
         ...{ ...sides, indexProblems, expectsDefaults: !member.hasSwitched, signal: watch.signal },
         onProgress: (progress) => {
@@ -136,7 +136,7 @@ export class Deployments {
           `'${name}' has already been switched`,
           `Finish the deployment, or undo the switch with \`tidemark deploy rollback ${name}\`.`,
         );
-      this.#requireFollower(name, member);
+      this.#requireFollowLoop(name, member);
       if (member.verification?.hasPassed === true) return;
       const reason =
         member.verification === null
@@ -168,28 +168,28 @@ export class Deployments {
           `To drop green, run \`tidemark deploy finish ${name}\`.`,
         );
       let obstacle = member.rules?.rollbackObstacle ?? null;
-      let follower: Follower | null = null;
+      let loop: FollowLoop | null = null;
       try {
         if (obstacle === null) {
           const problems = await this.#problems(name, watch);
           // Rules from release 0.3.0 may wrongly say that a rollback keeps writes. The session has corrected them.
-          obstacle = await this.#requireFollower(name).betweenSteps(
+          obstacle = await this.#requireFollowLoop(name).betweenSteps(
             async (_, __, session) => session.rollbackObstacle,
           );
           if (obstacle === null && !discardWrites) requireSound(member, problems);
-          if (obstacle === null && problems.length === 0) follower = await this.#caughtUp(name, watch);
+          if (obstacle === null && problems.length === 0) loop = await this.#caughtUp(name, watch);
         }
       } catch (error) {
         if (!isTidemarkError(error, 'DEPLOYMENT_HALTED')) throw error;
         obstacle = `${error.message}. ${error.nextStep ?? ''}`;
       }
-      if (follower === null && !discardWrites) {
+      if (loop === null && !discardWrites) {
         throw notReady(
           `a rollback would lose writes that were made after the switch: ${obstacle?.trim().replace(/\.$/, '')}`,
           `Maps cannot be changed after a switch. To roll back without those writes, add --discard-writes; they stay in '${standbyName(name, 'green')}'.`,
         );
       }
-      return this.#swap(found, follower);
+      return this.#swap(found, loop);
     });
   }
 
@@ -272,7 +272,7 @@ export class Deployments {
     }
   }
 
-  async #swap({ live, member }: Live, follower: Follower | null): Promise<Switched> {
+  async #swap({ live, member }: Live, loop: FollowLoop | null): Promise<Switched> {
     const context = this.#context;
     const { directory, volumes, clock } = context;
     const { name, side, generation } = member;
@@ -281,12 +281,12 @@ export class Deployments {
     if (!(await directory.names.reserve(standby, live.log.volume, generation))) throw volumeExists(standby);
     // Clients wait while two engines are opened: the frozen volume's and its successor's.
     await volumes.whenReady(2);
-    await follower?.catchUp(new AbortController().signal);
+    await loop?.catchUp(new AbortController().signal);
     const startedMs = clock.now().monotonicMs;
-    const frozen = await decide(context, live, follower);
+    const frozen = await decide(context, live, loop);
     try {
-      await this.#supervisor.stopFollower(name);
-      await handOver(context, frozen);
+      await this.#supervisor.stopFollowing(name);
+      await completeSwitch(context, frozen);
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
       throw new TidemarkError(
@@ -299,42 +299,42 @@ export class Deployments {
       );
     }
     const pauseMs = Math.round(clock.now().monotonicMs - startedMs);
-    return { name, live: otherSide(side), standby, pauseMs, hasDiscardedWrites: follower === null };
+    return { name, live: otherSide(side), standby, pauseMs, hasDiscardedWrites: loop === null };
   }
 
   /** Checks the foreign keys and indexes of the standby, while clients continue. */
   async #problems(name: string, watch: Observer): Promise<readonly Problem[]> {
-    const follower = this.#requireFollower(name);
-    await this.#catchUp(follower, watch);
-    return this.#reportingLag(follower, watch, async () => {
-      const tables = await follower.betweenSteps(async (plan) => guardedTables(plan));
+    const loop = this.#requireFollowLoop(name);
+    await this.#catchUp(loop, watch);
+    return this.#reportingLag(loop, watch, async () => {
+      const tables = await loop.betweenSteps(async (plan) => guardedTables(plan));
       const ofKeys =
         tables.length === 0
           ? []
-          : await withBothSides(this.#context, follower, (sides) => foreignKeyProblems(sides, tables));
-      return [...ofKeys, ...(await follower.checkIndexes())];
+          : await withBothSides(this.#context, loop, (sides) => foreignKeyProblems(sides, tables));
+      return [...ofKeys, ...(await loop.checkIndexes())];
     });
   }
 
-  /** Returns the follower once it lags by less than the limit. */
-  async #caughtUp(name: string, watch: Observer): Promise<Follower> {
-    const follower = this.#requireFollower(name);
+  /** Returns the follow loop once it lags by less than the limit. */
+  async #caughtUp(name: string, watch: Observer): Promise<FollowLoop> {
+    const loop = this.#requireFollowLoop(name);
     for (let round = 0; round < CATCH_UP_ROUNDS; round += 1) {
-      await this.#catchUp(follower, watch);
-      if (follower.lagMs < MAX_LAG_MS) return follower;
+      await this.#catchUp(loop, watch);
+      if (loop.lagMs < MAX_LAG_MS) return loop;
     }
     throw notReady(
-      `'${follower.standbyName}' lags by ${follower.lagMs} ms, and a switch requires less than ${MAX_LAG_MS} ms`,
+      `'${loop.standbyName}' lags by ${loop.lagMs} ms, and a switch requires less than ${MAX_LAG_MS} ms`,
       'Retry when there are fewer writes.',
     );
   }
 
-  #catchUp(follower: Follower, watch: Observer): Promise<void> {
-    return this.#reportingLag(follower, watch, () => follower.catchUp(watch.signal));
+  #catchUp(loop: FollowLoop, watch: Observer): Promise<void> {
+    return this.#reportingLag(loop, watch, () => loop.catchUp(watch.signal));
   }
 
-  #reportingLag<T>(follower: Follower, { onProgress }: Observer, work: () => Promise<T>): Promise<T> {
-    const report = (): void => onProgress({ kind: 'progress', step: 'catching-up', lagMs: follower.lagMs });
+  #reportingLag<T>(loop: FollowLoop, { onProgress }: Observer, work: () => Promise<T>): Promise<T> {
+    const report = (): void => onProgress({ kind: 'progress', step: 'catching-up', lagMs: loop.lagMs });
     const timer = this.#context.timers.every(PROGRESS_MS, report);
     return work().finally(() => timer.cancel());
   }
@@ -359,9 +359,9 @@ export class Deployments {
     );
   }
 
-  #requireFollower(name: string, member?: LiveMember): Follower {
-    const follower = this.#supervisor.followerOf(name);
-    if (follower !== null) return follower;
+  #requireFollowLoop(name: string, member?: LiveMember): FollowLoop {
+    const loop = this.#supervisor.followLoopOf(name);
+    if (loop !== null) return loop;
     if (member?.phase === 'migrating')
       throw notReady(
         `'${standbyNameOf(member)}' does not follow '${name}' yet`,
@@ -378,6 +378,6 @@ export class Deployments {
   }
 
   #statusOf(member: LiveMember): DeploymentStatus {
-    return statusOf(member, this.#supervisor.followerOf(member.name));
+    return statusOf(member, this.#supervisor.followLoopOf(member.name));
   }
 }

@@ -6,7 +6,7 @@ import { Lineage } from '../diff/lineage.ts';
 import type { EngineConnection } from '../engine/api.ts';
 import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
 import type { DeployContext } from './context.ts';
-import type { Follower } from './follower.ts';
+import type { FollowLoop } from './follow-loop.ts';
 import { standbyNameOf } from './members.ts';
 import type { MigrationStates } from './rules/migration.ts';
 import type { ForeignKeyCheck } from './check/soundness.ts';
@@ -31,12 +31,12 @@ export async function withMigration<T>(
 /** Runs `work` on a state of the standby and on the state of the live volume to which that corresponds. */
 export async function withBothSides<T>(
   context: DeployContext,
-  follower: Follower,
+  loop: FollowLoop,
   work: (sides: ForeignKeyCheck) => Promise<T>,
 ): Promise<T> {
   const { timelines } = context;
-  const { live, standbyName } = follower;
-  const [plan, source, target] = await follower.betweenSteps((current, { lsn }) =>
+  const { live, standbyName } = loop;
+  const [plan, source, target] = await loop.betweenSteps((current, { lsn }) =>
     Promise.all([
       current,
       timelines.resolve(live.name, { kind: 'lsn', lsn }),

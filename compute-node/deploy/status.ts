@@ -2,7 +2,7 @@
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { LiveMember } from '../../src/register/deployment.ts';
 import type { DeploymentStatus } from './api.ts';
-import type { Follower } from './follower.ts';
+import type { FollowLoop } from './follow-loop.ts';
 import { standbyNameOf } from './members.ts';
 import type { Problem } from './check/soundness.ts';
 
@@ -14,17 +14,17 @@ const STATES = {
   finishing: 'finishing',
 } as const;
 
-export function statusOf(member: LiveMember, follower: Follower | null): DeploymentStatus {
+export function statusOf(member: LiveMember, loop: FollowLoop | null): DeploymentStatus {
   const { name, side, phase, verification, rules } = member;
-  const halt = follower?.halt ?? null;
-  const following = follower === null ? 'detached' : halt === null ? 'following' : 'halted';
+  const halt = loop?.halt ?? null;
+  const following = loop === null ? 'detached' : halt === null ? 'following' : 'halted';
   const reason = rules?.rollbackObstacle ?? (side === 'green' ? (halt?.message ?? null) : null);
   return {
     name,
     live: side,
     standby: standbyNameOf(member),
     state: phase === 'following' ? following : STATES[phase],
-    lagMs: follower?.lagMs ?? null,
+    lagMs: loop?.lagMs ?? null,
     halt,
     verification,
     rollback: rules === null ? null : { keepsWrites: reason === null, reason },

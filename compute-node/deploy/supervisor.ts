@@ -1,6 +1,6 @@
 /**
  * Runs the deployments whose live volume is open on this node. Whenever such a volume is opened or closed, it
- * does what the volume's mode calls for: start or stop the follower, give up or complete a switch, or finish.
+ * does what the volume's mode calls for: start or stop the follow loop, give up or complete a switch, or finish.
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { type LiveMember, namingOf } from '../../src/register/deployment.ts';
@@ -9,16 +9,16 @@ import type { VolumeWatcher } from '../volumes/open.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
 import type { DeployContext } from './context.ts';
 import { finish } from './finish.ts';
-import { Follower } from './follower.ts';
+import { FollowLoop } from './follow-loop.ts';
 import { demotePredecessor, liveOf } from './members.ts';
-import { giveUp, handOver } from './switch.ts';
+import { giveUp, completeSwitch } from './switch.ts';
 
 const RETRY_MS = 250;
 
 export class Supervisor implements VolumeWatcher {
   readonly #context: DeployContext;
   readonly #mutex = new KeyedMutex();
-  readonly #followers = new Map<string, Follower>();
+  readonly #loops = new Map<string, FollowLoop>();
   readonly #ended = new WeakSet<OpenedVolume>();
   readonly #watched = new WeakSet<OpenedVolume>();
   #isStopped = false;
@@ -38,14 +38,11 @@ export class Supervisor implements VolumeWatcher {
   }
 
   needs(name: string): boolean {
-    return (
-      this.#followers.has(name) ||
-      [...this.#followers.values()].some(({ standbyName }) => standbyName === name)
-    );
+    return this.#loops.has(name) || [...this.#loops.values()].some(({ standbyName }) => standbyName === name);
   }
 
-  followerOf(name: string): Follower | null {
-    return this.#followers.get(name) ?? null;
+  followLoopOf(name: string): FollowLoop | null {
+    return this.#loops.get(name) ?? null;
   }
 
   /** Runs `work` while nothing else changes the deployment on this node. */
@@ -62,28 +59,28 @@ export class Supervisor implements VolumeWatcher {
     for (;;) {
       const live = this.#isStopped ? null : await context.volumes.peek(name)?.catch(() => null);
       const member = live == null || this.#ended.has(live) ? null : liveOf(live);
-      if (live == null || member === null || member.phase === 'migrating') return this.stopFollower(name);
+      if (live == null || member === null || member.phase === 'migrating') return this.stopFollowing(name);
       if (member.phase === 'following') return this.#follow(live, member);
       if (member.phase === 'switching') {
         // The switch ran on the volume's previous primary, or has failed here.
         await giveUp(context, live);
         continue;
       }
-      await this.stopFollower(name);
-      await (member.phase === 'decided' ? handOver(context, live) : finish(context, live));
+      await this.stopFollowing(name);
+      await (member.phase === 'decided' ? completeSwitch(context, live) : finish(context, live));
     }
   }
 
-  async stopFollower(name: string): Promise<void> {
-    const follower = this.#followers.get(name);
-    this.#followers.delete(name);
-    await follower?.stop();
+  async stopFollowing(name: string): Promise<void> {
+    const loop = this.#loops.get(name);
+    this.#loops.delete(name);
+    await loop?.stop();
   }
 
   /** Must be called before the volumes are closed or moved. */
   async stop(): Promise<void> {
     this.#isStopped = true;
-    await Promise.all([...this.#followers.keys()].map((name) => this.stopFollower(name)));
+    await Promise.all([...this.#loops.keys()].map((name) => this.stopFollowing(name)));
     await this.#mutex.settled();
   }
 
@@ -102,10 +99,10 @@ export class Supervisor implements VolumeWatcher {
         this.#settleSoon(name, 0);
       });
     }
-    if (this.#followers.get(name)?.live === live) return;
-    await this.stopFollower(name);
+    if (this.#loops.get(name)?.live === live) return;
+    await this.stopFollowing(name);
     const canFollow = member.side === 'blue' || member.rules?.rollbackObstacle === null;
-    if (canFollow && !this.#isStopped) this.#followers.set(name, new Follower(this.#context, live));
+    if (canFollow && !this.#isStopped) this.#loops.set(name, new FollowLoop(this.#context, live));
   }
 
   #settleSoon(name: string, delayMs: number): void {

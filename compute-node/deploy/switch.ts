@@ -28,7 +28,7 @@ import { modeChanged, modeOf, type NextMode } from '../volumes/modes.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
 import { dropCursor } from './apply/applier.ts';
 import type { DeployContext } from './context.ts';
-import type { Follower } from './follower.ts';
+import type { FollowLoop } from './follow-loop.ts';
 import {
   holdStandby,
   liveOf,
@@ -58,19 +58,19 @@ interface Following {
 export async function decide(
   context: DeployContext,
   live: OpenedVolume,
-  follower: Follower | null,
+  loop: FollowLoop | null,
 ): Promise<OpenedVolume> {
   const member = liveOf(live) as LiveMember;
   const switching = withMember(modeOf(live), 'frozen', { ...member, phase: 'switching' });
   const frozen = await context.modes.change(live, switching, { mustDrain: true });
-  if (follower !== null) {
-    follower.follow(frozen);
+  if (loop !== null) {
+    loop.follow(frozen);
     await inTime(context, async (signal) => {
-      await follower.catchUp(signal);
-      requireSound(member, await follower.recheckIndexes());
+      await loop.catchUp(signal);
+      requireSound(member, await loop.recheckIndexes());
     });
   }
-  await updateLive(context, frozen, { phase: 'decided', keepsStandby: follower === null });
+  await updateLive(context, frozen, { phase: 'decided', keepsStandby: loop === null });
   return frozen;
 }
 
@@ -81,8 +81,8 @@ export async function giveUp({ modes, logger }: DeployContext, frozen: OpenedVol
   logger.log('warn', 'gave up the switch of a deployment', { name: member.name });
 }
 
-/** Completes a decided switch up to the point where clients continue. No follower may be running. */
-export async function handOver(context: DeployContext, frozen: OpenedVolume): Promise<void> {
+/** Completes a decided switch up to the point where clients continue. No follow loop may be running. */
+export async function completeSwitch(context: DeployContext, frozen: OpenedVolume): Promise<void> {
   const { directory, volumes, modes, timelines } = context;
   const member = liveOf(frozen) as LiveMember;
   const { name } = member;

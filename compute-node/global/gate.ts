@@ -19,15 +19,15 @@ import type { RegionLink } from './link/link.ts';
 import type { View } from './link/messages.ts';
 import { requireRepeatable } from './log/backtrack-check.ts';
 
-const FIRST_ANSWER_MS = 1_000;
+const FIRST_RESPONSE_MS = 1_000;
 
 export class PrimaryGate implements Gate {
   /** True in the first run after this region's own promotion. The other region cannot have a higher number yet. */
   readonly isJustPromoted: boolean;
   readonly #link: RegionLink;
-  #awaitsFirstAnswer: boolean;
+  #awaitsFirstResponse: boolean;
   /** The send time of the latest request to which a following secondary region has responded. */
-  #askedAt: ClockReading | null = null;
+  #sentAt: ClockReading | null = null;
 
   constructor(link: RegionLink) {
     const { state, log } = link;
@@ -35,35 +35,35 @@ export class PrimaryGate implements Gate {
     this.#link = link;
     this.isJustPromoted =
       state.promotion !== null && runsAround(runs, state.promotion.start.lsn).next === runs.at(-1);
-    this.#awaitsFirstAnswer = !this.isJustPromoted;
-    void link.pause(FIRST_ANSWER_MS).then(() => link.hasEnded || this.onAnswer(null, null));
+    this.#awaitsFirstResponse = !this.isJustPromoted;
+    void link.pause(FIRST_RESPONSE_MS).then(() => link.hasEnded || this.onResponse(null, null));
   }
 
   get isOpen(): boolean {
     const link = this.#link;
     const { isArmed, keyGap } = link.state;
-    if (this.#awaitsFirstAnswer || link.isOutranked || keyGap > 0) return false;
+    if (this.#awaitsFirstResponse || link.isOutranked || keyGap > 0) return false;
     return !isArmed || this.isWithinLimit;
   }
 
   /** True if invariant 2 allows writes, whether or not the limit is armed. */
   get isWithinLimit(): boolean {
     const { state, lag, context } = this.#link;
-    if (state.maxLagMs === null || this.#askedAt === null) return false;
+    if (state.maxLagMs === null || this.#sentAt === null) return false;
     const now = readClocks(context.clock);
     // The monotonic clock may stand still while the machine is suspended.
-    const askedMs = Math.max(
-      now.monotonicMs - this.#askedAt.monotonicMs,
-      now.uptimeMs - this.#askedAt.uptimeMs,
+    const sinceSentMs = Math.max(
+      now.monotonicMs - this.#sentAt.monotonicMs,
+      now.uptimeMs - this.#sentAt.uptimeMs,
     );
     const lagMs = now.monotonicMs - (lag.oldestMs ?? now.monotonicMs);
-    return askedMs < state.maxLagMs && lagMs < state.maxLagMs;
+    return sinceSentMs < state.maxLagMs && lagMs < state.maxLagMs;
   }
 
-  onAnswer(view: View | null, askedAt: ClockReading | null): void {
+  onResponse(view: View | null, sentAt: ClockReading | null): void {
     const isFollowing = view !== null && view.number === this.#link.state.number && view.position !== null;
-    if (isFollowing) this.#askedAt = askedAt;
-    this.#awaitsFirstAnswer = false;
+    if (isFollowing) this.#sentAt = sentAt;
+    this.#awaitsFirstResponse = false;
     this.#link.notify();
   }
 

@@ -21,7 +21,7 @@ import { serveSql } from './sql/served-sql.ts';
 import { firstState, globalStateOf, isSource, modeWith } from './link/state.ts';
 import { statusOf } from './status.ts';
 import { GlobalSupervisor } from './supervisor.ts';
-import { ANSWER_TIMEOUT_MS, handOver } from './switchover.ts';
+import { RESPONSE_TIMEOUT_MS, switchOver } from './switchover.ts';
 import { checkTail } from './tail.ts';
 import { verify } from './verify.ts';
 
@@ -131,10 +131,10 @@ export class GlobalDatabases {
         'Retry when that has ended.',
       );
     if (to === region && isSource(phase)) await this.#confirmPrimary(name);
-    if (to === otherRegion && isSource(phase)) await handOver(this.#supervisor, link);
+    if (to === otherRegion && isSource(phase)) await switchOver(this.#supervisor, link);
     if (to === region && !isSource(phase)) {
       await link
-        .callCopy({ kind: 'switchover' }, 2 * ANSWER_TIMEOUT_MS)
+        .callCopy({ kind: 'switchover' }, 2 * RESPONSE_TIMEOUT_MS)
         .catch((error: unknown) => Promise.reject(withDataLossHint(error)));
       await this.#untilPrimary(name, 0);
     }
@@ -210,8 +210,8 @@ export class GlobalDatabases {
   /** Returns the compute node that can serve the other region's SQL, or null if this one can. */
   async findSqlServer(name: string, pair: string): Promise<Peer | null> {
     try {
-      const member = await this.#supervisor.memberOf(name);
-      if (member?.link.state.pair === pair) return null;
+      const parts = await this.#supervisor.partsOf(name);
+      if (parts?.link.state.pair === pair) return null;
     } catch (error) {
       if (error instanceof VolumeHeld) return error.primary;
       throw error;
@@ -273,8 +273,8 @@ export class GlobalDatabases {
   }
 
   async #linkOf(name: string): Promise<RegionLink> {
-    const member = await this.#supervisor.memberOf(name);
-    if (member !== null) return member.link;
+    const parts = await this.#supervisor.partsOf(name);
+    if (parts !== null) return parts.link;
     throw new TidemarkError('GLOBAL_NOT_FOUND', `volume '${name}' is not replicated to another region`, {
       nextStep: `Add a region with \`tidemark global add ${name} --to REGION\`.`,
     });
@@ -286,9 +286,9 @@ export class GlobalDatabases {
    * promotion number it would have to exceed.
    */
   async #confirmPrimary(name: string): Promise<void> {
-    const member = await this.#supervisor.memberOf(name);
-    if (member === null) throw modeChanged(name);
-    const { link, gate } = member;
+    const parts = await this.#supervisor.partsOf(name);
+    if (parts === null) throw modeChanged(name);
+    const { link, gate } = parts;
     // The command was repeated after a promotion here, and no message has come from the other region since.
     if (gate?.isJustPromoted === true && link.other === null) return;
     const { region, otherRegion, number } = link.state;
@@ -341,7 +341,7 @@ export class GlobalDatabases {
   async #until(name: string, condition: (link: RegionLink | null) => boolean, extraMs = 0): Promise<boolean> {
     const untilMs = this.#context.clock.now().monotonicMs + STEP_TIMEOUT_MS + extraMs;
     for (;;) {
-      const link = (await this.#supervisor.memberOf(name))?.link ?? null;
+      const link = (await this.#supervisor.partsOf(name))?.link ?? null;
       if (link === null || link.nowMs >= untilMs) return condition(link);
       if (await link.until(() => condition(link), untilMs - link.nowMs)) return true;
     }

@@ -14,8 +14,8 @@ import { whyNotRepeatable } from './log/backtrack-check.ts';
 import { unpinTargets } from './log/rewind.ts';
 import { dropIfUnused } from './replace-unused.ts';
 import { globalStateOf, isSource } from './link/state.ts';
-import type { GlobalSupervisor, Member } from './supervisor.ts';
-import { handOver } from './switchover.ts';
+import type { GlobalSupervisor, VolumeParts } from './supervisor.ts';
+import { switchOver } from './switchover.ts';
 import { digestsAt } from './verify.ts';
 
 /** How long a request for the log waits for a commit. */
@@ -33,15 +33,15 @@ export async function respond(
   try {
     if (question.kind === 'prepare') return await prepare(context, supervisor, name, question.from);
     for (;;) {
-      const member = await supervisor.memberOf(name);
-      if (member === null || view?.pair !== member.link.state.pair) return EMPTY_REPLY;
-      member.link.hear(view);
+      const parts = await supervisor.partsOf(name);
+      if (parts === null || view?.pair !== parts.link.state.pair) return EMPTY_REPLY;
+      parts.link.hear(view);
       try {
-        return await answer(supervisor, member, view, question);
+        return await handle(supervisor, parts, view, question);
       } catch (error) {
         // If the volume was reopened on this node, retry on the new link at once. That shortens a switchover's
         // pause.
-        if (!member.link.hasEnded || question.kind === 'switchover' || context.volumes.peek(name) === null)
+        if (!parts.link.hasEnded || question.kind === 'switchover' || context.volumes.peek(name) === null)
           throw error;
       }
     }
@@ -74,17 +74,17 @@ async function prepare(
   return own < from ? supervisor.adding.take('', freeName) : freeName();
 }
 
-async function answer(
+async function handle(
   supervisor: GlobalSupervisor,
-  { link, source }: Member,
-  asker: View,
+  { link, source }: VolumeParts,
+  sender: View,
   question: Question,
 ): Promise<RegionReply> {
-  const isPartner = (): boolean => asker.number === link.state.number;
+  const isPartner = (): boolean => sender.number === link.state.number;
   let reply = EMPTY_REPLY;
   if (question.kind === 'pull' && isPartner() && isSource(link.state.phase)) {
     const { after } = question;
-    await source.waitBeyond(after.lsn, asker.position?.other === after.lsn ? PULL_WAIT_MS : CONFIRM_WAIT_MS);
+    await source.waitBeyond(after.lsn, sender.position?.other === after.lsn ? PULL_WAIT_MS : CONFIRM_WAIT_MS);
     link.requireOpen();
     reply = { ...reply, ...(await source.read(after)) };
   } else if (question.kind === 'backtrack') {
@@ -92,10 +92,10 @@ async function answer(
   } else if (question.kind === 'digest') {
     reply = { ...reply, bytes: await digestsAt(link, question.lsn, question.pages) };
   } else if (question.kind === 'switchover' && isPartner() && isSource(link.state.phase)) {
-    await handOver(supervisor, link);
-    return { ...reply, view: (await (await supervisor.memberOf(link.name))?.link.view()) ?? null };
+    await switchOver(supervisor, link);
+    return { ...reply, view: (await (await supervisor.partsOf(link.name))?.link.view()) ?? null };
   } else if (question.kind === 'detach') {
-    await detachHere(link, asker.number);
+    await detachHere(link, sender.number);
     return reply;
   }
   return { ...reply, view: await link.view() };

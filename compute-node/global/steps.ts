@@ -55,7 +55,7 @@ export function nextStep({ link, gate, engine, isCopying }: StepParts): (() => P
       if (partner === null || !isSource(partner.phase)) return null;
       if (!link.hasSettings(partner.settings)) return () => link.storeSettings(partner.settings);
       if (partner.isArmed && !state.isArmed) return () => link.update(() => ({ isArmed: true }));
-      return link.hasOffer ? () => answerOffer(link, partner) : null;
+      return link.hasOffer ? () => respondToOffer(link, partner) : null;
     case 'promoting':
       return () => finishPromotion(link);
   }
@@ -71,7 +71,7 @@ async function finishAdding(link: RegionLink): Promise<void> {
   else await link.update(() => ({ phase: 'primary' }));
 }
 
-async function answerOffer(link: RegionLink, { lsn, lastOffer }: View): Promise<void> {
+async function respondToOffer(link: RegionLink, { lsn, lastOffer }: View): Promise<void> {
   link.prepareEngine();
   await link.until(() => link.hasApplied(lsn) || link.state.stale !== null, CATCH_UP_MS);
   if (!link.hasApplied(lsn)) return link.update(() => ({ lastOffer }));

@@ -25,12 +25,12 @@ import { checkTail } from './tail.ts';
 
 const EXCHANGE_INTERVAL_MS = 1_000;
 /** With `--max-lag`, views are exchanged at least this often per limit, so one slow response does not stop writes. */
-const QUESTIONS_PER_LIMIT = 5;
+const EXCHANGES_PER_LIMIT = 5;
 /** An idle region checks for due steps at this interval, even if no message arrives. */
 const REST_MS = 1_000;
 const TAIL_CHECK_INTERVAL_MS = 2_000;
 
-export interface Member extends StepParts {
+export interface VolumeParts extends StepParts {
   readonly source: LogSource;
 }
 
@@ -43,7 +43,7 @@ export class GlobalSupervisor implements VolumeWatcher {
   readonly adding = new KeyedMutex();
   readonly #context: GlobalContext;
   readonly #sqlLinks: SqlLinks;
-  readonly #members = new Map<OpenedVolume, Member>();
+  readonly #parts = new Map<OpenedVolume, VolumeParts>();
   #isStopped = false;
 
   constructor(context: GlobalContext) {
@@ -54,7 +54,7 @@ export class GlobalSupervisor implements VolumeWatcher {
   }
 
   get links(): readonly RegionLink[] {
-    return [...this.#members.values()].map(({ link }) => link);
+    return [...this.#parts.values()].map(({ link }) => link);
   }
 
   wrap(opened: OpenedVolume): OpenedVolume {
@@ -66,15 +66,15 @@ export class GlobalSupervisor implements VolumeWatcher {
     if (mode?.kind === 'secondary')
       link.opened = { ...opened, engine: new ForwardingEngine(link, this.#sqlLinks) };
     const isCopying = (): boolean => this.copying.has(name);
-    this.#members.set(link.opened, { link, gate, engine, isCopying, source: new LogSource(link) });
-    opened.log.onEnded(() => this.#members.delete(link.opened));
+    this.#parts.set(link.opened, { link, gate, engine, isCopying, source: new LogSource(link) });
+    opened.log.onEnded(() => this.#parts.delete(link.opened));
     return link.opened;
   }
 
   onReady(opened: OpenedVolume): void {
     const { volumes, timers, logger } = this.#context;
-    const member = this.#members.get(opened);
-    if (member !== undefined) void volumes.keepOpen(opened.name, () => this.#run(member));
+    const parts = this.#parts.get(opened);
+    if (parts !== undefined) void volumes.keepOpen(opened.name, () => this.#run(parts));
     else if (isBeingReplaced(opened.mode))
       timers.after(REST_MS, () => {
         settleReplaced(this.#context, opened).catch((error: unknown) =>
@@ -98,11 +98,11 @@ export class GlobalSupervisor implements VolumeWatcher {
   }
 
   /** Works like `open`, and returns null if the volume is not global. */
-  async memberOf(name: string): Promise<Member | null> {
+  async partsOf(name: string): Promise<VolumeParts | null> {
     for (let attempt = 1; ; attempt += 1) {
       const opened = await this.open(name);
-      const member = this.#members.get(opened);
-      if (member !== undefined || globalStateOf(opened.mode) === null) return member ?? null;
+      const parts = this.#parts.get(opened);
+      if (parts !== undefined || globalStateOf(opened.mode) === null) return parts ?? null;
       if (attempt > 1) throw modeChanged(name);
     }
   }
@@ -133,8 +133,8 @@ export class GlobalSupervisor implements VolumeWatcher {
     );
   }
 
-  async #run(member: Member): Promise<void> {
-    const { link } = member;
+  async #run(parts: VolumeParts): Promise<void> {
+    const { link } = parts;
     const { phase, tail } = link.state;
     const applier = phase === 'secondary' ? new LogApplier(link) : null;
     if (phase === 'offering') {
@@ -142,8 +142,8 @@ export class GlobalSupervisor implements VolumeWatcher {
       link.prepareEngine();
     }
     await Promise.all([
-      link.repeat('reach the other region', () => exchange(member)),
-      link.repeat('change the role of a region', () => takeStep(member)),
+      link.repeat('reach the other region', () => exchange(parts)),
+      link.repeat('change the role of a region', () => takeStep(parts)),
       applier && link.repeat(FOLLOW_TASK, () => applier.step()),
       tail &&
         link.repeat('look for the snapshots of the tail', () =>
@@ -153,14 +153,14 @@ export class GlobalSupervisor implements VolumeWatcher {
   }
 }
 
-async function exchange({ link, gate }: Member): Promise<void> {
+async function exchange({ link, gate }: VolumeParts): Promise<void> {
   const { state } = link;
-  const askedAt = readClocks(link.context.clock);
+  const sentAt = readClocks(link.context.clock);
   const question = { kind: 'exchange' } as const;
   const { view } = await (state.phase === 'adding' ? link.call(question) : link.callCopy(question));
-  gate?.onAnswer(view, askedAt);
+  gate?.onResponse(view, sentAt);
   const limitMs = gate === null ? Number.POSITIVE_INFINITY : (state.maxLagMs ?? Number.POSITIVE_INFINITY);
-  const dueAtMs = askedAt.monotonicMs + Math.min(EXCHANGE_INTERVAL_MS, limitMs / QUESTIONS_PER_LIMIT);
+  const dueAtMs = sentAt.monotonicMs + Math.min(EXCHANGE_INTERVAL_MS, limitMs / EXCHANGES_PER_LIMIT);
   const hasNews = (): boolean => {
     const { phase, lastOffer, isArmed, stale } = link.state;
     return (
@@ -173,8 +173,8 @@ async function exchange({ link, gate }: Member): Promise<void> {
   await link.until(hasNews, dueAtMs - link.nowMs);
 }
 
-async function takeStep(member: Member): Promise<void> {
-  const step = nextStep(member);
+async function takeStep(parts: VolumeParts): Promise<void> {
+  const step = nextStep(parts);
   if (step !== null) await step();
-  else await member.link.until(() => nextStep(member) !== null, REST_MS);
+  else await parts.link.until(() => nextStep(parts) !== null, REST_MS);
 }

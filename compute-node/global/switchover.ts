@@ -8,18 +8,18 @@ import type { GlobalSupervisor } from './supervisor.ts';
 /** How long the secondary region may take to catch up before the volume is frozen. Clients continue meanwhile. */
 const CATCH_UP_MS = 3_000;
 /** How long to wait for the response to an offer. It exceeds the time after which the secondary region refuses. */
-export const ANSWER_TIMEOUT_MS = 10_000;
+export const RESPONSE_TIMEOUT_MS = 10_000;
 
 /** Freezes the volume, and resolves once the other region is the primary region. */
-export async function handOver(supervisor: GlobalSupervisor, link: RegionLink): Promise<void> {
+export async function switchOver(supervisor: GlobalSupervisor, link: RegionLink): Promise<void> {
   const { name } = link;
   const { number, otherRegion } = link.state;
   if (link.state.phase === 'primary') await offer(link);
   else if (link.state.phase === 'adding')
     throw notReady(`volume '${name}' is still being copied`, 'Retry when `tidemark global add` has ended.');
-  const untilMs = link.nowMs + ANSWER_TIMEOUT_MS;
+  const untilMs = link.nowMs + RESPONSE_TIMEOUT_MS;
   while (link.nowMs < untilMs) {
-    const current = (await supervisor.memberOf(name))?.link;
+    const current = (await supervisor.partsOf(name))?.link;
     if (current === undefined) break;
     if (current.state.number > number || !isSource(current.state.phase)) return;
     if (current.state.phase === 'primary')

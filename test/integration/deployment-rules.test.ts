@@ -14,7 +14,7 @@ import { NameMoves } from '../../compute-node/cluster/io/name-moves.ts';
 import { Registers } from '../../compute-node/cluster/io/registers.ts';
 import { VolumeSettingsRegisters } from '../../compute-node/cluster/io/volume-settings.ts';
 import type { FollowRequest, Progress, Observer } from '../../compute-node/deploy/api.ts';
-import { Follower } from '../../compute-node/deploy/follower.ts';
+import { FollowLoop } from '../../compute-node/deploy/follow-loop.ts';
 import { Supervisor } from '../../compute-node/deploy/supervisor.ts';
 import { merge } from '../../compute-node/diff/merge/merge.ts';
 import type { ComputeNode } from '../../compute-node/node.ts';
@@ -116,7 +116,7 @@ async function closeAll(one: ComputeNode): Promise<void> {
 function closeBothSides(one: ComputeNode, name: string): Promise<void> {
   const supervisor = supervisorOf(one);
   return supervisor.exclusively(name, async () => {
-    await supervisor.stopFollower(name);
+    await supervisor.stopFollowing(name);
     for (const suffix of ['', ...STANDBY_SUFFIXES])
       await one.closeHere(name + suffix, new TidemarkError('DEPOSED', 'closed'));
   });
@@ -180,8 +180,8 @@ async function problems(name: string): Promise<string[]> {
 async function switchOver(name: string): Promise<void> {
   expect(await problems(name)).toEqual([]);
   await moveFrom('blue', name);
-  // The new follower begins by taking blue over, which would end a request that the test makes there.
-  await supervisorOf(node).followerOf(name)?.catchUp(WATCH.signal);
+  // The new follow loop begins by taking blue over, which would end a request that the test makes there.
+  await supervisorOf(node).followLoopOf(name)?.catchUp(WATCH.signal);
 }
 
 /** Returns the names in the records of the volumes that have not been dropped, also of those without a name. */
@@ -309,8 +309,8 @@ describe('the applier', () => {
   it('takes green back from another compute node, also while blue has no writes', async () => {
     await create('idle', USERS, 'SELECT 1');
     await follow('idle');
-    const follower = supervisorOf(node).followerOf('idle') as Follower;
-    await follower.betweenSteps(() => moveToOther('idle-green'));
+    const loop = supervisorOf(node).followLoopOf('idle') as FollowLoop;
+    await loop.betweenSteps(() => moveToOther('idle-green'));
     expect(await problems('idle')).toEqual([]);
   });
 
@@ -325,8 +325,8 @@ describe('the applier', () => {
     await run('renamed', "UPDATE users SET mail = upper(mail), role = 'admin'");
     await moveFrom('green', 'renamed');
     expect(await problems('renamed')).toEqual([]);
-    const follower = supervisorOf(node).followerOf('renamed') as Follower;
-    await follower.betweenSteps(() =>
+    const loop = supervisorOf(node).followLoopOf('renamed') as FollowLoop;
+    await loop.betweenSteps(() =>
       run(
         'renamed',
         "DELETE FROM users WHERE id = 2; INSERT INTO users (email) VALUES ('c'); UPDATE users SET email = email || '!'",
@@ -468,7 +468,7 @@ describe('a deployment', () => {
     await follow('unready');
     expect(await problems('unready')).toEqual([]);
     const attempt = () => expect(node.deployments.switch('unready', WATCH)).rejects;
-    const lag = vi.spyOn(Follower.prototype, 'lagMs', 'get').mockReturnValue(1_000);
+    const lag = vi.spyOn(FollowLoop.prototype, 'lagMs', 'get').mockReturnValue(1_000);
     await attempt().toThrow(/lags by 1000 ms/);
     lag.mockRestore();
     vi.spyOn(Backups.prototype, 'catchUpAnywhere').mockResolvedValueOnce(false);

@@ -69,7 +69,7 @@ export class PlainVolume {
     return new PlainConnection(database, onRest) as unknown as EngineConnection;
   }
 
-  /** Reads the changes after `from`, as a deployment's follower does. */
+  /** Reads the changes after `from`, as a deployment's follow loop does. */
   async readChanges(from: VolumeState, options: ReadOptions): Promise<VolumeState> {
     const database = await databaseFrom(null, '');
     catalogs ??= new CatalogReader(database.lib);

@@ -8,7 +8,7 @@ import { isSource } from '../link/state.ts';
 import type { ForwardedConnection, SqlLinks } from './sql-links.ts';
 
 /** Strong reads that arrive within this time share one request for the primary region's VDL. */
-const QUESTION_INTERVAL_MS = 10;
+const REQUEST_INTERVAL_MS = 10;
 const RETRY_MS = 100;
 
 export class PrimaryRegion {
@@ -16,8 +16,8 @@ export class PrimaryRegion {
   readonly #sqlLinks: SqlLinks;
   /** The result of the next request for the VDL. Reads can share that request until it is sent. */
   #next: Promise<Lsn> | null = null;
-  #askedAtMs = Number.NEGATIVE_INFINITY;
-  #latest: { readonly lsn: Lsn; readonly askedAtMs: number } | null = null;
+  #sentAtMs = Number.NEGATIVE_INFINITY;
+  #latest: { readonly lsn: Lsn; readonly sentAtMs: number } | null = null;
 
   constructor(link: RegionLink, sqlLinks: SqlLinks) {
     this.#link = link;
@@ -27,14 +27,17 @@ export class PrimaryRegion {
   connect(role: Role, signal: AbortSignal | undefined): Promise<ForwardedConnection> {
     const link = this.#link;
     const connect = (): Promise<ForwardedConnection> => this.#sqlLinks.connect(link.name, link.state, role);
-    return this.#patiently(connect, signal, ({ connection }) => void connection.close());
+    return this.#withRetries(connect, signal, ({ connection }) => void connection.close());
   }
 
   /** Resolves once this region has every commit that was acknowledged `maxStalenessMs` before the call. */
   async catchUp(signal: AbortSignal | undefined, maxStalenessMs = 0): Promise<void> {
     const latest = this.#latest;
-    const isRecent = latest !== null && this.#link.nowMs - latest.askedAtMs < maxStalenessMs;
-    await this.whenApplied(isRecent ? latest.lsn : await this.#patiently(() => this.#ask(), signal), signal);
+    const isRecent = latest !== null && this.#link.nowMs - latest.sentAtMs < maxStalenessMs;
+    await this.whenApplied(
+      isRecent ? latest.lsn : await this.#withRetries(() => this.#requestVdl(), signal),
+      signal,
+    );
   }
 
   /** Resolves once the primary region's state `lsn` is durable here. */
@@ -53,7 +56,7 @@ export class PrimaryRegion {
    * delays clients. Once that region has been silent for the whole commit timeout, each call makes only one
    * attempt.
    */
-  async #patiently<T>(
+  async #withRetries<T>(
     work: () => Promise<T>,
     signal: AbortSignal | undefined,
     discard?: (late: T) => void,
@@ -86,17 +89,17 @@ export class PrimaryRegion {
     throw this.#failure(signal, 'it did not respond in time');
   }
 
-  #ask(): Promise<Lsn> {
+  #requestVdl(): Promise<Lsn> {
     const link = this.#link;
-    this.#next ??= link.pause(this.#askedAtMs + QUESTION_INTERVAL_MS - link.nowMs).then(async () => {
-      const askedAtMs = link.nowMs;
+    this.#next ??= link.pause(this.#sentAtMs + REQUEST_INTERVAL_MS - link.nowMs).then(async () => {
+      const sentAtMs = link.nowMs;
       this.#next = null;
-      this.#askedAtMs = askedAtMs;
+      this.#sentAtMs = sentAtMs;
       const { view } = await link.callCopy({ kind: 'exchange' });
       if (view.number !== link.state.number || !isSource(view.phase))
         throw new TidemarkError('UNAVAILABLE', 'the regions are swapping their roles');
-      if (askedAtMs > (this.#latest?.askedAtMs ?? Number.NEGATIVE_INFINITY))
-        this.#latest = { lsn: view.lsn, askedAtMs };
+      if (sentAtMs > (this.#latest?.sentAtMs ?? Number.NEGATIVE_INFINITY))
+        this.#latest = { lsn: view.lsn, sentAtMs };
       return view.lsn;
     });
     return this.#next;

@@ -165,9 +165,9 @@ export const GLOBAL_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'limit-without-question',
-    'With a limit, the gate is open only while a question sent within the limit was answered.',
+    'With a limit, the gate is open only while a request sent within the limit has had a response.',
     { ...LIMITED_OUTAGES, writes: 0.015 },
-    edit('gate.ts', 'askedMs < state.maxLagMs && ', ''),
+    edit('gate.ts', 'sinceSentMs < state.maxLagMs && ', ''),
   ),
   mutant(
     'promotion-does-not-wait',

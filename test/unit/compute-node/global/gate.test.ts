@@ -26,7 +26,7 @@ function gateWith(maxLagMs: number | null) {
     notify: () => {},
   };
   const gate = new PrimaryGate(link as unknown as RegionLink);
-  return { gate, link, now, answer: (view = FOLLOWING) => gate.onAnswer(view, { ...now }) };
+  return { gate, link, now, answer: (view = FOLLOWING) => gate.onResponse(view, { ...now }) };
 }
 
 describe('the gate', () => {

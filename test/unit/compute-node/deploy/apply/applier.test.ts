@@ -38,7 +38,7 @@ async function deployment(schema: string, migration: string, request: Partial<Fo
     green,
     accessFor,
     cursor: () => session.applier.readCursor(),
-    /** Commits in blue, and applies everything since the stored cursor, as the follower does. */
+    /** Commits in blue, and applies everything since the stored cursor, as the follow loop does. */
     async step(...commits: readonly string[]): Promise<void> {
       await plain.write(...commits);
       await withWideningReach(async (reach) => {

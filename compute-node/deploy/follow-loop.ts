@@ -45,7 +45,7 @@ interface OpenSession {
   readonly changes: NetChanges;
 }
 
-export class Follower {
+export class FollowLoop {
   /** Why the deployment has halted, or null. Transient failures do not set it. */
   halt: Halt | null = null;
   readonly standbyName: string;
