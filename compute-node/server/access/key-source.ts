@@ -1,7 +1,7 @@
 /**
- * Where the keys for tokens come from: a file that is read again when it has changed, or an address that
- * publishes a key set. If it is unreadable or malformed, the previous keys stay in force, with a warning. If
- * it was emptied, no key does.
+ * Loads the keys that verify tokens: from a file, which is read again when it changes, or from a URL that
+ * publishes a key set. If the source is unreadable or malformed, the previous keys stay valid, and a warning is
+ * logged. If the source was emptied, all keys are removed, so no signed token is accepted.
  */
 import { readFile, stat } from 'node:fs/promises';
 import type { Logger } from '../../../src/adapters/logger.ts';
@@ -11,7 +11,7 @@ import { isKeySetText, NoKeys, parseTokenKeys, type TokenKey } from './token-key
 /** How often a key file is polled. File watching misses changes on mounted folders and swapped symlinks. */
 const LOOK_MS = 1_000;
 const FETCH_EVERY_MS = 5 * 60_000;
-/** The minimum interval between the fetches that tokens with an unknown, possibly new, key trigger. */
+/** A token with an unknown key triggers a fetch, because the key may be new, but at most this often. */
 const FETCH_AGAIN_AFTER_MS = 10_000;
 const FETCH_TIMEOUT_MS = 5_000;
 
@@ -69,7 +69,7 @@ export class KeySource {
     return this.#isFetched || this.#keys.some(({ isShared }) => isShared);
   }
 
-  /** Why the keys in force may be out of date; null if the last read succeeded. */
+  /** Why the current keys may be out of date; null if the last read succeeded. */
   get problem(): string | null {
     return this.#problem;
   }
@@ -142,7 +142,7 @@ export class KeySource {
     try {
       this.#keys = parseTokenKeys(text);
     } catch (error) {
-      // An empty response is more likely a failure of the server than a decision.
+      // From a URL, only a key set without keys removes them all. An empty body is more likely a server fault.
       const isEmptied = error instanceof NoKeys && (this.#isFetched ? isKeySetText(text) : this.#version > 0);
       if (!isEmptied)
         throw this.#unusable(

@@ -47,7 +47,7 @@ function run(connection: EngineConnection, sql: string, events: BatchEvent[] = [
 }
 
 describe('a forwarded batch', () => {
-  it("runs as a strong one, and shows only this region's LSNs", async () => {
+  it("runs with strong consistency, and shows only this region's LSNs", async () => {
     const { connection, primary, remote } = await forwarding();
     const runThere = remote.run.bind(remote);
     remote.run = (steps: readonly Step[], options: RunOptions) =>

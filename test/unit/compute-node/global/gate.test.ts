@@ -30,7 +30,7 @@ function gateWith(maxLagMs: number | null) {
 }
 
 describe('the gate', () => {
-  it('waits for the first answer after an opening', () => {
+  it('waits for the first response after the volume is opened', () => {
     const { gate, answer } = gateWith(null);
     expect(gate.isOpen).toBe(false);
     answer();
@@ -44,7 +44,7 @@ describe('the gate', () => {
     expect(gate.isOpen).toBe(false);
   });
 
-  it('closes while a commit older than the limit is not confirmed, although the other region answers', () => {
+  it('closes while a commit older than the limit is not confirmed, although the other region responds', () => {
     const { gate, link, now, answer } = gateWith(1_000);
     link.lag.note(toLsn(5), 0);
     now.monotonicMs = 1_000;

@@ -84,7 +84,7 @@ describe('a promotion in a region that acts as the primary region', () => {
     await expect(us.global.switchover('main', 'us')).rejects.toThrow(/cannot confirm/);
   });
 
-  it('can be repeated, but only until the other region has been heard of', async () => {
+  it('can be repeated, but only until a message from the other region arrives', async () => {
     const { us, eu, add } = await twoRegions();
     await add();
     const heal = cut(us, eu);

@@ -94,7 +94,7 @@ describe("the primary region's GC horizon", () => {
     return held;
   }
 
-  it('is held for a region that advances or has everything, but not for one that is stuck', async () => {
+  it('is held for a region that advances or has caught up, but not for one that is stuck', async () => {
     const { us } = await twoRegions();
     const { log } = await us.open();
     const first = log.vdl;
@@ -148,7 +148,7 @@ describe('a pair of regions', () => {
       expect(await global.verify('main', UNOBSERVED)).toMatchObject({ differingPages: 1, examples: [9] });
   });
 
-  it('thaws after a refused switchover, and never uses its number again', async () => {
+  it('becomes writable after a refused switchover, and never offers that promotion number again', async () => {
     const { us, eu, add } = await twoRegions();
     await add();
     const { call } = eu.regions;

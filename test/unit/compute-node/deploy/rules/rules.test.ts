@@ -54,7 +54,7 @@ describe('columns', () => {
     expect((await check(migration, answer)).tables).toMatchObject([{ defaulted }]);
   });
 
-  it('asks about the columns of a table that a map has renamed', async () => {
+  it('requires a declaration for the columns of a table that a map has renamed', async () => {
     const migration = 'ALTER TABLE users RENAME TO people; ALTER TABLE people RENAME email TO mail';
     const maps = { people: 'SELECT * FROM users' };
     await expect(check(migration, { maps })).rejects.toThrow(/may have been renamed to 'mail'/);
@@ -62,7 +62,7 @@ describe('columns', () => {
     await check(migration, { maps: { people: 'SELECT *, email AS mail FROM users' } });
   });
 
-  it('asks about a second column although a map explains the first', async () => {
+  it('requires a declaration for a second column although a map explains the first', async () => {
     const maps = { users: 'SELECT *, email AS mail FROM users' };
     await expect(check(rebuild('mail TEXT, road TEXT'), { maps })).rejects.toThrow(/^column 'street' of/);
   });

@@ -73,7 +73,7 @@ describe('changedPages', () => {
       for (let to = from; to <= volume.lastLsn; to += 1) expect(changed(from, to)).toEqual(inLog(from, to));
   });
 
-  test('in page form, names all that changed and nothing of rounds outside the range', () => {
+  test('in page form, lists every changed page, and none from rounds outside the range', () => {
     const { cluster, volume, append, changed, inLog, entries } = written();
     append(40);
     cluster.advance(500);
@@ -103,7 +103,7 @@ describe('changedPages', () => {
     expect(changed(last, volume.lastLsn)).toEqual(inLog(last, volume.lastLsn));
   });
 
-  test('goes through the pages where the index has a hole', () => {
+  test('scans the pages where the change index has a gap', () => {
     const { cluster, volume, append, changed, inLog, entries } = written();
     append(40);
     cluster.advance(500);

@@ -162,7 +162,7 @@ describe('coalescing', () => {
       expect(chainOf(A)).toBeGreaterThan(4);
     });
 
-    test('one that enters memory causes only the evicted page to be stored, not all the others', () => {
+    test('a page that enters memory causes only the evicted page to be stored, not all the others', () => {
       const { made, change } = busy(3 * 4096);
       for (const page of [A, B, C]) change(page, 10);
       made.length = 0;

@@ -113,7 +113,7 @@ describe('garbage collection', () => {
     for (let lsn = volume.lastLsn - 2; lsn <= volume.lastLsn; lsn += 1) expect(isRight(lsn, 1)).toBe(true);
   });
 
-  test('keeps what a clone has over a page of its parent, when only another branch has an image of its own', () => {
+  test("keeps a clone's deltas on a page of its parent, when only another branch has an image of that page", () => {
     const { cluster, volume: parent } = grown();
     cluster.ask(NODE, 'append', parent.append(parent.writeMany(8, 4), { vdl: parent.lastLsn }));
     const cloneOf = { of: parent, run: 0 as RunId, lsn: 8 as Lsn };

@@ -97,7 +97,7 @@ describe('findCommit', () => {
     expectAll();
   });
 
-  test("keeps below the GC horizon only what gives the horizon's time", () => {
+  test('drops entries below the GC horizon, and still finds the commits from the horizon on', () => {
     const { cluster, volume, append, find, expected } = written();
     for (let i = 0; i < 12; i += 1) {
       append(6);
@@ -114,7 +114,7 @@ describe('findCommit', () => {
       expect(find(0, lsn, ANY)).toEqual(expected(0, lsn, ANY));
   });
 
-  test('does not answer for what it does not hold', () => {
+  test('refuses requests for what the segment does not have', () => {
     const { cluster, volume, append, find } = written();
     append(3);
     expect(find(7, ANY, ANY)).toBe('BEHIND');

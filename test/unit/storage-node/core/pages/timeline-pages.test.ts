@@ -122,7 +122,7 @@ test("a clone keeps nothing of a parent's page that became suspect while it was 
   expect(read(top, 1).refusal?.code).toBe('QUARANTINED');
 });
 
-test('a second start before the first round still knows what lost rounds left behind', () => {
+test('a second restart before the first round still detects the output of lost rounds', () => {
   const { cluster, open, write } = world({ cachedRounds: 4, collectIntervalMs: 100_000 });
   const volume = open('vol00000');
   const { progress } = new SegmentKeys(volume.volume, 0 as never);
