@@ -3,7 +3,8 @@
  * heartbeats, and the open volumes. `server/start.ts` puts the protocol server in front of it. An application
  * that embeds Tidemark uses it directly.
  *
- * This file only creates the parts, connects them, and closes them in order. Its methods delegate to them.
+ * This file gives the assembly (assembly.ts) the real clock, network and SQL engine, adds the parts that only a
+ * real node has, and closes all of them in order. Its methods delegate to the parts.
  */
 import { nodeClock } from '../src/adapters/clock.ts';
 import { nodeCrc32 } from '../src/adapters/crc32.ts';
@@ -12,60 +13,51 @@ import { nodeRandom } from '../src/adapters/random.ts';
 import { nodeTimers } from '../src/adapters/timers.ts';
 import { PeerAgents } from '../src/adapters/tls/agents.ts';
 import type { TidemarkError } from '../src/base/errors.ts';
-import type { Timers } from '../src/env/env.ts';
 import { ProcessLevel } from '../src/level/process-level.ts';
 import type { NodeId } from '../src/log/lsn.ts';
 import type { StorageNodeClient } from '../src/messages/transport.ts';
 import type { ClusterNode, ComputeNodeEntry } from '../src/register/values.ts';
+import { assembleNode, type NodeEnvironment, type NodeParts } from './assembly.ts';
 import type { Backups } from './backup/backups.ts';
 import type { BackupDestination } from './backup/destination.ts';
-import { ChangeStreams } from './changes/change-streams.ts';
+import type { ChangeStreams } from './changes/change-streams.ts';
 import { newIncarnation } from './cluster/incarnation.ts';
 import type { Credentials, NodeRequest } from './cluster/io/compute-node-request.ts';
 import type { ClusterLevel } from './cluster/io/cluster-level.ts';
-import { ComputeNodes } from './cluster/io/compute-nodes.ts';
 import { cachedClusterSecret } from './cluster/io/cluster-secret.ts';
 import { openDirectory, type VolumeDirectory } from './cluster/io/directory.ts';
 import { NodeClients } from './cluster/io/node-clients.ts';
-import { StorageLinks } from './cluster/io/storage-links.ts';
 import { bootstrapSix } from './cluster/placement.ts';
 import type { ReplicaSource } from './embedded-replicas/api.ts';
 import { ReplicaSourceOnNode } from './embedded-replicas/source.ts';
 import type { EngineConnection, ImportFile, ImportSource } from './engine/api.ts';
 import { openImport } from './engine/import-database.ts';
 import type { RunningBatches } from './engine/running-batches.ts';
-import { NO_REGIONS } from './global/link/context.ts';
-import { GlobalDatabases } from './global/global-databases.ts';
+import type { GlobalDatabases } from './global/global-databases.ts';
 import { Insights } from './insights/insights.ts';
 import { slowLog } from './insights/slow-log.ts';
 import type { ComputeNodeOptions } from './node-options.ts';
-import { accessMembers } from './operations/members-access.ts';
-import { NodeOperations } from './operations/nodes.ts';
+import { httpMembers } from './operations/members-access.ts';
+import type { NodeOperations } from './operations/nodes.ts';
 import { scrubCluster, type ScrubProgress } from './operations/scrub.ts';
 import { RunningOperations } from './operations/running-operations.ts';
 import type { MembersAccess } from './operations/segment-mover.ts';
 import { Monitor } from './monitoring/monitor.ts';
 import type { LinkAcceptor } from './peers/link-acceptor.ts';
-import { PeerLinks, PeerUnreachable } from './peers/links.ts';
+import { PeerUnreachable } from './peers/links.ts';
 import { peerHeaders } from './peers/peer-key.ts';
-import { ServedLinks } from './peers/served-links.ts';
-import { Deployments } from './deploy/deployments.ts';
+import type { Deployments } from './deploy/deployments.ts';
 import { Differences } from './diff/differences.ts';
-import { type CatalogEntry, type NewVolumeSettings, VolumeCatalog } from './volumes/catalog.ts';
+import type { CatalogEntry, NewVolumeSettings } from './volumes/catalog.ts';
 import { SqlEngines } from './volumes/engines.ts';
-import { ReadReplicas } from './volumes/routing/read-replicas.ts';
-import { NodeBulkLoader } from './bulk-load/bulk-loader.ts';
-import { OutgoingFailovers } from './volumes/routing/outgoing-failovers.ts';
-import { VolumeModes } from './volumes/modes.ts';
-import { OpenVolumes } from './volumes/open.ts';
-import { VolumeLocator } from './volumes/routing/locator.ts';
-import { type MovedVolume, PlannedFailovers } from './volumes/routing/planned-failovers.ts';
+import type { NodeBulkLoader } from './bulk-load/bulk-loader.ts';
+import type { VolumeModes } from './volumes/modes.ts';
+import type { MovedVolume } from './volumes/routing/planned-failovers.ts';
 import type { OpenedVolume } from './volumes/registry.ts';
 import { type RoutingOptions, localLocator, RoutedConnection } from './volumes/routing/routed-connection.ts';
-import type { ComputeContext } from './timelines/context.ts';
 import { httpPrimaryAccess } from './timelines/primary-access.ts';
 import { PageEraser } from './timelines/page-eraser.ts';
-import { TimelinesOnNode } from './timelines/timelines.ts';
+import type { TimelinesOnNode } from './timelines/timelines.ts';
 import { DEFAULT_DEADLINES, type Deadlines } from '../src/base/deadlines.ts';
 
 /** The idle timeout of HTTP connections to other compute nodes. It is far shorter than the server's. */
@@ -75,18 +67,10 @@ const LAST_UPLOADS_MS = 2_000;
 
 export class ComputeNode {
   readonly #options: ComputeNodeOptions;
-  readonly #timers: Timers;
   readonly #nodes: NodeClients;
   readonly #directory: VolumeDirectory;
-  readonly #links: StorageLinks;
   readonly #engines: SqlEngines;
-  readonly #volumes: OpenVolumes;
-  readonly #peers: PeerLinks;
-  readonly #servedLinks: ServedLinks;
-  readonly #catalog: VolumeCatalog;
-  readonly #locator: VolumeLocator;
-  readonly #failovers: PlannedFailovers;
-  readonly #computeNodes: ComputeNodes;
+  readonly #parts: NodeParts;
   readonly #eraser: PageEraser;
   readonly incarnation: string;
   /** The entry point for links from other compute nodes. */
@@ -130,24 +114,24 @@ export class ComputeNode {
     const connect = (node: ClusterNode) =>
       options.connect?.(node, level) ??
       new GrpcStorageNodeClient(node, level, options.tls, options.deadlines);
-    const timers: Timers = { ...nodeTimers, deadlines: options.deadlines ?? DEFAULT_DEADLINES };
+    const environment: NodeEnvironment = {
+      clock: nodeClock,
+      timers: { ...nodeTimers, deadlines: options.deadlines ?? DEFAULT_DEADLINES },
+      random: nodeRandom,
+      crc32: nodeCrc32,
+      logger: options.logger,
+    };
     const nodes = new NodeClients(connect, options.nodes);
     try {
       const directory = await openDirectory({
+        ...environment,
         clients: nodes.clients,
         nodes: options.nodes,
-        random: nodeRandom,
-        clock: nodeClock,
-        timers,
-        logger: options.logger,
         settings: { defaultPgPages: options.pgPages },
         level,
         isLevelRaised: options.isLevelRaised === true,
       });
-      nodes.update(directory.cluster.nodes);
-      const node = new ComputeNode(options, nodes, directory, connect, destination, timers);
-      void node.#computeNodes.enter();
-      return node;
+      return new ComputeNode(options, nodes, directory, connect, destination, environment);
     } catch (error) {
       nodes.close();
       destination?.close();
@@ -161,25 +145,15 @@ export class ComputeNode {
     directory: VolumeDirectory,
     connect: (node: ClusterNode) => StorageNodeClient,
     destination: BackupDestination | null,
-    timers: Timers,
+    environment: NodeEnvironment,
   ) {
-    this.#timers = timers;
     this.#options = options;
     this.#nodes = nodes;
     this.#directory = directory;
-    const { clients } = nodes;
-    const { logger, idleCloseMs } = options;
+    const { logger } = options;
     const computeId = newIncarnation(options.computeId, nodeRandom);
     this.incarnation = computeId;
     this.runningOperations = new RunningOperations(nodeClock, computeId);
-    const environment = { clock: nodeClock, timers, random: nodeRandom, logger };
-    this.#links = new StorageLinks({
-      ...environment,
-      clients,
-      clusterId: directory.cluster.clusterId,
-      computeId,
-      computeUrl: options.advertiseUrl,
-    });
     const { slowStatementMs } = options;
     this.insights = new Insights({
       nowMs: () => Date.now(),
@@ -193,8 +167,11 @@ export class ComputeNode {
       level: directory.level,
       models: options.models,
     });
-    const registerMembers = bootstrapSix(directory.cluster.nodes);
-    const secret = cachedClusterSecret(directory.registers, registerMembers, nodeRandom);
+    const secret = cachedClusterSecret(
+      directory.registers,
+      bootstrapSix(directory.cluster.nodes),
+      nodeRandom,
+    );
     const { tls = null } = options;
     this.#credentials = {
       headersFor: async (incarnation) => peerHeaders(await secret(), incarnation),
@@ -203,162 +180,59 @@ export class ComputeNode {
     const dial =
       options.dialBy?.(secret, tls, logger, this.deadlines) ??
       ((peer) => Promise.reject(new PeerUnreachable(peer, false, null)));
-    this.#peers = new PeerLinks(dial, timers);
-    this.#volumes = new OpenVolumes({
-      ...environment,
-      computeId,
-      hasEnded: (primary) => this.#peers.hasEnded(primary),
+    const parts = assembleNode({
+      incarnation: computeId,
+      settings: options,
+      environment,
       directory,
-      clients,
-      links: this.#links,
-      engines: this.#engines,
-      commitTimeoutMs: options.commitTimeoutMs,
-      maxOpenVolumes: options.maxOpenVolumes,
-      ...(idleCloseMs === undefined ? {} : { idleCloseMs }),
-      crc32: nodeCrc32,
+      transports: {
+        nodes,
+        connect,
+        dial,
+        primaries: httpPrimaryAccess(this.#credentials),
+        remoteMembers: (primary, volume) => httpMembers(primary, volume, this.#credentials),
+        regions: options.regions,
+      },
+      sql: {
+        engines: this.#engines,
+        workerUrl: options.workerUrl,
+        closeIdleConnections: (name) => this.replicaSource.closeIdleConnections(name),
+      },
+      startBackups: destination?.start.bind(destination),
     });
-    const replicas = new ReadReplicas({
-      ...environment,
-      volumes: this.#volumes,
-      peers: this.#peers,
-      links: this.#links,
-    });
-    const outgoingFailovers = new OutgoingFailovers({
-      incarnation: computeId,
-      volumes: this.#volumes,
-      peers: this.#peers,
-      timers,
-      logger,
-    });
-    this.#computeNodes = new ComputeNodes({
-      ...environment,
-      self: { incarnation: computeId, url: options.advertiseUrl, label: options.label ?? null },
-      registers: directory.registers,
-      members: registerMembers,
-    });
-    this.#locator = new VolumeLocator({
-      ...environment,
-      incarnation: computeId,
-      outgoingFailovers,
-      volumes: this.#volumes,
-      peers: this.#peers,
-      replicas,
-      others: async () =>
-        (await this.#computeNodes.others()).map(({ incarnation, url }) => ({ computeId: incarnation, url })),
-    });
-    this.#failovers = new PlannedFailovers({
-      volumes: this.#volumes,
-      computeNodes: this.#computeNodes,
-      outgoingFailovers,
-      locator: this.#locator,
-      logger,
-    });
+    const { context, backups } = parts;
+    this.#parts = parts;
+    this.operations = parts.operations;
+    this.modes = parts.modes;
+    this.timelines = parts.timelines;
+    this.bulkLoader = parts.bulkLoader;
+    this.changes = parts.changes;
+    this.deployments = parts.deployments;
+    this.global = parts.global;
+    this.backup = destination === null || backups === undefined ? null : { destination, volumes: backups };
+    const serve: LinkAcceptor['serve'] = (channel) => parts.servedLinks.serve(channel);
+    this.linkAcceptor = { incarnation: computeId, secret, serve, logger };
     this.monitor = new Monitor({
       self: { computeId: options.computeId, url: options.advertiseUrl, label: options.label ?? null },
       directory,
-      clients,
-      links: this.#links,
-      volumes: this.#volumes,
-      replicas,
-      locator: this.#locator,
-      computeNodes: this.#computeNodes,
+      clients: nodes.clients,
+      links: parts.links,
+      volumes: parts.volumes,
+      replicas: parts.replicas,
+      locator: parts.locator,
+      computeNodes: parts.computeNodes,
       credentials: this.#credentials,
       deadlines: this.deadlines,
       globalVolumes: () => this.global.held,
     });
-    this.#servedLinks = new ServedLinks({
-      ...environment,
-      volumes: this.#volumes,
-      // While its mode changes, a volume briefly has no primary. Other nodes must not take it over then.
-      nextPrimary: (volume) =>
-        this.#locator.nextPrimary(volume) ??
-        (this.#volumes.isManagedHere(volume) ? { computeId, url: options.advertiseUrl } : null),
-    });
-    const serve: LinkAcceptor['serve'] = (channel) => this.#servedLinks.serve(channel);
-    this.linkAcceptor = { incarnation: computeId, secret, serve, logger };
-    nodes.onConnected((client) => this.#links.connect(client));
-    directory.view.onChange(({ cluster }) => nodes.update(cluster.nodes));
-    this.operations = new NodeOperations({
-      ...environment,
-      directory,
-      clients,
-      connect,
-      access: (name) => this.members(name),
-    });
-    const primaries = httpPrimaryAccess(this.#credentials);
-    const parts = {
-      ...environment,
-      directory,
-      primaries,
-      clients,
-      volumes: this.#volumes,
-      links: this.#links,
-      crc32: nodeCrc32,
-    };
-    this.backup = destination === null ? null : { destination, volumes: destination.start(parts) };
-    this.#catalog = new VolumeCatalog({
-      directory,
-      volumes: this.#volumes,
-      defaults: { pgPages: options.pgPages, windowMs: options.windowMs },
-      onCreated: (name) => this.backup?.volumes.onChanged(name),
-    });
-    const context: ComputeContext = {
-      ...parts,
-      backups: this.backup?.volumes,
-      closeIdleConnections: (name) => this.replicaSource.closeIdleConnections(name),
-      readMode: (volume) => directory.settings.readMode(volume),
-    };
-    this.modes = new VolumeModes(context);
-    this.timelines = new TimelinesOnNode(context);
     this.#eraser = new PageEraser(context);
-    this.bulkLoader = new NodeBulkLoader({
-      ...environment,
-      directory,
-      clients,
-      crc32: nodeCrc32,
-      pgPages: options.pgPages,
-      windowMs: options.windowMs,
-      giveUp: (named) => this.timelines.giveUp(named),
-    });
     this.replicaSource = new ReplicaSourceOnNode(context, this.timelines);
     this.differences = new Differences(context, this.timelines);
-    this.changes = new ChangeStreams({
-      ...context,
-      timelines: this.timelines,
-      locator: this.#locator,
-      peers: this.#peers,
-      workerUrl: options.workerUrl,
-    });
-    const backups = this.backup?.volumes;
-    this.deployments = new Deployments({
-      ...context,
-      modes: this.modes,
-      timelines: this.timelines,
-      changes: this.changes,
-      catchUpBackup: backups && ((name) => backups.catchUpAnywhere(name)),
-    });
-    this.global = new GlobalDatabases({
-      ...context,
-      modes: this.modes,
-      bulkLoader: this.bulkLoader,
-      regions: options.regions ?? NO_REGIONS,
-      commitTimeoutMs: options.commitTimeoutMs,
-      followSettings: (name) => this.timelines.followSettings(name),
-      clearAway: (named) => this.timelines.giveUp(named),
-      isFailingOver: (name) => this.#locator.nextPrimary(name) !== null,
-    });
   }
 
   /** Gives access to the volume's membership at its primary. Opens the volume here if it has no primary. */
   members(name: string): Promise<MembersAccess> {
-    return accessMembers(name, {
-      clock: nodeClock,
-      timers: this.#timers,
-      directory: this.#directory,
-      credentials: this.#credentials,
-      open: () => this.volume(name),
-      findPrimary: async () => this.#volumes.findPrimary(await this.#volumes.lookup(name)),
-    });
+    return this.#parts.members(name);
   }
 
   /**
@@ -366,7 +240,7 @@ export class ComputeNode {
    * VOLUME_HELD or NO_QUORUM, among others.
    */
   volume(name: string): Promise<OpenedVolume> {
-    return this.#volumes.get(name);
+    return this.#parts.volumes.get(name);
   }
 
   /**
@@ -374,7 +248,7 @@ export class ComputeNode {
    * VOLUME_NOT_FOUND or NO_QUORUM, among others.
    */
   connect(name: string, routing?: RoutingOptions): Promise<EngineConnection> {
-    return RoutedConnection.open(this.#locator, nodeClock, name, routing);
+    return RoutedConnection.open(this.#parts.locator, nodeClock, name, routing);
   }
 
   /** Opens a connection to a point in time. It calls `connect` again if that point in time is evicted. */
@@ -392,39 +266,39 @@ export class ComputeNode {
 
   /** Closes the volume on this node. Its users receive `reason`. */
   closeHere(name: string, reason: TidemarkError): Promise<void> {
-    return this.#volumes.end(name, reason);
+    return this.#parts.volumes.end(name, reason);
   }
 
   createVolume(name: string, settings?: NewVolumeSettings): Promise<CatalogEntry> {
-    return this.#catalog.create(name, settings);
+    return this.#parts.catalog.create(name, settings);
   }
 
   ensureVolume(name: string): Promise<void> {
-    return this.#catalog.ensure(name);
+    return this.#parts.catalog.ensure(name);
   }
 
   hasVolume(name: string): Promise<boolean> {
-    return this.#catalog.has(name);
+    return this.#parts.catalog.has(name);
   }
 
   volumes(): Promise<readonly CatalogEntry[]> {
-    return this.#catalog.list();
+    return this.#parts.catalog.list();
   }
 
   /** Append messages sent so far, to all storage nodes together. */
   get appendsSent(): number {
-    return this.#links.appendsSent;
+    return this.#parts.links.appendsSent;
   }
 
   /** Returns the volumes that are open here, without contacting other nodes. */
   opened(): readonly OpenedVolume[] {
-    return this.#volumes.opened();
+    return this.#parts.volumes.opened();
   }
 
   /** The batches that clients are running: locally, per volume and point in time, and on other nodes. */
   get running(): readonly RunningBatches[] {
-    const engines = [...this.#volumes.opened(), ...this.#volumes.openPointsInTime()];
-    return [...engines.map(({ engine }) => engine.running), ...this.#peers.running];
+    const engines = [...this.#parts.volumes.opened(), ...this.#parts.volumes.openPointsInTime()];
+    return [...engines.map(({ engine }) => engine.running), ...this.#parts.peers.running];
   }
 
   get deadlines(): Deadlines {
@@ -439,8 +313,8 @@ export class ComputeNode {
   /** The number of SQL engines on this node, each of which uses a thread and memory. */
   get engines(): { readonly volumes: number; readonly moments: number; readonly spare: number } {
     return {
-      volumes: this.#volumes.opened().length,
-      moments: this.#volumes.openPointsInTime().length,
+      volumes: this.#parts.volumes.opened().length,
+      moments: this.#parts.volumes.openPointsInTime().length,
       spare: this.#engines.spares,
     };
   }
@@ -453,10 +327,10 @@ export class ComputeNode {
   ): AsyncGenerator<ScrubProgress> {
     const context = {
       clock: nodeClock,
-      timers: this.#timers,
+      timers: this.#parts.context.timers,
       directory: this.#directory,
       clients: this.#nodes.clients,
-      volumeIdOf: async (name: string) => (await this.#volumes.lookup(name)).volume,
+      volumeIdOf: async (name: string) => (await this.#parts.volumes.lookup(name)).volume,
     };
     return scrubCluster(context, volume, nodeId, isAbandoned);
   }
@@ -468,7 +342,7 @@ export class ComputeNode {
     { incarnation, url }: { readonly incarnation: string; readonly url: string },
     onLost: () => void,
   ): () => void {
-    return this.#peers.watch({ computeId: incarnation, url }, onLost);
+    return this.#parts.peers.watch({ computeId: incarnation, url }, onLost);
   }
 
   /** Sends a request to all other compute nodes. The request must not make them query further nodes. */
@@ -476,12 +350,16 @@ export class ComputeNode {
     request: Omit<NodeRequest, 'credentials'>,
   ): Promise<readonly PromiseSettledResult<unknown>[]> {
     const timeoutMs = request.timeoutMs * this.deadlines.factor;
-    return this.#computeNodes.requestFromOthers({ ...request, timeoutMs, credentials: this.#credentials });
+    return this.#parts.computeNodes.requestFromOthers({
+      ...request,
+      timeoutMs,
+      credentials: this.#credentials,
+    });
   }
 
   /** Returns the other compute nodes with this label, or null if this node has it. */
   findLabelled(label: string): Promise<readonly ComputeNodeEntry[] | null> {
-    return this.#computeNodes.labelled(label);
+    return this.#parts.computeNodes.labelled(label);
   }
 
   /**
@@ -489,16 +367,12 @@ export class ComputeNode {
    * that responds if `to` is null. Clients notice a pause. Rejects with UNAVAILABLE or BAD_REQUEST.
    */
   failOver(name: string, to: string | null): Promise<MovedVolume> {
-    return this.#failovers.move(name, to);
+    return this.#parts.failovers.move(name, to);
   }
 
   /** Moves the open volumes to other compute nodes, if there are any. Call it before `close`. */
-  async leave(): Promise<void> {
-    this.global.stop();
-    await this.deployments.close();
-    await this.changes.close();
-    await this.backup?.volumes.stop(0);
-    await this.#failovers.leave();
+  leave(): Promise<void> {
+    return this.#parts.leave();
   }
 
   /** Waits a bounded time for submitted commits to become durable, releases the leases, and disconnects. */
@@ -508,17 +382,17 @@ export class ComputeNode {
     await this.deployments.close();
     await this.changes.close();
     await this.bulkLoader.close();
-    await Promise.all([this.timelines.close(), this.#computeNodes.leave()]);
+    await Promise.all([this.timelines.close(), this.#parts.computeNodes.leave()]);
     await this.backup?.volumes.stop(LAST_UPLOADS_MS);
-    await this.#volumes.close();
+    await this.#parts.volumes.close();
     await this.backup?.volumes.finish(LAST_UPLOADS_MS);
     this.backup?.destination.close();
     this.global.close();
-    this.#servedLinks.close();
-    await this.#peers.close();
+    this.#parts.servedLinks.close();
+    await this.#parts.peers.close();
     this.#credentials.agents.close();
     await this.#engines.close();
-    this.#links.close();
+    this.#parts.links.close();
     this.#directory.close();
     this.#nodes.close();
   }

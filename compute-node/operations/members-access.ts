@@ -16,11 +16,14 @@ import { pointNameAt } from '../log/write/io/register-mover.ts';
 
 const REQUEST_TIMEOUT_MS = 30_000;
 
+/** Reaches the membership of a volume whose primary is another compute node. */
+export type RemoteMembers = (primary: VolumePrimary, volume: string) => MembersAccess;
+
 interface MembersSources {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly directory: VolumeDirectory;
-  readonly credentials: Credentials;
+  readonly remote: RemoteMembers;
   /** Opens the volume on this node. Rejects with VOLUME_HELD if another node is the primary. */
   open(): Promise<{ readonly log: { readonly members: VolumeMembers } }>;
   findPrimary(): Promise<VolumePrimary | null>;
@@ -39,7 +42,7 @@ export function accessMembers(name: string, sources: MembersSources): Promise<Me
       const primary = await sources.findPrimary();
       // The primary has closed the volume meanwhile: the retry opens it here.
       if (primary === null) throw error;
-      return remoteMembers(primary, name, sources.credentials);
+      return sources.remote(primary, name);
     }
   });
 }
@@ -60,7 +63,7 @@ export function localMembers(
   };
 }
 
-function remoteMembers(primary: VolumePrimary, volume: string, credentials: Credentials): MembersAccess {
+export function httpMembers(primary: VolumePrimary, volume: string, credentials: Credentials): MembersAccess {
   const path = `/-/volumes/${encodeURIComponent(volume)}/members`;
   const send = (body: object | null) =>
     callComputeNode(primary, { path, body, credentials, timeoutMs: REQUEST_TIMEOUT_MS });

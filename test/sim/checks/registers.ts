@@ -20,7 +20,7 @@ import type { World } from '../world/world.ts';
 const MANIFEST_PREFIX = 'manifest/';
 const RETENTION_PREFIX = 'retention/';
 /** Registers of other kinds whose keys have the same prefix. */
-const NO_RETENTION = /^retention\/(settings|cluster)-/;
+const NO_RETENTION = /^retention\/(settings|cluster|compute)-/;
 
 interface ManifestListener {
   onManifestHeardOf(manifest: ManifestValue): void;

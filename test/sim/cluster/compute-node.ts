@@ -1,6 +1,6 @@
 /**
- * A simulated compute node. It runs the real directory, open volumes, takeover, writer, heartbeats, reads,
- * links, read replicas and routing over the simulated transport, with a model of the SQL engine (engine.ts).
+ * A simulated compute node. It runs the product's assembly (compute-node/assembly.ts) over the simulated
+ * transport, with a model of the SQL engine (engine.ts).
  * Clients call `run`, and links from other compute nodes arrive at `serve`.
  */
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
@@ -8,6 +8,7 @@ import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { type Lsn, type NodeId, NO_LSN, type VolumeId } from '../../../src/log/lsn.ts';
 import { decodeRetention, encodeRetention } from '../../../src/register/codec.ts';
 import type { ClusterNode, RetentionValue } from '../../../src/register/values.ts';
+import { assembleNode, type NodeParts } from '../../../compute-node/assembly.ts';
 import { Backups } from '../../../compute-node/backup/backups.ts';
 import type { BackupChecks } from '../checks/backups.ts';
 import { newIncarnation } from '../../../compute-node/cluster/incarnation.ts';
@@ -18,34 +19,26 @@ import {
 } from '../../../compute-node/cluster/io/directory.ts';
 import type { VolumePrimary } from '../../../compute-node/cluster/io/primary-survey.ts';
 import { NodeClients } from '../../../compute-node/cluster/io/node-clients.ts';
-import { StorageLinks } from '../../../compute-node/cluster/io/storage-links.ts';
 import type { ConnectOptions, Engine } from '../../../compute-node/engine/api.ts';
-import { GlobalDatabases } from '../../../compute-node/global/global-databases.ts';
+import type { GlobalDatabases } from '../../../compute-node/global/global-databases.ts';
 import type { Regions } from '../../../compute-node/global/link/messages.ts';
 import { changesOf } from '../../../compute-node/log/replica/feed.ts';
-import { VolumeModes } from '../../../compute-node/volumes/modes.ts';
-import { takeOverVolume } from '../../../compute-node/log/take-over/io/run.ts';
+import type { TakenOver } from '../../../compute-node/log/take-over/taken-over.ts';
+import { type TakeOverVolumeOptions, takeOverVolume } from '../../../compute-node/log/take-over/io/run.ts';
 import type { ReplicaLog } from '../../../compute-node/log/replica/io/replica-log.ts';
 import type { AdministeredLog, VolumeLog } from '../../../compute-node/log/volume-log.ts';
-import { pointNameAt } from '../../../compute-node/log/write/io/register-mover.ts';
-import { localMembers } from '../../../compute-node/operations/members-access.ts';
-import { NodeOperations } from '../../../compute-node/operations/nodes.ts';
+import type { NodeOperations } from '../../../compute-node/operations/nodes.ts';
 import type { MembersAccess } from '../../../compute-node/operations/segment-mover.ts';
-import { PeerLinks } from '../../../compute-node/peers/links.ts';
-import type { FromPrimary, Peer, PeerChannel, ToPrimary } from '../../../compute-node/peers/messages.ts';
-import { ServedFeeds, ServedLink } from '../../../compute-node/peers/served-link.ts';
+import type { Peer } from '../../../compute-node/peers/messages.ts';
 import { SessionError } from '../../../compute-node/session/errors.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../compute-node/session/limits.ts';
 import { SessionStream } from '../../../compute-node/session/session-stream.ts';
-import { NodeBulkLoader } from '../../../compute-node/bulk-load/bulk-loader.ts';
-import { ReadReplicas } from '../../../compute-node/volumes/routing/read-replicas.ts';
-import { OutgoingFailovers } from '../../../compute-node/volumes/routing/outgoing-failovers.ts';
-import { OpenVolumes, type OpenVolumesOptions } from '../../../compute-node/volumes/open.ts';
-import { VolumeLocator } from '../../../compute-node/volumes/routing/locator.ts';
+import type { NodeBulkLoader } from '../../../compute-node/bulk-load/bulk-loader.ts';
+import type { Engines } from '../../../compute-node/volumes/engines.ts';
+import type { VolumeLocator } from '../../../compute-node/volumes/routing/locator.ts';
 import { RoutedConnection } from '../../../compute-node/volumes/routing/routed-connection.ts';
-import type { ComputeContext } from '../../../compute-node/timelines/context.ts';
 import type { PrimaryAccess } from '../../../compute-node/timelines/primary-access.ts';
-import { TimelinesOnNode } from '../../../compute-node/timelines/timelines.ts';
+import type { TimelinesOnNode } from '../../../compute-node/timelines/timelines.ts';
 import type { Oracle } from '../checks/oracle.ts';
 import { type Host, SimClient, type Tap } from '../world/client.ts';
 import type { Links } from '../world/links.ts';
@@ -107,6 +100,8 @@ const KEEPALIVE_MS = 200;
  */
 const BULK_LOAD_CALL_MS = 5_000;
 const URL_PREFIX = 'sim://';
+/** The simulator decodes no changes, so it starts no thread. */
+const NO_WORKER = new URL('sim://no-worker/');
 /**
  * A primary counts as known to all nodes once it has been primary, and the network has had no faults, for
  * these durations.
@@ -115,17 +110,6 @@ const PRIMARY_SETTLES_MS = 1_000;
 const NETWORK_SETTLES_MS = 3_000;
 /** A deposed primary must not take the volume back from its successor within this time. */
 const SUCCESSOR_SPARED_MS = 900;
-
-interface Joined {
-  readonly directory: VolumeDirectory;
-  readonly volumes: OpenVolumes;
-  readonly operations: NodeOperations;
-  readonly timelines: TimelinesOnNode;
-  readonly locator: VolumeLocator;
-  readonly outgoingFailovers: OutgoingFailovers;
-  readonly bulkLoader: NodeBulkLoader;
-  readonly global: GlobalDatabases | null;
-}
 
 /** A client's stream, and the highest LSN that it has seen. */
 interface ClientStream {
@@ -149,7 +133,7 @@ export class SimComputeNode implements LinkAcceptor {
   backups: Backups | null = null;
   readonly #options: ComputeNodeOptions;
   readonly #chance: Chance;
-  #joined: Promise<Joined> | null = null;
+  #joined: Promise<NodeParts> | null = null;
   /** This incarnation's engines by volume name, for checks and faults to inspect. */
   readonly engines = new Map<string, ModelEngine>();
   /** The clients that are waiting for a response. Their connections break when the process ends. */
@@ -252,12 +236,7 @@ export class SimComputeNode implements LinkAcceptor {
 
   /** Creates the volume unless it exists. */
   async ensureVolume(name: string): Promise<void> {
-    const { directory } = await this.#ready();
-    const { pgPages, windowMs } = this.#options.shape;
-    if ((await directory.lookup(name)) !== null) return;
-    await directory.createVolume(name, { pgPages, windowMs }).catch((error: unknown) => {
-      if (!isTidemarkError(error, 'VOLUME_EXISTS')) throw error;
-    });
+    await (await this.#ready()).catalog.ensure(name);
   }
 
   /**
@@ -268,7 +247,7 @@ export class SimComputeNode implements LinkAcceptor {
     name: string,
     change: (current: RetentionValue) => RetentionValue | null,
   ): Promise<RetentionValue> {
-    const { directory } = await this.#ready();
+    const { directory } = (await this.#ready()).context;
     const found = await directory.lookup(name);
     if (found === null) throw new TidemarkError('VOLUME_NOT_FOUND', `there is no volume '${name}'`);
     const { content } = await directory.registers.change(
@@ -295,9 +274,7 @@ export class SimComputeNode implements LinkAcceptor {
 
   /** Performs a planned failover to `to`. */
   async failOver(name: string, to: SimComputeNode): Promise<void> {
-    const { outgoingFailovers } = await this.#ready();
-    if (to.incarnation !== null)
-      await outgoingFailovers.failOver(name, { computeId: to.incarnation, url: URL_PREFIX + to.computeId });
+    await (await this.#ready()).failovers.move(name, to.computeId);
   }
 
   /** Drains the volume, returns the leases and closes it. */
@@ -322,36 +299,22 @@ export class SimComputeNode implements LinkAcceptor {
     return (await this.#ready()).bulkLoader;
   }
 
-  /** Returns this node's global databases. The cluster must be a region. */
   async global(): Promise<GlobalDatabases> {
-    return (await this.#ready()).global as GlobalDatabases;
+    return (await this.#ready()).global;
   }
 
   async lookup(name: string): Promise<NamedVolume | null> {
-    return (await this.#ready()).directory.lookup(name);
+    return (await this.#ready()).context.directory.lookup(name);
   }
 
-  /** Accesses the volume's members on its primary. Opens the volume here if it has no primary. */
-  async #membersOf(name: string): Promise<MembersAccess> {
-    try {
-      const engine = await this.#engineOf(name);
-      return await this.#localMembers(name, engine);
-    } catch (error) {
-      if (!isTidemarkError(error, 'VOLUME_HELD')) throw error;
-      const primary = this.#options.primaryOf(name);
-      if (primary === null) throw error;
-      return primary.answerMembers(this, name);
-    }
-  }
-
-  /** Serves membership requests from another compute node. */
-  answerMembers(asker: SimComputeNode, name: string): MembersAccess {
+  /** Sends membership requests to the primary, whose admin route would serve them. */
+  #membersAt({ url }: VolumePrimary, name: string): MembersAccess {
+    const primary = this.#computeAt(url);
     const exchange = <Result>(act: (members: MembersAccess) => Promise<Result>): Promise<Result> =>
-      this.#respond(asker, OPERATOR_TIMEOUT_MS, async () => {
-        const engine = this.engines.get(name);
-        if (engine === undefined)
-          throw new TidemarkError('UNAVAILABLE', `${name} is not open at ${this.computeId}`);
-        return act(await this.#localMembers(name, engine));
+      primary.#respond(this, OPERATOR_TIMEOUT_MS, async () => {
+        if (!primary.engines.has(name))
+          throw new TidemarkError('UNAVAILABLE', `${name} is not open at ${primary.computeId}`);
+        return act(await (await primary.#ready()).members(name));
       });
     return {
       read: () => exchange((members) => members.read()),
@@ -366,15 +329,7 @@ export class SimComputeNode implements LinkAcceptor {
     return exchangeBetween({ links, asker: asker.process, asked: this.process, timeoutMs }, act);
   }
 
-  async #localMembers(name: string, engine: ModelEngine): Promise<MembersAccess> {
-    const { directory } = await this.#ready();
-    return localMembers(
-      () => engine.volume.members,
-      (place) => pointNameAt(directory, name, place),
-    );
-  }
-
-  async #ready(): Promise<Joined> {
+  async #ready(): Promise<NodeParts> {
     if (this.#joined === null) throw new TidemarkError('UNAVAILABLE', 'the compute node is starting');
     return this.#joined;
   }
@@ -388,116 +343,59 @@ export class SimComputeNode implements LinkAcceptor {
     return engine;
   }
 
-  async #join(): Promise<Joined> {
-    const { world, nodes, hostOf, links: network, tap, shape } = this.#options;
+  async #join(): Promise<NodeParts> {
+    const { world, nodes, hostOf, links, tap, shape, backups } = this.#options;
     const { process: self, computeId } = this;
     const logger = simLogger(world, computeId);
+    const environment = { clock: self, timers: self, random: this.#chance, crc32: nodeCrc32, logger };
     const connect = ({ nodeId }: ClusterNode): SimClient =>
-      new SimClient({ nodeId, caller: self, host: hostOf(nodeId), links: network, tap });
+      new SimClient({ nodeId, caller: self, host: hostOf(nodeId), links, tap });
     const known = new NodeClients(connect, nodes);
     const { clients } = known;
-    for (;;) {
+    const settings = { lal: shape.lal, leaseTermMs: LEASE_TERM_MS, defaultPgPages: shape.pgPages };
+    let directory: VolumeDirectory | null = null;
+    while (directory === null) {
       try {
-        const directory = await openDirectory({
-          clients,
-          nodes,
-          random: this.#chance,
-          clock: self,
-          timers: self,
-          logger,
-          settings: { lal: shape.lal, leaseTermMs: LEASE_TERM_MS, defaultPgPages: shape.pgPages },
-        });
-        const links = new StorageLinks({
-          clients,
-          clusterId: directory.cluster.clusterId,
-          computeId: this.#incarnation,
-          computeUrl: URL_PREFIX + computeId,
-          clock: self,
-          timers: self,
-        });
-        const peers = new PeerLinks((peer) => this.#dial(peer), self);
-        const volumes = this.#openVolumes({
-          directory,
-          links,
-          clients,
-          hasEnded: (one) => peers.hasEnded(one),
-        });
-        const environment = { clock: self, timers: self, logger };
-        const replicas = new ReadReplicas({ ...environment, volumes, peers, links });
-        const incarnation = this.#incarnation;
-        const outgoingFailovers = new OutgoingFailovers({ incarnation, volumes, peers, logger });
-        const locator = new VolumeLocator({
-          ...environment,
-          incarnation,
-          outgoingFailovers,
-          volumes,
-          peers,
-          replicas,
-        });
-        this.#open(volumes, locator);
-        known.onConnected((client) => links.connect(client));
-        known.update(directory.cluster.nodes);
-        directory.view.onChange(({ cluster }) => known.update(cluster.nodes));
-        const operations = new NodeOperations({
-          directory,
-          clients,
-          connect,
-          access: (name) => this.#membersOf(name),
-          random: this.#chance,
-          clock: self,
-          timers: self,
-          logger,
-        });
-        const store = this.#options.backups?.contextOf(self, clients);
-        const parts = { ...environment, directory, volumes, links, random: this.#chance, crc32: nodeCrc32 };
-        this.backups =
-          store === undefined
-            ? null
-            : new Backups({ ...parts, ...store, primaries: this.#otherNodes(), isIncluded: () => true });
-        const regions = this.#options.regionsOf?.(this) ?? null;
-        const context: ComputeContext = {
-          ...(regions && { readMode: (volume) => directory.settings.readMode(volume) }),
-          backups: this.backups ?? undefined,
-          directory,
-          volumes,
-          primaries: this.#otherNodes(),
-          clients,
-          links,
-          clock: self,
-          timers: self,
-          random: this.#chance,
-          logger,
-        };
-        const timelines = new TimelinesOnNode(context, { orphanAgeMs: ORPHAN_AGE_MS });
-        const bulkLoader = new NodeBulkLoader({
-          ...context,
-          crc32: nodeCrc32,
-          windowMs: shape.windowMs,
-          giveUp: (named) => timelines.giveUp(named),
-          maxCallMs: BULK_LOAD_CALL_MS,
-          keepaliveMs: KEEPALIVE_MS,
-        });
-        const global =
-          regions &&
-          new GlobalDatabases({
-            ...context,
-            modes: new VolumeModes(context),
-            bulkLoader,
-            regions,
-            commitTimeoutMs: COMMIT_TIMEOUT_MS,
-            followSettings: async () => {},
-            clearAway: (named) => timelines.giveUp(named),
-            isFailingOver: (name) => locator.nextPrimary(name) !== null,
-          });
-        void global?.resume();
-        world.note(computeId, () => 'has joined the cluster');
-        return { directory, volumes, operations, timelines, locator, outgoingFailovers, bulkLoader, global };
+        directory = await openDirectory({ ...environment, clients, nodes, settings });
       } catch (error) {
         if (!isTidemarkError(error)) throw error;
         world.note(computeId, () => `cannot join yet: ${error.message}`);
         await new Promise<void>((resolve) => self.after(RETRY_JOIN_MS, resolve));
       }
     }
+    const parts = assembleNode({
+      incarnation: this.#incarnation,
+      settings: { ...shape, advertiseUrl: URL_PREFIX + computeId, commitTimeoutMs: COMMIT_TIMEOUT_MS },
+      environment,
+      directory,
+      transports: {
+        nodes: known,
+        connect,
+        dial: (peer) => this.#dial(peer),
+        primaries: this.#otherNodes(),
+        remoteMembers: (primary, name) => this.#membersAt(primary, name),
+        regions: this.#options.regionsOf?.(this),
+      },
+      sql: { engines: this.#modelEngines(directory), workerUrl: NO_WORKER },
+      startBackups:
+        backups === null
+          ? undefined
+          : (node) => new Backups({ ...node, ...backups.contextOf(self, clients), isIncluded: () => true }),
+      tuning: {
+        volumes: { takeOver: (options) => this.#takeOver(options) },
+        timelines: { orphanAgeMs: ORPHAN_AGE_MS },
+        bulkLoads: { maxCallMs: BULK_LOAD_CALL_MS, keepaliveMs: KEEPALIVE_MS },
+      },
+    });
+    this.serve = (channel) => parts.servedLinks.serve(channel);
+    this.backups = parts.backups ?? null;
+    void parts.global.resume();
+    world.note(computeId, () => 'has joined the cluster');
+    return parts;
+  }
+
+  #computeAt(url: string): SimComputeNode {
+    return this.#options.computeOf(url.slice(URL_PREFIX.length));
   }
 
   get #incarnation(): string {
@@ -506,30 +404,9 @@ export class SimComputeNode implements LinkAcceptor {
   }
 
   #dial(peer: Peer): ReturnType<typeof dialPeer> {
-    const { links, computeOf, shape } = this.#options;
-    const door = computeOf(peer.url.slice(URL_PREFIX.length));
+    const { links, shape } = this.#options;
+    const door = this.#computeAt(peer.url);
     return dialPeer({ links, caller: this.process, door, peer, weight: shape.peerMessageBytes });
-  }
-
-  /** Starts accepting links from other compute nodes. */
-  #open(volumes: OpenVolumes, locator: VolumeLocator): void {
-    const feeds = new ServedFeeds();
-    this.serve = (channel: PeerChannel<FromPrimary, ToPrimary>): void => {
-      const id = this.#chance.id(8);
-      new ServedLink({
-        id,
-        channel,
-        volumes,
-        feeds,
-        nextPrimary: (volume) =>
-          locator.nextPrimary(volume) ??
-          (volumes.isManagedHere(volume)
-            ? { computeId: this.#incarnation, url: URL_PREFIX + this.computeId }
-            : null),
-        timers: this.process,
-        onClosed: () => {},
-      });
-    };
   }
 
   #otherNodes(): PrimaryAccess {
@@ -537,7 +414,7 @@ export class SimComputeNode implements LinkAcceptor {
       { url }: VolumePrimary,
       act: (timelines: TimelinesOnNode) => Promise<Result>,
     ) => {
-      const primary = this.#options.computeOf(url.slice(URL_PREFIX.length));
+      const primary = this.#computeAt(url);
       return primary.#respond(this, PRIMARY_TIMEOUT_MS, async () => act(await primary.timelines()));
     };
     return {
@@ -547,64 +424,48 @@ export class SimComputeNode implements LinkAcceptor {
         request(primary, (timelines) => timelines.backtrack(name, to, options)),
       drop: (primary, name) => request(primary, async (timelines) => void (await timelines.drop(name))),
       flushBackup: (primary, name) =>
-        request(
-          primary,
-          async () =>
-            (await this.#options.computeOf(primary.url.slice(URL_PREFIX.length)).backups?.catchUp(name)) ===
-            true,
-        ),
+        request(primary, async () => (await this.#computeAt(primary.url).backups?.catchUp(name)) === true),
       followSettings: (primary, name) => request(primary, (timelines) => timelines.followSettings(name)),
     };
   }
 
-  #openVolumes(
-    joined: Pick<OpenVolumesOptions, 'directory' | 'links' | 'clients' | 'hasEnded'>,
-  ): OpenVolumes {
+  #modelEngines(directory: VolumeDirectory): Engines {
+    return {
+      whenReady: async () => {},
+      open: async (opening, onEnded, onMode) => {
+        const log = await opening;
+        // The log may be deposed while the mode is being read, and a later listener would note too late a time.
+        log.onDeposed(() => this.#deposedAtMs.set(log.volume, this.process.now().monotonicMs));
+        if (this.#options.regionsOf === null) return this.#openEngine(log, onEnded, false);
+        const { mode } = await directory.settings.read(log.volume);
+        if (mode !== undefined) onMode?.(mode);
+        return this.#openEngine(log, onEnded, mode?.kind === 'secondary');
+      },
+      openPast: async (log, onEnded) => this.#openPastEngine(log, onEnded),
+      openReplica: async (log, onEnded) => this.#openReplicaEngine(log, onEnded),
+    };
+  }
+
+  /** Runs the product's takeover, and checks that it spares a live primary. */
+  async #takeOver(options: TakeOverVolumeOptions): Promise<TakenOver> {
     const { world, oracle, shape } = this.#options;
-    return new OpenVolumes({
-      ...joined,
-      computeId: this.#incarnation,
-      engines: {
-        whenReady: async () => {},
-        open: async (opening, onEnded, onMode) => {
-          const log = await opening;
-          // The log may be deposed while the mode is being read, and a later listener would note too late a time.
-          log.onDeposed(() => this.#deposedAtMs.set(log.volume, this.process.now().monotonicMs));
-          if (this.#options.regionsOf === null) return this.#openEngine(log, onEnded, false);
-          const { mode } = await joined.directory.settings.read(log.volume);
-          if (mode !== undefined) onMode?.(mode);
-          return this.#openEngine(log, onEnded, mode?.kind === 'secondary');
-        },
-        openPast: async (log, onEnded) => this.#openPastEngine(log, onEnded),
-        openReplica: async (log, onEnded) => this.#openReplicaEngine(log, onEnded),
-      },
-      commitTimeoutMs: COMMIT_TIMEOUT_MS,
-      maxOpenVolumes: shape.maxOpenVolumes,
-      clock: this.process,
-      timers: this.process,
-      random: this.#chance,
-      crc32: nodeCrc32,
-      logger: simLogger(world, this.computeId),
-      takeOver: async (options) => {
-        const { name } = options.name;
-        const force = this.#forced.has(name) || options.force;
-        const rival = this.#settledRival(name);
-        const deposedAtMs = this.#deposedAtMs.get(options.name.volume) ?? Number.NEGATIVE_INFINITY;
-        const takenOver = await takeOverVolume({
-          ...options,
-          force,
-          timeoutMs: TAKE_OVER_TIMEOUT_MS,
-          keptRuns: shape.keptRuns,
-        });
-        oracle.onTakenOver(takenOver);
-        if (!force && rival !== null && (!rival.isEnded || rival.isDeposed) && options.awaits === undefined)
-          world.violate('yields', `${this.computeId} took ${name} from a live primary`);
-        const isOrdered = force || options.awaits !== undefined || options.ownLastEpoch != null;
-        if (!isOrdered && this.process.now().monotonicMs - deposedAtMs < SUCCESSOR_SPARED_MS)
-          world.violate('yields', `${this.computeId} took ${name} back as soon as it was deposed`);
-        return takenOver;
-      },
+    const { name } = options.name;
+    const force = this.#forced.has(name) || options.force;
+    const rival = this.#settledRival(name);
+    const deposedAtMs = this.#deposedAtMs.get(options.name.volume) ?? Number.NEGATIVE_INFINITY;
+    const takenOver = await takeOverVolume({
+      ...options,
+      force,
+      timeoutMs: TAKE_OVER_TIMEOUT_MS,
+      keptRuns: shape.keptRuns,
     });
+    oracle.onTakenOver(takenOver);
+    if (!force && rival !== null && (!rival.isEnded || rival.isDeposed) && options.awaits === undefined)
+      world.violate('yields', `${this.computeId} took ${name} from a live primary`);
+    const isOrdered = force || options.awaits !== undefined || options.ownLastEpoch != null;
+    if (!isOrdered && this.process.now().monotonicMs - deposedAtMs < SUCCESSOR_SPARED_MS)
+      world.violate('yields', `${this.computeId} took ${name} back as soon as it was deposed`);
+    return takenOver;
   }
 
   #openEngine(log: AdministeredLog, onEnded: (reason: Error) => void, isCopy: boolean): Engine {
@@ -707,6 +568,8 @@ export class SimComputeNode implements LinkAcceptor {
         );
       },
       status: () => ({ connections: connections + engine.running, transfers: 0 }),
+      enforceForeignKeys: () => {},
+      beginConcurrently: () => {},
     });
   }
 

@@ -5,6 +5,8 @@ import type { World } from '../world/world.ts';
 export function simLogger(world: World, who: string, bound: LogFields = {}): Logger {
   return {
     log(level, message, fields = {}) {
+      // A compute node survives a bug in a request (src/adapters/request-bugs.ts), but the run must not.
+      if (message.endsWith('failed unexpectedly')) world.fail(message, fields.error);
       world.note(who, () => `${level}: ${message} ${describe({ ...bound, ...fields })}`);
     },
     with: (fields) => simLogger(world, who, { ...bound, ...fields }),

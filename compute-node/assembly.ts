@@ -1,0 +1,269 @@
+/**
+ * Creates the parts of a compute node and connects them. Time, randomness, the network and the SQL engine are
+ * passed in, so the product (node.ts) and the simulator (test/sim) run the same assembly.
+ */
+import type { Logger } from '../src/adapters/logger.ts';
+import type { Crc32 } from '../src/base/crc32.ts';
+import type { Clock, Random, Timers } from '../src/env/env.ts';
+import type { StorageNodeClient } from '../src/messages/transport.ts';
+import type { ClusterNode } from '../src/register/values.ts';
+import type { Backups, BackupsOptions } from './backup/backups.ts';
+import { type BulkLoaderOptions, NodeBulkLoader } from './bulk-load/bulk-loader.ts';
+import { ChangeStreams } from './changes/change-streams.ts';
+import { ComputeNodes } from './cluster/io/compute-nodes.ts';
+import type { VolumeDirectory } from './cluster/io/directory.ts';
+import type { NodeClients } from './cluster/io/node-clients.ts';
+import { StorageLinks } from './cluster/io/storage-links.ts';
+import { bootstrapSix } from './cluster/placement.ts';
+import { Deployments } from './deploy/deployments.ts';
+import { GlobalDatabases } from './global/global-databases.ts';
+import { NO_REGIONS } from './global/link/context.ts';
+import type { Regions } from './global/link/messages.ts';
+import type { ComputeNodeOptions } from './node-options.ts';
+import { accessMembers, type RemoteMembers } from './operations/members-access.ts';
+import { NodeOperations } from './operations/nodes.ts';
+import type { MembersAccess } from './operations/segment-mover.ts';
+import { type Dial, PeerLinks } from './peers/links.ts';
+import { ServedLinks } from './peers/served-links.ts';
+import type { ComputeContext } from './timelines/context.ts';
+import type { PrimaryAccess } from './timelines/primary-access.ts';
+import { TimelinesOnNode } from './timelines/timelines.ts';
+import { VolumeCatalog } from './volumes/catalog.ts';
+import type { Engines } from './volumes/engines.ts';
+import { VolumeModes } from './volumes/modes.ts';
+import { OpenVolumes, type OpenVolumesOptions } from './volumes/open.ts';
+import { VolumeLocator } from './volumes/routing/locator.ts';
+import { OutgoingFailovers } from './volumes/routing/outgoing-failovers.ts';
+import { PlannedFailovers } from './volumes/routing/planned-failovers.ts';
+import { ReadReplicas } from './volumes/routing/read-replicas.ts';
+
+export interface NodeEnvironment {
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly random: Random;
+  readonly crc32: Crc32;
+  readonly logger: Logger;
+}
+
+/** How the node reaches other processes. */
+export interface NodeTransports {
+  /** The clients of the cluster's storage nodes. The assembly keeps them current. */
+  readonly nodes: NodeClients;
+  /** Connects to a storage node that is not in the cluster yet. */
+  readonly connect: (node: ClusterNode) => StorageNodeClient;
+  readonly dial: Dial;
+  readonly primaries: PrimaryAccess;
+  readonly remoteMembers: RemoteMembers;
+  readonly regions?: Regions | undefined;
+}
+
+/** The parts that run SQLite. */
+export interface NodeSql {
+  readonly engines: Engines;
+  /** The built engine worker. No thread is started from it until changes are decoded. */
+  readonly workerUrl: URL;
+  /** See ComputeContext. */
+  readonly closeIdleConnections?: (name: string) => Promise<void>;
+}
+
+export interface AssemblyOptions {
+  /** The id of this compute node's incarnation. */
+  readonly incarnation: string;
+  readonly settings: Pick<
+    ComputeNodeOptions,
+    'advertiseUrl' | 'label' | 'commitTimeoutMs' | 'maxOpenVolumes' | 'idleCloseMs' | 'pgPages' | 'windowMs'
+  >;
+  readonly environment: NodeEnvironment;
+  /** The directory of the cluster that the node has joined. */
+  readonly directory: VolumeDirectory;
+  readonly transports: NodeTransports;
+  readonly sql: NodeSql;
+  /** Absent if backups are disabled. */
+  readonly startBackups?:
+    | ((node: Omit<BackupsOptions, 'archive' | 'limits' | 'tryRestore' | 'isIncluded'>) => Backups)
+    | undefined;
+  /** Replacements for defaults that do not suit the simulator's short runs. */
+  readonly tuning?: {
+    readonly volumes?: Pick<OpenVolumesOptions, 'takeOver'>;
+    readonly timelines?: { readonly orphanAgeMs: number };
+    readonly bulkLoads?: Pick<BulkLoaderOptions, 'keepaliveMs' | 'maxCallMs'>;
+  };
+}
+
+export interface NodeParts {
+  readonly context: ComputeContext;
+  readonly links: StorageLinks;
+  readonly peers: PeerLinks;
+  readonly servedLinks: ServedLinks;
+  readonly computeNodes: ComputeNodes;
+  readonly volumes: OpenVolumes;
+  readonly replicas: ReadReplicas;
+  readonly locator: VolumeLocator;
+  readonly failovers: PlannedFailovers;
+  readonly operations: NodeOperations;
+  readonly backups: Backups | undefined;
+  readonly catalog: VolumeCatalog;
+  readonly modes: VolumeModes;
+  readonly timelines: TimelinesOnNode;
+  readonly bulkLoader: NodeBulkLoader;
+  readonly changes: ChangeStreams;
+  readonly deployments: Deployments;
+  readonly global: GlobalDatabases;
+  /** Gives access to the volume's membership at its primary. Opens the volume here if it has no primary. */
+  members(name: string): Promise<MembersAccess>;
+  /** Stops the work that would reopen volumes, and moves the open ones to other compute nodes. */
+  leave(): Promise<void>;
+}
+
+/** Also starts to register the node in the cluster's list of compute nodes. */
+export function assembleNode(options: AssemblyOptions): NodeParts {
+  const { incarnation, settings, environment, directory, transports, sql, tuning } = options;
+  const { advertiseUrl: url, commitTimeoutMs, idleCloseMs, pgPages, windowMs } = settings;
+  const { nodes, primaries } = transports;
+  const { clients } = nodes;
+  const { timers, logger } = environment;
+
+  nodes.update(directory.cluster.nodes);
+  const links = new StorageLinks({
+    ...environment,
+    clients,
+    clusterId: directory.cluster.clusterId,
+    computeId: incarnation,
+    computeUrl: url,
+  });
+  nodes.onConnected((client) => links.connect(client));
+  directory.view.onChange(({ cluster }) => nodes.update(cluster.nodes));
+  const peers = new PeerLinks(transports.dial, timers);
+  const computeNodes = new ComputeNodes({
+    ...environment,
+    self: { incarnation, url, label: settings.label ?? null },
+    registers: directory.registers,
+    members: bootstrapSix(directory.cluster.nodes),
+  });
+
+  const volumes = new OpenVolumes({
+    ...environment,
+    ...tuning?.volumes,
+    computeId: incarnation,
+    hasEnded: (primary) => peers.hasEnded(primary),
+    directory,
+    clients,
+    links,
+    engines: sql.engines,
+    commitTimeoutMs,
+    maxOpenVolumes: settings.maxOpenVolumes,
+    ...(idleCloseMs === undefined ? {} : { idleCloseMs }),
+  });
+  const replicas = new ReadReplicas({ ...environment, volumes, peers, links });
+  const outgoingFailovers = new OutgoingFailovers({ incarnation, volumes, peers, timers, logger });
+  const locator = new VolumeLocator({
+    ...environment,
+    incarnation,
+    outgoingFailovers,
+    volumes,
+    peers,
+    replicas,
+    others: async () =>
+      (await computeNodes.others()).map((other) => ({ computeId: other.incarnation, url: other.url })),
+  });
+  const failovers = new PlannedFailovers({ volumes, computeNodes, outgoingFailovers, locator, logger });
+  const servedLinks = new ServedLinks({
+    ...environment,
+    volumes,
+    // While its mode changes, a volume briefly has no primary. Other nodes must not take it over then.
+    nextPrimary: (volume) =>
+      locator.nextPrimary(volume) ?? (volumes.isManagedHere(volume) ? { computeId: incarnation, url } : null),
+  });
+
+  const members = (name: string): Promise<MembersAccess> =>
+    accessMembers(name, {
+      ...environment,
+      directory,
+      remote: transports.remoteMembers,
+      open: () => volumes.get(name),
+      findPrimary: async () => volumes.findPrimary(await volumes.lookup(name)),
+    });
+  const operations = new NodeOperations({
+    ...environment,
+    directory,
+    clients,
+    connect: transports.connect,
+    access: members,
+  });
+
+  const core = { ...environment, directory, primaries, clients, volumes, links };
+  const backups = options.startBackups?.(core);
+  const catalog = new VolumeCatalog({
+    directory,
+    volumes,
+    defaults: { pgPages, windowMs },
+    onCreated: (name) => backups?.onChanged(name),
+  });
+  const context: ComputeContext = {
+    ...core,
+    backups,
+    closeIdleConnections: sql.closeIdleConnections,
+    readMode: (volume) => directory.settings.readMode(volume),
+  };
+  const modes = new VolumeModes(context);
+  const timelines = new TimelinesOnNode(context, tuning?.timelines);
+  const bulkLoader = new NodeBulkLoader({
+    ...environment,
+    ...tuning?.bulkLoads,
+    directory,
+    clients,
+    pgPages,
+    windowMs,
+    giveUp: (named) => timelines.giveUp(named),
+  });
+  const changes = new ChangeStreams({ ...context, timelines, locator, peers, workerUrl: sql.workerUrl });
+  const deployments = new Deployments({
+    ...context,
+    modes,
+    timelines,
+    changes,
+    catchUpBackup: backups && ((name) => backups.catchUpAnywhere(name)),
+  });
+  const global = new GlobalDatabases({
+    ...context,
+    modes,
+    bulkLoader,
+    regions: transports.regions ?? NO_REGIONS,
+    commitTimeoutMs,
+    followSettings: (name) => timelines.followSettings(name),
+    clearAway: (named) => timelines.giveUp(named),
+    isFailingOver: (name) => locator.nextPrimary(name) !== null,
+  });
+
+  const leave = async (): Promise<void> => {
+    global.stop();
+    await deployments.close();
+    await changes.close();
+    await backups?.stop(0);
+    await failovers.leave();
+  };
+
+  void computeNodes.enter();
+  return {
+    context,
+    links,
+    peers,
+    servedLinks,
+    computeNodes,
+    volumes,
+    replicas,
+    locator,
+    failovers,
+    operations,
+    backups,
+    catalog,
+    modes,
+    timelines,
+    bulkLoader,
+    changes,
+    deployments,
+    global,
+    members,
+    leave,
+  };
+}
