@@ -5,7 +5,7 @@
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { type LiveMember, namingOf } from '../../src/register/deployment.ts';
 import { KeyedMutex } from '../cluster/io/keyed-mutex.ts';
-import type { VolumeWatcher } from '../volumes/open.ts';
+import type { VolumeWatcher } from '../volumes/opener.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
 import type { DeployContext } from './context.ts';
 import { finish } from './finish.ts';

@@ -8,7 +8,7 @@ import { readClocks } from '../cluster/clock-readings.ts';
 import { KeyedMutex } from '../cluster/io/keyed-mutex.ts';
 import { Ineligible } from '../volumes/eligibility.ts';
 import { modeChanged } from '../volumes/modes.ts';
-import type { VolumeWatcher } from '../volumes/open.ts';
+import type { VolumeWatcher } from '../volumes/opener.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
 import type { GlobalContext } from './link/context.ts';
 import { PrimaryGate } from './gate.ts';

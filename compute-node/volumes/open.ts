@@ -1,78 +1,34 @@
 /**
- * Opens, closes and backtracks the volumes and points in time on this compute node. A volume is taken over on
- * first use. Each has a log and an SQL engine.
+ * The volumes and points in time that are open on this compute node, as the rest of the node sees them. A volume
+ * is taken over on first use. Whatever drains, closes or reopens it afterwards does so in a `transition`.
  */
 import type { Role } from '../../src/access/roles.ts';
-import type { Logger } from '../../src/adapters/logger.ts';
-import type { Crc32 } from '../../src/base/crc32.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import type { Clock, Random, Timer, Timers } from '../../src/env/env.ts';
+import type { Timer } from '../../src/env/env.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import { QuorumSet } from '../../src/quorum/quorum-set.ts';
-import { DEFAULT_MODE, requireWritable, type VolumeMode } from '../../src/register/mode.ts';
+import { DEFAULT_MODE, requireWritable } from '../../src/register/mode.ts';
 import { leftBehind } from '../../src/timeline/ancestry.ts';
-import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
-import { KeyedMutex } from '../cluster/io/keyed-mutex.ts';
+import type { NamedVolume } from '../cluster/io/directory.ts';
 import { surveyVolume, type VolumePrimary } from '../cluster/io/primary-survey.ts';
-import type { StorageNodeClients } from '../cluster/io/registers.ts';
-import type { StorageLinks } from '../cluster/io/storage-links.ts';
 import type { NewEpoch } from '../cluster/manifests.ts';
 import type { EngineConnection } from '../engine/api.ts';
-import { epochOnceClosed, type TakeOverVolumeOptions, takeOverVolume } from '../log/take-over/io/run.ts';
 import type { ReplicaLog } from '../log/replica/io/replica-log.ts';
+import { epochOnceClosed } from '../log/take-over/io/run.ts';
 import type { TakenOver } from '../log/take-over/taken-over.ts';
 import type { AdministeredLog, VolumeLog } from '../log/volume-log.ts';
-import { finishRegisterMove } from '../log/write/io/register-mover.ts';
-import { openWrittenLog } from '../log/write/io/written-log.ts';
 import { Eligibility } from './eligibility.ts';
-import type { Engines } from './engines.ts';
-import { RestrictedEngine } from './restricted-engine.ts';
-import { TakeoverBackoff } from './takeover-backoff.ts';
-import { type RecentClone, RecentClones } from './recent-clones.ts';
+import { type Reopening, SlotGuard } from './guard.ts';
+import { VolumeOpener, type VolumeOpenerOptions, type VolumeWatcher } from './opener.ts';
+import type { RecentClone } from './recent-clones.ts';
 import { type OnEnded, type OpenedPast, type OpenedVolume, VolumeRegistry } from './registry.ts';
+import type { SlotState, Transition } from './transitions.ts';
 
-export interface OpenVolumesOptions {
-  /** The id of this compute node's incarnation. */
-  readonly computeId: string;
-  readonly directory: VolumeDirectory;
-  readonly clients: StorageNodeClients;
-  readonly links: StorageLinks;
-  readonly engines: Engines;
-  readonly commitTimeoutMs: number;
+export interface OpenVolumesOptions extends VolumeOpenerOptions {
   /** The limit on open volumes and points in time together. */
   readonly maxOpenVolumes: number;
   /** A volume is closed after this long without statements. If absent, idle volumes stay open. */
   readonly idleCloseMs?: number;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly random: Random;
-  readonly crc32: Crc32;
-  readonly logger: Logger;
-  /** Probes whether another compute node has ended. Absent if there is no probe. */
-  readonly hasEnded?: (primary: VolumePrimary) => Promise<boolean>;
-  /** Replaces the default takeover. The simulator uses it to force takeovers and inspect their results. */
-  readonly takeOver?: (options: TakeOverVolumeOptions) => Promise<TakenOver>;
-}
-
-/** A background service that observes every volume that is opened. */
-export interface VolumeWatcher {
-  /** Called before any MTR is submitted to the log. */
-  onOpened?(log: AdministeredLog): void;
-  /** Called for a volume that has a mode, before `onMode`. Clients and other watchers get the result. */
-  wrap?(opened: OpenedVolume): OpenedVolume;
-  /**
-   * Called for a volume that has a mode, once the mode is confirmed. Requests for the volume wait for the
-   * result, so it must not depend on a change of the mode.
-   */
-  onMode?(opened: OpenedVolume): void | Promise<void>;
-  /** Called when the volume has been opened, with or without a mode, and still before any MTR. */
-  onReady?(opened: OpenedVolume): void;
-  /** Returns true if the volume must stay open even when idle. */
-  needs(name: string): boolean;
-}
-
-interface Adoption extends Pick<TakeOverVolumeOptions, 'openAboveLsn'> {
-  readonly beforeOpening?: (takenOver: TakenOver) => Promise<void>;
 }
 
 const IDLE_POINTS_IN_TIME_INTERVAL_MS = 30_000;
@@ -81,15 +37,10 @@ const SURVEY_TIMEOUT_MS = 5_000;
 export class OpenVolumes {
   readonly eligibility: Eligibility;
   readonly #options: OpenVolumesOptions;
-  readonly #takeoverBackoff: TakeoverBackoff;
+  readonly #opener: VolumeOpener;
   readonly #registry: VolumeRegistry;
-  readonly #recentClones = new RecentClones();
   readonly #idleTimers: Timer[];
-  readonly #watchers: VolumeWatcher[] = [];
   readonly #reopening = new Set<string>();
-  readonly #failoverMutex = new KeyedMutex();
-  readonly #modeMutex = new KeyedMutex();
-  readonly #handOvers = new Map<string, Promise<unknown>>();
 
   constructor(options: OpenVolumesOptions) {
     const { maxOpenVolumes, logger, timers } = options;
@@ -98,9 +49,9 @@ export class OpenVolumes {
       readMode: (volume) => options.directory.settings.readMode(volume),
       primaryElsewhere: (named) => this.primaryElsewhere(named),
     });
-    this.#takeoverBackoff = new TakeoverBackoff(options.clock);
+    this.#opener = new VolumeOpener(options, this.eligibility);
     this.#registry = new VolumeRegistry({
-      open: (name, onEnded) => this.#open(() => this.#takeOverByName(name), onEnded),
+      open: (name, onEnded) => this.#opener.openByName(name, onEnded),
       maxOpenVolumes,
       canReopen: ({ log }) => hasWriteQuorum(log),
       logger,
@@ -124,10 +75,22 @@ export class OpenVolumes {
    * VOLUME_HELD if another node is the primary, Ineligible, or a takeover error such as NO_QUORUM.
    */
   get(name: string): Promise<OpenedVolume> {
-    const handOver = this.#handOvers.get(name);
-    if (handOver === undefined || this.peek(name) !== null) return this.#registry.get(name);
-    // The next primary sends no heartbeats yet, so a takeover would succeed and take the volume back.
-    return handOver.then(() => this.#registry.get(name));
+    return this.#registry.get(name);
+  }
+
+  /** Returns what the volume is doing on this node. */
+  stateOf(name: string): SlotState<OpenedVolume> {
+    return this.#registry.stateOf(name);
+  }
+
+  /**
+   * Runs `work` as the transition `by` of the volume, after the transitions that it must wait for
+   * (transitions.ts). The volume may have been closed or replaced by then, so `work` checks `guard.current()`.
+   */
+  transition<T>(name: string, by: Transition, work: (guard: SlotGuard) => Promise<T>): Promise<T> {
+    return this.#registry.transition(name, by, (slot, turn) =>
+      work(new SlotGuard({ name, slot, turn, registry: this.#registry, opener: this.#opener })),
+    );
   }
 
   /**
@@ -138,9 +101,8 @@ export class OpenVolumes {
     // The current primary keeps serving until this node is known to be eligible, and a thread is ready here.
     if (this.eligibility.rule !== null) await this.eligibility.requireStored(await this.lookup(name));
     await this.#options.engines.whenReady();
-    return this.#registry.enter(name, (onEnded) =>
-      this.#open(async () => this.#takeOver(await this.lookup(name), { awaits: primary }), onEnded),
-    );
+    const takeOver = async () => this.#opener.takeOver(await this.lookup(name), { awaits: primary });
+    return this.#registry.enter(name, (onEnded) => this.#opener.open(takeOver, onEnded));
   }
 
   /**
@@ -148,11 +110,9 @@ export class OpenVolumes {
    * Once `failOver` has released the volume, this node does not take it over again until `failOver` has ended.
    */
   handOver(name: string, failOver: () => Promise<void>): Promise<void> {
-    return this.#failoverMutex.take(name, async () => {
-      await this.peek(name)?.catch(() => null);
-      const moving = failOver().finally(() => this.#handOvers.delete(name));
-      this.#handOvers.set(name, Promise.allSettled([moving]));
-      await moving;
+    return this.transition(name, 'failover', async (guard) => {
+      await guard.current();
+      await failOver();
     });
   }
 
@@ -160,12 +120,12 @@ export class OpenVolumes {
   async release(name: string, reason: TidemarkError, drainMs: number): Promise<void> {
     const opened = await this.peek(name)?.catch(() => null);
     await opened?.engine.drain(drainMs);
-    await this.#registry.end(name, reason);
+    await this.end(name, reason);
   }
 
   /** Registers a watcher. Call it before the first volume is opened. */
   watch(watcher: VolumeWatcher): void {
-    this.#watchers.push(watcher);
+    this.#opener.watch(watcher);
   }
 
   /** Opens the volume for `work`, then closes it again unless another caller has requested it. */
@@ -199,12 +159,8 @@ export class OpenVolumes {
   }
 
   /** Looks up a volume by name. Rejects with VOLUME_NOT_FOUND. */
-  async lookup(name: string): Promise<NamedVolume> {
-    const found = await this.#options.directory.lookup(name);
-    if (found !== null) return found;
-    throw new TidemarkError('VOLUME_NOT_FOUND', `there is no volume '${name}'`, {
-      nextStep: `List volumes with 'tidemark volumes', or create it with 'tidemark volumes create ${name}'.`,
-    });
+  lookup(name: string): Promise<NamedVolume> {
+    return this.#opener.lookup(name);
   }
 
   /** Returns the compute node that sends heartbeats for the volume, or null if none does. */
@@ -223,7 +179,7 @@ export class OpenVolumes {
 
   /** Records a clone created on this node, so that its first opening can take the fast path. */
   noteClone(clone: RecentClone): void {
-    this.#recentClones.add(clone, this.#options.clock.now().monotonicMs);
+    this.#opener.noteClone(clone);
   }
 
   /**
@@ -278,15 +234,7 @@ export class OpenVolumes {
 
   /** Runs `work` while no backtrack, change of mode or planned failover of the volume is in progress here. */
   exclusively<T>(name: string, work: () => Promise<T>): Promise<T> {
-    return this.#failoverMutex.take(name, () => this.betweenModeChanges(name, work));
-  }
-
-  /**
-   * Works like `exclusively`, but also during a planned failover, so `work` must not reopen the volume. The
-   * batches that the failover drains may be waiting for an update of the mode.
-   */
-  betweenModeChanges<T>(name: string, work: () => Promise<T>): Promise<T> {
-    return this.#modeMutex.take(name, work);
+    return this.transition(name, 'backtrack', work);
   }
 
   /**
@@ -298,18 +246,30 @@ export class OpenVolumes {
     const takeOver = async (): Promise<TakenOver> => {
       const named = await this.lookup(name);
       if (named.volume !== log.volume) throw reason;
-      return this.#takeOver(named, { ownLastEpoch: ownLastEpoch(), force: true });
+      return this.#opener.takeOver(named, { ownLastEpoch: ownLastEpoch(), force: true });
     };
     return this.#replace(name, reason, takeOver);
+  }
+
+  /**
+   * Works like `exclusively`, but also during a planned failover, so `work` must not reopen the volume. The
+   * batches that the failover drains may be waiting for an update of the mode.
+   */
+  betweenModeChanges<T>(name: string, work: () => Promise<T>): Promise<T> {
+    return this.transition(name, 'update', work);
   }
 
   /**
    * Takes the given volume over, even from another primary, and serves it under `named.name` in place of
    * whatever is open here under that name. Requests for the name wait, also while `beforeOpening` runs.
    */
-  adopt(named: NamedVolume, reason: TidemarkError, how: Adoption = {}): Promise<OpenedVolume> {
+  adopt(
+    named: NamedVolume,
+    reason: TidemarkError,
+    how: Pick<Reopening, 'openAboveLsn' | 'beforeOpening'> = {},
+  ): Promise<OpenedVolume> {
     const takeOver = async (): Promise<TakenOver> => {
-      const takenOver = await this.#takeOver(named, { force: true, openAboveLsn: how.openAboveLsn });
+      const takenOver = await this.#opener.takeOver(named, { force: true, openAboveLsn: how.openAboveLsn });
       await how.beforeOpening?.(takenOver);
       return takenOver;
     };
@@ -318,9 +278,9 @@ export class OpenVolumes {
 
   /** Returns true if the volume is open here with a mode, or is being reopened here to change its mode. */
   isManagedHere(name: string): boolean {
-    return (
-      this.#reopening.has(name) || this.opened().some((one) => one.name === name && one.mode !== undefined)
-    );
+    const state = this.stateOf(name);
+    const isReopening = this.#reopening.has(name) || (state.kind === 'changing' && state.by === 'mode');
+    return isReopening || state.volume?.mode !== undefined;
   }
 
   /** Resolves once the next `count` volumes can be opened without waiting for a thread. */
@@ -366,12 +326,12 @@ export class OpenVolumes {
     const ownLastEpoch = await epochOnceClosed(this.peek(named.name));
     let leftAtLsn: Lsn | null = null;
     const takeOver = async (): Promise<TakenOver> => {
-      const takenOver = await this.#takeOver(named, { rewindTo, ownLastEpoch: ownLastEpoch() });
+      const takenOver = await this.#opener.takeOver(named, { rewindTo, ownLastEpoch: ownLastEpoch() });
       const { runs, volume } = takenOver.manifest;
       leftAtLsn = leftBehind(runs, volume);
       return takenOver;
     };
-    await this.#registry.replace(named.name, reason, (onEnded) => this.#open(takeOver, onEnded));
+    await this.#registry.replace(named.name, reason, (onEnded) => this.#opener.open(takeOver, onEnded));
     if (leftAtLsn === null) throw new TidemarkError('UNAVAILABLE', 'this compute node is stopping');
     return { leftAtLsn };
   }
@@ -387,14 +347,14 @@ export class OpenVolumes {
   #replace(name: string, reason: TidemarkError, takeOver: () => Promise<TakenOver>): Promise<OpenedVolume> {
     this.#reopening.add(name);
     return this.#registry
-      .replace(name, reason, (onEnded) => this.#open(takeOver, onEnded))
+      .replace(name, reason, (onEnded) => this.#opener.open(takeOver, onEnded))
       .finally(() => this.#reopening.delete(name));
   }
 
   #closeIdle(idleCloseMs: number): void {
     const nowMs = this.#options.clock.now().monotonicMs;
     for (const name of this.#registry.idleSince(nowMs - idleCloseMs, nowMs))
-      if (!this.#watchers.some((watcher) => watcher.needs(name))) void this.#closeUnused(name);
+      if (!this.#opener.isNeeded(name)) void this.#closeUnused(name);
   }
 
   #closeUnused(name: string): Promise<void> {
@@ -402,108 +362,7 @@ export class OpenVolumes {
     const reason = new TidemarkError('DEPOSED', `volume '${name}' was closed because it was idle`, {
       nextStep: 'Retry the request; the volume reopens automatically.',
     });
-    return this.#registry.end(name, reason).catch(() => undefined);
-  }
-
-  async #open(takeOver: () => Promise<TakenOver>, onEnded: OnEnded): Promise<OpenedVolume> {
-    const opening = takeOver().then((takenOver) => this.#openLog(takenOver));
-    this.#takeoverBackoff.watch(opening);
-    try {
-      let mode: VolumeMode | null = null;
-      const engine = await this.#options.engines.open(opening, onEnded, (read) => {
-        mode = read;
-      });
-      const log = await opening;
-      const opened = { name: log.name, log, engine };
-      const ready = mode === null ? opened : await this.#applyMode(opened, mode);
-      for (const watcher of this.#watchers) watcher.onReady?.(ready);
-      return ready;
-    } catch (error) {
-      const log = await opening.catch(() => null);
-      await log?.close();
-      throw error;
-    }
-  }
-
-  async #applyMode({ name, log, engine }: OpenedVolume, mode: VolumeMode): Promise<OpenedVolume> {
-    try {
-      this.eligibility.require(log, mode);
-      // A primary that was deposed before it read the mode does not know where the volume ends.
-      await log.confirmReadable();
-      let opened: OpenedVolume =
-        mode.kind === 'writable'
-          ? { name, log, engine, mode }
-          : {
-              name,
-              log,
-              engine: new RestrictedEngine(engine, log, mode, this.#options.timers),
-              mode,
-              unrestricted: engine,
-            };
-      for (const watcher of this.#watchers) opened = watcher.wrap?.(opened) ?? opened;
-      await Promise.all(this.#watchers.map((watcher) => watcher.onMode?.(opened)));
-      return opened;
-    } catch (error) {
-      await engine.close();
-      throw error;
-    }
-  }
-
-  #openLog(takenOver: TakenOver): AdministeredLog {
-    const { directory, links, clock, timers, random, crc32, commitTimeoutMs, logger } = this.#options;
-    const log = openWrittenLog({
-      takenOver,
-      cluster: () => directory.cluster,
-      links,
-      clock,
-      timers,
-      random,
-      crc32,
-      commitTimeoutMs,
-      logger,
-    });
-    for (const watcher of this.#watchers) watcher.onOpened?.(log);
-    void finishRegisterMove(directory, takenOver.name, log.members, logger);
-    return log;
-  }
-
-  #takeOverByName(name: string): Promise<TakenOver> {
-    const find = async (): Promise<NamedVolume> => {
-      // The manifest may name nodes that have only just joined.
-      const [found] = await Promise.all([this.lookup(name), this.#options.directory.view.refresh()]);
-      if (this.eligibility.wasRefused(found.volume)) await this.eligibility.beforeTakeover(found);
-      return found;
-    };
-    const { monotonicMs } = this.#options.clock.now();
-    return this.#recentClones.takeOver(name, monotonicMs, find, (named, ownLastEpoch) =>
-      this.#takeOver(named, { ownLastEpoch }),
-    );
-  }
-
-  #takeOver(
-    name: NamedVolume,
-    how: Partial<
-      Pick<TakeOverVolumeOptions, 'rewindTo' | 'ownLastEpoch' | 'awaits' | 'force' | 'openAboveLsn'>
-    >,
-  ): Promise<TakenOver> {
-    const { computeId, directory, clients, random, clock, timers, crc32, logger } = this.#options;
-    const { takeOver = takeOverVolume, hasEnded } = this.#options;
-    return takeOver({
-      ...how,
-      name,
-      cluster: directory.cluster,
-      clients,
-      computeId,
-      ...(hasEnded === undefined ? {} : { hasEnded }),
-      level: directory.level.inForce,
-      force: how.force ?? false,
-      rivalWaitMs: this.#takeoverBackoff.rivalWaitMs(name.volume),
-      random,
-      clock,
-      timers,
-      crc32,
-      logger,
-    });
+    return this.end(name, reason).catch(() => undefined);
   }
 }
 

@@ -1,17 +1,16 @@
 /**
  * The registry of what this compute node has open: volumes, each with a log client and an SQL engine, and
  * read-only points in time, each with its own engine. A volume is opened on first use, which wins a new
- * epoch. An entry stays open until it is idle and its slot is needed, its epoch ends, or the process stops.
+ * epoch. An entry stays open until it is idle and its room is needed, its epoch ends, or the process stops.
+ * Each has a slot (slot.ts), which holds its state.
  *
  * Invariants
- * 1. At most one opening per volume or point in time is in progress. Concurrent callers wait for it.
- * 2. A volume whose epoch has ended or whose engine has failed is removed immediately. The next use reopens
- *    it from the durable state.
- * 3. An engine is closed before its log client, so that nothing is submitted to a closed log.
- * 4. The number of entries is bounded, because each holds an engine worker and a page cache. To make room,
+ * 1. The number of entries is bounded, because each holds an engine worker and a page cache. To make room,
  *    one without connections is closed, or else one whose connections are all idle and have no state.
- * 5. A volume is not closed as idle, or to make room, while it could not be opened again: reads need three
+ * 2. A volume is not closed as idle, or to make room, while it could not be opened again: reads need three
  *    storage nodes, but a takeover needs four.
+ * 3. No request opens a volume during its planned failover. The next primary sends no heartbeats yet, so the
+ *    takeover would succeed and take the volume back.
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
@@ -19,6 +18,8 @@ import type { Lsn } from '../../src/log/lsn.ts';
 import type { VolumeMode } from '../../src/register/mode.ts';
 import type { Engine } from '../engine/api.ts';
 import type { AdministeredLog, VolumeLog } from '../log/volume-log.ts';
+import { CLOSED, type OpenInSlot, VolumeSlot, type SlotEntry, type SlotTurn } from './slot.ts';
+import type { SlotState, Transition } from './transitions.ts';
 
 /** A volume opened at one past read point. */
 export interface OpenedPast {
@@ -57,36 +58,17 @@ interface VolumeRegistryOptions {
   readonly open: (name: string, onEnded: OnEnded) => Promise<OpenedVolume>;
   /** Each open volume holds an engine worker and a page cache. */
   readonly maxOpenVolumes: number;
-  /** Returns true if the volume could be reopened (invariant 5). The default is always true. */
+  /** Returns true if the volume could be reopened (invariant 2). The default is always true. */
   readonly canReopen?: (volume: OpenedVolume) => boolean;
   readonly logger: Logger;
 }
 
-interface OpenEntry<T extends OpenedPast> {
-  readonly opening: Promise<T>;
-  opened: T | null;
-  lastUsed: number;
-  timesRequested: number;
-  /** The number of uses that do not show up as connections. */
-  holds: number;
-  /** True if every use of this point in time has been brief, so that none needs it after its release. */
-  isBrief: boolean;
-  /** True if the last idle check found the entry unused. */
-  wasIdle: boolean;
-  /** The statement count and time at the last idle check that found activity. */
-  activity: { readonly statements: number; readonly atMs: number } | null;
-}
-
-type Entries<T extends OpenedPast> = Map<string, OpenEntry<T>>;
+type Slots<T extends OpenedPast> = Map<string, VolumeSlot<T>>;
 
 export class VolumeRegistry {
   readonly #options: VolumeRegistryOptions;
-  readonly #volumes: Entries<OpenedVolume> = new Map();
-  readonly #pointsInTime: Entries<OpenedPast> = new Map();
-  /** The closes in progress. Reopening an entry waits until its close has finished. */
-  readonly #closing = new Map<string, Promise<void>>();
-  /** Volumes that an operation is going to write to, with the number of such operations. */
-  readonly #kept = new Map<string, number>();
+  readonly #volumes: Slots<OpenedVolume> = new Map();
+  readonly #pointsInTime: Slots<OpenedPast> = new Map();
   #uses = 0;
   #isClosed = false;
 
@@ -95,18 +77,30 @@ export class VolumeRegistry {
   }
 
   /** Returns the volume, and opens it first if necessary. */
-  async get(name: string): Promise<OpenedVolume> {
-    return (await this.enter(name, (onEnded) => this.#options.open(name, onEnded))).opening;
+  get(name: string): Promise<OpenedVolume> {
+    const entry = this.#volumes.get(name)?.entry;
+    return entry == null ? this.#getClosed(name) : this.#noteUse(entry).opening;
   }
 
   /**
    * Registers an opening by `open` unless the volume has one, and resolves once other callers would share it.
    */
-  enter(
-    name: string,
-    open: (onEnded: OnEnded) => Promise<OpenedVolume>,
-  ): Promise<{ readonly opening: Promise<OpenedVolume> }> {
+  enter(name: string, open: OpenInSlot<OpenedVolume>): Promise<{ readonly opening: Promise<OpenedVolume> }> {
     return this.#use(this.#volumes, name, 0, open);
+  }
+
+  stateOf(name: string): SlotState<OpenedVolume> {
+    return this.#volumes.get(name)?.state ?? CLOSED;
+  }
+
+  /** Runs `work` as the transition `by` of the volume, which need not be open. */
+  transition<T>(
+    name: string,
+    by: Transition,
+    work: (slot: VolumeSlot<OpenedVolume>, turn: SlotTurn) => Promise<T>,
+  ): Promise<T> {
+    const slot = this.#slotOf(this.#volumes, name);
+    return slot.transition(by, (turn) => work(slot, turn));
   }
 
   /**
@@ -115,7 +109,7 @@ export class VolumeRegistry {
    */
   async holdPast(
     key: string,
-    open: (onEnded: OnEnded) => Promise<OpenedPast>,
+    open: OpenInSlot<OpenedPast>,
     isBrief = false,
   ): Promise<{ readonly past: OpenedPast; readonly release: () => void }> {
     const entry = await this.#use(this.#pointsInTime, key, 1, open);
@@ -125,8 +119,8 @@ export class VolumeRegistry {
       if (isReleased) return;
       isReleased = true;
       entry.holds -= 1;
-      if (entry.isBrief && this.#pointsInTime.get(key) === entry && isUnused(entry))
-        this.#startClosing(this.#pointsInTime, key, entry);
+      const slot = this.#pointsInTime.get(key);
+      if (entry.isBrief && slot?.entry === entry && isUnused(entry)) void slot.closeNow();
     };
     try {
       return { past: await entry.opening, release };
@@ -137,57 +131,32 @@ export class VolumeRegistry {
   }
 
   /** While `work` runs, the volume is not closed as idle or to make room. This does not open it. */
-  async keepOpen<T>(name: string, work: () => Promise<T>): Promise<T> {
-    this.#kept.set(name, (this.#kept.get(name) ?? 0) + 1);
-    try {
-      return await work();
-    } finally {
-      const left = (this.#kept.get(name) ?? 1) - 1;
-      if (left === 0) this.#kept.delete(name);
-      else this.#kept.set(name, left);
-    }
+  keepOpen<T>(name: string, work: () => Promise<T>): Promise<T> {
+    return this.#slotOf(this.#volumes, name).keep(work);
   }
 
   /** The volume, if it is open or being opened. */
   peek(name: string): Promise<OpenedVolume> | null {
-    const entry = this.#volumes.get(name);
-    if (entry === undefined) return null;
+    const entry = this.#volumes.get(name)?.entry;
+    if (entry == null) return null;
     entry.timesRequested += 1;
     return entry.opening;
   }
 
   /** Returns true if the volume is unused and only the caller that opened it has requested it. */
   isRequestedOnce(opened: OpenedVolume): boolean {
-    const entry = this.#volumes.get(opened.name);
-    return entry?.opened === opened && entry.timesRequested === 1 && isUnused(entry);
+    const entry = this.#volumes.get(opened.name)?.entry;
+    return entry?.state.volume === opened && entry.timesRequested === 1 && isUnused(entry);
   }
 
-  /**
-   * Closes the volume even if it is in use, and replaces it with the result of `open`. New requests wait for
-   * the replacement. An opening in progress is completed first.
-   */
-  async replace(
-    name: string,
-    reason: TidemarkError,
-    open: (onEnded: OnEnded) => Promise<OpenedVolume>,
-  ): Promise<OpenedVolume> {
-    let entry: OpenEntry<OpenedVolume> | null = null;
-    await this.end(name, reason, () => {
-      entry = this.#enter(this.#volumes, name, open);
-    });
-    return (entry as OpenEntry<OpenedVolume> | null)?.opening ?? this.get(name);
+  /** Closes the volume even if it is in use, and replaces it with the result of `open`. */
+  replace(name: string, reason: TidemarkError, open: OpenInSlot<OpenedVolume>): Promise<OpenedVolume> {
+    return this.keepOpen(name, () => this.#slotOf(this.#volumes, name).replace(reason, open));
   }
 
-  /** Closes the volume even if it is in use. `then` runs before any other caller can reopen it. */
-  async end(name: string, reason: TidemarkError, then: () => void = () => undefined): Promise<void> {
-    for (let entry = this.#volumes.get(name); entry?.opened === null; entry = this.#volumes.get(name))
-      await entry.opening.catch(() => undefined);
-    if (this.#isClosed) throw new TidemarkError('UNAVAILABLE', 'this compute node is stopping');
-    const entry = this.#volumes.get(name);
-    if (entry !== undefined) this.#startClosing(this.#volumes, name, entry, reason);
-    const closing = this.#closing.get(name);
-    then();
-    await closing;
+  /** Closes the volume even if it is in use. */
+  end(name: string, reason: TidemarkError): Promise<void> {
+    return this.keepOpen(name, () => this.#slotOf(this.#volumes, name).close(reason));
   }
 
   /** Returns the volumes that have finished opening. */
@@ -197,7 +166,7 @@ export class VolumeRegistry {
 
   /** Returns the names of the volumes that are open or being opened. */
   names(): readonly string[] {
-    return [...this.#volumes.keys()];
+    return occupied(this.#volumes).map(({ key }) => key);
   }
 
   /** Returns the points in time that have finished opening. */
@@ -208,14 +177,15 @@ export class VolumeRegistry {
   /** Returns the volumes that are safe to close and have run no statement since `sinceMs`. */
   idleSince(sinceMs: number, nowMs: number): readonly string[] {
     const idle: string[] = [];
-    for (const [name, entry] of this.#volumes) {
-      const { opened, activity } = entry;
+    for (const { key, slot, entry } of occupied(this.#volumes)) {
+      const { opened } = slot;
+      const { activity } = entry;
       if (opened === null) continue;
       const { statements } = opened.engine.status();
       if (activity === null || activity.statements !== statements || !opened.engine.isAtRest) {
         entry.activity = { statements, atMs: nowMs };
-      } else if (activity.atMs <= sinceMs && this.#mayClose(opened)) {
-        idle.push(name);
+      } else if (activity.atMs <= sinceMs && this.#mayClose(slot)) {
+        idle.push(key);
       }
     }
     return idle;
@@ -223,21 +193,20 @@ export class VolumeRegistry {
 
   /** Closes the points in time that were already idle at the previous call. Called periodically. */
   closeIdlePointsInTime(): void {
-    for (const [key, entry] of [...this.#pointsInTime]) {
+    for (const { slot, entry } of occupied(this.#pointsInTime)) {
       const isIdle = isUnused(entry);
-      if (isIdle && entry.wasIdle) this.#startClosing(this.#pointsInTime, key, entry);
+      if (isIdle && entry.wasIdle) void slot.closeNow();
       else entry.wasIdle = isIdle;
     }
   }
 
   /** Closes the points in time whose keys start with `prefix`. Their connections fail with `reason`. */
   async endPointsInTime(prefix: string, reason: TidemarkError): Promise<void> {
-    const entries = [...this.#pointsInTime].filter(([key]) => key.startsWith(prefix));
+    const matching = occupied(this.#pointsInTime).filter(({ key }) => key.startsWith(prefix));
     await Promise.all(
-      entries.map(async ([key, entry]) => {
+      matching.map(async ({ slot, entry }) => {
         await entry.opening.catch(() => undefined);
-        this.#startClosing(this.#pointsInTime, key, entry, reason);
-        await this.#closing.get(key);
+        await slot.closeNow(reason);
       }),
     );
   }
@@ -245,79 +214,71 @@ export class VolumeRegistry {
   /**
    * Waits a bounded time for submitted commits to become durable, releases leases, and stops every engine.
    */
-  async close(): Promise<void> {
+  close(): Promise<void> {
     this.#isClosed = true;
-    const entries = [...this.#pointsInTime.values(), ...this.#volumes.values()];
-    this.#pointsInTime.clear();
-    this.#volumes.clear();
-    const results = await Promise.allSettled(entries.map(({ opening }) => opening));
-    await Promise.allSettled([
-      ...results.map((result) => (result.status === 'fulfilled' ? shut(result.value) : null)),
-      ...this.#closing.values(),
-    ]);
+    return VolumeSlot.closeAll([...this.#pointsInTime.values(), ...this.#volumes.values()]);
+  }
+
+  async #getClosed(name: string): Promise<OpenedVolume> {
+    const failover = this.#volumes.get(name)?.whenOver('failover');
+    if (failover != null) return failover.then(() => this.get(name));
+    return (await this.enter(name, (onEnded) => this.#options.open(name, onEnded))).opening;
   }
 
   async #use<T extends OpenedPast>(
-    entries: Entries<T>,
+    slots: Slots<T>,
     key: string,
     holds: number,
-    open: (onEnded: OnEnded) => Promise<T>,
-  ): Promise<OpenEntry<T>> {
-    if (this.#isClosed) throw new TidemarkError('UNAVAILABLE', 'this compute node is stopping');
-    if (!entries.has(key)) await this.#makeRoom();
-    let entry = entries.get(key);
-    if (entry === undefined) entry = this.#enter(entries, key, open);
+    open: OpenInSlot<T>,
+  ): Promise<SlotEntry<T>> {
+    if (slots.get(key)?.entry == null) await this.#makeRoom();
+    this.#requireRunning();
+    const entry = this.#slotOf(slots, key).enter(open);
+    entry.holds += holds;
+    return this.#noteUse(entry);
+  }
+
+  #noteUse<T>(entry: SlotEntry<T>): SlotEntry<T> {
     entry.lastUsed = ++this.#uses;
     entry.timesRequested += 1;
     entry.wasIdle = false;
     // The caller is about to use it.
     entry.activity = null;
-    entry.holds += holds;
     return entry;
   }
 
-  #enter<T extends OpenedPast>(
-    entries: Entries<T>,
-    key: string,
-    open: (onEnded: OnEnded) => Promise<T>,
-  ): OpenEntry<T> {
-    let ended: Error | null = null;
-    const onEnded = (reason: Error): void => {
-      ended = reason;
-      if (entry.opened !== null) this.#onEnded(entries, key, entry, reason);
-    };
-    const opening = (async () => {
-      await this.#closing.get(key);
-      return open(onEnded);
-    })();
-    const entry: OpenEntry<T> = {
-      opening,
-      opened: null,
-      lastUsed: 0,
-      timesRequested: 0,
-      holds: 0,
-      isBrief: true,
-      wasIdle: false,
-      activity: null,
-    };
-    entries.set(key, entry);
-    opening.then(
-      (opened) => {
-        entry.opened = opened;
-        if (ended !== null) this.#onEnded(entries, key, entry, ended);
-      },
-      () => forget(entries, key, entry),
-    );
-    return entry;
+  /** The caller must use the slot before it awaits anything, because a vacant slot is removed. */
+  #slotOf<T extends OpenedPast>(slots: Slots<T>, key: string): VolumeSlot<T> {
+    const slot =
+      slots.get(key) ??
+      new VolumeSlot<T>({
+        requireRunning: () => this.#requireRunning(),
+        onEnded: (reason) => this.#logEnd(key, reason),
+        onCloseFailed: (error) =>
+          this.#options.logger.log('error', 'closing a volume failed', { volume: key, error }),
+        onVacant: () => slots.delete(key),
+      });
+    slots.set(key, slot);
+    return slot;
+  }
+
+  #requireRunning(): void {
+    if (this.#isClosed) throw new TidemarkError('UNAVAILABLE', 'this compute node is stopping');
   }
 
   async #makeRoom(): Promise<void> {
-    while (this.#volumes.size + this.#pointsInTime.size >= this.#options.maxOpenVolumes) {
-      const closing = this.#evict(isUnused) ?? this.#evict(isAtRest, evicted);
-      if (closing === null) {
+    for (;;) {
+      const volumes = occupied(this.#volumes);
+      const pointsInTime = occupied(this.#pointsInTime);
+      if (volumes.length + pointsInTime.length < this.#options.maxOpenVolumes) return;
+      const candidates = [...volumes.filter(({ slot }) => this.#mayClose(slot)), ...pointsInTime];
+      const closing =
+        longestIdle(candidates, isUnused)?.closeNow() ??
+        longestIdle(candidates, isAtRest)?.closeNow(evicted());
+      if (closing === undefined) {
         throw new TidemarkError(
           'OVERLOADED',
-          `${this.#volumes.size} volumes and ${this.#pointsInTime.size} points in time are open and in use on this compute node`,
+          `${volumes.length} volumes and ${pointsInTime.length} points in time are open and in use on this compute node`,
           {
             nextStep: 'Close connections to unused volumes, or raise --max-open-volumes.',
           },
@@ -327,31 +288,11 @@ export class VolumeRegistry {
     }
   }
 
-  /** Closes the least recently used entry that satisfies `isIdle`. Returns null if there is none. */
-  #evict(
-    isIdle: (entry: OpenEntry<OpenedPast>) => boolean,
-    reason?: () => TidemarkError,
-  ): Promise<void> | null {
-    const volume = longestIdle(this.#volumes, (entry) => isIdle(entry) && this.#mayClose(entry.opened));
-    const past = longestIdle(this.#pointsInTime, isIdle);
-    const isPast = past !== null && past.entry.lastUsed < (volume?.entry.lastUsed ?? Number.MAX_VALUE);
-    const chosen = isPast ? past : volume;
-    if (chosen === null) return null;
-    this.#startClosing<OpenedPast>(
-      isPast ? this.#pointsInTime : this.#volumes,
-      chosen.key,
-      chosen.entry,
-      reason?.(),
-    );
-    return this.#closing.get(chosen.key) ?? Promise.resolve();
+  #mayClose({ opened, isKept }: VolumeSlot<OpenedVolume>): boolean {
+    return opened !== null && !isKept && (this.#options.canReopen?.(opened) ?? true);
   }
 
-  #mayClose(volume: OpenedVolume | null): boolean {
-    return volume !== null && !this.#kept.has(volume.name) && (this.#options.canReopen?.(volume) ?? true);
-  }
-
-  #onEnded<T extends OpenedPast>(entries: Entries<T>, key: string, entry: OpenEntry<T>, reason: Error): void {
-    if (entries.get(key) !== entry) return;
+  #logEnd(key: string, reason: Error): void {
     const isDeposed = isTidemarkError(reason, 'DEPOSED') || isTidemarkError(reason, 'VOLUME_DROPPED');
     const log = (level: 'info' | 'warn' | 'error', what: string): void =>
       this.#options.logger.log(level, `${what}; the volume reopens on its next use`, {
@@ -362,40 +303,41 @@ export class VolumeRegistry {
     // A read replica ends whenever its primary closes the volume, which is routine.
     else if (this.#pointsInTime.has(key)) log('info', 'a read replica or a point in time has closed');
     else log('warn', 'this compute node is no longer the primary of a volume');
-    this.#startClosing(entries, key, entry);
-  }
-
-  /** Removes the entry immediately, even if it is in use, and closes it in the background. */
-  #startClosing<T extends OpenedPast>(
-    entries: Entries<T>,
-    key: string,
-    entry: OpenEntry<T>,
-    reason?: TidemarkError,
-  ): void {
-    forget(entries, key, entry);
-    const { opened } = entry;
-    if (opened === null) return;
-    const closing = shut(opened, reason)
-      .catch((error: unknown) =>
-        this.#options.logger.log('error', 'closing a volume failed', { volume: key, error }),
-      )
-      .finally(() => this.#closing.delete(key));
-    this.#closing.set(key, closing);
   }
 }
 
-function fullyOpen<T extends OpenedPast>(entries: Entries<T>): readonly T[] {
-  return [...entries.values()].flatMap(({ opened }) => (opened === null ? [] : [opened]));
+interface Occupied<T extends OpenedPast> {
+  readonly key: string;
+  readonly slot: VolumeSlot<T>;
+  readonly entry: SlotEntry<T>;
 }
 
-function isUnused({ opened, holds }: OpenEntry<OpenedPast>): boolean {
-  if (opened === null || holds > 0) return false;
-  const { connections, transfers } = opened.engine.status();
+/** Returns the slots whose volume or point in time is open or being opened. */
+function occupied<T extends OpenedPast>(slots: Slots<T>): readonly Occupied<T>[] {
+  return [...slots].flatMap(([key, slot]) => (slot.entry === null ? [] : [{ key, slot, entry: slot.entry }]));
+}
+
+function fullyOpen<T extends OpenedPast>(slots: Slots<T>): readonly T[] {
+  return [...slots.values()].flatMap(({ opened }) => (opened === null ? [] : [opened]));
+}
+
+function isUnused({ state, holds }: SlotEntry<OpenedPast>): boolean {
+  if (state.kind !== 'open' || holds > 0) return false;
+  const { connections, transfers } = state.volume.engine.status();
   return connections === 0 && transfers === 0;
 }
 
-function isAtRest({ opened, holds }: OpenEntry<OpenedPast>): boolean {
-  return opened !== null && holds === 0 && opened.engine.isAtRest;
+function isAtRest({ state, holds }: SlotEntry<OpenedPast>): boolean {
+  return state.kind === 'open' && holds === 0 && state.volume.engine.isAtRest;
+}
+
+/** Returns the least recently used slot whose entry satisfies `isIdle`. */
+function longestIdle(
+  candidates: readonly Occupied<OpenedPast>[],
+  isIdle: (entry: SlotEntry<OpenedPast>) => boolean,
+): VolumeSlot<OpenedPast> | undefined {
+  const byLastUse = [...candidates].sort((a, b) => a.entry.lastUsed - b.entry.lastUsed);
+  return byLastUse.find(({ entry }) => isIdle(entry))?.slot;
 }
 
 /** DEPOSED makes an idle connection reopen the volume with its next statement. */
@@ -407,24 +349,4 @@ function evicted(): TidemarkError {
       nextStep: 'Retry the request; the volume reopens automatically.',
     },
   );
-}
-
-function longestIdle<T extends OpenedPast>(
-  entries: Entries<T>,
-  isIdle: (entry: OpenEntry<T>) => boolean,
-): { readonly key: string; readonly entry: OpenEntry<T> } | null {
-  let idle: { readonly key: string; readonly entry: OpenEntry<T> } | null = null;
-  for (const [key, entry] of entries) {
-    if (entry.lastUsed < (idle?.entry.lastUsed ?? Number.MAX_VALUE) && isIdle(entry)) idle = { key, entry };
-  }
-  return idle;
-}
-
-function forget<T extends OpenedPast>(entries: Entries<T>, key: string, entry: OpenEntry<T>): void {
-  if (entries.get(key) === entry) entries.delete(key);
-}
-
-async function shut(opened: OpenedPast, reason?: TidemarkError): Promise<void> {
-  await opened.engine.close(reason);
-  await opened.log.close();
 }

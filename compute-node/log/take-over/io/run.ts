@@ -155,7 +155,7 @@ export async function takeOverVolume(options: TakeOverVolumeOptions): Promise<Ta
  * null if the volume was not open, or if this node was deposed.
  */
 export async function epochOnceClosed(
-  opening: Promise<{ readonly log: VolumeLog }> | null,
+  opening: Promise<{ readonly log: VolumeLog } | null> | null,
 ): Promise<() => Epoch | null> {
   const opened = await opening?.catch(() => null);
   if (opened == null) return () => null;

@@ -141,7 +141,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     hint: RIVALS,
     edits: [
       {
-        file: 'compute-node/volumes/open.ts',
+        file: 'compute-node/volumes/opener.ts',
         find: 'this.#takeoverBackoff.rivalWaitMs(name.volume)',
         replace: '0',
       },

@@ -1,0 +1,254 @@
+/**
+ * A slot holds everything that this compute node knows about what one volume is doing: whether it is opening,
+ * open or closing, and which transitions are running or waiting. Points in time and read replicas have slots
+ * too, but no transitions.
+ *
+ * Invariants
+ * 1. At most one opening is in progress, and it starts only after the previous close has finished.
+ * 2. A volume whose epoch has ended or whose engine has failed leaves its slot immediately. The next use
+ *    reopens it from the durable state.
+ * 3. An engine is closed before its log client, so that nothing is submitted to a closed log.
+ * 4. A transition starts as soon as the table in transitions.ts allows it. If it need not wait, it starts
+ *    synchronously, so what its caller has just checked still holds.
+ */
+import type { TidemarkError } from '../../src/base/errors.ts';
+import type { Engine } from '../engine/api.ts';
+import type { VolumeLog } from '../log/volume-log.ts';
+import type { Peer } from '../peers/messages.ts';
+import { mustWait, PRECEDENCE, type SlotState, type Transition } from './transitions.ts';
+
+interface Occupant {
+  readonly log: VolumeLog;
+  readonly engine: Engine;
+}
+
+/** Opens the slot's volume. It must call `onEnded` when the engine fails or the epoch ends. */
+export type OpenInSlot<T> = (onEnded: (reason: Error) => void) => Promise<T>;
+
+/** One opening of a volume, from its start until the volume is closed. */
+export interface SlotEntry<T> {
+  readonly opening: Promise<T>;
+  state: Exclude<SlotState<T>, { readonly kind: 'changing' }>;
+  lastUsed: number;
+  timesRequested: number;
+  /** The number of uses that do not show up as connections. */
+  holds: number;
+  /** True if every use of this point in time has been brief, so that none needs it after its release. */
+  isBrief: boolean;
+  /** True if the last idle check found the entry unused. */
+  wasIdle: boolean;
+  /** The statement count and time at the last idle check that found activity. */
+  activity: { readonly statements: number; readonly atMs: number } | null;
+}
+
+/** A transition's place in its slot. */
+export interface SlotTurn {
+  readonly by: Transition;
+  stage: 'queued' | 'running' | 'over';
+  next: Peer | null;
+  /** Called when the transition may start, if it had to wait. */
+  start: () => void;
+  /** Called when the transition has ended, successfully or not. */
+  readonly onOver: (() => void)[];
+}
+
+interface SlotOwner {
+  /** Throws UNAVAILABLE if this compute node is stopping. */
+  requireRunning(): void;
+  onEnded(reason: Error): void;
+  onCloseFailed(error: unknown): void;
+  /** Called when the slot holds nothing any more. It must not be used afterwards. */
+  onVacant(): void;
+}
+
+export const CLOSED = { kind: 'closed', volume: null } as const;
+const OPENING = { kind: 'opening', volume: null } as const;
+
+export class VolumeSlot<T extends Occupant> {
+  readonly #owner: SlotOwner;
+  #entry: SlotEntry<T> | null = null;
+  #closing: Promise<void> | null = null;
+  /** The number of operations that are going to write to the volume. */
+  #keeps = 0;
+  /** The running and the queued transitions, in the order of their arrival. */
+  readonly #turns: SlotTurn[] = [];
+
+  constructor(owner: SlotOwner) {
+    this.#owner = owner;
+  }
+
+  /** Null unless the volume is open or being opened. */
+  get entry(): SlotEntry<T> | null {
+    return this.#entry;
+  }
+
+  /** Null unless the volume has finished opening. */
+  get opened(): T | null {
+    return this.#entry?.state.volume ?? null;
+  }
+
+  get isKept(): boolean {
+    return this.#keeps > 0;
+  }
+
+  get state(): SlotState<T> {
+    if (this.#turns.length > 0) {
+      for (const by of PRECEDENCE) {
+        const turn = this.#running(by);
+        if (turn !== undefined) return { kind: 'changing', by, volume: this.opened, next: turn.next };
+      }
+    }
+    return this.#entry?.state ?? CLOSED;
+  }
+
+  /** Runs `work` as the transition `by`, after the transitions that it must wait for. */
+  async transition<Result>(by: Transition, work: (turn: SlotTurn) => Promise<Result>): Promise<Result> {
+    const turn: SlotTurn = { by, stage: 'queued', next: null, start: () => {}, onOver: [] };
+    this.#turns.push(turn);
+    this.#startTurns();
+    if (turn.stage === 'queued') {
+      await new Promise<void>((resolve) => {
+        turn.start = resolve;
+      });
+    }
+    try {
+      return await work(turn);
+    } finally {
+      turn.stage = 'over';
+      this.#turns.splice(this.#turns.indexOf(turn), 1);
+      for (const onOver of turn.onOver) onOver();
+      this.#startTurns();
+      this.#reportIfVacant();
+    }
+  }
+
+  /** Resolves when the running transition of this kind has ended. Returns null if there is none. */
+  whenOver(by: Transition): Promise<void> | null {
+    const turn = this.#running(by);
+    return turn === undefined ? null : new Promise((resolve) => turn.onOver.push(resolve));
+  }
+
+  /** Sets `isKept` while `work` runs. */
+  async keep<Result>(work: () => Promise<Result>): Promise<Result> {
+    this.#keeps += 1;
+    try {
+      return await work();
+    } finally {
+      this.#keeps -= 1;
+      this.#reportIfVacant();
+    }
+  }
+
+  /** Returns the entry, and starts an opening by `open` if there is none. */
+  enter(open: OpenInSlot<T>): SlotEntry<T> {
+    if (this.#entry !== null) return this.#entry;
+    let ended: Error | null = null;
+    const onEnded = (reason: Error): void => {
+      ended = reason;
+      if (this.#entry !== entry || entry.state.kind !== 'open') return;
+      this.#owner.onEnded(reason);
+      void this.closeNow();
+    };
+    const opening = (async () => {
+      await this.#closing;
+      return open(onEnded);
+    })();
+    const entry: SlotEntry<T> = {
+      opening,
+      state: OPENING,
+      lastUsed: 0,
+      timesRequested: 0,
+      holds: 0,
+      isBrief: true,
+      wasIdle: false,
+      activity: null,
+    };
+    this.#entry = entry;
+    opening.then(
+      (volume) => {
+        entry.state = { kind: 'open', volume };
+        if (ended !== null) onEnded(ended);
+      },
+      () => {
+        if (this.#entry !== entry) return;
+        this.#entry = null;
+        this.#reportIfVacant();
+      },
+    );
+    return entry;
+  }
+
+  /** Closes the volume even if it is in use. An opening in progress is completed first. */
+  close(reason: TidemarkError): Promise<void> {
+    return this.#afterOpening(() => this.closeNow(reason));
+  }
+
+  /** Works like `close`, and starts `open` before any other caller can reopen the volume. */
+  replace(reason: TidemarkError, open: OpenInSlot<T>): Promise<T> {
+    return this.#afterOpening(() => {
+      void this.closeNow(reason);
+      return this.enter(open).opening;
+    });
+  }
+
+  /** Removes an open volume immediately, and resolves when the close in progress has finished. */
+  closeNow(reason?: TidemarkError): Promise<void> {
+    const { opened } = this;
+    if (opened !== null) {
+      this.#entry = null;
+      this.#closing = shut(opened, reason)
+        .catch((error: unknown) => this.#owner.onCloseFailed(error))
+        .finally(() => {
+          this.#closing = null;
+          this.#reportIfVacant();
+        });
+    }
+    return this.#closing ?? Promise.resolve();
+  }
+
+  /** Empties the slots of a node that stops. It closes their volumes once all openings have ended. */
+  static async closeAll(slots: readonly VolumeSlot<Occupant>[]): Promise<void> {
+    const openings = slots.flatMap((slot) => slot.#entry?.opening ?? []);
+    for (const slot of slots) slot.#entry = null;
+    const results = await Promise.allSettled(openings);
+    await Promise.allSettled([
+      ...results.map((result) => (result.status === 'fulfilled' ? shut(result.value) : null)),
+      ...slots.map((slot) => slot.#closing),
+    ]);
+  }
+
+  /** Calls `act` at a time when no opening is in progress. */
+  async #afterOpening<Result>(act: () => Promise<Result>): Promise<Result> {
+    while (this.#entry?.state.kind === 'opening') await this.#entry.opening.catch(() => undefined);
+    this.#owner.requireRunning();
+    return act();
+  }
+
+  #running(by: Transition): SlotTurn | undefined {
+    return this.#turns.find((turn) => turn.by === by && turn.stage === 'running');
+  }
+
+  #startTurns(): void {
+    const running = this.#turns.filter(({ stage }) => stage === 'running').map(({ by }) => by);
+    const queued: Transition[] = [];
+    for (const turn of this.#turns.filter(({ stage }) => stage === 'queued')) {
+      if (mustWait(turn.by, running, queued)) {
+        queued.push(turn.by);
+        continue;
+      }
+      running.push(turn.by);
+      turn.stage = 'running';
+      turn.start();
+    }
+  }
+
+  #reportIfVacant(): void {
+    if (this.#entry === null && this.#closing === null && this.#keeps === 0 && this.#turns.length === 0)
+      this.#owner.onVacant();
+  }
+}
+
+async function shut(opened: Occupant, reason?: TidemarkError): Promise<void> {
+  await opened.engine.close(reason);
+  await opened.log.close();
+}
