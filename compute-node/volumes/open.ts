@@ -222,9 +222,10 @@ export class OpenVolumes {
     return { log: past.log as ReplicaLog, connect: (role) => past.engine.connect({ readonly: true, role }) };
   }
 
-  /** Closes the volume on this node. Its connections fail with `reason`. */
+  /** Closes the volume on this node, as a drop if `reason` reports one. Its connections fail with `reason`. */
   end(name: string, reason: TidemarkError): Promise<void> {
-    return this.#registry.end(name, reason);
+    const by = reason.code === 'VOLUME_DROPPED' ? 'drop' : 'close';
+    return this.transition(name, by, (guard) => guard.close(reason));
   }
 
   /** Closes the points in time whose keys start with `prefix`. */

@@ -154,11 +154,6 @@ export class VolumeRegistry {
     return this.keepOpen(name, () => this.#slotOf(this.#volumes, name).replace(reason, open));
   }
 
-  /** Closes the volume even if it is in use. */
-  end(name: string, reason: TidemarkError): Promise<void> {
-    return this.keepOpen(name, () => this.#slotOf(this.#volumes, name).close(reason));
-  }
-
   /** Returns the volumes that have finished opening. */
   opened(): readonly OpenedVolume[] {
     return fullyOpen(this.#volumes);
