@@ -2,7 +2,7 @@
  * Changes the mode (src/register/mode.ts) of a volume at its primary.
  *
  * Invariants
- * 1. A primary reads the mode after its takeover, and then confirms its epoch (open.ts). So the run that the
+ * 1. A primary reads the mode after its takeover, and then confirms its epoch (opener.ts). So the run that the
  *    takeover closed was the last one, and if the mode is frozen, the end of that run is final.
  * 2. Every change is a compare-and-set on a mode that was confirmed in this way, or that this primary wrote.
  * 3. A change of kind takes effect through a forced takeover, which fences every primary that read the old
@@ -14,6 +14,7 @@ import type { VolumeId } from '../../src/log/lsn.ts';
 import { DEFAULT_MODE, type VolumeMode } from '../../src/register/mode.ts';
 import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
 import type { SettingsChange } from '../cluster/io/volume-settings.ts';
+import type { SlotGuard } from './guard.ts';
 import type { OpenVolumes } from './open.ts';
 import type { OpenedVolume } from './registry.ts';
 import { deadlinesOf } from '../../src/base/deadlines.ts';
@@ -29,7 +30,7 @@ export interface ModeChangeOptions {
 
 export interface VolumeModesOptions {
   readonly directory: Pick<VolumeDirectory, 'settings'>;
-  readonly volumes: Pick<OpenVolumes, 'exclusively' | 'betweenModeChanges' | 'peek' | 'end' | 'reopen'>;
+  readonly volumes: Pick<OpenVolumes, 'transition' | 'lookup'>;
   readonly random: Random;
   readonly timers?: Timers;
 }
@@ -56,31 +57,34 @@ export class VolumeModes {
     { mustDrain = false }: ModeChangeOptions = {},
   ): Promise<OpenedVolume> {
     const { volumes, directory } = this.#options;
-    const { name, engine } = opened;
+    const { name, log } = opened;
     const { drainMs } = deadlinesOf(this.#options.timers);
     directory.settings.requireModes();
-    const change = this.#ifCurrent(opened, async () => {
-      if (!mustDrain) await engine.drain(drainMs);
-      else if (!(await engine.tryDrain(drainMs))) {
+    const find = async (): Promise<NamedVolume> => {
+      const named = await volumes.lookup(name);
+      if (named.volume !== log.volume) throw modeChanged(name);
+      return named;
+    };
+    return this.#ifCurrent(opened, 'mode', async (guard) => {
+      if (!mustDrain) await guard.drain(drainMs);
+      else if (!(await guard.tryDrain(drainMs))) {
         throw new TidemarkError(
           'IN_USE',
           `a transaction or statement on volume '${name}' did not end within ${drainMs} ms`,
           { nextStep: 'Nothing was changed. Retry when it has ended.' },
         );
       }
-      await this.#commit(opened, next);
-      return volumes.reopen(opened, modeChanged(name));
+      await this.#commit(guard, opened, next);
+      return guard.reopen(modeChanged(name), { find, force: true });
     });
-    return volumes.exclusively(name, change);
   }
 
   /** Commits new fields without a takeover. The kind stays, and clients notice nothing. Rejects as `change`. */
   update(opened: OpenedVolume, next: Partial<Omit<NextMode, 'kind'>>): Promise<void> {
     this.#options.directory.settings.requireModes();
-    const update = this.#ifCurrent(opened, async () => {
-      opened.mode = await this.#commit(opened, { ...modeOf(opened), ...next });
+    return this.#ifCurrent(opened, 'update', async (guard) => {
+      opened.mode = await this.#commit(guard, opened, { ...modeOf(opened), ...next });
     });
-    return this.#options.volumes.betweenModeChanges(opened.name, update);
   }
 
   /**
@@ -108,24 +112,26 @@ export class VolumeModes {
   }
 
   /** The caller computed its change from the mode at the time of the call, so that mode must still hold. */
-  #ifCurrent<T>(opened: OpenedVolume, work: () => Promise<T>): () => Promise<T> {
-    const { volumes } = this.#options;
+  #ifCurrent<T>(
+    opened: OpenedVolume,
+    by: 'mode' | 'update',
+    work: (guard: SlotGuard) => Promise<T>,
+  ): Promise<T> {
     const expected = modeOf(opened);
-    return async () => {
-      const current = await volumes.peek(opened.name)?.catch(() => null);
-      if (current !== opened || modeOf(opened) !== expected) throw modeChanged(opened.name);
-      return work();
-    };
+    return this.#options.volumes.transition(opened.name, by, async (guard) => {
+      if ((await guard.current()) !== opened || modeOf(opened) !== expected) throw modeChanged(opened.name);
+      return work(guard);
+    });
   }
 
-  async #commit(opened: OpenedVolume, next: NextMode): Promise<VolumeMode> {
-    const { directory, volumes } = this.#options;
+  async #commit(guard: SlotGuard, opened: OpenedVolume, next: NextMode): Promise<VolumeMode> {
+    const { directory } = this.#options;
     const mode = this.withId(next);
     try {
       if (await directory.settings.swapMode(opened.log.volume, modeOf(opened), mode)) return mode;
       throw modeChanged(opened.name);
     } catch (error) {
-      await volumes.end(opened.name, modeChanged(opened.name));
+      await guard.close(modeChanged(opened.name));
       throw error;
     }
   }

@@ -253,14 +253,6 @@ export class OpenVolumes {
   }
 
   /**
-   * Works like `exclusively`, but also during a planned failover, so `work` must not reopen the volume. The
-   * batches that the failover drains may be waiting for an update of the mode.
-   */
-  betweenModeChanges<T>(name: string, work: () => Promise<T>): Promise<T> {
-    return this.transition(name, 'update', work);
-  }
-
-  /**
    * Takes the given volume over, even from another primary, and serves it under `named.name` in place of
    * whatever is open here under that name. Requests for the name wait, also while `beforeOpening` runs.
    */

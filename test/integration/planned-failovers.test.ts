@@ -5,6 +5,7 @@ import { PeerLink } from '../../compute-node/peers/link.ts';
 import type { Dial } from '../../compute-node/peers/links.ts';
 import type { FromPrimary, PeerChannel, ToPrimary } from '../../compute-node/peers/messages.ts';
 import { SqlEngines } from '../../compute-node/volumes/engines.ts';
+import { SlotGuard } from '../../compute-node/volumes/guard.ts';
 import { OpenVolumes } from '../../compute-node/volumes/open.ts';
 import { VolumeLocator } from '../../compute-node/volumes/routing/locator.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
@@ -56,12 +57,9 @@ it('waits for a change of mode, which would take the volume back', async () => {
   const opened = await openAtFirst('changed');
   const handOvers = vi.spyOn(OpenVolumes.prototype, 'handOver');
   const takes = vi.spyOn(PeerLink.prototype, 'take');
-  const { reopen } = OpenVolumes.prototype;
+  const { reopen } = SlotGuard.prototype;
   let moving: Promise<unknown> | undefined;
-  vi.spyOn(OpenVolumes.prototype, 'reopen').mockImplementationOnce(async function (
-    this: OpenVolumes,
-    ...args
-  ) {
+  vi.spyOn(SlotGuard.prototype, 'reopen').mockImplementationOnce(async function (this: SlotGuard, ...args) {
     moving = first.failOver('changed', 'c2');
     await until(() => handOvers.mock.calls.length + takes.mock.calls.length > 0);
     expect(takes).not.toHaveBeenCalled();

@@ -183,10 +183,12 @@ describe('the mode of a volume', () => {
 
   it('is not accepted by a primary that was deposed before it read it', async () => {
     const rival = computeNode('c2');
-    const stalled = computeNode('c1', async (log) => {
-      const opened = await rival.volumes.reopen(
-        { name: 'main', log } as never,
-        new TidemarkError('DEPOSED', ''),
+    const stalled = computeNode('c1', async () => {
+      const opened = await rival.volumes.transition('main', 'mode', (guard) =>
+        guard.reopen(new TidemarkError('DEPOSED', ''), {
+          find: () => rival.volumes.lookup('main'),
+          force: true,
+        }),
       );
       await submit(opened.log);
       await rival.modes.change(opened, modeFor('frozen'));
