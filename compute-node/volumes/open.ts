@@ -5,7 +5,7 @@
 import type { Role } from '../../src/access/roles.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Timer } from '../../src/env/env.ts';
-import type { Lsn } from '../../src/log/lsn.ts';
+import { type Lsn, NO_LSN } from '../../src/log/lsn.ts';
 import { QuorumSet } from '../../src/quorum/quorum-set.ts';
 import { DEFAULT_MODE, requireWritable } from '../../src/register/mode.ts';
 import { leftBehind } from '../../src/timeline/ancestry.ts';
@@ -14,7 +14,6 @@ import { surveyVolume, type VolumePrimary } from '../cluster/io/primary-survey.t
 import type { NewEpoch } from '../cluster/manifests.ts';
 import type { EngineConnection } from '../engine/api.ts';
 import type { ReplicaLog } from '../log/replica/io/replica-log.ts';
-import { epochOnceClosed } from '../log/take-over/io/run.ts';
 import type { TakenOver } from '../log/take-over/taken-over.ts';
 import type { AdministeredLog, VolumeLog } from '../log/volume-log.ts';
 import { Eligibility } from './eligibility.ts';
@@ -233,25 +232,6 @@ export class OpenVolumes {
     return this.#registry.endPointsInTime(prefix, reason);
   }
 
-  /** Runs `work` while no backtrack, change of mode or planned failover of the volume is in progress here. */
-  exclusively<T>(name: string, work: () => Promise<T>): Promise<T> {
-    return this.transition(name, 'backtrack', work);
-  }
-
-  /**
-   * Closes the volume and takes it over again, even from another primary. Existing connections fail with
-   * `reason`, and new requests wait.
-   */
-  async reopen({ name, log }: OpenedVolume, reason: TidemarkError): Promise<OpenedVolume> {
-    const ownLastEpoch = await epochOnceClosed(this.peek(name));
-    const takeOver = async (): Promise<TakenOver> => {
-      const named = await this.lookup(name);
-      if (named.volume !== log.volume) throw reason;
-      return this.#opener.takeOver(named, { ownLastEpoch: ownLastEpoch(), force: true });
-    };
-    return this.#replace(name, reason, takeOver);
-  }
-
   /**
    * Takes the given volume over, even from another primary, and serves it under `named.name` in place of
    * whatever is open here under that name. Requests for the name wait, also while `beforeOpening` runs.
@@ -291,13 +271,13 @@ export class OpenVolumes {
     rewindTo: NonNullable<NewEpoch['rewindTo']>,
     reason: TidemarkError,
   ): Promise<{ readonly leftAtLsn: Lsn }> {
-    // Opening the gate may need a change of the mode, so this wait must not be exclusive.
+    // Opening the gate may need a change of the mode, so this wait comes before the transition.
     await (await this.peek(named.name)?.catch(() => null))?.gate?.whenOpen();
-    return this.exclusively(named.name, async () => {
-      const opened = await this.peek(named.name)?.catch(() => null);
+    return this.transition(named.name, 'backtrack', async (guard) => {
+      const opened = await guard.current();
       const mode = opened?.mode ?? DEFAULT_MODE;
       requireWritable(named.name, mode, 'be backtracked');
-      if (opened != null && opened.log.volume !== named.volume)
+      if (opened !== null && opened.log.volume !== named.volume)
         throw new TidemarkError('DEPOSED', `the name '${named.name}' has moved to another volume`, {
           nextStep: 'Check which volume has the name now before you retry.',
         });
@@ -306,27 +286,16 @@ export class OpenVolumes {
           'DEPOSED',
           `another region may have become the primary region of '${named.name}'`,
         );
-      return this.rewindInAnyMode(named, rewindTo, reason);
+      let leftAtLsn = NO_LSN;
+      await guard.reopen(reason, {
+        find: () => named,
+        rewindTo,
+        beforeOpening: ({ manifest }) => {
+          leftAtLsn = leftBehind(manifest.runs, manifest.volume);
+        },
+      });
+      return { leftAtLsn };
     });
-  }
-
-  /** Works like `rewind`, for the feature that manages the volume. */
-  async rewindInAnyMode(
-    named: NamedVolume,
-    rewindTo: NonNullable<NewEpoch['rewindTo']>,
-    reason: TidemarkError,
-  ): Promise<{ readonly leftAtLsn: Lsn }> {
-    const ownLastEpoch = await epochOnceClosed(this.peek(named.name));
-    let leftAtLsn: Lsn | null = null;
-    const takeOver = async (): Promise<TakenOver> => {
-      const takenOver = await this.#opener.takeOver(named, { rewindTo, ownLastEpoch: ownLastEpoch() });
-      const { runs, volume } = takenOver.manifest;
-      leftAtLsn = leftBehind(runs, volume);
-      return takenOver;
-    };
-    await this.#registry.replace(named.name, reason, (onEnded) => this.#opener.open(takeOver, onEnded));
-    if (leftAtLsn === null) throw new TidemarkError('UNAVAILABLE', 'this compute node is stopping');
-    return { leftAtLsn };
   }
 
   /**

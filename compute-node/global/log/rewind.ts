@@ -41,9 +41,9 @@ export async function showPosition(link: RegionLink): Promise<void> {
   );
   // If this process stalls, it must not undo what later primaries have written.
   const target = { ...pointOf(log, own), ifHeadIs: headRun(manifest.runs).id };
-  await context.volumes.exclusively(name, async () => {
+  await context.volumes.transition(name, 'backtrack', async (guard) => {
     link.requireOpen();
-    await context.volumes.rewindInAnyMode(namedOf(log), target, reason);
+    await guard.reopen(reason, { find: () => namedOf(log), rewindTo: target });
   });
   throw reason;
 }

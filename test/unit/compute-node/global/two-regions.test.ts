@@ -7,6 +7,7 @@ import type { GlobalState } from '../../../../compute-node/global/link/state.ts'
 import { LOG_READER, LogSource } from '../../../../compute-node/global/log/source.ts';
 import { HistoryPuller } from '../../../../compute-node/log/read/io/pull-history.ts';
 import { READER_EXPIRY_MS } from '../../../../compute-node/log/write/io/floor-keeper.ts';
+import { SlotGuard } from '../../../../compute-node/volumes/guard.ts';
 import { modeOf, VolumeModes } from '../../../../compute-node/volumes/modes.ts';
 import { Drops } from '../../../../compute-node/timelines/drops.ts';
 import { pinPoint } from '../../../../compute-node/timelines/pins.ts';
@@ -292,9 +293,11 @@ describe('a pair of regions', () => {
     const target = pointOf(log, log.vdl);
     await write(us, 2, 2);
     await untilTruthy(async () => (await read(eu, 2)) === 2, POLLING);
-    const rewind = eu.volumes.rewindInAnyMode.bind(eu.volumes);
+    const named = await eu.volumes.lookup('main');
+    const { reopen } = SlotGuard.prototype;
+    const transition = eu.volumes.transition.bind(eu.volumes);
     const shown = new Promise((resolve) => {
-      eu.volumes.rewindInAnyMode = async (named, to, reason) => {
+      const stall = async (guard: SlotGuard, ...[reason, how]: Parameters<SlotGuard['reopen']>) => {
         eu.global.stop();
         // Meanwhile the copy is detached, reopened and written to.
         const mode = modeOf(await eu.open());
@@ -303,12 +306,17 @@ describe('a pair of regions', () => {
           manager: null,
           features: {},
         });
-        await eu.volumes.reopen(await eu.open(), reason);
+        await reopen.call(guard, reason, { find: () => named, force: true });
         await write(eu, 2, 3);
-        const rewound = await rewind(named, to, reason);
+        const rewound = await reopen.call(guard, reason, how);
         resolve(read(eu, 2));
         return rewound;
       };
+      eu.volumes.transition = (name, by, work) =>
+        transition(name, by, (guard) => {
+          if (by === 'backtrack') guard.reopen = (reason, how) => stall(guard, reason, how);
+          return work(guard);
+        });
     });
     await us.volumes.rewind(
       await us.volumes.lookup('main'),
