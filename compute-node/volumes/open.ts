@@ -14,7 +14,6 @@ import { surveyVolume, type VolumePrimary } from '../cluster/io/primary-survey.t
 import type { NewEpoch } from '../cluster/manifests.ts';
 import type { EngineConnection } from '../engine/api.ts';
 import type { ReplicaLog } from '../log/replica/io/replica-log.ts';
-import type { TakenOver } from '../log/take-over/taken-over.ts';
 import type { AdministeredLog, VolumeLog } from '../log/volume-log.ts';
 import { Eligibility } from './eligibility.ts';
 import { type Reopening, SlotGuard } from './guard.ts';
@@ -39,7 +38,6 @@ export class OpenVolumes {
   readonly #opener: VolumeOpener;
   readonly #registry: VolumeRegistry;
   readonly #idleTimers: Timer[];
-  readonly #reopening = new Set<string>();
 
   constructor(options: OpenVolumesOptions) {
     const { maxOpenVolumes, logger, timers } = options;
@@ -241,18 +239,15 @@ export class OpenVolumes {
     reason: TidemarkError,
     how: Pick<Reopening, 'openAboveLsn' | 'beforeOpening'> = {},
   ): Promise<OpenedVolume> {
-    const takeOver = async (): Promise<TakenOver> => {
-      const takenOver = await this.#opener.takeOver(named, { force: true, openAboveLsn: how.openAboveLsn });
-      await how.beforeOpening?.(takenOver);
-      return takenOver;
-    };
-    return this.#replace(named.name, reason, takeOver);
+    return this.transition(named.name, 'adopt', (guard) =>
+      guard.reopen(reason, { ...how, find: () => named, force: true }),
+    );
   }
 
   /** Returns true if the volume is open here with a mode, or is being reopened here to change its mode. */
   isManagedHere(name: string): boolean {
     const state = this.stateOf(name);
-    const isReopening = this.#reopening.has(name) || (state.kind === 'changing' && state.by === 'mode');
+    const isReopening = state.kind === 'changing' && (state.by === 'mode' || state.by === 'adopt');
     return isReopening || state.volume?.mode !== undefined;
   }
 
@@ -304,13 +299,6 @@ export class OpenVolumes {
   async close(): Promise<void> {
     for (const timer of this.#idleTimers) timer.cancel();
     await this.#registry.close();
-  }
-
-  #replace(name: string, reason: TidemarkError, takeOver: () => Promise<TakenOver>): Promise<OpenedVolume> {
-    this.#reopening.add(name);
-    return this.#registry
-      .replace(name, reason, (onEnded) => this.#opener.open(takeOver, onEnded))
-      .finally(() => this.#reopening.delete(name));
   }
 
   #closeIdle(idleCloseMs: number): void {

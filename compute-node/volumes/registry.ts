@@ -149,11 +149,6 @@ export class VolumeRegistry {
     return entry?.state.volume === opened && entry.timesRequested === 1 && isUnused(entry);
   }
 
-  /** Closes the volume even if it is in use, and replaces it with the result of `open`. */
-  replace(name: string, reason: TidemarkError, open: OpenInSlot<OpenedVolume>): Promise<OpenedVolume> {
-    return this.keepOpen(name, () => this.#slotOf(this.#volumes, name).replace(reason, open));
-  }
-
   /** Returns the volumes that have finished opening. */
   opened(): readonly OpenedVolume[] {
     return fullyOpen(this.#volumes);
