@@ -16,11 +16,22 @@
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import { MIB } from '../../src/base/limits.ts';
-import { LOCK_BYTE_PAGE, databasePages, u32 } from '../engine/database-file/sqlite-header.ts';
-import { type OverflowChain, type PageKind, chainOf, kindOfPage } from './btree-cells.ts';
+import {
+  FreePageRemover,
+  hasPointerMaps,
+  isPointerMap,
+  mayBeOverflow,
+} from '../engine/database-file/page-roles.ts';
+import { LOCK_BYTE_PAGE, databasePages } from '../engine/database-file/sqlite-header.ts';
+import {
+  type OverflowChain,
+  type PageKind,
+  chainOf,
+  kindOfPage,
+} from '../engine/database-file/btree-cells.ts';
 import type { PagePair, SideIndex } from './pages.ts';
 import { SIDES } from './pages.ts';
-import type { RawValue } from './record.ts';
+import type { RawValue } from '../engine/database-file/record.ts';
 import { type TreeEntry, type Tree, type TreeKey, TreeReader } from './trees.ts';
 
 /** A table's b-tree on each side, or null on a side that lacks the table. */
@@ -61,9 +72,6 @@ export const MAX_HELD_BYTES = 128 * MIB;
 const HELD_ROW_BYTES = 400;
 /** The limit on recorded chains. They are only an optimization that avoids a scan for page owners. */
 const MAX_CHAINS = 200_000;
-/** The distance between pointer map pages in a database with auto_vacuum. */
-const POINTER_MAP_STRIDE = Math.floor(4_096 / 5) + 1;
-const HEADER = { firstTrunk: 32, largestRoot: 52 } as const;
 
 export async function findChangedKeys(options: FindOptions): Promise<ReadonlyMap<string, ChangedKeys>> {
   const search = new Search(options);
@@ -231,7 +239,7 @@ class Search {
     const searches: { table: TableSearch; tree: Tree; page: number; key: TreeKey }[] = [];
     for (const [page, bytes] of data) {
       const kind = kindOfPage(page, bytes);
-      if (page !== 1 && mayBeOverflow(bytes, kind, size)) this.#unexplained[side].add(page);
+      if (mayBeOverflow(page, bytes, size)) this.#unexplained[side].add(page);
       if (kind === null) continue;
       if (!isOfTable(kind)) this.#changedIndexPages[side].add(page);
       let rowid: TreeKey | null | undefined;
@@ -362,20 +370,10 @@ class Search {
     const pages = this.#unexplained[side];
     if (pages.size === 0) return;
     const first = await this.#pages.readOne(side, 1);
-    const hasPointerMaps = u32(first, HEADER.largestRoot) !== 0;
-    for (const page of pages) {
-      const isPointerMap = hasPointerMaps && (page - 2) % POINTER_MAP_STRIDE === 0;
-      if (isPointerMap || page === LOCK_BYTE_PAGE) pages.delete(page);
-    }
-    const seen = new Set<number>();
-    for (let trunk = u32(first, HEADER.firstTrunk); trunk > 1 && pages.size > 0 && !seen.has(trunk); ) {
-      seen.add(trunk);
-      pages.delete(trunk);
-      const data = await this.#pages.readOne(side, trunk);
-      const count = Math.min(u32(data, 4), data.length / 4 - 2);
-      for (let i = 0; i < count; i += 1) pages.delete(u32(data, 8 + 4 * i));
-      trunk = u32(data, 0);
-    }
+    pages.delete(LOCK_BYTE_PAGE);
+    if (hasPointerMaps(first)) for (const page of pages) if (isPointerMap(page)) pages.delete(page);
+    const remover = new FreePageRemover(first, pages);
+    while (remover.nextTrunk !== null) remover.visit(await this.#pages.readOne(side, remover.nextTrunk));
   }
 
   /** Accounts for the chains of index entries, which never change unless the entry's own page does. */
@@ -407,14 +405,6 @@ class Search {
 
 function isOfTable(kind: PageKind): boolean {
   return kind === 'table-leaf' || kind === 'table-interior';
-}
-
-/**
- * An overflow page begins with the number of the next one, so it can resemble a b-tree page only in a
- * database of more than 2^25 pages.
- */
-function mayBeOverflow(data: Uint8Array, kind: PageKind | null, size: number): boolean {
-  return kind === null || u32(data, 0) <= size;
 }
 
 /** Returns the error for a child page that cannot be parsed. Skipping the page would miss its rows. */

@@ -3,7 +3,7 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import { hasEscapedBytes } from '../engine/exact-text.ts';
 import { quoted } from '../engine/sql/names.ts';
 import { type DiffSide, type Query, type Row, queryOne } from './side.ts';
-import type { KeyColumn } from './record.ts';
+import type { KeyColumn } from '../engine/database-file/record.ts';
 
 export interface TableColumn {
   readonly name: string;

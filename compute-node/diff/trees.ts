@@ -13,10 +13,16 @@ import {
   parseIndexPage,
   parseTableInterior,
   parseTableLeaf,
-} from './btree-cells.ts';
+} from '../engine/database-file/btree-cells.ts';
 import { u32 } from '../engine/database-file/sqlite-header.ts';
 import type { PagePair, SideIndex } from './pages.ts';
-import { type KeyColumn, type RawValue, compareKeys, decodeRecord, prefixBytes } from './record.ts';
+import {
+  type KeyColumn,
+  type RawValue,
+  compareKeys,
+  decodeRecord,
+  prefixBytes,
+} from '../engine/database-file/record.ts';
 
 export type Tree =
   | { readonly kind: 'rowid'; readonly rootPage: number }

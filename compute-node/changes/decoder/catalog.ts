@@ -3,7 +3,7 @@
  * state's pages for this, so the decoder never parses SQL itself.
  */
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
-import type { KeyColumn } from '../../diff/record.ts';
+import type { KeyColumn } from '../../engine/database-file/record.ts';
 import type { SchemaObject } from '../../diff/schema.ts';
 import type { Tree } from '../../diff/trees.ts';
 import { SqlFailure, type SqlValue } from '../../engine/api.ts';

@@ -11,7 +11,7 @@ import {
   OVERFLOW_CONTENT_BYTES,
   type Payload,
   varint,
-} from '../../diff/btree-cells.ts';
+} from '../../engine/database-file/btree-cells.ts';
 import { HEADER_BYTES, u16, u32 } from '../../engine/database-file/sqlite-header.ts';
 import { FETCH_PAGES, pageCount, type StatePages } from './pages.ts';
 

@@ -9,9 +9,13 @@
  * 2. If it is an overflow page, its cell may be unchanged. It is then free in neither state, and is traced to
  *    its cell. That cell's chain counts as rewritten, and its page and those above become dirty.
  */
-import { kindOfPage } from '../../diff/btree-cells.ts';
 import type { Tree } from '../../diff/trees.ts';
-import { u32 } from '../../engine/database-file/sqlite-header.ts';
+import {
+  FreePageRemover,
+  hasPointerMaps,
+  isPointerMap,
+  mayBeOverflow,
+} from '../../engine/database-file/page-roles.ts';
 import { BtreePage, overflowPages } from './cells.ts';
 import { PageLocator } from './page-locator.ts';
 import { FETCH_PAGES, pageCount, type StatePages, type StepPages } from './pages.ts';
@@ -30,10 +34,6 @@ interface Marks {
   readonly rewrittenChains: Set<number>;
 }
 
-const FIRST_TRUNK_AT = 32;
-const LARGEST_ROOT_AT = 52;
-/** The distance between pointer map pages in a database with auto_vacuum. */
-const POINTER_MAP_STRIDE = Math.floor(4_096 / 5) + 1;
 /** The most overflow pages whose owner is remembered. */
 const MAX_OWNERS = 131_072;
 /** The pages of a larger step, with their parents, might leave the cache before they are used. */
@@ -66,13 +66,13 @@ export class DirtyPageFinder {
     }
     // A page beyond the end of either state cannot be in the same place in both.
     const lastPage = Math.min(pageCount(before), pageCount(after));
-    const hasPointerMaps = u32(after.read(1), LARGEST_ROOT_AT) !== 0;
+    const hasMaps = hasPointerMaps(after.read(1));
     const common = [...changed].filter((page) => page <= lastPage);
     if (isJump && common.length <= MAX_PREFETCHED_PAGES) this.#prefetch(step, common);
     const btreePages: number[] = [];
     const unexplained = new Set<number>();
     for (const page of inBatches(after, common)) {
-      if (hasPointerMaps && (page - 2) % POINTER_MAP_STRIDE === 0) continue;
+      if (hasMaps && isPointerMap(page)) continue;
       const data = after.read(page);
       if (mayBeOverflow(page, data, lastPage)) unexplained.add(page);
       const node = BtreePage.parse(page, data);
@@ -179,22 +179,7 @@ function* inBatches(state: StatePages, pages: readonly number[]): Generator<numb
   }
 }
 
-/** An overflow page begins with the number of the next one, which resembles a page type only above 2^25. */
-function mayBeOverflow(page: number, data: Uint8Array, lastPage: number): boolean {
-  return page !== 1 && (kindOfPage(page, data) === null || u32(data, 0) <= lastPage);
-}
-
 function removeFreePages(state: StatePages, pages: Set<number>): void {
-  let trunksLeft = pageCount(state);
-  for (
-    let trunk = u32(state.read(1), FIRST_TRUNK_AT);
-    trunk > 1 && pages.size > 0 && trunksLeft > 0;
-    trunksLeft -= 1
-  ) {
-    const data = state.read(trunk);
-    pages.delete(trunk);
-    const count = Math.min(u32(data, 4), data.length / 4 - 2);
-    for (let index = 0; index < count; index += 1) pages.delete(u32(data, 8 + 4 * index));
-    trunk = u32(data, 0);
-  }
+  const remover = new FreePageRemover(state.read(1), pages);
+  while (remover.nextTrunk !== null) remover.visit(state.read(remover.nextTrunk));
 }

@@ -1,6 +1,6 @@
 /** Decodes cells into rows and keys (sqlite.org/fileformat2.html, section 2). */
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { compareKeys, decodeRecord, prefixBytes, type RawValue } from '../../diff/record.ts';
+import { compareKeys, decodeRecord, prefixBytes, type RawValue } from '../../engine/database-file/record.ts';
 import type { Tree, TreeKey } from '../../diff/trees.ts';
 import type { SqlValue } from '../../engine/api.ts';
 import { decodeExactText } from '../../engine/exact-text.ts';

@@ -7,8 +7,9 @@ import {
   parseTableInterior,
   parseTableLeaf,
   varint,
-} from '../btree-cells.ts';
-import { decodeRecord, toSqlValue } from '../record.ts';
+} from '../../engine/database-file/btree-cells.ts';
+import { decodeRecord } from '../../engine/database-file/record.ts';
+import { toSqlValue } from '../raw-values.ts';
 import type { SchemaObject } from '../schema.ts';
 import type { DiffSide, Row } from '../side.ts';
 

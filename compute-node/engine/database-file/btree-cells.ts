@@ -6,11 +6,10 @@
  * bytes. The parsers return null for a page that cannot be of the expected kind. A successful parse does not
  * prove that the page is in a tree, so the caller must verify that.
  */
-import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
-import { u16, u32 } from '../engine/database-file/sqlite-header.ts';
+import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
+import { HEADER_BYTES, u16, u32 } from './sqlite-header.ts';
 
 const TYPE = { indexInterior: 0x02, tableInterior: 0x05, indexLeaf: 0x0a, tableLeaf: 0x0d } as const;
-const FILE_HEADER_BYTES = 100;
 const LEAF_HEADER_BYTES = 8;
 const INTERIOR_HEADER_BYTES = 12;
 
@@ -161,7 +160,7 @@ export function varint(
 }
 
 function headerAt(page: number): number {
-  return page === 1 ? FILE_HEADER_BYTES : 0;
+  return page === 1 ? HEADER_BYTES : 0;
 }
 
 /** Returns the offsets of the page's cells, or null if they are invalid. */

@@ -4,9 +4,7 @@
  *
  * Text stays in bytes, so that it compares as it does in SQLite. This build of SQLite writes only UTF-8.
  */
-import { TidemarkError } from '../../src/base/errors.ts';
-import type { SqlValue } from '../engine/api.ts';
-import { decodeExactText, encodeExactText } from '../engine/exact-text.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
 import { varint } from './btree-cells.ts';
 
 export type RawValue =
@@ -84,28 +82,6 @@ function compareValues(a: RawValue, b: RawValue, collation: string): number {
   if (a.kind === 'blob' && b.kind === 'blob') return compareBytes(a.bytes, b.bytes);
   if (isNumber(a) && isNumber(b)) return a.value < b.value ? -1 : a.value > b.value ? 1 : 0;
   return 0;
-}
-
-/** Converts a value to the form in which it is bound to a statement. */
-export function toSqlValue(value: RawValue): SqlValue {
-  switch (value.kind) {
-    case 'null':
-      return null;
-    case 'text':
-      return decodeExactText(value.bytes);
-    case 'blob':
-      return value.bytes;
-    default:
-      return value.value;
-  }
-}
-
-export function toRawValue(value: SqlValue): RawValue {
-  if (value === null) return { kind: 'null' };
-  if (typeof value === 'bigint') return { kind: 'integer', value };
-  if (typeof value === 'number') return { kind: 'real', value };
-  if (typeof value === 'string') return { kind: 'text', bytes: encodeExactText(value) };
-  return { kind: 'blob', bytes: value };
 }
 
 const RANK = { null: 0, integer: 1, real: 1, text: 2, blob: 3 } as const;
