@@ -8,7 +8,8 @@
  * 2. In the middle of another batch's statement, only small, bounded work may run: beginning or ending a
  *    transaction, and offloading a read. Everything else waits.
  * 3. When a failure rolls back the whole transaction, later statements are refused (lost-transactions.ts).
- * 4. No statement of a concurrent transaction runs unrecorded, unless the transaction takes the lock first.
+ *
+ * A feature that changes the course of a batch does so through the batch's strategy (batch-strategy.ts).
  */
 import { assertNever } from '../../../src/base/assert.ts';
 import {
@@ -24,7 +25,7 @@ import {
 } from '../api.ts';
 import type { ModelResponse } from '../model-calls.ts';
 import type { OffloadedRead, BatchSource, ReadOutcome } from '../worker-messages.ts';
-import { needsLockForScript } from './concurrent/lock-rules.ts';
+import { type BatchStrategy, PLAIN_STRATEGY } from './batch-strategy.ts';
 import { holds, type StepOutcome } from './conditions.ts';
 import type { Connection, ReadSource } from './connection.ts';
 import { beginsForLibrary, endsLater, isLoneBegin } from './library-transactions.ts';
@@ -36,7 +37,6 @@ import {
 } from './lost-transactions.ts';
 import { modelPassesOf } from './model-host.ts';
 import { ModelFunctions } from './models/functions.ts';
-import type { ModelPasses } from './models/passes.ts';
 import { type OffloadEnvironment, type Offloading, offload } from './offloading.ts';
 import { Output } from './output.ts';
 import { ReadClock } from './read-clock.ts';
@@ -48,7 +48,6 @@ import { isTransactionKeyword, kindOf, looksLikeRead } from '../sql/text.ts';
 import type { PreparedStatement } from './sqlite/statement.ts';
 import { StatementExecution } from './statement-execution.ts';
 import { TimeSlice, type TimeSliceEnvironment } from './time-slice.ts';
-import { UseMeter } from './vfs/use-meter.ts';
 import type { WriteEnvironment } from './write-permission.ts';
 
 export interface BatchEnvironment extends TimeSliceEnvironment, WriteEnvironment, OffloadEnvironment {
@@ -68,8 +67,7 @@ export class BatchExecution {
   readonly #source: BatchSource | ReadSource;
   readonly #timeSlice: TimeSlice;
   readonly #statements: StatementExecution;
-  /** Null unless the batch may call a model. */
-  readonly #passes: ModelPasses<Wait, Wake> | null;
+  readonly #strategy: BatchStrategy;
 
   constructor(env: BatchEnvironment, connection: Connection, run: number, source: BatchSource | ReadSource) {
     this.#env = env;
@@ -80,7 +78,7 @@ export class BatchExecution {
     this.#timeSlice = new TimeSlice(env, connection);
     const isEnded = (step: number): boolean => source.kind === 'steps' && endsLater(source.steps, step);
     this.#statements = new StatementExecution(env, connection, this.#timeSlice, this.output, isEnded);
-    this.#passes = modelPassesOf(env, connection, this, source, this.#timeSlice);
+    this.#strategy = modelPassesOf(env, connection, this, source, this.#timeSlice) ?? PLAIN_STRATEGY;
   }
 
   *work(): Work {
@@ -98,7 +96,7 @@ export class BatchExecution {
           yield* this.#steps(source.steps);
           break;
         case 'script':
-          yield* this.#passes?.script(source.sql, (rest) => this.#script(rest)) ?? this.#script(source.sql);
+          yield* this.#strategy.script(source.sql, (rest) => this.#script(rest));
           break;
         case 'describe':
           description = yield* this.#describe(source.sql);
@@ -115,7 +113,7 @@ export class BatchExecution {
     } catch (thrown) {
       error = asSqlFailure(thrown);
       this.output.touch();
-      this.#noteSchemaSeen();
+      this.#statements.noteSchemaSeen();
       // Preparing a statement reads the schema, and a failed read can roll back the transaction.
       this.#connection.lost ??= transactionLossOf(this.#connection, 'other', error);
       this.#afterStatement();
@@ -144,8 +142,9 @@ export class BatchExecution {
     // In the batch that began the transaction, the steps' own conditions decide what runs after its rollback.
     let lostAfterBatch: SqlFailure | null = null;
     for (let i = 0; ; i += 1) {
-      if (this.#passes !== null) {
-        i = yield* this.#passes.afterStep(i, i === steps.length);
+      const repetition = this.#strategy.afterStep(i === steps.length);
+      if (repetition !== null) {
+        i = yield* repetition;
         outcomes.length = i;
       }
       if (i === steps.length) break;
@@ -169,9 +168,9 @@ export class BatchExecution {
       } catch (thrown) {
         this.#serializeError(i, thrown);
         outcomes.push('error');
-        if (this.#statements.meter === null) this.#noteSchemaSeen();
+        if (this.#statements.meter === null) this.#statements.noteSchemaSeen();
         const failed = asSqlFailure(thrown);
-        this.#passes?.noteError(failed.error);
+        this.#strategy.noteError(failed.error);
         const lost = transactionLossOf(connection, kindOf(statement.sql), failed);
         if (!hasBegun || !isRequested(failed)) connection.lost ??= lost;
         else if (lost !== null && !endsLater(steps, i)) lostAfterBatch = lost;
@@ -213,7 +212,7 @@ export class BatchExecution {
   *#step(index: number, statement: Statement): Generator<Wait, boolean, Wake> {
     const { sql } = statement;
     this.#statements.meter = null;
-    if (this.#passes?.isRepeating !== true) this.#env.countStatement();
+    if (!this.#strategy.isRepeating) this.#env.countStatement();
     this.#refuseStopped(sql);
     if (handleLostTransaction(this.#connection, sql)) {
       this.output.event({ kind: 'step-begin', step: index, columns: [] });
@@ -226,8 +225,8 @@ export class BatchExecution {
       yield* this.#statements.runConcurrently(index, statement, this.#handle(), transcript);
       return true;
     }
-    this.#passes?.beforeStep(index, () => this.#handle());
-    const mustStay = this.#passes?.isInTransaction === true;
+    this.#strategy.beforeStep(index, () => this.#handle());
+    const mustStay = this.#strategy.forbidsOffloading;
     if (mustStay) yield* this.#timeSlice.untilFree();
     const offloading = mustStay ? null : this.#env.offloading;
     const isNestedRun = this.#env.isNested();
@@ -270,7 +269,7 @@ export class BatchExecution {
     this.#connection.endTranscript();
     if (!this.output.isEmpty) this.output.post(handle.shownLsn, null);
     const read = { run: this.run, step, statement, isLong };
-    const pass = this.#passes?.pass ?? null;
+    const pass = this.#strategy.pass;
     const outcome = yield* offload(
       this.#env,
       offloading,
@@ -297,7 +296,7 @@ export class BatchExecution {
     try {
       this.#refuseStopped(statement.sql);
       const handle = this.#handle();
-      if (pass !== undefined) this.#passes?.beginOffloaded(pass, handle);
+      if (pass !== undefined) this.#strategy.beginOffloaded(pass, handle);
       if (handle.isPlainQuery(statement.sql)) yield* this.#statements.run(step, statement, handle, false);
       else outcome = 'refused';
     } catch (thrown) {
@@ -305,7 +304,7 @@ export class BatchExecution {
       this.#serializeError(step, thrown);
     }
     this.#afterStatement();
-    const needs = this.#passes?.endOffloaded() ?? null;
+    const needs = this.#strategy.endOffloaded();
     if (!this.output.isEmpty) this.output.post(this.#connection.shownLsn, null);
     this.#env.post({ kind: 'read-ended', connection, run, outcome, tookMs: clock.ms, needs });
   }
@@ -316,13 +315,12 @@ export class BatchExecution {
     const statements = this.#statements;
     let isAnswered = handleLostTransaction(connection, sql);
     const handle = this.#handle();
-    statements.meter ??= new UseMeter(handle.file.taken);
     const self = this;
-    if (handle.file.isPrivate && needsLockForScript(sql, handle)) yield* statements.takeLock(handle);
+    yield* statements.beforeScript(sql, handle);
     yield* handle.script(
       sql,
       function* (statement: PreparedStatement, isLast: () => boolean, offset: number): Work {
-        if (self.#passes?.isRepeating !== true) self.#env.countStatement();
+        if (!self.#strategy.isRepeating) self.#env.countStatement();
         if (isAnswered) {
           isAnswered = false;
           return;
@@ -331,7 +329,7 @@ export class BatchExecution {
           // The transaction's time may have run out after the previous statement.
           if (connection.lost !== null) throw connection.lost;
           self.#refuseStopped('');
-          self.#passes?.beforeScriptStatement(statement.sql, offset, handle);
+          self.#strategy.beforeScriptStatement(statement.sql, offset, handle);
           yield* statements.runInScript(handle, statement, isLast);
         } catch (thrown) {
           connection.lost ??= transactionLossOf(connection, statement.kind, asSqlFailure(thrown));
@@ -343,28 +341,15 @@ export class BatchExecution {
           self.#afterStatement();
           statements.setReadMode(handle, false);
         }
-        self.#passes?.afterScriptStatement();
+        self.#strategy.afterScriptStatement();
         if (self.#timeSlice.isSliceOver) yield* self.#timeSlice.yieldTurn();
       },
     );
   }
 
-  /** Records that the client has received a description, or the error of a statement that never ran. */
-  #noteSchemaSeen(): void {
-    const { transcript } = this.#connection;
-    if (transcript !== null) transcript.dependsOnSchema = true;
-  }
-
   *#describe(sql: string): Generator<Wait, StatementDescription, Wake> {
     const handle = this.#handle();
-    const { transcript } = this.#connection;
-    // Some PRAGMAs take effect when they are prepared, so no replay may follow.
-    if (transcript !== null && kindOf(sql) === 'pragma') {
-      if (transcript.isConcurrent) yield* this.#statements.takeLock(handle);
-      else transcript.isRepeatable = false;
-    }
-    this.#noteSchemaSeen();
-    if (handle.file.isPrivate) handle.shareReadPoint();
+    yield* this.#statements.beforeDescribe(sql, handle);
     const statement = handle.prepareAgain(sql);
     try {
       return {

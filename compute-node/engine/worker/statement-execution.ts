@@ -7,11 +7,12 @@
  *    SQLite's WAL mode, unless a replay moves it to the newest state (concurrent/replay.ts).
  * 3. The rows that a writing autocommit statement returns are posted after its commit, not while it runs.
  * 4. A statement that can throw TIME_SLICE_EXCEEDED posts no output while it runs, since it may run again.
+ * 5. No statement of a concurrent transaction runs unrecorded, unless the transaction takes the lock first.
  */
 import { MIB } from '../../../src/base/limits.ts';
 import type { Statement } from '../api.ts';
-import { changesExistingRows } from '../sql/text.ts';
-import { asksForConcurrent, needsLockFor } from './concurrent/lock-rules.ts';
+import { changesExistingRows, kindOf } from '../sql/text.ts';
+import { asksForConcurrent, needsLockFor, needsLockForScript } from './concurrent/lock-rules.ts';
 import { refuseOvertakenScan, replayConcurrent, resumeConcurrent } from './concurrent/replay.ts';
 import { StatementRun } from './concurrent/statement-run.ts';
 import { isRepeatableError, type Transcript } from './concurrent/transcript.ts';
@@ -128,8 +129,14 @@ export class StatementExecution {
         this.#output.takeBack();
       }
     }
-    yield* this.takeLock(handle);
+    yield* this.#takeLock(handle);
     yield* this.run(index, request, handle, false, startMs);
+  }
+
+  /** Starts to measure a script. A concurrent transaction takes the writer lock if the script needs it. */
+  *beforeScript(sql: string, handle: SqlHandle): Work {
+    this.meter ??= new UseMeter(handle.file.taken);
+    if (handle.file.isPrivate && needsLockForScript(sql, handle)) yield* this.#takeLock(handle);
   }
 
   /** Runs a prepared statement of a script. `isLast` returns true if no statement follows it. */
@@ -143,8 +150,26 @@ export class StatementExecution {
     });
   }
 
+  /** Call it before `sql` is prepared only to be described. */
+  *beforeDescribe(sql: string, handle: SqlHandle): Work {
+    const { transcript } = this.#connection;
+    // Some PRAGMAs take effect when they are prepared, so no replay may follow.
+    if (transcript !== null && kindOf(sql) === 'pragma') {
+      if (transcript.isConcurrent) yield* this.#takeLock(handle);
+      else transcript.isRepeatable = false;
+    }
+    this.noteSchemaSeen();
+    if (handle.file.isPrivate) handle.shareReadPoint();
+  }
+
+  /** Records that the client has received a description, or the error of a statement that never ran. */
+  noteSchemaSeen(): void {
+    const { transcript } = this.#connection;
+    if (transcript !== null) transcript.dependsOnSchema = true;
+  }
+
   /** Makes the connection's concurrent transaction an ordinary one. Throws on a conflict or a timeout. */
-  *takeLock(handle: SqlHandle): Work {
+  *#takeLock(handle: SqlHandle): Work {
     this.meter ??= new UseMeter(handle.file.taken);
     yield* this.#permission().awaitLock(handle);
     this.#timeSlice.startClock(false);

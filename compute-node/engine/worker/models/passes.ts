@@ -84,7 +84,7 @@ export class ModelPasses<Wait, Wake> {
   }
 
   /** True in a transaction whose output is held, which a reader thread's output must not overtake. */
-  get isInTransaction(): boolean {
+  get forbidsOffloading(): boolean {
     return this.#unit?.isTransaction === true;
   }
 
@@ -115,20 +115,14 @@ export class ModelPasses<Wait, Wake> {
     if (this.#unit?.pass.isProvisional === true) this.#unit.error ??= error;
   }
 
-  /**
-   * Call it after each step that ran or was skipped. Returns the index of the step to continue with: `next`,
-   * or the start of the unit if that must run again.
-   */
-  *afterStep(next: number, isLast: boolean): Generator<Wait, number, Wake> {
+  /** Call it after each step that ran or was skipped. Returns null unless a unit has ended and must run again. */
+  afterStep(isLast: boolean): Generator<Wait, number, Wake> | null {
     const unit = this.#unit;
-    if (unit === null || !(isLast || this.#host.connection.isAutocommit)) return next;
+    if (unit === null || !(isLast || this.#host.connection.isAutocommit)) return null;
     const { needs } = unit.pass;
-    if (needs === null) {
-      this.#end();
-      return next;
-    }
-    yield* this.#prepareNextPass(unit, needs, unit.error);
-    return unit.start;
+    if (needs !== null) return this.#prepareNextPass(unit, needs, unit.error);
+    this.#end();
+    return null;
   }
 
   /** Runs a script by `run`, which calls `beforeScriptStatement` and `afterScriptStatement`. */
@@ -212,8 +206,11 @@ export class ModelPasses<Wait, Wake> {
     return { models: this.#models, results: this.#results, requested, refusal };
   }
 
-  /** Undoes a provisional pass, which failed with `error` if that is set, and obtains its results. */
-  *#prepareNextPass(unit: Unit, needs: PassNeeds, error: SqlError | null): Generator<Wait, void, Wake> {
+  /**
+   * Undoes a provisional pass, which failed with `error` if that is set, and obtains its results.
+   * Returns the unit's start.
+   */
+  *#prepareNextPass(unit: Unit, needs: PassNeeds, error: SqlError | null): Generator<Wait, number, Wake> {
     const host = this.#host;
     // Only an error explains why a transaction that ends in this batch is still open.
     const isInteractive = !host.connection.isAutocommit && error === null;
@@ -229,6 +226,7 @@ export class ModelPasses<Wait, Wake> {
     if (unit.passes === MAX_PASSES) refusal ??= unsettled(error);
     const requested = [...unit.pass.setup.requested, ...needs.inputs];
     unit.pass = startPass(unit.handle, this.#setupOf(requested, refusal));
+    return unit.start;
   }
 
   /** Adds the results of `inputs` to the cache, or returns the reason why that failed. */
