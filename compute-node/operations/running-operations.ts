@@ -4,7 +4,14 @@
  */
 import type { Clock } from '../../src/env/env.ts';
 
-type OperationKind = 'scrub' | 'drain' | 'replace' | 'import' | 'restore';
+export type OperationKind =
+  | 'scrub'
+  | 'drain'
+  | 'replace'
+  | 'import'
+  | 'restore'
+  | `deploy-${'follow' | 'verify' | 'switch' | 'rollback'}`
+  | `global-${'add' | 'verify'}`;
 
 export interface OperationStatus {
   /** The id is unique in the cluster. */
@@ -12,7 +19,7 @@ export interface OperationStatus {
   readonly kind: OperationKind;
   /** The volume or storage node that the operation concerns, or empty for all of them. */
   readonly target: string;
-  /** The progress in the operation's own unit: pages, segments or bytes. */
+  /** The progress in the operation's own unit: pages, segments, tables or bytes. */
   readonly done: number;
   /** The total amount of work, or null while it is unknown. */
   readonly total: number | null;
@@ -86,6 +93,11 @@ export class RunningOperations {
     );
     this.#operations = [...this.#worthReporting(), operation];
     return operation;
+  }
+
+  /** Removes an operation that turned out not to run on this node. */
+  forget(operation: RunningOperation): void {
+    this.#operations = this.#operations.filter((other) => other !== operation);
   }
 
   /** Returns the operations, newest first. */

@@ -1,9 +1,11 @@
 /** The admin routes of blue/green deployments. NAME is the volume that clients use. */
 import * as v from 'valibot';
 import { STANDBY_SUFFIXES } from '../../../src/register/deployment.ts';
-import type { Observer } from '../../deploy/api.ts';
+import type { Progress } from '../../deploy/api.ts';
+import type { ComputeNode } from '../../node.ts';
+import type { OperationKind } from '../../operations/running-operations.ts';
 import { offByDefault, text, texts } from './body.ts';
-import { withProgress } from './progress-lines.ts';
+import { type OperationListing, withProgress } from './progress-lines.ts';
 import { route } from './route.ts';
 
 const maps = v.nullish(v.record(text, text, 'must be an object with a SELECT statement for each table'), {});
@@ -33,24 +35,30 @@ export const DEPLOYMENT_ROUTES = {
       drops: texts,
     }),
     handle: ({ node, name, body }) =>
-      withProgress((watch: Observer) => node.deployments.follow(name, body, watch)),
+      withProgress(listing(node, 'deploy-follow', name), (watch) =>
+        node.deployments.follow(name, body, watch),
+      ),
   }),
   'POST /-/deployments/NAME/verify': route({
     ...COMMON,
     what: `compares the two sides${ALSO}`,
-    handle: ({ node, name }) => withProgress((watch: Observer) => node.deployments.verify(name, watch)),
+    handle: ({ node, name }) =>
+      withProgress(listing(node, 'deploy-verify', name), (watch) => node.deployments.verify(name, watch)),
   }),
   'POST /-/deployments/NAME/switch': route({
     ...COMMON,
     what: `gives the name to green${ALSO}`,
-    handle: ({ node, name }) => withProgress((watch: Observer) => node.deployments.switch(name, watch)),
+    handle: ({ node, name }) =>
+      withProgress(listing(node, 'deploy-switch', name), (watch) => node.deployments.switch(name, watch)),
   }),
   'POST /-/deployments/NAME/rollback': route({
     ...COMMON,
     what: `gives the name back to blue${ALSO}`,
     body: v.object({ discardWrites: offByDefault }),
     handle: ({ node, name, body }) =>
-      withProgress((watch: Observer) => node.deployments.rollback(name, body.discardWrites, watch)),
+      withProgress(listing(node, 'deploy-rollback', name), (watch) =>
+        node.deployments.rollback(name, body.discardWrites, watch),
+      ),
   }),
   'POST /-/deployments/NAME/finish': route({
     ...COMMON,
@@ -59,3 +67,13 @@ export const DEPLOYMENT_ROUTES = {
     handle: ({ node, name, body }) => node.deployments.finish(name, body.force),
   }),
 };
+
+function listing(node: ComputeNode, kind: OperationKind, target: string): OperationListing<Progress> {
+  return {
+    operations: node.runningOperations,
+    kind,
+    target,
+    amountOf: (progress) =>
+      'tables' in progress ? { done: progress.tablesDone, total: progress.tables } : null,
+  };
+}

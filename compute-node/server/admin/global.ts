@@ -1,12 +1,14 @@
 /** The admin routes of global databases, including the two that the other region calls. */
 import * as v from 'valibot';
-import type { PageObserver } from '../../global/api.ts';
+import type { PageProgress } from '../../global/api.ts';
 import { MAX_MAX_LAG_MS, MIN_MAX_LAG_MS } from '../../global/link/limits.ts';
 import { COPY_FRAME, REGION_REQUEST } from '../../global/link/messages.ts';
+import type { ComputeNode } from '../../node.ts';
+import type { OperationKind } from '../../operations/running-operations.ts';
 import { mayRead } from '../access/require.ts';
 import { encodeFrame, FRAMES_TYPE, readFrames } from '../regions/wire.ts';
 import { count, offByDefault, text } from './body.ts';
-import { withProgress } from './progress-lines.ts';
+import { type OperationListing, withProgress } from './progress-lines.ts';
 import { route, Streamed } from './route.ts';
 
 const AT_PRIMARY = { need: { volume: 'admin' }, forward: 'primary' } as const;
@@ -42,12 +44,13 @@ export const GLOBAL_ROUTES = {
     what: 'adds a secondary region',
     body: v.object({ to: text, maxLagMs }),
     handle: ({ node, name, body }) =>
-      withProgress((observer: PageObserver) => node.global.add(name, body, observer)),
+      withProgress(listing(node, 'global-add', name), (observer) => node.global.add(name, body, observer)),
   }),
   'POST /-/global/NAME/verify': route({
     ...AT_PRIMARY,
     what: 'compares the pages of both regions',
-    handle: ({ node, name }) => withProgress((observer: PageObserver) => node.global.verify(name, observer)),
+    handle: ({ node, name }) =>
+      withProgress(listing(node, 'global-verify', name), (observer) => node.global.verify(name, observer)),
   }),
   'POST /-/global/NAME/switchover': route({
     ...AT_PRIMARY,
@@ -102,3 +105,16 @@ export const GLOBAL_ROUTES = {
     },
   }),
 };
+
+function listing(
+  node: ComputeNode,
+  kind: OperationKind,
+  target: string,
+): OperationListing<{ readonly kind: 'progress' } & PageProgress> {
+  return {
+    operations: node.runningOperations,
+    kind,
+    target,
+    amountOf: ({ donePages, totalPages }) => ({ done: donePages, total: totalPages }),
+  };
+}

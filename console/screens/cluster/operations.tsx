@@ -10,6 +10,12 @@ const WORDS: Readonly<Record<OperationStatus['kind'], string>> = {
   replace: 'Replacing',
   import: 'Importing into',
   restore: 'Restoring',
+  'deploy-follow': 'Catching up with',
+  'deploy-verify': 'Verifying the deployment of',
+  'deploy-switch': 'Switching',
+  'deploy-rollback': 'Rolling back',
+  'global-add': 'Adding a region to',
+  'global-verify': 'Comparing the regions of',
 };
 
 export function Operations() {
