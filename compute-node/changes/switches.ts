@@ -10,6 +10,7 @@ import { type NameSwitch, namingOf } from '../../src/register/deployment.ts';
 import { closingTail } from '../../src/timeline/visibility.ts';
 import { pagesBetween } from '../diff/point-pages.ts';
 import { Lineage } from '../diff/lineage.ts';
+import type { DurableEnd } from '../log/read/durable-end.ts';
 import { CommitReader, type LogAdvance } from '../log/read/io/commit-reader.ts';
 import type { HistoryOptions } from '../log/read/io/pull-history.ts';
 import type { ComputeContext } from '../timelines/context.ts';
@@ -60,32 +61,13 @@ export async function openCrossing(
   if (before === null || after === null) return null;
   await checkCursor(options, before, cursor);
   await checkCursor(options, after, { ...move.start, volume: move.to, snapshot: null });
-  const { to, start } = move;
   const [oldEnd, newEnd] = [endOf(before), endOf(after)];
   const [oldPages, newPages] = [new StateReader(context, oldEnd), new StateReader(context, newEnd)];
-  const reader = new CommitReader(options, cursor);
-  let isCrossed = false;
   return {
     end: { current: newEnd, failure: null },
-    commits: {
-      get position(): State {
-        return isCrossed ? start : reader.position;
-      },
-      async next(_end, isNet): Promise<readonly LogAdvance[]> {
-        if (reader.position.lsn < oldEnd.lsn) return reader.next(oldEnd, isNet);
-        const pages = await pagesBetween(context, new Lineage(context.directory), before, after);
-        isCrossed = true;
-        return [
-          {
-            kind: 'jump',
-            cause: 'switch',
-            volume: to,
-            state: start,
-            pages: pages as ReadonlySet<PageNumber>,
-          },
-        ];
-      },
-    },
+    commits: commitsAcross(move, new CommitReader(options, cursor), oldEnd, () =>
+      pagesBetween(context, new Lineage(context.directory), before, after),
+    ),
     pages: {
       // The successor opened above every LSN of its predecessor.
       read: (_end, lsn, numbers) =>
@@ -94,6 +76,27 @@ export async function openCrossing(
         oldPages.stop();
         newPages.stop();
       },
+    },
+  };
+}
+
+/** Reads the previous volume up to `oldEnd`, and then returns the switch as one jump. */
+export function commitsAcross(
+  { to, start }: NameSwitch,
+  reader: Crossing['commits'],
+  oldEnd: DurableEnd,
+  changedPages: () => Promise<ReadonlySet<number>>,
+): Crossing['commits'] {
+  let isCrossed = false;
+  return {
+    get position(): State {
+      return isCrossed ? start : reader.position;
+    },
+    async next(_end, isNet): Promise<readonly LogAdvance[]> {
+      if (reader.position.lsn < oldEnd.lsn) return reader.next(oldEnd, isNet);
+      const pages = (await changedPages()) as ReadonlySet<PageNumber>;
+      isCrossed = true;
+      return [{ kind: 'jump', cause: 'switch', volume: to, state: start, pages }];
     },
   };
 }

@@ -2,6 +2,7 @@
  * The commands of blue/green deployments (docs/deployments.md). Each runs at the primary of the live volume,
  * and rejects with VOLUME_HELD elsewhere.
  */
+import { deadlinesOf } from '../../src/base/deadlines.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { deploymentOf, type LiveMember, otherSide, standbyName } from '../../src/register/deployment.ts';
 import { modeRefusal } from '../../src/register/mode.ts';
@@ -28,7 +29,7 @@ import { decide, completeSwitch } from './switch.ts';
 import { verify } from './check/verify.ts';
 
 const PROGRESS_MS = 500;
-/** A switch begins only if the standby lags by less than this. */
+/** A switch begins only if the standby lags by less than this, times the deadline factor. */
 const MAX_LAG_MS = 1_000;
 const CATCH_UP_ROUNDS = 5;
 
@@ -319,12 +320,13 @@ export class Deployments {
   /** Returns the follow loop once it lags by less than the limit. */
   async #caughtUp(name: string, watch: Observer): Promise<FollowLoop> {
     const loop = this.#requireFollowLoop(name);
+    const maxLagMs = MAX_LAG_MS * deadlinesOf(this.#context.timers).factor;
     for (let round = 0; round < CATCH_UP_ROUNDS; round += 1) {
       await this.#catchUp(loop, watch);
-      if (loop.lagMs < MAX_LAG_MS) return loop;
+      if (loop.lagMs < maxLagMs) return loop;
     }
     throw notReady(
-      `'${loop.standbyName}' lags by ${loop.lagMs} ms, and a switch requires less than ${MAX_LAG_MS} ms`,
+      `'${loop.standbyName}' lags by ${loop.lagMs} ms, and a switch requires less than ${maxLagMs} ms`,
       'Retry when there are fewer writes.',
     );
   }

@@ -111,9 +111,9 @@ export class PlainDeployment {
     this.#start = this.live.end;
   }
 
-  /** Queries the live volume, and joins each row's values with `|`. */
-  async rows(sql: string): Promise<string[]> {
-    const database = await databaseFrom(this.live.file, '');
+  /** Queries a side, by default the live one, and joins each row's values with `|`. */
+  async rows(sql: string, side = this.#side): Promise<string[]> {
+    const database = await databaseFrom(this[side].file, '');
     try {
       return database.rows(sql).map((row) => row.join('|'));
     } finally {

@@ -60,17 +60,19 @@ export class PlainVolume {
     { readonly, isApplier }: ConnectOptions,
     lsn: number = this.end.lsn,
   ): Promise<EngineConnection> {
-    const database = await databaseFrom(this.states[lsn] as Uint8Array, '');
+    let own = this.states[lsn] as Uint8Array;
+    const database = await databaseFrom(own, '');
     if (isApplier === true) configureForApplier(database.lib, database.db);
     const onRest = (): void => {
-      const file = readonly ? this.file : database.bytes();
-      if (Buffer.compare(file, this.file) !== 0) this.states.push(file);
+      const file = readonly ? own : database.bytes();
+      if (Buffer.compare(file, own) !== 0) this.states.push(file);
+      own = file;
     };
     return new PlainConnection(database, onRest) as unknown as EngineConnection;
   }
 
   /** Reads the changes after `from`, as a deployment's follow loop does. */
-  async readChanges(from: VolumeState, options: ReadOptions): Promise<VolumeState> {
+  async readChanges(from: VolumeState, options: ReadOptions, end = this.end): Promise<VolumeState> {
     const database = await databaseFrom(null, '');
     catalogs ??= new CatalogReader(database.lib);
     database.close();
@@ -105,7 +107,7 @@ export class PlainVolume {
     };
     const pages = { read: () => Promise.reject(new Error('the decoder reads pages itself')), stop: () => {} };
     const changes = new NetChanges({ commits, pages, thread: { request }, onClosed: async () => {} });
-    return changes.read({ lsn: this.end.lsn } as DurableEnd, options);
+    return changes.read({ lsn: end.lsn } as DurableEnd, options);
   }
 
   #page(lsn: number, page: number): Uint8Array | null {

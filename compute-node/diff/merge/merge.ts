@@ -183,7 +183,8 @@ function withOpenColumn(error: unknown, plan: MigrationPlan | null): unknown {
   });
 }
 
-async function baseOf(
+/** Returns the point at which the source diverged from the target, whose name has the history `naming`. */
+export async function baseOf(
   lineage: Lineage,
   theirs: ResolvedPoint,
   ours: ResolvedPoint,

@@ -42,6 +42,7 @@ export type SeedBias = Pick<SeedOptions, 'weights' | 'faultCount' | 'scenario'>;
  * - registers: a volume's registers, which move while messages are lost (arenas/registers.ts).
  * - staleness: the age of a read replica's reads while its primary is slow (arenas/staleness.ts).
  * - levels: processes of several releases while the cluster's level rises (arenas/levels.ts).
+ * - deployment-cases: fixed cases of deployments between plain databases (arenas/deployment-cases.ts).
  * - regions: two whole clusters with a global database (test/sim/regions).
  */
 export type ArenaName =
@@ -66,6 +67,7 @@ export type ArenaName =
   | 'registers'
   | 'staleness'
   | 'levels'
+  | 'deployment-cases'
   | 'regions';
 
 export interface Mutant {

@@ -4,6 +4,7 @@ import { BACKUP_MUTANTS } from './table/backups.ts';
 import { BULK_LOAD_MUTANTS } from './table/bulk-load.ts';
 import { REPLICA_MUTANTS } from './table/read-replicas.ts';
 import { CONCURRENT_MUTANTS } from './table/concurrent.ts';
+import { DEPLOYMENT_APPLY_MUTANTS } from './table/deployment-apply.ts';
 import { GLOBAL_MUTANTS } from './table/global.ts';
 import { LEVELS } from './table/levels.ts';
 import { MEMBERS } from './table/members.ts';
@@ -35,5 +36,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...REPLICA_MUTANTS,
   ...BULK_LOAD_MUTANTS,
   ...BACKUP_MUTANTS,
+  ...DEPLOYMENT_APPLY_MUTANTS,
   ...GLOBAL_MUTANTS,
 ];

@@ -44,6 +44,8 @@ export async function arenaOf(name: ArenaName, hint: Readonly<Record<string, unk
       return (await import('./staleness.ts')).staleness;
     case 'levels':
       return (await import('./levels.ts')).levels;
+    case 'deployment-cases':
+      return (await import('./deployment-cases.ts')).deploymentCases;
     case 'regions':
       return (await import('./regions.ts')).regions(hint);
     case 'cluster':
