@@ -7,6 +7,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { mayBeStandby } from '../../src/register/deployment.ts';
 import type { VolumeId } from '../../src/log/lsn.ts';
+import { sqlSettingsOf } from '../../src/register/settings.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import { VolumeHeld } from '../cluster/io/primary-survey.ts';
 import { MOVED, retryWhileMoving } from '../cluster/io/retry-while-moving.ts';
@@ -294,7 +295,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
       readManifest(directory.registers, named),
       readFacts(directory, named),
     ]);
-    const stored = { concurrentTransactions: false, ...label };
+    const stored = { ...label, ...sqlSettingsOf(label) };
     return label.epoch === epoch.number && isDeepStrictEqual({ ...stored, ...facts }, stored);
   }
 

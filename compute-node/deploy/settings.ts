@@ -7,6 +7,7 @@
  * finds its volume frozen afterwards is repeated on the successor (timelines/despite-switch.ts).
  */
 import type { CarriedSettings, LiveMember } from '../../src/register/deployment.ts';
+import { mapSettings, sqlSettingsOf } from '../../src/register/settings.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
 import { changeRetention } from '../timelines/pins.ts';
@@ -18,11 +19,11 @@ export async function readSettings(
   { directory }: DeployContext,
   named: NamedVolume,
 ): Promise<CarriedSettings> {
-  const [{ foreignKeys, concurrentTransactions = false }, { windowMs }] = await Promise.all([
+  const [stored, { windowMs }] = await Promise.all([
     directory.settings.read(named.volume),
     readRetention(directory.registers, named),
   ]);
-  return { foreignKeys, concurrentTransactions, windowMs };
+  return { ...sqlSettingsOf(stored), windowMs };
 }
 
 /**
@@ -48,9 +49,5 @@ export async function carrySettings(
       current.windowMs === own.windowMs ? { ...current, windowMs } : null,
     );
   }
-  return {
-    foreignKeys: carried('foreignKeys'),
-    concurrentTransactions: carried('concurrentTransactions'),
-    windowMs,
-  };
+  return { ...mapSettings(carried), windowMs };
 }

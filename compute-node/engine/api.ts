@@ -7,6 +7,7 @@ import type { ScratchKey } from '../../src/adapters/encryption/scratch-file.ts';
 import type { Role } from '../../src/access/roles.ts';
 import type { TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
+import type { SqlSettings } from '../../src/register/settings.ts';
 import type { RunningBatches } from './running-batches.ts';
 
 /** bigint: INTEGER, number: REAL, string: TEXT, Uint8Array: BLOB. */
@@ -273,12 +274,10 @@ export interface Engine {
   connect(options: ConnectOptions): Promise<EngineConnection>;
   connectToMerge(): Promise<MergeConnection>;
   /**
-   * Turns foreign key enforcement on or off for connections that have not set `PRAGMA foreign_keys`. Open
-   * transactions are not affected.
+   * Applies the volume's settings. Open transactions are not affected, and a connection that has set
+   * `PRAGMA foreign_keys` keeps its own value.
    */
-  enforceForeignKeys(on: boolean): void;
-  /** Sets whether an interactive BEGIN IMMEDIATE is concurrent. Open transactions are not affected. */
-  beginConcurrently(on: boolean): void;
+  applySettings(settings: SqlSettings): void;
   /** Streams the whole database at the current read point as the bytes of a SQLite file. */
   exportDatabase(onProgress?: (progress: TransferProgress) => void): AsyncIterable<Uint8Array>;
   /**

@@ -15,6 +15,7 @@ import { HIGHEST_LEVEL } from '../../src/level/levels.ts';
 import type { ProcessLevel } from '../../src/level/process-level.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import { toLsn } from '../../src/log/lsn.ts';
+import type { SqlSettings } from '../../src/register/settings.ts';
 import type { RemoteChanges, VolumeLog } from '../log/volume-log.ts';
 import type {
   ConnectOptions,
@@ -195,16 +196,13 @@ class VolumeEngine implements Engine {
     return this.#connect(options);
   }
 
-  enforceForeignKeys(on: boolean): void {
-    this.#enforcesForeignKeys = on;
+  applySettings({ foreignKeys, concurrentTransactions }: SqlSettings): void {
+    this.#enforcesForeignKeys = foreignKeys;
     if (this.#ended !== null) return;
     for (const thread of [this.#writer, ...this.#readers.threads]) {
-      thread.send({ kind: 'settings', enforcesForeignKeys: on });
+      thread.send({ kind: 'settings', enforcesForeignKeys: foreignKeys });
     }
-  }
-
-  beginConcurrently(on: boolean): void {
-    if (this.#ended === null) this.#send({ kind: 'concurrency', isDefault: on });
+    this.#send({ kind: 'concurrency', isDefault: concurrentTransactions });
   }
 
   connectToMerge(): Promise<MergeConnection> {

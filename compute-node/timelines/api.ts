@@ -6,7 +6,7 @@
 import type { Lsn, RunId, VolumeId } from '../../src/log/lsn.ts';
 import type { PointInTime } from '../../src/timeline/point-in-time.ts';
 import type { ReadPoint } from '../../src/log/run.ts';
-import type { SettingsChange } from '../cluster/io/volume-settings.ts';
+import type { SettingsChange, SqlSettings, StoredSettings } from '../../src/register/settings.ts';
 import type { Engine } from '../engine/api.ts';
 
 /** A resolved point in time. Its content never changes. */
@@ -62,15 +62,11 @@ export interface Backtracked {
   readonly undo: string;
 }
 
-export interface VolumeSettings {
+export interface VolumeSettings extends SqlSettings {
   readonly name: string;
-  /** True if foreign keys are enforced by default. */
-  readonly foreignKeys: boolean;
-  /** True if an interactive BEGIN IMMEDIATE is concurrent. */
-  readonly concurrentTransactions: boolean;
 }
 
-export interface VolumeNode {
+export interface VolumeNode extends StoredSettings {
   readonly name: string;
   readonly volume: VolumeId;
   /** The volume that this one was cloned from, or null. `name` is null if the parent has been dropped. */
@@ -88,9 +84,6 @@ export interface VolumeNode {
   readonly sharedBytes: number | null;
   readonly windowMs: number;
   readonly snapshots: number;
-  readonly foreignKeys: boolean;
-  /** Absent in the response of an older release. */
-  readonly concurrentTransactions?: boolean;
   /** Present if clients cannot write to the volume. It completes "the volume …". */
   readonly readOnlyReason?: string;
 }

@@ -4,7 +4,7 @@
  */
 import { isTidemarkError } from '../../src/base/errors.ts';
 import { modeRefusal } from '../../src/register/mode.ts';
-import type { SettingsChange } from '../cluster/io/volume-settings.ts';
+import { type SettingsChange, sqlSettingsOf } from '../../src/register/settings.ts';
 import type { VolumeSettings } from './api.ts';
 import type { ComputeContext } from './context.ts';
 import { despiteSwitch } from './despite-switch.ts';
@@ -18,9 +18,7 @@ export class SettingsOfVolumes {
 
   async read(name: string): Promise<VolumeSettings> {
     const { volume } = await this.#context.volumes.lookup(name);
-    const { foreignKeys, concurrentTransactions = false } =
-      await this.#context.directory.settings.read(volume);
-    return { name, foreignKeys, concurrentTransactions };
+    return { name, ...sqlSettingsOf(await this.#context.directory.settings.read(volume)) };
   }
 
   /**
@@ -34,7 +32,6 @@ export class SettingsOfVolumes {
       if (mode?.kind === 'secondary') throw modeRefusal(name, mode, 'change its settings');
       return [found, await directory.settings.change(found.volume, change)] as const;
     });
-    const { foreignKeys, concurrentTransactions = false } = changed;
     if (!(await this.followHere(name))) {
       const primary = await volumes.primaryElsewhere(named);
       if (primary !== null) {
@@ -52,18 +49,15 @@ export class SettingsOfVolumes {
         });
       }
     }
-    return { name, foreignKeys, concurrentTransactions };
+    return { name, ...sqlSettingsOf(changed) };
   }
 
   /** Reloads the settings after a change. Returns false if the volume is not open here. */
   async followHere(name: string): Promise<boolean> {
     const opened = await this.#context.volumes.peek(name)?.catch(() => null);
     if (opened == null) return false;
-    const { foreignKeys, concurrentTransactions = false } = await this.#context.directory.settings.read(
-      opened.log.volume,
-    );
-    opened.engine.enforceForeignKeys(foreignKeys);
-    opened.engine.beginConcurrently(concurrentTransactions);
+    const stored = await this.#context.directory.settings.read(opened.log.volume);
+    opened.engine.applySettings(sqlSettingsOf(stored));
     return true;
   }
 }

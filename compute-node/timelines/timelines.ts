@@ -1,4 +1,5 @@
 /** Implements Timelines for the volumes that this compute node can reach. Each operation has its own file. */
+import type { SettingsChange } from '../../src/register/settings.ts';
 import type { PointInTime } from '../../src/timeline/point-in-time.ts';
 import type { AgoFrom } from '../../src/timeline/resolve-point-in-time.ts';
 import type {
@@ -13,7 +14,6 @@ import type {
   VolumeSettings,
 } from './api.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
-import type { SettingsChange } from '../cluster/io/volume-settings.ts';
 import { Backtracks } from './backtrack.ts';
 import { ClockWatch } from './clock-watch.ts';
 import { type CloneSource, cloneVolume, type ManagedClone } from './clone.ts';

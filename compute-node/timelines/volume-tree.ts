@@ -14,6 +14,7 @@ import { decodeManifest, decodeRetention } from '../../src/register/codec.ts';
 import { decodeMoved, placeOf, registerKey, type VolumeRegister } from '../../src/register/place.ts';
 import { SNAPSHOT_PIN_PREFIX } from '../../src/timeline/resolve-point-in-time.ts';
 import type { RunParent } from '../../src/log/run.ts';
+import { mapSettings } from '../../src/register/settings.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import { scanRegisters } from '../cluster/io/register-scan.ts';
 import type { VolumeNode } from './api.ts';
@@ -53,8 +54,7 @@ export async function volumeTree(context: ComputeContext): Promise<readonly Volu
         sharedBytes: bytes && ancestors.reduce((sum, ancestor) => sum + (bytes.get(ancestor) ?? 0), 0),
         windowMs,
         snapshots: pins.filter((pin) => pin.name.startsWith(SNAPSHOT_PIN_PREFIX)).length,
-        foreignKeys: settings.get(volume)?.foreignKeys === true,
-        concurrentTransactions: settings.get(volume)?.concurrentTransactions === true,
+        ...mapSettings((setting) => settings.get(volume)?.[setting] === true),
         ...(isReadOnly && { readOnlyReason: mode.manager?.role ?? `is ${mode.kind}` }),
       },
     ];

@@ -3,7 +3,7 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import type { NewVolume, VolumeDirectory } from '../cluster/io/directory.ts';
 import type { OpenVolumes } from './open.ts';
 
-export type NewVolumeSettings = Pick<NewVolume, 'pgPages' | 'foreignKeys' | 'concurrentTransactions'>;
+export type NewVolumeSettings = Omit<NewVolume, 'windowMs'>;
 
 /** A volume's name and its id. */
 export interface CatalogEntry {

@@ -4,6 +4,7 @@
  */
 import { MIB } from '../../src/base/limits.ts';
 import type { VolumeMode } from '../../src/register/mode.ts';
+import { sqlSettingsOf } from '../../src/register/settings.ts';
 import type { SettingsValue } from '../../src/register/values.ts';
 import type { VolumeDirectory } from '../cluster/io/directory.ts';
 import type { Engine, EngineLimits } from '../engine/api.ts';
@@ -136,12 +137,8 @@ export class SqlEngines implements Engines {
     });
     try {
       const settings = known ?? this.#options.settings.read(options.volume.volume);
-      const [engine, { foreignKeys, concurrentTransactions = false }] = await Promise.all([
-        opening,
-        settings,
-      ]);
-      engine.enforceForeignKeys(foreignKeys);
-      engine.beginConcurrently(concurrentTransactions);
+      const [engine, stored] = await Promise.all([opening, settings]);
+      engine.applySettings(sqlSettingsOf(stored));
       return engine;
     } catch (error) {
       const engine = await opening.catch(() => null);

@@ -13,11 +13,11 @@ import type { Random, Timers } from '../../src/env/env.ts';
 import type { VolumeId } from '../../src/log/lsn.ts';
 import { DEFAULT_MODE, type VolumeMode } from '../../src/register/mode.ts';
 import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
-import type { SettingsChange } from '../cluster/io/volume-settings.ts';
 import type { SlotGuard } from './guard.ts';
 import type { OpenVolumes } from './open.ts';
 import type { OpenedVolume } from './registry.ts';
 import { deadlinesOf } from '../../src/base/deadlines.ts';
+import type { SettingsChange } from '../../src/register/settings.ts';
 
 const MODE_ID_CHARS = 12;
 

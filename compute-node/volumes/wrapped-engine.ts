@@ -1,6 +1,7 @@
 /** Base classes that pass every call on. A volume's mode overrides the calls that it restricts or redirects. */
 import type { TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
+import type { SqlSettings } from '../../src/register/settings.ts';
 import type {
   BatchResult,
   ConnectOptions,
@@ -54,12 +55,8 @@ export class WrappedEngine implements Engine {
     return this.#engine.exportDatabase(onProgress);
   }
 
-  enforceForeignKeys(on: boolean): void {
-    this.#engine.enforceForeignKeys(on);
-  }
-
-  beginConcurrently(on: boolean): void {
-    this.#engine.beginConcurrently(on);
+  applySettings(settings: SqlSettings): void {
+    this.#engine.applySettings(settings);
   }
 
   status(): EngineStatus {

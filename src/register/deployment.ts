@@ -4,6 +4,7 @@
  */
 import type { Lsn, VolumeId } from '../log/lsn.ts';
 import type { VolumeMode } from './mode.ts';
+import type { SqlSettings } from './settings.ts';
 
 export type Side = 'blue' | 'green';
 
@@ -48,9 +49,7 @@ export interface VerificationRecord {
 }
 
 /** The settings of a volume that a switch carries to its successor. */
-export interface CarriedSettings {
-  readonly foreignKeys: boolean;
-  readonly concurrentTransactions: boolean;
+export interface CarriedSettings extends SqlSettings {
   readonly windowMs: number;
 }
 

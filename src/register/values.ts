@@ -7,6 +7,7 @@ import type { Epoch } from '../log/epoch.ts';
 import type { Lsn, NodeId, PgIndex, VolumeId } from '../log/lsn.ts';
 import type { ReadPoint, Run } from '../log/run.ts';
 import type { VolumeMode } from './mode.ts';
+import type { StoredSettings } from './settings.ts';
 
 export const REGISTER_FORMAT = 1;
 
@@ -87,14 +88,10 @@ export interface ComputeNodeEntry {
   readonly seenAtMicros: number;
 }
 
-/** The settings that apply to every client of a volume. */
-export interface SettingsValue {
+/** The register with a volume's settings and its mode. */
+export interface SettingsValue extends StoredSettings {
   readonly format: typeof REGISTER_FORMAT;
   readonly volume: VolumeId;
-  /** Whether foreign keys are enforced by default. A client can override it. */
-  readonly foreignKeys: boolean;
-  /** Whether an interactive BEGIN IMMEDIATE is concurrent. False if absent. */
-  readonly concurrentTransactions?: boolean;
   /** Absent if the mode was never changed. */
   readonly mode?: VolumeMode;
 }

@@ -89,9 +89,7 @@ export class MemoryEngine implements Engine {
   }
 
   /** Does nothing: the connections are plain SQLite and keep its default. */
-  enforceForeignKeys(): void {}
-
-  beginConcurrently(): void {}
+  applySettings(): void {}
 
   /** Acts as if a newer epoch had taken over. */
   depose(): void {

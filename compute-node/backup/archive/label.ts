@@ -1,12 +1,10 @@
 /** A label holds a backup's metadata. Each change writes a new label object, and the newest one is valid. */
 import type { Lsn } from '../../../src/log/lsn.ts';
+import type { StoredSettings } from '../../../src/register/settings.ts';
 import type { SkewedSpan } from '../../../src/register/values.ts';
 
 /** The metadata that is copied from the volume's registers. */
-export interface VolumeFacts {
-  readonly foreignKeys: boolean;
-  /** Absent in the labels of older releases, which means false. */
-  readonly concurrentTransactions?: boolean;
+export interface VolumeFacts extends StoredSettings {
   readonly snapshots: readonly { readonly name: string; readonly lsn: Lsn }[];
   /** The periods in which the clock was wrong. Absent if none was detected. */
   readonly skewedSpans?: readonly SkewedSpan[];

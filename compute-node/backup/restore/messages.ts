@@ -1,6 +1,7 @@
 /** Defines the input and the messages of the worker thread that rebuilds a database (worker.ts). */
 import type { State } from '../../../src/backup/piece.ts';
 import type { ErrorCode } from '../../../src/base/errors.ts';
+import type { StoredSettings } from '../../../src/register/settings.ts';
 import type { RestoreSelection } from './choose.ts';
 
 export interface RebuildSetup {
@@ -25,13 +26,10 @@ export interface RestoreProgress {
   readonly total: number;
 }
 
-export interface RebuiltState {
+export interface RebuiltState extends StoredSettings {
   readonly id: string;
   readonly state: State;
   readonly sizeBytes: number;
-  readonly foreignKeys: boolean;
-  /** Absent in the responses of older releases. */
-  readonly concurrentTransactions?: boolean;
   /** Warnings for the user, as sentences. */
   readonly notes: readonly string[];
 }

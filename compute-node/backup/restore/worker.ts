@@ -4,6 +4,7 @@ import { parentPort, workerData } from 'node:worker_threads';
 import { MasterKeys, masterKey } from '../../../src/adapters/encryption/master-keys.ts';
 import { freeSpaceOf, requireFreeSpace } from '../../../src/adapters/free-space.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import { sqlSettingsOf } from '../../../src/register/settings.ts';
 import { checkDatabase } from '../../engine/worker/import/check-database.ts';
 import { failThread } from '../../engine/worker/fail-thread.ts';
 import { lowerThreadPriority } from '../../engine/worker/thread-priority.ts';
@@ -48,8 +49,7 @@ async function rebuild(setup: RebuildSetup): Promise<RebuiltState> {
     const sizeBytes = file.finish();
     if (setup.isChecked && sizeBytes > 0) notes.push(...(await check(setup, sizeBytes)));
     if (isPastEnd) notes.push(`the backup has no commit after ${stateText(state)}`);
-    const { foreignKeys = true, concurrentTransactions = false } = survey.label ?? {};
-    return { id: survey.archive.id, state, sizeBytes, foreignKeys, concurrentTransactions, notes };
+    return { id: survey.archive.id, state, sizeBytes, ...sqlSettingsOf(survey.label ?? {}), notes };
   } finally {
     file.close();
   }

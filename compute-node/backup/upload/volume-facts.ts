@@ -2,6 +2,7 @@
 import { SNAPSHOT_PIN_PREFIX } from '../../../src/timeline/resolve-point-in-time.ts';
 import { deploymentOf, namingOf } from '../../../src/register/deployment.ts';
 import type { VolumeMode } from '../../../src/register/mode.ts';
+import { sqlSettingsOf } from '../../../src/register/settings.ts';
 import type { NamedVolume, VolumeDirectory } from '../../cluster/io/directory.ts';
 import { volumeDropped } from '../../log/write/writer-errors.ts';
 import { readRetention } from '../../timelines/volume-registers.ts';
@@ -18,15 +19,14 @@ export async function readFacts(directory: VolumeDirectory, named: NamedVolume):
   const snapshots = pins
     .filter(({ name }) => name.startsWith(SNAPSHOT_PIN_PREFIX))
     .map(({ name, point }) => ({ name: name.slice(SNAPSHOT_PIN_PREFIX.length), lsn: point.lsn }));
-  const { foreignKeys, concurrentTransactions = false, mode } = settings;
+  const { mode } = settings;
   const periods = namingOf(mode)?.periods;
   // A green that was kept as an ordinary volume has a backup of its own.
   const isShared = periods !== undefined && (periods.length > 0 || deploymentOf(mode) !== null);
   const namePeriods =
     periods?.map(({ from, to }) => ({ fromMicros: from?.micros ?? 0, toMicros: to?.micros ?? null })) ?? [];
   return {
-    foreignKeys,
-    concurrentTransactions,
+    ...sqlSettingsOf(settings),
     snapshots,
     ...(skewedSpans.length === 0 ? {} : { skewedSpans }),
     ...(isShared ? { namePeriods } : {}),

@@ -25,6 +25,7 @@ import {
   encodeRetention,
 } from '../../../src/register/codec.ts';
 import { placeOf, type RegisterPlace } from '../../../src/register/place.ts';
+import { type SettingsChange, sqlSettingsOf } from '../../../src/register/settings.ts';
 import {
   type ClusterNode,
   type ClusterValue,
@@ -50,13 +51,9 @@ const VOLUME_ID_CHARS = 16;
 
 export type { NamedVolume };
 
-export interface NewVolume {
+export interface NewVolume extends SettingsChange {
   readonly pgPages?: number;
   readonly windowMs?: number;
-  /** Whether foreign keys are enforced. The default is true. */
-  readonly foreignKeys?: boolean;
-  /** Whether an interactive BEGIN IMMEDIATE is concurrent. The default is false. */
-  readonly concurrentTransactions?: boolean;
 }
 
 export interface VolumeDirectory {
@@ -282,10 +279,11 @@ class RegisterDirectory implements VolumeDirectory {
   async #writeFirstValues(
     volume: VolumeId,
     members: readonly NodeId[],
-    { windowMs, pgPages, foreignKeys, concurrentTransactions = false }: NewVolume,
+    { windowMs, pgPages, ...chosen }: NewVolume,
   ): Promise<void> {
     const { random } = this.#options;
-    this.settings.refuseUnsupported({ concurrentTransactions });
+    const settings = sqlSettingsOf(chosen);
+    this.settings.refuseUnsupported(settings);
     const retention: RetentionValue = {
       format: REGISTER_FORMAT,
       volume,
@@ -304,7 +302,7 @@ class RegisterDirectory implements VolumeDirectory {
     await Promise.all([
       this.registers.createVolume('retention', volume, place, encodeRetention(retention)),
       this.registers.createVolume('manifest', volume, place, encodeManifest(manifest)),
-      this.settings.create(volume, { foreignKeys: foreignKeys ?? true, concurrentTransactions }),
+      this.settings.create(volume, settings),
     ]);
   }
 

@@ -12,6 +12,7 @@ import { LEVELS } from '../../../src/level/levels.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { decodeSettings, encodeSettings } from '../../../src/register/codec.ts';
 import { DEFAULT_MODE, type VolumeMode } from '../../../src/register/mode.ts';
+import type { SettingsChange } from '../../../src/register/settings.ts';
 import { REGISTER_FORMAT, type SettingsValue } from '../../../src/register/values.ts';
 import { scanRegisters } from './register-scan.ts';
 import type { VolumeRecordsOptions } from './volume-records.ts';
@@ -19,9 +20,6 @@ import type { VolumeRecordsOptions } from './volume-records.ts';
 const PREFIX = 'retention/settings-';
 /** Settings are read at every takeover, and scanned for the list of volumes. */
 const MAX_FEATURES_CHARS = 256 * KIB;
-
-/** The settings that a user can change. */
-export type SettingsChange = Partial<Pick<SettingsValue, 'foreignKeys' | 'concurrentTransactions'>>;
 
 export class VolumeSettingsRegisters {
   readonly #options: VolumeRecordsOptions;

@@ -10,6 +10,7 @@
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
+import { areSameSettings, type SqlSettings, sqlSettingsOf } from '../../../src/register/settings.ts';
 import { KeyedMutex } from '../../cluster/io/keyed-mutex.ts';
 import type { AdministeredLog } from '../../log/volume-log.ts';
 import { type ModeChangeOptions, modeChanged, modeOf } from '../../volumes/modes.ts';
@@ -17,13 +18,7 @@ import type { OpenedVolume } from '../../volumes/registry.ts';
 import type { GlobalContext } from './context.ts';
 import { type Position, positionOf } from './anchors.ts';
 import { LagMeter } from './lag-meter.ts';
-import {
-  MAX_REASON_CHARS,
-  type Question,
-  type RegionReply,
-  type ReplicatedSettings,
-  type View,
-} from './messages.ts';
+import { MAX_REASON_CHARS, type Question, type RegionReply, type View } from './messages.ts';
 import { type GlobalState, globalStateOf, isSource, modeWith } from './state.ts';
 
 /** The background task in which a secondary region pulls and applies the log. */
@@ -57,7 +52,7 @@ export class RegionLink {
   readonly #ending = new AbortController();
   readonly #waiters = new Set<() => void>();
   readonly #mutex = new KeyedMutex();
-  #settings: { readonly value: ReplicatedSettings; readonly atMs: number } | null = null;
+  #settings: { readonly value: SqlSettings; readonly atMs: number } | null = null;
 
   constructor(context: GlobalContext, opened: OpenedVolume) {
     const { name, log } = opened;
@@ -205,12 +200,11 @@ export class RegionLink {
     });
   }
 
-  hasSettings({ foreignKeys, concurrentTransactions }: ReplicatedSettings): boolean {
-    const own = this.#settings?.value;
-    return own?.foreignKeys === foreignKeys && own.concurrentTransactions === concurrentTransactions;
+  hasSettings(settings: SqlSettings): boolean {
+    return this.#settings !== null && areSameSettings(this.#settings.value, settings);
   }
 
-  async storeSettings(value: ReplicatedSettings): Promise<void> {
+  async storeSettings(value: SqlSettings): Promise<void> {
     await this.#recentSettings();
     if (this.hasSettings(value)) return;
     await this.context.directory.settings.change(this.log.volume, value);
@@ -289,13 +283,11 @@ export class RegionLink {
       });
   }
 
-  async #recentSettings(): Promise<ReplicatedSettings> {
+  async #recentSettings(): Promise<SqlSettings> {
     const atMs = this.nowMs;
     if (this.#settings === null || atMs - this.#settings.atMs >= SETTINGS_AGE_MS) {
-      const { foreignKeys, concurrentTransactions = false } = await this.context.directory.settings.read(
-        this.log.volume,
-      );
-      this.#settings = { value: { foreignKeys, concurrentTransactions }, atMs };
+      const stored = await this.context.directory.settings.read(this.log.volume);
+      this.#settings = { value: sqlSettingsOf(stored), atMs };
     }
     return this.#settings.value;
   }

@@ -6,6 +6,7 @@ import * as v from 'valibot';
 import type { State } from '../../../src/backup/piece.ts';
 import { MAX_WINDOW_MS, PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { Lsn, PageNumber } from '../../../src/log/lsn.ts';
+import type { SqlSettings } from '../../../src/register/settings.ts';
 import type { FromPrimary, PeerChannel, ToPrimary } from '../../peers/messages.ts';
 import { MAX_MAX_LAG_MS, MIN_MAX_LAG_MS } from './limits.ts';
 import type { Position } from './anchors.ts';
@@ -18,11 +19,6 @@ export const MAX_REASON_CHARS = 1_000;
 export const ROLLED_BACK =
   'the primary region never had the state of the copy; its disks may have been rolled back';
 
-export interface ReplicatedSettings {
-  readonly foreignKeys: boolean;
-  readonly concurrentTransactions: boolean;
-}
-
 /** What a region has durably committed, as confirmed by its volume's current primary. */
 export interface View
   extends Pick<GlobalState, 'pair' | 'phase' | 'number' | 'promotion' | 'lastOffer' | 'isArmed' | 'stale'> {
@@ -32,7 +28,7 @@ export interface View
   readonly lsn: Lsn;
   /** The newest durable state of a secondary region that is following. Otherwise null. */
   readonly position: Position | null;
-  readonly settings: ReplicatedSettings;
+  readonly settings: SqlSettings;
 }
 
 /** The target of a backtrack: in the primary region's LSNs and, if known, in the secondary region's. */
@@ -87,7 +83,7 @@ export const EMPTY_REPLY: RegionReply = {
 
 /** The first copy is a header, pages in ascending order, and an end. */
 export type CopyFrame =
-  | (ReplicatedSettings & {
+  | (SqlSettings & {
       readonly kind: 'header';
       readonly to: string;
       readonly from: string;

@@ -1,10 +1,12 @@
 /** The admin routes that list, create, drop, configure and fail over volumes. */
 import * as v from 'valibot';
+import { mapSettings } from '../../../src/register/settings.ts';
 import { readableVolumes } from '../../timelines/volume-tree.ts';
 import { mayRead } from '../access/require.ts';
 import { flag, text } from './body.ts';
 import { route } from './route.ts';
 
+const SETTINGS = mapSettings(() => v.optional(flag));
 const PAGES = 'must be a whole number of pages, at least 1';
 
 export const VOLUME_ROUTES = {
@@ -29,8 +31,7 @@ export const VOLUME_ROUTES = {
     body: v.object({
       name: text,
       pgPages: v.optional(v.pipe(v.number(PAGES), v.integer(PAGES), v.minValue(1, PAGES))),
-      foreignKeys: v.optional(flag),
-      concurrentTransactions: v.optional(flag),
+      ...SETTINGS,
     }),
     status: 201,
     handle: ({ node, body: { name, ...settings } }) => node.createVolume(name, settings),
@@ -50,7 +51,7 @@ export const VOLUME_ROUTES = {
   'PUT /-/volumes/NAME/settings': route({
     what: 'changes the volume settings',
     need: { volume: 'schema' },
-    body: v.object({ foreignKeys: v.optional(flag), concurrentTransactions: v.optional(flag) }),
+    body: v.object(SETTINGS),
     handle: ({ node, name, body }) => node.timelines.changeSettings(name, body),
   }),
   // Another compute node sends this request after it has changed the settings.

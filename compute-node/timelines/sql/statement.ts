@@ -14,6 +14,7 @@
  *
  * Where no volume is named, it is the one of the connection.
  */
+import type { SettingsChange } from '../../../src/register/settings.ts';
 
 export type TimelineStatement =
   | {
@@ -28,12 +29,7 @@ export type TimelineStatement =
       readonly of: string | null;
       readonly at: string | null;
     }
-  | {
-      readonly kind: 'alter-volume';
-      readonly volume: string | null;
-      readonly foreignKeys?: boolean;
-      readonly concurrentTransactions?: boolean;
-    }
+  | ({ readonly kind: 'alter-volume'; readonly volume: string | null } & SettingsChange)
   | { readonly kind: 'drop-volume'; readonly name: string }
   | { readonly kind: 'drop-snapshot'; readonly name: string; readonly of: string | null }
   | { readonly kind: 'backtrack'; readonly volume: string | null; readonly to: string }

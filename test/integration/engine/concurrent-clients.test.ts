@@ -23,8 +23,7 @@ const engine = await openEngine({
   workerUrl: engineWorkerUrl,
   limits: testLimits,
 });
-// This is the effect of the volume setting.
-engine.beginConcurrently(true);
+engine.applySettings({ foreignKeys: true, concurrentTransactions: true });
 
 afterAll(() => engine.close());
 

@@ -1,0 +1,38 @@
+/**
+ * Declares the settings that apply to every client of a volume. Engines, backups, deployments and regions pass
+ * them on as one value. The formats that store or send them name each field, because a new field needs a level.
+ */
+
+export interface SqlSettings {
+  /** Whether foreign keys are enforced by default. A client can override it. */
+  readonly foreignKeys: boolean;
+  /** Whether an interactive BEGIN IMMEDIATE is concurrent. */
+  readonly concurrentTransactions: boolean;
+}
+
+export type SettingName = keyof SqlSettings;
+
+/** The settings that a user changes or chooses. The others keep their value. */
+export type SettingsChange = Partial<SqlSettings>;
+
+/** The settings as any release may have stored or sent them. The first had only `foreignKeys`. */
+export type StoredSettings = SettingsChange & Pick<SqlSettings, 'foreignKeys'>;
+
+/** The settings of a new volume. A setting that an older release did not store has its default too. */
+const DEFAULTS: SqlSettings = { foreignKeys: true, concurrentTransactions: false };
+
+const NAMES = Object.keys(DEFAULTS) as readonly SettingName[];
+
+/** Returns an object with one field for each setting. */
+export function mapSettings<T>(fieldOf: (name: SettingName) => T): Record<SettingName, T> {
+  return Object.fromEntries(NAMES.map((name) => [name, fieldOf(name)])) as Record<SettingName, T>;
+}
+
+/** Returns only the settings of `source`, with the default for each one that it lacks. */
+export function sqlSettingsOf(source: SettingsChange): SqlSettings {
+  return mapSettings((name) => source[name] ?? DEFAULTS[name]);
+}
+
+export function areSameSettings(a: SqlSettings, b: SqlSettings): boolean {
+  return NAMES.every((name) => a[name] === b[name]);
+}
