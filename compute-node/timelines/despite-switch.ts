@@ -1,9 +1,9 @@
 /** Keeps a change of a volume's settings from being lost in a deployment's switch (deploy/settings.ts). */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
-import { deploymentOf } from '../../src/register/deployment.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import { retryUntilDeadline } from '../cluster/io/retry.ts';
 import type { ComputeContext } from './context.ts';
+import { isLosingName } from './name-history.ts';
 
 const POLICY = {
   /** A switch that stalls is given up well before. */
@@ -25,8 +25,7 @@ export function despiteSwitch<T>(
   return retryUntilDeadline(context, POLICY, async () => {
     const named = await volumes.lookup(name);
     const result = await change(named);
-    const mode = await readMode?.(named.volume);
-    if (deploymentOf(mode)?.name !== name || mode?.kind === 'writable') return result;
+    if (!isLosingName(await readMode?.(named.volume), name)) return result;
     attempts += 1;
     if (attempts > PATIENT_ATTEMPTS) {
       // Opening the volume completes the switch or gives it up.

@@ -15,13 +15,12 @@
  *    ORPHAN_AGE_MS after it was first seen nameless, or after its creator last wrote its retention register.
  *    Its name register is then read again, because a listing alone never justifies removing a name.
  * 4. A volume is never cleaned up while a deployment may be moving its name, or because of a name that it had
- *    before a switch.
+ *    before a switch (name-history.ts).
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Timer } from '../../src/env/env.ts';
 import type { Lsn, NodeId, VolumeId } from '../../src/log/lsn.ts';
 import { decodeManifest, decodeRetention, encodeRetention } from '../../src/register/codec.ts';
-import { deploymentOf, namingOf } from '../../src/register/deployment.ts';
 import { modeRefusal } from '../../src/register/mode.ts';
 import { placeOf } from '../../src/register/place.ts';
 import { REGISTER_FORMAT, type RetentionValue } from '../../src/register/values.ts';
@@ -32,6 +31,7 @@ import { volumeDropped } from '../log/write/writer-errors.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
 import { MOVED_OR_UNAVAILABLE, retryWhileMoving } from '../cluster/io/retry-while-moving.ts';
 import type { ComputeContext } from './context.ts';
+import { isKeptByDeployment } from './name-history.ts';
 import { keyPrefix } from './open-points-in-time.ts';
 import { childOf, clonePin, isClonePin, type Pin, unpin } from './pins.ts';
 
@@ -120,7 +120,7 @@ export class Drops {
    * known to have a record.
    */
   async clearAway(named: NamedVolume, standing: ReadonlySet<VolumeId> = new Set()): Promise<void> {
-    if (await this.#isDeployed(named)) return;
+    if (await isKeptByDeployment(this.#context, named)) return;
     await this.#context.directory.takeName(named);
     const { bytes, value } = await this.#markDropped(named);
     await this.#notify(named, bytes);
@@ -287,21 +287,6 @@ export class Drops {
     const { content } = await registers.readVolume('retention', named.volume, placeOf(named));
     const isDropped = content.value !== null && decodeRetention(content.value).dropped;
     return { isDropped, version: content.version };
-  }
-
-  /** Returns true if invariant 4 protects the volume, whose name in `named` may be outdated. */
-  async #isDeployed(named: NamedVolume): Promise<boolean> {
-    const { readMode } = this.#context;
-    const mode = await readMode?.(named.volume);
-    const naming = namingOf(mode);
-    const member = deploymentOf(mode);
-    if (naming === null || member?.role === 'draft') return false;
-    // A deployment that is still being created may have lost the name to a drop.
-    const isCreating = member?.role === 'live' && member.phase === 'creating';
-    if ((member !== null && !isCreating) || (await this.#isNamed({ ...named, name: naming.name })))
-      return true;
-    // Another deployment may have moved the name between the two reads.
-    return (await readMode?.(named.volume))?.id !== mode?.id;
   }
 
   async #isNamed({ name, volume }: NamedVolume): Promise<boolean> {

@@ -11,14 +11,6 @@
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn, PgIndex, VolumeId } from '../../src/log/lsn.ts';
 import {
-  deploymentOf,
-  namingOf,
-  otherSide,
-  precedesSwitch,
-  standbyName,
-} from '../../src/register/deployment.ts';
-import type { VolumeMode } from '../../src/register/mode.ts';
-import {
   type ManifestValue,
   REGISTER_FORMAT,
   type RetentionValue,
@@ -26,7 +18,7 @@ import {
 } from '../../src/register/values.ts';
 import { clockBehindError, skewedTimeError, stampLeadMicros } from '../../src/timeline/clock-skew.ts';
 import { isRetained } from '../../src/timeline/retained.ts';
-import { formatPointInTime, formatTime, type PointInTime } from '../../src/timeline/point-in-time.ts';
+import type { PointInTime } from '../../src/timeline/point-in-time.ts';
 import {
   type AgoFrom,
   ANY_TIME,
@@ -47,6 +39,7 @@ import type { OpenedVolume } from '../volumes/registry.ts';
 import { MOVED_OR_UNAVAILABLE, retryWhileMoving } from '../cluster/io/retry-while-moving.ts';
 import type { ResolvedPointInTime } from './api.ts';
 import type { ComputeContext } from './context.ts';
+import { isLiveSide, sinceSwitch } from './name-history.ts';
 import type { PointInTimeJson } from './primary-access.ts';
 import { droppedMeanwhile } from './pins.ts';
 import { readManifest, readRetention } from './volume-registers.ts';
@@ -171,8 +164,7 @@ export class PointInTimeResolver {
     reading.catch(() => undefined);
     const [named] = await Promise.all([volumes.lookup(name), log.confirmReadable()]);
     if (named.volume !== log.volume) {
-      if (deploymentOf(mode)?.role === 'live')
-        throw new TidemarkError('DEPOSED', `volume '${name}' was switched`);
+      if (isLiveSide(mode)) throw new TidemarkError('DEPOSED', `volume '${name}' was switched`);
       throw new TidemarkError('VOLUME_DROPPED', `volume '${name}' was dropped and recreated`, {
         nextStep: 'Retry the request.',
       });
@@ -366,50 +358,6 @@ export class PointInTimeResolver {
       tailOf(pg, bounds.throughLsn),
     );
   }
-}
-
-/** Rejects with GONE if clients of the name used another volume at that point in time. */
-async function sinceSwitch(
-  resolving: Promise<ResolvedPoint>,
-  pointInTime: PointInTime | null,
-  mode: VolumeMode | undefined,
-): Promise<ResolvedPoint> {
-  const naming = namingOf(mode);
-  const last = naming?.periods.at(-1);
-  if (naming === null || last?.from == null || last.to !== null) return resolving;
-  if (pointInTime === null) return resolving;
-  const when = formatPointInTime(pointInTime);
-  const member = deploymentOf(mode);
-  const elsewhere =
-    member?.role === 'live' && member.hasSwitched
-      ? `${standbyName(naming.name, otherSide(member.side))}@${when}`
-      : null;
-  if (pointInTime.kind === 'snapshot') {
-    return resolving.catch((error: unknown) => {
-      if (elsewhere === null || !isTidemarkError(error, 'SNAPSHOT_NOT_FOUND')) throw error;
-      throw new TidemarkError(error.code, error.message, {
-        nextStep: `If it was created before the switch of the deployment, use ${elsewhere}.`,
-      });
-    });
-  }
-  const resolved = await resolving.catch((error: unknown) => {
-    const isOfOther =
-      pointInTime.kind === 'lsn' && isTidemarkError(error, 'CUT') && precedesSwitch(naming, pointInTime.lsn);
-    if (isOfOther || (isTidemarkError(error, 'BEFORE_CREATION') && naming.periods[0]?.from !== null))
-      return null;
-    throw error;
-  });
-  if (resolved !== null && !precedesSwitch(naming, resolved.point.lsn)) return resolved;
-  throw new TidemarkError(
-    'GONE',
-    `${when} is before the switch of a deployment at ${formatTime(last.from.micros)}, when '${naming.name}' was another volume`,
-    {
-      nextStep:
-        elsewhere !== null
-          ? `Use ${elsewhere}.`
-          : 'That volume was dropped when the deployment finished. Restore the point in time from a backup.',
-    },
-  );
 }
 
 /**
