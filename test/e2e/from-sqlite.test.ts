@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, expect, it } from 'vitest';
+import type { BackupStatus } from '../../compute-node/backup/status.ts';
 import { MAX_DEADLINE_FACTOR } from '../../src/base/deadlines.ts';
 import { freePort } from '../support/free-port.ts';
 import { MAIN } from '../support/real-cluster.ts';
@@ -61,14 +62,16 @@ async function restartCluster(command: string): Promise<void> {
   });
 }
 
-/** Waits over HTTP, where the guide's reader repeats `backup status`. */
-function untilBackedUp(): Promise<void> {
-  const isCurrent = async (volume: string): Promise<boolean> => {
-    const response = await fetch(`${url}/-/volumes/${volume}/backup`, { method: 'POST' });
-    return ((await response.json()) as { isCurrent?: boolean }).isCurrent === true;
-  };
-  return until(async () => (await isCurrent('main')) && (await isCurrent('shop')), 'a current backup', {
-    interval: 100,
+/** Waits over HTTP for the state in which the guide's reader stops repeating `backup status`. */
+async function untilBackedUp(): Promise<void> {
+  const request = async (method: string, path: string) => (await fetch(url + path, { method })).json();
+  await expect.poll(() => request('POST', '/-/volumes/shop/backup')).toMatchObject({ isCurrent: true });
+  await until(async () => {
+    const { volumes } = (await request('GET', '/-/backup')) as BackupStatus;
+    const shop = volumes.find(({ name }) => name === 'shop');
+    const isRestorable =
+      shop?.lagMs === 0 && shop.copying === null && shop.backup?.restorable[0] !== undefined;
+    return isRestorable && volumes.every(({ error }) => error === null);
   });
 }
 
@@ -78,7 +81,7 @@ function normalized(output: string): string {
     .replaceAll(` --url ${url}`, '')
     .replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, 'TIME')
     .replace(/(lsn:|LSN )\d+/g, '$1N')
-    .replace(/\b[\d.]+ (?:µs|ms|s)\b/g, 'DURATION')
+    .replace(/\b(?:\d+ min )?[\d.]+ m?s\b/g, 'DURATION')
     .replace(/\b[\d.]+ KiB\b/g, 'SIZE')
     .replace(/ +/g, ' ')
     .trim();
