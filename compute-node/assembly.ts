@@ -33,9 +33,9 @@ import type { Engines } from './volumes/engines.ts';
 import { VolumeModes } from './volumes/modes.ts';
 import { OpenVolumes, type OpenVolumesOptions } from './volumes/open.ts';
 import { VolumeLocator } from './volumes/routing/locator.ts';
-import { OutgoingFailovers } from './volumes/routing/outgoing-failovers.ts';
 import { PlannedFailovers } from './volumes/routing/planned-failovers.ts';
 import { ReadReplicas } from './volumes/routing/read-replicas.ts';
+import { nextPrimaryIn } from './volumes/transitions.ts';
 
 export interface NodeEnvironment {
   readonly clock: Clock;
@@ -121,7 +121,7 @@ export function assembleNode(options: AssemblyOptions): NodeParts {
   const { advertiseUrl: url, commitTimeoutMs, idleCloseMs, pgPages, windowMs } = settings;
   const { nodes, primaries } = transports;
   const { clients } = nodes;
-  const { timers, logger } = environment;
+  const { timers } = environment;
 
   nodes.update(directory.cluster.nodes);
   const links = new StorageLinks({
@@ -155,24 +155,27 @@ export function assembleNode(options: AssemblyOptions): NodeParts {
     ...(idleCloseMs === undefined ? {} : { idleCloseMs }),
   });
   const replicas = new ReadReplicas({ ...environment, volumes, peers, links });
-  const outgoingFailovers = new OutgoingFailovers({ incarnation, volumes, peers, timers, logger });
   const locator = new VolumeLocator({
     ...environment,
     incarnation,
-    outgoingFailovers,
     volumes,
     peers,
     replicas,
     others: async () =>
       (await computeNodes.others()).map((other) => ({ computeId: other.incarnation, url: other.url })),
   });
-  const failovers = new PlannedFailovers({ volumes, computeNodes, outgoingFailovers, locator, logger });
+  const failovers = new PlannedFailovers({
+    ...environment,
+    incarnation,
+    volumes,
+    computeNodes,
+    peers,
+    locator,
+  });
   const servedLinks = new ServedLinks({
     ...environment,
     volumes,
-    // While its mode changes, a volume briefly has no primary. Other nodes must not take it over then.
-    nextPrimary: (volume) =>
-      locator.nextPrimary(volume) ?? (volumes.isManagedHere(volume) ? { computeId: incarnation, url } : null),
+    nextPrimary: (volume) => nextPrimaryIn(volumes.stateOf(volume), { computeId: incarnation, url }),
   });
 
   const members = (name: string): Promise<MembersAccess> =>
@@ -232,7 +235,6 @@ export function assembleNode(options: AssemblyOptions): NodeParts {
     commitTimeoutMs,
     followSettings: (name) => timelines.followSettings(name),
     clearAway: (named) => timelines.giveUp(named),
-    isFailingOver: (name) => locator.nextPrimary(name) !== null,
   });
 
   const leave = async (): Promise<void> => {

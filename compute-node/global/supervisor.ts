@@ -9,6 +9,7 @@ import { KeyedMutex } from '../cluster/io/keyed-mutex.ts';
 import { Ineligible } from '../volumes/eligibility.ts';
 import { modeChanged } from '../volumes/modes.ts';
 import type { VolumeWatcher } from '../volumes/opener.ts';
+import { successorIn } from '../volumes/transitions.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
 import type { GlobalContext } from './link/context.ts';
 import { PrimaryGate } from './gate.ts';
@@ -93,7 +94,7 @@ export class GlobalSupervisor implements VolumeWatcher {
   async open(name: string): Promise<OpenedVolume> {
     if (this.#isStopped) throw new TidemarkError('UNAVAILABLE', 'this compute node is stopping');
     // During a planned failover, the other region's frequent requests must not make this node reopen the volume.
-    if (this.#context.isFailingOver(name)) throw modeChanged(name);
+    if (successorIn(this.#context.volumes.stateOf(name)) !== null) throw modeChanged(name);
     return this.#context.volumes.get(name);
   }
 

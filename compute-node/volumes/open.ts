@@ -102,24 +102,6 @@ export class OpenVolumes {
     return this.#registry.enter(name, (onEnded) => this.#opener.open(takeOver, onEnded));
   }
 
-  /**
-   * Runs a planned failover. A backtrack or a change of mode reopens the volume, so neither may overlap it.
-   * Once `failOver` has released the volume, this node does not take it over again until `failOver` has ended.
-   */
-  handOver(name: string, failOver: () => Promise<void>): Promise<void> {
-    return this.transition(name, 'failover', async (guard) => {
-      await guard.current();
-      await failOver();
-    });
-  }
-
-  /** Closes the volume on this node, after giving open transactions `drainMs` to finish. */
-  async release(name: string, reason: TidemarkError, drainMs: number): Promise<void> {
-    const opened = await this.peek(name)?.catch(() => null);
-    await opened?.engine.drain(drainMs);
-    await this.end(name, reason);
-  }
-
   /** Registers a watcher. Call it before the first volume is opened. */
   watch(watcher: VolumeWatcher): void {
     this.#opener.watch(watcher);
@@ -242,13 +224,6 @@ export class OpenVolumes {
     return this.transition(named.name, 'adopt', (guard) =>
       guard.reopen(reason, { ...how, find: () => named, force: true }),
     );
-  }
-
-  /** Returns true if the volume is open here with a mode, or is being reopened here to change its mode. */
-  isManagedHere(name: string): boolean {
-    const state = this.stateOf(name);
-    const isReopening = state.kind === 'changing' && (state.by === 'mode' || state.by === 'adopt');
-    return isReopening || state.volume?.mode !== undefined;
   }
 
   /** Resolves once the next `count` volumes can be opened without waiting for a thread. */

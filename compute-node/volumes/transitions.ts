@@ -66,7 +66,8 @@ export function successorIn(state: SlotState<unknown>): Peer | null {
 /**
  * Returns the node at which another node should repeat a request that `self` has refused, or null if it must
  * search for the primary. A volume with a mode briefly has no primary whenever the mode changes, and other
- * nodes must not take it over then.
+ * nodes must not take it over then. A cached primary is never passed on, because two nodes with outdated
+ * entries would send requests to each other forever.
  */
 export function nextPrimaryIn(state: SlotState<{ readonly mode?: unknown }>, self: Peer): Peer | null {
   const returnsHere = state.kind === 'changing' && (state.by === 'mode' || state.by === 'adopt');

@@ -6,7 +6,6 @@ import type { Dial } from '../../compute-node/peers/links.ts';
 import type { FromPrimary, PeerChannel, ToPrimary } from '../../compute-node/peers/messages.ts';
 import { SqlEngines } from '../../compute-node/volumes/engines.ts';
 import { SlotGuard } from '../../compute-node/volumes/guard.ts';
-import { OpenVolumes } from '../../compute-node/volumes/open.ts';
 import { VolumeLocator } from '../../compute-node/volumes/routing/locator.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
 import { InProcessCluster } from '../support/in-process-cluster.ts';
@@ -55,15 +54,14 @@ const isOpenAt = (name: string): boolean[] =>
 
 it('waits for a change of mode, which would take the volume back', async () => {
   const opened = await openAtFirst('changed');
-  const handOvers = vi.spyOn(OpenVolumes.prototype, 'handOver');
   const takes = vi.spyOn(PeerLink.prototype, 'take');
   const { reopen } = SlotGuard.prototype;
   let moving: Promise<unknown> | undefined;
   vi.spyOn(SlotGuard.prototype, 'reopen').mockImplementationOnce(async function (this: SlotGuard, ...args) {
     moving = first.failOver('changed', 'c2');
-    await until(() => handOvers.mock.calls.length + takes.mock.calls.length > 0);
+    const reopened = await reopen.apply(this, args);
     expect(takes).not.toHaveBeenCalled();
-    return reopen.apply(this, args);
+    return reopened;
   });
   await first.modes.change(opened, WRITABLE);
   await moving;
@@ -72,20 +70,17 @@ it('waits for a change of mode, which would take the volume back', async () => {
 
 it('starts no takeover at the old primary until the next primary has the volume', async () => {
   await openAtFirst('wanted');
-  const { release } = OpenVolumes.prototype;
+  const { close } = SlotGuard.prototype;
   let wanted: Promise<unknown> | undefined;
-  let opening: readonly string[] = [];
-  vi.spyOn(OpenVolumes.prototype, 'release').mockImplementationOnce(async function (
-    this: OpenVolumes,
-    ...args
-  ) {
-    await release.apply(this, args);
+  const opens = vi.spyOn(SqlEngines.prototype, 'open');
+  vi.spyOn(SlotGuard.prototype, 'close').mockImplementationOnce(async function (this: SlotGuard, ...args) {
+    await close.apply(this, args);
     wanted = first.volume('wanted').catch((error: unknown) => error);
     await new Promise(setImmediate);
-    opening = this.names();
+    // Only the next primary is opening the volume.
+    expect(opens).toHaveBeenCalledOnce();
   });
   await first.failOver('wanted', 'c2');
-  expect(opening).not.toContain('wanted');
   expect(await wanted).toMatchObject({ code: 'VOLUME_HELD' });
 });
 

@@ -65,7 +65,6 @@ export function computeNode(
     ...{ ...parts, links, volumes, regions, followSettings: nothing, clearAway: nothing },
     modes: new VolumeModes({ ...parts, volumes }),
     bulkLoader: new NodeBulkLoader({ ...parts, giveUp: nothing }),
-    isFailingOver: () => false,
     readMode: (volume: VolumeId) => directory.settings.readMode(volume),
   } as unknown as GlobalContext;
   const global = new GlobalDatabases(context);

@@ -15,8 +15,6 @@ export interface GlobalContext extends ComputeContext {
   readonly followSettings: (name: string) => Promise<void>;
   /** Cleans up a volume that has lost its name. */
   readonly clearAway: (named: NamedVolume) => Promise<void>;
-  /** Returns true while this node hands the volume to another compute node. */
-  readonly isFailingOver: (name: string) => boolean;
 }
 
 /** The regions of a compute node that was started without any. */

@@ -12,9 +12,9 @@ import type { EngineConnection } from '../../engine/api.ts';
 import type { PeerLinks } from '../../peers/links.ts';
 import type { Peer } from '../../peers/messages.ts';
 import type { ReadReplica, ReadReplicas } from './read-replicas.ts';
-import type { OutgoingFailovers } from './outgoing-failovers.ts';
 import { Ineligible } from '../eligibility.ts';
 import type { OpenVolumes } from '../open.ts';
+import { successorIn } from '../transitions.ts';
 
 /** How long a request waits for the volume to have a primary before it fails. */
 const PRIMARY_TIMEOUT_MS = 15_000;
@@ -26,10 +26,9 @@ const RETRY_MS = 25;
 interface VolumeLocatorOptions {
   /** The id of this compute node's incarnation. */
   readonly incarnation: string;
-  readonly volumes: Pick<OpenVolumes, 'get' | 'peek'>;
+  readonly volumes: Pick<OpenVolumes, 'get' | 'peek' | 'stateOf'>;
   readonly peers: PeerLinks;
   readonly replicas: Pick<ReadReplicas, 'peek' | 'whenOpen'>;
-  readonly outgoingFailovers: Pick<OutgoingFailovers, 'inProgress'>;
   /** Lists the other compute nodes, which are asked to open a volume that this one must not. */
   readonly others?: () => Promise<readonly Peer[]>;
   readonly clock: Clock;
@@ -72,14 +71,6 @@ export class VolumeLocator {
     this.#successors = successors;
   }
 
-  /**
-   * Returns the target of a planned failover in progress, or null. Cached primaries are not shared, because
-   * two nodes with outdated entries would send requests to each other forever.
-   */
-  nextPrimary(name: string): Peer | null {
-    return this.#options.outgoingFailovers.inProgress(name)?.next ?? null;
-  }
-
   /** Pauses between two attempts to find a volume's primary. */
   rest(): Promise<void> {
     return pause(this.#options.timers, RETRY_MS);
@@ -119,10 +110,10 @@ export class VolumeLocator {
   }
 
   async #tryConnect(name: string, role: Role): Promise<PrimaryConnection> {
-    const { volumes, peers, outgoingFailovers } = this.#options;
-    const moving = outgoingFailovers.inProgress(name);
-    if (moving !== null) this.#primaries.set(name, moving.next);
-    const isHere = moving === null && volumes.peek(name) !== null;
+    const { volumes, peers } = this.#options;
+    const successor = successorIn(volumes.stateOf(name));
+    if (successor !== null) this.#primaries.set(name, successor);
+    const isHere = successor === null && volumes.peek(name) !== null;
     const known = isHere ? undefined : this.#primaries.get(name);
     if (known !== undefined) {
       const link = await peers.to(known).catch(() => null);

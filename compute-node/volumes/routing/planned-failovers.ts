@@ -1,18 +1,32 @@
-/** Planned failovers move one volume at an operator's request, or all volumes when this node stops. */
+/**
+ * Planned failovers move one volume at an operator's request, or all volumes when this node stops. Clients
+ * notice only a pause.
+ *
+ * 1. The next primary is notified. From then on, requests for the volume wait there.
+ * 2. This node holds back new batches and gives open transactions a bounded time to finish. It then waits for
+ *    its commits to become durable, and releases the storage nodes' lease promises.
+ * 3. The next primary does a normal takeover, and all waiting requests continue there.
+ */
 import type { Logger } from '../../../src/adapters/logger.ts';
+import { deadlinesOf } from '../../../src/base/deadlines.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import type { Timers } from '../../../src/env/env.ts';
 import { nameOfIncarnation } from '../../cluster/incarnation.ts';
 import type { ComputeNodes } from '../../cluster/io/compute-nodes.ts';
-import { KeyedMutex } from '../../cluster/io/keyed-mutex.ts';
-import type { OutgoingFailovers } from './outgoing-failovers.ts';
+import type { PeerLinks } from '../../peers/links.ts';
+import type { Peer } from '../../peers/messages.ts';
+import type { SlotGuard } from '../guard.ts';
 import type { OpenVolumes } from '../open.ts';
 import type { VolumeLocator } from './locator.ts';
 
 export interface PlannedFailoversOptions {
-  readonly volumes: Pick<OpenVolumes, 'get' | 'peek' | 'names'>;
+  /** The id of this compute node's incarnation. */
+  readonly incarnation: string;
+  readonly volumes: Pick<OpenVolumes, 'transition' | 'names'>;
   readonly computeNodes: Pick<ComputeNodes, 'others' | 'leave'>;
-  readonly outgoingFailovers: Pick<OutgoingFailovers, 'failOver'>;
+  readonly peers: Pick<PeerLinks, 'to'>;
   readonly locator: Pick<VolumeLocator, 'leaveTo'>;
+  readonly timers: Timers;
   readonly logger: Logger;
 }
 
@@ -24,24 +38,24 @@ export interface MovedVolume {
 
 export class PlannedFailovers {
   readonly #options: PlannedFailoversOptions;
-  /** A second failover of a volume waits for the first, whose outcome it would otherwise report as its own. */
-  readonly #mutex = new KeyedMutex();
 
   constructor(options: PlannedFailoversOptions) {
     this.#options = options;
   }
 
-  /** Moves the volume to the node `to`, or to the first node that accepts it if `to` is null. */
+  /**
+   * Moves the volume to the node `to`, or to the first node that accepts it if `to` is null. Rejects with
+   * VOLUME_HELD if the volume is elsewhere, also if an earlier failover has just moved it.
+   */
   move(name: string, to: string | null): Promise<MovedVolume> {
-    return this.#mutex.take(name, async () => {
-      await this.#options.volumes.get(name);
-      return this.#move(name, to);
+    return this.#options.volumes.transition(name, 'failover', async (guard) => {
+      await guard.open();
+      return this.#move(guard, name, to);
     });
   }
 
-  async #move(name: string, to: string | null): Promise<MovedVolume> {
-    const { computeNodes, outgoingFailovers } = this.#options;
-    const others = await computeNodes.others();
+  async #move(guard: SlotGuard, name: string, to: string | null): Promise<MovedVolume> {
+    const others = await this.#options.computeNodes.others();
     const called = (id: string | null) =>
       others.filter(
         ({ incarnation }) => id === null || incarnation === id || nameOfIncarnation(incarnation) === id,
@@ -50,7 +64,7 @@ export class PlannedFailovers {
     let failure: unknown = null;
     for (const { incarnation, url } of wanted) {
       try {
-        await outgoingFailovers.failOver(name, { computeId: incarnation, url });
+        await this.#moveTo(guard, name, { computeId: incarnation, url });
         return { name, to: nameOfIncarnation(incarnation), url };
       } catch (error) {
         if (!isTidemarkError(error)) throw error;
@@ -65,6 +79,27 @@ export class PlannedFailovers {
     );
   }
 
+  /** Rejects if `next` is unreachable or fails to take over. The next request then triggers a takeover. */
+  async #moveTo(guard: SlotGuard, name: string, next: Peer): Promise<void> {
+    const { incarnation, peers, timers, logger } = this.#options;
+    const taking = (await peers.to(next)).take(name, incarnation);
+    await taking.hasBegun;
+    const to = nameOfIncarnation(next.computeId);
+    logger.log('info', 'planned failover of a volume', { volume: name, to });
+    guard.directTo(next);
+    try {
+      await guard.drain(deadlinesOf(timers).drainMs);
+      await guard.close(
+        new TidemarkError('DEPOSED', `volume '${name}' has moved to compute node ${to} at ${next.url}`, {
+          nextStep: 'Retry the request. If a transaction was open, retry it from the start.',
+        }),
+      );
+      await taking.isOver;
+    } finally {
+      guard.directTo(null);
+    }
+  }
+
   /** Moves every volume that is open here, also one that is just being opened or reopened. */
   async leave(): Promise<void> {
     const { volumes, computeNodes, locator, logger } = this.#options;
@@ -74,8 +109,8 @@ export class PlannedFailovers {
     if (next.length === 0) return;
     locator.leaveTo(next.map(({ incarnation, url }) => ({ computeId: incarnation, url })));
     const moves = volumes.names().map((name) =>
-      this.#mutex.take(name, async () => {
-        if ((await volumes.peek(name)?.catch(() => null)) != null) await this.#move(name, null);
+      volumes.transition(name, 'failover', async (guard) => {
+        if ((await guard.current()) !== null) await this.#move(guard, name, null);
       }),
     );
     const results = await Promise.allSettled(moves);

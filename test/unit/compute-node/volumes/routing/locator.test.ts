@@ -19,9 +19,8 @@ function locatorAmong(...others: string[]): VolumeLocator {
     connect: () => `a connection to ${computeId}`,
   });
   return new VolumeLocator({
-    volumes: { peek: () => null, get: () => Promise.reject(REFUSAL) },
+    volumes: { stateOf: () => ({ kind: 'closed' }), peek: () => null, get: () => Promise.reject(REFUSAL) },
     peers: { to: linkTo },
-    outgoingFailovers: { inProgress: () => null },
     others: async () => others.map((computeId) => ({ computeId, url: '' })),
     clock: { now: () => ({ monotonicMs: 60_000 * readings++ }) },
     timers: nodeTimers,
