@@ -184,7 +184,6 @@ export function assembleNode(options: AssemblyOptions): NodeParts {
       directory,
       remote: transports.remoteMembers,
       open: () => volumes.get(name),
-      findPrimary: async () => volumes.findPrimary(await volumes.lookup(name)),
     });
   const operations = new NodeOperations({
     ...environment,

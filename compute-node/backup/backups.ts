@@ -9,8 +9,7 @@ import { mayBeStandby } from '../../src/register/deployment.ts';
 import type { VolumeId } from '../../src/log/lsn.ts';
 import { sqlSettingsOf } from '../../src/register/settings.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
-import { VolumeHeld } from '../cluster/io/primary-survey.ts';
-import { MOVED, retryWhileMoving } from '../cluster/io/retry-while-moving.ts';
+import { atPrimary } from '../cluster/io/at-primary.ts';
 import { pause } from '../cluster/io/pause.ts';
 import type { AdministeredLog } from '../log/volume-log.ts';
 import type { OpenVolumes } from '../volumes/open.ts';
@@ -178,13 +177,11 @@ export class Backups implements VolumeWatcher, BackupHooks {
   /** Runs `catchUp` on the volume's primary, whichever node that is. Returns true for a missing volume. */
   catchUpAnywhere(name: string): Promise<boolean> {
     const { primaries, limits } = this.#options;
-    const attempt = (): Promise<boolean> =>
-      this.catchUp(name).catch((error: unknown) => {
-        if (error instanceof VolumeHeld) return primaries.flushBackup(error.primary, name);
-        throw error;
-      });
-    // Another compute node may be taking the volume over just now.
-    const work = retryWhileMoving(this.#options, MOVED, attempt).catch((error: unknown) => {
+    const work = atPrimary(
+      this.#options,
+      () => this.catchUp(name),
+      (primary) => primaries.flushBackup(primary, name),
+    ).catch((error: unknown) => {
       if (!isTidemarkError(error)) throw error;
       return error.code === 'VOLUME_NOT_FOUND';
     });

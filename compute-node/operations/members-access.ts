@@ -2,7 +2,6 @@
  * Gives access to a volume's membership: directly if the volume is open in this process, and otherwise
  * through its primary's admin API. The values are sent unchanged as JSON.
  */
-import { isTidemarkError } from '../../src/base/errors.ts';
 import type { Clock, Timers } from '../../src/env/env.ts';
 import type { NodeId, PgIndex } from '../../src/log/lsn.ts';
 import type { RegisterPlace } from '../../src/register/place.ts';
@@ -11,7 +10,7 @@ import type { MembersAccess } from './segment-mover.ts';
 import type { VolumePrimary } from '../cluster/io/primary-survey.ts';
 import type { VolumeMembers } from '../log/volume-log.ts';
 import type { VolumeDirectory } from '../cluster/io/directory.ts';
-import { MOVED, retryWhileMoving } from '../cluster/io/retry-while-moving.ts';
+import { atPrimary } from '../cluster/io/at-primary.ts';
 import { pointNameAt } from '../log/write/io/register-mover.ts';
 
 const REQUEST_TIMEOUT_MS = 30_000;
@@ -26,25 +25,17 @@ interface MembersSources {
   readonly remote: RemoteMembers;
   /** Opens the volume on this node. Rejects with VOLUME_HELD if another node is the primary. */
   open(): Promise<{ readonly log: { readonly members: VolumeMembers } }>;
-  findPrimary(): Promise<VolumePrimary | null>;
 }
 
 export function accessMembers(name: string, sources: MembersSources): Promise<MembersAccess> {
-  return retryWhileMoving(sources, MOVED, async () => {
-    try {
-      const { log } = await sources.open();
-      return localMembers(
-        () => log.members,
-        (place) => pointNameAt(sources.directory, name, place),
-      );
-    } catch (error) {
-      if (!isTidemarkError(error, 'VOLUME_HELD')) throw error;
-      const primary = await sources.findPrimary();
-      // The primary has closed the volume meanwhile: the retry opens it here.
-      if (primary === null) throw error;
-      return sources.remote(primary, name);
-    }
-  });
+  const here = async (): Promise<MembersAccess> => {
+    const { log } = await sources.open();
+    return localMembers(
+      () => log.members,
+      (place) => pointNameAt(sources.directory, name, place),
+    );
+  };
+  return atPrimary(sources, here, (primary) => sources.remote(primary, name));
 }
 
 /** `onRegistersMoved` must point the volume's name at the new location of its registers. */

@@ -20,7 +20,8 @@ import { KeyedMutex } from '../cluster/io/keyed-mutex.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import { formatPointInTime, type PointInTime } from '../../src/timeline/point-in-time.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
-import { MOVED, retryWhileMoving } from '../cluster/io/retry-while-moving.ts';
+import { atPrimary } from '../cluster/io/at-primary.ts';
+import { VolumeHeld } from '../cluster/io/primary-survey.ts';
 import type { Backtracked, BacktrackOptions } from './api.ts';
 import type { ComputeContext } from './context.ts';
 import type { PointInTimeResolver } from './point-in-time-resolver.ts';
@@ -33,7 +34,7 @@ const MAX_MANIFEST_BYTES = 512 * KIB;
 export class Backtracks {
   readonly #context: ComputeContext;
   readonly #resolver: PointInTimeResolver;
-  /** A mutex per volume, so that its backtracks run one at a time. */
+  /** A volume has one pin for backtracks, so they run one at a time from the pin to the unpin. */
   readonly #mutex = new KeyedMutex();
   /** The unpins of finished backtracks, by volume. They run without delaying the response. */
   readonly #unpinning = new Map<string, Promise<void>>();
@@ -44,15 +45,12 @@ export class Backtracks {
   }
 
   backtrack(name: string, to: PointInTime, options: BacktrackOptions = {}): Promise<Backtracked> {
-    return retryWhileMoving(this.#context, MOVED, async () => {
-      try {
-        await this.#context.volumes.get(name);
-      } catch (error) {
-        if (!isTidemarkError(error, 'VOLUME_HELD')) throw error;
-        return this.#atPrimary(name, to, options, error);
-      }
+    const { volumes, primaries } = this.#context;
+    const here = async (): Promise<Backtracked> => {
+      await volumes.get(name);
       return this.#mutex.take(name, () => this.#backtrack(name, to, options));
-    });
+    };
+    return atPrimary(this.#context, here, (primary) => primaries.backtrack(primary, name, to, options));
   }
 
   /** Resolves when all backtracks and unpins on this node have finished. */
@@ -63,7 +61,7 @@ export class Backtracks {
 
   async #backtrack(name: string, to: PointInTime, options: BacktrackOptions): Promise<Backtracked> {
     await this.#unpinning.get(name);
-    const { directory, logger, random } = this.#context;
+    const { directory, logger, primaries, random } = this.#context;
     const { registers } = directory;
     const resolved = await this.#resolver.resolve(name, to);
     const { named, manifest, point, committedAtMicros } = resolved;
@@ -80,8 +78,8 @@ export class Backtracks {
       ({ leftAtLsn } = await this.#context.volumes.rewind(named, point, reason));
     } catch (error) {
       // Another node took the volume while it was closed here. That node backtracks to the same LSN.
-      if (!isTidemarkError(error, 'VOLUME_HELD')) throw error;
-      return await this.#atPrimary(name, { kind: 'lsn', lsn: point.lsn }, options, error);
+      if (!(error instanceof VolumeHeld)) throw error;
+      return await primaries.backtrack(error.primary, name, { kind: 'lsn', lsn: point.lsn }, options);
     } finally {
       const unpinning = this.#unpin(named, pin.name).finally(() => this.#unpinning.delete(name));
       this.#unpinning.set(name, unpinning);
@@ -103,19 +101,6 @@ export class Backtracks {
         error,
       });
     });
-  }
-
-  async #atPrimary(
-    name: string,
-    to: PointInTime,
-    options: BacktrackOptions,
-    held: TidemarkError,
-  ): Promise<Backtracked> {
-    const { primaries, volumes } = this.#context;
-    const primary = await volumes.findPrimary(await volumes.lookup(name));
-    // The primary has closed the volume meanwhile: the retry opens it here.
-    if (primary === null) throw held;
-    return primaries.backtrack(primary, name, to, options);
   }
 }
 

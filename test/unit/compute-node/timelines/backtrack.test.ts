@@ -3,6 +3,7 @@
  * starts nothing that it cannot finish.
  */
 import { describe, expect, it } from 'vitest';
+import { VolumeHeld } from '../../../../compute-node/cluster/io/primary-survey.ts';
 import { Backtracks } from '../../../../compute-node/timelines/backtrack.ts';
 import type { ComputeContext } from '../../../../compute-node/timelines/context.ts';
 import type { PointInTimeResolver } from '../../../../compute-node/timelines/point-in-time-resolver.ts';
@@ -66,8 +67,6 @@ function setUp(fields: Partial<RetentionValue> = {}) {
     },
     volumes: {
       get: async () => ({}),
-      lookup: async () => ({}),
-      findPrimary: async () => ({ computeId: 'c2', url: 'http://c2' }),
       rewind: (_named: unknown, target: { lsn: Lsn }) => {
         expect(target.lsn).toBe(POINT.lsn);
         pinsInRewind.push(
@@ -128,7 +127,7 @@ describe('a backtrack', () => {
 
   it('is delegated, with the same target, to the node that took over the volume while it was closed here', async () => {
     const { backtrack, onRewind, pins, asked } = setUp();
-    onRewind(() => Promise.reject(new TidemarkError('VOLUME_HELD', 'c2 was faster')));
+    onRewind(() => Promise.reject(new VolumeHeld('main', { computeId: 'c2', url: 'http://c2', ageMs: 0 })));
     expect(await backtrack()).toMatchObject({ undo: 'lsn:1000' });
     expect(asked).toEqual(['http://c2 main {"kind":"lsn","lsn":500}']);
     expect(await pins()).toEqual([]);
