@@ -3,6 +3,7 @@
  * and rejects with VOLUME_HELD elsewhere.
  */
 import { deadlinesOf } from '../../src/base/deadlines.ts';
+import { Deposed } from '../../src/base/deposed.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { deploymentOf, type LiveMember, otherSide, standbyName } from '../../src/register/deployment.ts';
 import { modeRefusal } from '../../src/register/mode.ts';
@@ -374,7 +375,7 @@ export class Deployments {
         `'${standbyNameOf(member)}' does not follow '${name}', so there is nothing to compare`,
         'Finish the deployment.',
       );
-    throw new TidemarkError('DEPOSED', `volume '${name}' was closed on this compute node`, {
+    throw new Deposed('closed', `volume '${name}' was closed on this compute node`, {
       nextStep: 'Retry the request.',
     });
   }

@@ -3,6 +3,7 @@
  * A step that fails halts the deployment and is retried from the stored cursor, with all later changes, so a row
  * that was repaired in the meantime passes. Nothing here delays the live volume's commits.
  */
+import { Deposed } from '../../src/base/deposed.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Timer } from '../../src/env/env.ts';
 import {
@@ -100,7 +101,7 @@ export class FollowLoop {
     do {
       if (signal.aborted) throw new TidemarkError('INTERRUPTED', 'the request was cancelled');
       if (this.#isStopped)
-        throw new TidemarkError('DEPOSED', `volume '${log.name}' was closed on this compute node`);
+        throw new Deposed('closed', `volume '${log.name}' was closed on this compute node`);
       const isDone = await this.#step();
       if (this.halt !== null) throw haltError(this.standbyName, this.halt);
       if (isDone) continue;
@@ -116,7 +117,7 @@ export class FollowLoop {
       const cursor = await session?.applier.readCursor();
       if (session !== undefined && cursor != null) return work(session.plan, cursor, session);
       throw this.halt === null
-        ? new TidemarkError('DEPOSED', `'${this.standbyName}' is being reopened`, {
+        ? new Deposed('closed', `'${this.standbyName}' is being reopened`, {
             nextStep: 'Retry the request.',
           })
         : haltError(this.standbyName, this.halt);

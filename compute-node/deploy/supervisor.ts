@@ -2,7 +2,8 @@
  * Runs the deployments whose live volume is open on this node. Whenever such a volume is opened or closed, it
  * does what the volume's mode calls for: start or stop the follow loop, give up or complete a switch, or finish.
  */
-import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { Deposed } from '../../src/base/deposed.ts';
+import { isTidemarkError } from '../../src/base/errors.ts';
 import { type LiveMember, namingOf } from '../../src/register/deployment.ts';
 import { KeyedMutex } from '../cluster/io/keyed-mutex.ts';
 import type { VolumeWatcher } from '../volumes/opener.ts';
@@ -31,7 +32,7 @@ export class Supervisor implements VolumeWatcher {
   onMode(opened: OpenedVolume): void {
     // The name was looked up before a switch. Serving it now would mix up the two volumes' clients.
     if ((namingOf(opened.mode)?.name ?? opened.name) !== opened.name)
-      throw new TidemarkError('DEPOSED', `the name '${opened.name}' has moved to another volume`, {
+      throw new Deposed('renamed', `the name '${opened.name}' has moved to another volume`, {
         nextStep: 'Retry the request.',
       });
     if (liveOf(opened) !== null) this.#settleSoon(opened.name, 0);

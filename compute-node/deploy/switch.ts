@@ -11,6 +11,7 @@
  *    valid.
  */
 import { openingOf } from '../../src/backup/states.ts';
+import { Deposed } from '../../src/base/deposed.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import {
   type CarriedSettings,
@@ -150,7 +151,7 @@ function headOpening({ runs }: ManifestValue): VolumeState {
 }
 
 function renamed(from: string, to: string): TidemarkError {
-  return new TidemarkError('DEPOSED', `volume '${from}' has become '${to}' in a deployment's switch`, {
+  return new Deposed('renamed', `volume '${from}' has become '${to}' in a deployment's switch`, {
     nextStep: `Connect to '${to}'.`,
   });
 }

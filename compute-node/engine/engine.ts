@@ -10,6 +10,7 @@
  */
 import type { Worker } from 'node:worker_threads';
 import type { Role } from '../../src/access/roles.ts';
+import { Deposed } from '../../src/base/deposed.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { HIGHEST_LEVEL } from '../../src/level/levels.ts';
 import type { ProcessLevel } from '../../src/level/process-level.ts';
@@ -569,7 +570,7 @@ function hasExited({ threadId }: Worker): boolean {
 function asDeposed(reason: Error): TidemarkError {
   return isTidemarkError(reason)
     ? reason
-    : new TidemarkError('DEPOSED', 'a newer writer took over the volume', { cause: reason });
+    : new Deposed('newer-epoch', 'a newer writer took over the volume', { cause: reason });
 }
 
 function sqlRoleOf(role: Role): SqlRole {

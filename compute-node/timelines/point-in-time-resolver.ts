@@ -8,6 +8,7 @@
  * 4. If there is no primary, this node takes the volume over first, because a crashed writer may never have
  *    reported its last commits.
  */
+import { Deposed } from '../../src/base/deposed.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn, PgIndex, VolumeId } from '../../src/log/lsn.ts';
 import {
@@ -164,7 +165,7 @@ export class PointInTimeResolver {
     reading.catch(() => undefined);
     const [named] = await Promise.all([volumes.lookup(name), log.confirmReadable()]);
     if (named.volume !== log.volume) {
-      if (isLiveSide(mode)) throw new TidemarkError('DEPOSED', `volume '${name}' was switched`);
+      if (isLiveSide(mode)) throw new Deposed('renamed', `volume '${name}' was switched`);
       throw new TidemarkError('VOLUME_DROPPED', `volume '${name}' was dropped and recreated`, {
         nextStep: 'Retry the request.',
       });

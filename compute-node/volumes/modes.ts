@@ -8,6 +8,7 @@
  * 3. A change of kind takes effect through a forced takeover, which fences every primary that read the old
  *    mode. After a change that failed, the volume is closed, because the stored mode is then unknown.
  */
+import { Deposed } from '../../src/base/deposed.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Random, Timers } from '../../src/env/env.ts';
 import type { VolumeId } from '../../src/log/lsn.ts';
@@ -139,7 +140,7 @@ export class VolumeModes {
 
 /** DEPOSED makes connections retry their batch, by the volume's name. */
 export function modeChanged(name: string): TidemarkError {
-  return new TidemarkError('DEPOSED', `volume '${name}' was reopened, because its mode changed`, {
+  return new Deposed('mode', `volume '${name}' was reopened, because its mode changed`, {
     nextStep: 'Retry the request. If a transaction was open, retry it from the start.',
   });
 }

@@ -3,7 +3,8 @@
  * is taken over on first use. Whatever drains, closes or reopens it afterwards does so in a `transition`.
  */
 import type { Role } from '../../src/access/roles.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
+import { Deposed } from '../../src/base/deposed.ts';
+import type { TidemarkError } from '../../src/base/errors.ts';
 import type { Timer } from '../../src/env/env.ts';
 import { type Lsn, NO_LSN } from '../../src/log/lsn.ts';
 import { QuorumSet } from '../../src/quorum/quorum-set.ts';
@@ -189,7 +190,7 @@ export class OpenVolumes {
     const { past, release } = await this.#registry.holdPast(replicaKey(name), async (onEnded) => {
       const log = await follow();
       const onReplicaEnd = (reason: Error): void =>
-        onEnded(new TidemarkError('DEPOSED', "the feed from the volume's primary ended", { cause: reason }));
+        onEnded(new Deposed('feed-ended', "the feed from the volume's primary ended", { cause: reason }));
       try {
         return { name, log, engine: await this.#options.engines.openReplica(log, onReplicaEnd) };
       } catch (error) {
@@ -248,14 +249,11 @@ export class OpenVolumes {
       const mode = opened?.mode ?? DEFAULT_MODE;
       requireWritable(named.name, mode, 'be backtracked');
       if (opened !== null && opened.log.volume !== named.volume)
-        throw new TidemarkError('DEPOSED', `the name '${named.name}' has moved to another volume`, {
+        throw new Deposed('renamed', `the name '${named.name}' has moved to another volume`, {
           nextStep: 'Check which volume has the name now before you retry.',
         });
       if (opened?.gate?.isOpen === false)
-        throw new TidemarkError(
-          'DEPOSED',
-          `another region may have become the primary region of '${named.name}'`,
-        );
+        throw new Deposed('region', `another region may have become the primary region of '${named.name}'`);
       let leftAtLsn = NO_LSN;
       await guard.reopen(reason, {
         find: () => named,
@@ -284,7 +282,7 @@ export class OpenVolumes {
 
   #closeUnused(name: string): Promise<void> {
     // DEPOSED lets idle connections continue on whichever node reopens the volume.
-    const reason = new TidemarkError('DEPOSED', `volume '${name}' was closed because it was idle`, {
+    const reason = new Deposed('idle', `volume '${name}' was closed because it was idle`, {
       nextStep: 'Retry the request; the volume reopens automatically.',
     });
     return this.end(name, reason).catch(() => undefined);

@@ -12,6 +12,7 @@
  * 3. No request opens a volume during its planned failover. The next primary sends no heartbeats yet, so the
  *    takeover would succeed and take the volume back.
  */
+import { Deposed } from '../../src/base/deposed.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
@@ -332,8 +333,8 @@ function longestIdle(
 
 /** DEPOSED makes an idle connection reopen the volume with its next statement. */
 function evicted(): TidemarkError {
-  return new TidemarkError(
-    'DEPOSED',
+  return new Deposed(
+    'evicted',
     'the volume was closed so that another could be opened (--max-open-volumes)',
     {
       nextStep: 'Retry the request; the volume reopens automatically.',

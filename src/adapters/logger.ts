@@ -5,6 +5,7 @@
  * `fields` identify what a line is about (volume, node, lsn…). An Error among them is written with its cause,
  * and with its code and next step if it is a TidemarkError, or its stack if not.
  */
+import { Deposed } from '../base/deposed.ts';
 import { TidemarkError } from '../base/errors.ts';
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
@@ -85,7 +86,8 @@ function plainError(error: Error, causesLeft: number): object {
   const cause =
     error.cause instanceof Error && causesLeft > 0 ? plainError(error.cause, causesLeft - 1) : undefined;
   if (error instanceof TidemarkError) {
-    return { code: error.code, message: error.message, nextStep: error.nextStep, cause };
+    const why = error instanceof Deposed ? error.why : undefined;
+    return { code: error.code, why, message: error.message, nextStep: error.nextStep, cause };
   }
   return { name: error.name, message: error.message, stack: error.stack, cause };
 }

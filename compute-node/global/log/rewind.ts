@@ -1,5 +1,5 @@
 /** Backtracks a volume that is not writable, to repeat a backtrack or to rejoin. */
-import { TidemarkError } from '../../../src/base/errors.ts';
+import { Deposed } from '../../../src/base/deposed.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import { headRun } from '../../../src/timeline/visibility.ts';
 import { backtrackPin, changeRetention, pinPoint, unpin } from '../../timelines/pins.ts';
@@ -32,13 +32,9 @@ export async function showPosition(link: RegionLink): Promise<void> {
     return;
   }
   await pinTarget(link, own);
-  const reason = new TidemarkError(
-    'DEPOSED',
-    `volume '${name}' was backtracked to follow the primary region`,
-    {
-      nextStep: 'Retry the request.',
-    },
-  );
+  const reason = new Deposed('region', `volume '${name}' was backtracked to follow the primary region`, {
+    nextStep: 'Retry the request.',
+  });
   // If this process stalls, it must not undo what later primaries have written.
   const target = { ...pointOf(log, own), ifHeadIs: headRun(manifest.runs).id };
   await context.volumes.transition(name, 'backtrack', async (guard) => {

@@ -10,6 +10,7 @@
  * 3. A transaction that could not deliver a result is rolled back.
  */
 import type { Role } from '../../../src/access/roles.ts';
+import { Deposed } from '../../../src/base/deposed.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import {
@@ -260,7 +261,7 @@ function withOwnLsn({ state }: RegionLink, event: BatchEvent): BatchEvent {
 }
 
 function notStarted(why: string): TidemarkError {
-  return new TidemarkError('DEPOSED', why, {
+  return new Deposed('region', why, {
     nextStep: 'Retry the request. If a transaction was open, retry it from the start.',
   });
 }

@@ -17,6 +17,7 @@
  * 6. A volume is never opened if its retention register, read after the epoch was won, marks it as dropped.
  */
 import { assertNever } from '../../../src/base/assert.ts';
+import { Deposed } from '../../../src/base/deposed.ts';
 import { TidemarkError, isTidemarkError } from '../../../src/base/errors.ts';
 import { DEFAULT_WINDOW_MS, MAX_REGISTER_BYTES } from '../../../src/base/limits.ts';
 import type { Crc32 } from '../../../src/base/crc32.ts';
@@ -308,8 +309,8 @@ export class TakeOver {
 
   #onDeposed(promised: Epoch, by: string): void {
     const { epoch, name } = this.#options;
-    const error = new TidemarkError(
-      'DEPOSED',
+    const error = new Deposed(
+      'newer-epoch',
       `the takeover of volume '${name.name}' in epoch ${formatEpoch(epoch)} was superseded: ${by} has promised ${formatEpoch(promised)}`,
       { nextStep: 'Another compute node is taking over the volume; retry shortly.' },
     );

@@ -1,10 +1,11 @@
 /** The errors of a writer that cannot accept an MTR or whose epoch has ended. */
+import { Deposed } from '../../../src/base/deposed.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { type Epoch, formatEpoch } from '../../../src/log/epoch.ts';
 
 export function deposedError(epoch: Epoch, by: Epoch): TidemarkError {
-  return new TidemarkError(
-    'DEPOSED',
+  return new Deposed(
+    'newer-epoch',
     `this writer's epoch ${formatEpoch(epoch)} ended: a storage node promised epoch ${formatEpoch(by)}`,
     { nextStep: 'Reopen the volume, or send the request to its new primary.' },
   );

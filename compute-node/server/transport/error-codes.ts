@@ -331,8 +331,9 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
   },
   DEPOSED: {
     status: 503,
-    meaning: 'Another compute node has become the primary of the volume.',
-    advice: 'Retry, or send the request to the new primary.',
+    meaning:
+      'The compute node stopped serving the volume during the request. Another node became the primary, or the volume was closed: because it was idle, to make room, or for a deployment or a change of region.',
+    advice: 'Retry the request on any compute node. If a transaction was open, retry it from the start.',
   },
   DATA_AT_RISK: {
     status: 503,

@@ -9,6 +9,7 @@
  */
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { deadlinesOf } from '../../../src/base/deadlines.ts';
+import { Deposed } from '../../../src/base/deposed.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { Timers } from '../../../src/env/env.ts';
 import { nameOfIncarnation } from '../../cluster/incarnation.ts';
@@ -90,7 +91,7 @@ export class PlannedFailovers {
     try {
       await guard.drain(deadlinesOf(timers).drainMs);
       await guard.close(
-        new TidemarkError('DEPOSED', `volume '${name}' has moved to compute node ${to} at ${next.url}`, {
+        new Deposed('failover', `volume '${name}' has moved to compute node ${to} at ${next.url}`, {
           nextStep: 'Retry the request. If a transaction was open, retry it from the start.',
         }),
       );

@@ -1,0 +1,25 @@
+/**
+ * DEPOSED tells a client to repeat its request by the volume's name, whatever has ended this node's service of
+ * the volume. The cause stays inside the process, where it appears in the log.
+ */
+import { TidemarkError } from './errors.ts';
+
+export type DeposedCause =
+  | 'newer-epoch' // another takeover has fenced this node
+  | 'failover' // a planned failover has moved the volume
+  | 'idle' // the volume was closed because nothing used it
+  | 'evicted' // the volume was closed to make room for another
+  | 'mode' // the volume was reopened, or its mode has changed
+  | 'renamed' // a deployment's switch has moved the name
+  | 'region' // the volume follows another region, or may have to
+  | 'feed-ended' // a read replica has lost its primary
+  | 'closed'; // an operation found the volume closed, for one of the causes above
+
+export class Deposed extends TidemarkError {
+  readonly why: DeposedCause;
+
+  constructor(why: DeposedCause, message: string, details?: ConstructorParameters<typeof TidemarkError>[2]) {
+    super('DEPOSED', message, details);
+    this.why = why;
+  }
+}
