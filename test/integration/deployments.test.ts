@@ -11,6 +11,7 @@ import { type Client, createClient } from '@libsql/client';
 import Database from 'libsql';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import type { ChangeEvent } from '../../compute-node/changes/format/events.ts';
+import { MAX_DEADLINE_FACTOR } from '../../src/base/deadlines.ts';
 import { ChangeMirror } from '../support/change-mirror.ts';
 import { MAIN, RealCluster } from '../support/real-cluster.ts';
 import { startReplicaProcess } from '../support/replica-process.ts';
@@ -20,7 +21,7 @@ import { eventually, until } from '../support/until.ts';
 const TOKEN = 'administrator';
 const AUTH = { authorization: `Bearer ${TOKEN}` };
 const POLLING = { interval: 100 };
-const WRITE_INTERVAL_MS = 50;
+const WRITE_INTERVAL_MS = 100;
 const FRAMEWORKS = join(import.meta.dirname, '../frameworks');
 const DRIZZLE_KIT = join(FRAMEWORKS, 'node_modules/drizzle-kit/bin.cjs');
 const execute = promisify(execFile);
@@ -38,7 +39,12 @@ beforeAll(async () => {
     TIDEMARK_BACKUP: store,
     TIDEMARK_BACKUP_VOLUMES: 'app',
   };
-  cluster = await RealCluster.start({ pgPages: 512, environment, separate: [] });
+  cluster = await RealCluster.start({
+    pgPages: 512,
+    environment,
+    separate: [],
+    deadlineFactor: MAX_DEADLINE_FACTOR,
+  });
   await cluster.startCompute('compute-2');
 });
 
@@ -78,26 +84,6 @@ async function admin(method: string, path: string, body?: object): Promise<Recor
   return JSON.parse(text.trim().split('\n').at(-1) ?? '');
 }
 
-/** Retries after the errors of a busy machine, on which a process can stall until its peers give up on it. */
-async function despiteStalls<T>(work: () => Promise<T>): Promise<T> {
-  for (;;) {
-    try {
-      return await work();
-    } catch (error) {
-      if (!/NO_QUORUM|lost the connection|sent nothing|disconnected|terminated/.test(String(error)))
-        throw error;
-    }
-  }
-}
-
-/** On a busy machine, a switch may also be given up because of its time limits. */
-async function moveTo(side: 'blue' | 'green', volume: string): Promise<void> {
-  await eventually(async () => {
-    if ((await admin('GET', `deployments/${volume}`)).live === side) return;
-    await admin('POST', `deployments/${volume}/${side === 'green' ? 'switch' : 'rollback'}`, {});
-  }, POLLING);
-}
-
 function clientOf(volume: string, { node = 'compute-2', authToken = TOKEN, scheme = 'http' } = {}): Client {
   const client = createClient({ url: `${scheme}://${cluster.addressOf(node)}/${volume}/`, authToken });
   onTestFinished(() => client.close());
@@ -105,20 +91,16 @@ function clientOf(volume: string, { node = 'compute-2', authToken = TOKEN, schem
 }
 
 async function rows(volume: string, sql: string): Promise<string[]> {
-  return (await despiteStalls(() => clientOf(volume).execute(sql))).rows
-    .map((row) => JSON.stringify(Array.from(row)))
-    .sort();
+  return (await clientOf(volume).execute(sql)).rows.map((row) => JSON.stringify(Array.from(row))).sort();
 }
 
 /** Creates the volume with compute-1 as its primary, so that everything else is forwarded. */
 async function createVolume(name: string, script: string): Promise<void> {
   await admin('POST', 'volumes', { name });
-  const client = clientOf(name, { node: 'compute-1' });
-  await despiteStalls(() => client.execute('SELECT 1'));
-  await client.executeMultiple(script);
+  await clientOf(name, { node: 'compute-1' }).executeMultiple(script);
 }
 
-/** `ended` resolves with the stream's error. */
+/** Applies a change stream to the mirror in the background, and notes its switches and its error. */
 async function mirrorOf(volume: string, mirror = new ChangeMirror()) {
   const abort = new AbortController();
   onTestFinished(() => abort.abort());
@@ -146,13 +128,8 @@ async function mirrorOf(volume: string, mirror = new ChangeMirror()) {
 it('runs the worked migration of the manual', async () => {
   const page = await readFile(join(import.meta.dirname, '../../docs/deployments.md'), 'utf8');
   const script = [...page.matchAll(/^```sh\n(.*?)^```/gms)].map(([, block]) => block).join('');
-  // On a busy machine, the switch may be given up because of its time limits.
   const command = `set -e
-    tidemark() {
-      until "${process.execPath}" "${MAIN}" "$@" 2>errors; do
-        grep -qE 'did not (end|apply the last changes) within' errors || { cat errors >&2; return 1; }
-      done
-    }
+    tidemark() { "${process.execPath}" "${MAIN}" "$@"; }
     ${script}`;
   const { stdout } = await execute('sh', ['-c', command], commandOptions());
   expect(stdout).toMatch(
@@ -188,12 +165,8 @@ it('is only a pause for clients, sessions, change streams, embedded replicas and
     const client = clientOf('app', { authToken, scheme });
     while (isWriting) {
       const id = ++written;
-      await despiteStalls(() =>
-        client.execute('INSERT OR IGNORE INTO t (id, v) VALUES (?, ?)', [id, scheme]),
-      );
-      expect(
-        (await despiteStalls(() => client.execute('SELECT v FROM t WHERE id = ?', [id]))).rows,
-      ).toHaveLength(1);
+      await client.execute('INSERT INTO t (id, v) VALUES (?, ?)', [id, scheme]);
+      expect((await client.execute('SELECT v FROM t WHERE id = ?', [id])).rows).toHaveLength(1);
       await new Promise((resolve) => setTimeout(resolve, WRITE_INTERVAL_MS));
     }
   });
@@ -211,14 +184,12 @@ it('is only a pause for clients, sessions, change streams, embedded replicas and
     'DROP TABLE t',
     'ALTER TABLE n RENAME TO t',
   ]);
-  await despiteStalls(() => admin('POST', 'deployments/app/follow', {}));
+  await admin('POST', 'deployments/app/follow', {});
   const greenToken = await tokens.token([{ volumes: 'app-green', role: 'admin' }]);
   const ofGreen = clientOf('app-green', { authToken: greenToken, scheme: 'ws' });
   await expect(ofGreen.execute('DELETE FROM t')).rejects.toThrow(/follows 'app' in a deployment/);
-  // The second failover fails if the first one has already moved the volume there.
-  await despiteStalls(() => admin('POST', 'volumes/app/failover', {}));
-  await admin('POST', 'volumes/app/failover', { to: 'compute-1' }).catch(() => undefined);
-  expect(await despiteStalls(() => admin('POST', 'deployments/app/verify'))).toMatchObject({
+  for (const to of ['compute-2', 'compute-1']) await admin('POST', 'volumes/app/failover', { to });
+  expect(await admin('POST', 'deployments/app/verify')).toMatchObject({
     hasPassed: true,
   });
   await expect(tidemark('deploy', 'switch', 'app')).rejects.toThrow(/--yes/);
@@ -231,7 +202,7 @@ it('is only a pause for clients, sessions, change streams, embedded replicas and
   const seen = (await select({})).headers.get('tidemark-lsn') ?? '';
   const beforeSwitch = new Date().toISOString();
 
-  await moveTo('green', 'app');
+  await admin('POST', 'deployments/app/switch', {});
   expect(
     await (await select({ 'tidemark-consistency': 'session', 'tidemark-min-lsn': seen })).text(),
   ).toContain('added');
@@ -241,9 +212,9 @@ it('is only a pause for clients, sessions, change streams, embedded replicas and
   await until(() => live.switches === 1 || live.error !== null);
   await replica.call('sync');
   expect((await replica.call('execute', 'SELECT added FROM t LIMIT 1')).rows).toEqual([['new']]);
-  await moveTo('blue', 'app');
+  await admin('POST', 'deployments/app/rollback', {});
   await moreWrites();
-  await moveTo('green', 'app');
+  await admin('POST', 'deployments/app/switch', {});
   await moreWrites();
   isWriting = false;
   await writing;
@@ -255,7 +226,9 @@ it('is only a pause for clients, sessions, change streams, embedded replicas and
     await eventually(() => expect([stream.error, stream.mirror.rowsOf('t')]).toEqual([null, all]), POLLING);
 
   await cluster.signal('compute-1', 'SIGKILL');
-  await eventually(() => clientOf('app').execute('DELETE FROM t WHERE id = 1'), POLLING);
+  // A read waits for the failover. A write that was sent to the dead node would have an unknown outcome.
+  await eventually(() => rows('app', 'SELECT 1 FROM t'), POLLING);
+  await clientOf('app').execute('DELETE FROM t WHERE id = 1');
   await eventually(
     async () => expect(await rows('app-old', 'SELECT id FROM t')).toHaveLength(written - 1),
     POLLING,
@@ -309,11 +282,11 @@ it.runIf(existsSync(DRIZZLE_KIT) || process.env.CI !== undefined)(
       stdout: expect.stringMatching(/halted.*'users' with id = 3 .*CHECK/s),
     });
     await clientOf('orm').execute("UPDATE users SET name = 'c' WHERE id = 3");
-    expect(await despiteStalls(() => admin('POST', 'deployments/orm/verify'))).toMatchObject({
+    expect(await admin('POST', 'deployments/orm/verify')).toMatchObject({
       hasPassed: true,
       rows: 3,
     });
-    await moveTo('green', 'orm');
+    await admin('POST', 'deployments/orm/switch', {});
     expect(await rows('orm', 'SELECT count(*) FROM __drizzle_migrations')).toEqual(['[2]']);
     await expect(clientOf('orm').execute('INSERT INTO users (name) VALUES (NULL)')).rejects.toThrow(/CHECK/);
   },

@@ -1,0 +1,246 @@
+/** Tests that each need a deployment of their own: how it begins, follows and ends. */
+import { afterEach, expect, it, vi } from 'vitest';
+import type { NamedVolume } from '../../../compute-node/cluster/io/directory.ts';
+import { NameMoves } from '../../../compute-node/cluster/io/name-moves.ts';
+import type { FollowLoop } from '../../../compute-node/deploy/follow-loop.ts';
+import { VolumeModes } from '../../../compute-node/volumes/modes.ts';
+import { TimelinesOnNode } from '../../../compute-node/timelines/timelines.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { parsePointInTime } from '../../../src/timeline/point-in-time.ts';
+import { runOn } from '../../support/in-process-cluster.ts';
+import { until } from '../../support/until.ts';
+import {
+  node,
+  other,
+  sweeper,
+  WATCH,
+  USERS,
+  supervisorOf,
+  closeAll,
+  moveToOther,
+  moveFrom,
+  beforeNext,
+  run,
+  rows,
+  create,
+  follow,
+  problems,
+  switchOver,
+  undropped,
+  namesOf,
+} from './cluster.ts';
+
+export function ownDeploymentsSuite(): void {
+  afterEach(closeAll);
+
+  it('does not begin on a volume that another feature manages', async () => {
+    await node.createVolume('managed');
+    const manager = { role: 'is replicated to another region', nextStep: 'Detach it.' };
+    await node.modes.update(await node.volume('managed'), { manager, features: { global: {} } });
+    await expect(node.deployments.create('managed')).rejects.toThrow(/because it is replicated/);
+    expect(await namesOf('managed')).toEqual(['managed']);
+  });
+
+  it('either begins or loses to a drop that has already checked the mode, and leaks no volume', async () => {
+    await node.createVolume('raced');
+    beforeNext(NameMoves.prototype, 'drop', () => node.deployments.create('raced'));
+    await expect(other.timelines.drop('raced', { force: true })).rejects.toMatchObject({
+      code: 'WRONG_MODE',
+    });
+    expect(await namesOf('raced')).toEqual(['raced', 'raced-green']);
+    await node.deployments.finish('raced', false);
+
+    const { directory } = sweeper;
+    const named = (await directory.lookup('raced')) as NamedVolume;
+    beforeNext(NameMoves.prototype, 'claim', async () => {
+      expect(await directory.names.drop(named)).toBe(true);
+      await other.timelines.giveUp(named);
+    });
+    await expect(node.deployments.create('raced')).rejects.toMatchObject({ code: 'VOLUME_DROPPED' });
+    expect(await undropped('raced')).toEqual([]);
+  });
+
+  it('leaves no green behind if another primary gave it up while the clone was slow', async () => {
+    await node.createVolume('slow');
+    const { clone } = TimelinesOnNode.prototype;
+    vi.spyOn(node.timelines, 'clone').mockImplementationOnce(async (...args) => {
+      await moveToOther('slow');
+      await expect(other.deployments.status('slow')).rejects.toMatchObject({ code: 'DEPLOYMENT_NOT_FOUND' });
+      return clone.apply(other.timelines, args);
+    });
+    await expect(node.deployments.create('slow')).rejects.toMatchObject({ code: 'DEPOSED' });
+    expect(await undropped('slow')).toEqual(['slow']);
+  });
+
+  it('does not cut off a migration that is still running, and checks the schema that it leaves', async () => {
+    await create('early', USERS, 'SELECT 1');
+    const migration = await node.connect('early-green');
+    for (const sql of ['BEGIN', 'ALTER TABLE users RENAME TO people']) await runOn(migration, sql);
+    const { engine } = await node.volume('early-green');
+    const tryDrain = engine.tryDrain.bind(engine);
+    vi.spyOn(engine, 'tryDrain')
+      .mockImplementationOnce(() => tryDrain(0))
+      .mockImplementation((timeoutMs) => tryDrain(timeoutMs * 30));
+    await expect(follow('early')).rejects.toMatchObject({ code: 'IN_USE' });
+    beforeNext(VolumeModes.prototype, 'change', () => runOn(migration, 'COMMIT'));
+    await expect(follow('early')).rejects.toThrow(/may be a renamed table/);
+    await migration.close();
+    await run('early-green', 'ALTER TABLE people RENAME TO users');
+    const wrongMode = { code: 'WRONG_MODE' };
+    await expect(node.deployments.create('early')).rejects.toMatchObject(wrongMode);
+    await expect(node.timelines.drop('early', { force: true })).rejects.toMatchObject(wrongMode);
+    await node.deployments.finish('early', false);
+    expect(await namesOf('early')).toEqual(['early']);
+    await node.timelines.drop('early', { force: true });
+  });
+
+  it('follows every kind of table, in both directions', async () => {
+    await create(
+      'kinds',
+      `CREATE TABLE users (id INTEGER PRIMARY KEY AUTOINCREMENT, email TEXT UNIQUE);
+       CREATE TABLE posts (slug TEXT PRIMARY KEY, user REFERENCES users ON DELETE CASCADE, body);
+       CREATE TABLE audit (what); CREATE TABLE pairs (a, b COLLATE NOCASE, v, PRIMARY KEY (b, a)) WITHOUT ROWID;
+       CREATE TRIGGER audited AFTER INSERT ON users BEGIN INSERT INTO audit VALUES (new.email); END;
+       CREATE VIRTUAL TABLE old_index USING fts5(body, content = posts);
+       CREATE TRIGGER indexed AFTER INSERT ON posts BEGIN INSERT INTO old_index (rowid, body) VALUES (new.rowid, new.body); END;
+       INSERT INTO users (email) VALUES ('A'), ('B'), ('gone'); DELETE FROM users WHERE id = 3;
+       CREATE TABLE movies (title TEXT, embedding F32_BLOB(2));
+       INSERT INTO posts VALUES ('p', 1, 'first')`,
+      `PRAGMA foreign_keys = OFF;
+       CREATE TABLE new (id INTEGER PRIMARY KEY AUTOINCREMENT, login TEXT NOT NULL, email TEXT UNIQUE, plan DEFAULT 'free');
+       INSERT INTO new (id, login, email) SELECT id, lower(email), email FROM users;
+       DROP TABLE users; ALTER TABLE new RENAME TO users;
+       CREATE TRIGGER audited AFTER INSERT ON users BEGIN INSERT INTO audit VALUES (new.email); END;
+       CREATE INDEX near ON movies (libsql_vector_idx(embedding));
+       CREATE VIRTUAL TABLE search USING fts5(login); INSERT INTO search (rowid, login) SELECT id, login FROM users;
+       CREATE TRIGGER added AFTER INSERT ON users BEGIN INSERT INTO search (rowid, login) VALUES (new.id, new.login); END;
+       CREATE TRIGGER removed AFTER DELETE ON users BEGIN DELETE FROM search WHERE rowid = old.id; END`,
+    );
+    const { plan } = await follow('kinds', { maps: { users: 'SELECT *, lower(email) AS login FROM users' } });
+    expect(plan).toMatchObject({ triggers: ['added', 'removed'], rollback: { keepsWrites: true } });
+    expect(await rows('kinds-green', 'SELECT seq FROM sqlite_sequence')).toEqual(['3']);
+    await expect(run('kinds-green', 'DELETE FROM audit')).rejects.toThrow(/follows 'kinds' in a deployment/);
+    await run(
+      'kinds',
+      `BEGIN; UPDATE users SET email = 'x' WHERE id = 1; UPDATE users SET email = 'A' WHERE id = 2;
+       UPDATE users SET email = 'B' WHERE id = 1; COMMIT;
+       INSERT INTO users (email) VALUES ('Carol'), ('gone'); DELETE FROM users WHERE email = 'gone';
+       INSERT INTO posts (rowid, slug, user, body) VALUES (70, 'q', 4, 'needle'), (71, NULL, 4, 'no key');
+       INSERT INTO movies VALUES ('x', vector32('[1, 0]')), ('y', vector32('[0, 1]'));
+       INSERT INTO pairs VALUES (1, 'k', 1.0), (2, 'k', 9007199254740993), (3, 'k', x'00ff'), (4, 'k', CAST(x'ff41' AS TEXT)), (5, 'k', 9e999)`,
+    );
+    await switchOver('kinds');
+    expect(await rows('kinds', 'SELECT * FROM users')).toEqual([
+      '1|b|B|free',
+      '2|a|A|free',
+      '4|carol|Carol|free',
+    ]);
+    expect(await rows('kinds', 'SELECT typeof(v) FROM pairs')).toEqual([
+      'real',
+      'integer',
+      'blob',
+      'text',
+      'real',
+    ]);
+    expect(await rows('kinds', "SELECT rowid FROM search('carol OR b')")).toEqual(['1', '4']);
+    expect(await rows('kinds', "SELECT rowid, body FROM old_index('needle')")).toEqual(['70|needle']);
+    expect(await rows('kinds', "SELECT id FROM vector_top_k('near', '[0.1, 1]', 1)")).toEqual(['2']);
+    expect(await rows('kinds', "SELECT name FROM sqlite_schema WHERE name LIKE '%tidemark%'")).toEqual([]);
+    await run('kinds', "INSERT INTO users (login, email, plan) VALUES ('d', 'D', 'paid')");
+    await moveFrom('green', 'kinds');
+    expect(await rows('kinds', 'SELECT * FROM users WHERE id > 4')).toEqual(['6|D']);
+    await run('kinds', "UPDATE users SET email = 'E' WHERE id = 6");
+    await switchOver('kinds');
+    expect(await rows('kinds', 'SELECT * FROM users WHERE id > 4')).toEqual(['6|e|E|paid']);
+  });
+
+  it('halts at a bad row, and continues after a repair, a failover, a backtrack and a takeover of green', async () => {
+    await create(
+      'halt',
+      `${USERS}; INSERT INTO users VALUES (1, 'a')`,
+      'CREATE UNIQUE INDEX one ON users (email)',
+    );
+    await follow('halt');
+    await run('halt', "INSERT INTO users VALUES (2, 'b'), (3, 'a')");
+    await expect(problems('halt')).rejects.toThrow(/table 'users' with id = 3 .*UNIQUE constraint failed/);
+    expect(await node.deployments.status('halt')).toMatchObject({ state: 'halted' });
+    expect(await rows('halt-green', 'SELECT id FROM users')).toEqual(['1']);
+    await node.closeHere('halt', new TidemarkError('DEPOSED', 'moved'));
+    await run('halt', "UPDATE users SET email = 'c' WHERE id = 3");
+    await until(async () => (await rows('halt-green', 'SELECT id FROM users')).length === 3);
+    const { lsn } = (await node.timelines.resolve('halt', null)).point;
+    await run('halt', "INSERT INTO users VALUES (4, 'undone'); CREATE INDEX late ON users (email)");
+    await expect(problems('halt')).rejects.toThrow(/index 'late' was created/);
+    await node.timelines.backtrack('halt', { kind: 'lsn', lsn });
+    expect(await problems('halt')).toEqual([]);
+    // Blue has no more writes, so only the command finds that green has moved.
+    const loop = supervisorOf(node).followLoopOf('halt') as FollowLoop;
+    await loop.betweenSteps(() => moveToOther('halt-green'));
+    expect(await problems('halt')).toEqual([]);
+  });
+
+  it('needs a reverse map for a dropped column, or else keeps green as a branch', async () => {
+    await create(
+      'lossy',
+      `${USERS}; INSERT INTO users VALUES (1, 'a')`,
+      'ALTER TABLE users DROP COLUMN email',
+    );
+    const withBack = await follow('lossy', { mapsBack: { users: 'SELECT * FROM users' } });
+    expect(withBack.rollback).toEqual({ keepsWrites: true, reason: null });
+    expect((await follow('lossy')).rollback?.reason).toMatch(/green lacks column 'email'/);
+    await switchOver('lossy');
+    await run('lossy', 'INSERT INTO users VALUES (2)');
+    await expect(node.deployments.rollback('lossy', false, WATCH)).rejects.toThrow(/would lose writes/);
+    expect(await node.deployments.rollback('lossy', true, WATCH)).toMatchObject({ hasDiscardedWrites: true });
+    await run('lossy-green', 'INSERT INTO users VALUES (3)');
+    expect([
+      await rows('lossy', 'SELECT email FROM users'),
+      await rows('lossy-green', 'SELECT id FROM users'),
+    ]).toEqual([['a'], ['1', '2', '3']]);
+    await expect(node.deployments.status('lossy')).rejects.toMatchObject({ code: 'DEPLOYMENT_NOT_FOUND' });
+    await node.createVolume('lossy-old');
+  });
+
+  it('keeps LSNs rising, the past in the old volume, and renamed volumes alive when their clones are dropped', async () => {
+    await create('past', `${USERS}; INSERT INTO users VALUES (1, 'a')`, 'ALTER TABLE users ADD COLUMN x');
+    await follow('past');
+    for (let opening = 0; opening < 4; opening += 1) {
+      await node.closeHere('past', new TidemarkError('DEPOSED', 'moved'));
+      await run('past', "UPDATE users SET email = email || 'a'");
+    }
+    const { lsn } = await node.timelines.createSnapshot('past', 'before', null);
+    const stale = await sweeper.directory.lookup('past-green');
+    const time = parsePointInTime(new Date().toISOString());
+    await switchOver('past');
+    expect((await node.volume('past')).log.vdl).toBeGreaterThan(lsn);
+    for (const at of [node, other])
+      for (const when of [time, { kind: 'lsn', lsn } as const])
+        await expect(at.timelines.resolve('past', when)).rejects.toMatchObject({
+          code: 'GONE',
+          nextStep: expect.stringContaining('past-old@'),
+        });
+    for (const at of [node, other])
+      await expect(at.timelines.resolve('past', parsePointInTime('before'))).rejects.toMatchObject({
+        code: 'SNAPSHOT_NOT_FOUND',
+        nextStep: expect.stringContaining('past-old@before'),
+      });
+    expect((await node.timelines.resolve('past-old', time)).point.lsn).toBe(lsn);
+    await expect(node.deployments.finish('past', false)).rejects.toThrow(/snapshots: before/);
+    for (const name of ['past', 'past-old']) {
+      await node.timelines.clone({ name, pointInTime: null }, 'copy');
+      await node.timelines.drop('copy');
+    }
+    await node.deployments.finish('past', true);
+    // A cleanup that began before the switch still knows green by its old name.
+    await node.timelines.giveUp(stale as NonNullable<typeof stale>);
+    await sweeper.sweep();
+    await node.closeHere('past', new TidemarkError('DEPOSED', 'moved'));
+    expect([await namesOf('past'), await rows('past', 'SELECT * FROM users')]).toEqual([
+      ['past'],
+      ['1|aaaaa|'],
+    ]);
+    await node.deployments.create('past');
+    await follow('past');
+    await switchOver('past');
+  });
+}
