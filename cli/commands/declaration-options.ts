@@ -1,13 +1,10 @@
 /** The options with which a user says what a migration did to a column, if the history does not prove it. */
 import type { Command } from 'commander';
+import { collect } from './repeated-option.ts';
 
 export interface DeclarationFlags {
   readonly rename?: string[];
   readonly drop?: string[];
-}
-
-export function collect(value: string, earlier: readonly string[] = []): string[] {
-  return [...earlier, value];
 }
 
 export function addDeclarationOptions(command: Command): Command {

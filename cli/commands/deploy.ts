@@ -15,7 +15,8 @@ import { isConfirmed } from '../terminal/confirm.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';
 import { printableFields, printableJson, printableLine } from '../terminal/width.ts';
-import { type DeclarationFlags, addDeclarationOptions, collect } from './declaration-options.ts';
+import { type DeclarationFlags, addDeclarationOptions } from './declaration-options.ts';
+import { collect } from './repeated-option.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 
 interface DeployFlags extends TargetFlags, DeclarationFlags {

@@ -10,6 +10,7 @@ import { entryText, footerText, searchText } from '../reports/log-report.ts';
 import { type CliContext, paced } from '../terminal/context.ts';
 import { shellWord } from '../terminal/shell-word.ts';
 import { printableJson } from '../terminal/width.ts';
+import { collect } from './repeated-option.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 
 interface LogFlags extends TargetFlags {
@@ -27,10 +28,6 @@ const PAGE_LIMIT = 500;
 const ERASE_LINE = '\r\u001b[2K';
 
 export function addLogCommand(program: Command, context: CliContext): void {
-  const collect = (value: string, previous: readonly string[] = []): readonly string[] => [
-    ...previous,
-    value,
-  ];
   addTargetOptions(
     program
       .command('log')

@@ -12,6 +12,7 @@ import { Shell } from '../shell/shell.ts';
 import type { Settings } from '../shell/state.ts';
 import { type Encoding, encodingNamed } from '../text/encodings.ts';
 import { streamScript } from '../text/text-file.ts';
+import { collect } from './repeated-option.ts';
 import { addShellOptions, type ShellFlags } from './shell-options.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 
@@ -176,8 +177,4 @@ function modeOf(flags: ShellFlags): Mode {
   throw new TidemarkError('BAD_REQUEST', `"${flags.mode}" is not a valid output mode`, {
     nextStep: `Choose one of ${MODES.join(', ')}.`,
   });
-}
-
-function collect(value: string, before: readonly string[]): readonly string[] {
-  return [...before, value];
 }
