@@ -6,13 +6,14 @@
  * and then applied atomically in its own savepoint. Unlike in libSQL, existing rows are converted and
  * verified (column-rows.ts), because SQLite's planner and integrity check rely on the declaration.
  */
-import { SqlFailure, type SqlValue } from '../../api.ts';
+import { SqlFailure } from '../../api.ts';
 import { isSameName, quoted } from '../../sql/names.ts';
 import { type ColumnChange, replaceColumn } from './column-change.ts';
 import { ColumnRows } from './column-rows.ts';
 import { setSchemaWritable } from './open-connection.ts';
+import { inSavepoint, type SchemaEditor } from './schema-editor.ts';
 import { failure } from '../sqlite/sql-errors.ts';
-import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
+import type { SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { layoutOf, type TableLayout } from '../sqlite/table-layout.ts';
 import { verifyVectorColumns } from '../vectors/index-schema.ts';
 
@@ -20,16 +21,6 @@ const SAVEPOINT = '"tidemark: alter column"';
 const RELOAD = 'PRAGMA writable_schema=RESET';
 const DBCONFIG_ENABLE_FKEY = 1002;
 const DBCONFIG_ENABLE_TRIGGER = 1003;
-
-/** The connection that makes the change. It holds the writer lock. */
-export interface SchemaEditor {
-  readonly database: Pointer;
-  readonly isAutocommit: boolean;
-  execute(sql: string): void;
-  /** Rolls back the whole transaction; cannot fail. */
-  rollback(): void;
-  queryRows(sql: string, args?: readonly SqlValue[]): SqlValue[][];
-}
 
 interface Entry {
   readonly schema: string;
@@ -61,8 +52,7 @@ export function alterColumn(lib: SqliteLibrary, editor: SchemaEditor, change: Co
     before,
     after,
   });
-  editor.execute(`SAVEPOINT ${SAVEPOINT}`);
-  try {
+  const apply = (): void =>
     withoutEnforcement(lib, editor, (enforced) => {
       if (before.mayBeLacking && after.initial !== before.initial) {
         // Rows from before an ADD COLUMN lack the column and read as its DEFAULT, so store that value first.
@@ -76,22 +66,7 @@ export function alterColumn(lib: SqliteLibrary, editor: SchemaEditor, change: Co
       if (enforced.checks) rows.verifyChecks();
       if (enforced.foreignKeys) rows.verifyForeignKeys();
     });
-    editor.execute(`RELEASE ${SAVEPOINT}`);
-  } catch (error) {
-    undo(editor);
-    throw error;
-  }
-}
-
-function undo(editor: SchemaEditor): void {
-  try {
-    // A full disk or an interrupt has ended the transaction already.
-    if (!editor.isAutocommit) editor.execute(`ROLLBACK TO ${SAVEPOINT}; RELEASE ${SAVEPOINT}`);
-  } catch (error) {
-    if (!(error instanceof SqlFailure)) throw error;
-    editor.rollback();
-  }
-  editor.execute(RELOAD);
+  inSavepoint(editor, SAVEPOINT, apply, () => editor.execute(RELOAD));
 }
 
 function findTable(editor: SchemaEditor, { schema, table }: ColumnChange): Entry {

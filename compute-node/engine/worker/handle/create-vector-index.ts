@@ -1,9 +1,9 @@
 /** Runs the CREATE INDEX of a vector index, which needs more than SQLite does for it. */
-import { SqlFailure, type SqlValue } from '../../api.ts';
+import type { SqlValue } from '../../api.ts';
 import { parseVectorIndex } from '../vectors/index-definition.ts';
 import { completeVectorIndex } from '../vectors/index-schema.ts';
 import { dropGraph, hasGraph } from '../vectors/libsql-graph.ts';
-import type { SchemaEditor } from './alter-column.ts';
+import { inSavepoint, type SchemaEditor } from './schema-editor.ts';
 
 const SAVEPOINT = '"tidemark: vector index"';
 
@@ -20,24 +20,9 @@ export function createVectorIndex(editor: SchemaEditor, sql: string): boolean {
     if (complete !== null) query(complete);
     return complete !== null;
   }
-  editor.execute(`SAVEPOINT ${SAVEPOINT}`);
-  try {
+  inSavepoint(editor, SAVEPOINT, () => {
     dropGraph(query, name);
     query(complete ?? sql);
-    editor.execute(`RELEASE ${SAVEPOINT}`);
-  } catch (error) {
-    undo(editor);
-    throw error;
-  }
+  });
   return true;
-}
-
-function undo(editor: SchemaEditor): void {
-  try {
-    // A full disk or an interrupt has ended the transaction already.
-    if (!editor.isAutocommit) editor.execute(`ROLLBACK TO ${SAVEPOINT}; RELEASE ${SAVEPOINT}`);
-  } catch (error) {
-    if (!(error instanceof SqlFailure)) throw error;
-    editor.rollback();
-  }
 }

@@ -26,7 +26,7 @@ import {
   missingGraphTable,
 } from '../vectors/libsql-graph.ts';
 import { LOCK, type VolumeFile } from '../vfs/volume-file.ts';
-import { alterColumn, type SchemaEditor } from './alter-column.ts';
+import { alterColumn } from './alter-column.ts';
 import type { Authorizer } from './authorizer.ts';
 import { replaceConcurrentKeyword } from './begin-concurrent.ts';
 import type { ChangeCounts } from './change-counts.ts';
@@ -38,6 +38,7 @@ import type { ForeignKeys } from './foreign-keys.ts';
 import type { ConnectionSetup } from './open-connection.ts';
 import { roleFailure } from './policy.ts';
 import type { PreparedStatements } from './prepared-statements.ts';
+import type { SchemaEditor } from './schema-editor.ts';
 import type { CachedSchema } from './schema-versions.ts';
 import { refuseStoredModelCall } from './stored-model-calls.ts';
 
