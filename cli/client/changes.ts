@@ -1,7 +1,8 @@
 /** Reads a change stream from a compute node, and reconnects where that cannot repeat a line. */
 import type { IncomingMessage } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
+import { CHANGE_STREAM_RECONNECTS, hasCodeIn } from '../../src/base/retry-codes.ts';
 import { AdminClient } from './admin.ts';
 import { refusalFromHttp } from './hrana-socket.ts';
 import type { Target } from './target.ts';
@@ -66,11 +67,7 @@ export async function* followChanges(
       }
       throw brokenStream('the compute node ended it');
     } catch (error) {
-      const isTransient =
-        isTidemarkError(error, 'UNAVAILABLE') ||
-        isTidemarkError(error, 'NO_QUORUM') ||
-        isTidemarkError(error, 'DATA_AT_RISK');
-      if (!isTransient || cursor === undefined || isInCommit) throw error;
+      if (!hasCodeIn(error, CHANGE_STREAM_RECONNECTS) || cursor === undefined || isInCommit) throw error;
       if (lostAtMs === null) onReconnect(error);
       lostAtMs ??= performance.now();
       if (performance.now() - lostAtMs > RECONNECT_TIMEOUT_MS) throw error;

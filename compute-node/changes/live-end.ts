@@ -3,7 +3,8 @@
  * node is the primary, and otherwise through a read replica's feed. It finds the next primary after a failover,
  * a backtrack or an idle close, and takes the volume over if there is none.
  */
-import { type ErrorCode, isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { CHANGE_STREAM_RETRIES, hasCodeIn } from '../../src/base/retry-codes.ts';
 import type { Clock, Timer, Timers } from '../../src/env/env.ts';
 import { type Lsn, pgOfPage, toLsn, type VolumeId } from '../../src/log/lsn.ts';
 import { pause } from '../cluster/io/pause.ts';
@@ -19,19 +20,9 @@ export const OUTAGE_TIMEOUT_MS = 60_000;
 /** The pause before a retry. It lets a planned failover or a backtrack finish before this node competes. */
 export const RETRY_MS = 250;
 const REPORT_INTERVAL_MS = 5_000;
-const TRANSIENT: readonly ErrorCode[] = [
-  'UNAVAILABLE',
-  'DEPOSED',
-  'VOLUME_HELD',
-  'NO_QUORUM',
-  'DATA_AT_RISK',
-  'BEHIND',
-  'BACKTRACKED',
-  'OVERLOADED',
-];
 
 export function isTransient(error: unknown): boolean {
-  return isTidemarkError(error) && TRANSIENT.includes(error.code);
+  return hasCodeIn(error, CHANGE_STREAM_RETRIES);
 }
 
 export interface LiveEndContext {

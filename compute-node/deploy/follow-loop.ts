@@ -5,6 +5,7 @@
  */
 import { Deposed } from '../../src/base/deposed.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { DEPLOYMENT_RETRIES } from '../../src/base/retry-codes.ts';
 import type { Timer } from '../../src/env/env.ts';
 import {
   type FollowRules,
@@ -246,7 +247,7 @@ export class FollowLoop {
     this.#behindSinceMs ??= this.#nowMs();
     const code =
       error instanceof SqlFailure ? error.error.code : isTidemarkError(error) ? error.code : 'INTERNAL';
-    if (isTransient(error) || PASSING.has(code)) return;
+    if (isTransient(error) || DEPLOYMENT_RETRIES.has(code)) return;
     const message = error instanceof Error ? error.message : String(error);
     const halt =
       code === 'GONE'
@@ -268,20 +269,6 @@ export class FollowLoop {
     return this.#context.clock.now().monotonicMs;
   }
 }
-
-/**
- * Further transient errors, besides those of `isTransient`. The stored cursor tells the retry whether the failed
- * step has committed.
- */
-const PASSING: ReadonlySet<string> = new Set([
-  'OUTCOME_UNKNOWN',
-  'INTERRUPTED',
-  'TIMEOUT',
-  'NO_QUORUM',
-  'DEPOSED',
-  'UNAVAILABLE',
-  'SQLITE_BUSY',
-]);
 
 function haltError(standby: string, { message, nextStep }: Halt): TidemarkError {
   return new TidemarkError(

@@ -7,6 +7,7 @@
  */
 import { assert } from '../../src/base/assert.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { hasCodeIn, SEGMENT_MOVE_RETRIES } from '../../src/base/retry-codes.ts';
 import type { Clock, Timers } from '../../src/env/env.ts';
 import type { NodeId, PgIndex } from '../../src/log/lsn.ts';
 import type { RegisterPlace } from '../../src/register/place.ts';
@@ -198,21 +199,10 @@ async function request<T>(
   volume: string,
   call: (access: MembersAccess) => Promise<T>,
 ): Promise<T> {
-  const shouldRetry = (error: unknown): boolean => isTransient(error) && !options.isAbandoned();
+  const shouldRetry = (error: unknown): boolean =>
+    hasCodeIn(error, SEGMENT_MOVE_RETRIES) && !options.isAbandoned();
   const policy = { timeoutMs: ACCESS_TIMEOUT_MS, pauseMs: 5 * POLL_PAUSE_MS, shouldRetry };
   return retryUntilDeadline(options, policy, async () => call(await options.access(volume)));
-}
-
-function isTransient(error: unknown): boolean {
-  const codes = [
-    'DEPOSED',
-    'UNAVAILABLE',
-    'TIMEOUT',
-    'VOLUME_HELD',
-    'NO_QUORUM',
-    'CHANGE_UNDER_WAY',
-  ] as const;
-  return codes.some((code) => isTidemarkError(error, code));
 }
 
 function abandoned(leaving: NodeId): TidemarkError {

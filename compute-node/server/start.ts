@@ -1,7 +1,7 @@
 /** Starts a complete compute node from a configuration: volumes, sessions, client protocol and admin API. */
 import { BUILD_VERSION } from '../../src/adapters/build-info.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
-import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
 import {
   DEFAULT_COMMIT_TIMEOUT_MS,
   DEFAULT_PG_PAGES,
@@ -40,6 +40,7 @@ import type { Tls } from '../../src/adapters/tls/tls.ts';
 import { isLoopback, plainWarning } from '../../src/adapters/tls/options.ts';
 import { parseHostPort } from '../../src/register/node-list.ts';
 import { scaledDeadlines } from '../../src/base/deadlines.ts';
+import { hasCodeIn, MOVED } from '../../src/base/retry-codes.ts';
 
 export interface ComputeNodeConfig extends ExpectedClaims, RegionsConfig {
   readonly computeId: string;
@@ -244,7 +245,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
         if (error instanceof Ineligible)
           return logger.log('warn', error.message, { nextStep: error.nextStep });
         // Another compute node is or is becoming the primary. This node will forward requests to it.
-        if (!isTidemarkError(error, 'VOLUME_HELD') && !isTidemarkError(error, 'DEPOSED')) throw error;
+        if (!hasCodeIn(error, MOVED)) throw error;
         logger.log('info', error.message, { volume: DEFAULT_VOLUME });
       });
     } catch (error) {

@@ -12,7 +12,8 @@
  *    engine. An open transaction is lost as in invariant 2. If the connection had temporary tables or
  *    settings, one request fails.
  */
-import { type ErrorCode, isTidemarkError, type TidemarkError } from '../../src/base/errors.ts';
+import { isTidemarkError, type TidemarkError } from '../../src/base/errors.ts';
+import { ENGINE_ENDED, hasCodeIn } from '../../src/base/retry-codes.ts';
 import { type Lsn, NO_LSN } from '../../src/log/lsn.ts';
 import {
   type EngineConnection,
@@ -497,17 +498,10 @@ function runOptions(consistency: Consistency, signal: AbortSignal | undefined): 
 
 const STRONG_OPTIONS: Omit<RunOptions, 'onEvent'> = { consistency: 'strong' };
 
-const ENGINE_ENDED: ReadonlySet<ErrorCode> = new Set([
-  'DEPOSED',
-  'UNAVAILABLE',
-  'BACKTRACKED',
-  'VOLUME_DROPPED',
-]);
-
 /** Returns why the engine ended, even if that left a commit's outcome unknown, or null for other errors. */
 function engineEnd(error: unknown): TidemarkError | null {
   const cause = isTidemarkError(error, 'OUTCOME_UNKNOWN') ? error.cause : error;
-  return isTidemarkError(cause) && ENGINE_ENDED.has(cause.code) ? cause : null;
+  return hasCodeIn(cause, ENGINE_ENDED) ? cause : null;
 }
 
 async function pretendStep(onEvent: (event: BatchEvent) => void | Promise<void>): Promise<void> {

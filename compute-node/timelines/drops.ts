@@ -18,6 +18,7 @@
  *    before a switch (name-history.ts).
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { MOVED_OR_UNAVAILABLE } from '../../src/base/retry-codes.ts';
 import type { Timer } from '../../src/env/env.ts';
 import type { Lsn, NodeId, VolumeId } from '../../src/log/lsn.ts';
 import { decodeManifest, decodeRetention, encodeRetention } from '../../src/register/codec.ts';
@@ -29,7 +30,7 @@ import type { VolumePrimary } from '../cluster/io/primary-survey.ts';
 import { pause } from '../cluster/io/pause.ts';
 import { volumeDropped } from '../log/write/writer-errors.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
-import { MOVED_OR_UNAVAILABLE, retryWhileMoving } from '../cluster/io/retry-while-moving.ts';
+import { retryWhileMoving } from '../cluster/io/retry-while-moving.ts';
 import type { ComputeContext } from './context.ts';
 import { isKeptByDeployment } from './name-history.ts';
 import { keyPrefix } from './open-points-in-time.ts';

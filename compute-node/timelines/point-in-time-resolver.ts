@@ -10,6 +10,7 @@
  */
 import { Deposed } from '../../src/base/deposed.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { MOVED_OR_UNAVAILABLE } from '../../src/base/retry-codes.ts';
 import type { Lsn, PgIndex, VolumeId } from '../../src/log/lsn.ts';
 import {
   type ManifestValue,
@@ -37,7 +38,7 @@ import type { NamedVolume } from '../cluster/io/directory.ts';
 import { type FoundCommit, type CommitBounds, findCommit, stateAt } from '../log/read/io/find-commit.ts';
 import { isOrigin } from '../cluster/manifests.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
-import { MOVED_OR_UNAVAILABLE, retryWhileMoving } from '../cluster/io/retry-while-moving.ts';
+import { retryWhileMoving } from '../cluster/io/retry-while-moving.ts';
 import type { ResolvedPointInTime } from './api.ts';
 import type { ComputeContext } from './context.ts';
 import { isLiveSide, sinceSwitch } from './name-history.ts';

@@ -1,7 +1,8 @@
 /** Runs an operation at a volume's primary, whichever compute node that is. */
+import { MOVED } from '../../../src/base/retry-codes.ts';
 import type { Clock, Timers } from '../../../src/env/env.ts';
 import { VolumeHeld, type VolumePrimary } from './primary-survey.ts';
-import { MOVED, retryWhileMoving } from './retry-while-moving.ts';
+import { retryWhileMoving } from './retry-while-moving.ts';
 
 /**
  * Runs `here`, which opens the volume on this node. If another node turns out to be the primary, it runs

@@ -12,6 +12,7 @@
 import type { Role } from '../../../src/access/roles.ts';
 import { Deposed } from '../../../src/base/deposed.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import { hasCodeIn, PRIMARY_GONE } from '../../../src/base/retry-codes.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import {
   type BatchEvent,
@@ -233,7 +234,7 @@ class ForwardingConnection implements EngineConnection {
     return waiting.catch((error: unknown) => {
       this.abandonRemote();
       // Only these two codes make the session treat its transaction as lost.
-      if (isTidemarkError(error, 'DEPOSED') || isTidemarkError(error, 'UNAVAILABLE')) throw error;
+      if (hasCodeIn(error, PRIMARY_GONE)) throw error;
       throw new TidemarkError('UNAVAILABLE', (error as Error).message, { cause: error });
     });
   }

@@ -2,10 +2,10 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { nodeClock } from '../../../src/adapters/clock.ts';
 import { nodeTimers } from '../../../src/adapters/timers.ts';
-import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { hasCodeIn, MOVED } from '../../../src/base/retry-codes.ts';
 import { VolumeHeld } from '../../cluster/io/primary-survey.ts';
 import { retryUntilDeadline } from '../../cluster/io/retry.ts';
-import { MOVED } from '../../cluster/io/retry-while-moving.ts';
 import type { JsonObject } from '../hrana/json-read.ts';
 import type { ClusterMember } from '../peers/member.ts';
 import { NodeGone } from '../peers/proxy-request.ts';
@@ -38,8 +38,7 @@ export function atPrimary(
   work: () => Promise<void>,
 ): Promise<void> {
   const mayRepeat = (error: unknown): boolean =>
-    isTidemarkError(error) &&
-    MOVED.includes(error.code) &&
+    hasCodeIn(error, MOVED) &&
     !response.headersSent &&
     (body !== null || !request.readableDidRead) &&
     (proxy !== null || !(error instanceof VolumeHeld));

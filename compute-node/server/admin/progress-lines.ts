@@ -1,6 +1,5 @@
 /** Streams a long command's progress as JSON lines, and then its result. It also lists the command as an operation. */
-import { isTidemarkError } from '../../../src/base/errors.ts';
-import { MOVED } from '../../cluster/io/retry-while-moving.ts';
+import { hasCodeIn, MOVED } from '../../../src/base/retry-codes.ts';
 import type { OperationKind, RunningOperations } from '../../operations/running-operations.ts';
 import { sendLines } from './http.ts';
 import { Streamed } from './route.ts';
@@ -61,7 +60,7 @@ async function runListed<Progress, Result>(
     return result;
   } catch (error) {
     // The request is then repeated here or at the volume's primary (at-primary.ts), and listed again.
-    if (!hasReported && isTidemarkError(error) && MOVED.includes(error.code)) operations.forget(operation);
+    if (!hasReported && hasCodeIn(error, MOVED)) operations.forget(operation);
     operation.end(error);
     throw error;
   }

@@ -3,7 +3,7 @@
  * volume without a primary is taken over only on demand, by the node that received the request.
  */
 import type { Role } from '../../../src/access/roles.ts';
-import { isTidemarkError, type TidemarkError } from '../../../src/base/errors.ts';
+import { hasCodeIn, PRIMARY_GONE } from '../../../src/base/retry-codes.ts';
 import type { Clock, Timers } from '../../../src/env/env.ts';
 import { VolumeHeld } from '../../cluster/io/primary-survey.ts';
 import { pause } from '../../cluster/io/pause.ts';
@@ -56,7 +56,8 @@ export class VolumeLocator {
    * other error from opening a volume.
    */
   connect(name: string, role: Role): Promise<PrimaryConnection> {
-    const policy = { timeoutMs: PRIMARY_TIMEOUT_MS, pauseMs: RETRY_MS, shouldRetry: isPassing };
+    const shouldRetry = (error: unknown): boolean => hasCodeIn(error, PRIMARY_GONE);
+    const policy = { timeoutMs: PRIMARY_TIMEOUT_MS, pauseMs: RETRY_MS, shouldRetry };
     return retryUntilDeadline(this.#options, policy, () => this.#tryConnect(name, role));
   }
 
@@ -136,9 +137,4 @@ export class VolumeLocator {
       return { connection: link.connect(name, role), isHere: false };
     }
   }
-}
-
-/** Returns true for the transient errors of a failover, after which a primary will soon be available. */
-function isPassing(error: unknown): error is TidemarkError {
-  return isTidemarkError(error, 'DEPOSED') || isTidemarkError(error, 'UNAVAILABLE');
 }

@@ -10,6 +10,7 @@
  */
 import type { Role } from '../../../src/access/roles.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import { REPLICA_ERRORS } from '../../../src/base/retry-codes.ts';
 import type { Clock } from '../../../src/env/env.ts';
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import type {
@@ -30,16 +31,6 @@ import type { PrimaryConnection, VolumeLocator } from './locator.ts';
 const REPEAT_TIMEOUT_MS = 15_000;
 /** How long a read waits for the replica to catch up before it goes to the primary. */
 const CATCH_UP_MS = 250;
-/** Errors of a replica that the primary may not have, so the read is retried there. */
-const REPLICA_ERRORS: ReadonlySet<string> = new Set([
-  'GONE',
-  'CUT',
-  'NO_QUORUM',
-  'UNAVAILABLE',
-  'DEPOSED',
-  'TIMEOUT',
-  'SQLITE_READONLY',
-]);
 
 export interface RoutingOptions {
   readonly isNearby: boolean;

@@ -1,0 +1,76 @@
+/**
+ * The sets of error codes after which work is retried or a connection is opened again. They differ because the
+ * work differs: some is safe to run twice, and some may wait for a quorum.
+ */
+import { type ErrorCode, isTidemarkError, type TidemarkError } from './errors.ts';
+
+export type CodeSet = ReadonlySet<string>;
+
+/** SQLite's codes appear in the errors of statements. */
+const codes = (...list: readonly (ErrorCode | `SQLITE_${string}`)[]): CodeSet => new Set(list);
+
+export function hasCodeIn(error: unknown, set: CodeSet): error is TidemarkError {
+  return isTidemarkError(error) && set.has(error.code);
+}
+
+/** The volume is not open on this compute node. These errors guarantee that the operation has not started. */
+export const MOVED = codes('VOLUME_HELD', 'DEPOSED');
+
+/** Use this set only for operations that are safe to run twice. */
+export const MOVED_OR_UNAVAILABLE = codes('VOLUME_HELD', 'DEPOSED', 'UNAVAILABLE');
+
+/** The errors of a failover, after which a primary will soon be available. */
+export const PRIMARY_GONE = codes('DEPOSED', 'UNAVAILABLE');
+
+/** A session's engine has ended, and its connection with it. */
+export const ENGINE_ENDED = codes('DEPOSED', 'UNAVAILABLE', 'BACKTRACKED', 'VOLUME_DROPPED');
+
+/** Errors of a read replica that the primary may not have, so the read is retried there. */
+export const REPLICA_ERRORS = codes(
+  'GONE',
+  'CUT',
+  'NO_QUORUM',
+  'UNAVAILABLE',
+  'DEPOSED',
+  'TIMEOUT',
+  'SQLITE_READONLY',
+);
+
+/** A compute node keeps a change stream open through these errors. */
+export const CHANGE_STREAM_RETRIES = codes(
+  'UNAVAILABLE',
+  'DEPOSED',
+  'VOLUME_HELD',
+  'NO_QUORUM',
+  'DATA_AT_RISK',
+  'BEHIND',
+  'BACKTRACKED',
+  'OVERLOADED',
+);
+
+/** `tidemark changes` connects again when its stream ends with one of these errors. */
+export const CHANGE_STREAM_RECONNECTS = codes('UNAVAILABLE', 'NO_QUORUM', 'DATA_AT_RISK');
+
+/**
+ * A deployment retries a step without halting after these errors, and after those of its change stream. The stored
+ * cursor tells the retry whether the failed step was committed.
+ */
+export const DEPLOYMENT_RETRIES = codes(
+  'OUTCOME_UNKNOWN',
+  'INTERRUPTED',
+  'TIMEOUT',
+  'NO_QUORUM',
+  'DEPOSED',
+  'UNAVAILABLE',
+  'SQLITE_BUSY',
+);
+
+/** A move of segments repeats its request to the volume's primary after these errors. */
+export const SEGMENT_MOVE_RETRIES = codes(
+  'DEPOSED',
+  'UNAVAILABLE',
+  'TIMEOUT',
+  'VOLUME_HELD',
+  'NO_QUORUM',
+  'CHANGE_UNDER_WAY',
+);
