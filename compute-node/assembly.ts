@@ -15,7 +15,9 @@ import type { VolumeDirectory } from './cluster/io/directory.ts';
 import type { NodeClients } from './cluster/io/node-clients.ts';
 import { StorageLinks } from './cluster/io/storage-links.ts';
 import { bootstrapSix } from './cluster/placement.ts';
+import type { DeploySql } from './deploy/context.ts';
 import { Deployments } from './deploy/deployments.ts';
+import { deployWithSqlite } from './deploy/sqlite.ts';
 import { GlobalDatabases } from './global/global-databases.ts';
 import { NO_REGIONS } from './global/link/context.ts';
 import type { Regions } from './global/link/messages.ts';
@@ -62,6 +64,8 @@ export interface NodeSql {
   readonly engines: Engines;
   /** The built engine worker. No thread is started from it until changes are decoded. */
   readonly workerUrl: URL;
+  /** The default runs on the engines and decodes changes in threads. */
+  readonly deployments?: DeploySql | undefined;
   /** See ComputeContext. */
   readonly closeIdleConnections?: (name: string) => Promise<void>;
 }
@@ -223,7 +227,7 @@ export function assembleNode(options: AssemblyOptions): NodeParts {
     ...context,
     modes,
     timelines,
-    changes,
+    sql: sql.deployments ?? deployWithSqlite(changes),
     catchUpBackup: backups && ((name) => backups.catchUpAnywhere(name)),
   });
   const global = new GlobalDatabases({

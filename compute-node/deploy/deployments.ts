@@ -16,8 +16,8 @@ import type { DeployContext } from './context.ts';
 import { create } from './create.ts';
 import type { FollowLoop } from './follow-loop.ts';
 import { changeRole, holdStandby, liveOf, standbyNameOf, updateLive } from './members.ts';
-import { withBothSides, withMigration } from './read-points.ts';
-import { type CheckedRules, checkRules, recheckRules } from './rules/rules.ts';
+import { withBothSides } from './read-points.ts';
+import type { CheckedRules } from './rules/rules.ts';
 import {
   foreignKeyProblems,
   guardedTables,
@@ -65,7 +65,7 @@ export class Deployments {
       const { rules, plan } =
         member.rules === null
           ? await this.#endMigration(live, member, request)
-          : await recheckRules(
+          : await context.sql.recheckRules(
               { blue: live.engine, green: (await holdStandby(context, live)).engine },
               member.rules,
               request,
@@ -257,7 +257,7 @@ export class Deployments {
     await this.#requireGreen(member);
     let green = await holdStandby(context, live);
     const check = (): Promise<CheckedRules> =>
-      withMigration(context, member, (states) => checkRules(green.engine, states, request));
+      context.sql.checkMigration(context, member, green.engine, request);
     if (deploymentOf(green.mode)?.role === 'draft') {
       if (modeOf(green).manager !== null) throw modeRefusal(green.name, modeOf(green), 'follow');
       await check();

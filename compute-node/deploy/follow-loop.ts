@@ -15,16 +15,15 @@ import {
 } from '../../src/register/deployment.ts';
 import { isTransient } from '../changes/live-end.ts';
 import { durableEndOf } from '../log/read/durable-end.ts';
-import type { NetChanges } from '../changes/net-changes.ts';
 import { KeyedMutex } from '../cluster/io/keyed-mutex.ts';
 import { pause } from '../cluster/io/pause.ts';
 import { type Engine, SqlFailure } from '../engine/api.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
 import type { Halt } from './api.ts';
-import type { DeployContext } from './context.ts';
+import type { DeployContext, FollowedChanges, FollowSession } from './context.ts';
 import { holdFollowingStandby, liveOf, standbyNameOf } from './members.ts';
 import type { ApplyPlan } from './plan/plan.ts';
-import { type Reach, Session, withWideningReach } from './session.ts';
+import { type Reach, withWideningReach } from './session.ts';
 import { indexProblems, needsFinalCheck, type Problem } from './check/soundness.ts';
 
 /** Commits are collected for this long, because each step has a fixed cost. */
@@ -43,8 +42,8 @@ const HALTED_RETRY_FACTOR = 5;
 const HOLD_MS = 10 * 60_000;
 
 interface OpenSession {
-  readonly session: Session;
-  readonly changes: NetChanges;
+  readonly session: FollowSession;
+  readonly changes: FollowedChanges;
 }
 
 export class FollowLoop {
@@ -112,7 +111,9 @@ export class FollowLoop {
   }
 
   /** Runs `work` between two steps, while the standby corresponds to the state `cursor` of the live volume. */
-  betweenSteps<T>(work: (plan: ApplyPlan, cursor: VolumeState, session: Session) => Promise<T>): Promise<T> {
+  betweenSteps<T>(
+    work: (plan: ApplyPlan, cursor: VolumeState, session: FollowSession) => Promise<T>,
+  ): Promise<T> {
     return this.#mutex.take('', async () => {
       const session = this.#open?.session;
       const cursor = await session?.applier.readCursor();
@@ -216,7 +217,7 @@ export class FollowLoop {
     const standby = await holdFollowingStandby(this.#context, live);
     const { volume } = live.log;
     const session = this.#keep(
-      await Session.open({
+      await this.#context.sql.openSession({
         live: live.engine,
         standby: standby.unrestricted as Engine,
         targetSide: otherSide(side),
@@ -228,7 +229,7 @@ export class FollowLoop {
     const cursor = (await session.applier.readCursor()) ?? start;
     this.#cursor = cursor;
     const changes = this.#keep(
-      await this.#context.changes.openNet(name, { ...cursor, volume, snapshot: null }),
+      await this.#context.sql.openChanges(name, { ...cursor, volume, snapshot: null }),
     );
     return { session, changes };
   }

@@ -7,7 +7,8 @@
  *     -- determinism --seeds N [--from S]                     each seed twice; events must match
  *     -- … --more KIND=TIMES,…                                draws those faults TIMES as often
  *     -- coverage [--seeds N] [--from S]                      how often each kind of fault occurred
- *     -- regions [--seeds N] [--from S] [--trace]             two regions (regions/command.ts)
+ *     -- regions [--seeds N] [--from S] [--trace]             two regions (cli/story.ts)
+ *     -- deployments [--seeds N] [--from S] [--trace]         a deployment (cli/story.ts)
  *     -- mutants [--only NAME…] [--sample N] [--seeds 200]    removes rules one by one (mutants/run.ts)
  */
 import { writeFileSync } from 'node:fs';
@@ -16,9 +17,11 @@ import { formatCoverage, formatFailure, formatSummary, type Totals, totalsOf } f
 import { SeedPool } from './cli/seed-pool.ts';
 import { inMacrotask } from './cli/macrotask.ts';
 import { biasOf, minimise } from './cli/minimise.ts';
+import { runStory } from './cli/story.ts';
+import { runDeploymentSeed } from './deployments/run-seed.ts';
 import { FAULT_KINDS, type FaultWeights } from './faults/plan.ts';
 import { runMutants } from './mutants/run.ts';
-import { runRegions } from './regions/command.ts';
+import { runRegionSeed } from './regions/run-seed.ts';
 import { runSeed, type SeedResult } from './run-seed.ts';
 import { LastLines } from './world/world.ts';
 
@@ -38,7 +41,8 @@ interface Options {
 
 async function main(args: readonly string[]): Promise<boolean> {
   if (args[0] === 'mutants') return runMutants(args.slice(1));
-  if (args[0] === 'regions') return runRegions(args.slice(1));
+  if (args[0] === 'regions') return runStory('regions', runRegionSeed, args.slice(1));
+  if (args[0] === 'deployments') return runStory('deployments', runDeploymentSeed, args.slice(1));
   const { values, positionals } = parseArgs({
     args: [...args],
     allowPositionals: true,
@@ -70,7 +74,7 @@ async function main(args: readonly string[]): Promise<boolean> {
       return twice(options);
     default:
       throw new Error(
-        `unknown mode '${mode}'. Use one of: determinism, coverage, regions, mutants, --seeds N, --seed S`,
+        `unknown mode '${mode}'. Use one of: determinism, coverage, regions, deployments, mutants, --seeds N, --seed S`,
       );
   }
 }

@@ -7,6 +7,7 @@ import type { FollowRequest, Observer } from '../../compute-node/deploy/api.ts';
 import type { DeployContext } from '../../compute-node/deploy/context.ts';
 import { Deployments } from '../../compute-node/deploy/deployments.ts';
 import { withMember } from '../../compute-node/deploy/members.ts';
+import { Session } from '../../compute-node/deploy/session.ts';
 import type { ConnectOptions } from '../../compute-node/engine/api.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
 import { DEFAULT_DEADLINES } from '../../src/base/deadlines.ts';
@@ -105,8 +106,9 @@ export class StagedDeployment {
           release: () => {},
         }),
       },
-      changes: {
-        openNet: async (_: string, cursor: VolumeState) => {
+      sql: {
+        openSession: Session.open,
+        openChanges: async (_: string, cursor: VolumeState) => {
           let position = cursor;
           const read = async (_end: unknown, options: ReadOptions) => {
             position = await this.read(position, options);

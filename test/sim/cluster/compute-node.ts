@@ -19,6 +19,7 @@ import {
 } from '../../../compute-node/cluster/io/directory.ts';
 import type { VolumePrimary } from '../../../compute-node/cluster/io/primary-survey.ts';
 import { NodeClients } from '../../../compute-node/cluster/io/node-clients.ts';
+import type { DeploySql } from '../../../compute-node/deploy/context.ts';
 import type { ConnectOptions, Engine } from '../../../compute-node/engine/api.ts';
 import type { GlobalDatabases } from '../../../compute-node/global/global-databases.ts';
 import type { Regions } from '../../../compute-node/global/link/messages.ts';
@@ -79,7 +80,7 @@ export interface ComputeNodeOptions {
   readonly programs: Batches;
   /** Null if the run makes no backups. */
   readonly backups: BackupChecks | null;
-  /** Null unless the cluster is one of two regions. Only then do its volumes have modes. */
+  /** Null unless the cluster is one of two regions. */
   readonly regionsOf: ((compute: SimComputeNode) => Regions) | null;
   /** True if this run has no faults and the volume is not dropped. */
   readonly isQuiet: (volume: VolumeId) => boolean;
@@ -131,6 +132,10 @@ export class SimComputeNode implements LinkAcceptor {
   incarnation: string | null = null;
   serve: LinkAcceptor['serve'] = null;
   backups: Backups | null = null;
+  /** Set before the start if the run has deployments. */
+  deploySql: DeploySql | undefined;
+  /** Called whenever an incarnation has joined the cluster. */
+  onJoined: (parts: NodeParts) => void = () => {};
   readonly #options: ComputeNodeOptions;
   readonly #chance: Chance;
   #joined: Promise<NodeParts> | null = null;
@@ -182,7 +187,7 @@ export class SimComputeNode implements LinkAcceptor {
 
   /** Runs a client's transaction. Rejects with the error that the client gets. */
   async run(volume: string, client: string, transaction: EngineTransaction): Promise<EngineResult> {
-    const { locator } = await this.#ready();
+    const { locator } = await this.parts();
     const key = `${volume} ${client}`;
     const known = this.#streams.get(key) ?? this.#openStream(locator, volume, key);
     const reported = new Reported();
@@ -236,7 +241,7 @@ export class SimComputeNode implements LinkAcceptor {
 
   /** Creates the volume unless it exists. */
   async ensureVolume(name: string): Promise<void> {
-    await (await this.#ready()).catalog.ensure(name);
+    await (await this.parts()).catalog.ensure(name);
   }
 
   /**
@@ -247,7 +252,7 @@ export class SimComputeNode implements LinkAcceptor {
     name: string,
     change: (current: RetentionValue) => RetentionValue | null,
   ): Promise<RetentionValue> {
-    const { directory } = (await this.#ready()).context;
+    const { directory } = (await this.parts()).context;
     const found = await directory.lookup(name);
     if (found === null) throw new TidemarkError('VOLUME_NOT_FOUND', `there is no volume '${name}'`);
     const { content } = await directory.registers.change(
@@ -274,7 +279,7 @@ export class SimComputeNode implements LinkAcceptor {
 
   /** Performs a planned failover to `to`. */
   async failOver(name: string, to: SimComputeNode): Promise<void> {
-    await (await this.#ready()).failovers.move(name, to.computeId);
+    await (await this.parts()).failovers.move(name, to.computeId);
   }
 
   /** Drains the volume, returns the leases and closes it. */
@@ -286,25 +291,25 @@ export class SimComputeNode implements LinkAcceptor {
 
   /** Runs an operator's command on this node. Rejects with the error that the operator gets. */
   async operate(act: (operations: NodeOperations) => Promise<void>): Promise<void> {
-    await act((await this.#ready()).operations);
+    await act((await this.parts()).operations);
   }
 
   /** Returns this node's timeline operations. Rejects if the node is still starting. */
   async timelines(): Promise<TimelinesOnNode> {
-    return (await this.#ready()).timelines;
+    return (await this.parts()).timelines;
   }
 
   /** Returns this node's bulk loader. */
   async bulkLoader(): Promise<NodeBulkLoader> {
-    return (await this.#ready()).bulkLoader;
+    return (await this.parts()).bulkLoader;
   }
 
   async global(): Promise<GlobalDatabases> {
-    return (await this.#ready()).global;
+    return (await this.parts()).global;
   }
 
   async lookup(name: string): Promise<NamedVolume | null> {
-    return (await this.#ready()).context.directory.lookup(name);
+    return (await this.parts()).context.directory.lookup(name);
   }
 
   /** Sends membership requests to the primary, whose admin route would serve them. */
@@ -314,7 +319,7 @@ export class SimComputeNode implements LinkAcceptor {
       primary.#respond(this, OPERATOR_TIMEOUT_MS, async () => {
         if (!primary.engines.has(name))
           throw new TidemarkError('UNAVAILABLE', `${name} is not open at ${primary.computeId}`);
-        return act(await (await primary.#ready()).members(name));
+        return act(await (await primary.parts()).members(name));
       });
     return {
       read: () => exchange((members) => members.read()),
@@ -329,13 +334,14 @@ export class SimComputeNode implements LinkAcceptor {
     return exchangeBetween({ links, asker: asker.process, asked: this.process, timeoutMs }, act);
   }
 
-  async #ready(): Promise<NodeParts> {
+  /** Rejects if the node is still starting. */
+  async parts(): Promise<NodeParts> {
     if (this.#joined === null) throw new TidemarkError('UNAVAILABLE', 'the compute node is starting');
     return this.#joined;
   }
 
   async #engineOf(name: string): Promise<ModelEngine> {
-    const { volumes } = await this.#ready();
+    const { volumes } = await this.parts();
     const opened = await volumes.get(name);
     const engine = this.engines.get(name);
     if (engine === undefined || engine.volume !== opened.log)
@@ -376,7 +382,7 @@ export class SimComputeNode implements LinkAcceptor {
         remoteMembers: (primary, name) => this.#membersAt(primary, name),
         regions: this.#options.regionsOf?.(this),
       },
-      sql: { engines: this.#modelEngines(directory), workerUrl: NO_WORKER },
+      sql: { engines: this.#modelEngines(directory), workerUrl: NO_WORKER, deployments: this.deploySql },
       startBackups:
         backups === null
           ? undefined
@@ -389,6 +395,7 @@ export class SimComputeNode implements LinkAcceptor {
     });
     this.serve = (channel) => parts.servedLinks.serve(channel);
     this.backups = parts.backups ?? null;
+    this.onJoined(parts);
     void parts.global.resume();
     world.note(computeId, () => 'has joined the cluster');
     return parts;
@@ -436,7 +443,8 @@ export class SimComputeNode implements LinkAcceptor {
         const log = await opening;
         // The log may be deposed while the mode is being read, and a later listener would note too late a time.
         log.onDeposed(() => this.#deposedAtMs.set(log.volume, this.process.now().monotonicMs));
-        if (this.#options.regionsOf === null) return this.#openEngine(log, onEnded, false);
+        const hasModes = this.#options.regionsOf !== null || this.deploySql !== undefined;
+        if (!hasModes) return this.#openEngine(log, onEnded, false);
         const { mode } = await directory.settings.read(log.volume);
         if (mode !== undefined) onMode?.(mode);
         return this.#openEngine(log, onEnded, mode?.kind === 'secondary');
@@ -451,7 +459,7 @@ export class SimComputeNode implements LinkAcceptor {
     const { world, oracle, shape } = this.#options;
     const { name } = options.name;
     const force = this.#forced.has(name) || options.force;
-    const rival = this.#settledRival(name);
+    const rival = this.#settledRival(options.name);
     const deposedAtMs = this.#deposedAtMs.get(options.name.volume) ?? Number.NEGATIVE_INFINITY;
     const takenOver = await takeOverVolume({
       ...options,
@@ -495,16 +503,16 @@ export class SimComputeNode implements LinkAcceptor {
       }),
     });
     this.engines.set(log.name, engine);
-    return this.#asEngine(engine);
+    return this.#asEngine(engine, !isCopy);
   }
 
   /** Returns the engine of another primary that every node must know by now, because no fault interfered. */
-  #settledRival(name: string): ModelEngine | null {
+  #settledRival({ name, volume }: TakeOverVolumeOptions['name']): ModelEngine | null {
     const { primaryOf, world, links, nodes, hostOf } = this.#options;
     const primary = primaryOf(name);
     const engine = primary === this ? undefined : primary?.engines.get(name);
     const sinceMs = world.nowMs - NETWORK_SETTLES_MS;
-    if (primary === null || engine === undefined) return null;
+    if (primary === null || engine?.volume.volume !== volume) return null;
     if (engine.openedAtMs > world.nowMs - PRIMARY_SETTLES_MS) return null;
     const isHeard = nodes.every(({ nodeId }) => {
       const { process } = hostOf(nodeId);
@@ -551,17 +559,21 @@ export class SimComputeNode implements LinkAcceptor {
     return this.#asEngine(engine);
   }
 
-  /** Adapts a model engine to the interface that the rest of a compute node uses. */
-  #asEngine<Volume extends VolumeLog>(engine: ModelEngine<Volume>): Engine {
+  /**
+   * Adapts a model engine to the interface that the rest of a compute node uses. A write that reaches an engine
+   * which is not the writer is not refused, so that the checks notice it.
+   */
+  #asEngine<Volume extends VolumeLog>(engine: ModelEngine<Volume>, isWriter = false): Engine {
     let connections = 0;
     return Object.assign(engine as unknown as Engine, {
-      connect: async ({ isInternal }: ConnectOptions) => {
+      connect: async ({ isInternal, readonly }: ConnectOptions) => {
         if (engine.isEnded) throw new TidemarkError('UNAVAILABLE', 'the engine has ended');
         if (isInternal === true) return new InternalConnection(engine.volume, this.process);
         connections += 1;
         return new ModelConnection(
           engine as unknown as ModelEngine<VolumeLog>,
           this.#options.programs,
+          isWriter && readonly,
           () => {
             connections -= 1;
           },
@@ -585,7 +597,7 @@ export class SimComputeNode implements LinkAcceptor {
         oracle.onShown(oracle.pointAt(volume, vdl), version, `a reader of ${log.name}`),
       onEnded,
     });
-    return engine as unknown as Engine;
+    return this.#asEngine(engine);
   }
 }
 

@@ -97,14 +97,16 @@ export class ModelConnection implements EngineConnection {
   readonly holdsUpWriters = false;
   readonly #engine: ModelEngine<VolumeLog>;
   readonly #batches: Batches;
+  readonly #isReadonly: boolean;
   readonly #running = new Set<AbortController>();
   readonly #onClosed: () => void;
   #isClosed = false;
   #memory: SessionMemory;
 
-  constructor(engine: ModelEngine<VolumeLog>, batches: Batches, onClosed: () => void) {
+  constructor(engine: ModelEngine<VolumeLog>, batches: Batches, isReadonly: boolean, onClosed: () => void) {
     this.#engine = engine;
     this.#batches = batches;
+    this.#isReadonly = isReadonly;
     this.#onClosed = onClosed;
     this.#memory = { seenLsn: engine.volume.vdl };
   }
@@ -119,6 +121,11 @@ export class ModelConnection implements EngineConnection {
     if (this.#isClosed) throw new TidemarkError('UNAVAILABLE', 'the connection was closed');
     if (signal?.aborted === true) throw new TidemarkError('INTERRUPTED', 'the batch was interrupted');
     const transaction = { ...this.#batches.of(steps), isolation: consistency, minLsn };
+    if (this.#isReadonly && !this.hasEnded && transaction.operations.some(isWriting)) {
+      const error = { code: 'SQLITE_READONLY', message: 'read-only', extendedCode: null, offset: null };
+      await onEvent({ kind: 'step-error', step: 0, error });
+      return { lsn: this.#engine.volume.vdl, isAutocommit: true };
+    }
     const { lsn, operations, volume, isStale, problem } = await this.#perform(transaction, signal);
     if (problem === null) {
       const rows: readonly Row[] = [...operations, { kind: 'end', volume, isStale }];

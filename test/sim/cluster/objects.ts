@@ -49,14 +49,15 @@ export function slotOf(key: string): Slot {
 
 export type PlannedOperation =
   | { readonly kind: 'append'; readonly key: string; readonly element: number }
+  | { readonly kind: 'remove'; readonly key: string; readonly element: number }
   | { readonly kind: 'write'; readonly key: string; readonly value: number }
   | { readonly kind: 'transfer'; readonly from: string; readonly to: string; readonly amount: number }
   | { readonly kind: 'read-list'; readonly key: string }
   | { readonly kind: 'read-register'; readonly key: string }
   | { readonly kind: 'read-accounts' };
 
-export function isWriting(operation: PlannedOperation): boolean {
-  return operation.kind === 'append' || operation.kind === 'write' || operation.kind === 'transfer';
+export function isWriting({ kind }: PlannedOperation): boolean {
+  return kind === 'append' || kind === 'remove' || kind === 'write' || kind === 'transfer';
 }
 
 /** The pages that the operations read or write. */
@@ -105,6 +106,13 @@ export function perform(
         did(operation);
         break;
       }
+      case 'remove': {
+        const { page, offset } = slotOf(operation.key);
+        const bytes = change(page);
+        const kept = listAt(bytes, offset).filter((element) => element !== operation.element);
+        for (const [i, value] of [kept.length, ...kept].entries()) putU32(bytes, offset + 4 * i, value);
+        break;
+      }
       case 'write': {
         const { page, offset } = slotOf(operation.key);
         putU32(change(page), offset, operation.value);
@@ -120,10 +128,7 @@ export function perform(
       }
       case 'read-list': {
         const { page, offset } = slotOf(operation.key);
-        const bytes = look(page);
-        const count = u32(bytes, offset);
-        const elements = Array.from({ length: count }, (_, i) => u32(bytes, offset + 4 * (i + 1)));
-        did({ kind: 'read-list', key: operation.key, elements });
+        did({ kind: 'read-list', key: operation.key, elements: listAt(look(page), offset) });
         break;
       }
       case 'read-register': {
@@ -147,6 +152,10 @@ export function perform(
   // Write the size whether or not it changed, as SQLite does.
   putU32(change(1), SIZE_AT, size);
   for (const [page, bytes] of [...own].sort(([a], [b]) => a - b)) pages.write(page, bytes);
+}
+
+function listAt(bytes: Uint8Array, offset: number): number[] {
+  return Array.from({ length: u32(bytes, offset) }, (_, i) => u32(bytes, offset + 4 * (i + 1)));
 }
 
 function differenceAt(bytes: Uint8Array, offset: number): number {

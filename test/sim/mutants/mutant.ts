@@ -13,6 +13,7 @@ export interface Edit {
   readonly replace: string;
 }
 
+import type { DeploymentScenario } from '../deployments/run-seed.ts';
 import type { RegionScenario } from '../regions/run-seed.ts';
 import type { SeedOptions } from '../run-seed.ts';
 
@@ -44,6 +45,7 @@ export type SeedBias = Pick<SeedOptions, 'weights' | 'faultCount' | 'scenario'>;
  * - levels: processes of several releases while the cluster's level rises (arenas/levels.ts).
  * - deployment-cases: fixed cases of deployments between plain databases (arenas/deployment-cases.ts).
  * - regions: two whole clusters with a global database (test/sim/regions).
+ * - deployments: a whole cluster with a deployment that switches and rolls back (test/sim/deployments).
  */
 export type ArenaName =
   | 'cluster'
@@ -68,7 +70,8 @@ export type ArenaName =
   | 'staleness'
   | 'levels'
   | 'deployment-cases'
-  | 'regions';
+  | 'regions'
+  | 'deployments';
 
 export interface Mutant {
   readonly name: string;
@@ -77,7 +80,7 @@ export interface Mutant {
   readonly arena: ArenaName;
   readonly edits: readonly Edit[];
   /** Biases the simulator's scenario so that it exercises the rule often. */
-  readonly hint?: SeedBias | Partial<RegionScenario>;
+  readonly hint?: SeedBias | Partial<RegionScenario> | Partial<DeploymentScenario>;
 }
 
 /** Applies one file's edits to `source`. Throws unless each `find` text occurs exactly once. */

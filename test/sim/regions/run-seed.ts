@@ -2,11 +2,12 @@
 import { Buffer } from 'node:buffer';
 import { pause } from '../../../compute-node/cluster/io/pause.ts';
 import { CLOCK_RATE_ERROR } from '../../../src/base/limits.ts';
+import { playSeed, type StoryResult } from '../cli/story.ts';
 import { type Scenario, SimCluster } from '../cluster/cluster.ts';
 import { Batches } from '../cluster/model-connection.ts';
 import { Links } from '../world/links.ts';
 import { SimProcess } from '../world/process.ts';
-import { type TraceLine, type Violation, World } from '../world/world.ts';
+import { type TraceLine, World } from '../world/world.ts';
 import { Clients } from './clients.ts';
 import { FAULT_KINDS, type FaultShape, linksBetween, RegionFaults } from './faults.ts';
 import { Ledger } from './ledger.ts';
@@ -32,13 +33,6 @@ export interface RegionScenario extends FaultShape {
   readonly namesake: 'none' | 'unused' | 'contested';
 }
 
-export interface RegionResult {
-  readonly violation: Violation | null;
-  readonly hash: number;
-  /** How often each step occurred and was hit, and each command succeeded. */
-  readonly counts: ReadonlyMap<string, number>;
-}
-
 const CHAOS_MS = 12_000;
 const CALM_LIMIT_MS = 90_000;
 const LONG_WINDOW_MS = 600_000;
@@ -58,24 +52,13 @@ export function runRegionSeed(
   seed: number,
   bias: Partial<RegionScenario> = {},
   trace: ((line: TraceLine) => void) | null = null,
-): RegionResult {
+): StoryResult {
   const world = new World(seed, trace);
-  const onRejection = (error: unknown): void => world.fail('an unhandled rejection', error);
-  process.on('unhandledRejection', onRejection);
-  const run = new TwoRegions(world, { ...drawScenario(world), ...bias });
-  let isDone = false;
-  world.after(0, null, 'regions', () => {
-    run.play().then(
-      () => {
-        isDone = true;
-      },
-      (error: unknown) => world.fail('the run', error),
-    );
-  });
-  if (!world.run(CHAOS_MS + CALM_LIMIT_MS, () => isDone))
-    world.violate('liveness', `still waiting for ${run.awaited}`);
-  process.off('unhandledRejection', onRejection);
-  return { violation: world.violation, hash: world.hash, counts: run.counts };
+  return playSeed(
+    world,
+    new TwoRegions(world, { ...drawScenario(world), ...bias }),
+    CHAOS_MS + CALM_LIMIT_MS,
+  );
 }
 
 class TwoRegions {

@@ -26,7 +26,7 @@ const PEER_MESSAGE_BYTES = 100;
 
 export interface Caller {
   readonly process: SimProcess;
-  readonly region: Region;
+  readonly region: Pick<Region, 'cluster'>;
   readonly compute: SimComputeNode;
   readonly timeoutMs: number;
 }
@@ -70,7 +70,7 @@ export function requestAtPrimary<T>(
   );
 }
 
-function computeAt({ cluster }: Region, url: string): SimComputeNode {
+function computeAt({ cluster }: Caller['region'], url: string): SimComputeNode {
   return cluster.compute(new URL(url).host);
 }
 

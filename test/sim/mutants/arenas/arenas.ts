@@ -48,6 +48,8 @@ export async function arenaOf(name: ArenaName, hint: Readonly<Record<string, unk
       return (await import('./deployment-cases.ts')).deploymentCases;
     case 'regions':
       return (await import('./regions.ts')).regions(hint);
+    case 'deployments':
+      return (await import('./deployments.ts')).deployments(hint);
     case 'cluster':
       return (await import('./cluster.ts')).cluster(hint);
   }
