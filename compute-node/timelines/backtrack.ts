@@ -10,6 +10,7 @@
  * 2. The undo bookmark is the end of the previous state, even if the request is retried after a lost
  *    response.
  * 3. No SQLite connection or cached page survives a backtrack, because the engine is replaced.
+ * 4. Only the run in which the volume was found writable is undone. After another takeover, the checks run again.
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { KIB } from '../../src/base/limits.ts';

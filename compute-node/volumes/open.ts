@@ -6,10 +6,11 @@ import type { Role } from '../../src/access/roles.ts';
 import { Deposed } from '../../src/base/deposed.ts';
 import type { TidemarkError } from '../../src/base/errors.ts';
 import type { Timer } from '../../src/env/env.ts';
-import { type Lsn, NO_LSN } from '../../src/log/lsn.ts';
+import type { Lsn } from '../../src/log/lsn.ts';
 import { QuorumSet } from '../../src/quorum/quorum-set.ts';
 import { DEFAULT_MODE, requireWritable } from '../../src/register/mode.ts';
-import { leftBehind } from '../../src/timeline/ancestry.ts';
+import { continuesFrom, leftBehind } from '../../src/timeline/ancestry.ts';
+import { headRun } from '../../src/timeline/visibility.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import { surveyVolume, type VolumePrimary } from '../cluster/io/primary-survey.ts';
 import type { NewEpoch } from '../cluster/manifests.ts';
@@ -235,7 +236,7 @@ export class OpenVolumes {
   /**
    * Closes the volume's head run and opens a new run from the target. Existing connections fail with
    * `reason`, and new requests wait. Resolves with the last LSN of the state that was left behind. Rejects
-   * with VOLUME_HELD if another compute node took the volume first.
+   * with VOLUME_HELD or DEPOSED if another compute node took the volume first.
    */
   async rewind(
     named: NamedVolume,
@@ -245,24 +246,33 @@ export class OpenVolumes {
     // Opening the gate may need a change of the mode, so this wait comes before the transition.
     await (await this.peek(named.name)?.catch(() => null))?.gate?.whenOpen();
     return this.transition(named.name, 'backtrack', async (guard) => {
-      const opened = await guard.current();
-      const mode = opened?.mode ?? DEFAULT_MODE;
+      const { log, mode = DEFAULT_MODE, gate } = await guard.open();
       requireWritable(named.name, mode, 'be backtracked');
-      if (opened !== null && opened.log.volume !== named.volume)
+      if (log.volume !== named.volume)
         throw new Deposed('renamed', `the name '${named.name}' has moved to another volume`, {
           nextStep: 'Check which volume has the name now before you retry.',
         });
-      if (opened?.gate?.isOpen === false)
+      if (gate?.isOpen === false)
         throw new Deposed('region', `another region may have become the primary region of '${named.name}'`);
-      let leftAtLsn = NO_LSN;
+      // These checks hold for this run only. A later primary may have frozen the volume without this node knowing.
+      const ifHeadIs = headRun(log.past.manifest.runs).id;
+      let leftAtLsn: Lsn | null = null;
       await guard.reopen(reason, {
         find: () => named,
-        rewindTo,
-        beforeOpening: ({ manifest }) => {
-          leftAtLsn = leftBehind(manifest.runs, manifest.volume);
+        rewindTo: { ...rewindTo, ifHeadIs },
+        beforeOpening: ({ manifest: { runs, volume } }) => {
+          if (runs.at(-2)?.id === ifHeadIs || continuesFrom(runs, volume, rewindTo))
+            leftAtLsn = leftBehind(runs, volume);
         },
       });
-      return { leftAtLsn };
+      if (leftAtLsn !== null) return { leftAtLsn };
+      throw new Deposed(
+        'newer-epoch',
+        `another compute node took over '${named.name}' before the backtrack`,
+        {
+          nextStep: 'Retry; the volume was not backtracked.',
+        },
+      );
     });
   }
 

@@ -5,7 +5,7 @@
  */
 import { type Lsn, NO_LSN, type VolumeId } from '../log/lsn.ts';
 import type { ReadPoint, Run } from '../log/run.ts';
-import { headRun, type VisibleStretch, visiblePath } from './visibility.ts';
+import { headRun, newestVisibleLsn, type VisibleStretch, visiblePath } from './visibility.ts';
 
 /** Records of `volume` with afterLsn < LSN ≤ throughLsn. */
 export interface LsnStretch {
@@ -56,6 +56,20 @@ export function leftBehind(runs: readonly Run[], volume: VolumeId): Lsn {
   };
   const closed = runs.slice(0, -1);
   return (closed.findLast((run) => !isSame(run)) ?? closed.at(-1))?.lastLsn ?? NO_LSN;
+}
+
+/** Returns true if the head run begins with the data of `point`. */
+export function continuesFrom(
+  runs: readonly Run[],
+  volume: VolumeId,
+  point: Pick<ReadPoint, 'run' | 'lsn'>,
+): boolean {
+  const { parent } = headRun(runs);
+  if (parent === null) return false;
+  const [start, target] = [parent, point].map(({ run, lsn }) =>
+    newestVisibleLsn(visiblePath(runs, run, lsn, volume), volume),
+  );
+  return start === target;
 }
 
 function stretchOf(

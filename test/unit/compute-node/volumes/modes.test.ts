@@ -18,6 +18,7 @@ import { nodeTimers } from '../../../../src/adapters/timers.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { type PageNumber, toLsn, toRunId, type VolumeId } from '../../../../src/log/lsn.ts';
 import { DEFAULT_MODE, type ModeKind } from '../../../../src/register/mode.ts';
+import { continuesFrom } from '../../../../src/timeline/ancestry.ts';
 import { MemoryEngine } from '../../../support/memory-engine.ts';
 import { TEST_NODES } from '../../../support/storage-cluster.ts';
 import { MemoryTransport } from '../../../support/writer-memory-transport.ts';
@@ -194,6 +195,42 @@ describe('the mode of a volume', () => {
       await rival.modes.change(opened, modeFor('frozen'));
     });
     await expect(stalled.volumes.get('main')).rejects.toMatchObject({ code: 'DEPOSED' });
+  });
+
+  describe('stops a backtrack on a node that has not seen the freeze', () => {
+    const START = { run: toRunId(0), lsn: toLsn(0) };
+    const REASON = new TidemarkError('BACKTRACKED', '');
+
+    /** Another node takes the volume over, writes, freezes it and stops. */
+    async function freezeElsewhere(): Promise<void> {
+      const { volumes, modes } = computeNode('rival');
+      const opened = await volumes.adopt(await volumes.lookup('main'), REASON);
+      await submit(opened.log);
+      await modes.change(opened, modeFor('frozen'));
+      await volumes.close();
+    }
+
+    async function expectNotBacktracked(volumes: OpenVolumes): Promise<void> {
+      const { log } = await volumes.get('main');
+      expect(continuesFrom(log.past.manifest.runs, id, START)).toBe(false);
+    }
+
+    it('because the volume is closed there', async () => {
+      const { volumes } = computeNode('c1');
+      await freezeElsewhere();
+      const backtrack = volumes.rewind(await volumes.lookup('main'), START, REASON);
+      await expect(backtrack).rejects.toMatchObject({ code: 'WRONG_MODE' });
+      await expectNotBacktracked(volumes);
+    });
+
+    it('because it stalled after its checks', async () => {
+      const { volumes } = computeNode('c1');
+      const { engine } = await volumes.get('main');
+      engine.close = freezeElsewhere;
+      const backtrack = volumes.rewind(await volumes.lookup('main'), START, REASON);
+      await expect(backtrack).rejects.toMatchObject({ code: 'DEPOSED' });
+      await expectNotBacktracked(volumes);
+    });
   });
 
   it('is reported to every watcher', async () => {

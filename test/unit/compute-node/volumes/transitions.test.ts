@@ -183,11 +183,12 @@ const holdersOf = (name: string): string =>
 const ALL: readonly Transition[] = ['failover', 'mode', 'backtrack', 'adopt', 'update', 'close', 'drop'];
 /**
  * A row is the running transition, and a column the one that arrives, in the order of ALL. A cell says whether
- * that one waits or passes, how it ends, and on which node the volume is open after both.
+ * that one waits or passes, how it ends, and on which node the volume is open after both. An adoption and the next
+ * primary of a failover race for the epoch, so the volume is then open on B or nowhere ('?').
  */
 // biome-ignore format: a table
 const PAIRS: Record<Transition, readonly string[]> = {
-  failover:  ['waits VOLUME_HELD B', 'waits DEPOSED B',  'waits VOLUME_HELD B', 'passes ok B', 'passes ok B',      'passes ok B', 'passes ok B'],
+  failover:  ['waits VOLUME_HELD B', 'waits DEPOSED B',  'waits VOLUME_HELD B', 'passes ok ?', 'passes ok B',      'passes ok B', 'passes ok B'],
   mode:      ['waits ok B',          'waits DEPOSED A',  'waits ok A',          'waits ok A',  'waits DEPOSED A',  'passes ok A', 'passes ok A'],
   backtrack: ['waits ok B',          'waits DEPOSED A',  'waits ok A',          'waits ok A',  'waits DEPOSED A',  'passes ok -', 'passes ok -'],
   adopt:     ['waits ok B',          'waits DEPOSED A',  'waits ok A',          'waits ok A',  'waits DEPOSED A',  'passes ok -', 'passes ok -'],
@@ -206,7 +207,8 @@ describe.each(ALL)('during the transition %s', (first) => {
       expect(events).toEqual([`+${first}`]);
       const [firstEnd, secondEnd] = await settled(Promise.all([running, start(second)]));
       const order = events[1] === `+${second}` ? 'passes' : 'waits';
-      expect([firstEnd, `${order} ${secondEnd} ${holdersOf(name)}`]).toEqual(['ok', cell]);
+      const holders = cell?.endsWith('?') ? holdersOf(name).replace(/^[B-]$/, '?') : holdersOf(name);
+      expect([firstEnd, `${order} ${secondEnd} ${holders}`]).toEqual(['ok', cell]);
       // The volume has kept its commit, and accepts another.
       const opened = await settled((holdersOf(name) === 'B' ? b : a).get(name));
       const [page] = await settled(opened.log.readPages(opened.log.vdl, [1 as PageNumber]));
