@@ -307,13 +307,12 @@ describe('an invalid request', () => {
     const { newestLsn } = await window();
     gone = `lsn:${newestLsn}`;
     await reported('window', 'short', '0s');
-    const deadline = Date.now() + 60_000;
     // As writes continue, the GC horizon rises to what was recently durable.
-    while ((await window()).floorLsn <= newestLsn) {
+    const floorAfterWrite = async () => {
       await short.execute('INSERT INTO t VALUES (1)');
-      if (Date.now() > deadline) throw new Error('the floor does not rise');
-      await new Promise((resolve) => setTimeout(resolve, 500));
-    }
+      return (await window()).floorLsn;
+    };
+    await expect.poll(floorAfterWrite, { interval: 500 }).toBeGreaterThan(newestLsn);
   }, SLOW_MS);
 
   it(

@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, createClient, LibsqlError } from '@libsql/client';
 import { afterEach, describe, expect, it } from 'vitest';
 import { RealCluster, type RealClusterOptions, STORAGE_NODES } from '../support/real-cluster.ts';
+import { eventually } from '../support/until.ts';
 
 const BATCH_ROWS = 20;
 let cluster: RealCluster | null = null;
@@ -65,16 +66,10 @@ class Load {
     db.close();
   }
 
-  async reach(count: number, timeoutMs = 60_000): Promise<void> {
-    const end = Date.now() + timeoutMs;
-    while (this.acknowledged.size < count) {
-      if (Date.now() > end) {
-        throw new Error(`only ${this.acknowledged.size} of ${count} batches acknowledged`, {
-          cause: this.errors.at(-1),
-        });
-      }
-      await sleep(20);
-    }
+  reach(count: number): Promise<void> {
+    return eventually(() =>
+      expect(this.acknowledged.size, `last error: ${this.errors.at(-1)}`).toBeGreaterThanOrEqual(count),
+    );
   }
 
   async stop(): Promise<void> {
@@ -249,18 +244,13 @@ describe('a volume of many small protection groups', () => {
 });
 
 async function caughtUp(url: string): Promise<void> {
-  const end = Date.now() + 30_000;
-  let lags: number[] = [];
-  while (Date.now() < end) {
+  const lags = async () => {
     const status = (await (await fetch(`${url}/-/status`)).json()) as {
       volumes: { name: string; status: { nodes: { lagRecords: number }[] } }[];
     };
-    lags =
-      status.volumes.find(({ name }) => name === 'main')?.status.nodes.map((node) => node.lagRecords) ?? [];
-    if (lags.length === STORAGE_NODES.length && lags.every((lag) => lag === 0)) return;
-    await sleep(100);
-  }
-  throw new Error(`storage nodes did not catch up: lags ${lags.join(', ')}`);
+    return status.volumes.find(({ name }) => name === 'main')?.status.nodes.map((node) => node.lagRecords);
+  };
+  await expect.poll(lags, { interval: 100 }).toEqual(STORAGE_NODES.map(() => 0));
 }
 
 function bind(real: RealCluster) {

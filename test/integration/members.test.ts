@@ -65,7 +65,7 @@ class Load {
 
   async until(count: number): Promise<void> {
     const target = this.acknowledged.length + count;
-    while (this.acknowledged.length < target) await sleep(20);
+    await expect.poll(() => this.acknowledged.length, { interval: 20 }).toBeGreaterThanOrEqual(target);
   }
 
   async stop(): Promise<void> {
@@ -208,7 +208,7 @@ describe('the storage nodes of a cluster', () => {
     expect((await members()).changes[0]?.phase).toBe('filling');
     const reverted = await node(own, 'replace', 'az3-b', 'az3-c', '--revert');
     expect(reverted.stdout).toContain('1 change reverted');
-    while ((await members()).changes.length > 0) await sleep(50);
+    await expect.poll(async () => (await members()).changes).toEqual([]);
     expect((await members()).pgs.every(({ proposed }) => proposed === null)).toBe(true);
     await load.until(30);
 

@@ -5,11 +5,11 @@
  * must keep their content. Other history may be gone, but must never give a different result.
  */
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { brotliDecompressSync } from 'node:zlib';
-import { afterEach, describe, expect, it, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import type { Client } from '../../client/types.ts';
 import { buildChanged, clockAhead } from '../support/changed-build.ts';
 import { builtPackage } from '../support/client-target.ts';
@@ -33,9 +33,16 @@ interface Responses {
 const DAYS_AHEAD = 10;
 const RELEASES = join(import.meta.dirname, '../fixtures/data');
 
+const buildFolder = mkdtempSync(join(tmpdir(), 'tidemark-old-build-'));
+let dist: string;
+
+beforeAll(async () => {
+  dist = await buildChanged(buildFolder, clockAhead(DAYS_AHEAD));
+});
+afterAll(() => rmSync(buildFolder, { recursive: true, force: true }));
+
 describe.each(readdirSync(RELEASES))('data of %s', (release) => {
   const folder = mkdtempSync(join(tmpdir(), 'tidemark-old-'));
-  let dist = '';
   let db: Client | null = null;
   afterEach(async () => {
     await db?.close();
@@ -52,8 +59,6 @@ describe.each(readdirSync(RELEASES))('data of %s', (release) => {
     ((await db?.volume(volume).execute(sql))?.rows ?? []).map((row) => Array.from(row));
 
   it('opens intact, accepts writes, and opens again', async () => {
-    mkdirSync(join(folder, 'build'));
-    dist = await buildChanged(join(folder, 'build'), clockAhead(DAYS_AHEAD));
     unpack(join(RELEASES, release, 'data.tar.br'), folder);
     const text = readFileSync(join(RELEASES, release, 'answers.json'), 'utf8');
     const { kept, passing, lastWords, encryptionKey } = JSON.parse(text) as Responses;

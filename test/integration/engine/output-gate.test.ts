@@ -225,7 +225,7 @@ describe('output', () => {
         });
       },
     });
-    while (!hasWaited) await settle(10);
+    await until(() => hasWaited);
     await settle(200);
     expect(given).toBeLessThan(10_000);
     letGo();

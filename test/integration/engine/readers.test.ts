@@ -146,7 +146,7 @@ describe('long reads', () => {
     expect(await query(b, LONG)).toEqual([[300_000n, null]]);
     volume.hold();
     const writing = query(a, 'INSERT INTO t VALUES (1)');
-    while (volume.waiting === 0) await new Promise((resolve) => setTimeout(resolve, 1));
+    await expect.poll(() => volume.waiting, { interval: 1 }).toBeGreaterThan(0);
     const stop = new AbortController();
     const batch = b.run([stepOf('BEGIN'), stepOf(LONG)], {
       consistency: 'strong',

@@ -111,7 +111,7 @@ describe('export', () => {
     connection
       .run([stepOf('CREATE TABLE u (x)')], { consistency: 'strong', onEvent: () => {} })
       .catch(() => {});
-    while (volume.mtrs.length < 2) await new Promise((resolve) => setTimeout(resolve, 5));
+    await untilTruthy(() => volume.mtrs.length >= 2, { interval: 5 });
     const file = await exported(engine);
     if (hasStockSqlite) expect(stockQuery(file, '.tables')).toBe('t');
     volume.release();
