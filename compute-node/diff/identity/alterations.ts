@@ -99,3 +99,18 @@ export function pairsByName(before: readonly DefinedColumn[], after: readonly De
     ...added.map((now): ColumnPair => [null, now]),
   ];
 }
+
+/** Returns the pairs that read each column with its old name and a new definition as dropped and added again. */
+export function replacements(
+  before: readonly DefinedColumn[],
+  after: readonly DefinedColumn[],
+): ColumnPair[] {
+  return before.flatMap(({ name, type }, old): ColumnPair[] => {
+    const now = after.findIndex((column) => foldName(column.name) === foldName(name));
+    if (now < 0 || after[now]?.type === type) return [];
+    return [
+      [old, null],
+      [null, now],
+    ];
+  });
+}

@@ -13,7 +13,7 @@ import { definitionOf } from '../definitions.ts';
 import { isSameValue } from '../rows.ts';
 import { ownerNameOf } from '../schema.ts';
 import type { Row } from '../side.ts';
-import { type ColumnPair, alterations, columnsOf, pairsByName } from './alterations.ts';
+import { type ColumnPair, alterations, columnsOf, pairsByName, replacements } from './alterations.ts';
 import type { SchemaStep } from './history.ts';
 import { type SchemaEntry, firstRecords, isUntouched, readEntries, schemaCookie } from './stored-schema.ts';
 
@@ -110,7 +110,9 @@ export class StepEvidence {
       const fixed = Math.min(unmovedColumns(records, after.sql), old.length, now.length);
       const { statements, pairs } = alterations(old, now, fixed);
       const shift = (position: number | null): number | null => (position === null ? null : position + fixed);
-      const others = statements === budget ? [] : pairsByName(old.slice(fixed), now.slice(fixed));
+      const [oldRest, nowRest] = [old.slice(fixed), now.slice(fixed)];
+      const others =
+        statements === budget ? [] : [...pairsByName(oldRest, nowRest), ...replacements(oldRest, nowRest)];
       const all = [...pairs, ...others.map(([from, to]): ColumnPair => [shift(from), shift(to)])];
       return { pairs: all, isByName: false, isRebuilt: false, keepsRowids };
     }
@@ -122,14 +124,7 @@ export class StepEvidence {
     // Further statements may have renamed or dropped a column, and given its name to a new one.
     const hasRoom = isMoved ? this.#spare > this.#usualSpare() : budget > shortest.statements;
     const inPlace = shortest.pairs.filter(([, to]) => !isMoved || (hasRoom && isNewName(to)));
-    const redefined = byName.flatMap(([from, to]): ColumnPair[] =>
-      from !== null && to !== null && old[from]?.type !== now[to]?.type && hasRoom
-        ? [
-            [from, null],
-            [null, to],
-          ]
-        : [],
-    );
+    const redefined = hasRoom ? replacements(old, now) : [];
     const pairs = [...byName, ...(shortest.statements <= budget ? inPlace : []), ...redefined];
     const isReordered =
       !isMoved &&

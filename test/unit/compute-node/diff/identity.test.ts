@@ -125,6 +125,12 @@ describe('columns', () => {
       'b>-|b',
     ],
     [
+      'a new definition of a column that no row stores',
+      `${FILLED}; ALTER TABLE t ADD c TEXT DEFAULT ''`,
+      ['ALTER TABLE t DROP c; ALTER TABLE t ADD c INT DEFAULT 1'],
+      'c>-|c',
+    ],
+    [
       'a column that was added again and given its old values',
       FILLED,
       [`ALTER TABLE t DROP a; ALTER TABLE t ADD a TEXT; UPDATE t SET a = 'a' || id; ${NOISE}`],
