@@ -4,7 +4,8 @@
  * A row that one commit deletes and a later one inserts is two rows. Within a commit, only the states before and
  * after it are known, so a row is identified by its primary key, or by its rowid if it has no key. The exceptions:
  * - A key that returns under another rowid with other values was replaced, because an update keeps the rowid.
- * - A row had its key updated if it has other columns, and equals exactly one deleted row in all of them.
+ * - A row had its key updated if that key has followed an update of the row to which it refers, as in a cascade.
+ * - A row also had its key updated if it has other columns, and equals exactly one deleted row in all of them.
  * - The rows of a table without a key were renumbered, as by VACUUM, if they only moved to lower rowids.
  */
 import { decodeReplayRow, type EncodedRow, type ReplayRow } from '../../changes/format/replay.ts';
@@ -20,6 +21,16 @@ export type RowText = string;
 export interface NetRow {
   readonly before: RowText | null;
   readonly after: RowText | null;
+}
+
+/** Two versions of a row whose update has changed a column to which a foreign key refers. */
+export type ParentUpdate = readonly [before: EncodedRow, after: EncodedRow];
+
+/** One commit's updates in the parent table of a foreign key. `from` and `to` are positions of columns. */
+export interface Cascade {
+  readonly from: readonly number[];
+  readonly to: readonly number[];
+  readonly updates: readonly ParentUpdate[];
 }
 
 interface Version {
@@ -38,6 +49,7 @@ export class NetRows {
   /** The approximate memory that the changes take. */
   bytes = 0;
   readonly #key: readonly number[];
+  readonly #referenced: readonly number[];
   readonly #hasHiddenRowid: boolean;
   /** The changed rows that still exist, by their current id (`#idOf`). */
   readonly #present = new Map<string, NetRow>();
@@ -46,9 +58,12 @@ export class NetRows {
   /** The versions that the current commit removed or added, and that `endCommit` has yet to pair. */
   #left: Version[] = [];
   #arrived: Version[] = [];
+  readonly #parentUpdates: ParentUpdate[] = [];
   #isBacktrack = false;
 
-  constructor(table: TableShape) {
+  /** `referenced` has the positions of the columns whose updates `endCommit` reports. */
+  constructor(table: TableShape, referenced: readonly number[]) {
+    this.#referenced = referenced;
     this.#key = table.keyColumns.map((name) => columnNames(table).indexOf(name));
     this.#hasHiddenRowid = hiddenRowid(table) !== null;
   }
@@ -59,16 +74,18 @@ export class NetRows {
     const [old, now] = [before && this.#versionOf(before), after && this.#versionOf(after)];
     if (old !== null && now !== null && old.id === now.id && this.#key.length > 0) {
       this.#put(now, this.#take(old));
+      this.#noteUpdate(old, now);
       return;
     }
     if (old !== null) this.#left.push(old);
     if (now !== null) this.#arrived.push(now);
   }
 
-  endCommit(): void {
+  /** Returns the commit's updates of the referenced columns. */
+  endCommit(cascades: readonly Cascade[]): readonly ParentUpdate[] {
     const [left, arrived] = [this.#left, this.#arrived];
     [this.#left, this.#arrived] = [[], []];
-    const predecessors = this.#pair(left, arrived);
+    const predecessors = this.#pair(left, arrived, cascades);
     const firsts = new Map(left.map((old) => [old, this.#take(old)]));
     const kept = new Set(predecessors.values());
     for (const [old, first] of firsts) {
@@ -78,7 +95,9 @@ export class NetRows {
     for (const now of arrived) {
       const old = predecessors.get(now);
       this.#put(now, old === undefined ? null : (firsts.get(old) ?? null));
+      if (old !== undefined) this.#noteUpdate(old, now);
     }
+    return this.#parentUpdates.splice(0);
   }
 
   /** Yields the deleted rows that were later inserted again unchanged if `areRestored`, and the others if not. */
@@ -114,6 +133,13 @@ export class NetRows {
     return { id: this.#idOf(row), text };
   }
 
+  #noteUpdate(old: Version, now: Version): void {
+    if (this.#referenced.length === 0) return;
+    const [before, after]: ParentUpdate = [JSON.parse(old.text), JSON.parse(now.text)];
+    if (textAt(before, this.#referenced) !== textAt(after, this.#referenced))
+      this.#parentUpdates.push([before, after]);
+  }
+
   /** A primary key that contains NULL does not identify its row. */
   #idOf(row: EncodedRow): string {
     const key = pick(row, this.#key);
@@ -137,7 +163,11 @@ export class NetRows {
   }
 
   /** Maps each version in `arrived` to the version in `left` of the same row. New rows have no entry. */
-  #pair(left: readonly Version[], arrived: readonly Version[]): ReadonlyMap<Version, Version> {
+  #pair(
+    left: readonly Version[],
+    arrived: readonly Version[],
+    cascades: readonly Cascade[],
+  ): ReadonlyMap<Version, Version> {
     const pairs = new Map<Version, Version>();
     if (left.length === 0 || arrived.length === 0) return pairs;
     if (this.#key.length === 0 && isRenumbering(left, arrived))
@@ -152,10 +182,44 @@ export class NetRows {
       return false;
     });
     if (this.#key.length === 0 || unpaired.size === 0 || added.length === 0) return pairs;
+    for (const [now, old] of this.#cascaded([...unpaired.values()], added, cascades)) {
+      pairs.set(now, old);
+      unpaired.delete(old.id);
+    }
     const olds = this.#byOtherValues(unpaired.values());
-    for (const [values, now] of this.#byOtherValues(added)) {
+    for (const [values, now] of this.#byOtherValues(added.filter((one) => !pairs.has(one)))) {
       const old = olds.get(values);
       if (now !== null && old != null) pairs.set(now, old);
+    }
+    return pairs;
+  }
+
+  /** Maps each version in `added` to the one in `left` that gets its key from the updates of the parent rows. */
+  #cascaded(
+    left: readonly Version[],
+    added: readonly Version[],
+    cascades: readonly Cascade[],
+  ): ReadonlyMap<Version, Version> {
+    const pairs = new Map<Version, Version>();
+    const keys = cascades
+      .filter(({ updates }) => updates.length > 0)
+      .map(({ from, to, updates }) => ({
+        from,
+        newValues: new Map(updates.map(([before, after]) => [textAt(before, to), pick(after, to)])),
+      }));
+    if (keys.length === 0) return pairs;
+    const byId = new Map(added.map((now) => [now.id, now]));
+    for (const old of left) {
+      const row: EncodedRow = JSON.parse(old.text);
+      const expected = [...row];
+      for (const { from, newValues } of keys) {
+        if (pick(row, from).includes(null)) continue;
+        for (const [at, value] of newValues.get(textAt(row, from))?.entries() ?? [])
+          expected[from[at] as number] = value;
+      }
+      const now = byId.get(this.#idOf(expected));
+      if (now === undefined) continue;
+      if (!this.#hasHiddenRowid || rowidOf(now.text) === rowidOf(old.text)) pairs.set(now, old);
     }
     return pairs;
   }
@@ -190,4 +254,12 @@ function isRenumbering(left: readonly Version[], arrived: readonly Version[]): b
 /** Returns the row without its rowid. */
 function valuesOf(text: RowText): string {
   return text.slice(0, text.endsWith(']]') ? text.lastIndexOf(',[') : text.lastIndexOf(','));
+}
+
+function rowidOf(text: RowText): string {
+  return text.slice(valuesOf(text).length);
+}
+
+function textAt(row: EncodedRow, positions: readonly number[]): string {
+  return JSON.stringify(pick(row, positions));
 }

@@ -9,7 +9,7 @@ import { parseReplay } from '../../changes/format/replay.ts';
 import { textOfRow } from '../../diff/rows.ts';
 import type { TableShape } from '../../diff/schema.ts';
 import { columnNames } from '../plan/inspect.ts';
-import { NetRows } from './net-rows.ts';
+import { NetRows, type ParentUpdate } from './net-rows.ts';
 import type { ApplyPlan } from '../plan/plan.ts';
 import { halted, START_AGAIN } from '../plan/sql.ts';
 
@@ -34,6 +34,8 @@ export class ApplyStep {
   readonly #rows = new Map<string, NetRows>();
   /** The schema objects and header values, such as `user_version`, that differ from the start of the step. */
   readonly #altered = new Map<string, { readonly first: string | null; readonly what: string }>();
+  /** The tables that the current commit has changed. */
+  readonly #changed = new Set<string>();
   #current: NetRows | null = null;
   #isBacktrack = false;
 
@@ -49,7 +51,7 @@ export class ApplyStep {
     for (const change of parseReplay(chunk)) {
       if (change.kind === 'row') this.#current?.add(change.before, change.after, this.#isBacktrack);
       else if (change.kind === 'columns') this.#beginTable(change.table, change.columns);
-      else if (change.kind === 'begin') this.#isBacktrack = change.isBacktrack;
+      else if (change.kind === 'begin') this.#beginCommit(change.isBacktrack);
       else if (change.kind === 'schema') this.#noteSchema(change);
       else this.#noteNumber(change);
     }
@@ -59,7 +61,7 @@ export class ApplyStep {
 
   /** Returns the changed rows by source table. Throws DEPLOYMENT_HALTED if the standby cannot follow a change. */
   finish(): ReadonlyMap<string, NetRows> {
-    this.#current?.endCommit();
+    this.#endCommit();
     for (const { what } of this.#altered.values())
       throw halted(`the schema has changed: ${what} in '${this.#volume}'`);
     for (const { name } of this.#plan.forbidden)
@@ -68,14 +70,35 @@ export class ApplyStep {
     return this.#rows;
   }
 
+  #beginCommit(isBacktrack: boolean): void {
+    this.#endCommit();
+    this.#isBacktrack = isBacktrack;
+  }
+
+  /** Ends the commit in parent tables first, because their updates explain the changed keys of their children. */
+  #endCommit(): void {
+    const updates = new Map<string, readonly ParentUpdate[]>();
+    const end = (name: string): readonly ParentUpdate[] => {
+      if (this.#changed.delete(name)) {
+        const cascades = this.#plan.keyReferences
+          .filter(({ child }) => child === name)
+          .map(({ parent, from, to }) => ({ from, to, updates: end(parent) }));
+        updates.set(name, this.#rows.get(name)?.endCommit(cascades) ?? []);
+      }
+      return updates.get(name) ?? [];
+    };
+    for (const name of this.#changed) end(name);
+  }
+
   #beginTable(name: string, columns: readonly string[]): void {
-    this.#current?.endCommit();
     this.#current = null;
     const table = this.#tables.get(name);
     if (table === undefined) return;
     if (textOfRow(columnNames(table)) !== textOfRow(columns))
       throw new TableAltered(name, 'altered', this.#volume);
-    this.#current = this.#rows.get(name) ?? new NetRows(table);
+    const referenced = this.#plan.keyReferences.flatMap(({ parent, to }) => (parent === name ? to : []));
+    this.#current = this.#rows.get(name) ?? new NetRows(table, referenced);
+    this.#changed.add(name);
     this.#rows.set(name, this.#current);
   }
 

@@ -8,6 +8,7 @@ import { isSameName } from '../../engine/sql/names.ts';
 import { type GuardedKey, guardedKeys } from './guarded-keys.ts';
 import { type PlannedIndex, planIndexes, storedRows } from './indexes.ts';
 import { findTable, ownerOf, type SideSchema, userTables } from './inspect.ts';
+import { type KeyReference, keyReferences } from './key-references.ts';
 import type { Mapper } from './mapper.ts';
 import { InvalidMap, parseMap } from './maps.ts';
 import { cannotFollow, hasName } from './sql.ts';
@@ -19,6 +20,7 @@ export interface ApplyPlan {
   readonly tables: readonly FollowedTable[];
   readonly indexes: readonly PlannedIndex[];
   readonly foreignKeys: readonly GuardedKey[];
+  readonly keyReferences: readonly KeyReference[];
   readonly triggers: Omit<TriggerPlan, 'ordered'>;
   /** The target's ordinary tables that do not follow. */
   readonly own: readonly string[];
@@ -61,6 +63,7 @@ export async function makePlan(request: PlanRequest): Promise<ApplyPlan> {
   const foreignKeys = guardedKeys(source, target, ordinary);
   return {
     ...{ tables: ordered, indexes, foreignKeys, triggers },
+    keyReferences: keyReferences(source),
     own: userTables(target)
       .filter((table) => !table.isShadow && !ordinary.some((plan) => plan.target === table))
       .map(({ name }) => name),

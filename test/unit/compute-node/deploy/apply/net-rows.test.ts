@@ -51,6 +51,33 @@ it('sees that REPLACE makes a new row, where the rowid shows it', async () => {
   expect(rows).toBe('1|z|new 2|b|B 3|c|C');
 });
 
+it.each([
+  ['id', 'WITHOUT ROWID'],
+  ['id', ''],
+  ['code', 'WITHOUT ROWID'],
+])('keeps the rows whose keys a cascade from orders.%s changes (%s)', async (column, kind) => {
+  const schema = `
+    CREATE TABLE parts (o, line, n, old, PRIMARY KEY (o, line, n),
+      FOREIGN KEY (o, line) REFERENCES lines ON UPDATE CASCADE) ${kind};
+    CREATE TABLE lines (o REFERENCES Orders (${column}) ON UPDATE CASCADE, line, same, old, PRIMARY KEY (o, line)) ${kind};
+    CREATE TABLE orders (id INTEGER PRIMARY KEY, code UNIQUE, name);
+    INSERT INTO orders VALUES (1, 1, 'x'), (2, 2, 'y');
+    INSERT INTO lines VALUES (1, 1, 0, 'a'), (1, 2, 0, 'b'), (2, 1, 0, 'c');
+    INSERT INTO parts VALUES (1, 1, 1, 'd'), (1, 1, 2, 'e'), (2, 1, 1, 'f')`;
+  const oracle = await PlainDeployment.create(schema);
+  const deployment = await PlainDeployment.create(
+    schema,
+    'ALTER TABLE lines DROP old; ALTER TABLE parts DROP old',
+  );
+  await deployment.follow({ mapsBack: { lines: 'SELECT * FROM lines', parts: 'SELECT * FROM parts' } });
+  await deployment.move();
+  const update = `UPDATE orders SET ${column} = ${column} + 10`;
+  for (const one of [oracle, deployment]) await one.write(update, `${update} WHERE name = 'x'`);
+  await deployment.move();
+  for (const sql of ['SELECT * FROM lines ORDER BY 1, 2', 'SELECT * FROM parts ORDER BY 1, 2, 3'])
+    expect(await deployment.rows(sql)).toEqual(await oracle.rows(sql));
+});
+
 it('keeps a row whose delete a backtrack has undone', async () => {
   const deployment = await marked('k INTEGER PRIMARY KEY, v');
   const { lsn } = deployment.blue.end;
