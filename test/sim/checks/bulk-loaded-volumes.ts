@@ -24,11 +24,15 @@ export class BulkLoadedVolumes {
   readonly #world: World;
   readonly #onBulkLoaded: (bulkLoaded: BulkLoadedPages) => void;
   readonly #sent = new Map<VolumeId, Map<PageNumber, Uint8Array>>();
-  readonly #reported = new Set<VolumeId>();
+  /** The protection groups whose pages have been reported, as `volume/pg`. */
+  readonly #reported = new Set<string>();
   /** Maps `node volume` to the bulk-loaded pages that have been on that node's disk. */
   readonly #kept = new Map<string, Set<PageNumber>>();
 
-  /** `onBulkLoaded` is called when all pages of a volume are known, before it has a manifest. */
+  /**
+   * `onBulkLoaded` gets a volume's pages so far at the first check of each protection group, because later
+   * groups may still be receiving theirs. The last call has all pages, and precedes the volume's manifest.
+   */
   constructor(world: World, onBulkLoaded: (bulkLoaded: BulkLoadedPages) => void) {
     this.#world = world;
     this.#onBulkLoaded = onBulkLoaded;
@@ -42,9 +46,10 @@ export class BulkLoadedVolumes {
       for (let at = 0; at < data.length; at += PAGE_SIZE_BYTES)
         pages.set((firstPage + at / PAGE_SIZE_BYTES) as PageNumber, data.slice(at, at + PAGE_SIZE_BYTES));
     }
-    if (request.method === 'checkFilling' && !this.#reported.has(request.body.volume)) {
-      const { volume, epoch, committedAtMicros } = request.body;
-      this.#reported.add(volume);
+    if (request.method === 'checkFilling') {
+      const { volume, pg, epoch, committedAtMicros } = request.body;
+      if (this.#reported.has(`${volume}/${pg}`)) return;
+      this.#reported.add(`${volume}/${pg}`);
       this.#onBulkLoaded({ volume, epoch, committedAtMicros, pages: this.#sent.get(volume) ?? new Map() });
     }
   }

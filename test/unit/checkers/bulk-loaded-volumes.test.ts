@@ -1,0 +1,25 @@
+import { expect, it } from 'vitest';
+import type { IncomingRequest, OutgoingReply } from '../../../src/adapters/grpc/server.ts';
+import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
+import { World } from '../../sim/world/world.ts';
+import { BulkLoadedVolumes } from '../../sim/checks/bulk-loaded-volumes.ts';
+
+it('reports pages that reach one protection group after the check of another has begun', () => {
+  const reports: number[][] = [];
+  const volumes = new BulkLoadedVolumes(new World(1, null), ({ pages }) => reports.push([...pages.keys()]));
+  const exchange = (method: 'fillPages' | 'checkFilling', pg: number, firstPage: number): void =>
+    volumes.onExchange(
+      {
+        method,
+        body: { volume: 'v', pg, firstPage, data: new Uint8Array(PAGE_SIZE_BYTES) },
+      } as IncomingRequest,
+      { method, body: { refusal: null } } as OutgoingReply,
+    );
+  exchange('fillPages', 0, 1);
+  exchange('checkFilling', 0, 0);
+  exchange('fillPages', 1, 4);
+  exchange('checkFilling', 1, 0);
+  // A straggler's check may end after the volume has been written to, and must not reset the oracle.
+  exchange('checkFilling', 0, 1);
+  expect(reports).toEqual([[1], [1, 4]]);
+});
