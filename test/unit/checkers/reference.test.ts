@@ -6,6 +6,7 @@ import { judge } from '../../checkers/judge.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { hasSerialOrder } from './reference.ts';
 import { serialHistory } from './serial-executor.ts';
+import { story } from './story.ts';
 import { fullRuns } from '../../support/property-runs.ts';
 
 /** Falsifies the results and times of some reads. */
@@ -62,4 +63,17 @@ it.each([
     { numRuns: fullRuns(1_000) },
   );
   expect(Math.min(seen.right, seen.wrong)).toBeGreaterThan(100);
+});
+
+it.each([
+  ['before', 6, false],
+  ['after', 9, true],
+])('a client reads a value and gives up %s its writer begins', (_, gaveUpAt, isValid) => {
+  const history = story(`
+    a 3..${gaveUpAt} unknown find r 2; write r 1
+    b 8..20 write r 2
+    c 30..40 write r 3
+    z 50..51 find r 3`);
+  expect(hasSerialOrder(history)).toBe(isValid);
+  expect(judge(history).violations.length === 0).toBe(isValid);
 });

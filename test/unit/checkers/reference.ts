@@ -3,7 +3,7 @@
  * unknown transactions happened, and every order that real time allows. It supports only lists, registers and
  * strong transactions.
  */
-import { type History, isWrite, type Transaction } from '../../checkers/history.ts';
+import type { History, Transaction } from '../../checkers/history.ts';
 
 interface Store {
   readonly lists: ReadonlyMap<string, readonly number[]>;
@@ -17,9 +17,10 @@ interface Step {
 }
 
 export function hasSerialOrder({ transactions, settledAt }: History): boolean {
-  // Any read happened before the client gave up.
+  // A write that nobody saw explains nothing, and must not move its transaction's reads past the time at
+  // which the client gave up.
   const unknown = transactions.filter(
-    ({ outcome, operations }) => outcome === 'unknown' && operations.some(isWrite),
+    (writer) => writer.outcome === 'unknown' && transactions.some((reader) => saw(reader, writer)),
   );
   for (let choice = 0; choice < 2 ** unknown.length; choice += 1) {
     const steps = transactions.map((transaction): Step => {
@@ -32,6 +33,20 @@ export function hasSerialOrder({ transactions, settledAt }: History): boolean {
     if (canGoOn({ lists: new Map(), registers: new Map() }, steps)) return true;
   }
   return false;
+}
+
+/** True if `reader` is another transaction and read something that `writer` wrote. */
+function saw(reader: Transaction, writer: Transaction): boolean {
+  if (reader === writer) return false;
+  return writer.operations.some((write) =>
+    reader.operations.some((read) => {
+      if (write.kind === 'append' && read.kind === 'read-list')
+        return read.key === write.key && read.elements.includes(write.element);
+      if (write.kind === 'write' && read.kind === 'read-register')
+        return read.key === write.key && read.value === write.value;
+      return false;
+    }),
+  );
 }
 
 function canGoOn(store: Store, rest: readonly Step[]): boolean {
