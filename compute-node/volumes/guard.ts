@@ -1,6 +1,7 @@
 /** A transition drains, closes and reopens its volume through a guard, which is valid until it ends. */
 import { assert } from '../../src/base/assert.ts';
 import type { TidemarkError } from '../../src/base/errors.ts';
+import type { Clock } from '../../src/env/env.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import { epochOnceClosed } from '../log/take-over/io/run.ts';
 import type { TakenOver } from '../log/take-over/taken-over.ts';
@@ -23,6 +24,7 @@ interface SlotGuardParts {
   readonly turn: SlotTurn;
   readonly registry: VolumeRegistry;
   readonly opener: VolumeOpener;
+  readonly clock: Clock;
 }
 
 export class SlotGuard {
@@ -69,10 +71,10 @@ export class SlotGuard {
    * new requests wait. Without `force`, it rejects with VOLUME_HELD if another node took the volume first.
    */
   async reopen(reason: TidemarkError, { find, beforeOpening, ...how }: Reopening): Promise<OpenedVolume> {
-    const { slot, turn, opener } = this.#parts;
+    const { slot, turn, opener, clock } = this.#parts;
     assert(REOPENING.includes(turn.by), `the transition '${turn.by}' must not reopen a volume`);
     const previous = this.current();
-    const lastEpoch = await epochOnceClosed(previous);
+    const lastEpoch = await epochOnceClosed(previous, clock);
     const takeOver = async (): Promise<TakenOver> => {
       const named = await find();
       const ownLastEpoch = (await previous)?.log.volume === named.volume ? lastEpoch() : null;

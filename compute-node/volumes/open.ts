@@ -88,7 +88,16 @@ export class OpenVolumes {
    */
   transition<T>(name: string, by: Transition, work: (guard: SlotGuard) => Promise<T>): Promise<T> {
     return this.#registry.transition(name, by, (slot, turn) =>
-      work(new SlotGuard({ name, slot, turn, registry: this.#registry, opener: this.#opener })),
+      work(
+        new SlotGuard({
+          name,
+          slot,
+          turn,
+          registry: this.#registry,
+          opener: this.#opener,
+          clock: this.#options.clock,
+        }),
+      ),
     );
   }
 

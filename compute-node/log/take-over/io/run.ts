@@ -17,6 +17,8 @@ import { TakeOver, type TakeOverEffect, type TakeOverEvent } from '../take-over.
 import { type NewEpoch, originManifest } from '../../../cluster/manifests.ts';
 import type { VolumeLog } from '../../volume-log.ts';
 import type { TakenOver } from '../taken-over.ts';
+import { elapsedMs } from '../../write/lease.ts';
+import { readClocks } from '../../../cluster/clock-readings.ts';
 import { pause } from '../../../cluster/io/pause.ts';
 import type { StorageNodeClients } from '../../../cluster/io/registers.ts';
 import { TakeOverCalls } from './send-calls.ts';
@@ -47,6 +49,8 @@ const RELEASE_LOOK_MS = 5;
 const RELEASE_TIMEOUT_MS = 10_000;
 /** The pause before a retry after too few nodes responded. */
 const QUORUM_PAUSE_MS = 200;
+/** If closing a volume takes longer than this, another node may well have opened it. */
+const OWN_EPOCH_RECENT_MS = 500;
 const WRITER_ID_CHARS = 16;
 
 export interface TakeOverVolumeOptions {
@@ -152,19 +156,26 @@ export async function takeOverVolume(options: TakeOverVolumeOptions): Promise<Ta
 
 /**
  * Returns a function that gives `ownLastEpoch` once the volume has been closed here. That function returns
- * null if the volume was not open, or if this node was deposed.
+ * null if the volume was not open, or if another node may have become its primary: this node was deposed, had
+ * no read lease, or has stalled since this call.
  */
 export async function epochOnceClosed(
   opening: Promise<{ readonly log: VolumeLog } | null> | null,
+  clock: Clock,
 ): Promise<() => Epoch | null> {
   const opened = await opening?.catch(() => null);
   if (opened == null) return () => null;
   const { log } = opened;
+  const leasedAt = readClocks(clock);
+  if (!log.status().hasReadLease) return () => null;
   let isDeposed = false;
   log.onDeposed(() => {
     isDeposed = true;
   });
-  return () => (isDeposed ? null : log.epoch);
+  return () => {
+    const sinceMs = elapsedMs(leasedAt, readClocks(clock));
+    return isDeposed || sinceMs === null || sinceMs > OWN_EPOCH_RECENT_MS ? null : log.epoch;
+  };
 }
 
 /** Returns the pause before the next attempt, or null if a retry would not help. */

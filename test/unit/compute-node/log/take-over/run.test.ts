@@ -2,7 +2,7 @@
  * Tests the volume directory and the takeover driver as operators and competing compute nodes use them, over
  * real storage-node cores in memory and in real time.
  */
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import {
   type DirectoryOptions,
   type NamedVolume,
@@ -11,6 +11,7 @@ import {
 import { Registers } from '../../../../../compute-node/cluster/io/registers.ts';
 import { StorageLinks } from '../../../../../compute-node/cluster/io/storage-links.ts';
 import { openWrittenLog } from '../../../../../compute-node/log/write/io/written-log.ts';
+import type { VolumeLog } from '../../../../../compute-node/log/volume-log.ts';
 import { epochOnceClosed, takeOverVolume } from '../../../../../compute-node/log/take-over/io/run.ts';
 import type { TakenOver } from '../../../../../compute-node/log/take-over/taken-over.ts';
 import { nodeClock } from '../../../../../src/adapters/clock.ts';
@@ -315,16 +316,34 @@ describe('taking over', () => {
     expect(forced.epoch.number).toBeGreaterThan(again.epoch.number);
   });
 
+  /** Calls `epochOnceClosed` with a clock that shows `time.ms`. */
+  function closing(log: VolumeLog, hasReadLease: boolean, time = { ms: 0 }) {
+    vi.spyOn(log, 'status').mockReturnValue({ ...log.status(), hasReadLease });
+    const now = () => ({ monotonicMs: time.ms, wallMicros: time.ms * 1_000 });
+    return epochOnceClosed(Promise.resolve({ log }), { ...nodeClock, now, uptimeMs: () => time.ms });
+  }
+
+  it('looks for a primary if it may have slept through a takeover, before or while it closed the volume', async () => {
+    const volume = await (await cluster()).hold('c1');
+    expect((await closing(volume, false))()).toBeNull();
+    const time = { ms: 0 };
+    const ownLastEpoch = await closing(volume, true, time);
+    expect(ownLastEpoch()).toEqual(volume.epoch);
+    time.ms = 1_500;
+    expect(ownLastEpoch()).toBeNull();
+  });
+
   it('continues from an epoch that it ended itself without looking for a primary, unless others were faster', async () => {
     const { take, hold } = await cluster();
     const volume = await hold('c1');
-    const ownLastEpoch = await epochOnceClosed(Promise.resolve({ log: volume }));
+    const ownLastEpoch = await closing(volume, true);
     await volume.close();
+    expect(ownLastEpoch()).toEqual(volume.epoch);
     const next = await take('c1', { ownLastEpoch: ownLastEpoch() });
     expect(next.epoch.number).toBe(volume.epoch.number + 1);
 
     const deposed = await hold('c1');
-    const noneOfOurs = await epochOnceClosed(Promise.resolve({ log: deposed }));
+    const noneOfOurs = await closing(deposed, true);
     const rival = await hold('c2', { force: true });
     await expect.poll(noneOfOurs).toBeNull();
     await expect(take('c1', { ownLastEpoch: noneOfOurs() })).rejects.toEqual(fails('VOLUME_HELD'));
