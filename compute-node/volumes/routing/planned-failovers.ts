@@ -73,6 +73,12 @@ export class PlannedFailovers {
       }
     }
     if (failure !== null) throw failure;
+    const { incarnation } = this.#options;
+    if (to !== null && [incarnation, nameOfIncarnation(incarnation)].includes(to)) {
+      throw new TidemarkError('UNAVAILABLE', `compute node '${to}' is already the primary of '${name}'`, {
+        nextStep: 'To move the volume, name another compute node.',
+      });
+    }
     throw new TidemarkError(
       'UNAVAILABLE',
       to === null ? 'there is no other compute node' : `there is no other compute node '${to}'`,

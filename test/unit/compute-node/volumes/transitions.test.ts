@@ -219,6 +219,12 @@ describe.each(ALL)('during the transition %s', (first) => {
 });
 
 describe('transitions', () => {
+  it('refuse a failover to the primary itself, and say that it is the primary', async () => {
+    const { name } = await newVolume();
+    await expect(settled(failovers.move(name, A.computeId))).rejects.toThrow(/'a' is already the primary/);
+    expect(holdersOf(name)).toBe('A');
+  });
+
   it('start in the order of their arrival, although a failover could pass the update', async () => {
     const { start } = await newVolume();
     await settled(Promise.all([start('update'), start('mode'), start('failover')]));
