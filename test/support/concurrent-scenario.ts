@@ -32,12 +32,22 @@ const BEGINS = [
 ];
 /** Stands for a key that the engine chooses. The serial run uses the key that the client received. */
 const ANY_KEY = 'NULL /* key */';
+const CREATE_EXTRA = 'CREATE TABLE IF NOT EXISTS extra (x)';
+const DROP_EXTRA = 'DROP TABLE IF EXISTS extra';
 
 interface Transaction {
   readonly results: { readonly sql: string; readonly result: StepResult }[];
-  /** The step at which it first read, and later the one at which it committed if it may have written. */
-  position: number | null;
+  readonly isDeferred: boolean;
+  firstReadStep: number | null;
+  /** It does not count a deferred transaction's DDL statements, which write only if they have something to do. */
   hasWritten: boolean;
+}
+
+/** A place in the serial order. A transaction has one at its snapshot and one at its commit, and runs at one of them. */
+interface Turn {
+  readonly step: number;
+  readonly transaction: Transaction;
+  readonly isSnapshot: boolean;
 }
 
 export interface ScenarioCounts {
@@ -51,7 +61,7 @@ export async function compareWithSerialRun(seed: number, steps = 600): Promise<S
   const clients = Array.from({ length: CLIENTS }, () => h.connect());
   h.script(h.connect(), SCHEMA);
   const open = new Map<number, Transaction>();
-  const committed: Transaction[] = [];
+  const turns: Turn[] = [];
   let conflicts = 0;
 
   // A run without a conflict would prove little, so it continues until it has had one.
@@ -63,7 +73,12 @@ export async function compareWithSerialRun(seed: number, steps = 600): Promise<S
     if (transaction === undefined) {
       const begin = random.pick(BEGINS);
       if (h.errorOf(client, begin) === null)
-        open.set(client, { results: [], position: null, hasWritten: begin === 'BEGIN IMMEDIATE' });
+        open.set(client, {
+          results: [],
+          isDeferred: begin === 'BEGIN',
+          firstReadStep: null,
+          hasWritten: begin === 'BEGIN IMMEDIATE',
+        });
       continue;
     }
     const sql = random.chance(0.3) ? 'COMMIT' : randomStatement(random);
@@ -73,14 +88,18 @@ export async function compareWithSerialRun(seed: number, steps = 600): Promise<S
     const { isAutocommit = true } = h.output(run).done ?? {};
     if (result.error?.extendedCode === 'SQLITE_BUSY_SNAPSHOT') conflicts += 1;
     if (sql === 'COMMIT' && result.error === null) {
-      committed.push({ ...transaction, position: transaction.hasWritten ? step : transaction.position });
+      turns.push(
+        { step: transaction.firstReadStep ?? 0, transaction, isSnapshot: true },
+        { step, transaction, isSnapshot: false },
+      );
       open.delete(client);
     } else if (isAutocommit || (sql === 'COMMIT' && random.chance(0.5))) {
       h.run(client, 'ROLLBACK');
       open.delete(client);
     } else if (sql !== 'COMMIT' && result.error?.code !== 'SQLITE_BUSY') {
       transaction.results.push({ sql, result });
-      if (sql.startsWith('SELECT')) transaction.position ??= step;
+      const isDdl = sql === CREATE_EXTRA || sql === DROP_EXTRA;
+      if (sql.startsWith('SELECT') || (isDdl && transaction.isDeferred)) transaction.firstReadStep ??= step;
       else if (!/^(?:SAVEPOINT|ROLLBACK|RELEASE)/.test(sql)) transaction.hasWritten = true;
     }
   }
@@ -90,9 +109,12 @@ export async function compareWithSerialRun(seed: number, steps = 600): Promise<S
   const serial = await CoreHarness.create();
   const only = serial.connect();
   serial.script(only, SCHEMA);
-  for (const { results } of committed.sort((a, b) => (a.position ?? 0) - (b.position ?? 0))) {
+  const committed = new Set<Transaction>();
+  for (const { transaction, isSnapshot } of turns.sort((a, b) => a.step - b.step)) {
+    if (committed.has(transaction) || (isSnapshot && writes(transaction, serial, only))) continue;
+    committed.add(transaction);
     serial.ok(only, 'BEGIN IMMEDIATE');
-    for (const { sql, result } of results) {
+    for (const { sql, result } of transaction.results) {
       const keys = result.rows.map(([key]) => String(key));
       // With its key, a row must not replace another one.
       const exact = sql
@@ -111,7 +133,15 @@ export async function compareWithSerialRun(seed: number, steps = 600): Promise<S
     serial.run(only, ...STATE),
     `seed ${seed}: the final states differ`,
   );
-  return { commits: committed.length, conflicts };
+  return { commits: committed.size, conflicts };
+}
+
+/** Returns true if the transaction may have written. The serial run must be at the transaction's snapshot. */
+function writes({ hasWritten, results }: Transaction, serial: CoreHarness, connection: number): boolean {
+  if (hasWritten) return true;
+  const [found] = serial.run(connection, "SELECT 1 FROM sqlite_schema WHERE name = 'extra'");
+  const effective = found?.rows.length === 0 ? CREATE_EXTRA : DROP_EXTRA;
+  return results.some(({ sql }) => sql === effective);
 }
 
 function randomStatement(random: SeededRandom): string {
@@ -131,6 +161,6 @@ function randomStatement(random: SeededRandom): string {
     `REPLACE INTO child VALUES (${ANY_KEY}, NULL), (${ANY_KEY}, ${random.chance(0.5) ? key() : 'NULL'}) RETURNING id`,
     `INSERT INTO child SELECT ${ANY_KEY}, id FROM r WHERE id = ${key()} RETURNING id`,
     random.pick(['SAVEPOINT s', 'SAVEPOINT s', 'ROLLBACK TO s', 'RELEASE s']),
-    ...(random.chance(0.1) ? ['CREATE TABLE IF NOT EXISTS extra (x)', 'DROP TABLE IF EXISTS extra'] : []),
+    ...(random.chance(0.1) ? [CREATE_EXTRA, DROP_EXTRA] : []),
   ]);
 }

@@ -30,6 +30,10 @@ describe('random transactions', () => {
     }
   });
 
+  it('stay at their snapshot after a DROP TABLE IF EXISTS that has nothing to do', async () => {
+    expect((await compareWithSerialRun(67)).commits).toBeGreaterThan(20);
+  });
+
   it('give the results of plain SQLite, which picks its own rowids and times', async () => {
     for (let seed = 1; seed <= scaledRuns(20); seed += 1) {
       const { commits, conflicts } = await compareWithPlainSqlite(seed);
