@@ -84,7 +84,7 @@ export class Clients implements SidesWatcher {
         return writes ? this.#write(client) : this.#read(client);
       });
     }
-    const stray = { name: 'stray', timeoutMs: 400, connections: 0 };
+    const stray = { name: 'stray', timeoutMs: 6_000, connections: 0 };
     void this.#repeat(pauseMs, () => this.#writeToOtherSide(stray));
   }
 

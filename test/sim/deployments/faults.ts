@@ -18,12 +18,14 @@ export interface FaultShape {
   readonly faults: readonly (typeof FAULT_KINDS)[number][];
   /** The probability that a register operation stalls. */
   readonly stalls: number;
-  /** A regular expression for the operations that may stall, such as `read name/main`. */
+  /** A regular expression for the operations that may stall, such as `read name/main while following`. */
   readonly stalled: string;
+  /** A stall lasts at most one of these times. */
+  readonly stallsMs: readonly number[];
 }
 
 /** A fault ends after one of these times. The lease of a primary lasts 500 ms. */
-const LASTS_MS = [50, 300, 900, 1_500, 3_000];
+export const LASTS_MS = [50, 300, 900, 1_500, 3_000];
 /** Takeovers are far more frequent than the other steps, so fewer of them are hit. */
 const RUN_SHARE = 0.3;
 
@@ -106,10 +108,11 @@ export class DeploymentFaults implements SidesWatcher {
 
   /** A read stalls after it has its result, and a change before it begins. */
   #addStalls({ process }: SimComputeNode, registers: Registers): void {
-    const stall = async (what: string): Promise<void> => {
-      const { stalls, stalled } = this.#shape;
+    const stall = async (operation: string): Promise<void> => {
+      const { stalls, stalled, stallsMs } = this.#shape;
+      const what = `${operation} while ${this.#sides.member?.phase ?? 'undeployed'}`;
       if (!this.#isOn || !new RegExp(stalled).test(what) || !this.#chance.chance(stalls)) return;
-      const lastsMs = this.#chance.pick(LASTS_MS) * this.#chance.between(0.5, 1);
+      const lastsMs = this.#chance.pick(stallsMs) * this.#chance.between(0.5, 1);
       process.world.note('fault', () => `${process.name} stalls at ${what} for ${Math.round(lastsMs)} ms`);
       this.#count('done stalls');
       await pause(process, lastsMs);

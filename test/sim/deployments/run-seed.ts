@@ -8,7 +8,7 @@ import { SimProcess } from '../world/process.ts';
 import { type TraceLine, World } from '../world/world.ts';
 import { modelDeploySql } from './applier.ts';
 import { Clients } from './clients.ts';
-import { DeploymentFaults, FAULT_KINDS, type FaultShape } from './faults.ts';
+import { DeploymentFaults, FAULT_KINDS, type FaultShape, LASTS_MS } from './faults.ts';
 import { ACTIONS, Operator, type OperatorShape, WINDOW_MS } from './operator.ts';
 import { Sides } from './sides.ts';
 
@@ -139,5 +139,6 @@ function drawScenario(world: World): DeploymentScenario {
     faults: FAULT_KINDS,
     stalls: chance.pick([0, 0.005, 0.02]),
     stalled: '',
+    stallsMs: LASTS_MS,
   };
 }

@@ -5,6 +5,7 @@ import { BULK_LOAD_MUTANTS } from './table/bulk-load.ts';
 import { REPLICA_MUTANTS } from './table/read-replicas.ts';
 import { CONCURRENT_MUTANTS } from './table/concurrent.ts';
 import { DEPLOYMENT_APPLY_MUTANTS } from './table/deployment-apply.ts';
+import { DEPLOYMENT_SWITCH_MUTANTS } from './table/deployment-switch.ts';
 import { GLOBAL_MUTANTS } from './table/global.ts';
 import { LEVELS } from './table/levels.ts';
 import { MEMBERS } from './table/members.ts';
@@ -37,5 +38,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...BULK_LOAD_MUTANTS,
   ...BACKUP_MUTANTS,
   ...DEPLOYMENT_APPLY_MUTANTS,
+  ...DEPLOYMENT_SWITCH_MUTANTS,
   ...GLOBAL_MUTANTS,
 ];
