@@ -16,6 +16,8 @@ describe('the simulator', { timeout: SIM_TIMEOUT_MS }, () => {
   it(`finds nothing wrong in ${REGION_SEEDS} seeds of two regions`, () =>
     sim('regions', '--seeds', String(REGION_SEEDS), '--from', String(sampleSeed() + (isDeep ? 2 : 0))));
 
+  if (isDeep) it('finds nothing wrong in 2 seeds of a deployment', () => sim('deployments', '--seeds', '2'));
+
   if (isDeep)
     it('repeats the same events for the same seed in another process', () =>
       sim('determinism', '--seeds', '5', '--from', '7'));
