@@ -217,6 +217,14 @@ export const SCHEDULES: Readonly<Record<string, string>> = {
     b: INSERT INTO p (who) SELECT 'b'
     a: COMMIT => conflict
     b: SELECT * FROM p => 1,b`,
+  // The first INSERT makes last_insert_rowid() the same whether the upsert inserts or updates.
+  'an upsert does not update the row that took its reserved rowid': `
+    a: BEGIN CONCURRENT
+    a: INSERT INTO kid VALUES (NULL, 'a')
+    a: INSERT INTO p (who) VALUES ('a') ON CONFLICT DO UPDATE SET who = excluded.who
+    b: INSERT INTO p (who) SELECT 'b'
+    a: COMMIT => conflict
+    b: SELECT * FROM p => 1,b`,
   'a rewritten INSERT conflicts if its table has changed': `
     a: BEGIN CONCURRENT
     a: INSERT INTO kid VALUES (NULL, 'a')
