@@ -1,4 +1,7 @@
-/** Compares the pages of both regions at one state, by their digests. It blocks neither region. */
+/**
+ * Compares the pages of both regions at one state, by their digests. It blocks neither region. If the volume is
+ * closed meanwhile, it rejects with DEPOSED, so that the request is repeated.
+ */
 import { createHash } from 'node:crypto';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
@@ -25,7 +28,6 @@ export async function verify(link: RegionLink, { onProgress, signal }: PageObser
     let differingPages = 0;
     for (let donePages = 0; donePages < list.length; donePages += DIGEST_PAGES) {
       if (signal.aborted) throw new TidemarkError('INTERRUPTED', 'the verification was interrupted');
-      onProgress({ kind: 'progress', donePages, totalPages: list.length });
       const pages = list.slice(donePages, DIGEST_PAGES);
       const [ours, { bytes: theirs }] = await Promise.all([
         digestsOf(state, pages),
@@ -38,8 +40,13 @@ export async function verify(link: RegionLink, { onProgress, signal }: PageObser
       );
       differingPages += differing.length;
       examples.push(...differing.slice(0, MAX_EXAMPLES - examples.length));
+      // Until its first line of progress, the request can be repeated at the volume's next primary.
+      onProgress({ kind: 'progress', donePages: donePages + pages.length, totalPages: list.length });
     }
     return { name, lsn, pages: list.length, differingPages, examples };
+  } catch (error) {
+    link.requireOpen();
+    throw error;
   } finally {
     await state.close();
   }
@@ -47,15 +54,19 @@ export async function verify(link: RegionLink, { onProgress, signal }: PageObser
 
 /** Handles the other region's request for digests. */
 export async function digestsAt(
-  { context, log, name }: RegionLink,
+  link: RegionLink,
   lsn: Lsn,
   pages: readonly PageNumber[],
 ): Promise<Uint8Array> {
+  const { context, log, name } = link;
   if (lsn > log.vdl) throw new TidemarkError('BAD_REQUEST', `volume '${name}' has no LSN ${lsn}`);
   const reader = 'verification by the other region';
   const state = await RetainedState.open(context, log, lsn, reader);
   try {
     return await digestsOf(state, pages);
+  } catch (error) {
+    link.requireOpen();
+    throw error;
   } finally {
     await state.close();
     log.past.holdReadPoint(reader, lsn, READER_EXPIRY_MS);

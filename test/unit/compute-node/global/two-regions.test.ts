@@ -11,7 +11,7 @@ import { SlotGuard } from '../../../../compute-node/volumes/guard.ts';
 import { modeOf, VolumeModes } from '../../../../compute-node/volumes/modes.ts';
 import { Drops } from '../../../../compute-node/timelines/drops.ts';
 import { pinPoint } from '../../../../compute-node/timelines/pins.ts';
-import { pointOf } from '../../../../compute-node/timelines/retained-state.ts';
+import { pointOf, RetainedState } from '../../../../compute-node/timelines/retained-state.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { decodeHistoryRecords } from '../../../../src/log/history-records.ts';
 import { toLsn } from '../../../../src/log/lsn.ts';
@@ -147,6 +147,25 @@ describe('a pair of regions', () => {
     await add();
     for (const { global } of [us, eu])
       expect(await global.verify('main', UNOBSERVED)).toMatchObject({ differingPages: 1, examples: [9] });
+  });
+
+  it('can repeat a verification whose volume is closed while it reads pages', async () => {
+    const { us, add } = await twoRegions();
+    await write(us, 9, 7);
+    await add();
+    const { read } = RetainedState.prototype;
+    vi.spyOn(RetainedState.prototype, 'read').mockImplementationOnce(async function (
+      this: RetainedState,
+      pages,
+    ) {
+      await us.volumes.end('main', new TidemarkError('DEPOSED', 'closed by the test'));
+      return read.call(this, pages);
+    });
+    const onProgress = vi.fn();
+    const verifying = us.global.verify('main', { ...UNOBSERVED, onProgress });
+    await expect(verifying).rejects.toMatchObject({ code: 'DEPOSED' });
+    expect(onProgress).not.toHaveBeenCalled();
+    expect(await us.global.verify('main', UNOBSERVED)).toMatchObject({ differingPages: 0 });
   });
 
   it('becomes writable after a refused switchover, and never offers that promotion number again', async () => {
