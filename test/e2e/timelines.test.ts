@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { type Client, createClient, LibsqlError } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { MAIN, RealCluster } from '../support/real-cluster.ts';
+import { untilTruthy } from '../support/until.ts';
 
 interface City {
   readonly name: string;
@@ -308,11 +309,11 @@ describe('an invalid request', () => {
     gone = `lsn:${newestLsn}`;
     await reported('window', 'short', '0s');
     // As writes continue, the GC horizon rises to what was recently durable.
-    const floorAfterWrite = async () => {
+    const hasRisenAfterWrite = async () => {
       await short.execute('INSERT INTO t VALUES (1)');
-      return (await window()).floorLsn;
+      return (await window()).floorLsn > newestLsn;
     };
-    await expect.poll(floorAfterWrite, { interval: 500 }).toBeGreaterThan(newestLsn);
+    await untilTruthy(hasRisenAfterWrite, { interval: 500 });
   }, SLOW_MS);
 
   it(
