@@ -1,5 +1,6 @@
 /** The test tiers, as Vitest projects. docs/internals/testing.md says which command runs which. */
 import { readdirSync, readFileSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { FileReport } from './test/support/file-report.ts';
@@ -39,10 +40,16 @@ const NATIVE = {
 /** The directory in which .ci/run collects each file's times and failures. */
 const REPORT = process.env.TIDEMARK_TEST_REPORT;
 
-let groupOrder = 0;
-/** Projects that are run together take turns, in the order of their declaration. */
-function tier(name: string, test: TestProjectInlineConfiguration['test']): TestProjectInlineConfiguration {
-  return { extends: true, test: { name, sequence: { groupOrder: groupOrder++ }, ...test } };
+/** A file that drives a cluster waits for it about a third of the time, so more files run than there are cores. */
+const CLUSTER_WORKERS = Math.floor(availableParallelism() * 1.5);
+
+/** Projects that are run together take turns. Those with the same turn share their workers. */
+function tier(
+  name: string,
+  turn: number,
+  test: TestProjectInlineConfiguration['test'],
+): TestProjectInlineConfiguration {
+  return { extends: true, test: { name, sequence: { groupOrder: turn }, ...test } };
 }
 
 export default defineConfig({
@@ -65,7 +72,7 @@ export default defineConfig({
     ],
     ...(REPORT ? { reporters: ['default', new FileReport(REPORT)] } : {}),
     projects: [
-      tier('quick', {
+      tier('quick', 0, {
         ...NATIVE,
         include: [...QUICK, ...SIMULATOR],
         // A new process for each of these small files would take longer than its tests.
@@ -76,16 +83,17 @@ export default defineConfig({
         },
       }),
       // This tier takes every file that no other names, so a new folder cannot be forgotten.
-      tier('integration', {
+      tier('integration', 1, {
+        maxWorkers: CLUSTER_WORKERS,
         include: ['test/**/*.test.ts'],
         exclude: [...QUICK, ...E2E, ...FAULTS, ...SIMULATOR, '**/node_modules/**'],
       }),
-      tier('e2e', { include: E2E }),
-      tier('properties', { ...NATIVE, include: PROPERTIES, isolate: false }),
+      tier('e2e', 1, { maxWorkers: CLUSTER_WORKERS, include: E2E }),
+      tier('properties', 2, { ...NATIVE, include: PROPERTIES, isolate: false }),
       // Each of the remaining files keeps every core busy, so they run one at a time.
-      tier('faults', { include: FAULTS, maxWorkers: 1 }),
+      tier('faults', 3, { include: FAULTS, maxWorkers: 1 }),
       // CI runs this project separately, beside the others.
-      tier('simulator', { include: process.env.TIDEMARK_SKIP_SIMULATOR ? [] : SIMULATOR }),
+      tier('simulator', 4, { include: process.env.TIDEMARK_SKIP_SIMULATOR ? [] : SIMULATOR }),
     ],
   },
 });
