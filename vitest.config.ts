@@ -14,9 +14,13 @@ const E2E = testsIn('e2e', 'console');
 const FAULTS = [
   ...testsIn('fuzz'),
   'test/integration/{chaos,bitrot}-*.test.ts',
+  'test/integration/faults.test.ts',
   'test/sim/mutant-sample.test.ts',
 ];
 const SIMULATOR = ['test/sim/sim.test.ts'];
+/** This file replaces a module, which needs Vite's module runner. */
+const MOCKING = ['test/integration/deployment-rules.test.ts'];
+const sourceOf = (path: string): string => readFileSync(join(import.meta.dirname, path), 'utf8');
 /** `npm test` runs a tenth of these files' random cases, and the deep tier runs all of them. */
 const PROPERTIES = ['test/unit', 'test/contract']
   .flatMap((folder) =>
@@ -25,9 +29,11 @@ const PROPERTIES = ['test/unit', 'test/contract']
     ),
   )
   .filter((path) => path.endsWith('.test.ts'))
-  .filter((path) =>
-    /fast-check|scaledRuns|fullRuns|-suite\.ts/.test(readFileSync(join(import.meta.dirname, path), 'utf8')),
-  );
+  .filter((path) => /fast-check|scaledRuns|fullRuns|-suite\.ts/.test(sourceOf(path)));
+/** These files need all their cases to reach every situation, so only the deep tier runs them. */
+const WHOLE_PROPERTIES = PROPERTIES.filter(
+  (path) => path.endsWith('.property.test.ts') && sourceOf(path).includes('fullRuns('),
+);
 
 /**
  * Node.js runs the sources itself if it can strip types, because Vite's module runner slows every call between
@@ -75,6 +81,7 @@ export default defineConfig({
       tier('quick', 0, {
         ...NATIVE,
         include: [...QUICK, ...SIMULATOR],
+        exclude: WHOLE_PROPERTIES,
         // A new process for each of these small files would take longer than its tests.
         isolate: false,
         env: {
@@ -84,10 +91,12 @@ export default defineConfig({
       }),
       // This tier takes every file that no other names, so a new folder cannot be forgotten.
       tier('integration', 1, {
+        ...NATIVE,
         maxWorkers: CLUSTER_WORKERS,
         include: ['test/**/*.test.ts'],
-        exclude: [...QUICK, ...E2E, ...FAULTS, ...SIMULATOR, '**/node_modules/**'],
+        exclude: [...QUICK, ...E2E, ...FAULTS, ...SIMULATOR, ...MOCKING, '**/node_modules/**'],
       }),
+      tier('integration-mocking', 1, { maxWorkers: CLUSTER_WORKERS, include: MOCKING }),
       tier('e2e', 1, { maxWorkers: CLUSTER_WORKERS, include: E2E }),
       tier('properties', 2, { ...NATIVE, include: PROPERTIES, isolate: false }),
       // Each of the remaining files keeps every core busy, so they run one at a time.

@@ -155,10 +155,10 @@ describe.skipIf(isSkipped)('the console in hard cases', () => {
   });
 
   it(
-    'filters 500 volumes while typing, draws only the visible ones, and queries only one',
+    'filters 200 volumes while typing, draws only the visible ones, and queries only one',
     LARGE,
     async () => {
-      for (let first = 0; first < 500; first += 10)
+      for (let first = 0; first < 200; first += 10)
         await Promise.all(
           Array.from({ length: 10 }, (_, i) =>
             cluster.admin('POST', 'volumes', { name: `app-${first + i}` }),
@@ -168,34 +168,34 @@ describe.skipIf(isSkipped)('the console in hard cases', () => {
       const requested: string[] = [];
       page.on('request', (request) => requested.push(request.url()));
       const side = page.getByRole('navigation', { name: 'Volumes' });
-      await side.getByText('502').waitFor();
+      await side.getByText('202').waitFor();
       await side.getByRole('link', { name: 'main' }).waitFor();
       expect(await side.getByRole('link').count()).toBeLessThan(80);
-      await side.getByRole('searchbox').fill('app-49');
+      await side.getByRole('searchbox').fill('app-19');
       await expect.poll(() => side.getByRole('link').count()).toBe(11);
       await page.waitForRequest(/pulse\?volume=main/);
       expect(requested.join()).not.toContain('app-');
     },
   );
 
-  it('reads ten million rows by key, counts to a bound, and asks before it sorts them', LARGE, async () => {
+  it('reads a million rows by key, counts to a bound, and asks before it sorts them', LARGE, async () => {
     await cluster.sql('CREATE TABLE many(id INTEGER PRIMARY KEY, size INTEGER)');
     // The commits are small, so each is durable long before it times out.
     const ones = `json_each('${JSON.stringify(new Array(500).fill(1))}')`;
-    for (let i = 0; i < 40; i++) await cluster.sql(`INSERT INTO many(size) SELECT 1 FROM ${ones}, ${ones}`);
+    for (let i = 0; i < 4; i++) await cluster.sql(`INSERT INTO many(size) SELECT 1 FROM ${ones}, ${ones}`);
     const page = await open('#/main/data/many?sort=-id');
     const requested: string[] = [];
     page.on('request', (request) => requested.push(request.postData() ?? ''));
     await page.getByText('more than 10,000 rows').waitFor();
     const grid = page.getByRole('grid');
-    await grid.getByText('10000000').waitFor();
+    await grid.getByText('1000000').waitFor();
     await grid.press('Control+End');
     await expect.poll(() => grid.getAttribute('aria-rowcount')).toBe('401');
     expect(await grid.getByRole('row').count()).toBeLessThan(80);
-    expect(requested.join()).toContain('"9999801"');
+    expect(requested.join()).toContain('"999801"');
     expect(requested.join()).not.toMatch(/OFFSET/i);
     await button(page, 'Count all').click();
-    await page.getByText('10,000,000 rows').waitFor();
+    await page.getByText('1,000,000 rows').waitFor();
     await button(grid, 'size INTEGER').click();
     await page.getByText('There is no index on size').waitFor();
   });

@@ -28,7 +28,7 @@ afterEach(async () => {
   await Promise.all(running.splice(0).map((db) => db.close()));
 });
 async function opened(config: OpenConfig = {}): Promise<Client> {
-  const db = await open({ directory, ...config });
+  const db = await open({ directory, storageProcesses: 1, ...config });
   running.push(db);
   return db;
 }
@@ -92,7 +92,7 @@ describe('a volume in the process of its user', () => {
       process.kill(process.pid, 'SIGKILL');
     `);
     expect(code).toBe(null);
-    const db = await open({ directory });
+    const db = await open({ directory, storageProcesses: 1 });
     const { rows } = await db.execute('SELECT name FROM city ORDER BY id');
     expect(rows.map(({ name }) => name)).toEqual(['Lisbon', 'Porto']);
     await db.close();
@@ -108,7 +108,7 @@ describe('a volume in the process of its user', () => {
   });
 
   it('refuses invalid options, and a volume that does not exist', async () => {
-    const db = await open({ directory });
+    const db = await open({ directory, storageProcesses: 1 });
     await expect(open({ directory, nodes: 'x' })).rejects.toMatchObject({ code: 'BAD_REQUEST' });
     await expect(open({ nodes: 'x' })).rejects.toMatchObject({ code: 'BAD_REQUEST' });
     await expect(open({ nodes: runningNodes(), volume: 'nowhere' })).rejects.toMatchObject({
@@ -119,7 +119,7 @@ describe('a volume in the process of its user', () => {
   });
 
   it('is shared by all applications that open the directory', async () => {
-    const db = await open({ directory });
+    const db = await open({ directory, storageProcesses: 1 });
     await db.execute('CREATE TABLE shared (n INTEGER PRIMARY KEY, by TEXT)');
     const writing = `
       import { open } from 'tidemark';
@@ -136,7 +136,7 @@ describe('a volume in the process of its user', () => {
     // The volume's primary closes, and the other application continues.
     await db.close();
     expect(
-      await open({ directory }).then(async (again) => {
+      await open({ directory, storageProcesses: 1 }).then(async (again) => {
         const { rows } = await again.execute('SELECT count(*) AS n FROM shared');
         await again.close();
         return rows[0]?.n;
@@ -184,7 +184,7 @@ describe('a volume in the process of its user', () => {
       });
     let cluster = await up();
     onTestFinished(() => cluster.stop());
-    const db = await opened({ directory: shared, storageProcesses: 1 });
+    const db = await opened({ directory: shared });
     const write = (key: number) =>
       eventually(() => db.execute(`REPLACE INTO t VALUES (${key})`), { interval: 200 });
     await db.execute('CREATE TABLE t(key INTEGER PRIMARY KEY)');
@@ -196,7 +196,7 @@ describe('a volume in the process of its user', () => {
   });
 
   it('closes, ends calls in flight, and opens again', async () => {
-    const db = await open({ directory, concurrency: 2 });
+    const db = await open({ directory, storageProcesses: 1, concurrency: 2 });
     const endless = db.execute(
       'WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT count(*) FROM n',
     );

@@ -52,7 +52,11 @@ describe.each(readdirSync(RELEASES))('data of %s', (release) => {
 
   const open = async (): Promise<Client> => {
     await db?.close();
-    db = await (await builtPackage(dist)).open({ directory: join(folder, 'data'), intMode: 'string' });
+    db = await (await builtPackage(dist)).open({
+      directory: join(folder, 'data'),
+      intMode: 'string',
+      storageProcesses: 1,
+    });
     return db;
   };
   const request = async (volume: string, sql: string): Promise<unknown[][]> =>
