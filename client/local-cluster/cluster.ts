@@ -11,7 +11,6 @@ import { formatNodeList } from '../../src/register/node-list.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { type ChildSpec, errorOf } from './child.ts';
-import { connectToKeeper, readEndpoint, sendGoodbye, UP } from './keeper-protocol.ts';
 import { checkDirectory, type Layout, prepareLayout } from './layout.ts';
 import { type DirectoryLock, lockDirectory } from './lock.ts';
 import type { NodeNotice, Notice } from './notices.ts';
@@ -19,6 +18,7 @@ import { waitForFreePort } from './ports.ts';
 import type { ReadyLine } from './ready-line.ts';
 import { DEFAULT_STORAGE_PROCESSES, type StorageProcess, storageProcesses } from './storage-processes.ts';
 import { Supervisor, type SupervisorEvent } from './supervisor.ts';
+import { takeDirectory } from './take-directory.ts';
 import { storageTlsVariables } from './tls-variables.ts';
 
 const STORAGE_HOST = '127.0.0.1';
@@ -104,8 +104,8 @@ export class LocalCluster {
   ): Promise<LocalCluster> {
     checkDirectory(directory);
     mkdirSync(directory, { recursive: true });
-    if (options.isForPrograms !== true) await dismissKeeper(directory);
-    const lock = lockDirectory(directory, options.isForPrograms === true);
+    const lock =
+      options.isForPrograms === true ? lockDirectory(directory, true) : await takeDirectory(directory);
     try {
       await requireFreePorts(options, lock.wasStale);
       const layout = await prepareLayout(
@@ -304,18 +304,6 @@ export class LocalCluster {
       onEvent({ kind: 'restart-failed', name: nodeId, error: errorOf(error), restartInMs });
     }
   }
-}
-
-/**
- * Asks a keeper to stop. It does so if no application uses it, or if it only stands in for `tidemark up`.
- * Otherwise it keeps the directory lock.
- */
-async function dismissKeeper(directory: string): Promise<void> {
-  const endpoint = readEndpoint(directory);
-  const keeper = endpoint === null ? null : await connectToKeeper(endpoint);
-  if (keeper === null) return;
-  keeper.write(UP);
-  await sendGoodbye(keeper);
 }
 
 /** Returns the ids of the storage nodes that started. Throws the first error if any failed. */

@@ -10,6 +10,10 @@ import type { ClusterNode } from '../../src/register/values.ts';
 
 const FILE = 'programs.json';
 
+/** How long to wait for a keeper to stop the storage nodes, or to start them, which reads their stores. */
+export const KEEPER_TIMEOUT_MS = 120_000;
+export const KEEPER_POLL_MS = 25;
+
 interface KeeperEndpoint {
   readonly port: number;
   readonly token: string;
@@ -47,8 +51,11 @@ export function readEndpoint(directory: string): KeeperEndpoint | null {
   }
 }
 
-/** Connects and authenticates to the keeper. Returns null if it is gone or rejects the connection. */
-export function connectToKeeper({ port, token }: KeeperEndpoint): Promise<Socket | null> {
+/**
+ * Connects and authenticates to the keeper. Returns null if it is gone or rejects the connection. `YIELDS`
+ * travels with the token, so that the keeper never counts such an application as one that needs it.
+ */
+export function connectToKeeper({ port, token }: KeeperEndpoint, yieldsToUp = false): Promise<Socket | null> {
   return new Promise((resolve) => {
     const socket = connect({ host: '127.0.0.1', port });
     socket.setEncoding('utf8');
@@ -60,16 +67,20 @@ export function connectToKeeper({ port, token }: KeeperEndpoint): Promise<Socket
       socket.unref();
       resolve(socket);
     });
-    socket.write(`${token}\n`);
+    socket.write(`${token}\n${yieldsToUp ? YIELDS : ''}`);
   });
 }
 
-/** Sends `BYE`. Resolves when the storage nodes have stopped, or at once if others still use them. */
-export function sendGoodbye(socket: Socket): Promise<void> {
+/** Sends `BYE`. Returns the response when the storage nodes have stopped, or at once if others still use them. */
+export function sendGoodbye(socket: Socket): Promise<string> {
   return new Promise((resolve) => {
-    if (socket.destroyed) return resolve();
+    let response = '';
+    if (socket.destroyed) return resolve(response);
     socket.ref();
-    socket.once('close', () => resolve());
+    socket.on('data', (chunk: string) => {
+      response += chunk;
+    });
+    socket.once('close', () => resolve(response));
     socket.write(BYE);
   });
 }

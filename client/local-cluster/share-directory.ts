@@ -11,16 +11,17 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { errorOf } from './child.ts';
-import { connectToKeeper, readEndpoint, sendGoodbye, YIELDS } from './keeper-protocol.ts';
+import {
+  connectToKeeper,
+  readEndpoint,
+  sendGoodbye,
+  KEEPER_POLL_MS,
+  KEEPER_TIMEOUT_MS,
+} from './keeper-protocol.ts';
 import { readNodes } from './layout.ts';
 import { ownerOf } from './lock.ts';
 import { parseReadyLine } from './ready-line.ts';
 
-/**
- * How long to wait for another process to stop the storage nodes, or to start them, which reads their stores.
- */
-const OTHERS_TIMEOUT_MS = 120_000;
-const LOOK_MS = 25;
 const JOIN_AGAIN_MS = 1_000;
 
 interface SharedDirectoryOptions {
@@ -82,14 +83,13 @@ class KeptDirectory implements SharedDirectory {
       this.#joinAgainIn(JOIN_AGAIN_MS);
       return;
     }
-    if (this.#yieldsToUp) keeper.write(YIELDS);
     keeper.once('close', () => this.#joinAgainIn(this.#yieldsToUp ? JOIN_AGAIN_MS : 0));
   }
 
   #joinAgainIn(delayMs: number): void {
     void pause(delayMs).then(() => {
       if (this.#isLeaving) return;
-      this.#joining = join(this.#options).then(
+      this.#joining = join(this.#options, this.#yieldsToUp).then(
         ({ keeper }) => this.#stayWith(keeper),
         // The application's calls report that no storage node responds, and the nodes' logs say why.
         () => this.#joinAgainIn(JOIN_AGAIN_MS),
@@ -98,12 +98,12 @@ class KeptDirectory implements SharedDirectory {
   }
 }
 
-async function join(options: SharedDirectoryOptions): Promise<Joined> {
+async function join(options: SharedDirectoryOptions, yieldsToUp = false): Promise<Joined> {
   const directory = resolvePath(options.directory);
-  const untilMs = performance.now() + OTHERS_TIMEOUT_MS;
+  const untilMs = performance.now() + KEEPER_TIMEOUT_MS;
   for (;;) {
     const endpoint = readEndpoint(directory);
-    const keeper = endpoint === null ? null : await connectToKeeper(endpoint);
+    const keeper = endpoint === null ? null : await connectToKeeper(endpoint, yieldsToUp);
     if (endpoint !== null && keeper !== null) return { nodes: endpoint.nodes, keeper };
     const primary = ownerOf(directory);
     if (primary === null) {
@@ -119,7 +119,7 @@ async function join(options: SharedDirectoryOptions): Promise<Joined> {
         },
       );
     } else {
-      await pause(LOOK_MS);
+      await pause(KEEPER_POLL_MS);
     }
   }
 }

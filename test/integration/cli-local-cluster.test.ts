@@ -6,8 +6,9 @@ import { join, resolve } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { LocalCluster, type LocalClusterEvent } from '../../client/local-cluster/cluster.ts';
 import { Keeper } from '../../client/local-cluster/keeper.ts';
+import { connectToKeeper, readEndpoint, sendGoodbye } from '../../client/local-cluster/keeper-protocol.ts';
 import { nodeNames, prepareLayout } from '../../client/local-cluster/layout.ts';
-import { lockDirectory } from '../../client/local-cluster/lock.ts';
+import { lockDirectory, ownerOf } from '../../client/local-cluster/lock.ts';
 import { freePorts } from '../../client/local-cluster/ports.ts';
 import { until } from '../support/until.ts';
 
@@ -169,13 +170,38 @@ describe('a local cluster', () => {
     expect((await prepared).nodes).toEqual(nodes);
   });
 
-  it('stops storage nodes that were kept running for applications when none is left', async () => {
-    const keeper = await Keeper.start({
+  const startKeeper = () =>
+    Keeper.start({
       directory: join(folder, 'data'),
       commandPath: FAKE,
       env: { ...process.env, FAKE_FOLDER: join(folder, 'fake') },
       onEvent: () => {},
     });
+
+  it('stops storage nodes that were kept running for applications when none is left', async () => {
+    const keeper = await startKeeper();
+    await start();
+    await keeper.ended;
+  });
+
+  it('waits for a keeper that has the lock and does not listen yet', async () => {
+    const starting = startKeeper();
+    expect(ownerOf(join(folder, 'data'))).toMatchObject({ isForPrograms: true });
+    expect(readEndpoint(join(folder, 'data'))).toBe(null);
+    await start();
+    await (await starting).ended;
+  });
+
+  it('leaves a keeper to an application, unless that yields to `up`', async () => {
+    const keeper = await startKeeper();
+    const endpoint = readEndpoint(join(folder, 'data'))!;
+    await connectToKeeper(endpoint, true);
+    const staying = await connectToKeeper(endpoint);
+    await expect(start()).rejects.toMatchObject({
+      code: 'IN_USE',
+      message: expect.stringContaining('applications that have it open'),
+    });
+    await sendGoodbye(staying!);
     await start();
     await keeper.ended;
   });
