@@ -29,6 +29,7 @@ const LOADERS: Readonly<Record<string, () => Promise<Suite>>> = {
   bulk: async () => (await import('./suites/bulk.ts')).bulk,
   start: async () => (await import('./suites/start.ts')).start,
   fill: async () => (await import('./suites/fill.ts')).fill,
+  large: async () => (await import('./suites/large.ts')).large,
   backup: async () => (await import('./suites/backup.ts')).backup,
   recovery: async () => (await import('./suites/recovery.ts')).recovery,
   followers: async () => (await import('./suites/followers.ts')).replicas,

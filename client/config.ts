@@ -31,6 +31,12 @@ export interface OpenConfig {
   readonly computeId?: string;
   readonly pageCacheBytes?: number;
   readonly maxTransactionBytes?: number;
+  /** A transaction's changed pages move to a scratch file beyond this size. The default is 32 MiB. */
+  readonly transactionMemoryBytes?: number;
+  /** The directory of scratch files. The default is the system's. */
+  readonly tempDir?: string;
+  /** The quota of scratch files. The default is half of the free space in `tempDir`. */
+  readonly tempBytes?: number;
   /** The memory limit for SQL statements, shared by all volumes that the process has open. */
   readonly sqlMemoryBytes?: number;
   /** The time limit for one statement, or 0 for none. */

@@ -18,6 +18,8 @@ import { bootstrapSix } from './cluster/placement.ts';
 import type { DeploySql } from './deploy/context.ts';
 import { Deployments } from './deploy/deployments.ts';
 import { deployWithSqlite } from './deploy/sqlite.ts';
+import { LEVELS } from '../src/level/levels.ts';
+import type { ScratchSpace } from './engine/scratch/scratch-space.ts';
 import { GlobalDatabases } from './global/global-databases.ts';
 import { NO_REGIONS } from './global/link/context.ts';
 import type { Regions } from './global/link/messages.ts';
@@ -62,6 +64,9 @@ export interface NodeTransports {
 /** The parts that run SQLite. */
 export interface NodeSql {
   readonly engines: Engines;
+  /** The main thread's scratch space, for commits above `transactionMemoryBytes` that it receives. */
+  readonly scratch: ScratchSpace;
+  readonly transactionMemoryBytes: number;
   /** The built engine worker. No thread is started from it until changes are decoded. */
   readonly workerUrl: URL;
   /** The default runs on the engines and decodes changes in threads. */
@@ -236,6 +241,8 @@ export function assembleNode(options: AssemblyOptions): NodeParts {
     bulkLoader,
     regions: transports.regions ?? NO_REGIONS,
     commitTimeoutMs,
+    spillsTo: (bytes) =>
+      bytes > sql.transactionMemoryBytes && directory.level.inForce >= LEVELS.spans ? sql.scratch : null,
     followSettings: (name) => timelines.followSettings(name),
     clearAway: (named) => timelines.giveUp(named),
   });

@@ -33,6 +33,8 @@ import { ReplicaSourceOnNode } from './embedded-replicas/source.ts';
 import type { EngineConnection, ImportFile, ImportSource } from './engine/api.ts';
 import { openImport } from './engine/import-database.ts';
 import type { RunningBatches } from './engine/running-batches.ts';
+import { ScratchSpace } from './engine/scratch/scratch-space.ts';
+import { mainThreadSlot } from './engine/wasm/memory-budget.ts';
 import type { GlobalDatabases } from './global/global-databases.ts';
 import { Insights } from './insights/insights.ts';
 import { slowLog } from './insights/slow-log.ts';
@@ -195,6 +197,8 @@ export class ComputeNode {
       },
       sql: {
         engines: this.#engines,
+        scratch: new ScratchSpace(options.engineLimits, mainThreadSlot),
+        transactionMemoryBytes: options.engineLimits.transactionMemoryBytes,
         workerUrl: options.workerUrl,
         closeIdleConnections: (name) => this.replicaSource.closeIdleConnections(name),
       },

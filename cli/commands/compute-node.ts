@@ -144,7 +144,7 @@ const SETTINGS = {
   transactionTimeoutMs: {
     key: 'transactionTimeoutMs',
     placeholder: 'MS',
-    help: 'maximum duration of a transaction; default 300000',
+    help: 'how long a transaction may stay open, not counting its running statements; default 300000',
     parse: wholeNumber(1),
   },
   busyTimeoutMs: {
@@ -156,7 +156,25 @@ const SETTINGS = {
   maxTransactionBytes: {
     key: 'maxTransactionBytes',
     placeholder: 'BYTES',
-    help: 'maximum size of a transaction; default 256MiB',
+    help: 'maximum size of a transaction; by default only --temp-bytes limits it (256MiB below level 6)',
+    parse: byteCount(),
+  },
+  transactionMemoryBytes: {
+    key: 'transactionMemoryBytes',
+    placeholder: 'BYTES',
+    help: 'size beyond which the changes of a transaction move to a scratch file; default 32MiB',
+    parse: byteCount(),
+  },
+  tempDir: {
+    key: 'tempDir',
+    placeholder: 'DIR',
+    help: "directory for the scratch files of large sorts and transactions; default the system's",
+    parse: text(),
+  },
+  tempBytes: {
+    key: 'tempBytes',
+    placeholder: 'BYTES',
+    help: 'quota of all scratch files; default half of the free space in --temp-dir',
     parse: byteCount(),
   },
   sqlMemoryBytes: {

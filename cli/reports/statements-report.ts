@@ -15,11 +15,13 @@ export function statementsText(statements: readonly RunningStatement[], style: S
   if (statements.length === 0) return '';
   const rows = statements
     .slice(0, MAX_SHOWN)
-    .map(({ id, volume, ageMs, waitsFor, sql }) => [
+    .map(({ id, volume, ageMs, waitsFor, commit, sql }) => [
       id,
       volume,
       formatDuration(ageMs),
-      waitsFor ?? '',
+      commit === undefined
+        ? (waitsFor ?? '')
+        : `commit (${Math.floor((100 * commit.sentPages) / commit.totalPages)}%)`,
       lineOf(sql),
     ]);
   const head = ['id', 'volume', 'age', 'waits for', 'statement'];

@@ -10,10 +10,12 @@ import { withLoadOrderAdvice } from '../../compute-node/engine/sql/load-order.ts
 import { firstWords } from '../../compute-node/engine/sql/words.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { SqlClient } from '../../compute-node/dump/sql-client.ts';
+import { AdminClient } from '../client/admin.ts';
 import type { Target } from '../client/target.ts';
 import { printable } from '../terminal/width.ts';
 import type { Encoding } from '../text/encodings.ts';
 import { readScript } from '../text/text-file.ts';
+import { type WatchedBatch, watchCommit } from './commit-progress.ts';
 import { DOT_COMMANDS, type DotCommand } from './dot-commands.ts';
 import { describeError } from './error-place.ts';
 import { createRenderer } from './render/create.ts';
@@ -103,10 +105,13 @@ export class Shell implements ShellState {
     let failed = -1;
     const startedMs = performance.now();
     const view = new ResultView(this);
+    const over = new AbortController();
+    const clearBar = watchCommit(this.options.progress, this.#watched(statements[0]!.text), over.signal);
     try {
       await this.client.run(
         statements.map(({ text }) => ({ sql: text })),
         async (event) => {
+          clearBar();
           if (event.kind !== 'step-error') return view.take(event, statements);
           await view.breakOff();
           failed = event.step;
@@ -118,15 +123,24 @@ export class Shell implements ShellState {
         },
       );
     } catch (error) {
+      clearBar();
       await view.breakOff();
       await this.failWith(error, where === null ? null : placeText(where, statements[0]!.line));
       // The connection itself failed. Later statements may depend on the lost state, so the run stops.
       return false;
+    } finally {
+      over.abort();
     }
     if (this.settings.timer) await this.note(view.timing(performance.now() - startedMs));
     if (failed < 0) return true;
     if (this.settings.bail) return false;
     return this.run(statements.slice(failed + 1), where);
+  }
+
+  #watched(sql: string): WatchedBatch {
+    const { target } = this;
+    const list = async () => (await new AdminClient(target).call('GET /-/statements')).statements;
+    return { volume: target.volume, sql, list };
   }
 
   /** The abort signal of the running command. */

@@ -6,8 +6,9 @@
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { CHANGE_STREAM_RETRIES, hasCodeIn } from '../../src/base/retry-codes.ts';
 import type { Clock, Timer, Timers } from '../../src/env/env.ts';
-import { type Lsn, pgOfPage, toLsn, type VolumeId } from '../../src/log/lsn.ts';
+import { type Lsn, toLsn, type VolumeId } from '../../src/log/lsn.ts';
 import { pause } from '../cluster/io/pause.ts';
+import { followChanges } from '../log/pages-changed.ts';
 import { type DurableEnd, durableEndOf } from '../log/read/durable-end.ts';
 import type { AdministeredLog } from '../log/volume-log.ts';
 import type { PeerLinks } from '../peers/links.ts';
@@ -173,13 +174,11 @@ export class LiveEnd {
             reject,
           );
         },
-        onChanged: ({ firstLsn, pages }) => {
+        onChanged: (changed) => {
           if (end === null) return;
           const { manifest } = end;
           const requiredScls = [...end.requiredScls];
-          for (const [index, page] of pages.entries())
-            requiredScls[pgOfPage(page, manifest.pgPages)] = toLsn(firstLsn + index);
-          end = { manifest, lsn: toLsn(firstLsn + pages.length - 1), requiredScls };
+          end = { manifest, lsn: followChanges(changed, manifest.pgPages, requiredScls), requiredScls };
           this.#notify();
         },
         onManifest: (manifest) => {

@@ -5,7 +5,7 @@
 import type { State } from '../../src/backup/piece.ts';
 import { openingOf, runsAround } from '../../src/backup/states.ts';
 import type { Lsn, PageNumber, VolumeId } from '../../src/log/lsn.ts';
-import type { Run } from '../../src/log/run.ts';
+import { lastStateOf, type Run } from '../../src/log/run.ts';
 import { type NameSwitch, namingOf } from '../../src/register/deployment.ts';
 import { closingTail } from '../../src/timeline/visibility.ts';
 import { pagesBetween } from '../diff/point-pages.ts';
@@ -115,7 +115,7 @@ export function repeatedSwitch(
   const openingFrom = (runs: readonly Run[], recorded: State, lsn: number): State | null => {
     for (const run of runs.filter((one) => openingOf(one).lsn >= recorded.lsn)) {
       if (openingOf(run).lsn >= lsn) return openingOf(run);
-      if (run.lastLsn === null || run.lastLsn >= run.firstLsn) return null;
+      if (lastStateOf(run) !== openingOf(run).lsn) return null;
     }
     return null;
   };

@@ -11,6 +11,8 @@
  * 2. An origin run opens at its own first LSN, because none of its LSNs was ever assigned.
  * 3. Time is monotonic across runs. A run opens later than the last commit timestamp known when the previous
  *    run closed, and its commits are later still. So every time maps to one run: the last one opened by then.
+ * 4. If the log ends inside a span, the manifest that closes the run also continues from the state before the
+ *    span. No committed manifest shows a part of that commit.
  */
 import { assert } from '../../src/base/assert.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -27,7 +29,8 @@ import {
   toRunId,
 } from '../../src/log/lsn.ts';
 import { FIRST_CONFIG_VERSION, type ManifestValue, REGISTER_FORMAT } from '../../src/register/values.ts';
-import { isSealed, type Run, type RunParent } from '../../src/log/run.ts';
+import { isSealed, lastStateOf, type Run, type RunParent } from '../../src/log/run.ts';
+import { isInside } from '../../src/log/span.ts';
 import { closingTail, headRun, runById } from '../../src/timeline/visibility.ts';
 
 const FIRST_LSN = toLsn(1);
@@ -170,15 +173,18 @@ export function nextManifest(before: ManifestValue, found: FoundLog, tenure: New
     `VDL ${found.vdl} precedes the head run (first LSN ${head.firstLsn})`,
   );
   assert(found.tails.length === before.pgs.length, 'expected one tail per PG');
+  const { span, ...kept } = before;
   const closed: Run = {
     ...head,
     lastLsn: found.vdl,
+    ...(isInside(span, found.vdl) ? { lastCommitLsn: span.afterLsn } : {}),
     closingTails: found.tails,
     lastCommitTimeMicros: lastStamp,
   };
   const runs = [...before.runs.slice(0, -1), closed];
   const rewindTo = (tenure.rewindTo?.ifHeadIs ?? head.id) === head.id ? tenure.rewindTo : null;
-  const from = rewindTo === null ? { run: head.id, lsn: found.vdl } : onRun(runs, rewindTo);
+  const from =
+    rewindTo === null ? { run: head.id, lsn: closed.lastCommitLsn ?? found.vdl } : onRun(runs, rewindTo);
   const opened: Run = {
     ...opening,
     id: toRunId(Math.max(...before.runs.map((run) => run.id)) + 1),
@@ -187,13 +193,13 @@ export function nextManifest(before: ManifestValue, found: FoundLog, tenure: New
   };
   const shortfall = (tenure.openAboveLsn ?? NO_LSN) + 2 - opened.firstLsn;
   const firstLsn = toLsn(opened.firstLsn + Math.max(0, Math.ceil(shortfall / lal)) * lal);
-  return { ...before, epoch, runs: [...runs, { ...opened, firstLsn }] };
+  return { ...kept, epoch, runs: [...runs, { ...opened, firstLsn }] };
 }
 
 /** Returns the point under its run's current id. Throws CUT if the point is not on that run. */
 function onRun(runs: readonly Run[], { run: id, lsn }: Omit<RunParent, 'volume'>): Omit<RunParent, 'volume'> {
   const run = runById(runs, id);
-  const lastLsn = run?.lastLsn ?? null;
+  const lastLsn = run === null ? null : lastStateOf(run);
   if (run !== null && lastLsn !== null && lsn >= run.firstLsn - 1 && (lsn <= lastLsn || isSealed(run)))
     return { run: run.id, lsn: Math.min(lsn, lastLsn) as Lsn };
   throw new TidemarkError('CUT', `LSN ${lsn} is not in run ${id}`, {
@@ -203,15 +209,15 @@ function onRun(runs: readonly Run[], { run: id, lsn }: Omit<RunParent, 'volume'>
 
 /**
  * Returns true if `a` was written after `b`, judging only by content. It must have a later epoch or, within
- * one epoch (whose single writer only adds), more runs, more PGs or a newer membership.
+ * one epoch (whose single writer only adds), more runs, more PGs, a newer membership or a later span.
  */
 export function isNewerManifest(a: ManifestValue, b: ManifestValue): boolean {
   const byEpoch = compareEpochs(a.epoch, b.epoch);
   if (byEpoch !== 0) return byEpoch > 0;
-  return growth(a) > growth(b);
+  return (growth(a) - growth(b) || (a.span?.lastLsn ?? 0) - (b.span?.lastLsn ?? 0)) > 0;
 }
 
-/** Returns a number that increases with every manifest change within one epoch. */
+/** Returns a number that increases with every change of the runs or PGs within one epoch. */
 function growth(manifest: ManifestValue): number {
   return manifest.runs.length + manifest.pgs.reduce((sum, config) => sum + config.configVersion, 0);
 }

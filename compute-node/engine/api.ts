@@ -9,6 +9,7 @@ import type { TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import type { SqlSettings } from '../../src/register/settings.ts';
 import type { RunningBatches } from './running-batches.ts';
+import type { ScratchLimits } from './scratch/scratch-space.ts';
 
 /** bigint: INTEGER, number: REAL, string: TEXT, Uint8Array: BLOB. */
 export type SqlValue = null | bigint | number | string | Uint8Array;
@@ -332,13 +333,15 @@ export interface EngineStatus {
   readonly conflicts: number;
 }
 
-export interface EngineLimits {
+export interface EngineLimits extends ScratchLimits {
   readonly pageCacheBytes: number;
   /**
-   * The limit on one transaction's dirty pages. Exceeding it raises TOO_LARGE, which the client sees as
-   * SQLITE_FULL with a clear message.
+   * The limit on one transaction's dirty pages, or null for the default (worker/transaction-limits.ts).
+   * Exceeding it raises TOO_LARGE, which the client sees as SQLITE_FULL with a clear message.
    */
-  readonly maxTransactionBytes: number;
+  readonly maxTransactionBytes: number | null;
+  /** A transaction's dirty pages move to a scratch file beyond this size. */
+  readonly transactionMemoryBytes: number;
   /** SQLite's memory limit across all threads (memory-budget.ts). The engine opened last sets it. */
   readonly sqlMemoryBytes: number;
   /** The longest that a statement may run, or 0 for no limit. */
@@ -347,7 +350,7 @@ export interface EngineLimits {
   readonly busyTimeoutMs: number;
   /** How long a writer waits for an unwritable volume before NO_QUORUM. */
   readonly writableTimeoutMs: number;
-  /** The longest total time that a transaction may stay open. */
+  /** The longest total time that a transaction may stay open while none of its statements runs. */
   readonly transactionTimeoutMs: number;
   readonly maxRowBytes: number;
   readonly maxSqlBytes: number;

@@ -11,10 +11,12 @@
  * (outcome.ts). A failed batch releases no more output and no longer waits for the client or a quorum: it
  * ends as soon as the worker has stopped it.
  */
-import type { TidemarkError } from '../../src/base/errors.ts';
+import { isTidemarkError, type TidemarkError } from '../../src/base/errors.ts';
+import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import { type Lsn, toLsn } from '../../src/log/lsn.ts';
 import type { VolumeLog } from '../log/volume-log.ts';
 import type { BatchEvent } from './api.ts';
+import type { LargeCommitProgress, LargeCommitSource } from './large-commit-source.ts';
 import { outcomeUnknown } from './outcome.ts';
 import type { BatchUse } from './statement-use.ts';
 import type { FromWorker, BatchDone } from './worker-messages.ts';
@@ -57,6 +59,8 @@ export class BatchRun {
   #isBeingTaken = false;
   #isOver = false;
   #hasCommitted = false;
+  /** The batch's latest large commit. */
+  #large: LargeCommitSource | null = null;
   /** Aborts the model requests that the batch is waiting for. */
   #modelCall: AbortController | null = null;
   #failure: { readonly error: unknown } | null = null;
@@ -80,6 +84,19 @@ export class BatchRun {
   committed(redoBytes = 0): void {
     this.#hasCommitted = true;
     this.#options.use?.committed(redoBytes);
+  }
+
+  /** Records that the batch has begun a large commit, which may become durable unless it is abandoned. */
+  committing(commit: LargeCommitSource): void {
+    this.#hasCommitted ||= this.#large !== null;
+    this.#large = commit;
+    this.#options.use?.committed(commit.count * PAGE_SIZE_BYTES);
+    this.#cancelLargeIfKilled();
+  }
+
+  /** How far a large commit is sent, or null if the batch waits for none. */
+  get commitProgress(): LargeCommitProgress | null {
+    return this.#large !== null && this.#large.cpl > this.#options.volume.vdl ? this.#large.progress : null;
   }
 
   /** Runs model requests for the batch. Their signal aborts if the batch ends first. */
@@ -112,6 +129,7 @@ export class BatchRun {
   fail(error: unknown): void {
     if (this.#failure !== null) return;
     this.#failure = { error };
+    this.#cancelLargeIfKilled();
     this.#options.cancel();
     for (const { message, credit } of this.#pieces.splice(0)) this.#settle(message, credit);
   }
@@ -124,8 +142,14 @@ export class BatchRun {
     this.#rejectWith(this.#failure?.error ?? error);
   }
 
+  /** Cancelling reopens the volume, so only an operator may do it, and not a client that goes away. */
+  #cancelLargeIfKilled(): void {
+    if (isTidemarkError(this.#failure?.error, 'KILLED')) this.#large?.cancel();
+  }
+
   #rejectWith(error: unknown): void {
-    this.#reject(this.#hasCommitted ? outcomeUnknown(error) : error);
+    const mayCommit = this.#hasCommitted || this.#large?.isAbandoned === false;
+    this.#reject(mayCommit ? outcomeUnknown(error) : error);
   }
 
   async #give(): Promise<void> {

@@ -16,6 +16,7 @@ import {
   type StatementDescription,
   type Step,
 } from './api.ts';
+import type { LargeCommitSource } from './large-commit-source.ts';
 import type { ModelProvider, ModelRequest } from './model-calls.ts';
 import { interrupted } from './outcome.ts';
 import { type FinishedRun, type OutputMessage, BatchRun } from './batch-run.ts';
@@ -149,6 +150,10 @@ export class ClientConnection implements MergeConnection {
 
   onCommitted(run: number, redoBytes = 0): void {
     this.#runs.get(run)?.committed(redoBytes);
+  }
+
+  onLargeCommit(run: number, commit: LargeCommitSource): void {
+    this.#runs.get(run)?.committing(commit);
   }
 
   /** Accepts a batch's output. `credit` is given if the output comes from a reader thread. */

@@ -33,6 +33,7 @@ import { ClientConnection, type ConnectionLink } from './client-connection.ts';
 import { EngineThread } from './engine-thread.ts';
 import { startEngineWorker } from './engine-workers.ts';
 import { exportPages } from './export-database.ts';
+import { LargeCommitSource } from './large-commit-source.ts';
 import { processMemoryBudget } from './wasm/memory-budget.ts';
 import type { ModelProvider } from './model-calls.ts';
 import { closedError, MtrIntake } from './mtr-intake.ts';
@@ -403,11 +404,7 @@ class VolumeEngine implements Engine {
       );
     }
     if (others !== undefined) {
-      this.#leave.push(
-        others.onChanges(({ firstLsn, pages }) => {
-          for (const [i, page] of pages.entries()) this.#pages.supersede(page, firstLsn + i);
-        }),
-      );
+      this.#leave.push(others.onChanges((changed) => this.#pages.supersedeChanged(changed)));
     }
     this.#leave.push(
       this.#volume.onVdl((vdl) => this.#onVdl(vdl)),
@@ -425,7 +422,7 @@ class VolumeEngine implements Engine {
     };
     let hasMtrs = false;
     for (const message of messages) {
-      hasMtrs ||= message.kind === 'mtr';
+      hasMtrs ||= message.kind === 'mtr' || message.kind === 'large-commit';
       this.#handle(message, confirm);
       if (this.#ended !== null) return;
     }
@@ -439,6 +436,18 @@ class VolumeEngine implements Engine {
       case 'mtr':
         this.#connections.get(message.connection)?.onCommitted(message.run, message.changes.length);
         this.#intake.take(message);
+        return;
+      case 'large-commit': {
+        const commit = new LargeCommitSource(message, {
+          requestPart: () => this.#send({ kind: 'large-part-wanted' }),
+          endEngine: (reason) => this.#end(reason),
+        });
+        this.#connections.get(message.connection)?.onLargeCommit(message.run, commit);
+        this.#intake.take(commit);
+        return;
+      }
+      case 'large-part':
+        this.#intake.onLargePart(message.changes);
         return;
       case 'output':
         this.#connections.get(message.connection)?.onOutput(message, confirm);

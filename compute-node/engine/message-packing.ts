@@ -35,7 +35,7 @@ export function postMessages<M extends Message>(
   if (!isNativeAccelerationEnabled || messages.some(needsNoPacking)) {
     port.postMessage(
       messages,
-      messages.flatMap((message) => (message.kind === 'mtr' ? [message.changes.buffer] : [])),
+      messages.flatMap((message) => ('changes' in message ? [message.changes.buffer] : [])),
     );
     return;
   }
@@ -50,6 +50,7 @@ export function receivedMessages<M extends Message>(posted: Posted<M>): readonly
 function needsNoPacking(message: Message): boolean {
   switch (message.kind) {
     case 'mtr':
+    case 'large-part':
       return message.changes.length > MAX_PACKED_BYTES;
     case 'output':
       return (

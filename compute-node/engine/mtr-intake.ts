@@ -4,12 +4,14 @@
  * 1. The volume assigns each MTR the CPL that the worker predicted; anything else is a bug.
  * 2. If the volume is overloaded, the MTR and all later ones queue here, and the worker starts no write.
  * 3. Any other refusal is fatal: the worker is then ahead of the log, so the engine ends.
+ * 4. A large commit stays first in the queue until its last record is submitted.
  */
 import { assert } from '../../src/base/assert.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import type { VolumeLog } from '../log/volume-log.ts';
 import type { WriteObstacle } from '../log/write-obstacle.ts';
+import { LargeCommitSource } from './large-commit-source.ts';
 import { unpackChanges } from './mtr-packing.ts';
 import type { SharedState } from './shared-state.ts';
 
@@ -28,7 +30,8 @@ export class MtrIntake {
   readonly #onUpdates: () => void;
   readonly #onObstacle: (obstacle: WriteObstacle | null) => void;
   readonly #onRefused: (error: TidemarkError) => void;
-  readonly #waiting: WaitingMtr[] = [];
+  readonly #waiting: (WaitingMtr | LargeCommitSource)[] = [];
+  #sending: LargeCommitSource | null = null;
   #reported: WriteObstacle | null = null;
   #isWatching = false;
   #isClosed = false;
@@ -54,9 +57,13 @@ export class MtrIntake {
     return this.#waiting.length === 0;
   }
 
-  take(mtr: WaitingMtr): void {
+  take(mtr: WaitingMtr | LargeCommitSource): void {
     this.#waiting.push(mtr);
     if (this.#waiting.length === 1) this.#submitWaiting();
+  }
+
+  onLargePart(packed: Uint8Array): void {
+    this.#sending?.onPart(packed);
   }
 
   /** Updates the worker's `writable` flag. Call it after anything that may have changed writability. */
@@ -88,11 +95,15 @@ export class MtrIntake {
 
   close(): void {
     this.#isClosed = true;
-    this.#waiting.length = 0;
+    for (const mtr of this.#waiting.splice(0)) if (mtr instanceof LargeCommitSource) mtr.abandon();
   }
 
   #submitWaiting(): void {
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
+      if (next instanceof LargeCommitSource) {
+        if (this.#sending === null) void this.#submitLarge(next);
+        return;
+      }
       try {
         const { cpl } = this.#volume.submit({ changes: unpackChanges(next.changes) }, next.inLine);
         assert(cpl === next.cpl, `the volume assigned CPL ${cpl}, but the SQL engine expected ${next.cpl}`);
@@ -108,10 +119,28 @@ export class MtrIntake {
     }
   }
 
+  async #submitLarge(commit: LargeCommitSource): Promise<void> {
+    this.#sending = commit;
+    try {
+      const { cpl } = await this.#volume.submitLarge(commit);
+      assert(cpl === commit.cpl, `the volume assigned CPL ${cpl}, but the SQL engine expected ${commit.cpl}`);
+    } catch (error) {
+      if (!isTidemarkError(error)) throw error;
+      this.close();
+      this.#onRefused(error);
+      return;
+    }
+    this.#sending = null;
+    this.#waiting.shift();
+    this.#submitWaiting();
+    this.updateWritable();
+  }
+
   async #watch(): Promise<void> {
     if (this.#isWatching) return;
     this.#isWatching = true;
-    while (!this.#isClosed && !(this.#volume.writable && this.isEmpty)) {
+    // `#submitLarge` goes on by itself when it is done.
+    while (!this.#isClosed && this.#sending === null && !(this.#volume.writable && this.isEmpty)) {
       try {
         await this.#volume.whenWritable(RENEW_MS);
       } catch (error) {
@@ -122,7 +151,7 @@ export class MtrIntake {
       this.#submitWaiting();
     }
     this.#isWatching = false;
-    if (!this.#isClosed && this.#volume.writable) this.updateWritable();
+    if (!this.#isClosed && this.#sending === null && this.#volume.writable) this.updateWritable();
   }
 }
 

@@ -4,6 +4,7 @@
  */
 import { randomInt } from 'node:crypto';
 import { TidemarkError } from '../../src/base/errors.ts';
+import type { LargeCommitProgress } from './large-commit-source.ts';
 
 /** Listings truncate SQL text to this length. */
 const MAX_SHOWN_CHARACTERS = 1_024;
@@ -23,6 +24,8 @@ export interface RunningStatement {
    * and null if running or unknown.
    */
   readonly waitsFor: 'client' | 'quorum' | 'model' | null;
+  /** Present while a large commit is being sent to the storage nodes. */
+  readonly commit?: LargeCommitProgress;
   /** The SQL as sent, truncated, with a batch's statements joined. Parameter values are not shown. */
   readonly sql: string;
 }
@@ -36,6 +39,7 @@ type ListedSource =
 /** A batch as operators see it, wherever it runs. */
 interface ListedRun {
   readonly waitsFor: RunningStatement['waitsFor'];
+  readonly commitProgress?: LargeCommitProgress | null;
   /** Settles when the batch has stopped completely. */
   readonly finished: Promise<unknown>;
   fail(error: unknown): void;
@@ -122,6 +126,7 @@ export class RunningBatches {
       volume: this.#volume,
       ageMs: Math.round(performance.now() - startMs),
       waitsFor: run.waitsFor,
+      ...(run.commitProgress == null ? {} : { commit: run.commitProgress }),
       sql: textOf(source),
     };
   }

@@ -20,6 +20,7 @@
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
+import type { PagesChanged } from '../log/pages-changed.ts';
 
 const MAX_PART_BITS = 6;
 /** Parts with fewer slots than this fill unevenly. */
@@ -188,6 +189,12 @@ export class SharedPages {
     const newest = this.#newestOf(bucket, page);
     if (newest !== NONE && (this.#through[newest] as number) >= lsn) this.#through[newest] = lsn - 1;
     this.#unlock(part);
+  }
+
+  /** Works like `supersede` for what another compute node has changed. */
+  supersedeChanged({ firstLsn, pages, span }: PagesChanged): void {
+    for (const [i, page] of pages.entries()) this.supersede(page, firstLsn + i);
+    if (span !== undefined) this.clear(span.lastLsn);
   }
 
   /**

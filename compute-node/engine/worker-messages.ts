@@ -199,6 +199,8 @@ export type ToWorker =
   | { readonly kind: 'disconnect'; readonly connection: number }
   /** Something that the worker waits for has changed: VDL, space for MTRs, or writability. */
   | { readonly kind: 'news' }
+  /** Requests a `large-part` of the oldest large commit that has records left. */
+  | { readonly kind: 'large-part-wanted' }
   /** The volume's settings have changed. */
   | { readonly kind: 'settings'; readonly enforcesForeignKeys: boolean }
   /** Sets whether an interactive BEGIN IMMEDIATE is concurrent. */
@@ -246,6 +248,16 @@ export type FromWorker =
       /** The number of clients that were queued for the writer lock when the MTR was made. */
       readonly inLine: number;
     }
+  /** Announces an MTR of `count` records, which the main thread requests in parts. */
+  | {
+      readonly kind: 'large-commit';
+      readonly connection: number;
+      readonly run: number;
+      readonly cpl: Lsn;
+      readonly count: number;
+      readonly highestPage: number;
+    }
+  | { readonly kind: 'large-part'; readonly changes: Uint8Array<ArrayBuffer> }
   | {
       readonly kind: 'output';
       readonly connection: number;

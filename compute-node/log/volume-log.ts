@@ -7,7 +7,7 @@ import type { TidemarkError } from '../../src/base/errors.ts';
 import type { Now } from '../../src/env/env.ts';
 import type { Epoch } from '../../src/log/epoch.ts';
 import type { Lsn, NodeId, PageNumber, PgIndex, VolumeId } from '../../src/log/lsn.ts';
-import type { Mtr } from '../../src/log/record.ts';
+import type { Mtr, PageChange } from '../../src/log/record.ts';
 import type { PageVersion } from '../../src/messages/pages.ts';
 import type { RegisterPlace } from '../../src/register/place.ts';
 import type { ManifestValue, PgConfig, RetentionValue } from '../../src/register/values.ts';
@@ -19,6 +19,22 @@ export interface SubmittedMtr {
   readonly firstLsn: Lsn;
   readonly cpl: Lsn;
   readonly commitTimeMicros: number;
+}
+
+/** An MTR that is too large for memory. */
+export interface LargeMtr {
+  /** The number of changes in all parts together. */
+  readonly count: number;
+  readonly highestPage: number;
+  /** The changes in order. The log asks for a part only when it has taken the previous one. */
+  readonly parts: AsyncIterable<readonly PageChange[]> | Iterable<readonly PageChange[]>;
+}
+
+/** A large MTR whose last record has been submitted. The log has not kept its changes. */
+export interface SubmittedSpan extends SubmittedMtr {
+  readonly highestPage: number;
+  /** Each PG's last record at the CPL, by PG index. */
+  readonly tails: readonly Lsn[];
 }
 
 /** A membership change in progress for one PG. */
@@ -49,6 +65,13 @@ export interface VolumeLog {
    * `inLine` is the number of transactions that were queued for the writer lock at the commit.
    */
   submit(mtr: Mtr, inLine?: number): SubmittedMtr;
+
+  /**
+   * Sends an MTR of any size inside a span (src/log/span.ts), which needs level 6. Resolves when its last record
+   * is submitted. Until then `headLsn` does not move, and `submit` throws OVERLOADED. If it rejects, the MTR
+   * will never be durable, and the caller must close the log.
+   */
+  submitLarge(mtr: LargeMtr): Promise<SubmittedMtr>;
 
   /**
    * False while the engine should not start a write transaction: under backpressure, near the LAL, or when a
@@ -110,8 +133,10 @@ export interface RemoteChanges {
 
 /** The operations on an open volume that components other than the engine need. */
 export interface AdministeredLog extends VolumeLog {
-  /** Calls `listener` for each MTR as it is submitted. */
+  /** Calls `listener` for each ordinary MTR as it is submitted. */
   onSubmitted(listener: (mtr: Mtr, submitted: SubmittedMtr) => void): () => void;
+  /** Calls `listener` for each large MTR as its last record is submitted. */
+  onSpanSubmitted(listener: (submitted: SubmittedSpan) => void): () => void;
   /** Calls `listener` once when the log ends for any reason: another writer, a drop or a local close. */
   onEnded(listener: (reason: TidemarkError) => void): () => void;
   /** The newest heartbeat in which a read quorum accepted this epoch. It rises while they respond at all. */

@@ -3,6 +3,7 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import { encodeManifest } from '../../src/register/codec.ts';
 import type { ManifestValue } from '../../src/register/values.ts';
+import type { PagesChanged } from '../log/pages-changed.ts';
 import { VolumeFeed } from '../log/replica/feed.ts';
 import type { AdministeredLog } from '../log/volume-log.ts';
 import type { FromPrimary } from './messages.ts';
@@ -35,10 +36,7 @@ export class ServedFeed {
     this.#onEmpty = onEmpty;
     this.#changes = new VolumeFeed(log.headLsn);
     this.#manifest = log.past.manifest;
-    this.#leave = [
-      log.onSubmitted((mtr, submitted) => this.#changes.onSubmitted(mtr, submitted)),
-      log.onVdl((vdl) => this.#onVdl(vdl)),
-    ];
+    this.#leave = [this.#changes.watch(log), log.onVdl((vdl) => this.#onVdl(vdl))];
   }
 
   get size(): number {
@@ -76,8 +74,11 @@ export class ServedFeed {
   #onVdl(vdl: Lsn): void {
     this.#beginNewcomers(vdl);
     this.#reportManifest();
-    const changed = this.#changes.onVdl(vdl);
-    if (changed === null) return;
+    for (let changed = this.#changes.onVdl(vdl); changed !== null; changed = this.#changes.onVdl(vdl))
+      this.#send(changed);
+  }
+
+  #send(changed: PagesChanged): void {
     for (const replica of [...this.#replicas]) {
       const { feed, send, waitingBytes } = replica;
       if (waitingBytes() <= MAX_WAITING_BYTES) send({ kind: 'changed', feed, ...changed });

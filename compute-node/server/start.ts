@@ -1,4 +1,6 @@
 /** Starts a complete compute node from a configuration: volumes, sessions, client protocol and admin API. */
+import { tmpdir } from 'node:os';
+import { resolve } from 'node:path';
 import { BUILD_VERSION } from '../../src/adapters/build-info.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -80,6 +82,11 @@ export interface ComputeNodeConfig extends ExpectedClaims, RegionsConfig {
   readonly transactionTimeoutMs?: number;
   readonly busyTimeoutMs?: number;
   readonly maxTransactionBytes?: number;
+  /** A transaction's changed pages move to a scratch file beyond this size. */
+  readonly transactionMemoryBytes?: number;
+  /** The place and the quota of scratch files. */
+  readonly tempDir?: string;
+  readonly tempBytes?: number;
   /** Memory for SQLite, for all volumes together. */
   readonly sqlMemoryBytes?: number;
   readonly maxConnections?: number;
@@ -117,12 +124,14 @@ const DEFAULT_IDLE_CLOSE_MS = 5 * 60_000;
 export function engineLimits(
   config: Partial<Omit<ComputeNodeConfig, 'nodes' | 'tls' | 'backup' | 'models'>>,
 ): EngineLimits {
-  const maxTransactionBytes = config.maxTransactionBytes ?? 256 * MIB;
+  const { maxTransactionBytes = null } = config;
   return {
     pageCacheBytes: config.pageCacheBytes ?? 256 * MIB,
     maxTransactionBytes,
-    // SQLite keeps a transaction's old pages for its rollback, and a VACUUM's new ones until they are copied.
-    sqlMemoryBytes: config.sqlMemoryBytes ?? 512 * MIB + 2 * maxTransactionBytes,
+    transactionMemoryBytes: config.transactionMemoryBytes ?? 32 * MIB,
+    tempDirectory: resolve(config.tempDir ?? tmpdir()),
+    tempBytes: config.tempBytes ?? null,
+    sqlMemoryBytes: config.sqlMemoryBytes ?? 512 * MIB + 2 * (maxTransactionBytes ?? 256 * MIB),
     statementTimeoutMs: config.statementTimeoutMs ?? 0,
     busyTimeoutMs: config.busyTimeoutMs ?? 5_000,
     writableTimeoutMs: config.commitTimeoutMs ?? DEFAULT_COMMIT_TIMEOUT_MS,

@@ -8,6 +8,7 @@
  * 2. The horizon rises only to what was durable a whole window ago, by the monotonic clock or by WindowClock.
  * 3. A storage node gets a retention value only if it has installed a manifest that was read after the value.
  *    A node that missed a backtrack would otherwise collect the pages that the volume went back to.
+ * 4. The horizon never enters a span. A takeover may have to continue from the state before it.
  */
 import { isTidemarkError } from '../../src/base/errors.ts';
 import type { Timer } from '../../src/env/env.ts';
@@ -18,7 +19,8 @@ import { QuorumSet } from '../../src/quorum/quorum-set.ts';
 import { encodeRetention } from '../../src/register/codec.ts';
 import type { ManifestValue, RetentionValue } from '../../src/register/values.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
-import { stateAt } from '../log/read/io/find-commit.ts';
+import { stateAt, stateThrough } from '../log/read/io/find-commit.ts';
+import type { RequestOptions } from '../log/read/io/segment-request.ts';
 import { WindowClock } from '../log/write/io/window-clock.ts';
 import { FloorWindow } from '../log/write/writer-floor.ts';
 import type { ComputeContext } from './context.ts';
@@ -35,7 +37,7 @@ const CALL_TIMEOUT_MS = 2_000;
 interface Watched {
   named: NamedVolume;
   dueAtMs: number;
-  /** The highest VDL that a storage node has reported. */
+  /** The newest state that a storage node has reported as durable. */
   vdl: Lsn;
   readonly samples: FloorWindow;
   clock: WindowClock | null;
@@ -124,7 +126,9 @@ export class HistoryExpiry {
     let manifest = await readManifest(registers, named);
     const reports = await this.#reports(manifest);
     const current = [...reports.values()].flat().filter((segment) => hasInstalled(segment, manifest));
-    watched.vdl = current.reduce((highest, { vdl }) => Math.max(highest, vdl), watched.vdl as number) as Lsn;
+    const settled = current.reduce((highest, { vdl }) => Math.max(highest, vdl), 0) as Lsn;
+    if (settled > watched.vdl)
+      watched.vdl = Math.max(watched.vdl, await stateThrough(this.#request, manifest, settled)) as Lsn;
     let isWaiting = false;
     if (watched.vdl > retention.floor) {
       const floor = await this.#windowStart(watched, manifest, retention.windowMs);
@@ -142,14 +146,12 @@ export class HistoryExpiry {
 
   /** Returns the LSN that was durable a whole window ago (invariant 2). */
   async #windowStart(watched: Watched, manifest: ManifestValue, windowMs: number): Promise<Lsn> {
-    const { clients, clock, timers, directory } = this.#context;
-    const request = { clients, clusterId: directory.cluster.clusterId, clock, timers };
     const { samples, vdl } = watched;
-    const now = clock.now();
+    const now = this.#context.clock.now();
     samples.onDurable(vdl, now.monotonicMs, windowMs);
     const sampled = samples.floorAt(now.monotonicMs, windowMs, vdl) ?? NO_LSN;
     if (sampled === vdl) return vdl;
-    const at = (micros: number) => stateAt(request, manifest, vdl, micros);
+    const at = (micros: number) => stateAt(this.#request, manifest, vdl, micros);
     watched.clock ??= await WindowClock.of(now, async (micros) => (await at(micros))?.micros ?? null);
     const stamped = await at(watched.clock.windowStartMicros(now, windowMs));
     return Math.max(sampled, Math.min(vdl, stamped?.lsn ?? NO_LSN)) as Lsn;
@@ -202,6 +204,11 @@ export class HistoryExpiry {
       }),
     );
     return reports;
+  }
+
+  get #request(): RequestOptions {
+    const { clients, clock, timers, directory } = this.#context;
+    return { clients, clusterId: directory.cluster.clusterId, clock, timers };
   }
 
   #nowMs(): number {

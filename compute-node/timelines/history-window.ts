@@ -5,6 +5,7 @@
 import { TidemarkError } from '../../src/base/errors.ts';
 import { MAX_WINDOW_MS } from '../../src/base/limits.ts';
 import { type Lsn, toPgIndex } from '../../src/log/lsn.ts';
+import { isInside } from '../../src/log/span.ts';
 import { QuorumSet } from '../../src/quorum/quorum-set.ts';
 import type { ManifestValue } from '../../src/register/values.ts';
 import { headRun } from '../../src/timeline/visibility.ts';
@@ -82,6 +83,7 @@ export class HistoryWindows {
       reply.status === 'fulfilled' ? (reply.value?.segments ?? []) : [],
     );
     const reported = segments.flatMap(({ volume, vdl }) => (volume === manifest.volume ? [vdl] : []));
-    return Math.max(headRun(manifest.runs).firstLsn - 1, ...reported) as Lsn;
+    const settled = Math.max(headRun(manifest.runs).firstLsn - 1, ...reported) as Lsn;
+    return isInside(manifest.span, settled) ? manifest.span.afterLsn : settled;
   }
 }

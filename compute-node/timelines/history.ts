@@ -1,6 +1,6 @@
 /** Lists a volume's history for display: its runs, the clones that branch from them, and its commits. */
 import type { Lsn, RunId } from '../../src/log/lsn.ts';
-import type { RunParent } from '../../src/log/run.ts';
+import { lastStateOf, type RunParent } from '../../src/log/run.ts';
 import type { ManifestValue } from '../../src/register/values.ts';
 import type { PointInTime } from '../../src/timeline/point-in-time.ts';
 import { ANY_TIME } from '../../src/timeline/resolve-point-in-time.ts';
@@ -60,8 +60,9 @@ export class Histories {
             (await this.#context.directory.list()).map((named) => [named.volume, named.name]),
           );
     return {
-      runs: manifest.runs.map(({ id, parent, firstLsn, lastLsn, openedAtMicros }) => {
-        return { run: id, parent, firstLsn, lastLsn, openedAtMicros };
+      runs: manifest.runs.map((run) => {
+        const { id, parent, firstLsn, openedAtMicros } = run;
+        return { run: id, parent, firstLsn, lastLsn: lastStateOf(run), openedAtMicros };
       }),
       clones: children.flatMap((pin) => {
         const clone = names.get(childOf(pin));

@@ -86,6 +86,10 @@ export class PageEraser {
         if (grows || page === 1) extent.isDue = true;
       }
     });
+    opened.log.onSpanSubmitted(({ highestPage }) => {
+      extent.highestPage = Math.max(extent.highestPage, highestPage);
+      extent.isDue = true;
+    });
     return extent;
   }
 

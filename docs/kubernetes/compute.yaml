@@ -26,14 +26,21 @@ spec:
             - { name: TIDEMARK_HOST, value: "0.0.0.0" }
             # This must be the pod's own address, because other compute nodes forward requests to it.
             - { name: TIDEMARK_ADVERTISE_URL, value: "https://$(POD_IP):8080" }
+            - { name: TIDEMARK_TEMP_DIR, value: /scratch }
+            - { name: TIDEMARK_TEMP_BYTES, value: 16GiB }
           ports: [{ containerPort: 8080 }]
           # The node responds with 503 while it starts, and as soon as it begins to stop.
           readinessProbe: { httpGet: { path: /readyz, port: 8080 }, periodSeconds: 2 }
           livenessProbe: { httpGet: { path: /livez, port: 8080 }, failureThreshold: 6 }
           # The pod keeps serving until every machine has removed it from the service.
           lifecycle: { preStop: { exec: { command: [sleep, "5"] } } }
-          volumeMounts: [{ name: certs, mountPath: /certs, readOnly: true }]
-      volumes: [{ name: certs, secret: { secretName: tidemark-tls } }]
+          volumeMounts:
+            - { name: certs, mountPath: /certs, readOnly: true }
+            - { name: scratch, mountPath: /scratch }
+      volumes:
+        - { name: certs, secret: { secretName: tidemark-tls } }
+        # Large sorts and transactions use this space, up to TIDEMARK_TEMP_BYTES.
+        - { name: scratch, emptyDir: {} }
 ---
 apiVersion: v1
 kind: Service

@@ -16,6 +16,8 @@ export interface BackupLimits {
   readonly partPages: number;
   /** The most log per volume that is buffered for upload. Any excess is fetched from storage nodes later. */
   readonly backlogBytes: number;
+  /** A commit with more records is not fetched from the log. The backup copies the pages that it changed. */
+  readonly maxPulledRecords: number;
   /** This many small log pieces are merged into one, so that listings and restores need few requests. */
   readonly mergePieces: number;
   /** Less log than this replays quickly, so it never triggers a new base copy, however small the base. */
@@ -39,6 +41,7 @@ export const DEFAULT_BACKUP_LIMITS: BackupLimits = {
   pieceBytes: 4 * MIB,
   partPages: 256,
   backlogBytes: 64 * MIB,
+  maxPulledRecords: 8_192,
   mergePieces: 32,
   minLogBytes: 64 * MIB,
   roundMs: 10_000,

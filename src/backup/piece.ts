@@ -18,7 +18,7 @@ export interface State {
 
 /**
  * - log: every commit between the two states.
- * - rewind: the pages that a backtrack changed. There is no state in between.
+ * - rewind: the pages that a backtrack or one large commit changed. There is no state in between.
  * - jump: the pages that changed while the log could not be saved. The states in between are lost.
  * - base: all pages; `from` equals `to`.
  * - snapshot: all pages of a snapshot that no other piece leads to. It has no time, so its timestamps are 0.

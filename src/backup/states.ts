@@ -1,6 +1,6 @@
 /** Maps the states of a backup (piece.ts) to the runs of its volume. */
 import type { Lsn } from '../log/lsn.ts';
-import { isSealed, type Run } from '../log/run.ts';
+import { isSealed, lastStateOf, type Run } from '../log/run.ts';
 import type { State } from './piece.ts';
 
 /** Returns the state that the volume showed when the run was opened. */
@@ -20,8 +20,9 @@ export function runsAround(runs: readonly Run[], lsn: Lsn): { run: Run | undefin
  */
 export function isEarlierState(runs: readonly Run[], { lsn, micros }: State): boolean {
   const { run, next } = runsAround(runs, lsn);
-  if (run === undefined || run.lastLsn === null || next === undefined) return false;
+  const lastLsn = run === undefined ? null : lastStateOf(run);
+  if (run === undefined || lastLsn === null || next === undefined) return false;
   if (micros < run.openedAtMicros || micros >= next.openedAtMicros) return false;
   if (isSealed(run)) return true;
-  return lsn === openingOf(run).lsn ? micros === run.openedAtMicros : lsn <= run.lastLsn;
+  return lsn === openingOf(run).lsn ? micros === run.openedAtMicros : lsn <= lastLsn;
 }

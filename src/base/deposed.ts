@@ -12,6 +12,7 @@ export type DeposedCause =
   | 'mode' // the volume was reopened, or its mode has changed
   | 'renamed' // a deployment's switch has moved the name
   | 'region' // the volume follows another region, or may have to
+  | 'large-commit' // a large commit was abandoned, which only a takeover can undo
   | 'feed-ended' // a read replica has lost its primary
   | 'closed'; // an operation found the volume closed, for one of the causes above
 

@@ -26,6 +26,8 @@ export const LEVELS = {
   modes: 5,
   /** Names may be reserved and moved (compute-node/cluster/io/name-moves.ts). */
   deployments: 5,
+  /** A manifest may declare the span of a large commit (src/log/span.ts). */
+  spans: 6,
 } as const satisfies Readonly<Record<string, number>>;
 
 export const FIRST_LEVEL: number = LEVELS.first;

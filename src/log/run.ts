@@ -26,6 +26,11 @@ export interface Run {
    * closed empty.
    */
   readonly lastLsn: Lsn | null;
+  /**
+   * Present if the run closed inside a span (span.ts), and then the state before that span. The records above
+   * it exist, but belong to no commit, so no reader may see them.
+   */
+  readonly lastCommitLsn?: Lsn;
   readonly parent: RunParent | null;
   /**
    * tail(PG, lastLsn) of every PG when the run closed, by PG index, or null while it is open. Among sealed
@@ -49,6 +54,11 @@ export interface ReadPoint {
   readonly volume: VolumeId;
   readonly run: RunId;
   readonly lsn: Lsn;
+}
+
+/** Returns the LSN of the last state that a closed run showed, or null while the run is open. */
+export function lastStateOf(run: Run): Lsn | null {
+  return run.lastCommitLsn ?? run.lastLsn;
 }
 
 export function isSealed(run: Run): boolean {

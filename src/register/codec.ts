@@ -17,6 +17,7 @@ import type { Epoch } from '../log/epoch.ts';
 import { NO_LSN, type Lsn, type NodeId, type PgIndex, type RunId, type VolumeId } from '../log/lsn.ts';
 import { COPIES } from '../quorum/quorum.ts';
 import { isSealed, type ReadPoint, type Run } from '../log/run.ts';
+import type { CommitSpan } from '../log/span.ts';
 import { MODE_KINDS, type ModeKind, type VolumeMode } from './mode.ts';
 import {
   type ClusterNode,
@@ -36,6 +37,8 @@ const NAME: Format = { what: 'name value', tag: 0x11, version: REGISTER_FORMAT }
 /** From level 5 on. It is written only for a name that a deployment has reserved or moved. */
 const NAME_V2: Format = { ...NAME, version: 2 };
 const MANIFEST: Format = { what: 'manifest', tag: 0x12, version: REGISTER_FORMAT };
+/** From level 6 on. It is written only with a span, or with a run that closed inside one. */
+const MANIFEST_V2: Format = { ...MANIFEST, version: 2 };
 const RETENTION: Format = { what: 'retention value', tag: 0x13, version: REGISTER_FORMAT };
 const SETTINGS: Format = { what: 'volume settings', tag: 0x16, version: REGISTER_FORMAT };
 /** From level 5 on. It is written only while its third field is true. */
@@ -124,8 +127,10 @@ export function decodeName(bytes: Uint8Array): NameValue {
 export function encodeManifest(value: ManifestValue): Uint8Array {
   const nodes = [...new Set(value.pgs.flatMap((pg) => [...pg.members, ...(pg.proposed ?? [])]))].sort();
   const indexOf = new Map(nodes.map((node, index) => [node, index]));
+  const { span } = value;
+  const isV2 = span !== undefined || value.runs.some((run) => run.lastCommitLsn !== undefined);
   return encodeEnvelope(
-    MANIFEST,
+    isV2 ? MANIFEST_V2 : MANIFEST,
     [
       value.volume,
       value.epoch.number,
@@ -138,23 +143,29 @@ export function encodeManifest(value: ManifestValue): Uint8Array {
         members.map((node) => indexOf.get(node)),
         proposed === null ? null : proposed.map((node) => indexOf.get(node)),
       ]),
-      value.runs.map(runFields),
+      value.runs.map((run) => (isV2 ? [...runFields(run), run.lastCommitLsn ?? null] : runFields(run))),
       value.inheritedPgs,
+      ...(isV2 ? [span === undefined ? null : [span.afterLsn, span.lastLsn, span.afterMicros]] : []),
     ],
     softCrc32,
   );
 }
 
 export function decodeManifest(bytes: Uint8Array): ManifestValue {
-  const fields = new FieldReader(MANIFEST.what, openEnvelope(MANIFEST, bytes, softCrc32));
+  const isV2 = bytes[0] === MANIFEST_V2.version;
+  const fields = new FieldReader(
+    MANIFEST.what,
+    openEnvelope(isV2 ? MANIFEST_V2 : MANIFEST, bytes, softCrc32),
+  );
   const volume = fields.string('volume', MAX_ID_CHARS) as VolumeId;
   const epoch = readEpoch(fields);
   const pageSizeBytes = fields.int('page size', 512, 65_536);
   const pgPages = fields.int('PG pages', 1, MAX_PAGE);
   const nodes = fields.list('node', readId) as NodeId[];
   const pgs = fields.list('PG', (element, what) => readPg(element, what, nodes));
-  const runs = fields.list('run', readRun);
+  const runs = fields.list('run', (element, what) => readRun(element, what, isV2));
   const inheritedPgs = fields.int('inherited PGs', 0);
+  const span = isV2 ? fields.nullable('span', readSpan) : null;
   fields.end();
   fields.check(pgs.length > 0, 'no PG');
   fields.check(runs.length > 0, 'no run');
@@ -168,8 +179,14 @@ export function decodeManifest(bytes: Uint8Array): ManifestValue {
     pgs: pgs.map((pg, index) => ({ pg: index as PgIndex, ...pg })),
     inheritedPgs,
     runs,
+    ...(span === null ? {} : { span }),
   };
   checkRuns(value, fields);
+  const head = runs.at(-1);
+  fields.check(
+    span === null || (head?.lastLsn === null && span.afterLsn >= head.firstLsn - 1),
+    'the span is not in the open run',
+  );
   return value;
 }
 
@@ -328,7 +345,7 @@ function runFields(run: Run): unknown[] {
   ];
 }
 
-function readRun(element: unknown, what: string): Run {
+function readRun(element: unknown, what: string, isV2: boolean): Run {
   const fields = new FieldReader(what, element);
   const run: Run = {
     id: fields.int('id', 0) as RunId,
@@ -342,13 +359,31 @@ function readRun(element: unknown, what: string): Run {
     openedAtMicros: fields.int('opening time', 0),
     lastCommitTimeMicros: fields.int('last commit time', 0),
   };
+  const lastCommitLsn = isV2 ? fields.nullable('last commit', readLsn) : null;
   fields.end();
   fields.check(
     (run.lastLsn === null) === (run.closingTails === null),
     'last LSN and closing tails are inconsistent',
   );
   fields.check(run.lastLsn === null || run.lastLsn >= run.firstLsn - 1, 'ends before it starts');
-  return run;
+  if (lastCommitLsn === null) return run;
+  fields.check(
+    lastCommitLsn >= run.firstLsn - 1 && lastCommitLsn < (run.lastLsn ?? NO_LSN),
+    'the last commit is not inside the run',
+  );
+  return { ...run, lastCommitLsn };
+}
+
+function readSpan(element: unknown, what: string): CommitSpan {
+  const fields = new FieldReader(what, element);
+  const span: CommitSpan = {
+    afterLsn: fields.int('start', NO_LSN) as Lsn,
+    lastLsn: fields.int('end', 1) as Lsn,
+    afterMicros: fields.int('time', 0),
+  };
+  fields.end();
+  fields.check(span.lastLsn > span.afterLsn, 'ends before it starts');
+  return span;
 }
 
 /** Checks the properties of runs that timeline/visibility.ts relies on. */

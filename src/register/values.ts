@@ -6,6 +6,7 @@
 import type { Epoch } from '../log/epoch.ts';
 import type { Lsn, NodeId, PgIndex, VolumeId } from '../log/lsn.ts';
 import type { ReadPoint, Run } from '../log/run.ts';
+import type { CommitSpan } from '../log/span.ts';
 import type { VolumeMode } from './mode.ts';
 import type { StoredSettings } from './settings.ts';
 
@@ -75,6 +76,8 @@ export interface ManifestValue {
   readonly inheritedPgs: number;
   /** The runs, ordered by firstLsn. The last is the head, which is open unless the volume was dropped. */
   readonly runs: readonly Run[];
+  /** The newest span that the head run's writer declared, finished or not. A takeover removes it. */
+  readonly span?: CommitSpan;
 }
 
 /** The entry that a compute node registers for itself in the cluster's list. */

@@ -4,7 +4,7 @@
  * everything up to where their paths diverge.
  */
 import { type Lsn, NO_LSN, type VolumeId } from '../log/lsn.ts';
-import type { ReadPoint, Run } from '../log/run.ts';
+import { lastStateOf, type ReadPoint, type Run } from '../log/run.ts';
 import { headRun, newestVisibleLsn, type VisibleStretch, visiblePath } from './visibility.ts';
 
 /** Records of `volume` with afterLsn < LSN ≤ throughLsn. */
@@ -48,14 +48,17 @@ export function commonPoint(
  */
 export function leftBehind(runs: readonly Run[], volume: VolumeId): Lsn {
   const { parent } = headRun(runs);
-  const isSame = ({ id, firstLsn, lastLsn }: Run): boolean => {
+  const isSame = (run: Run): boolean => {
+    const { id, firstLsn } = run;
+    const lastLsn = lastStateOf(run);
     if (parent === null || lastLsn === null || lastLsn >= firstLsn) return false;
     const [own] = visiblePath(runs, id, lastLsn, volume);
     const [target] = visiblePath(runs, parent.run, parent.lsn, volume);
     return own?.volume === target?.volume && own?.run === target?.run && own?.lastLsn === target?.lastLsn;
   };
   const closed = runs.slice(0, -1);
-  return (closed.findLast((run) => !isSame(run)) ?? closed.at(-1))?.lastLsn ?? NO_LSN;
+  const left = closed.findLast((run) => !isSame(run)) ?? closed.at(-1);
+  return (left && lastStateOf(left)) ?? NO_LSN;
 }
 
 /** Returns true if the head run begins with the data of `point`. */

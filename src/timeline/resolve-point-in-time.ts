@@ -20,7 +20,7 @@ import type { Lsn, RunId, VolumeId } from '../log/lsn.ts';
 import type { RetentionValue } from '../register/values.ts';
 import { isRetained } from './retained.ts';
 import { formatPointInTime, formatTime, type PointInTime } from './point-in-time.ts';
-import { isSealed, type ReadPoint, type Run } from '../log/run.ts';
+import { isSealed, lastStateOf, type ReadPoint, type Run } from '../log/run.ts';
 import { headRun, runById, runOf } from './visibility.ts';
 
 /** The prefix of snapshot pin names in the retention register. */
@@ -138,7 +138,7 @@ export function floorPoint({ volume, runs, retention }: KnownHistory): ReadPoint
   let at: Run | null = null;
   for (const run of runs) if (startOf(run) <= floor) at = run;
   const run = at ?? (runs[0] as Run);
-  return { volume, run: run.id, lsn: Math.min(floor, run.lastLsn ?? floor) as Lsn };
+  return { volume, run: run.id, lsn: Math.min(floor, lastStateOf(run) ?? floor) as Lsn };
 }
 
 export function timeAgo(nowMicros: number, micros: number, from: AgoFrom): number {
@@ -225,7 +225,7 @@ function cutError({ name, runs, durableLsn }: KnownHistory, lsn: Lsn): TidemarkE
   const before = runs.findLast((run) => run.firstLsn <= lsn);
   const after = runs.find((run) => run.firstLsn > lsn);
   const near = [
-    ...(before === undefined ? [] : [before.lastLsn ?? durableLsn]),
+    ...(before === undefined ? [] : [lastStateOf(before) ?? durableLsn]),
     ...(after === undefined ? [] : [startOf(after)]),
   ].map((pointInTime) => `lsn:${pointInTime}`);
   return new TidemarkError('CUT', `lsn:${lsn} does not exist: ${name} never had a record with that LSN`, {

@@ -69,17 +69,17 @@ interface Sealed {
  * retained. `named` lists the LSNs that identify a point in time, whether or not a record has them.
  */
 function join(before: Sealed, { run, isNeeded, next }: Sealed, named: readonly Lsn[]): Sealed | null {
-  const { id, lastLsn, closingTails, lastCommitTimeMicros } = run;
-  const both = { ...before.run, id, lastLsn, closingTails, lastCommitTimeMicros };
+  const { firstLsn, parent, openedAtMicros } = before.run;
+  const both = { ...run, firstLsn, parent, openedAtMicros };
   if (!isNeeded && !before.isNeeded) return { run: both, isNeeded: false, next };
-  if (!before.next.includes(id)) return null;
+  if (!before.next.includes(run.id)) return null;
   if (!isEmpty(run)) {
     // A run's end is retained as long as the gap after it is (retained.ts), and merging would remove that gap.
     const isGapNamed = named.some((lsn) => lsn > endOf(before.run) && lsn < run.firstLsn);
     return isGapNamed || before.next.length > 1 ? null : { run: both, isNeeded: true, next };
   }
   if (next.length === 0) return null;
-  const others = before.next.filter((other) => other !== id);
+  const others = before.next.filter((other) => other !== run.id);
   return { run: { ...both, lastLsn: before.run.lastLsn }, isNeeded: true, next: [...others, ...next] };
 }
 

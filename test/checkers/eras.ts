@@ -76,7 +76,7 @@ function erasOf({ volume, runs }: BranchingVolume): Era[] {
       run.parent !== null &&
       run.parent.volume === volume &&
       run.parent.run === before.id &&
-      run.parent.lsn === before.lastLsn;
+      run.parent.lsn === (before.lastCommitLsn ?? before.lastLsn);
     if (goesOn) starts.at(-1)?.push(run);
     else starts.push([run]);
   }

@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { GOLDEN_CASES } from './cases.ts';
 import type { GoldenCase } from './golden-case.ts';
-import { LEVEL_2_CASES, LEVEL_4_CASES, LEVEL_5_CASES } from './register-cases.ts';
+import { LEVEL_2_CASES, LEVEL_4_CASES, LEVEL_5_CASES, LEVEL_6_CASES } from './register-cases.ts';
 import { level5Cases } from './store-cases.ts';
 
 interface Level {
@@ -43,6 +43,7 @@ const LEVELS: readonly Level[] = [
     cases: [...level5Cases(), ...LEVEL_5_CASES],
     frozen: '74861307bc9e17942e397b852d313fe059970a337e16b6733d8013c08d8ade04',
   },
+  { folder: 'v6', cases: LEVEL_6_CASES, frozen: null },
 ];
 const BYTES_PER_LINE = 32;
 const isUpdating = process.env.UPDATE_GOLDEN === '1';

@@ -31,6 +31,7 @@ import {
   type SettingsValue,
 } from '../../src/register/values.ts';
 import { PAGE_BYTES, VOLUME, OTHER_VOLUME, EPOCH, LSN, STAMP, MEMBERS, NEXT_MEMBERS } from './fixed.ts';
+import type { Run } from '../../src/log/run.ts';
 import type { GoldenCase } from './golden-case.ts';
 
 const MANIFEST: ManifestValue = {
@@ -164,6 +165,25 @@ export const LEVEL_2_CASES: readonly GoldenCase[] = [
     encode: () => encodeManifest(SEALED),
     decode: decodeManifest,
     value: SEALED,
+  },
+];
+
+const [CLOSED_RUN, OPEN_RUN] = MANIFEST.runs as [Run, Run];
+const WITH_SPAN: ManifestValue = {
+  ...MANIFEST,
+  runs: [
+    { ...CLOSED_RUN, lastCommitLsn: toLsn(900) },
+    { ...OPEN_RUN, parent: { volume: VOLUME, run: 0 as RunId, lsn: toLsn(900) } },
+  ],
+  span: { afterLsn: toLsn(10_001_000), lastLsn: toLsn(10_300_000), afterMicros: STAMP },
+};
+
+export const LEVEL_6_CASES: readonly GoldenCase[] = [
+  {
+    name: 'register-manifest-span',
+    encode: () => encodeManifest(WITH_SPAN),
+    decode: decodeManifest,
+    value: WITH_SPAN,
   },
 ];
 

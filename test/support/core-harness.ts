@@ -2,6 +2,7 @@
  * The SQL engine's core on the current thread, over a MemoryVolume. It has no worker and no timers, and the
  * test moves its clock. Page misses are served immediately, and output is collected per batch.
  */
+import { tmpdir } from 'node:os';
 import type {
   EngineLimits,
   BatchEvent,
@@ -30,11 +31,15 @@ import { assert } from '../../src/base/assert.ts';
 import { KIB, MIB } from '../../src/base/limits.ts';
 import { HIGHEST_LEVEL } from '../../src/level/levels.ts';
 import { toPageNumber } from '../../src/log/lsn.ts';
+import type { PageChange } from '../../src/log/record.ts';
 import { MemoryVolume } from './memory-volume.ts';
 
 export const testLimits: EngineLimits = {
   pageCacheBytes: 16 * MIB,
   maxTransactionBytes: 64 * MIB,
+  transactionMemoryBytes: 32 * MIB,
+  tempDirectory: tmpdir(),
+  tempBytes: 256 * MIB,
   sqlMemoryBytes: 1_024 * MIB,
   statementTimeoutMs: 0,
   busyTimeoutMs: 1_000,
@@ -82,7 +87,14 @@ export class CoreHarness {
   onTakeMessages: () => void = () => {};
   /** Runs a read that the core offloaded, and returns its outcome. */
   onOffload: (read: OffloadedRead) => ReadOutcome = () => 'refused';
+  /** While set, the records of large commits stay in the core. */
+  holdsLargeCommits = false;
+  /** The number of large commits that reached the volume. */
+  largeCommits = 0;
   readonly pages: SharedPages;
+  /** The MTRs that wait for a large commit, which is the first. */
+  readonly #unsent: Extract<FromWorker, { kind: 'mtr' | 'large-commit' }>[] = [];
+  #parts: PageChange[] = [];
   readonly #offloaded: OffloadedRead[] = [];
   #responses: PageResponse[] = [];
   #responsesAtMs = 0;
@@ -181,9 +193,28 @@ export class CoreHarness {
     do {
       this.core.turn(1_000);
       this.runOffloaded();
+      this.#sendLargeCommits();
     } while (this.core.hasReady);
     const failed = this.messages.find((m) => m.kind === 'failed');
     assert(failed === undefined, `the core failed: ${failed?.kind === 'failed' ? failed.stack : ''}`);
+  }
+
+  #sendLargeCommits(): void {
+    if (this.holdsLargeCommits || this.#unsent.length === 0) return;
+    for (const message of this.#unsent.splice(0)) {
+      if (message.kind === 'mtr') {
+        this.take(message);
+        continue;
+      }
+      while (this.#parts.length < message.count && !this.core.hasFailed)
+        this.core.accept({ kind: 'large-part-wanted' });
+      if (this.core.hasFailed) return;
+      const { cpl } = this.volume.submit({ changes: this.#parts });
+      assert(cpl === message.cpl, `the core counted on CPL ${message.cpl}, the volume gave ${cpl}`);
+      this.#parts = [];
+      this.largeCommits += 1;
+    }
+    this.core.accept({ kind: 'news' });
   }
 
   /** Runs the reads that the core has offloaded so far to completion. */
@@ -274,7 +305,17 @@ export class CoreHarness {
   /** Handles a message from the core of any thread. */
   take(message: FromWorker): void {
     switch (message.kind) {
+      case 'large-commit':
+        this.#unsent.push(message);
+        return;
+      case 'large-part':
+        this.#parts.push(...unpackChanges(message.changes));
+        return;
       case 'mtr': {
+        if (this.#unsent.length > 0) {
+          this.#unsent.push(message);
+          return;
+        }
         const { cpl } = this.volume.submit({ changes: unpackChanges(message.changes) }, message.inLine);
         assert(cpl === message.cpl, `the core counted on CPL ${message.cpl}, the volume gave ${cpl}`);
         this.#mtrBytes += message.changes.length;

@@ -62,7 +62,15 @@ export function computeNode(
   });
   const nothing = async (): Promise<void> => {};
   const context = {
-    ...{ ...parts, links, volumes, regions, followSettings: nothing, clearAway: nothing },
+    ...{
+      ...parts,
+      links,
+      volumes,
+      regions,
+      followSettings: nothing,
+      clearAway: nothing,
+      spillsTo: () => null,
+    },
     modes: new VolumeModes({ ...parts, volumes }),
     bulkLoader: new NodeBulkLoader({ ...parts, giveUp: nothing }),
     readMode: (volume: VolumeId) => directory.settings.readMode(volume),

@@ -11,7 +11,12 @@ import { type Lsn, NO_LSN, type PageNumber, toLsn, type VolumeId } from '../../s
 import { applyChange } from '../../src/log/page-diff.ts';
 import type { Mtr } from '../../src/log/record.ts';
 import type { PageVersion } from '../../src/messages/pages.ts';
-import type { VolumeLog, VolumeLogStatus, SubmittedMtr } from '../../compute-node/log/volume-log.ts';
+import type {
+  LargeMtr,
+  VolumeLog,
+  VolumeLogStatus,
+  SubmittedMtr,
+} from '../../compute-node/log/volume-log.ts';
 import type { WriteObstacle } from '../../compute-node/log/write-obstacle.ts';
 
 interface Waiter {
@@ -112,6 +117,12 @@ export class MemoryVolume implements VolumeLog {
       else setTimeout(() => this.#isHeld || this.#advance(cpl), this.#delayMs);
     }
     return { firstLsn, cpl, commitTimeMicros: 0 };
+  }
+
+  async submitLarge({ parts }: LargeMtr): Promise<SubmittedMtr> {
+    const changes = [];
+    for await (const part of parts) changes.push(...part);
+    return this.submit({ changes });
   }
 
   async whenWritable(timeoutMs: number): Promise<void> {

@@ -5,7 +5,7 @@
  * Invariants
  * 1. Only commits at or below VDL are released for upload.
  * 2. No commit waits for the backlog. Above its size limit it drops the oldest commits, which leaves a hole
- *    (repair.ts).
+ *    (repair.ts). So does a large commit, whose records it never gets.
  */
 import type { Span } from '../../../src/backup/catalogue.ts';
 import type { BackupLimits } from '../../../src/backup/limits.ts';
@@ -19,7 +19,7 @@ interface LogBatch extends Span {
 
 export class Backlog {
   readonly #limits: Pick<BackupLimits, 'pieceBytes' | 'backlogBytes'>;
-  readonly #hardening: Step[] = [];
+  readonly #hardening: (Step | State)[] = [];
   readonly #batches: LogBatch[] = [];
   #open = new StepWriter();
   #openFrom: State;
@@ -50,7 +50,8 @@ export class Backlog {
     return this.#batches.length > 0;
   }
 
-  onSubmitted(step: Step): void {
+  /** A large commit is given as a state without changes. */
+  onSubmitted(step: Step | State): void {
     this.#hardening.push(step);
   }
 
@@ -59,8 +60,11 @@ export class Backlog {
     for (const step of this.#hardening) {
       if (step.lsn > vdl) break;
       count += 1;
+      const isLarge = !('changes' in step);
+      if (isLarge && this.#openFrom.lsn < this.#durable.lsn) this.#closeBatch();
       this.#durable = { lsn: step.lsn, micros: step.micros };
-      if (this.#open.add(step).sizeBytes >= this.#limits.pieceBytes) this.#closeBatch();
+      if (isLarge) this.#openFrom = this.#durable;
+      else if (this.#open.add(step).sizeBytes >= this.#limits.pieceBytes) this.#closeBatch();
     }
     this.#hardening.splice(0, count);
   }

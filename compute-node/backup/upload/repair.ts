@@ -1,14 +1,17 @@
 /**
  * Repairs the hole between a backup's newest restorable state and the start of the backlog. A hole follows an
- * opening, a failover, a backtrack or a store outage. The repair uses the best source still available: the
- * commits themselves, else the changed pages, else a new base.
+ * opening, a failover, a backtrack, a large commit or a store outage. The repair uses the best source still
+ * available: the commits themselves, else the changed pages, else a new base.
  */
 import type { Piece, State } from '../../../src/backup/piece.ts';
 import { openingOf, runsAround } from '../../../src/backup/states.ts';
 import { StepWriter } from '../../../src/backup/steps.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
-import { isSealed } from '../../../src/log/run.ts';
+import { isSealed, lastStateOf, type Run } from '../../../src/log/run.ts';
+import { ANY_TIME } from '../../../src/timeline/resolve-point-in-time.ts';
+import { durableEndOf, sclFor } from '../../log/read/durable-end.ts';
+import { findCommit } from '../../log/read/io/find-commit.ts';
 import type { AdministeredLog } from '../../log/volume-log.ts';
 import type { Backlog } from './backlog.ts';
 import type { BackupContext } from './context.ts';
@@ -54,7 +57,7 @@ async function bridge(epoch: BackupTenure, from: State, to: State): Promise<Piec
   if (run === undefined) return null;
   const steps = new StepWriter();
   let reached = from;
-  if (next !== undefined && from.lsn === run.lastLsn) {
+  if (next !== undefined && from.lsn === lastStateOf(run)) {
     // Sealed runs may have been merged, so their original parents are no longer known.
     if (isSealed(next)) return null;
     reached = openingOf(next);
@@ -62,13 +65,49 @@ async function bridge(epoch: BackupTenure, from: State, to: State): Promise<Piec
     if (isBacktrack) return unlessUnknown(copies.differing('rewind', from, reached));
     steps.add({ ...reached, changes: [] });
   } else if (!isSealed(run)) {
-    const throughLsn = Math.min(to.lsn, run.lastLsn ?? to.lsn) as Lsn;
+    let throughLsn = Math.min(to.lsn, lastStateOf(run) ?? to.lsn) as Lsn;
+    const { maxPulledRecords } = context.limits;
+    if (throughLsn - from.lsn > maxPulledRecords) {
+      const end = await stretchEnd(epoch, run, from.lsn, throughLsn);
+      if (end === null) return null;
+      if (end.lsn - from.lsn > maxPulledRecords) return unlessUnknown(copies.differing('rewind', from, end));
+      throughLsn = end.lsn;
+    }
     for await (const step of pullCommits(context, log, from.lsn, throughLsn)) {
       reached = step;
       if (steps.add(step).sizeBytes >= context.limits.pieceBytes) break;
     }
   }
   return reached === from ? null : inventory.archive.putLog({ from, to: reached, level: 0 }, steps.bytes);
+}
+
+/**
+ * Returns the last commit that ends within `maxPulledRecords` after `afterLsn`. If there is none, the next commit
+ * is large, and a binary search up to `throughLsn` finds its end.
+ */
+async function stretchEnd(
+  { context, log }: BackupTenure,
+  run: Run,
+  afterLsn: Lsn,
+  throughLsn: Lsn,
+): Promise<State | null> {
+  const { clients, links, clock, timers, limits } = context;
+  const options = { clients, clusterId: links.clusterId, clock, timers };
+  const end = durableEndOf(log);
+  const newestThrough = async (lsn: number): Promise<State | null> => {
+    const bounds = { run: run.id, throughLsn: lsn as Lsn, throughMicros: ANY_TIME };
+    const commit = await findCommit(options, end.manifest, bounds, (pg) => sclFor(end, run, pg, lsn as Lsn));
+    return commit !== null && commit.lsn > afterLsn ? commit : null;
+  };
+  let low = afterLsn + limits.maxPulledRecords;
+  let found = (await newestThrough(low)) ?? (await newestThrough(throughLsn));
+  while (found !== null && found.lsn > low + 1) {
+    const middle = Math.floor((low + found.lsn) / 2);
+    const earlier = await newestThrough(middle);
+    if (earlier === null) low = middle;
+    else found = earlier;
+  }
+  return found;
 }
 
 /** Skips the whole hole with a page copy. The states inside the hole cannot be restored. */

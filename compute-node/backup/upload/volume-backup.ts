@@ -62,6 +62,9 @@ export class VolumeBackup {
     log.onSubmitted(({ changes }, { cpl, commitTimeMicros }) =>
       this.#backlog.onSubmitted({ lsn: cpl, micros: commitTimeMicros, changes }),
     );
+    log.onSpanSubmitted(({ cpl, commitTimeMicros }) =>
+      this.#backlog.onSubmitted({ lsn: cpl, micros: commitTimeMicros }),
+    );
     log.onVdl((vdl) => {
       this.#backlog.onVdl(vdl);
       this.#behindSinceMs ??= this.#nowMs();

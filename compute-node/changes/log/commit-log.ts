@@ -12,6 +12,7 @@ import { openingOf, runsAround } from '../../../src/backup/states.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Clock } from '../../../src/env/env.ts';
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
+import { lastStateOf } from '../../../src/log/run.ts';
 import { BULK_LOADED_LSN } from '../../../src/register/bulk-loaded.ts';
 import {
   deploymentOf,
@@ -152,7 +153,7 @@ class Search {
     for (const run of this.#now.manifest.runs.toReversed()) {
       const opening = openingOf(run).lsn;
       if (opening > upper) continue;
-      const top = Math.min(upper, run.lastLsn ?? upper);
+      const top = Math.min(upper, lastStateOf(run) ?? upper);
       // The step from one run's end to the next one's opening may be a backtrack, and counts as one.
       if (top < lsn) left -= 1;
       if (top - opening >= left) return top - left;
@@ -260,7 +261,7 @@ class Search {
     const { manifest, retention } = this.#now;
     const { run } = runsAround(manifest.runs, retention.floor);
     if (run === undefined) return (manifest.runs[0]?.firstLsn ?? 1) - 1;
-    return Math.min(retention.floor, run.lastLsn ?? retention.floor);
+    return Math.min(retention.floor, lastStateOf(run) ?? retention.floor);
   }
 
   /** Returns -1 if there is no lower limit, or if it lies before all retained history. */

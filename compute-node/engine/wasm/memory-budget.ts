@@ -16,16 +16,21 @@ export const UNCOUNTED_BYTES = 32 * MIB;
 /** The number of cells, which exceeds the threads that a machine has memory for. */
 const MAX_THREADS = 16_384;
 const LIMIT_CELL = 0;
+/** The scratch cell that holds the sum of all threads. */
+export const TOTAL_CELL = 0;
 const NO_LIMIT_KIB = 0x7fff_ffff;
 
 /** A thread's access to the budget: all cells, which count KiB, and the index of its own. */
 export interface BudgetSlot {
   readonly cells: Int32Array;
+  /** The sectors of each thread's scratch files (scratch/scratch-space.ts). */
+  readonly scratchCells: Int32Array;
   readonly own: number;
 }
 
 export class MemoryBudget {
   readonly #cells = new Int32Array(new SharedArrayBuffer(4 * (MAX_THREADS + 1))).fill(NO_LIMIT_KIB, 0, 1);
+  readonly #scratchCells = new Int32Array(new SharedArrayBuffer(4 * (MAX_THREADS + 1)));
   readonly #freeCells: number[] = [];
   #lastCell = LIMIT_CELL;
 
@@ -38,7 +43,11 @@ export class MemoryBudget {
   }
 
   takeSlot(): BudgetSlot {
-    return { cells: this.#cells, own: this.#freeCells.pop() ?? ++this.#lastCell };
+    return {
+      cells: this.#cells,
+      scratchCells: this.#scratchCells,
+      own: this.#freeCells.pop() ?? ++this.#lastCell,
+    };
   }
 
   /** Starts a thread with a slot as `workerData.memory`, and frees the slot when the thread ends. */
@@ -47,6 +56,7 @@ export class MemoryBudget {
     const worker = new Worker(url, { workerData: { ...workerData, memory }, transferList });
     worker.once('exit', () => {
       Atomics.store(this.#cells, memory.own, 0);
+      Atomics.sub(this.#scratchCells, TOTAL_CELL, Atomics.exchange(this.#scratchCells, memory.own, 0));
       this.#freeCells.push(memory.own);
     });
     return worker;
@@ -54,6 +64,8 @@ export class MemoryBudget {
 }
 
 export const processMemoryBudget = new MemoryBudget();
+/** The slot of the thread that starts the others. */
+export const mainThreadSlot = processMemoryBudget.takeSlot();
 
 /** One thread's part of the budget. */
 export class MemoryShare {
@@ -63,6 +75,10 @@ export class MemoryShare {
 
   constructor(slot: BudgetSlot) {
     this.#slot = slot;
+  }
+
+  get slot(): BudgetSlot {
+    return this.#slot;
   }
 
   get limitBytes(): number {

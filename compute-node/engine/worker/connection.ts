@@ -86,8 +86,10 @@ export class Connection implements HandleUser, TransactionOwner {
   isClosing = false;
   /** Set while a transaction is open. */
   transactionSinceMs: number | null = null;
-  /** The time at which the transaction is rolled back, even in the middle of a statement. */
+  /** The time at which the transaction is rolled back. It moves on by the time that its statements run. */
   transactionDeadlineMs: number | null = null;
+  /** Set while a statement of an open transaction runs. */
+  #workingSinceMs: number | null = null;
   /** The time at which a concurrent transaction is rolled back, unless another batch has started. */
   idleDeadlineMs: number | null = null;
   isReadonlyTransaction = false;
@@ -212,7 +214,10 @@ export class Connection implements HandleUser, TransactionOwner {
       return failure('SQLITE_INTERRUPT', 'interrupted');
     }
     const nowMs = this.#env.nowMs();
-    if (this.transactionDeadlineMs !== null && nowMs >= this.transactionDeadlineMs) {
+    if (
+      this.transactionDeadlineMs !== null &&
+      (this.#workingSinceMs ?? nowMs) >= this.transactionDeadlineMs
+    ) {
       return failure('TRANSACTION_TIMEOUT', 'the transaction was open for too long');
     }
     if (this.statementDeadlineMs !== null && nowMs >= this.statementDeadlineMs) {
@@ -220,6 +225,24 @@ export class Connection implements HandleUser, TransactionOwner {
     }
     if (this.transcript?.mustStop === true) return TIME_SLICE_EXCEEDED;
     return this.readClock !== null && this.readClock.ms >= TIMEOUT_MS ? TIME_SLICE_EXCEEDED : null;
+  }
+
+  /** Stops the transaction's timer while a statement runs. */
+  beginWork(): void {
+    if (this.transactionDeadlineMs !== null) this.#workingSinceMs ??= this.#env.nowMs();
+  }
+
+  /** Lets the transaction's timer go on. Returns true if it had stopped. */
+  endWork(): boolean {
+    if (this.#workingSinceMs === null) return false;
+    this.excuse(this.#env.nowMs() - this.#workingSinceMs);
+    this.#workingSinceMs = null;
+    return true;
+  }
+
+  /** Takes the time in which a statement ran off the transaction's timer. */
+  excuse(workedMs: number): void {
+    if (this.transactionDeadlineMs !== null) this.transactionDeadlineMs += workedMs;
   }
 
   duringStep(): void {

@@ -16,6 +16,7 @@ import type { PageChange } from '../../../src/log/record.ts';
 import type { WriteObstacle } from '../../log/write-obstacle.ts';
 import type { EngineLimits } from '../api.ts';
 import { packChanges } from '../mtr-packing.ts';
+import { ScratchSpace } from '../scratch/scratch-space.ts';
 import type { SharedPages } from '../shared-pages.ts';
 import type { FromWorker, OffloadedRead, ThreadRole, ToWorker } from '../worker-messages.ts';
 import { ChangesetApplier } from './handle/apply-changeset.ts';
@@ -32,6 +33,10 @@ import { BatchExecution, type BatchEnvironment } from './batch-execution.ts';
 import { Scheduler } from './scheduler.ts';
 import type { SqliteLibrary } from './sqlite/sqlite-library.ts';
 import { enableVectors } from './vectors/extension.ts';
+import { transactionLimits } from './transaction-limits.ts';
+import type { LargeCommit } from './vfs/large-commit.ts';
+import type { OverlayLimits } from './vfs/overlay.ts';
+import { TempFiles } from './vfs/temp-files.ts';
 import { installVfs } from './vfs/vfs.ts';
 import { VolumeState } from './volume-state.ts';
 import { WriterLock } from './writer-lock.ts';
@@ -92,6 +97,9 @@ export class EngineCore {
   readonly #connections = new Map<number, Connection>();
   readonly #openTransactions = new Set<Connection>();
   readonly #concurrency: Concurrency;
+  readonly #scratch: ScratchSpace;
+  readonly #overlayLimits: OverlayLimits;
+  #tempFiles: TempFiles | null = null;
   #lib: SqliteLibrary;
   #handles: HandlePool;
   readonly #batchEnvironment: BatchEnvironment;
@@ -123,7 +131,10 @@ export class EngineCore {
       role: options.role ?? 'writer',
       isWrittenElsewhere: options.isWrittenElsewhere ?? false,
       onSubmit: (cpl, changes) => this.#postMtr(cpl, changes),
+      onSubmitLarge: (commit) => this.#postLarge(commit),
     });
+    this.#scratch = new ScratchSpace(limits, lib.share?.slot);
+    this.#overlayLimits = transactionLimits(limits, this.#scratch, () => this.#level);
     this.#writerLock = new WriterLock((connection) => {
       if (connection.task !== null) this.#scheduler.wake(connection.task);
     });
@@ -138,6 +149,8 @@ export class EngineCore {
       pageWaitsMs: () => this.#volume.source.waitedMs,
       isWritable: () => this.#isWritable(),
       obstacle: () => this.#obstacle,
+      largeCommitLsn: () => this.#volume.largeCommitLsn,
+      maxTransactionPages: () => this.#overlayLimits.maxPages(),
       post: (message) => this.#post(message),
       countStatement: () => {
         this.#statements += 1;
@@ -164,7 +177,14 @@ export class EngineCore {
     const options = this.#options;
     const { limits } = options;
     enableVectors(lib, this.#level);
-    const vfs = installVfs(lib, (error) => this.#fail(error));
+    this.#tempFiles?.close();
+    const tempFiles = new TempFiles(lib, this.#scratch, limits.transactionMemoryBytes);
+    this.#tempFiles = tempFiles;
+    const vfs = installVfs(
+      lib,
+      (error) => this.#fail(error),
+      () => tempFiles.open(),
+    );
     return new HandlePool({
       lib,
       vfs,
@@ -184,6 +204,7 @@ export class EngineCore {
       changesets: new ChangesetApplier(lib),
       changeCounts: new ChangeCounts(lib),
       enforcesForeignKeys: () => this.#enforcesForeignKeys,
+      overlay: this.#overlayLimits,
       maxReadAheadPages: Math.floor(limits.pageCacheBytes / PAGE_SIZE_BYTES / 8),
     });
   }
@@ -211,7 +232,9 @@ export class EngineCore {
   /** The time at which `turn` must be called even if no message has arrived. */
   get nextDeadlineMs(): number | null {
     let next = this.#scheduler.nextDeadlineMs;
-    for (const { transactionDeadlineMs: at, idleDeadlineMs: idleAt } of this.#openTransactions) {
+    for (const { transactionDeadlineMs: at, idleDeadlineMs: idleAt, offload } of this.#openTransactions) {
+      // The reader thread watches the deadline of a transaction whose read it runs.
+      if (offload !== null) continue;
       if (at !== null && (next === null || at < next)) next = at;
       if (idleAt !== null && (next === null || idleAt < next)) next = idleAt;
     }
@@ -295,6 +318,11 @@ export class EngineCore {
       case 'news':
         this.#scheduler.wakeAll();
         return;
+      case 'large-part-wanted':
+        this.#catching(undefined, () =>
+          this.#post({ kind: 'large-part', changes: packChanges(this.#volume.nextLargePart()) }),
+        );
+        return;
       case 'settings':
         this.#enforcesForeignKeys = message.enforcesForeignKeys;
         return;
@@ -328,8 +356,11 @@ export class EngineCore {
 
   /** Closes SQLite's handles unless a connection remains, and reports whether the thread is reusable. */
   #retire(): void {
-    const isIdle = this.#connections.size === 0 && !this.#hasFailed;
+    this.#volume.advance();
+    // The file of an unfinished large commit closes when the thread ends.
+    const isIdle = this.#connections.size === 0 && !this.#hasFailed && this.#volume.largeCommitLsn === null;
     if (isIdle) this.#handles.closeIdle();
+    this.#tempFiles?.close();
     const isReusable = isIdle && this.#handles.size === 0 && this.#lib.heap.length <= MAX_REUSED_HEAP_BYTES;
     this.#post({ kind: 'retired', isReusable });
   }
@@ -467,7 +498,9 @@ export class EngineCore {
   #isWritable(): boolean {
     const host = this.#host;
     const check = (): boolean =>
-      host.isWritable() && this.#mtrBytes - host.mtrBytesTaken() <= MAX_MTR_BYTES_IN_FLIGHT;
+      host.isWritable() &&
+      this.#volume.largeCommitLsn === null &&
+      this.#mtrBytes - host.mtrBytesTaken() <= MAX_MTR_BYTES_IN_FLIGHT;
     if (check()) return true;
     host.wantUpdates();
     // The state may have changed just before the main thread saw the request.
@@ -477,13 +510,22 @@ export class EngineCore {
   #postMtr(cpl: Lsn, changes: readonly PageChange[]): void {
     const packed = packChanges(changes);
     this.#mtrBytes += packed.length;
+    const { inLine } = this.#writerLock;
+    const { connection, run } = this.#countCommit();
+    this.#post({ kind: 'mtr', connection, run, cpl, changes: packed, inLine });
+  }
+
+  #postLarge({ cpl, pages, highestPage }: LargeCommit): void {
+    this.#post({ kind: 'large-commit', ...this.#countCommit(), cpl, count: pages.count, highestPage });
+  }
+
+  /** Returns the batch that is committing. */
+  #countCommit(): { readonly connection: number; readonly run: number } {
     this.#commits += 1;
     const writer = this.#writerLock.owner;
     assert(writer !== null, 'an MTR was created without the writer lock');
     // An MTR from `#erase` or from an import's VACUUM belongs to no batch.
-    const run = writer.execution?.run ?? 0;
-    const { inLine } = this.#writerLock;
-    this.#post({ kind: 'mtr', connection: writer.id, run, cpl, changes: packed, inLine });
+    return { connection: writer.id, run: writer.execution?.run ?? 0 };
   }
 
   /** Flushes messages during a statement, so that responses to other clients do not wait for it. */

@@ -57,6 +57,7 @@ export function* offload(
   handle.file.noteVersion(readPoint);
   const { outcome, tookMs, needs = null } = away.ended;
   if (outcome === 'ok' || outcome === 'error') pass?.adopt(needs);
+  connection.excuse(tookMs ?? 0);
   if (tookMs !== null) longReads.note(read.statement.sql, tookMs, env.nowMs());
   return outcome;
 }

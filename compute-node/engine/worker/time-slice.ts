@@ -1,6 +1,6 @@
 /**
  * Manages a batch's time slices: when it yields, how it waits, and how long its statement may run. Waiting
- * for an event does not count towards the statement timeout.
+ * for an event counts towards the transaction timeout, and running towards the statement timeout.
  */
 import type { EngineLimits } from '../api.ts';
 import type { Connection } from './connection.ts';
@@ -65,8 +65,10 @@ export class TimeSlice {
   *wait(deadlineMs: number | null): Waiting {
     const connection = this.#connection;
     const startMs = this.#env.nowMs();
+    const wasWorking = connection.endWork();
     const wake = yield { kind: 'event', deadlineMs: this.#earlier(deadlineMs) };
     yield* this.untilFree();
+    if (wasWorking) connection.beginWork();
     this.#goOn();
     if (connection.statementDeadlineMs !== null)
       connection.statementDeadlineMs += this.#sliceStartMs - startMs;
@@ -88,11 +90,13 @@ export class TimeSlice {
       statementTimeoutMs === 0 ? null : this.#env.nowMs() + statementTimeoutMs;
     // The limit includes what the batch has already used of this time slice.
     this.#connection.readClock = isOffloadable ? this.#slice : null;
+    this.#connection.beginWork();
   }
 
   stopClock(): void {
     this.#connection.statementDeadlineMs = null;
     this.#connection.readClock = null;
+    this.#connection.endWork();
   }
 
   #goOn(): void {

@@ -4,17 +4,22 @@
  *
  * `head` is the CPL of the last submitted MTR. The main thread assigns exactly that LSN to the MTR.
  */
+import { assert } from '../../../src/base/assert.ts';
 import { type Lsn, toLsn } from '../../../src/log/lsn.ts';
 import type { PageChange } from '../../../src/log/record.ts';
 import type { SharedPages } from '../shared-pages.ts';
 import type { ThreadRole } from '../worker-messages.ts';
 import type { Host } from './vfs/host.ts';
 import type { Offload } from './connection.ts';
+import type { LargeCommit } from './vfs/large-commit.ts';
 import { PageCache } from './vfs/page-cache.ts';
 import { PageSource } from './vfs/page-source.ts';
 import { ReadSchemaVersions } from './handle/read-schema-versions.ts';
 import { type KnownSchemas, SchemaVersions, ReportedSchemaVersions } from './handle/schema-versions.ts';
 import type { VolumeFile, VolumeView } from './vfs/volume-file.ts';
+
+/** A part of a large commit fills about one boxcar, and occupies the thread for a few milliseconds. */
+const PART_PAGES = 256;
 
 interface VolumeStateOptions {
   readonly headLsn: Lsn;
@@ -25,6 +30,7 @@ interface VolumeStateOptions {
   readonly isWrittenElsewhere: boolean;
   /** Receives the changes of each MTR, which ends at `cpl`. */
   readonly onSubmit: (cpl: Lsn, changes: readonly PageChange[]) => void;
+  readonly onSubmitLarge: (commit: LargeCommit) => void;
 }
 
 export class VolumeState implements VolumeView {
@@ -37,6 +43,7 @@ export class VolumeState implements VolumeView {
   readonly #isWrittenElsewhere: boolean;
   readonly #host: Host;
   readonly #onSubmit: VolumeStateOptions['onSubmit'];
+  readonly #onSubmitLarge: VolumeStateOptions['onSubmitLarge'];
   readonly #schemas: SchemaVersions;
   readonly #readers = new Set<VolumeFile>();
   #head: Lsn;
@@ -48,6 +55,7 @@ export class VolumeState implements VolumeView {
     this.#host = host;
     this.#isWrittenElsewhere = isWrittenElsewhere;
     this.#onSubmit = onSubmit;
+    this.#onSubmitLarge = options.onSubmitLarge;
     this.#head = headLsn;
     this.#schemas = new SchemaVersions(headLsn);
     this.cache = new PageCache(pageCacheBytes, pages, isWrittenElsewhere ? 'reader' : role);
@@ -77,6 +85,16 @@ export class VolumeState implements VolumeView {
     return this.#isWrittenElsewhere ? this.vdl() : this.#head;
   }
 
+  readableHead(seenLsn: Lsn): Lsn {
+    return this.cache.beforeLargeCommit(Math.max(seenLsn, this.#host.vdl())) ?? this.head();
+  }
+
+  /** The CPL of the newest large commit that is not durable yet, or null if there is none. */
+  get largeCommitLsn(): Lsn | null {
+    const newest = this.cache.largeCommits.at(-1);
+    return newest !== undefined && newest.cpl > this.#host.vdl() ? newest.cpl : null;
+  }
+
   vdl(): Lsn {
     return toLsn(this.#host.vdl());
   }
@@ -89,6 +107,20 @@ export class VolumeState implements VolumeView {
     this.#head = toLsn(this.#head + changes.length);
     this.#onSubmit(this.#head, changes);
     return this.#head;
+  }
+
+  submitLarge(commit: LargeCommit): Lsn {
+    this.cache.putLarge(commit);
+    this.#head = commit.cpl;
+    this.#onSubmitLarge(commit);
+    return this.#head;
+  }
+
+  /** Returns the next records of the oldest large commit that has any left. */
+  nextLargePart(): readonly PageChange[] {
+    const commit = this.cache.largeCommits.find(({ isSent }) => !isSent);
+    assert(commit !== undefined, 'no large commit has records left');
+    return commit.nextPart(PART_PAGES, (page, at) => this.cache.baseAt(page, at));
   }
 
   schemaChanged(cpl: Lsn): void {

@@ -3,6 +3,7 @@
  * lock. SQLite's own locks never wait.
  */
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
+import type { Lsn } from '../../../src/log/lsn.ts';
 import { obstacleError, type WriteObstacle } from '../../log/write-obstacle.ts';
 import type { EngineLimits } from '../api.ts';
 import type { Concurrency } from './concurrent/concurrency.ts';
@@ -26,6 +27,9 @@ export interface WriteEnvironment {
   isWritable(): boolean;
   /** Returns the reason why the volume is not writable, if it is known. */
   obstacle(): WriteObstacle | null;
+  /** Returns the CPL of a large commit that is not durable yet, or null. No write starts during one. */
+  largeCommitLsn(): Lsn | null;
+  maxTransactionPages(): number;
 }
 
 export class WritePermission {
@@ -68,10 +72,10 @@ export class WritePermission {
 
   /** Waits for a writable volume and the writer lock, whatever the connection's snapshot is. */
   *awaitLock(handle: SqlHandle): Work {
-    yield* this.#awaitWritable();
+    yield* this.#awaitWritable(handle);
     yield* this.#awaitWriterLock(handle);
     // The volume may have become unwritable during the wait for the lock. The whole lock queue then waits.
-    yield* this.#awaitWritable();
+    yield* this.#awaitWritable(handle);
   }
 
   /** Refuses a write from a stale snapshot. xLock would too, but only after the wait for the writer lock. */
@@ -89,7 +93,7 @@ export class WritePermission {
   #refuseLargeVacuum(handle: SqlHandle, statement: PreparedStatement): void {
     if (statement.kind !== 'vacuum') return;
     const bytes = handle.file.knownSizePages * PAGE_SIZE_BYTES;
-    const limit = this.#env.limits.maxTransactionBytes;
+    const limit = this.#env.maxTransactionPages() * PAGE_SIZE_BYTES;
     if (bytes <= limit) return;
     throw failure(
       'SQLITE_FULL',
@@ -97,16 +101,21 @@ export class WritePermission {
     );
   }
 
-  *#awaitWritable(): Work {
+  *#awaitWritable(handle: SqlHandle): Work {
     const waitMs = this.#env.limits.writableTimeoutMs;
     const startMs = this.#env.nowMs();
-    const deadlineMs = startMs + waitMs;
+    let deadlineMs = startMs + waitMs;
     while (!this.#env.isWritable()) {
+      if (this.#env.largeCommitLsn() !== null) {
+        yield* this.#awaitLargeCommit(handle);
+        deadlineMs = this.#env.nowMs() + waitMs;
+        continue;
+      }
       const before = this.#env.obstacle();
       if (before?.isPersistent) throw asSqlFailure(obstacleError(before));
       const wake = yield* this.#timeSlice.wait(deadlineMs);
       if (this.#meter !== null) this.#meter.unwritableMs = this.#env.nowMs() - startMs;
-      if (wake !== 'late' || this.#env.isWritable()) continue;
+      if (wake !== 'late' || this.#env.isWritable() || this.#env.largeCommitLsn() !== null) continue;
       const obstacle = this.#env.obstacle();
       const because = obstacle === null ? '' : ` (${obstacle.why})`;
       throw failure(
@@ -114,6 +123,26 @@ export class WritePermission {
         `the volume has accepted no writes for ${waitMs} ms: too few storage nodes respond${because}; reads still work`,
         obstacle === null ? {} : { nextStep: obstacle.nextStep },
       );
+    }
+  }
+
+  /** Another client's large commit counts as holding the writer lock. A client's own is always waited for. */
+  *#awaitLargeCommit(handle: SqlHandle): Work {
+    const startMs = this.#env.nowMs();
+    const isOwn = handle.lastCommit === this.#env.largeCommitLsn() && handle.seenLsn === handle.lastCommit;
+    const deadlineMs = isOwn ? null : startMs + handle.settings.busyTimeoutMs;
+    // `isWritable` also asks to be woken.
+    while (!this.#env.isWritable() && this.#env.largeCommitLsn() !== null) {
+      const waitedMs = Math.round(this.#env.nowMs() - startMs);
+      if (this.#meter !== null) this.#meter.lockMs = waitedMs;
+      if (deadlineMs !== null && this.#env.nowMs() >= deadlineMs) {
+        throw failure(
+          'SQLITE_BUSY',
+          `database is locked: a large commit is being sent to the storage nodes; waited ${waitedMs} ms for it`,
+          { nextStep: 'Retry later; `tidemark status` shows its progress.' },
+        );
+      }
+      yield* this.#timeSlice.wait(deadlineMs);
     }
   }
 

@@ -9,7 +9,7 @@
 import { runsAround } from '../../../src/backup/states.ts';
 import { assert } from '../../../src/base/assert.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
-import type { Run } from '../../../src/log/run.ts';
+import { lastStateOf, type Run } from '../../../src/log/run.ts';
 
 /** Keeps the mode small. A backtrack to a state before the oldest anchor makes the copy stale. */
 const MAX_ANCHORS = 1_000;
@@ -31,7 +31,8 @@ export interface Anchor extends Position {
 export function positionOf(anchors: readonly Anchor[], runs: readonly Run[], vdl: Lsn): Position {
   const last = anchors.at(-1);
   assert(last !== undefined, 'a secondary region has an anchor');
-  const endLsn = runsAround(runs, last.own).run?.lastLsn ?? vdl;
+  const { run } = runsAround(runs, last.own);
+  const endLsn = (run && lastStateOf(run)) ?? vdl;
   // An empty run may have been merged into the one before it, which ends below the anchor.
   const length = last.length ?? Math.max(0, endLsn - last.own);
   return { own: (last.own + length) as Lsn, other: (last.other + length) as Lsn, micros: last.micros };

@@ -2,6 +2,7 @@
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { BulkLoader } from '../../bulk-load/api.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
+import type { ScratchSpace } from '../../engine/scratch/scratch-space.ts';
 import type { VolumeModes } from '../../volumes/modes.ts';
 import type { ComputeContext } from '../../timelines/context.ts';
 import type { Regions } from './messages.ts';
@@ -11,6 +12,8 @@ export interface GlobalContext extends ComputeContext {
   readonly bulkLoader: BulkLoader;
   readonly regions: Regions;
   readonly commitTimeoutMs: number;
+  /** Returns where to put a commit of the other region that takes this much memory, or null to keep it there. */
+  readonly spillsTo: (bytes: number) => ScratchSpace | null;
   /** Makes the open volume use its stored settings. */
   readonly followSettings: (name: string) => Promise<void>;
   /** Cleans up a volume that has lost its name. */

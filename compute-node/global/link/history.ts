@@ -2,7 +2,7 @@
 import type { State } from '../../../src/backup/piece.ts';
 import { runsAround } from '../../../src/backup/states.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
-import { isSealed } from '../../../src/log/run.ts';
+import { isSealed, lastStateOf } from '../../../src/log/run.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
 import { headRun, newestVisibleLsn, visiblePath } from '../../../src/timeline/visibility.ts';
 
@@ -22,7 +22,7 @@ export function hasShown({ runs }: Runs, vdl: Lsn, { lsn, micros }: State): bool
   if (run === undefined) return false;
   // Merged runs keep only the time of their first opening.
   if (isSealed(run)) return micros >= run.openedAtMicros && micros < (next?.openedAtMicros ?? 0);
-  return micros === run.openedAtMicros && lsn <= (run.lastLsn ?? vdl);
+  return micros === run.openedAtMicros && lsn <= (lastStateOf(run) ?? vdl);
 }
 
 /** Returns the LSN of the last record that is visible at `lsn`. States with the same result have the same data. */

@@ -1,6 +1,6 @@
 /**
  * Pulls the primary region's log, and submits each commit unchanged to the secondary region's own log. It sends the
- * next request while the previous commits become durable, and buffers at most one response and one commit.
+ * next request while the previous commits become durable, and holds at most one response and one commit (commit-spool.ts).
  *
  * Invariants
  * 1. Only whole commits are submitted, and only those of the region with the same promotion number.
@@ -9,12 +9,14 @@
  */
 import type { State } from '../../../src/backup/piece.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import { decodeHistoryRecords, type HistoryRecord } from '../../../src/log/history-records.ts';
+import { decodeHistoryRecords } from '../../../src/log/history-records.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
+import { largeCommitAbandoned } from '../../engine/large-commit-source.ts';
 import type { RegionLink } from '../link/link.ts';
 import type { BacktrackTarget, Opening } from '../link/messages.ts';
 import { isSource } from '../link/state.ts';
 import { type Anchor, closedAt, type Position, positionOf, translate, withAnchor } from '../link/anchors.ts';
+import { CommitSpool } from './commit-spool.ts';
 import { pinTarget, showPosition } from './rewind.ts';
 
 /** Between nearby regions, this pause lets a response carry several commits. */
@@ -30,12 +32,14 @@ export class LogApplier {
   /** The last record received, or null if it must be derived from this region's log again. */
   #received: State | null = null;
   /** The records of a commit whose end has not arrived. */
-  #records: HistoryRecord[] = [];
+  readonly #spool: CommitSpool;
   #timeoutMs = PULL_TIMEOUT_MS;
   #pulledAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(link: RegionLink) {
     this.#link = link;
+    this.#spool = new CommitSpool(link.context.spillsTo);
+    link.log.onEnded(() => this.#spool.clear());
   }
 
   /** Pulls and applies one response. After a failure, the next call continues from the last submitted commit. */
@@ -51,11 +55,9 @@ export class LogApplier {
     for (const record of decodeHistoryRecords(bytes)) {
       if (record.lsn !== received.lsn + 1) await this.#skipTo({ ...received, lsn: (record.lsn - 1) as Lsn });
       received = { ...received, lsn: record.lsn };
-      this.#records.push(record);
-      if (!record.isCpl) continue;
-      while (!link.log.writable) await link.log.whenWritable(link.context.commitTimeoutMs);
-      link.log.submit({ changes: this.#records });
-      this.#records = [];
+      link.requireOpen();
+      this.#spool.add(record);
+      if (record.isCpl) await this.#submit();
     }
     for (const opening of openings) {
       if (opening.backtrack === null) await this.#skipTo(opening);
@@ -64,6 +66,22 @@ export class LogApplier {
       received = { lsn: opening.lsn, micros: opening.micros };
     }
     this.#received = received;
+  }
+
+  async #submit(): Promise<void> {
+    const link = this.#link;
+    const { log, name, context } = link;
+    while (!log.writable) await log.whenWritable(context.commitTimeoutMs);
+    link.requireOpen();
+    const { isLarge } = this.#spool;
+    try {
+      await this.#spool.submitTo(log);
+    } catch (error) {
+      const isOpenHere = context.volumes.opened().some((opened) => opened.log === log);
+      if (isLarge && isOpenHere)
+        context.volumes.end(name, largeCommitAbandoned(error)).catch(() => undefined);
+      throw error;
+    }
   }
 
   async #pull(after: State): ReturnType<RegionLink['callCopy']> {
@@ -83,7 +101,7 @@ export class LogApplier {
   /** Commits an anchor at the end of this region's log, and returns the corresponding state of the primary region. */
   async #resume(): Promise<State> {
     const link = this.#link;
-    this.#records = [];
+    this.#spool.clear();
     await link.log.whenDurable(link.log.headLsn);
     await showPosition(link);
     const { other: lsn, micros } = this.#end();
@@ -120,7 +138,7 @@ export class LogApplier {
 
   async #append(anchor: () => Anchor): Promise<void> {
     const link = this.#link;
-    if (this.#records.length > 0)
+    if (!this.#spool.isEmpty)
       throw new TidemarkError('CORRUPT', "the primary region's log skips inside a commit");
     await link.log.whenDurable(link.log.headLsn);
     await link.update(({ anchors }) => ({ anchors: withAnchor(closedAt(anchors, this.#end()), anchor()) }));

@@ -16,7 +16,7 @@ import {
   historyRecordBytes,
 } from '../../../src/log/history-records.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
-import type { Run } from '../../../src/log/run.ts';
+import { lastStateOf, type Run } from '../../../src/log/run.ts';
 import { type DurableEnd, durableEndOf } from '../../log/read/durable-end.ts';
 import { HistoryPuller } from '../../log/read/io/pull-history.ts';
 import { READER_EXPIRY_MS } from '../../log/write/io/floor-keeper.ts';
@@ -87,7 +87,7 @@ export class LogSource {
       this.#puller?.coveredLsn === afterLsn ? this.#puller : new HistoryPuller(options, afterLsn);
     // A repeated request may run at the same time, and must not share the puller.
     this.#puller = null;
-    const throughLsn = run.lastLsn ?? end.lsn;
+    const throughLsn = lastStateOf(run) ?? end.lsn;
     const records: HistoryRecord[] = [];
     for (let bytes = 0; puller.coveredLsn < throughLsn && bytes < REPLY_BYTES; ) {
       for (const record of await puller.pull(end, run, throughLsn)) {
@@ -106,10 +106,10 @@ export class LogSource {
     let before = run;
     for (const next of manifest.runs.slice(manifest.runs.indexOf(run) + 1)) {
       const opening = openingOf(next);
-      if (!isSameData(manifest, before.lastLsn as Lsn, opening.lsn))
+      if (!isSameData(manifest, lastStateOf(before) as Lsn, opening.lsn))
         return [...openings, { ...opening, backtrack: targetOf(this.#link, opening.lsn) }];
       openings.push({ ...opening, backtrack: null });
-      if (next.lastLsn !== opening.lsn || openings.length === MAX_OPENINGS) break;
+      if (lastStateOf(next) !== opening.lsn || openings.length === MAX_OPENINGS) break;
       before = next;
     }
     return openings;

@@ -3,7 +3,7 @@
  * carries no records: a replica invalidates its cached version and fetches the page when a query reads it.
  *
  * A writer's LSNs are dense, so a list of pages is enough: the first page was changed by `firstLsn`, the
- * second by the next LSN, and so on.
+ * second by the next LSN, and so on. A large commit is an update of its own, which lists no pages.
  *
  * Invariants
  * 1. Each update begins where the previous one ended, and ends at a VDL, which is the end of an MTR.
@@ -13,11 +13,13 @@ import { assert } from '../../../src/base/assert.ts';
 import { type Lsn, type PageNumber, toLsn } from '../../../src/log/lsn.ts';
 import type { Mtr } from '../../../src/log/record.ts';
 import type { PagesChanged } from '../pages-changed.ts';
-import type { AdministeredLog, RemoteChanges, SubmittedMtr } from '../volume-log.ts';
+import type { AdministeredLog, RemoteChanges, SubmittedMtr, SubmittedSpan } from '../volume-log.ts';
 
 interface Change {
   readonly cpl: Lsn;
   readonly pages: readonly PageNumber[];
+  /** Present for a large commit. */
+  readonly tails?: readonly Lsn[];
 }
 
 export class VolumeFeed {
@@ -42,20 +44,43 @@ export class VolumeFeed {
     return vdl >= this.#startLsn;
   }
 
-  onSubmitted({ changes }: Mtr, { firstLsn, cpl }: SubmittedMtr): void {
-    assert(firstLsn === (this.#waiting.at(-1)?.cpl ?? this.#reported) + 1, 'the feed missed an MTR');
-    this.#waiting.push({ cpl, pages: changes.map(({ page }) => page) });
+  /** Subscribes to the log's MTRs. Returns a function that unsubscribes. */
+  watch(log: Pick<AdministeredLog, 'onSubmitted' | 'onSpanSubmitted'>): () => void {
+    const stops = [
+      log.onSubmitted((mtr, submitted) => this.onSubmitted(mtr, submitted)),
+      log.onSpanSubmitted((submitted) => this.onSpanSubmitted(submitted)),
+    ];
+    return () => {
+      for (const stop of stops) stop();
+    };
   }
 
-  /** Returns the changes that `vdl` has made durable, or null if there are none. */
+  onSubmitted({ changes }: Mtr, { firstLsn, cpl }: SubmittedMtr): void {
+    this.#add(firstLsn, { cpl, pages: changes.map(({ page }) => page) });
+  }
+
+  onSpanSubmitted({ firstLsn, cpl, tails }: SubmittedSpan): void {
+    this.#add(firstLsn, { cpl, pages: [], tails });
+  }
+
+  /** Returns the next update that `vdl` has made durable, or null if there is none. Call it until then. */
   onVdl(vdl: Lsn): PagesChanged | null {
-    let count = 0;
-    while (count < this.#waiting.length && (this.#waiting[count] as Change).cpl <= vdl) count += 1;
-    if (count === 0) return null;
-    const covered = this.#waiting.splice(0, count);
+    const [first] = this.#waiting;
+    if (first === undefined || first.cpl > vdl) return null;
     const firstLsn = toLsn(this.#reported + 1);
+    // A span begins only when all earlier MTRs are durable, so it is always the first to wait.
+    const { cpl: lastLsn, tails } = first;
+    let count = 1;
+    while (tails === undefined && (this.#waiting[count]?.cpl ?? Number.POSITIVE_INFINITY) <= vdl) count += 1;
+    const covered = this.#waiting.splice(0, count);
     this.#reported = (covered.at(-1) as Change).cpl;
-    return { firstLsn, pages: covered.flatMap(({ pages }) => pages) };
+    const pages = covered.flatMap((change) => change.pages);
+    return tails === undefined ? { firstLsn, pages } : { firstLsn, pages, span: { lastLsn, tails } };
+  }
+
+  #add(firstLsn: Lsn, change: Change): void {
+    assert(firstLsn === (this.#waiting.at(-1)?.cpl ?? this.#reported) + 1, 'the feed missed an MTR');
+    this.#waiting.push(change);
   }
 }
 
@@ -66,10 +91,10 @@ export class VolumeFeed {
 export function changesOf(log: AdministeredLog): RemoteChanges {
   const feed = new VolumeFeed(log.headLsn);
   const listeners = new Set<(changed: PagesChanged) => void>();
-  log.onSubmitted((mtr, submitted) => feed.onSubmitted(mtr, submitted));
+  feed.watch(log);
   log.onVdl((vdl) => {
-    const changed = feed.onVdl(vdl);
-    if (changed !== null) for (const listener of listeners) listener(changed);
+    for (let changed = feed.onVdl(vdl); changed !== null; changed = feed.onVdl(vdl))
+      for (const listener of listeners) listener(changed);
   });
   return {
     onChanges: (listener) => {

@@ -17,10 +17,13 @@
  * 4. Above the highest reported VDL the log is dense across all PGs, because one writer allocates a run's
  *    LSNs without gaps. So the VCL is the end of the unbroken sequence, and each record's backlink must name
  *    its PG's tail at that point.
+ * 5. Inside a span, the log is kept up to the VCL. Its writer reported LSNs that are no CPLs as settled, so a
+ *    segment that was not fenced may have coalesced that far, and the writer counted the LAL from there.
  */
 import type { Lsn, NodeId, PgIndex } from '../../../src/log/lsn.ts';
 import { toLsn } from '../../../src/log/lsn.ts';
 import { sameEpoch } from '../../../src/log/epoch.ts';
+import { type CommitSpan, isInside } from '../../../src/log/span.ts';
 import type { InventoryEntry } from '../../../src/messages/take-over.ts';
 import { QuorumSet } from '../../../src/quorum/quorum-set.ts';
 import type { ManifestValue, PgConfig } from '../../../src/register/values.ts';
@@ -60,6 +63,7 @@ export interface DurableLog {
   /** The LSN up to which the log was already durable: max(head run's first − 1, highest reported VDL). */
   readonly provenLsn: Lsn;
   readonly vcl: Lsn;
+  /** The end of the log: a CPL, the head run's start, or an LSN inside a span (invariant 5). */
   readonly vdl: Lsn;
   /** tail(PG, vdl) for each PG, in manifest order. */
   readonly tails: readonly Lsn[];
@@ -95,7 +99,7 @@ export function computeDurable(manifest: ManifestValue, pgs: readonly PgReports[
     shortages.push({ kind: 'missing', pg: null, detail });
   }
   if (shortages.length > 0) return { kind: 'shortage', shortages };
-  return followDense(chains, proven);
+  return followDense(chains, proven, manifest.span);
 }
 
 function quorumShortages(quorum: QuorumSet, { pg, segments }: PgReports): Shortage[] {
@@ -213,9 +217,10 @@ export function sameRecord(a: InventoryEntry, b: InventoryEntry): boolean {
 }
 
 /**
- * Follows the unbroken LSN sequence above the proven LSN across all PGs, and cuts it back to its last CPL.
+ * Follows the unbroken LSN sequence above the proven LSN across all PGs, and cuts it back to its last CPL,
+ * unless it ends inside the span.
  */
-function followDense(chains: readonly PgChain[], proven: Lsn): ComputedLog {
+function followDense(chains: readonly PgChain[], proven: Lsn, span: CommitSpan | undefined): ComputedLog {
   const owners = new Map<number, { readonly position: number; readonly record: InventoryEntry }>();
   for (const [position, chain] of chains.entries()) {
     for (const record of chain.beyond) {
@@ -240,7 +245,7 @@ function followDense(chains: readonly PgChain[], proven: Lsn): ComputedLog {
     }
     tailsAtVcl[position] = record.lsn;
     vcl = record.lsn;
-    if (record.isCpl) vdl = record.lsn;
+    if (record.isCpl || isInside(span, record.lsn)) vdl = record.lsn;
   }
 
   const records = chains.map((chain) => chain.beyond.filter((record) => record.lsn <= vdl));

@@ -43,6 +43,8 @@ export class StampProbe {
   decide(log: DurableLog): number | null {
     const head = headRun(this.#manifest.runs);
     const known = Math.max(log.lastCommitTimeMicros, head.lastCommitTimeMicros);
+    const { span } = this.#manifest;
+    if (span !== undefined && log.vdl < span.lastLsn) return Math.max(known, span.afterMicros);
     if (log.isLastCommitListed || log.vdl < head.firstLsn) return known;
     if (this.#found?.lsn === log.vdl) return Math.max(known, this.#found.micros);
     if (this.#isRequesting) return null;

@@ -299,7 +299,7 @@ export class TakeOver {
         registerPlace: this.#register.place,
         retention: next.retention,
         vdl: toLsn(head.firstLsn - 1),
-        closedAtLsn: next.log.vdl,
+        closedAtLsn: next.manifest.runs.at(-2)?.lastCommitLsn ?? next.log.vdl,
         tails: next.log.tails,
         lastCommitTimeMicros: head.lastCommitTimeMicros,
         installed,

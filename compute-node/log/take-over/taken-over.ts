@@ -15,12 +15,12 @@ export interface TakenOver {
   readonly registerPlace: RegisterPlace;
   readonly retention: RetentionValue;
   /**
-   * `vdl` is the head run's first − 1, and equals the VCL. `closedAtLsn` is where the previous run was
-   * closed, which readers see as the newest LSN.
+   * `vdl` is the head run's first − 1, and equals the VCL. `closedAtLsn` is the previous run's last
+   * state, which readers see as the newest LSN.
    */
   readonly vdl: Lsn;
   readonly closedAtLsn: Lsn;
-  /** tail(PG, closedAtLsn) by PG index. It is the backlink of the PG's first new record. */
+  /** Each PG's last record, by PG index. It is the backlink of the PG's first new record. */
   readonly tails: readonly Lsn[];
   readonly lastCommitTimeMicros: number;
   /** The segments that acknowledged the install: at least four of each PG. */

@@ -17,11 +17,13 @@ type SclReport = Pick<AppendReply, 'incarnation' | 'scl' | 'hydrated' | 'configV
 
 export class Counting {
   readonly #parts: WriterParts;
-  readonly #onVdl: (nowMs: number) => void;
+  readonly #onSettled: (nowMs: number) => void;
+  #reportedLsn: Lsn;
 
-  constructor(parts: WriterParts, onVdl: (nowMs: number) => void) {
+  constructor(parts: WriterParts, onSettled: (nowMs: number) => void) {
     this.#parts = parts;
-    this.#onVdl = onVdl;
+    this.#onSettled = onSettled;
+    this.#reportedLsn = parts.tracker.settledLsn;
   }
 
   onScl(lane: Lane, report: SclReport, nowMs: number): void {
@@ -62,9 +64,10 @@ export class Counting {
   }
 
   #report(vdlBefore: Lsn, nowMs: number): void {
-    const { vcl, vdl } = this.#parts.tracker;
-    if (vdl === vdlBefore) return;
-    this.#onVdl(nowMs);
-    this.#parts.emit({ kind: 'durable', vcl, vdl });
+    const { vcl, vdl, settledLsn } = this.#parts.tracker;
+    if (settledLsn === this.#reportedLsn) return;
+    this.#reportedLsn = settledLsn;
+    this.#onSettled(nowMs);
+    if (vdl !== vdlBefore) this.#parts.emit({ kind: 'durable', vcl, vdl });
   }
 }

@@ -29,6 +29,12 @@ export function overloaded(waitingRecords: number): TidemarkError {
   });
 }
 
+export function spanInProgress(): TidemarkError {
+  return new TidemarkError('OVERLOADED', 'a large commit is being sent to the storage nodes', {
+    nextStep: 'Retry when it has ended; `tidemark status` shows its progress.',
+  });
+}
+
 export function volumeClosed(name: string): TidemarkError {
   return new TidemarkError('UNAVAILABLE', `volume ${name} is closed on this compute node`, {
     nextStep: 'Reopen it, or retry once the compute node is back.',

@@ -21,7 +21,7 @@ export class HeartbeatUpdate {
    * for a heartbeat that the node must persist.
    */
   pgsFor(node: NodeLink, tracker: VolumeTracker, pgCount: number, isAll: boolean): HeartbeatVolume['pgs'] {
-    const { vdl } = tracker;
+    const vdl = tracker.settledLsn;
     node.heartbeats += 1;
     if (isAll || node.heartbeats % ALL_PGS_EVERY === 0) node.forgetReported();
     const pgs: { pg: PgIndex; vdl: Lsn; tail: Lsn }[] = [];

@@ -2,7 +2,7 @@
  * Decides when the engine must wait before it submits more: too much data awaits a quorum, the VDL has
  * stalled, storage nodes are behind with coalescing, or their disks are nearly full.
  *
- * Invariant: head ≤ VDL + LAL. Room for the largest legal MTR is reserved under the LAL, so that a
+ * Invariant: no LSN is allocated above the settled LSN + LAL. Room for the largest legal MTR is reserved under the LAL, so that a
  * transaction that has begun is not refused.
  */
 import { assert } from '../../../src/base/assert.ts';
@@ -24,7 +24,7 @@ export class Pressure {
   readonly #lal: number;
   readonly #throttle: Throttle;
   readonly #freeSpace = new FreeSpace();
-  /** The time since which the VDL has been stuck below the head, or null if everything is durable. */
+  /** The time since which the settled LSN has been stuck below the head, or null if everything is durable. */
   #waitingSinceMs: number | null = null;
   #isStalled = false;
 
@@ -54,9 +54,14 @@ export class Pressure {
       : quorumObstacle(this.#parts.nodes.all, shortages);
   }
 
+  /** The most records that can be submitted at once. */
+  get maxRecords(): number {
+    return Math.floor(this.#lal / 2);
+  }
+
   /** Throws TOO_LARGE or OVERLOADED if `count` records cannot be accepted now. */
   check(count: number): void {
-    if (count > this.#lal / 2) throw tooManyRecords(count, Math.floor(this.#lal / 2));
+    if (count > this.maxRecords) throw tooManyRecords(count, this.maxRecords);
     const { limits, tracker } = this.#parts;
     const isPastLal = tracker.outstandingRecords + count > this.#lal;
     const isPastBound = this.#hardeningBytes > HARD_BOUND_FACTOR * limits.maxHardeningBytes && this.isHolding;
@@ -70,8 +75,8 @@ export class Pressure {
     this.#waitingSinceMs ??= nowMs;
   }
 
-  /** Resets the stall timer after the VDL has advanced. */
-  onVdl(nowMs: number): void {
+  /** Resets the stall timer after the settled LSN has advanced. */
+  onSettled(nowMs: number): void {
     this.#isStalled = false;
     this.#waitingSinceMs = this.#parts.tracker.outstandingRecords > 0 ? nowMs : null;
   }

@@ -174,7 +174,7 @@ export class Sending {
   }
 
   #closeBoxcar(stream: PgStream, nowMs: number): void {
-    const point = { vdl: this.#tracker.vdl, tail: this.#tracker.tailOf(stream.pg) };
+    const point = { vdl: this.#tracker.settledLsn, tail: this.#tracker.tailOf(stream.pg) };
     if (stream.closeBoxcar(this.#limits, point, nowMs)) {
       this.boundBacklog(stream);
       for (const lane of stream.lanes) this.pump(lane, nowMs);

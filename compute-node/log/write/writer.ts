@@ -10,6 +10,9 @@
  * asserts this), and commit timestamps rise, even across epochs. Each part states its own invariants: how the
  * epoch ends (writer-epoch.ts), what counts as durable (writer-counting.ts), what must be committed before a
  * write (writer-configuration.ts), and how much may be in flight (writer-pressure.ts).
+ *
+ * A large MTR is submitted in parts, inside a span (src/log/span.ts). Its first record is sent only once the
+ * span is committed. From the proposal on, the epoch writes nothing else until the span is complete.
  */
 import { assert, assertNever } from '../../../src/base/assert.ts';
 import { MAX_BOXCAR_BYTES, MAX_UNACKED_BYTES_PER_NODE, MIB } from '../../../src/base/limits.ts';
@@ -24,7 +27,8 @@ import {
   type PgIndex,
   type VolumeId,
 } from '../../../src/log/lsn.ts';
-import type { Mtr } from '../../../src/log/record.ts';
+import type { Mtr, PageChange } from '../../../src/log/record.ts';
+import type { CommitSpan } from '../../../src/log/span.ts';
 import type { HeartbeatGrant, HeartbeatVolume } from '../../../src/messages/heartbeats.ts';
 import type { AppendReply } from '../../../src/messages/log.ts';
 import type { Refusal } from '../../../src/messages/refusal.ts';
@@ -38,6 +42,7 @@ import type { MemberChange, SubmittedMtr } from '../volume-log.ts';
 import type { WriteObstacle } from '../write-obstacle.ts';
 import { Configuration } from './writer-configuration.ts';
 import { Counting } from './writer-counting.ts';
+import { spanInProgress } from './writer-errors.ts';
 import { checkPgFits, wantedPgs } from './writer-growth.ts';
 import { HeartbeatUpdate } from './writer-heartbeat.ts';
 import { HeldMtrs, type PlacedRecord } from './writer-held.ts';
@@ -85,6 +90,8 @@ export class VolumeWriter {
   readonly #configuration: Configuration;
   readonly #updates = new HeartbeatUpdate();
   #lastCommitTimeMicros: number;
+  /** The span whose last record has not been submitted yet. */
+  #span: CommitSpan | null = null;
   #effects: WriterEffect[] = [];
 
   constructor(options: WriterOptions) {
@@ -119,7 +126,7 @@ export class VolumeWriter {
       emit,
     };
     this.#pressure = new Pressure(parts, constants.lal);
-    this.#counting = new Counting(parts, (nowMs) => this.#pressure.onVdl(nowMs));
+    this.#counting = new Counting(parts, (nowMs) => this.#pressure.onSettled(nowMs));
     this.#configuration = new Configuration(parts, this.#counting, encodeRetention(takenOver.retention));
     this.#lastCommitTimeMicros = takenOver.lastCommitTimeMicros;
     for (const config of manifest.pgs)
@@ -133,8 +140,19 @@ export class VolumeWriter {
     }
   }
 
+  /** The CPL of the newest MTR that was submitted completely. */
   get headLsn(): Lsn {
-    return this.#tracker.highestSentLsn;
+    return this.#span?.afterLsn ?? this.#tracker.highestSentLsn;
+  }
+
+  /** The number of records that wait for a write quorum. */
+  get hardeningRecords(): number {
+    return this.#tracker.outstandingRecords;
+  }
+
+  /** Each committed PG's last record, durable or not, by PG index. */
+  get lastSentLsns(): readonly Lsn[] {
+    return this.manifest.pgs.map(({ pg }) => this.#tracker.lastSentLsnOf(pg));
   }
 
   get vcl(): Lsn {
@@ -193,6 +211,16 @@ export class VolumeWriter {
 
   /** See VolumeLog.writable. */
   get isWritable(): boolean {
+    return this.#span === null && this.#hasRoom;
+  }
+
+  /** The number of records that `submitPart` takes now. It is 0 until the span is committed. */
+  get roomInSpan(): number {
+    const isDeclared = this.#span !== null && this.manifest.span === this.#span;
+    return isDeclared && this.#hasRoom ? this.#pressure.maxRecords : 0;
+  }
+
+  get #hasRoom(): boolean {
     return this.#lifecycle.isOpen && !this.#pressure.isHolding;
   }
 
@@ -234,25 +262,67 @@ export class VolumeWriter {
     assert(count > 0, 'an MTR must not be empty');
     this.#lifecycle.checkIsOpen();
     this.#pressure.check(count);
+    if (this.#span !== null) throw spanInProgress();
+    const firstLsn = (this.headLsn + 1) as Lsn;
+    this.#queue(mtr.changes, true, now);
+    this.#sending.onCommit(inLine, now.monotonicMs);
+    return { firstLsn, cpl: this.headLsn, commitTimeMicros: this.#lastCommitTimeMicros };
+  }
+
+  /** Proposes a span for an MTR of `count` records at the next step. All earlier MTRs must be durable. */
+  beginSpan(count: number, highestPage: number): void {
+    this.#lifecycle.checkIsOpen();
+    const { vdl } = this;
+    assert(count > 0 && this.#span === null && this.headLsn === vdl, 'a span must follow a durable state');
+    this.#planPgs(highestPage);
+    this.#span = { afterLsn: vdl, lastLsn: (vdl + count) as Lsn, afterMicros: this.#lastCommitTimeMicros };
+    this.#manifests.declare(this.#span);
+  }
+
+  /** Queues the span's next records, at most `roomInSpan`. Returns the MTR if they complete it. */
+  submitPart(changes: readonly PageChange[], now: Now): SubmittedMtr | null {
+    this.#lifecycle.checkIsOpen();
+    const span = this.#span;
+    assert(span !== null && changes.length <= this.roomInSpan, 'the span has no room for these records');
+    const { highestSentLsn } = this.#tracker;
+    const left = span.lastLsn - highestSentLsn - changes.length;
+    assert(left >= 0, 'the MTR has more records than its span');
+    if (highestSentLsn === span.afterLsn) this.#tracker.enterSpan(span);
+    this.#queue(changes, left === 0, now);
+    if (left > 0) return null;
+    this.#span = null;
+    const firstLsn = (span.afterLsn + 1) as Lsn;
+    return { firstLsn, cpl: span.lastLsn, commitTimeMicros: this.#lastCommitTimeMicros };
+  }
+
+  /** Plans the PGs that a volume with this page needs, and returns the page's PG. */
+  #planPgs(highestPage: number): PgIndex {
     const { pgPages } = this.#manifests.manifest;
-    let highestPage = 0;
-    for (const change of mtr.changes) if (change.page > highestPage) highestPage = change.page;
     const highestPg = Math.floor((highestPage - 1) / pgPages) as PgIndex;
     checkPgFits(highestPg);
     this.#configuration.plan(wantedPgs(highestPage, pgPages));
+    return highestPg;
+  }
 
+  /** Assigns LSNs to the changes. With `endsMtr`, the last one becomes a CPL with the current time. */
+  #queue(changes: readonly PageChange[], endsMtr: boolean, now: Now): void {
+    const { pgPages } = this.#manifests.manifest;
+    const count = changes.length;
+    let highestPage = 0;
+    for (const change of changes) if (change.page > highestPage) highestPage = change.page;
+    const highestPg = this.#planPgs(highestPage);
     const commitTimeMicros = Math.max(this.#lastCommitTimeMicros + 1, now.wallMicros);
-    const firstLsn = (this.headLsn + 1) as Lsn;
+    const firstLsn = (this.#tracker.highestSentLsn + 1) as Lsn;
     const mustWait = this.#configuration.mustWait(highestPg);
     const waiting: PlacedRecord[] = [];
     let bytes = 0;
     for (let i = 0; i < count; i++) {
-      const { page, kind, body } = mtr.changes[i]!;
+      const { page, kind, body } = changes[i]!;
       bytes += body.length;
       const pg = pgOfPage(page, pgPages);
       const stream = this.#sending.streams[pg];
       assert(stream !== undefined, `PG ${pg} was not planned`);
-      const isCpl = i === count - 1;
+      const isCpl = endsMtr && i === count - 1;
       const lsn = (firstLsn + i) as Lsn;
       const prevLsn = this.#tracker.lastSentLsnOf(pg);
       const record = checksumRecord(
@@ -266,9 +336,7 @@ export class VolumeWriter {
     }
     if (mustWait) this.#held.add(waiting, highestPg);
     this.#pressure.onTaken(bytes, now.monotonicMs);
-    this.#lastCommitTimeMicros = commitTimeMicros;
-    this.#sending.onCommit(inLine, now.monotonicMs);
-    return { firstLsn, cpl: this.headLsn, commitTimeMicros };
+    if (endsMtr) this.#lastCommitTimeMicros = commitTimeMicros;
   }
 
   step(event: WriterEvent, now: Now): readonly WriterEffect[] {

@@ -264,7 +264,7 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
   TRANSACTION_TIMEOUT: {
     status: 400,
     meaning:
-      'The transaction was idle while other writers waited, or it ran for too long. It was rolled back.',
+      'The transaction was idle while other writers waited, or it stayed open for too long. It was rolled back.',
     advice: 'Send `ROLLBACK`, then retry the transaction.',
   },
   TRANSACTION_LOST: {

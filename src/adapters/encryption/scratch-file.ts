@@ -29,13 +29,17 @@ export function newScratchKey(): Uint8Array {
   return randomBytes(KEY_BYTES);
 }
 
-function encrypt(key: Uint8Array, sector: Uint8Array, number: number): Uint8Array {
+export function encryptSector(key: Uint8Array, sector: Uint8Array, number: number): Uint8Array {
   return createCipheriv(CIPHER, key, tweakOf(number)).update(sector);
 }
 
 /** Decrypts a sector. An all-zero sector was never written, as ciphertext is never all zeros. */
 function decrypt(key: Uint8Array, sector: Uint8Array, number: number): Uint8Array {
   if (BLANK.equals(sector)) return new Uint8Array(SECTOR_BYTES);
+  return decryptSector(key, sector, number);
+}
+
+export function decryptSector(key: Uint8Array, sector: Uint8Array, number: number): Uint8Array {
   return createDecipheriv(CIPHER, key, tweakOf(number)).update(sector);
 }
 
@@ -82,13 +86,13 @@ export async function receiveScratch(from: NodeJS.ReadableStream, path: string):
         sector.set(chunk.subarray(at, at + count), begin);
         at += count;
         sizeBytes += count;
-        if (begin + count === SECTOR_BYTES) this.push(encrypt(key, sector, number));
+        if (begin + count === SECTOR_BYTES) this.push(encryptSector(key, sector, number));
       }
       done();
     },
     flush(done) {
       const { number, begin } = partAt(sizeBytes, 0);
-      if (begin > 0) this.push(encrypt(key, sector.fill(0, begin), number));
+      if (begin > 0) this.push(encryptSector(key, sector.fill(0, begin), number));
       done();
     },
   });
@@ -175,7 +179,7 @@ export class ScratchFile {
 
   #writeSector(number: number, bytes: Uint8Array): void {
     this.#recent = null;
-    const encrypted = encrypt(this.#key, bytes, number);
+    const encrypted = encryptSector(this.#key, bytes, number);
     for (let done = 0; done < SECTOR_BYTES; )
       done += writeSync(this.#fd, encrypted, done, SECTOR_BYTES - done, number * SECTOR_BYTES + done);
     this.#recent = { number, bytes };

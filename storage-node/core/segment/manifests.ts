@@ -1,7 +1,7 @@
 /**
  * Compares and validates manifests for a segment. A volume's manifests form a sequence. Only the epoch's
  * primary writes them, and each extends the previous one: it may close the open head run, add runs and PGs,
- * or seal and merge the oldest runs, but changes nothing else. A segment verifies this before it lets a
+ * declare a span, or seal and merge the oldest runs, but changes nothing else. A segment verifies this before it lets a
  * manifest cut its records, regardless of the sender.
  */
 import { type Epoch, compareEpochs, sameEpoch } from '../../../src/log/epoch.ts';
@@ -16,7 +16,10 @@ import { closingTail, headRun, runById, runOf } from '../../../src/timeline/visi
 export function compareManifests(a: ManifestValue, b: ManifestValue): number {
   const byEpoch = compareEpochs(a.epoch, b.epoch);
   if (byEpoch !== 0) return byEpoch;
-  return a.runs.length - b.runs.length || configSum(a) - configSum(b) || closedRuns(a) - closedRuns(b);
+  const bySpan = (a.span?.lastLsn ?? NO_LSN) - (b.span?.lastLsn ?? NO_LSN);
+  return (
+    a.runs.length - b.runs.length || configSum(a) - configSum(b) || closedRuns(a) - closedRuns(b) || bySpan
+  );
 }
 
 /** What a segment already knows to be durable. No committed manifest can cut it. */

@@ -20,7 +20,10 @@ const IDLE_CLOSE_MS = 2_000;
 export async function runRegions(options: RunOptions): Promise<RunResult> {
   const directory = await mkdtemp(join(tmpdir(), 'tidemark-blackbox-'));
   const record = openRecorder(directory, 'operator');
-  const environment = { TIDEMARK_IDLE_CLOSE_MS: String(IDLE_CLOSE_MS) };
+  const environment = {
+    TIDEMARK_IDLE_CLOSE_MS: String(IDLE_CLOSE_MS),
+    TIDEMARK_TRANSACTION_MEMORY_BYTES: '32KiB',
+  };
   const regions = await TwoRegions.start({
     pgPages: 64,
     deadlineFactor: 1,

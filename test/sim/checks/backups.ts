@@ -34,7 +34,14 @@ export interface BackupShape extends Pick<BackupLimits, 'keepMs' | 'backlogBytes
 }
 
 const LIMITS: Omit<BackupLimits, keyof BackupShape> = {
-  ...{ intervalMs: 80, verifyMs: 3_000, partPages: 3, mergePieces: 3, minLogBytes: 1_000 },
+  ...{
+    intervalMs: 80,
+    verifyMs: 3_000,
+    partPages: 3,
+    maxPulledRecords: 8_192,
+    mergePieces: 3,
+    minLogBytes: 1_000,
+  },
   ...{ roundMs: 400, surveyMs: 1_000, sweepMs: 1_500, retryMs: 100, timeoutMs: 1_500 },
 };
 const LOOK_EVERY_MS = 150;
@@ -90,7 +97,11 @@ export class BackupChecks {
     return {
       archive: new Archive(this.#store.reachedBy(process), this.#still.codec),
       clients: this.#shape.isStorageForgetful ? forgetfulClients(clients, this.#cluster) : clients,
-      limits: { ...LIMITS, ...this.#shape },
+      limits: {
+        ...LIMITS,
+        ...this.#shape,
+        ...(this.#cluster.scenario.largeCommits > 0 && { maxPulledRecords: 2 }),
+      },
       tryRestore: (place) => this.#tryRestore(place),
       clock: { now, uptimeMs: () => process.uptimeMs() },
     };

@@ -33,7 +33,8 @@ interface KnownRecord {
   readonly page: PageNumber;
   readonly epoch: Epoch;
   readonly isCpl: boolean;
-  readonly commitTimeMicros: number;
+  /** A large MTR gets its timestamp only as its last record is submitted. */
+  commitTimeMicros: number;
   /** The page after the record was applied. */
   readonly image: Uint8Array;
 }
@@ -170,6 +171,9 @@ export class Oracle {
       else if (old.openedAtMicros > 0 && old.lastLsn !== null && !endsThere(now, old))
         this.#violate('runs', `${name} has run ${old.id} end at ${now.lastLsn} rather than ${old.lastLsn}`);
     }
+    const start = head.parent?.volume === manifest.volume ? known.records.get(head.parent.lsn) : undefined;
+    if (start?.isCpl === false && exists(manifest.runs, start))
+      this.#violate('torn', `${name} continues from LSN ${start.lsn}, in the middle of an MTR`);
     if (known.records.has(known.vdl) && runOf(manifest.runs, known.vdl) === null)
       this.#violate('lost', `${name} cuts VDL ${known.vdl}, which had been reported`);
     if (known.manifest === null && known.vdl === BULK_LOADED_LSN) this.filled.onManifestChosen(manifest);
@@ -234,7 +238,7 @@ export class Oracle {
         if (set.filter((node) => nodes.has(node)).length < 4)
           this.#violate('install', `${name} opens with ${nodes.size} installs of PG ${pg}`);
     }
-    for (let lsn = closedAtLsn; ; lsn = (lsn - 1) as Lsn) {
+    for (let lsn = manifest.runs.at(-2)?.lastLsn ?? closedAtLsn; ; lsn = (lsn - 1) as Lsn) {
       const below = known.records.get(lsn);
       if (below === undefined || lsn <= known.vdl) break;
       this.#checkOnDisks(manifest.volume, known, below);
@@ -255,28 +259,57 @@ export class Oracle {
       this.#violate('commit-time', `the MTR at ${firstLsn} is stamped no later than the one before it`);
     for (const [index, { page }] of changes.entries()) {
       const lsn = (firstLsn + index) as Lsn;
-      if (known.records.has(lsn)) this.#violate('lsn-reuse', `LSN ${lsn} was allocated twice`);
       const image = (frames[index] as Uint8Array).slice();
       const isCpl = index === changes.length - 1;
-      const record = { lsn, page, epoch, isCpl, commitTimeMicros, image };
-      known.records.set(lsn, record);
-      const ofPage = known.byPage.get(page);
-      if (ofPage === undefined) known.byPage.set(page, [record]);
-      else ofPage.push(record);
-      known.highestSent = Math.max(known.highestSent, lsn) as Lsn;
+      this.#add(known, { lsn, page, epoch, isCpl, commitTimeMicros, image });
     }
+  }
+
+  /** Called before the record with the given number, counted from 1, of a large MTR is submitted. */
+  onSpanRecord(
+    log: AdministeredLog,
+    afterLsn: Lsn,
+    number: number,
+    isCpl: boolean,
+    change: PageChange,
+  ): void {
+    const { volume, epoch } = log;
+    const known = this.#of(volume);
+    const image = this.#applied(log, afterLsn, change);
+    const lsn = (afterLsn + number) as Lsn;
+    this.#add(known, { lsn, page: change.page, epoch, isCpl, commitTimeMicros: 0, image });
+  }
+
+  onSpanSubmitted({ volume }: VolumeLog, { cpl, commitTimeMicros }: SubmittedMtr): void {
+    const record = this.#of(volume).records.get(cpl);
+    if (record?.isCpl === true) record.commitTimeMicros = commitTimeMicros;
+    else this.#violate('vdl', `a span ends at LSN ${cpl}, before its MTR does`);
+  }
+
+  #add(known: KnownVolume, record: KnownRecord): void {
+    const { lsn, page } = record;
+    if (known.records.has(lsn)) this.#violate('lsn-reuse', `LSN ${lsn} was allocated twice`);
+    known.records.set(lsn, record);
+    const ofPage = known.byPage.get(page);
+    if (ofPage === undefined) known.byPage.set(page, [record]);
+    else ofPage.push(record);
+    known.highestSent = Math.max(known.highestSent, lsn) as Lsn;
+  }
+
+  /** Returns the page that results from a change to the log's state at `lsn`. */
+  #applied(log: AdministeredLog, lsn: Lsn, change: PageChange): Uint8Array {
+    const { data } = this.expected(
+      { volume: log.volume, run: headRun(log.past.manifest.runs).id, lsn },
+      change.page,
+    );
+    return applyChange(data.length === 0 ? new Uint8Array(PAGE_SIZE_BYTES) : data, change).slice();
   }
 
   /** Called when a secondary region submits an MTR of the primary region. */
   onCopied(log: AdministeredLog, submitted: SubmittedMtr, changes: readonly PageChange[]): void {
     if ((changes.at(-1) as Partial<HistoryRecord>).isCpl === false)
       this.#violate('copy', `the MTR at ${submitted.firstLsn} ends inside a commit of the primary region`);
-    const run = headRun(log.past.manifest.runs).id;
-    const before = { volume: log.volume, run, lsn: (submitted.firstLsn - 1) as Lsn };
-    const frames = changes.map((change) => {
-      const { data } = this.expected(before, change.page);
-      return applyChange(data.length === 0 ? new Uint8Array(PAGE_SIZE_BYTES) : data, change);
-    });
+    const frames = changes.map((change) => this.#applied(log, (submitted.firstLsn - 1) as Lsn, change));
     this.onSubmitted(log, submitted, changes, frames);
   }
 

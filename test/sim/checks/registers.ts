@@ -105,6 +105,10 @@ export class ChosenValues {
     const manifests = this.#manifests.get(manifest.volume) ?? [];
     manifests.push(content);
     this.#manifests.set(manifest.volume, manifests);
+    const closed = manifest.runs.at(-2);
+    const { floor = 0 } = this.retentionOf(manifest.volume) ?? {};
+    if (closed?.lastCommitLsn !== undefined && floor > closed.lastCommitLsn && floor <= (closed.lastLsn ?? 0))
+      this.#world.violate('floor', `the GC horizon ${floor} of ${manifest.volume} lies in an abandoned span`);
     this.#oracle.onManifestChosen(manifest);
   }
 

@@ -49,6 +49,7 @@ import type { World } from '../world/world.ts';
 import { dialPeer, type LinkAcceptor } from './dial.ts';
 import { exchangeBetween } from './exchange.ts';
 import { type EngineResult, type EngineTransaction, ModelEngine } from './engine.ts';
+import { LargeCommits, SIM_SCRATCH, watchLargeMtrs } from './large-commits.ts';
 import { simLogger } from './logger.ts';
 import { InternalConnection, ModelConnection, type Batches, Reported } from './model-connection.ts';
 import { LEASE_TERM_MS } from './storage-node.ts';
@@ -63,6 +64,8 @@ export interface ClusterShape {
   readonly keptRuns: number;
   /** The nominal size of a message between compute nodes. A peer that reads too slowly is disconnected. */
   readonly peerMessageBytes: number;
+  /** The share of the transactions that take the path of large ones. */
+  readonly largeCommits: number;
 }
 
 export interface ComputeNodeOptions {
@@ -138,6 +141,7 @@ export class SimComputeNode implements LinkAcceptor {
   onJoined: (parts: NodeParts) => void = () => {};
   readonly #options: ComputeNodeOptions;
   readonly #chance: Chance;
+  readonly #largeCommits: LargeCommits;
   #joined: Promise<NodeParts> | null = null;
   /** This incarnation's engines by volume name, for checks and faults to inspect. */
   readonly engines = new Map<string, ModelEngine>();
@@ -155,6 +159,8 @@ export class SimComputeNode implements LinkAcceptor {
     this.computeId = options.computeId;
     this.process = new SimProcess(options.world, options.computeId);
     this.#chance = options.world.chance(`compute ${options.computeId}`);
+    const chance = options.world.chance(`large commits of ${options.computeId}`);
+    this.#largeCommits = new LargeCommits(options.shape.largeCommits, chance, this.process);
     options.links.watch(this.process);
   }
 
@@ -382,7 +388,14 @@ export class SimComputeNode implements LinkAcceptor {
         remoteMembers: (primary, name) => this.#membersAt(primary, name),
         regions: this.#options.regionsOf?.(this),
       },
-      sql: { engines: this.#modelEngines(directory), workerUrl: NO_WORKER, deployments: this.deploySql },
+      sql: {
+        engines: this.#modelEngines(directory),
+        scratch: SIM_SCRATCH,
+        // Two images exceed this, and most deltas do not.
+        transactionMemoryBytes: shape.largeCommits > 0 ? 5_000 : Number.POSITIVE_INFINITY,
+        workerUrl: NO_WORKER,
+        deployments: this.deploySql,
+      },
       startBackups:
         backups === null
           ? undefined
@@ -479,6 +492,7 @@ export class SimComputeNode implements LinkAcceptor {
   #openEngine(log: AdministeredLog, onEnded: (reason: Error) => void, isCopy: boolean): Engine {
     const { oracle, shape } = this.#options;
     if (isCopy) log.onSubmitted(({ changes }, submitted) => oracle.onCopied(log, submitted, changes));
+    watchLargeMtrs(log, oracle);
     // Submitted records can become durable after the engine has closed, and read replicas learn of that.
     log.onVdl((vdl) => oracle.onVdl(log.volume, log.epoch, vdl));
     const engine = new ModelEngine({
@@ -486,6 +500,7 @@ export class SimComputeNode implements LinkAcceptor {
       process: this.process,
       oracle,
       cachePages: shape.cachePages,
+      largeCommits: this.#largeCommits,
       onRead: (at, version) => oracle.onRead(log, at, version),
       onEnded: (reason) => {
         if (this.engines.get(log.name) === engine) this.engines.delete(log.name);

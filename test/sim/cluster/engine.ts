@@ -11,7 +11,9 @@
  */
 import type { Engine } from '../../../compute-node/engine/api.ts';
 import { BatchRun } from '../../../compute-node/engine/batch-run.ts';
+import type { LargeCommitSource } from '../../../compute-node/engine/large-commit-source.ts';
 import { Output } from '../../../compute-node/engine/worker/output.ts';
+import type { LargeCommit } from '../../../compute-node/engine/worker/vfs/large-commit.ts';
 import { PageCache } from '../../../compute-node/engine/worker/vfs/page-cache.ts';
 import { SharedPages } from '../../../compute-node/engine/shared-pages.ts';
 import { LOCK, VolumeFile, type VolumeView } from '../../../compute-node/engine/worker/vfs/volume-file.ts';
@@ -30,6 +32,7 @@ import type { PageVersion } from '../../../src/messages/pages.ts';
 import type { Isolation, MicroOperation } from '../../checkers/history.ts';
 import type { Oracle } from '../checks/oracle.ts';
 import type { SimProcess } from '../world/process.ts';
+import { type LargeCommits, SIM_SCRATCH } from './large-commits.ts';
 import { isWriting, perform, type PlannedOperation } from './objects.ts';
 
 const MAX_OVERLAY_PAGES = 64;
@@ -114,6 +117,9 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
   readonly #onEnded: (reason: Error) => void;
   readonly #stops: (() => void)[];
   readonly #replica: ReplicaWatch | null;
+  readonly #largeCommits: LargeCommits | null;
+  /** The newest large commit. */
+  #large: LargeCommitSource | null = null;
   readonly openedAtMs: number;
   #head: Lsn;
   #ended: TidemarkError | null = null;
@@ -130,6 +136,8 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
     /** Called for every page that the engine fetches. */
     readonly onRead: (at: Lsn, version: PageVersion) => void;
     readonly onEnded: (reason: Error) => void;
+    /** Absent if no transaction counts as large. */
+    readonly largeCommits?: LargeCommits;
     /** Set if another compute node is the primary. */
     readonly replicas?: { readonly others: RemoteChanges; readonly watch: ReplicaWatch };
   }) {
@@ -140,6 +148,7 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
     this.#onRead = options.onRead;
     this.#onEnded = options.onEnded;
     this.#head = volume.headLsn;
+    this.#largeCommits = options.largeCommits ?? null;
     this.#replica = replicas?.watch ?? null;
     this.openedAtMs = process.world.nowMs;
     const pages = SharedPages.create(options.cachePages * PAGE_SIZE_BYTES);
@@ -149,10 +158,13 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
       cache: this.#cache,
       source: { read: (page, at) => this.#read(page, at) },
       head: () => (replicas === undefined ? this.#head : volume.vdl),
+      readableHead: (seenLsn) =>
+        this.#cache.beforeLargeCommit(Math.max(seenLsn, volume.vdl)) ?? this.#view.head(),
       vdl: () => volume.vdl,
       // The model has no SQLite, and so no schemas.
       schemaChanged: () => {},
       submit: (changes, frames) => this.#submit(changes, frames),
+      submitLarge: (commit) => this.#submitLarge(commit),
       readPointTaken: (file) => this.#readers.add(file),
       readPointLeft: (file) => this.#readers.delete(file),
     };
@@ -162,9 +174,7 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
     this.#replica?.onVdl(volume.vdl, () => null);
     this.#stops = [
       () => reporting.cancel(),
-      replicas?.others.onChanges(({ firstLsn, pages: changed }) => {
-        for (const [i, page] of changed.entries()) pages.supersede(page, firstLsn + i);
-      }) ?? (() => {}),
+      replicas?.others.onChanges((changed) => pages.supersedeChanged(changed)) ?? (() => {}),
       volume.onVdl((vdl) => {
         this.#replica?.onVdl(vdl, (page) => this.#peek(page, vdl));
         this.#cache.advance(vdl, (from, through) =>
@@ -265,10 +275,17 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
       1,
       this.#nextRun++,
     );
-    const work = new Work(this.#view, session, this.#lock, this.#process);
+    const work = new Work(
+      this.#view,
+      session,
+      this.#lock,
+      this.#process,
+      this.#largeCommits?.draw() ?? false,
+    );
     work.onCommitted = (cpl) => {
       transaction.onCommit(this.volume.volume, cpl);
-      run.committed();
+      if (this.#large?.cpl === cpl) run.committing(this.#large);
+      else run.committed();
       output.cover();
     };
     signal?.addEventListener('abort', onAbort, { once: true });
@@ -407,6 +424,20 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
     return this.#head;
   }
 
+  #submitLarge(commit: LargeCommit): Lsn {
+    this.#cache.putLarge(commit);
+    this.#head = commit.cpl;
+    this.#large = (this.#largeCommits as LargeCommits).sourceOf(commit, this.#cache, (reason) =>
+      this.#end(reason),
+    );
+    this.volume.submitLarge(this.#large).catch((error: unknown) => {
+      if (!isTidemarkError(error) || error.code === 'INTERNAL')
+        this.#process.world.fail('a large commit', error);
+      this.#end(asTidemark(error));
+    });
+    return this.#head;
+  }
+
   #lowestReadPoint(): Lsn {
     let lowest = this.volume.vdl;
     for (const file of this.#readers) if (file.readPoint < lowest) lowest = file.readPoint;
@@ -417,6 +448,7 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
     if (this.#ended !== null) return;
     this.#ended = reason;
     this.#draining?.end();
+    this.#large?.abandon();
     for (const stop of this.#stops) stop();
     for (const run of [...this.#runs]) run.abandon(reason);
     this.#onEnded(reason);
@@ -436,7 +468,13 @@ class Work {
   isCancelled = false;
   onCommitted: (cpl: Lsn) => void = () => {};
 
-  constructor(view: VolumeView, session: SessionMemory, lock: WriterLock<Work>, process: SimProcess) {
+  constructor(
+    view: VolumeView,
+    session: SessionMemory,
+    lock: WriterLock<Work>,
+    process: SimProcess,
+    isLarge: boolean,
+  ) {
     this.session = session;
     this.#view = view;
     this.#lock = lock;
@@ -452,7 +490,10 @@ class Work {
           this.onCommitted(cpl);
         },
       },
-      { maxOverlayPages: MAX_OVERLAY_PAGES, maxReadAheadPages: 0 },
+      {
+        overlay: { maxPages: () => MAX_OVERLAY_PAGES, spillsTo: () => (isLarge ? SIM_SCRATCH : null) },
+        maxReadAheadPages: 0,
+      },
     );
   }
 
@@ -492,7 +533,8 @@ class Work {
   #nextReadPoint(): Lsn {
     const vdl = this.#view.vdl();
     const { session } = this;
-    const point = this.readMode === 'head' || session.seenLsn > vdl ? this.#view.head() : vdl;
+    const head = this.#lock.owner === this ? this.#view.head() : this.#view.readableHead(session.seenLsn);
+    const point = this.readMode === 'head' || session.seenLsn > vdl ? head : vdl;
     if (point > session.seenLsn) session.seenLsn = point;
     return point;
   }

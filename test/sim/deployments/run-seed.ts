@@ -123,6 +123,7 @@ function drawCluster(world: World): Scenario {
     ]),
     cachePages: chance.pick([8, 64]),
     keptRuns: chance.pick([2, 16]),
+    largeCommits: world.chance('scenario of large commits').pick([0, 0.1]),
     workload: { clients: 0, pauseMs: 0, writes: 0 },
     timelines: { operators: 0, pauseMs: 0, kills: 0, maxVolumes: 1, backMs: 0 },
     bulkLoads: { bulkLoads: 0, maxPages: 0 },

@@ -136,7 +136,12 @@ export class Sides {
     if (!this.closed.has(volume) || head.id <= (this.#runs.get(volume) ?? -1)) return;
     this.#runs.set(volume, head.id);
     this.#step('a side opens a run');
-    if (head.parent === null || previous === undefined || head.parent.lsn === previous.lastLsn) return;
+    if (
+      head.parent === null ||
+      previous === undefined ||
+      head.parent.lsn === (previous.lastCommitLsn ?? previous.lastLsn)
+    )
+      return;
     if (volume !== this.writable) this.#violate('backtrack', `${volume} is rewound, but is not writable`);
     const kept = new Set(this.elementsOf(volume));
     for (const watcher of this.watchers) watcher.onBacktracked?.(kept);

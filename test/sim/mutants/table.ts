@@ -15,6 +15,7 @@ import { READERS } from './table/readers.ts';
 import { READS_AND_HISTORY } from './table/reads-and-history.ts';
 import { REGISTERS_AND_LEASES } from './table/registers-and-leases.ts';
 import { SEALED_RUN_MUTANTS } from './table/sealed-runs.ts';
+import { SPAN_MUTANTS } from './table/spans.ts';
 import { STORAGE } from './table/storage.ts';
 import { TAKE_OVER_MUTANTS } from './table/take-over.ts';
 import { TIMELINE_MUTANTS } from './table/timelines.ts';
@@ -34,6 +35,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...QUORUM_SETS_AND_DAMAGE,
   ...LEVELS,
   ...SEALED_RUN_MUTANTS,
+  ...SPAN_MUTANTS,
   ...REPLICA_MUTANTS,
   ...BULK_LOAD_MUTANTS,
   ...BACKUP_MUTANTS,

@@ -156,7 +156,11 @@ export class Ledger implements RegionWatcher {
     const { id, firstLsn } = headRun(runs);
     const elements = region.elementsAt({ volume, run: id, lsn: (firstLsn - 1) as typeof firstLsn });
     if (!this.#targets.has(`${region.name} ${elements}`)) return;
-    for (const element of region.elementsAt({ volume, run: closed.id, lsn: closed.lastLsn }))
+    for (const element of region.elementsAt({
+      volume,
+      run: closed.id,
+      lsn: closed.lastCommitLsn ?? closed.lastLsn,
+    }))
       if (!elements.includes(element)) this.#of(element).isUndone = true;
   }
 

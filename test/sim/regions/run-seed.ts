@@ -195,6 +195,7 @@ function makeRegions(world: World, { windowMs, distanceMs, repeats }: RegionScen
   ]);
   const shared = { links: new Links(world, network), batches: new Batches() };
   const lal = chance.pick([200, 1_000]);
+  const largeCommits = world.chance('scenario of large commits').pick([0, 0.2]);
   const make = (name: string, other: () => Region): Region => {
     const scenario: Scenario = {
       ...{ storageNodes: 6, spareNodes: 0, computeNodes: 2, volumes: 0, maxOpenVolumes: 12 },
@@ -203,6 +204,7 @@ function makeRegions(world: World, { windowMs, distanceMs, repeats }: RegionScen
       cachePages: chance.pick([8, 64]),
       keptRuns: chance.pick([1, 2, 16]),
       sealWaitManifestBytes: 1_000,
+      largeCommits,
       workload: { clients: 0, pauseMs: 0, writes: 0 },
       timelines: { operators: 0, pauseMs: 0, kills: 0, maxVolumes: 1, backMs: 0 },
       bulkLoads: { bulkLoads: 0, maxPages: 0 },

@@ -73,12 +73,15 @@ const ENGINE = engineLimits({});
 const LIMITS: Readonly<Record<string, string>> = {
   'SQL text of a statement': sizeText(ENGINE.maxSqlBytes),
   'size of a text value, blob or row': sizeText(ENGINE.maxRowBytes),
-  'size of a transaction (`--max-transaction-bytes`)': sizeText(ENGINE.maxTransactionBytes),
+  '[scratch files](operate.md#large-transactions) of a compute node (`--temp-bytes`)':
+    'half of the free disk space',
   '[SQL memory](operate.md#memory) of a compute node (`--sql-memory-bytes`)': sizeText(ENGINE.sqlMemoryBytes),
   'size of a result row (an eighth of `--sql-memory-bytes`, at least 64 MiB)': sizeText(
     ENGINE.sqlMemoryBytes / 8,
   ),
-  'duration of a transaction (`--transaction-timeout-ms`)': duration(ENGINE.transactionTimeoutMs),
+  'duration of a transaction, without its running statements (`--transaction-timeout-ms`)': duration(
+    ENGINE.transactionTimeoutMs,
+  ),
   'idle time in a write transaction while other writers wait': duration(SESSIONS.writeTransactionIdleMs),
   'wait for the writer lock (`--busy-timeout-ms`)': duration(ENGINE.busyTimeoutMs),
   'wait for a commit quorum (`--commit-timeout-ms`)': duration(DEFAULT_COMMIT_TIMEOUT_MS),
@@ -136,7 +139,7 @@ it('has every flag, its variable and its default', async () => {
 });
 
 it('states the defaults that the code uses', () => {
-  const defaults: Readonly<Record<string, number>> = {
+  const defaults: Readonly<Record<string, unknown>> = {
     ...ENGINE,
     commitTimeoutMs: DEFAULT_COMMIT_TIMEOUT_MS,
     maxOpenVolumes: DEFAULT_MAX_OPEN_VOLUMES,

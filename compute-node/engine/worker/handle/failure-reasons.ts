@@ -10,9 +10,12 @@ import { type Denial, roleFailure } from './policy.ts';
 import { CODE_NO_MEMORY, failure, noMemory } from '../sqlite/sql-errors.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { missingVectorsAdvice } from '../vectors/extension.ts';
+import type { Vfs } from '../vfs/vfs.ts';
 
 const CODE_READONLY = 8;
 const CODE_INTERRUPT = 9;
+const CODE_IO = 10;
+const CODE_FULL = 13;
 const CODE_TOO_BIG = 18;
 const CODE_AUTH = 23;
 const SCHEMA_BY_HAND = /^table sqlite_(?:master|schema) may not be modified$/;
@@ -21,6 +24,7 @@ const INSTEAD_OF_BY_HAND =
 
 export class FailureReasons {
   readonly #lib: SqliteLibrary;
+  readonly #vfs: Vfs;
   /** The error message for refused writes, or null to use SQLite's. */
   readonly #readonlyReason: string | null;
   readonly #maxRowBytes: number;
@@ -30,8 +34,14 @@ export class FailureReasons {
   stop: SqlFailure | null = null;
   inFunction: SqlFailure | null = null;
 
-  constructor(lib: SqliteLibrary, readonlyReason: string | null, maxRowBytes: number, role: SqlRole) {
+  constructor(
+    { lib, vfs }: { readonly lib: SqliteLibrary; readonly vfs: Vfs },
+    readonlyReason: string | null,
+    maxRowBytes: number,
+    role: SqlRole,
+  ) {
     this.#lib = lib;
+    this.#vfs = vfs;
     this.#role = role;
     this.#readonlyReason = readonlyReason;
     this.#maxRowBytes = maxRowBytes;
@@ -40,6 +50,7 @@ export class FailureReasons {
   /** Clears the recorded reasons. Call it before each SQLite call. */
   clear(): void {
     this.storage = null;
+    this.#vfs.plainFailure = null;
     this.denial = null;
     this.stop = null;
     this.inFunction = null;
@@ -53,9 +64,10 @@ export class FailureReasons {
     const code = this.#lib.codeName(base);
     const extendedCode = extended === base ? {} : { extendedCode: this.#lib.codeName(extended) };
     if (base === CODE_INTERRUPT) return this.stop ?? stop() ?? failure(code, 'interrupted');
-    if (this.storage !== null) {
-      const ours = this.storage.code === 'TOO_LARGE' ? code : this.storage.code;
-      return failure(ours, this.storage.message, { extendedCode: this.#lib.codeName(extended) });
+    const cause = this.storage ?? (base === CODE_FULL || base === CODE_IO ? this.#vfs.plainFailure : null);
+    if (cause !== null) {
+      const ours = cause.code === 'TOO_LARGE' ? code : cause.code;
+      return failure(ours, cause.message, { extendedCode: this.#lib.codeName(extended) });
     }
     if (this.inFunction !== null) return this.inFunction;
     if (base === CODE_AUTH && this.denial !== null) {

@@ -68,8 +68,11 @@ export function openConnection(
   return database;
 }
 
-/** The settings to execute first on every connection. */
-export const CONNECTION_SETTINGS = `PRAGMA hard_heap_limit=${MAX_HEAP_BYTES}; PRAGMA page_size=${PAGE_SIZE_BYTES}; PRAGMA journal_mode=MEMORY; PRAGMA cache_size=-${SQLITE_CACHE_KIB}`;
+/**
+ * The settings to execute first on every connection. Journals and sorts leave SQLite's heap only if they are
+ * files, and nothing needs a sync: a journal serves only rollbacks (vfs/temp-files.ts).
+ */
+export const CONNECTION_SETTINGS = `PRAGMA hard_heap_limit=${MAX_HEAP_BYTES}; PRAGMA page_size=${PAGE_SIZE_BYTES}; PRAGMA journal_mode=TRUNCATE; PRAGMA synchronous=OFF; PRAGMA temp_store=FILE; PRAGMA cache_size=-${SQLITE_CACHE_KIB}`;
 
 /** Enables defensive mode. Call it after the settings, or SQLite would ignore their journal_mode. */
 export function protectDatabase(lib: SqliteLibrary, database: Pointer): void {

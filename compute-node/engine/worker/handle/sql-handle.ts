@@ -4,11 +4,11 @@
  *
  * The read mode determines a statement's read point when SQLite takes its SHARED lock:
  * - 'durable' reads at VDL, or at the head if this client has seen or written something newer.
- * - 'head' reads at the newest submitted MTR, as writes and transactions require.
+ * - 'head' reads at the newest submitted MTR, as writes and transactions require. A transaction that has only
+ *   read stays before a large commit, for which its results would otherwise wait.
  */
 import { assert } from '../../../../src/base/assert.ts';
 import type { TidemarkError } from '../../../../src/base/errors.ts';
-import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import { type Lsn, NO_LSN, toLsn } from '../../../../src/log/lsn.ts';
 import type { ChangesetOutcome, ConflictPolicy, SqlFailure, SqlRole, SqlValue } from '../../api.ts';
 import type { ClientMemory } from '../../client-memory.ts';
@@ -17,6 +17,7 @@ import { RegexpFunctions } from '../sqlite/regexp-functions.ts';
 import { explainChangesetFailure, CODE_NO_MEMORY, failure, noMemory } from '../sqlite/sql-errors.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
+import type { OverlayLimits } from '../vfs/overlay.ts';
 import type { VfsClient } from '../vfs/vfs.ts';
 import { LOCK, VolumeFile, type VolumeFileOwner, type VolumeView } from '../vfs/volume-file.ts';
 import type { ChangesetApplier } from './apply-changeset.ts';
@@ -47,6 +48,7 @@ export interface HandleEnvironment extends ConnectionSetup {
   readonly changeCounts: ChangeCounts;
   /** Returns the volume's default, for clients that have not set `PRAGMA foreign_keys`. */
   enforcesForeignKeys(): boolean;
+  readonly overlay: OverlayLimits;
   readonly maxReadAheadPages: number;
 }
 
@@ -93,7 +95,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
 
   private constructor(env: HandleEnvironment, id: number, { readonly, role }: HandleKind) {
     this.#env = env;
-    this.#reasons = new FailureReasons(env.lib, env.readonlyReason, env.limits.maxRowBytes, role);
+    this.#reasons = new FailureReasons(env, env.readonlyReason, env.limits.maxRowBytes, role);
     this.#schema = new CachedSchema(env.schemas);
     this.#foreignKeys = new ForeignKeys(env.lib, () => env.enforcesForeignKeys());
     this.id = id;
@@ -101,7 +103,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     this.role = role;
     this.settings = { busyTimeoutMs: env.limits.busyTimeoutMs, maxBusyTimeoutMs: env.limits.busyTimeoutMs };
     this.file = new VolumeFile(env.view, this, {
-      maxOverlayPages: Math.max(1, Math.floor(env.limits.maxTransactionBytes / PAGE_SIZE_BYTES)),
+      overlay: env.overlay,
       maxReadAheadPages: env.maxReadAheadPages,
     });
     this.#authorizer = new Authorizer(env.lib, role, this.#reasons);
@@ -442,11 +444,16 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   nextReadPoint(): Lsn {
     const { view } = this.#env;
     const vdl = view.vdl();
-    const own = this.#readMode === 'head' || this.#seenLsn > vdl ? view.head() : vdl;
+    const own = this.#readMode === 'head' || this.#seenLsn > vdl ? this.#head() : vdl;
     const point = this.#user?.givenReadPoint ?? own;
     if (point > this.#seenLsn) this.#seenLsn = point;
     this.#schema.readFrom(point);
     return point;
+  }
+
+  #head(): Lsn {
+    const { view } = this.#env;
+    return this.file.isPrivate || this.holdsWriterLock() ? view.head() : view.readableHead(this.#seenLsn);
   }
 
   holdsWriterLock(): boolean {

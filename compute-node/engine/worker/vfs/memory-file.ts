@@ -1,17 +1,18 @@
 /**
- * Keeps SQLite's temporary files (sorts, materialized views with temp_store=FILE) in this worker's memory.
- * Their content is discarded on close.
+ * A file in this thread's memory, such as a temporary file that is still small. Its content is discarded on
+ * close.
  */
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { MIB } from '../../../../src/base/limits.ts';
 import type { SqliteLibrary } from '../sqlite/sqlite-library.ts';
-import type { PlainFile } from './plain-file.ts';
+import type { TempFile } from './plain-file.ts';
 
 /** The size limit of one temporary file. What SQLite keeps in its heap falls under the heap's limit. */
 const MAX_BYTES = 512 * MIB;
-const FIRST_BYTES = 64 * 1024;
+/** This holds the journal of a transaction that changes three pages. */
+const FIRST_BYTES = 16 * 1024;
 
-export class MemoryFile implements PlainFile {
+export class MemoryFile implements TempFile {
   #bytes: Uint8Array;
   #sizeBytes: number;
   readonly #lib: SqliteLibrary | null;
@@ -26,6 +27,10 @@ export class MemoryFile implements PlainFile {
 
   get sizeBytes(): number {
     return this.#sizeBytes;
+  }
+
+  get capacityBytes(): number {
+    return this.#bytes.length;
   }
 
   read(into: Uint8Array, offset: number): boolean {

@@ -4,7 +4,8 @@
  * thread reads through it, each at its own read point.
  *
  * Invariants
- * 1. A version above VDL stays here until VDL covers it, because it could not be fetched from storage.
+ * 1. A version above VDL stays here until VDL covers it, because it could not be fetched from storage. Those of a
+ *    large commit stay in its scratch file.
  * 2. Once durable, a version moves to the shared pages if it is visible at VDL or at a read point in use.
  *    Versions in between are dropped.
  * 3. A version that the writer thread fetched at VDL is valid up to the next version that it has submitted.
@@ -13,8 +14,10 @@
  * Only the writer thread submits versions. The others read at or below VDL and need only the shared pages.
  */
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
+import type { Lsn } from '../../../../src/log/lsn.ts';
 import { type Found, type IsSeen, SharedPages } from '../../shared-pages.ts';
 import type { ThreadRole } from '../../worker-messages.ts';
+import type { LargeCommit } from './large-commit.ts';
 
 /** How many frames are kept for reuse: enough for commit churn, without holding on to much memory. */
 const MAX_FREE_FRAMES = 256;
@@ -35,7 +38,9 @@ export class PageCache {
   /** The page and LSN of those versions, in submission order. */
   #submitted: { readonly page: number; readonly lsn: number }[] = [];
   #durable = 0;
-  /** All versions above this LSN are in `#written`. It is Infinity if this thread is not the writer. */
+  /** The large commits above the last known VDL, oldest first. */
+  readonly #large: LargeCommit[] = [];
+  /** All versions above this LSN are in `#written` or `#large`. It is Infinity if this thread is not the writer. */
   #knownFrom: number;
   readonly #copy = new Uint8Array(PAGE_SIZE_BYTES);
   readonly #freeFrames: Uint8Array[] = [];
@@ -64,7 +69,16 @@ export class PageCache {
 
   /** True if so many pages are waiting for VDL that the thread should be notified when it advances. */
   get isWaiting(): boolean {
-    return this.#writtenBytes * 8 > this.#limitBytes;
+    return this.#writtenBytes * 8 > this.#limitBytes || this.#large.length > 0;
+  }
+
+  get largeCommits(): readonly LargeCommit[] {
+    return this.#large;
+  }
+
+  /** Returns the state before the first large commit above `lsn`, or null if there is none. */
+  beforeLargeCommit(lsn: number): Lsn | null {
+    return this.#large.length === 0 ? null : (this.#large.find(({ cpl }) => cpl > lsn)?.afterLsn ?? null);
   }
 
   /** Returns the page at read point `at`, or null on a miss. The result is valid until the next call. */
@@ -80,8 +94,16 @@ export class PageCache {
     return this.#writtenAt(page, at) ?? this.#copied(this.#shared.peek(page, at, this.#copy));
   }
 
+  /** Works like `peek`, but returns null for a page that was never written: storage has no base for its delta. */
+  baseAt(page: number, at: number): Uint8Array | null {
+    const known = this.peek(page, at);
+    return known === ZERO_PAGE ? null : known;
+  }
+
   has(page: number, at: number): boolean {
-    return this.#writtenAt(page, at) !== null || this.#shared.has(page, at);
+    return (
+      this.#largeAt(page, at) !== null || this.#versionAt(page, at) !== null || this.#shared.has(page, at)
+    );
   }
 
   /** Returns a frame with undefined content, to be passed to `putSubmitted` or `giveFrame`. */
@@ -105,6 +127,12 @@ export class PageCache {
     this.#shared.supersede(page, lsn);
   }
 
+  /** Works like `putSubmitted` for all pages of the commit. The cache closes its file once it is durable. */
+  putLarge(commit: LargeCommit): void {
+    this.#large.push(commit);
+    for (const page of commit.pages.numbers()) this.#shared.supersede(page, commit.afterLsn + 1);
+  }
+
   /**
    * Caches a copy of a version that storage returned for read point `at`. `data` is null for a page that was
    * never written, and `isAhead` marks a prefetched page.
@@ -125,6 +153,7 @@ export class PageCache {
       this.#durable += 1;
       this.#becameDurable(next.page, vdl, isSeen);
     }
+    while ((this.#large[0]?.cpl ?? Number.POSITIVE_INFINITY) <= vdl) this.#large.shift()?.pages.close();
     if (this.#durable * 2 <= this.#submitted.length) return;
     this.#submitted = this.#submitted.slice(this.#durable);
     this.#durable = 0;
@@ -135,6 +164,7 @@ export class PageCache {
    * that bypassed the cache must be at or below `lsn`.
    */
   clear(lsn: number): void {
+    for (const { pages } of this.#large.splice(0)) pages.close();
     this.#written.clear();
     this.#submitted = [];
     this.#durable = 0;
@@ -149,9 +179,8 @@ export class PageCache {
   #becameDurable(page: number, vdl: number, isSeen: IsSeen): void {
     const versions = this.#written.get(page) as WrittenVersion[];
     const { lsn, data } = versions.shift() as WrittenVersion;
-    const next = versions[0];
-    const through = next === undefined ? Number.POSITIVE_INFINITY : next.lsn - 1;
-    if (next === undefined) this.#written.delete(page);
+    const through = this.#throughOf(page, lsn);
+    if (versions.length === 0) this.#written.delete(page);
     if (through >= vdl || isSeen(lsn, through)) this.#shared.putWritten(page, lsn, through, data, isSeen);
     this.giveFrame(data);
   }
@@ -159,17 +188,35 @@ export class PageCache {
   /** Returns the LSN before the page's first version above `at`, or Infinity if there is none. */
   #throughOf(page: number, at: number): number {
     const next = this.#written.get(page)?.find(({ lsn }) => lsn > at);
-    return next === undefined ? Number.POSITIVE_INFINITY : next.lsn - 1;
+    const through = next === undefined ? Number.POSITIVE_INFINITY : next.lsn - 1;
+    if (this.#large.length === 0) return through;
+    const large = this.#large.find(({ cpl, pages }) => cpl > at && pages.has(page));
+    return Math.min(through, large?.afterLsn ?? through);
   }
 
   #writtenAt(page: number, at: number): Uint8Array | null {
+    const version = this.#versionAt(page, at);
+    const large = this.#largeAt(page, at);
+    if (large !== null && large.cpl > (version?.lsn ?? 0)) {
+      this.returnedLsn = large.cpl;
+      return large.pages.read(page);
+    }
+    if (version === null) return null;
+    this.returnedLsn = version.lsn;
+    return version.data;
+  }
+
+  #largeAt(page: number, at: number): LargeCommit | null {
+    if (this.#large.length === 0) return null;
+    return this.#large.findLast(({ cpl, pages }) => cpl <= at && pages.has(page)) ?? null;
+  }
+
+  #versionAt(page: number, at: number): WrittenVersion | null {
     const versions = this.#written.size === 0 ? undefined : this.#written.get(page);
     if (versions === undefined) return null;
     for (let i = versions.length - 1; i >= 0; i -= 1) {
       const version = versions[i] as WrittenVersion;
-      if (version.lsn > at) continue;
-      this.returnedLsn = version.lsn;
-      return version.data;
+      if (version.lsn <= at) return version;
     }
     return null;
   }

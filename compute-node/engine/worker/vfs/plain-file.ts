@@ -6,3 +6,8 @@ export interface PlainFile {
   write(bytes: Uint8Array, offset: number): void;
   truncate(sizeBytes: number): void;
 }
+
+/** A file that exists only while SQLite has it open. */
+export interface TempFile extends PlainFile {
+  close(): void;
+}

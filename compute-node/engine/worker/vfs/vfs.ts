@@ -1,5 +1,5 @@
 /**
- * The VFS, which routes SQLite's file calls to volume files and to temporary files in memory. Each
+ * The VFS, which routes SQLite's file calls to volume files and to temporary files. Each
  * WebAssembly instance has one.
  *
  * No exception may pass through SQLite's C frames. A TidemarkError becomes a result code and is kept for the
@@ -8,7 +8,7 @@
 import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import { MemoryFile } from './memory-file.ts';
-import type { PlainFile } from './plain-file.ts';
+import type { PlainFile, TempFile } from './plain-file.ts';
 import type { PragmaResult } from '../sqlite/pragmas.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { VolumeFile } from './volume-file.ts';
@@ -59,6 +59,8 @@ export interface Vfs {
   expect(client: VfsClient): void;
   /** Makes the next open of a main database use `file`. `companions` apply until the next call. */
   expectPlain(file: PlainFile, companions?: SidecarFiles): void;
+  /** The cause of the latest failed call on a file that is no volume. Whoever reports it may clear it. */
+  plainFailure: TidemarkError | null;
 }
 
 // These are the C structs' sizes in 32-bit WebAssembly (sqlite3.h: sqlite3_vfs, sqlite3_io_methods).
@@ -113,9 +115,14 @@ function structOf<Names extends string>(
   return at;
 }
 
-export function installVfs(lib: SqliteLibrary, onBug: (error: unknown) => void): Vfs {
+export function installVfs(
+  lib: SqliteLibrary,
+  onBug: (error: unknown) => void,
+  openTemp: () => TempFile = () => new MemoryFile(undefined, lib),
+): Vfs {
   const volumes = new Map<Pointer, VfsClient>();
   const plain = new Map<Pointer, PlainFile>();
+  const temporary = new Map<Pointer, TempFile>();
   let expected: VfsClient | null = null;
   let expectedPlain: PlainFile | null = null;
   let beside = ALONE;
@@ -134,6 +141,7 @@ export function installVfs(lib: SqliteLibrary, onBug: (error: unknown) => void):
         return code;
       }
       volumes.get(file)?.noteFailure(error);
+      if (plain.has(file)) vfs.plainFailure = error;
       if (error.code === 'INTERRUPTED') return INTERRUPT;
       if (error.code === 'OVERLOADED' && plain.has(file)) return NOMEM;
       return error.code === 'TOO_LARGE' ? FULL : code;
@@ -152,8 +160,8 @@ export function installVfs(lib: SqliteLibrary, onBug: (error: unknown) => void):
   const io = {
     xClose: (file: Pointer): number => {
       volumes.delete(file);
-      const closed = plain.get(file);
-      if (closed instanceof MemoryFile) closed.close();
+      temporary.get(file)?.close();
+      temporary.delete(file);
       plain.delete(file);
       return OK;
     },
@@ -224,7 +232,8 @@ export function installVfs(lib: SqliteLibrary, onBug: (error: unknown) => void):
       } else {
         const found =
           (flags & OPEN_WAL) !== 0 ? beside.wal : (flags & OPEN_MAIN_JOURNAL) !== 0 ? beside.journal : null;
-        plain.set(file, found ?? new MemoryFile(undefined, lib));
+        if (found === null) temporary.set(file, openTemp());
+        plain.set(file, found ?? (temporary.get(file) as TempFile));
       }
       if (outFlags !== 0) lib.view.setInt32(outFlags, flags, true);
       lib.view.setUint32(file, ioTable, true);
@@ -236,7 +245,7 @@ export function installVfs(lib: SqliteLibrary, onBug: (error: unknown) => void):
       return OK;
     },
     xAccess: (_vfs: Pointer, name: Pointer, _flags: number, out: Pointer): number => {
-      // A volume never has a journal or write-ahead log file.
+      // A volume's journal is never reported: SQLite would play it back onto whatever state it reads next.
       const exists = isCompanion(name, 'journal') || isCompanion(name, 'wal');
       lib.view.setInt32(out, exists ? 1 : 0, true);
       return OK;
@@ -264,7 +273,8 @@ export function installVfs(lib: SqliteLibrary, onBug: (error: unknown) => void):
   if (rc !== OK)
     throw new TidemarkError('INTERNAL', `SQLite could not register the VFS: ${lib.codeName(rc)}`);
 
-  return {
+  const vfs: Vfs = {
+    plainFailure: null,
     expect: (client) => {
       expected = client;
     },
@@ -273,4 +283,5 @@ export function installVfs(lib: SqliteLibrary, onBug: (error: unknown) => void):
       beside = companions;
     },
   };
+  return vfs;
 }

@@ -2,7 +2,7 @@
  * Presents the volume to one SQLite connection as a database file at a read point, overlaid with the
  * connection's own uncommitted pages.
  *
- * SQLite's pager (journal_mode=MEMORY) drives it through the VFS:
+ * SQLite's pager drives it through the VFS:
  *
  *     xLock(SHARED)    takes the read point: VDL, or the newest submitted MTR
  *     xLock(RESERVED)  requires the volume's writer lock and the newest read point, unless `isPrivate`
@@ -19,11 +19,12 @@
  * 6. The lock-byte page (262145) has no records: SQLite never uses it, and it reads as zeros.
  */
 import { assert } from '../../../../src/base/assert.ts';
-import { TidemarkError } from '../../../../src/base/errors.ts';
-import { KIB, PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
+import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import { type Lsn, toPageNumber } from '../../../../src/log/lsn.ts';
 import { diffPage } from '../../../../src/log/page-diff.ts';
 import type { PageChange } from '../../../../src/log/record.ts';
+import { LargeCommit } from './large-commit.ts';
+import { Overlay, type OverlayLimits } from './overlay.ts';
 import { type PageCache, ZERO_PAGE } from './page-cache.ts';
 import type { PageSource, Reader } from './page-source.ts';
 import { ReadAhead } from './read-ahead.ts';
@@ -44,9 +45,13 @@ export interface VolumeView {
   readonly source: Pick<PageSource, 'read'>;
   /** Returns the CPL of the newest submitted MTR. */
   head(): Lsn;
+  /** Works like `head`, but stops before a large commit that is neither durable nor covered by `seenLsn`. */
+  readableHead(seenLsn: Lsn): Lsn;
   vdl(): Lsn;
   /** Submits a finished MTR and returns its CPL, the new head. Takes ownership of the frames. */
   submit(changes: readonly PageChange[], frames: readonly Uint8Array[]): Lsn;
+  /** Works like `submit` for an MTR whose pages are in a scratch file. */
+  submitLarge(commit: LargeCommit): Lsn;
   /** Records that the newest MTR, at `cpl`, changed the schema. */
   schemaChanged(cpl: Lsn): void;
   /** These two record that a connection has taken or released a read point. */
@@ -70,8 +75,7 @@ export class VolumeFile implements Reader {
   readonly readAhead: ReadAhead;
   readonly #view: VolumeView;
   readonly #owner: VolumeFileOwner;
-  readonly #maxOverlayPages: number;
-  readonly #overlay = new Map<number, Uint8Array>();
+  readonly #overlay: Overlay;
   #lock: number = LOCK.none;
   readonly #changeCounter: ChangeCounter;
   #readPoint: Lsn;
@@ -96,11 +100,11 @@ export class VolumeFile implements Reader {
   constructor(
     view: VolumeView,
     owner: VolumeFileOwner,
-    limits: { readonly maxOverlayPages: number; readonly maxReadAheadPages: number },
+    limits: { readonly overlay: OverlayLimits; readonly maxReadAheadPages: number },
   ) {
     this.#view = view;
     this.#owner = owner;
-    this.#maxOverlayPages = limits.maxOverlayPages;
+    this.#overlay = new Overlay(view.cache, limits.overlay);
     this.#readPoint = view.vdl();
     this.#changeCounter = new ChangeCounter(this.#readPoint);
     this.readAhead = new ReadAhead(limits.maxReadAheadPages);
@@ -186,7 +190,7 @@ export class VolumeFile implements Reader {
     return true;
   }
 
-  /** Writes one page into the overlay. Throws TOO_LARGE at the transaction's size limit. */
+  /** Writes one page into the overlay. Throws TOO_LARGE at the transaction's limit or the scratch quota. */
   write(bytes: Uint8Array, offset: number): void {
     assert(this.#lock >= LOCK.reserved, 'a write requires the writer lock');
     assert(
@@ -203,11 +207,7 @@ export class VolumeFile implements Reader {
     assert(this.#lock >= LOCK.reserved, 'a truncate requires the writer lock');
     const pages = Math.ceil(sizeBytes / PAGE_SIZE_BYTES);
     this.#ownSizePages = pages;
-    for (const [page, frame] of this.#overlay) {
-      if (page <= pages) continue;
-      this.#overlay.delete(page);
-      this.#view.cache.giveFrame(frame);
-    }
+    this.#overlay.truncate(pages);
   }
 
   /** Returns the file's size in pages, as xFileSize reports it. */
@@ -224,10 +224,10 @@ export class VolumeFile implements Reader {
 
   /** Submits the overlay's changes as one MTR. The VFS calls this for FCNTL_COMMIT_PHASETWO. */
   commit(): void {
+    assert(!this.#isDoomed, 'a rejected transaction must not commit');
     if (this.#overlay.size === 0) return;
     assert(this.#lock >= LOCK.reserved && this.#owner.holdsWriterLock(), 'a commit requires the writer lock');
     assert(this.isNewest, 'a commit must be based on the latest commit');
-    assert(!this.#isDoomed, 'a rejected transaction must not commit');
 
     const baseSize = this.#baseSizePages ?? 0;
     const first = this.#overlay.get(1) ?? this.#view.cache.peek(1, this.#readPoint);
@@ -239,16 +239,32 @@ export class VolumeFile implements Reader {
     // If the old page 1 was evicted, assume a change: an extra schema reload is harmless.
     const changesSchema = before === null || u32(before, SCHEMA_COOKIE_AT) !== u32(first, SCHEMA_COOKIE_AT);
 
+    const baseLsn = this.#readPoint;
+    this.#overlay.truncate(newSize);
+    const changed = this.#overlay.take();
+    this.#ownSizePages = null;
+    this.#readPoint = Array.isArray(changed)
+      ? this.#submit(changed, baseSize)
+      : this.#view.submitLarge(new LargeCommit(changed, baseLsn, baseSize));
+    this.#changeCounter.committed(this.#readPoint, writtenCounter);
+    // Do this even if nothing changed: the written data already existed and is durable only with this LSN.
+    this.noteVersion(this.#readPoint);
+    if (this.#readPoint === baseLsn) return;
+    if (changesSchema) this.#view.schemaChanged(this.#readPoint);
+    this.#baseSizePages = newSize;
+    this.knownSizePages = newSize;
+    this.#owner.committed(this.#readPoint, this.#readPoint - baseLsn);
+  }
+
+  /** Submits the pages that differ from the read point's, and returns the LSN of the resulting state. */
+  #submit(pages: readonly (readonly [number, Uint8Array])[], baseSize: number): Lsn {
     const changes: PageChange[] = [];
     const frames: Uint8Array[] = [];
-    for (const page of [...this.#overlay.keys()].sort((a, b) => a - b)) {
-      const frame = this.#overlay.get(page) as Uint8Array;
-      const known = page <= baseSize ? this.#view.cache.peek(page, this.#readPoint) : null;
-      // A page within the file may never have been written, because SQLite skips free pages. Storage then has
-      // no base for a delta.
-      const base = known === ZERO_PAGE ? null : known;
+    for (const [page, frame] of pages) {
+      // A page within the file may never have been written, because SQLite skips free pages.
+      const base = page <= baseSize ? this.#view.cache.baseAt(page, this.#readPoint) : null;
       if (page === 1 && base !== null) keepStoredCounter(frame, base);
-      const change = page <= newSize ? diffPage(toPageNumber(page), base, frame) : null;
+      const change = diffPage(toPageNumber(page), base, frame);
       if (change === null) {
         this.#view.cache.giveFrame(frame);
       } else {
@@ -256,17 +272,7 @@ export class VolumeFile implements Reader {
         frames.push(frame);
       }
     }
-    this.#overlay.clear();
-    this.#ownSizePages = null;
-    if (changes.length > 0) this.#readPoint = this.#view.submit(changes, frames);
-    this.#changeCounter.committed(this.#readPoint, writtenCounter);
-    // Do this even if nothing changed: the written data already existed and is durable only with this LSN.
-    this.noteVersion(this.#readPoint);
-    if (changes.length === 0) return;
-    if (changesSchema) this.#view.schemaChanged(this.#readPoint);
-    this.#baseSizePages = newSize;
-    this.knownSizePages = newSize;
-    this.#owner.committed(this.#readPoint, changes.length);
+    return changes.length > 0 ? this.#view.submit(changes, frames) : this.#readPoint;
   }
 
   #takeReadPoint(): void {
@@ -278,38 +284,26 @@ export class VolumeFile implements Reader {
   }
 
   #page(page: number): Uint8Array {
-    const own = this.#overlay.size === 0 ? undefined : this.#overlay.get(page);
-    if (own !== undefined) return own;
+    const own = this.#overlay.get(page);
+    if (own !== null) return own;
     if (page === LOCK_BYTE_PAGE) return ZERO_PAGE;
     return this.#view.source.read(page, this.#readPoint, this);
   }
 
   #putOverlay(page: number, bytes: Uint8Array): void {
-    const own = this.#overlay.get(page);
-    if (own !== undefined) {
-      own.set(bytes);
-      return;
-    }
     // SQLite writes the old pages back during a rollback. They equal the base, so ignore them.
     if (this.#isDoomed) return;
-    if (this.#overlay.size >= this.#maxOverlayPages) {
+    try {
+      this.#overlay.set(page, bytes);
+    } catch (error) {
       this.#isDoomed = true;
-      const limitKib = (this.#maxOverlayPages * PAGE_SIZE_BYTES) / KIB;
-      throw new TidemarkError(
-        'TOO_LARGE',
-        `the transaction changes more than ${this.#maxOverlayPages} pages (${limitKib} KiB), the limit of one transaction; split it into smaller ones or raise the limit`,
-      );
+      this.#overlay.clear();
+      throw error;
     }
-    const frame = this.#view.cache.takeFrame();
-    frame.set(bytes);
-    this.#overlay.set(page, frame);
   }
 
   #forgetOverlay(): void {
-    if (this.#overlay.size > 0) {
-      for (const frame of this.#overlay.values()) this.#view.cache.giveFrame(frame);
-      this.#overlay.clear();
-    }
+    this.#overlay.clear();
     this.#ownSizePages = null;
     this.#isDoomed = false;
   }

@@ -14,7 +14,7 @@ import { TidemarkError } from '../../../../src/base/errors.ts';
 import { MIB } from '../../../../src/base/limits.ts';
 import { type HistoryRecord, historyRecordBytes } from '../../../../src/log/history-records.ts';
 import type { Lsn, PageNumber, VolumeId } from '../../../../src/log/lsn.ts';
-import type { Run } from '../../../../src/log/run.ts';
+import { lastStateOf, type Run } from '../../../../src/log/run.ts';
 import { type LsnStretch, seenOnlyBy } from '../../../../src/timeline/ancestry.ts';
 import { ANY_TIME } from '../../../../src/timeline/resolve-point-in-time.ts';
 import { runById, visiblePath } from '../../../../src/timeline/visibility.ts';
@@ -75,7 +75,7 @@ export class CommitReader {
   ): Promise<readonly LogAdvance[]> {
     const { run, next } = runsAround(end.manifest.runs, this.#position.lsn);
     assert(run !== undefined, 'a reader is positioned on a run');
-    const throughLsn = Math.min(end.lsn, run.lastLsn ?? end.lsn) as Lsn;
+    const throughLsn = Math.min(end.lsn, lastStateOf(run) ?? end.lsn) as Lsn;
     if (this.#puller.coveredLsn < throughLsn)
       return isNet ? this.#netStep(end, run, throughLsn, maxNetRecords) : this.#commits(end, run, throughLsn);
     if (this.#recordBytes > 0)
@@ -142,7 +142,7 @@ export class CommitReader {
   async #enter(end: DurableEnd, run: Run, next: Run): Promise<LogAdvance> {
     const { runs, volume } = end.manifest;
     const state = openingOf(next);
-    const before = visiblePath(runs, run.id, run.lastLsn ?? state.lsn, volume);
+    const before = visiblePath(runs, run.id, lastStateOf(run) ?? state.lsn, volume);
     const after = visiblePath(runs, next.id, state.lsn, volume);
     const stretches = [...seenOnlyBy(before, after), ...seenOnlyBy(after, before)];
     if (stretches.length === 0) return this.#moveTo({ kind: 'opening', state });

@@ -8,8 +8,8 @@ import { type Lsn, NO_LSN, type NodeId, type PgIndex, type RunId } from '../../.
 import type { FindCommitRequest } from '../../../../src/messages/history.ts';
 import type { ManifestValue } from '../../../../src/register/values.ts';
 import { QuorumSet } from '../../../../src/quorum/quorum-set.ts';
-import { foundPoint, planTime } from '../../../../src/timeline/resolve-point-in-time.ts';
-import { closingTail, runById } from '../../../../src/timeline/visibility.ts';
+import { ANY_TIME, foundPoint, planTime } from '../../../../src/timeline/resolve-point-in-time.ts';
+import { closingTail, headRun, runById } from '../../../../src/timeline/visibility.ts';
 import { type RequestOptions, querySegment } from './segment-request.ts';
 
 export interface FoundCommit {
@@ -74,6 +74,17 @@ export async function stateAt(
   const commit = await findCommit(options, manifest, bounds, (pg) => tailOf(pg, bounds.throughLsn));
   const openedAtMicros = runById(manifest.runs, bounds.run)?.openedAtMicros ?? 0;
   return commit ?? { lsn: foundPoint(manifest, bounds, null).lsn, micros: openedAtMicros };
+}
+
+/**
+ * Returns the newest state of the head run at or below an LSN that a storage node has reported as settled. That
+ * LSN may lie inside a large commit, and is then no state.
+ */
+export async function stateThrough(options: RequestOptions, manifest: ManifestValue, lsn: Lsn): Promise<Lsn> {
+  const { id, firstLsn } = headRun(manifest.runs);
+  if (lsn < firstLsn) return lsn;
+  const commit = await findCommit(options, manifest, { run: id, throughLsn: lsn, throughMicros: ANY_TIME });
+  return commit?.lsn ?? ((firstLsn - 1) as Lsn);
 }
 
 async function queryPg(

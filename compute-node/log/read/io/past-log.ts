@@ -77,6 +77,10 @@ export class PastLog implements VolumeLog {
     return null;
   }
 
+  async submitLarge(): Promise<SubmittedMtr> {
+    return this.submit();
+  }
+
   submit(): SubmittedMtr {
     throw new TidemarkError('UNSUPPORTED', READONLY_REASON);
   }

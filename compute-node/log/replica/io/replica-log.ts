@@ -12,19 +12,11 @@ import { assert } from '../../../../src/base/assert.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import type { Clock, Timer, Timers } from '../../../../src/env/env.ts';
 import type { Epoch } from '../../../../src/log/epoch.ts';
-import {
-  type Lsn,
-  NO_LSN,
-  type PageNumber,
-  type PgIndex,
-  pgOfPage,
-  toLsn,
-  type VolumeId,
-} from '../../../../src/log/lsn.ts';
+import { type Lsn, NO_LSN, type PageNumber, type PgIndex, type VolumeId } from '../../../../src/log/lsn.ts';
 import type { PageVersion } from '../../../../src/messages/pages.ts';
 import type { ManifestValue } from '../../../../src/register/values.ts';
 import type { StorageLinks } from '../../../cluster/io/storage-links.ts';
-import type { PagesChanged } from '../../pages-changed.ts';
+import { followChanges, type PagesChanged } from '../../pages-changed.ts';
 import { readPointAt } from '../../read-point.ts';
 import { PageReader } from '../../read/io/page-reader.ts';
 import { readStatus } from '../../read/read-status.ts';
@@ -126,17 +118,15 @@ export class ReplicaLog implements VolumeLog, RemoteChanges {
   }
 
   /** Applies an update from the primary and advances the VDL past it. */
-  take({ firstLsn, pages }: PagesChanged): void {
+  take(changed: PagesChanged): void {
     if (this.#ended !== null) return;
+    const { firstLsn } = changed;
     assert(
       firstLsn === this.#vdl + 1,
       `the feed update starts at LSN ${firstLsn}, but the replica is at ${this.#vdl}`,
     );
-    for (const listener of this.#changeListeners) listener({ firstLsn, pages });
-    for (const [i, page] of pages.entries()) {
-      this.#requiredScls[pgOfPage(page, this.#manifest.pgPages)] = toLsn(firstLsn + i);
-    }
-    this.#vdl = toLsn(firstLsn + pages.length - 1);
+    for (const listener of this.#changeListeners) listener(changed);
+    this.#vdl = followChanges(changed, this.#manifest.pgPages, this.#requiredScls);
     for (const waiter of [...this.#waiters]) if (waiter.lsn <= this.#vdl) waiter.settle(true);
     for (const listener of this.#vdlListeners) listener(this.#vdl);
   }
@@ -177,6 +167,10 @@ export class ReplicaLog implements VolumeLog, RemoteChanges {
 
   submit(): SubmittedMtr {
     throw this.#writtenElsewhere();
+  }
+
+  submitLarge(): Promise<SubmittedMtr> {
+    return Promise.reject(this.#writtenElsewhere());
   }
 
   whenWritable(): Promise<void> {

@@ -21,18 +21,32 @@ import {
   toPgIndex,
   type VolumeId,
 } from '../../../../src/log/lsn.ts';
-import type { Mtr } from '../../../../src/log/record.ts';
+import type { Mtr, PageChange } from '../../../../src/log/record.ts';
 import type { HeartbeatGrant, HeartbeatVolume } from '../../../../src/messages/heartbeats.ts';
 import type { PageVersion } from '../../../../src/messages/pages.ts';
 import type { DiskSpace } from '../../../../src/messages/status.ts';
 import { placeOf } from '../../../../src/register/place.ts';
 import type { ClusterValue } from '../../../../src/register/values.ts';
-import type { AdministeredLog, VolumeLogStatus, SubmittedMtr, VolumeMembers } from '../../volume-log.ts';
+import type {
+  AdministeredLog,
+  LargeMtr,
+  VolumeLogStatus,
+  SubmittedMtr,
+  SubmittedSpan,
+  VolumeMembers,
+} from '../../volume-log.ts';
 import { readPointAt } from '../../read-point.ts';
 import type { WriteObstacle } from '../../write-obstacle.ts';
 import type { TakenOver } from '../../take-over/taken-over.ts';
 import { VolumeWriter } from '../writer.ts';
-import { deposedError, isEndOfEpoch, unknownAtClose, volumeClosed, volumeDropped } from '../writer-errors.ts';
+import {
+  deposedError,
+  isEndOfEpoch,
+  spanInProgress,
+  unknownAtClose,
+  volumeClosed,
+  volumeDropped,
+} from '../writer-errors.ts';
 import type { WriterEffect, WriterEvent, WriterLimits } from '../writer-types.ts';
 import { readClocks } from '../../../cluster/clock-readings.ts';
 import { DurabilityWaiters } from './durability-waiters.ts';
@@ -43,6 +57,7 @@ import { ReadConfirmation } from './read-confirmation.ts';
 import { Registers } from '../../../cluster/io/registers.ts';
 import type { StorageLinks } from '../../../cluster/io/storage-links.ts';
 import { NodeNotices } from './node-notices.ts';
+import { SpanSender } from './span-sender.ts';
 import { WritableWaiters } from './writable-waiters.ts';
 import { WriterCalls } from './writer-calls.ts';
 import { WrittenMembers } from './written-members.ts';
@@ -88,6 +103,8 @@ class WrittenLog implements AdministeredLog {
   readonly #durability: DurabilityWaiters;
   readonly #vdlListeners = new Set<(vdl: Lsn) => void>();
   readonly #submitListeners = new Set<(mtr: Mtr, submitted: SubmittedMtr) => void>();
+  readonly #spanListeners = new Set<(submitted: SubmittedSpan) => void>();
+  readonly #spans: SpanSender;
   readonly #deposedListeners = new Set<(reason: Error) => void>();
   readonly #endListeners = new Set<(reason: TidemarkError) => void>();
   readonly #writableWaiters = new WritableWaiters();
@@ -142,7 +159,17 @@ class WrittenLog implements AdministeredLog {
       readClocks: () => readClocks(clock),
       timeoutMs: deadlinesOf(timers).confirmMs,
     });
-    this.#durability = new DurabilityWaiters(options.commitTimeoutMs ?? DEFAULT_COMMIT_TIMEOUT_MS);
+    const commitTimeoutMs = options.commitTimeoutMs ?? DEFAULT_COMMIT_TIMEOUT_MS;
+    this.#durability = new DurabilityWaiters(commitTimeoutMs);
+    this.#spans = new SpanSender({
+      writer: this.#writer,
+      timeoutMs: commitTimeoutMs,
+      nowMs: () => this.#nowMs(),
+      drain: () => this.whenDurable(this.headLsn),
+      checkIsOpen: () => this.#checkIsOpen(),
+      submitPart: (changes, highestPage) => this.#submitPart(changes, highestPage),
+      hurry: () => this.#step({ kind: 'hurry' }),
+    });
     this.#reported = new NodeNotices({
       epoch: this.epoch,
       heartbeats: links.heartbeats,
@@ -221,7 +248,9 @@ class WrittenLog implements AdministeredLog {
   }
 
   get writable(): boolean {
-    return this.#ended === null && this.#closing === null && this.#writer.isWritable;
+    return (
+      this.#ended === null && this.#closing === null && !this.#spans.isSending && this.#writer.isWritable
+    );
   }
 
   get obstacle(): WriteObstacle | null {
@@ -230,6 +259,7 @@ class WrittenLog implements AdministeredLog {
 
   submit(mtr: Mtr, inLine = 0): SubmittedMtr {
     this.#checkIsOpen();
+    if (this.#spans.isSending) throw spanInProgress();
     const now = this.#options.clock.now();
     this.past.compareClock(now);
     const submitted = this.#writer.submit(mtr, now, inLine);
@@ -241,6 +271,21 @@ class WrittenLog implements AdministeredLog {
         this.#step({ kind: 'flush' });
       });
     }
+    return submitted;
+  }
+
+  async submitLarge(mtr: LargeMtr): Promise<SubmittedMtr> {
+    this.#checkIsOpen();
+    return this.#spans.send(mtr);
+  }
+
+  #submitPart(changes: readonly PageChange[], highestPage: number): SubmittedMtr | null {
+    const now = this.#options.clock.now();
+    this.past.compareClock(now);
+    const submitted = this.#writer.submitPart(changes, now);
+    if (submitted === null) return null;
+    const span = { ...submitted, highestPage, tails: this.#writer.lastSentLsns };
+    for (const listener of this.#spanListeners) listener(span);
     return submitted;
   }
 
@@ -274,6 +319,11 @@ class WrittenLog implements AdministeredLog {
   onSubmitted(listener: (mtr: Mtr, submitted: SubmittedMtr) => void): () => void {
     this.#submitListeners.add(listener);
     return () => this.#submitListeners.delete(listener);
+  }
+
+  onSpanSubmitted(listener: (submitted: SubmittedSpan) => void): () => void {
+    this.#spanListeners.add(listener);
+    return () => this.#spanListeners.delete(listener);
   }
 
   onVdl(listener: (vdl: Lsn) => void): () => void {
@@ -362,6 +412,7 @@ class WrittenLog implements AdministeredLog {
     this.#reader.stop(reason);
     this.#durability.rejectAll(isEndOfEpoch(reason) ? reason : unknownAtClose(this.name));
     this.#writableWaiters.rejectAll(reason);
+    this.#spans.waiters.rejectAll(reason);
     this.#writer.step({ kind: 'close' }, this.#options.clock.now());
     for (const leave of this.#leave) leave();
     this.#timer?.cancel();
@@ -379,7 +430,9 @@ class WrittenLog implements AdministeredLog {
     if (this.#ended !== null) return;
     const effects = this.#writer.step(event, this.#options.clock.now());
     for (const effect of effects) this.#execute(effect);
-    if (!this.#writableWaiters.isEmpty && this.#writer.isWritable) this.#writableWaiters.resolveAll();
+    if (this.#spans.isSending) {
+      if (this.#writer.roomInSpan > 0) this.#spans.waiters.resolveAll();
+    } else if (!this.#writableWaiters.isEmpty && this.#writer.isWritable) this.#writableWaiters.resolveAll();
   }
 
   #execute(effect: WriterEffect): void {
@@ -457,12 +510,9 @@ class WrittenLog implements AdministeredLog {
     if (this.#ended !== null) return;
     this.#durability.expire(this.#writer.vcl, nowMs, this.#writer.obstacle);
     this.#confirmation.expire(nowMs);
-    const hardeningRecords = this.headLsn - this.vdl;
-    this.#writableWaiters.expire(nowMs, {
-      name: this.name,
-      hardeningRecords,
-      obstacle: this.#writer.obstacle,
-    });
+    const { hardeningRecords, obstacle } = this.#writer;
+    for (const waiters of [this.#writableWaiters, this.#spans.waiters])
+      waiters.expire(nowMs, { name: this.name, hardeningRecords, obstacle });
     void this.#floor.tick(this.#options.clock.now());
   }
 

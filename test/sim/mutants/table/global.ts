@@ -58,13 +58,13 @@ export const GLOBAL_MUTANTS: readonly Mutant[] = [
     'position-beyond-the-closed-run',
     'After a takeover, the position comes from the end of the run that it closed.',
     TAKEOVERS,
-    edit('link/anchors.ts', 'runsAround(runs, last.own).run?.lastLsn ?? vdl', 'vdl'),
+    edit('link/anchors.ts', '(run && lastStateOf(run)) ?? vdl', 'vdl'),
   ),
   mutant(
     'applies-part-of-a-commit',
     'The secondary region submits only whole commits.',
     TAKEOVERS,
-    edit('log/applier.ts', 'if (!record.isCpl) continue;', ''),
+    edit('log/applier.ts', 'if (record.isCpl) ', ''),
   ),
   mutant(
     'confirms-before-durable',

@@ -48,14 +48,14 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: REPLICA_LOG,
-        find: 'for (const listener of this.#changeListeners) listener({ firstLsn, pages });',
+        find: 'for (const listener of this.#changeListeners) listener(changed);',
         replace: '',
       },
       {
         file: REPLICA_LOG,
         find: 'for (const listener of this.#vdlListeners) listener(this.#vdl);',
         replace:
-          'for (const listener of this.#vdlListeners) listener(this.#vdl);\n    for (const listener of this.#changeListeners) listener({ firstLsn, pages });',
+          'for (const listener of this.#vdlListeners) listener(this.#vdl);\n    for (const listener of this.#changeListeners) listener(changed);',
       },
     ],
   },

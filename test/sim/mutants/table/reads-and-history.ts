@@ -26,7 +26,7 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
     edits: [
       {
         file: TRACKER,
-        find: 'return Math.min(at, this.#stateOf(pg).tailAtVdl) as Lsn;',
+        find: 'return Math.min(at, this.#stateOf(pg).tail) as Lsn;',
         replace: 'return at;',
       },
       {

@@ -34,7 +34,7 @@ export const SEALED_RUN_MUTANTS: readonly Mutant[] = [
     name: 'one-run-over-a-backtrack',
     rule: 'Runs merge only if the second continues from the exact end of the first, or if no read point sees either.',
     arena: 'pages',
-    edits: [{ file: SEALED_RUNS, find: 'if (!before.next.includes(id)) return null;', replace: '' }],
+    edits: [{ file: SEALED_RUNS, find: 'if (!before.next.includes(run.id)) return null;', replace: '' }],
   },
   {
     name: 'old-names-of-runs-forgotten',

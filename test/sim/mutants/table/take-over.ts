@@ -60,7 +60,7 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
     name: 'recovery-tears-mtr',
     rule: 'A recovered volume ends at a CPL.',
     arena: 'take-over',
-    edits: [{ file: COMPUTE, find: 'if (record.isCpl) vdl = record.lsn;', replace: 'vdl = record.lsn;' }],
+    edits: [{ file: COMPUTE, find: 'if (record.isCpl || isInside(span, record.lsn))', replace: '' }],
   },
   {
     name: 'recovery-takes-maximum-instead-of-chain',

@@ -92,7 +92,9 @@ export const WRITE_PATH: readonly Mutant[] = [
     name: 'every-record-a-cpl',
     rule: 'Only the last record of an MTR is a CPL: an MTR is never torn at a batch boundary.',
     arena: 'cluster',
-    edits: [{ file: WRITER, find: 'const isCpl = i === count - 1;', replace: 'const isCpl = true;' }],
+    edits: [
+      { file: WRITER, find: 'const isCpl = endsMtr && i === count - 1;', replace: 'const isCpl = true;' },
+    ],
   },
   {
     name: 'resend-duplicates',

@@ -426,14 +426,14 @@ describe('interrupts and limits', () => {
     expect(h.rows(c, 'SELECT count(*) FROM t')).toEqual([[2n]]);
   });
 
-  it('a write that hits the end of its transaction also fails the steps after it', async () => {
-    const { h, c } = await withTable({ transactionTimeoutMs: 1_000 });
+  it('a write that hits its time limit in a transaction also fails the steps after it', async () => {
+    const { h, c } = await withTable({ statementTimeoutMs: 1_000 });
     h.ok(c, 'BEGIN IMMEDIATE');
     h.tickMs = 1;
     const insert = `INSERT INTO t WITH RECURSIVE g(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM g) SELECT i, '', i FROM g`;
-    expect(h.errorOf(c, insert)).toMatchObject({ code: 'TRANSACTION_TIMEOUT' });
+    expect(h.errorOf(c, insert)).toMatchObject({ code: 'SQLITE_INTERRUPT' });
     h.tickMs = 0;
-    expect(h.errorOf(c, "INSERT INTO t VALUES (3, '', 3)")).toMatchObject({ code: 'TRANSACTION_TIMEOUT' });
+    expect(h.errorOf(c, "INSERT INTO t VALUES (3, '', 3)")).toMatchObject({ code: 'TRANSACTION_LOST' });
     h.ok(c, 'ROLLBACK');
     expect(h.rows(c, 'SELECT count(*) FROM t')).toEqual([[0n]]);
   });
@@ -515,7 +515,7 @@ describe('many connections', () => {
 
   it('cannot exceed their memory budget', async () => {
     const { h, c } = await withTable({ sqlMemoryBytes: 64 * 1024 * 1024 });
-    h.ok(c, 'CREATE TEMP TABLE hog (x)');
+    h.ok(c, 'PRAGMA temp_store = MEMORY', 'CREATE TEMP TABLE hog (x)');
     const error = h.errorOf(
       c,
       'WITH RECURSIVE g(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM g WHERE i<40) INSERT INTO hog SELECT zeroblob(10000000) FROM g',

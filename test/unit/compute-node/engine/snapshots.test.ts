@@ -342,16 +342,19 @@ describe('a transaction that stays open too long', () => {
     expect(h.rows(a, 'SELECT count(*) FROM t')).toEqual([[0n]]);
   });
 
-  it('is stopped in the middle of a statement', async () => {
+  it('does not count the time in which its statements run, but adds up its pauses', async () => {
     const { h, a } = await withRows({ transactionTimeoutMs: 5_000 });
     h.ok(a, 'BEGIN', 'DELETE FROM t WHERE id = 1');
-    h.tickMs = 1;
-    const error = h.errorOf(
-      a,
-      'WITH RECURSIVE g(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM g) SELECT max(i) FROM g',
-    );
+    h.nowMs += 3_000;
+    h.tickMs = 10;
+    const long =
+      'WITH RECURSIVE g(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM g LIMIT 100000) SELECT max(i) FROM g';
+    expect(h.rows(a, long)).toEqual([[100_000n]]);
     h.tickMs = 0;
-    expect(error?.code).toBe('TRANSACTION_TIMEOUT');
+    expect(h.nowMs).toBeGreaterThan(15_000);
+    h.ok(a, 'SELECT 1');
+    h.nowMs += 2_000;
+    h.turn();
     expect(h.errorOf(a, 'SELECT 1')?.code).toBe('TRANSACTION_TIMEOUT');
     h.ok(a, 'ROLLBACK');
     expect(h.rows(a, 'SELECT count(*) FROM t')).toEqual([[2n]]);

@@ -132,6 +132,7 @@ class Linked {
       headLsn: 1,
       past: { holdReadPoint: () => undefined },
       onSubmitted: listen,
+      onSpanSubmitted: listen,
       onVdl: listen,
       onEnded: listen,
     } as unknown as AdministeredLog;

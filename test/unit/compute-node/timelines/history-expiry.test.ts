@@ -14,7 +14,7 @@ const STARTED_MICROS = 1_700_000_000_000_000;
 const VDL = 1_000;
 const stampOf = (lsn: number): number => STARTED_MICROS - (VDL - lsn) * 60_000_000;
 
-function closedVolume({ aheadMs = 0, isHeld = false, laggard = '' } = {}) {
+function closedVolume({ aheadMs = 0, isHeld = false, laggard = '', settled = VDL } = {}) {
   const test = new TestVolume();
   const { volume, epoch } = test;
   const base = test.manifest();
@@ -26,7 +26,7 @@ function closedVolume({ aheadMs = 0, isHeld = false, laggard = '' } = {}) {
       if (method === 'tellRetention') reported.set(nodeId, decodeRetention(request.retention).floor);
       const installedEpoch = nodeId === laggard ? { ...epoch, number: 0 } : epoch;
       const lsn = Math.min(VDL, Math.floor((request.throughMicros - stampOf(0)) / 60_000_000));
-      const segments = [{ volume, vdl: VDL, installedEpoch, isBase: false }];
+      const segments = [{ volume, vdl: settled, installedEpoch, isBase: false }];
       return { refusal: null, segments, lsn, commitTimeMicros: stampOf(lsn) };
     },
   });
@@ -84,6 +84,12 @@ describe('the history of a volume that is not open', () => {
     expect(await floorAfter(31)).toBe(VDL - 30);
     expect(await floorAfter(61)).toBe(VDL);
     expect([...reported.values()]).toEqual(TEST_NODES.map(() => VDL));
+  });
+
+  it('never expires into a large commit that a crash left unfinished', async () => {
+    const { floorAfter } = closedVolume({ settled: VDL + 500 });
+    await floorAfter(1);
+    expect(await floorAfter(120)).toBe(VDL);
   });
 
   it('expires with a clock that is behind once it was watched for a whole window', async () => {

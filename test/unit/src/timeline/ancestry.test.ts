@@ -101,6 +101,11 @@ describe('the undo point of a backtrack', () => {
     expect(leftBehind([written, open(1, 200, at('main', 0, 100))], MAIN)).toBe(100);
   });
 
+  test('is the last commit of a run that ends with a part of a large one', () => {
+    const abandoned = { ...written, lastCommitLsn: 70 as Lsn };
+    expect(leftBehind([abandoned, open(1, 200, at('main', 0, 40))], MAIN)).toBe(70);
+  });
+
   test('is the same when the request is retried after a lost response', () => {
     const again = [written, run(1, 200, 199, at('main', 0, 40)), open(2, 300, at('main', 0, 40))];
     expect(leftBehind(again, MAIN)).toBe(100);

@@ -25,11 +25,14 @@ afterEach(async () => {
   await expect.poll(() => processMemoryBudget.countedBytes).toBe(0);
 });
 
+/** The connection keeps its temporary tables in SQLite's heap. */
 async function connectToNewVolume(): Promise<EngineConnection> {
   const limits = { ...testLimits, ...BUDGET };
   const engine = await openEngine({ volume: new MemoryVolume(), workerUrl: engineWorkerUrl, limits });
   engines.push(engine);
-  return engine.connect({ readonly: false });
+  const connection = await engine.connect({ readonly: false });
+  await run(connection, 'PRAGMA temp_store = MEMORY');
+  return connection;
 }
 
 /** Returns the rows, or the error. */
@@ -54,7 +57,13 @@ it('is shared by all volumes, and leaves room for small statements', async () =>
 });
 
 it('gets memory back after a transaction, and the connection keeps its state', async () => {
-  const connection = await connectToNewVolume();
+  const engine = await openEngine({
+    volume: new MemoryVolume(),
+    workerUrl: engineWorkerUrl,
+    limits: { ...testLimits, ...BUDGET },
+  });
+  engines.push(engine);
+  const connection = await engine.connect({ readonly: false });
   for (const sql of [
     'CREATE TABLE t (a)',
     'PRAGMA foreign_keys = OFF',
@@ -62,8 +71,8 @@ it('gets memory back after a transaction, and the connection keeps its state', a
     'INSERT INTO t (rowid) VALUES (7)',
   ])
     expect(await run(connection, sql)).toEqual([]);
-  const sort = `SELECT count(b) FROM (${megabytes(90)} ORDER BY random() LIMIT 999)`;
-  expect(await run(connection, sort)).toEqual([[90n]]);
+  const values = Array.from({ length: 6 }, () => 'randomblob(15000000)');
+  expect(await run(connection, `SELECT length(max(${values.join()}))`)).toEqual([[15_000_000n]]);
   expect(processMemoryBudget.countedBytes).toBeGreaterThan(BUDGET.sqlMemoryBytes / 2);
   expect(await run(connection, 'COMMIT')).toEqual([]);
   await expect.poll(() => processMemoryBudget.countedBytes).toBe(0);
@@ -71,13 +80,15 @@ it('gets memory back after a transaction, and the connection keeps its state', a
   expect(await run(connection, state)).toEqual([[7n, 1n, 0n, 7n]]);
 });
 
-it('counts temporary files while they are open', async () => {
-  const h = await CoreHarness.create({ limits: BUDGET });
+it('leaves temporary files to the scratch quota, while they are open', async () => {
+  const h = await CoreHarness.create({ limits: { ...BUDGET, tempBytes: 50 * MIB } });
   const c = h.connect();
-  h.ok(c, 'PRAGMA temp_store = FILE');
   const sort = (count: number): string =>
     `SELECT count(b) FROM (${megabytes(count)} ORDER BY random() LIMIT 999)`;
-  expect(h.errorOf(c, sort(200))).toMatchObject(REFUSAL);
+  expect(h.errorOf(c, sort(200))).toMatchObject({
+    code: 'SQLITE_FULL',
+    message: expect.stringContaining('quota of 50 MiB'),
+  });
   for (let i = 0; i < 3; i += 1) expect(h.rows(c, sort(40))).toEqual([[40n]]);
 });
 

@@ -5,7 +5,7 @@ import {
   type ComputedLog,
   computeDurable,
 } from '../../../../../compute-node/log/take-over/compute.ts';
-import type { NodeId } from '../../../../../src/log/lsn.ts';
+import { type NodeId, toLsn } from '../../../../../src/log/lsn.ts';
 import { epoch, entry, manifestOf, report, reportsOf, run } from '../../../../support/takeover-fixtures.ts';
 
 const oneRun = manifestOf([run(0, 1, null)]);
@@ -67,6 +67,15 @@ describe('the end of the log', () => {
     const log = durable(computeDurable(oneRun, reportsOf(reports)));
     expect(log).toMatchObject({ vcl: 3, vdl: 1, tails: [1], lastCommitTimeMicros: 1_000 });
     expect(log.records.map((records) => records.map(({ lsn }) => lsn))).toEqual([[1]]);
+  });
+
+  it('is the VCL inside a span, which a node that was not fenced may have coalesced', () => {
+    const span = { afterLsn: toLsn(1), lastLsn: toLsn(5), afterMicros: 1_000 };
+    const held = [entry(1, 0), entry(2, 1, { cpl: false }), entry(3, 2, { cpl: false }), entry(5, 4)];
+    const reports = [0, 1, 2, 3].map((node) => report(node, held, { scl: 3 }));
+    const log = durable(computeDurable({ ...oneRun, span }, reportsOf(reports)));
+    expect(log).toMatchObject({ vdl: 3, tails: [3] });
+    expect(log.records.flat().map(({ lsn }) => lsn)).toEqual([1, 2, 3]);
   });
 
   it('is one sequence over all PGs: a gap in one ends all', () => {

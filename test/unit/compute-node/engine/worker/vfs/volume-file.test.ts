@@ -51,8 +51,10 @@ function bench(
       cache,
       source: new PageSource(host, cache),
       head: () => state.head,
+      readableHead: () => state.head,
       vdl: () => state.vdl,
       schemaChanged: () => {},
+      submitLarge: ({ cpl }) => cpl,
       submit: (changes) => {
         state.handedOver.push([...changes]);
         state.head = toLsn(state.head + changes.length);
@@ -71,7 +73,10 @@ function bench(
       isInterrupted: () => false,
       committed: (cpl) => state.commits.push(cpl),
     },
-    { maxOverlayPages: options.maxOverlayPages ?? 100, maxReadAheadPages: 8 },
+    {
+      overlay: { maxPages: () => options.maxOverlayPages ?? 100, spillsTo: () => null },
+      maxReadAheadPages: 8,
+    },
   );
   return { file, state, cache };
 }

@@ -1,0 +1,89 @@
+/** The table of the suite `large`, its statements, and their run in plain SQLite on a file. */
+import { copyFileSync, rmSync, statSync } from 'node:fs';
+import { TidemarkError } from '../../src/base/errors.ts';
+
+/** A row takes about this much of the file. */
+const ROW_BYTES = 125;
+const COLUMNS = 'id INTEGER PRIMARY KEY, code TEXT NOT NULL, amount INTEGER NOT NULL, note TEXT';
+
+/** The oldest supported Node.js has neither this module nor its types. */
+const NODE_SQLITE: string = 'node:sqlite';
+interface NodeSqlite {
+  readonly DatabaseSync: new (
+    path: string,
+  ) => {
+    exec(sql: string): void;
+    prepare(sql: string): { get(): object | undefined };
+    close(): void;
+  };
+}
+
+export interface LargeStatement {
+  readonly name: string;
+  readonly sql: readonly string[];
+}
+
+export const UPDATE: LargeStatement = {
+  name: 'UPDATE of every row',
+  sql: ['UPDATE event SET amount = amount + 1'],
+};
+
+export const STATEMENTS: readonly LargeStatement[] = [
+  UPDATE,
+  { name: 'CREATE UNIQUE INDEX', sql: ['CREATE UNIQUE INDEX event_code ON event (code)'] },
+  {
+    name: 'table rebuild',
+    sql: [
+      'BEGIN IMMEDIATE',
+      `CREATE TABLE rebuilt (${COLUMNS}, CHECK (amount > 0))`,
+      'INSERT INTO rebuilt SELECT id, code, amount, note FROM event',
+      'DROP TABLE event',
+      'ALTER TABLE rebuilt RENAME TO event',
+      'COMMIT',
+    ],
+  },
+  { name: 'DELETE of half the rows', sql: ['DELETE FROM event WHERE id % 2 = 0'] },
+  { name: 'VACUUM', sql: ['VACUUM'] },
+];
+
+/** Summarizes every column of every row, and the schema, in one text. */
+export const DIGEST = `SELECT count(*) || ' ' || sum(id % 1009 * (amount + unicode(code) + unicode(substr(note, -1)) + length(note)))
+  || ' ' || (SELECT group_concat(name) FROM sqlite_schema) FROM event`;
+
+export interface PlainRun {
+  readonly rows: number;
+  readonly sizeBytes: number;
+  /** The duration of each of the STATEMENTS, and the digest after it. */
+  readonly statements: readonly { readonly tookMs: number; readonly digest: string }[];
+}
+
+/** Writes a database of about `bytes` to `path`, and runs the statements on a copy of it. */
+export async function runPlain(path: string, bytes: number, say: (text: string) => void): Promise<PlainRun> {
+  const { DatabaseSync }: NodeSqlite = await import(NODE_SQLITE).catch(() => {
+    throw new TidemarkError('UNSUPPORTED', "this suite compares with Node.js's own SQLite", {
+      nextStep: 'Run it with Node.js 22.13 or later.',
+    });
+  });
+  const rows = Math.round(bytes / ROW_BYTES);
+  const made = new DatabaseSync(path);
+  made.exec(`PRAGMA page_size = 4096; CREATE TABLE event (${COLUMNS});
+    WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT ${rows})
+    INSERT INTO event SELECT i, hex(randomblob(16)), i % 1000, printf('%.60c%015d', 'n', i * 7919) FROM n`);
+  made.close();
+  const copy = `${path}.copy`;
+  copyFileSync(path, copy);
+  const db = new DatabaseSync(copy);
+  try {
+    const statements = STATEMENTS.map(({ name, sql }) => {
+      say(`${name} in plain SQLite…`);
+      const startMs = performance.now();
+      db.exec(sql.join(';'));
+      const tookMs = performance.now() - startMs;
+      return { tookMs, digest: String(Object.values(db.prepare(DIGEST).get() ?? {})[0]) };
+    });
+    return { rows, sizeBytes: statSync(path).size, statements };
+  } finally {
+    db.close();
+    rmSync(copy);
+  }
+}

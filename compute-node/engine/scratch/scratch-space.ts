@@ -1,0 +1,102 @@
+/**
+ * The disk space for data that does not fit in memory: sorts, temporary tables, journals and changed pages.
+ * All threads of a process share one quota.
+ *
+ * Invariants
+ * 1. A file is unlinked as soon as it is open, so it disappears with its thread or process.
+ * 2. A thread counts a sector before it compares the total, so two threads cannot both take the last one.
+ */
+import { randomUUID } from 'node:crypto';
+import { closeSync, mkdirSync, openSync, statfsSync, unlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { MIB, PAGE_SIZE_BYTES, sizeText } from '../../../src/base/limits.ts';
+import { type BudgetSlot, TOTAL_CELL } from '../wasm/memory-budget.ts';
+
+export interface ScratchLimits {
+  readonly tempDirectory: string;
+  /** The quota, or null for half of the space that the directory's disk has for scratch files. */
+  readonly tempBytes: number | null;
+}
+
+export class ScratchSpace {
+  readonly #limits: ScratchLimits;
+  readonly #cells: Int32Array;
+  readonly #own: number;
+  #quotaBytes = 0;
+
+  /** Without a `slot`, only this space's own files count against the quota. */
+  constructor(limits: ScratchLimits, slot: BudgetSlot | null = null) {
+    this.#limits = limits;
+    this.#cells = slot?.scratchCells ?? new Int32Array(2);
+    this.#own = slot?.own ?? 1;
+  }
+
+  /** The size of all scratch files of the process. */
+  get usedBytes(): number {
+    return Atomics.load(this.#cells, TOTAL_CELL) * PAGE_SIZE_BYTES;
+  }
+
+  /** Returns the descriptor of a new, empty file. Throws TOO_LARGE if the directory takes none. */
+  create(): number {
+    const { tempDirectory, tempBytes } = this.#limits;
+    const path = join(tempDirectory, `tidemark-${randomUUID()}`);
+    let descriptor: number | null = null;
+    try {
+      mkdirSync(tempDirectory, { recursive: true });
+      descriptor = openSync(path, 'wx+', 0o600);
+      unlinkSync(path);
+      this.#quotaBytes = tempBytes ?? this.#halfOfDisk();
+      return descriptor;
+    } catch (error) {
+      if (descriptor !== null) closeSync(descriptor);
+      throw this.writeError(error);
+    }
+  }
+
+  /** Counts one more sector. Throws TOO_LARGE if the quota is spent. */
+  reserve(): void {
+    this.#count(1);
+    if (this.usedBytes <= this.#quotaBytes) return;
+    this.#count(-1);
+    const { tempDirectory, tempBytes } = this.#limits;
+    const origin = tempBytes === null ? ', half of the free space there' : '';
+    throw new TidemarkError(
+      'TOO_LARGE',
+      `the scratch files in ${tempDirectory} have reached their quota of ${sizeText(this.#quotaBytes)}${origin}; raise --temp-bytes, or choose a larger disk with --temp-dir`,
+    );
+  }
+
+  release(sectors: number): void {
+    this.#count(-sectors);
+  }
+
+  /** Returns the error for a failed write, which SQLite reports as a full disk. */
+  writeError(cause: unknown): TidemarkError {
+    const { code = String(cause) } = cause as NodeJS.ErrnoException;
+    const why = code === 'ENOSPC' || code === 'EDQUOT' ? 'its disk is full' : code;
+    return new TidemarkError(
+      'TOO_LARGE',
+      `no scratch file can be written in ${this.#limits.tempDirectory}: ${why}; free space there, or choose another directory with --temp-dir`,
+      { cause },
+    );
+  }
+
+  readError(cause?: unknown): TidemarkError {
+    return new TidemarkError(
+      'CORRUPT',
+      `a scratch file in ${this.#limits.tempDirectory} did not return what was written to it; check that disk`,
+      { cause },
+    );
+  }
+
+  #halfOfDisk(): number {
+    const { bavail, bsize } = statfsSync(this.#limits.tempDirectory);
+    return Math.floor((bavail * bsize + this.usedBytes) / 2 / MIB) * MIB;
+  }
+
+  #count(sectors: number): void {
+    Atomics.add(this.#cells, this.#own, sectors);
+    Atomics.add(this.#cells, TOTAL_CELL, sectors);
+  }
+}

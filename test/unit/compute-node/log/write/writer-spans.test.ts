@@ -1,0 +1,67 @@
+import { describe, expect, it } from 'vitest';
+import type { NodeId } from '../../../../../src/log/lsn.ts';
+import { HEAD_FIRST, mtrOf, NODES, recordsOf, WriterNet } from '../../../../support/writer-net.ts';
+
+const BEFORE = HEAD_FIRST - 1;
+
+function declared(count: number, highestPage = 3, lal = 10) {
+  const net = new WriterNet({ lal });
+  net.upAll();
+  net.writer.beginSpan(count, highestPage);
+  net.step({ kind: 'flush' });
+  const send = (...pages: number[]) => {
+    const submitted = net.writer.submitPart(mtrOf(pages).changes, {
+      monotonicMs: net.nowMs,
+      wallMicros: net.wallMicros,
+    });
+    net.step({ kind: 'hurry' });
+    return submitted;
+  };
+  const requests = () =>
+    net.sent.filter(({ node }) => node === (NODES[0] as NodeId)).map(({ request }) => request);
+  return { net, send, requests };
+}
+
+describe('a span', () => {
+  it('takes no record before it is committed with its PGs, and no other MTR until its end', () => {
+    const { net, send } = declared(2, 20);
+    expect(net.proposals[0]?.manifest).toMatchObject({
+      span: { afterLsn: BEFORE, lastLsn: BEFORE + 2, afterMicros: 5_000 },
+      pgs: { length: 3 },
+    });
+    expect([net.writer.roomInSpan, net.writer.isWritable]).toEqual([0, false]);
+    expect(() => net.submit(1)).toThrow(/large commit/);
+    net.commitManifest();
+    expect(send(1)).toBeNull();
+    expect(() => net.submit(1)).toThrow(/large commit/);
+    expect(net.writer.headLsn).toBe(BEFORE);
+    expect(send(20)).toMatchObject({ firstLsn: HEAD_FIRST, cpl: BEFORE + 2 });
+    expect(net.submit(1)).toBe(BEFORE + 3);
+  });
+
+  it('may exceed the LAL and the stall timeout, because storage nodes settle it before VDL moves', () => {
+    const { net, send, requests } = declared(40);
+    net.commitManifest();
+    for (let sent = 0; sent < 40; sent += 2) {
+      expect([net.writer.vdl, net.writer.roomInSpan]).toEqual([BEFORE, 5]);
+      net.wallMicros = 9_000 + sent;
+      send(1, 2);
+      expect(requests().at(-1)?.vdl).toBe(BEFORE + sent);
+      net.deliverAll();
+      net.tick(1_000);
+    }
+    expect(net.effects.filter(({ kind }) => kind === 'durable')).toMatchObject([{ vdl: BEFORE + 40 }]);
+    const commits = requests()
+      .flatMap(recordsOf)
+      .filter(({ isCpl }) => isCpl);
+    expect(commits).toMatchObject([{ lsn: BEFORE + 40, commitTimeMicros: 9_038 }]);
+  });
+
+  it('stays within the LAL of what is settled', () => {
+    const { net, send } = declared(40);
+    net.commitManifest();
+    let sent = 0;
+    for (; net.writer.roomInSpan > 0; sent += 5) send(1, 1, 1, 1, 1);
+    expect(sent).toBe(10);
+  });
+});
