@@ -36,8 +36,10 @@ export interface StorageNodeConfig {
   readonly deadlines?: Deadlines;
   /** Smaller limits for tests. */
   readonly coreLimits?: Partial<CoreLimits>;
+  /** The tables of a larger store are checked after the node has started. */
+  readonly deferChecksAboveBytes?: number;
   readonly logger: Logger;
-  /** Called periodically with the progress of startup, which reads the whole store. */
+  /** Called periodically with the progress of startup, which may read the whole store. */
   readonly onProgress?: (progress: StartProgress) => void;
   /** Called for each sample that finds too little space for new writes, and with null once that ends. */
   readonly onShortage?: (shortage: DiskSpace | null) => void;
@@ -51,6 +53,8 @@ export interface StorageNodeConfig {
 
 /** An entry may take a quarter of the journal (journal.ts) and must hold the largest message. */
 const MIN_JOURNAL_BYTES = 8 * MIB;
+/** Checking this much takes about a fifth of a second. */
+const DEFER_CHECKS_ABOVE_BYTES = 64 * MIB;
 
 export type CheckedConfig = Required<
   Omit<StorageNodeConfig, 'advertise' | 'nodeId' | 'onFatal' | 'coreLimits'>
@@ -97,6 +101,7 @@ export function checkConfig(config: StorageNodeConfig): CheckedConfig {
     tls: config.tls ?? null,
     nodes: config.nodes,
     journalBytes,
+    deferChecksAboveBytes: config.deferChecksAboveBytes ?? DEFER_CHECKS_ABOVE_BYTES,
     processNodes: config.processNodes ?? 1,
     mayJournalBlock: config.mayJournalBlock ?? true,
     leaseTermMs,

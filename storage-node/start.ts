@@ -14,7 +14,7 @@ import { StorageNodeServer } from '../src/adapters/grpc/server.ts';
 import { listenWhileStarting, type StartProgress } from '../src/adapters/grpc/starting-server.ts';
 import { nodeRandom } from '../src/adapters/random.ts';
 import { nodeTimers } from '../src/adapters/timers.ts';
-import { TidemarkError } from '../src/base/errors.ts';
+import { isTidemarkError, TidemarkError } from '../src/base/errors.ts';
 import { LEVELS } from '../src/level/levels.ts';
 import { ProcessLevel, storageNodeName } from '../src/level/process-level.ts';
 import type { NodeId } from '../src/log/lsn.ts';
@@ -134,7 +134,18 @@ class RestartingNode {
   }
 
   async start(): Promise<void> {
-    const config = { ...this.#config, listen: this.listening };
+    // An older release would not look at the tables that a compaction consumed before their check.
+    const mayDefer = this.#level.inForce >= LEVELS.deferredChecks;
+    try {
+      await this.#start(mayDefer ? this.#config.deferChecksAboveBytes : Number.POSITIVE_INFINITY);
+    } catch (error) {
+      if (!mayDefer || !isTidemarkError(error, 'CORRUPT')) throw error;
+      await this.#start(Number.POSITIVE_INFINITY);
+    }
+  }
+
+  async #start(deferChecksAboveBytes: number): Promise<void> {
+    const config = { ...this.#config, listen: this.listening, deferChecksAboveBytes };
     const opened: (() => Promise<void>)[] = [];
     try {
       this.#running = await start(config, this.#home, this.#level, opened, {
@@ -178,7 +189,7 @@ class RestartingNode {
 
   async #startAgain(): Promise<void> {
     await this.#running?.close();
-    if (!this.#isClosed) await this.start();
+    if (!this.#isClosed) await this.#start(Number.POSITIVE_INFINITY);
   }
 }
 
@@ -236,6 +247,7 @@ async function start(
     encryptor: directory.vault,
     readSpace: freeSpaceOf(directory.path),
     isExpected: !disk.isNew,
+    deferAboveBytes: config.deferChecksAboveBytes,
     logger,
     clock: nodeClock,
     onProgress: (doneBytes, totalBytes) => {
@@ -264,6 +276,12 @@ async function start(
   opened.push(async () => peers.close());
 
   const onStoreFault = ending(ends.onStoreFault);
+  const tables: TableScrub = new TableScrub({
+    files: storeFiles.tables,
+    timers: nodeTimers,
+    logger,
+    onDamage: (error) => driver.failStore(error),
+  });
   const { driver, journal, storeWriter, recovery } = await assembleNode({
     node: {
       nodeId,
@@ -277,12 +295,7 @@ async function start(
     },
     store,
     storeFaults: storeFiles.faults,
-    tables: new TableScrub({
-      files: storeFiles.tables,
-      timers: nodeTimers,
-      logger,
-      onDamage: (error) => driver.failStore(error),
-    }),
+    tables,
     journalDisk: disk,
     encryptor: directory.vault,
     gauges,
@@ -312,6 +325,7 @@ async function start(
   });
   driver.serve(server);
   driver.start(recovery, nodeRandom.id(12));
+  if (storeFiles.unchecked !== null) void tables.checkDeferred(storeFiles.unchecked);
 
   return {
     listening: server.address,

@@ -8,10 +8,12 @@ import type { ReadFreeSpace } from '../src/adapters/free-space.ts';
 import type { Logger } from '../src/adapters/logger.ts';
 import { GIB } from '../src/base/limits.ts';
 import type { Clock } from '../src/env/env.ts';
+import { ConfirmedStore } from './adapters/confirmed-store.ts';
 import type { DataDirectory } from './adapters/data-directory.ts';
 import { LevelStore } from './adapters/level-store.ts';
 import { type CheckedStore, checkedStore } from './adapters/leveldb-files/checked-store.ts';
 import { LiveTables } from './adapters/leveldb-files/live-tables.ts';
+import type { UncheckedTables } from './adapters/leveldb-files/unchecked-tables.ts';
 import { type FileStore, EncryptedStore } from './adapters/encrypted-store.ts';
 import { DividedStore, isDivided } from './driver/divided-store.ts';
 import type { StoreFaults } from './driver/driver.ts';
@@ -25,6 +27,8 @@ interface StoreFilesOptions {
   readonly encryptor: Encryptor | null;
   /** True if a store existed before. */
   readonly isExpected: boolean;
+  /** The tables of a larger page store are checked after it has opened. By default, all are checked first. */
+  readonly deferAboveBytes?: number | undefined;
   readonly logger: Logger;
   readonly clock: Clock;
   /** Reads the disk's free space. */
@@ -35,6 +39,7 @@ interface StoreFilesOptions {
 export class StoreFiles {
   readonly store: DividedStore;
   readonly tables: LiveTables;
+  readonly unchecked: UncheckedTables | null;
   readonly #options: StoreFilesOptions;
   readonly #pages: FileStore;
   readonly #checked: CheckedStore[];
@@ -45,6 +50,7 @@ export class StoreFiles {
     const { storePath, logStorePath } = options.directory;
     this.store = new DividedStore(pages);
     this.tables = new LiveTables([storePath, logStorePath]);
+    this.unchecked = checked.unchecked;
     this.#options = options;
     this.#pages = pages;
     this.#checked = [checked];
@@ -53,7 +59,7 @@ export class StoreFiles {
   static async open(options: StoreFilesOptions): Promise<StoreFiles> {
     const { storePath } = options.directory;
     const checked = await checkedStore(storePath, options);
-    return new StoreFiles(options, await openStore(storePath, options.encryptor), checked);
+    return new StoreFiles(options, await openStore(storePath, options.encryptor, checked.unchecked), checked);
   }
 
   /** Divides the store (DividedStore.divide). If the disk lacks the space, a later start tries again. */
@@ -75,8 +81,10 @@ export class StoreFiles {
       );
       return;
     }
-    this.#checked.push(await checkedStore(logStorePath, { ...this.#options, isExpected }));
-    this.#log = await openStore(logStorePath, this.#options.encryptor);
+    this.#checked.push(
+      await checkedStore(logStorePath, { ...this.#options, isExpected, deferAboveBytes: undefined }),
+    );
+    this.#log = await openStore(logStorePath, this.#options.encryptor, null);
     await this.store.divide(this.#log);
   }
 
@@ -112,7 +120,12 @@ export class StoreFiles {
 }
 
 /** Opens a store. Compression is off for an encrypted one, because encrypted data does not compress. */
-async function openStore(path: string, encryptor: Encryptor | null): Promise<FileStore> {
-  if (encryptor === null) return LevelStore.open(path);
-  return new EncryptedStore(await LevelStore.open(path, { isCompressed: false }), encryptor);
+async function openStore(
+  path: string,
+  encryptor: Encryptor | null,
+  unchecked: UncheckedTables | null,
+): Promise<FileStore> {
+  const files = await LevelStore.open(path, { isCompressed: encryptor === null });
+  const store = unchecked === null ? files : new ConfirmedStore(files, unchecked);
+  return encryptor === null ? store : new EncryptedStore(store, encryptor);
 }

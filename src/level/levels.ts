@@ -28,6 +28,10 @@ export const LEVELS = {
   deployments: 5,
   /** A manifest may declare the span of a large commit (src/log/span.ts). */
   spans: 6,
+  /** A data directory may keep links to tables that are not checked yet (table-links.ts). */
+  deferredChecks: 6,
+  /** The hard state may hold the scrub's position (storage-node/core/scrub/bookmark.ts). */
+  scrubBookmarks: 6,
 } as const satisfies Readonly<Record<string, number>>;
 
 export const FIRST_LEVEL: number = LEVELS.first;

@@ -9,6 +9,8 @@
  *     store.new, store.damaged               present during a repair (leveldb-files/store-repair.ts)
  *     store.doubts                           keys that may have lost their newest value
  *                                            (leveldb-files/suspect-ranges.ts)
+ *     store.unchecked/                       links to tables that are not checked yet, from format 6 on
+ *                                            (leveldb-files/table-links.ts)
  *     log-store/, log-store.doubts           the same for the log, from format 3 on (driver/divided-store.ts)
  *     lock/                                  keeps a second process out (store-lock.ts)
  *

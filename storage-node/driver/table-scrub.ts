@@ -7,6 +7,8 @@
  * counts as damaged only if it still exists and still fails. LevelDB must not keep using it, so the node
  * restarts in place, which repairs the store (start.ts).
  *
+ * If the start has deferred the check of the tables, that check comes first, at the same rate.
+ *
  * Reads go through the operating system's page cache, so damage under a cached page is found only after that
  * page is evicted.
  */
@@ -15,6 +17,7 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import { MIB } from '../../src/base/limits.ts';
 import type { Timer, Timers } from '../../src/env/env.ts';
 import type { TableFiles } from '../adapters/leveldb-files/live-tables.ts';
+import type { UncheckedTables } from '../adapters/leveldb-files/unchecked-tables.ts';
 import type { TableChecks } from './driver.ts';
 
 const INTERVAL_MS = 24 * 3_600_000;
@@ -49,6 +52,20 @@ export class TableScrub implements TableChecks {
     this.isRunning = true;
     this.#timer?.cancel();
     void this.#run();
+  }
+
+  /** Checks the tables that the start has deferred. */
+  async checkDeferred(tables: Pick<UncheckedTables, 'isDone' | 'checkNext'>): Promise<void> {
+    const { logger, timers, onDamage } = this.#options;
+    try {
+      while (!tables.isDone && !this.#isStopped) {
+        const pauseMs = (1_000 * (await tables.checkNext())) / BYTES_PER_SECOND;
+        await new Promise<void>((resolve) => timers.after(pauseMs, resolve));
+      }
+      if (tables.isDone) logger.log('info', 'finished the deferred check of the store');
+    } catch (error) {
+      if (!this.#isStopped) onDamage(error as Error);
+    }
   }
 
   stop(): void {

@@ -4,6 +4,7 @@
  * detected and never served.
  */
 import { type ChildProcess, fork } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtemp, open, readFile, readdir, rm, truncate, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -12,12 +13,15 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
 import { createLogger, silentLogger } from '../../src/adapters/logger.ts';
-import { HIGHEST_LEVEL } from '../../src/level/levels.ts';
+import { HIGHEST_LEVEL, LEVELS } from '../../src/level/levels.ts';
 import { formatNodeList } from '../../src/register/node-list.ts';
 import type { Lsn, NodeId } from '../../src/log/lsn.ts';
 import type { AppendReply } from '../../src/messages/log.ts';
 import type { ReadPagesReply } from '../../src/messages/pages.ts';
 import type { StatusReply } from '../../src/messages/status.ts';
+import { raiseFormat } from '../../storage-node/adapters/data-directory.ts';
+import { LevelStore } from '../../storage-node/adapters/level-store.ts';
+import { surveyStore } from '../../storage-node/adapters/leveldb-files/store-survey.ts';
 import { type RunningStorageNode, startStorageNode } from '../../storage-node/start.ts';
 import { type BlankPeers, startBlankPeers } from '../support/blank-peers.ts';
 import { StreamLog } from '../contract/transport/transport-suite.ts';
@@ -263,6 +267,35 @@ describe('startStorageNode', () => {
     cleanups.push(() => node.close());
     return node;
   };
+
+  it('finds damage in a large store after its start, and repairs it in place', async () => {
+    const dataDir = await temporaryDirectory();
+    await (await start({ dataDir })).close();
+    await raiseFormat({ path: dataDir, nodeId: SELF.nodeId, vault: null }, LEVELS.deferredChecks);
+    await (await start({ dataDir })).close();
+    // No read of the start comes near the middle of these tables.
+    const store = await LevelStore.open(join(dataDir, 'store'));
+    const values = Array.from({ length: 5 }, () => randomBytes(1_000));
+    for (const [i, value] of values.entries()) {
+      await store.batch([{ type: 'put', key: Uint8Array.of(0xf0, i), value }], { sync: false });
+      await store.flush();
+    }
+    await store.close();
+    for (const { path } of (await surveyStore(join(dataDir, 'store'))).tables) {
+      const bytes = await readFile(path);
+      const at = bytes.indexOf(values[2]!);
+      if (at >= 0) await writeFile(path, bytes.fill(0, at, at + 8));
+    }
+    let log = '';
+    const logger = createLogger({
+      level: 'info',
+      write: (line) => {
+        log += line;
+      },
+    });
+    await start({ dataDir, logger, deferChecksAboveBytes: 0 });
+    await expect.poll(() => log).toMatch(/"deferred":true.*"salvaged":true.*storage node ready/s);
+  });
 
   it('runs on a ring that is reused many times over', async () => {
     const dataDir = await temporaryDirectory();

@@ -5,6 +5,7 @@ import type { Clock } from '../../../src/env/env.ts';
 import type { KeyRange } from '../../core/api/effects.ts';
 import { SuspectRanges } from './suspect-ranges.ts';
 import { repairStore } from './store-repair.ts';
+import type { UncheckedTables } from './unchecked-tables.ts';
 
 /** Progress is logged each time this much more has been checked. */
 const REPORT_EVERY_BYTES = 256 * MIB;
@@ -12,21 +13,23 @@ const REPORT_EVERY_BYTES = 256 * MIB;
 export interface CheckedStore {
   readonly findings: readonly string[];
   readonly suspectRanges: readonly KeyRange[];
+  readonly unchecked: UncheckedTables | null;
   /** Deletes the record of suspect key ranges once they are repaired, so the next start ignores them. */
   settle(): void;
 }
 
 interface Options {
   readonly isExpected: boolean;
+  readonly deferAboveBytes?: number | undefined;
   readonly logger: Logger;
   readonly clock: Clock;
   readonly onProgress: (checkedBytes: number, totalBytes: number) => void;
 }
 
-/** Checks and repairs the store in `directory`. It is safe to open afterwards. */
+/** Checks and repairs the store in `directory`. It is safe to open afterwards, if `unchecked` confirms the reads. */
 export async function checkedStore(
   directory: string,
-  { isExpected, logger, clock, onProgress }: Options,
+  { isExpected, deferAboveBytes, logger, clock, onProgress }: Options,
 ): Promise<CheckedStore> {
   const startedMs = clock.now().monotonicMs;
   const mibPerSecond = (bytes: number): number =>
@@ -34,6 +37,7 @@ export async function checkedStore(
   let loggedBytes = 0;
   const repaired = await repairStore(directory, {
     isExpected,
+    deferAboveBytes,
     onProgress: (checkedBytes, totalBytes) => {
       onProgress(checkedBytes, totalBytes);
       if (checkedBytes - loggedBytes < REPORT_EVERY_BYTES) return;
@@ -45,17 +49,19 @@ export async function checkedStore(
       });
     },
   });
-  const { findings, suspectRanges, checkedBytes, isSalvaged } = repaired;
+  const { findings, suspectRanges, checkedBytes, isSalvaged, unchecked } = repaired;
   logger.log(findings.length === 0 ? 'info' : 'warn', 'finished checking the store', {
     mib: Math.round(checkedBytes / MIB),
     mibPerSecond: mibPerSecond(checkedBytes),
     findings: findings.length,
     doubts: suspectRanges.length,
     salvaged: isSalvaged,
+    deferred: unchecked !== null,
   });
   return {
     findings,
     suspectRanges,
+    unchecked,
     settle: () => {
       // If this fails, the next start merely finds the suspect ranges again.
       SuspectRanges.beside(directory)

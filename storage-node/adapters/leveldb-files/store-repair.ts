@@ -23,6 +23,8 @@ import { LevelStore } from '../level-store.ts';
 import { SuspectRanges } from './suspect-ranges.ts';
 import { newestEntries } from './store-merge.ts';
 import { type Progress, type StoreSurvey, EVERYTHING, surveyStore } from './store-survey.ts';
+import { TableLinks } from './table-links.ts';
+import { UncheckedTables } from './unchecked-tables.ts';
 
 const BATCH_BYTES = MIB;
 
@@ -32,37 +34,51 @@ interface RepairedStore {
   readonly suspectRanges: readonly KeyRange[];
   readonly checkedBytes: number;
   readonly isSalvaged: boolean;
+  /** The tables that must confirm every read, or null if all were checked. */
+  readonly unchecked: UncheckedTables | null;
 }
 
 interface RepairOptions {
   /** True if a store existed before, so that an empty directory means that it was lost. */
   readonly isExpected: boolean;
   readonly onProgress?: Progress;
+  /** The tables of a larger store are checked after it has opened. By default, all are checked first. */
+  readonly deferAboveBytes?: number | undefined;
 }
 
 /** Checks and repairs a store. No process may have `directory` open in LevelDB (store-lock.ts). */
 export async function repairStore(directory: string, options: RepairOptions): Promise<RepairedStore> {
   await finishSwap(directory);
-  const survey = await surveyStore(directory, options.onProgress);
   const suspectRanges = SuspectRanges.beside(directory);
   const known = await suspectRanges.read();
-  const { findings, checkedBytes } = survey;
+  const links = new TableLinks(directory);
+  const mayDefer = known.length === 0 && !(await links.hasEndedBadly());
+  const survey = await surveyStore(
+    directory,
+    options.onProgress,
+    mayDefer ? options.deferAboveBytes : undefined,
+  );
+  const whole = { checkedBytes: survey.checkedBytes, isSalvaged: false, unchecked: null };
   if (survey.isEmpty) {
     await rm(directory, { recursive: true, force: true });
-    if (!options.isExpected) return { findings, suspectRanges: known, checkedBytes, isSalvaged: false };
+    await links.clear();
+    if (!options.isExpected) return { ...whole, findings: survey.findings, suspectRanges: known };
     await suspectRanges.write([EVERYTHING]);
-    return {
-      findings: ['the store is missing'],
-      suspectRanges: [EVERYTHING],
-      checkedBytes,
-      isSalvaged: false,
-    };
+    return { ...whole, findings: ['the store is missing'], suspectRanges: [EVERYTHING] };
   }
-  const isSalvageNeeded =
-    survey.isManifestLost || survey.tables.some(({ verdict }) => verdict.kind !== 'intact');
-  const all = [...known, ...survey.suspectRanges];
-  if (isSalvageNeeded) {
-    if (survey.suspectRanges.length > 0) await suspectRanges.write(all);
+  const paths = survey.tables.map(({ path }) => path);
+  const compacted = await links.faultsOfCompacted(paths);
+  const checkWhole = () => repairStore(directory, { ...options, deferAboveBytes: Number.POSITIVE_INFINITY });
+  if (survey.isDeferred && compacted.length > 0) return checkWhole();
+  // A damaged key may have disordered the compaction's output far from its own table.
+  const found = compacted.length > 0 ? [EVERYTHING] : survey.suspectRanges;
+  const isSalvaged =
+    compacted.length > 0 ||
+    survey.isManifestLost ||
+    survey.tables.some(({ verdict }) => verdict.kind !== 'intact');
+  const all = [...known, ...found];
+  if (isSalvaged) {
+    if (found.length > 0) await suspectRanges.write(all);
     await salvage(directory, survey);
   } else {
     for (const { path, keepBytes } of survey.cuts) await cutFile(path, keepBytes);
@@ -70,7 +86,16 @@ export async function repairStore(directory: string, options: RepairOptions): Pr
       await replaceFile(join(directory, 'CURRENT'), Buffer.from(`${survey.currentToWrite}\n`));
     }
   }
-  return { findings, suspectRanges: all, checkedBytes, isSalvaged: isSalvageNeeded };
+  await links.clear();
+  if (survey.isDeferred && !(await links.add(paths))) return checkWhole();
+  const deferred = survey.tables.flatMap(({ path, ref }) => (ref === null ? [] : [{ path, ref }]));
+  return {
+    ...whole,
+    findings: [...survey.findings, ...compacted],
+    suspectRanges: all,
+    isSalvaged,
+    unchecked: survey.isDeferred ? new UncheckedTables(directory, links, deferred) : null,
+  };
 }
 
 async function salvage(directory: string, survey: StoreSurvey): Promise<void> {

@@ -3,7 +3,7 @@
  * MANIFEST and the write-ahead logs. LevelDB itself ignores most damage and behaves as if the lost data had
  * never been written, and some damage makes it abort the process. The survey changes nothing.
  */
-import { readFile } from 'node:fs/promises';
+import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { KeyRange } from '../../core/api/effects.ts';
 import { type StoreListing, listStore } from './store-listing.ts';
@@ -44,21 +44,27 @@ export interface StoreSurvey {
   /** The key ranges in which a newest value may be lost or a deleted key may have reappeared. */
   readonly suspectRanges: readonly KeyRange[];
   readonly checkedBytes: number;
+  /** True if only the sizes of the tables were checked. */
+  readonly isDeferred: boolean;
 }
 
 export type Progress = (checkedBytes: number, totalBytes: number) => void;
 
+/** If the tables hold more than `deferAboveBytes` and nothing looks wrong, their contents are not read. */
 export async function surveyStore(
   directory: string,
   onProgress: Progress = () => undefined,
+  deferAboveBytes = Number.POSITIVE_INFINITY,
 ): Promise<StoreSurvey> {
   const listing = await listStore(directory);
   const findings: string[] = [];
   const found = await findVersion(listing, findings);
   if (found === 'unused') return NOTHING;
   const version = found?.version ?? null;
-  const tables = await surveyTables(listing, version, onProgress);
   const logs = await surveyLogs(listing, version, findings);
+  const deferred =
+    version === null || findings.length > 0 ? null : await deferTables(listing, version, deferAboveBytes);
+  const tables = deferred ?? (await surveyTables(listing, version, onProgress));
   const suspectRanges: KeyRange[] = version === null ? [EVERYTHING] : [];
   for (const { path, ref, verdict } of tables) {
     if (verdict.kind === 'intact') continue;
@@ -77,7 +83,8 @@ export async function surveyStore(
     logs,
     findings,
     suspectRanges: version === null ? [EVERYTHING] : suspectRanges,
-    checkedBytes: tables.reduce((sum, table) => sum + table.sizeBytes, 0),
+    checkedBytes: deferred === null ? tables.reduce((sum, table) => sum + table.sizeBytes, 0) : 0,
+    isDeferred: deferred !== null,
   };
 }
 
@@ -91,7 +98,25 @@ const NOTHING: StoreSurvey = {
   findings: [],
   suspectRanges: [],
   checkedBytes: 0,
+  isDeferred: false,
 };
+
+/** Lists the tables unread. Returns null if they are small together, or if one does not have its size. */
+async function deferTables(
+  { directory, tables }: StoreListing,
+  version: StoreVersion,
+  aboveBytes: number,
+): Promise<readonly SurveyedTable[] | null> {
+  if (version.tables.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) <= aboveBytes) return null;
+  const found = await Promise.all(
+    version.tables.map(async (ref): Promise<SurveyedTable> => {
+      const path = join(directory, tables.get(ref.number) ?? `${ref.number}.ldb`);
+      const sizeBytes = (await stat(path).catch(() => null))?.size ?? 0;
+      return { path, sizeBytes, ref, verdict: { kind: 'intact', index: [] } };
+    }),
+  );
+  return found.every(({ sizeBytes, ref }) => sizeBytes === ref?.sizeBytes) ? found : null;
+}
 
 async function surveyTables(
   { directory, tables }: StoreListing,

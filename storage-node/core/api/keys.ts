@@ -269,6 +269,7 @@ export const HARD_STATE = {
   peerPrefix: 'peer/',
   /** Records why this node may have lost a promise or acknowledgement. It is deleted after recovery. */
   markSuspect: 'node/doubt',
+  scrub: 'node/scrub',
 } as const;
 
 /**

@@ -1,0 +1,151 @@
+/**
+ * The tables that a start has not checked, so that a large store opens at once. Each is checked when a read
+ * depends on it, and a background pass checks the rest.
+ *
+ * Invariants
+ * 1. A read depends on the tables that cover its keys. A range also depends on their neighbours, because LevelDB
+ *    merges the first entry of those.
+ * 2. Every read depends on the tables that a compaction has consumed, because a damaged key can disorder its
+ *    output anywhere. LevelDB appends to its MANIFEST before it reads from that output.
+ * 3. After one fault, no read is confirmed.
+ */
+import { readFileSync, statSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { compareKeys } from '../../core/api/keys.ts';
+import { readLog } from './log-format.ts';
+import type { TableLinks } from './table-links.ts';
+import { replayVersionEdits, type TableRef } from './version-edits.ts';
+
+export interface DeferredTable {
+  readonly path: string;
+  readonly ref: TableRef;
+}
+
+export class UncheckedTables {
+  readonly #directory: string;
+  readonly #links: TableLinks;
+  /** Each of these lists is in key order and without overlaps. */
+  readonly #levels: readonly (readonly DeferredTable[])[];
+  /** The tables that are not yet known to be intact, with their running checks. */
+  readonly #pending: Map<DeferredTable, Promise<void> | null>;
+  #consumed: Promise<void> = Promise.resolve();
+  #manifest: { readonly path: string; readonly sizeBytes: number } | null = null;
+  #fault: TidemarkError | null = null;
+
+  constructor(directory: string, links: TableLinks, tables: readonly DeferredTable[]) {
+    this.#directory = directory;
+    this.#links = links;
+    this.#levels = levelsOf(tables);
+    this.#pending = new Map(tables.map((table) => [table, null]));
+  }
+
+  get isDone(): boolean {
+    return this.#pending.size === 0;
+  }
+
+  get hasFault(): boolean {
+    return this.#fault !== null;
+  }
+
+  /** Confirms a read of single keys that has just returned. Rejects with CORRUPT if it may be wrong. */
+  confirmKeys(keys: readonly Uint8Array[]): Promise<void> {
+    return this.#confirm(keys.flatMap((key) => this.#covering(key, key, 0)));
+  }
+
+  /** The same for a read of all keys from `first` through `last`. */
+  confirmRange(first: Uint8Array, last: Uint8Array): Promise<void> {
+    return this.#confirm(this.#covering(first, last, 1));
+  }
+
+  /** Checks one more table, and returns its size. Rejects with CORRUPT if it is damaged. */
+  async checkNext(): Promise<number> {
+    const [table] = this.#pending.keys();
+    if (table !== undefined) await this.#check(table);
+    return table?.ref.sizeBytes ?? 0;
+  }
+
+  /** Must be called after LevelDB is closed. */
+  async close(): Promise<void> {
+    await Promise.allSettled(this.#pending.values());
+    if (this.isDone) await this.#links.clear();
+    else if (!this.hasFault) await this.#links.noteCleanEnd();
+  }
+
+  async #confirm(tables: readonly DeferredTable[]): Promise<void> {
+    await this.#checkConsumed();
+    await this.#checkAll(tables);
+    if (this.#fault !== null) throw this.#fault;
+  }
+
+  #checkConsumed(): Promise<void> {
+    const path =
+      this.#manifest?.path ??
+      join(this.#directory, readFileSync(join(this.#directory, 'CURRENT'), 'latin1').trim());
+    const sizeBytes = statSync(path).size;
+    if (sizeBytes !== this.#manifest?.sizeBytes) {
+      const { tables } = replayVersionEdits(readLog(readFileSync(path)).records.map(({ data }) => data));
+      const live = new Set(tables.map(({ number }) => number));
+      this.#manifest = { path, sizeBytes };
+      this.#consumed = this.#checkAll([...this.#pending.keys()].filter(({ ref }) => !live.has(ref.number)));
+    }
+    return this.#consumed;
+  }
+
+  /** Checks one table at a time, because each is read into memory. */
+  async #checkAll(tables: readonly DeferredTable[]): Promise<void> {
+    for (const table of tables) if (this.#pending.has(table)) await this.#check(table);
+  }
+
+  #check(table: DeferredTable): Promise<void> {
+    const checking = this.#pending.get(table) ?? this.#inspect(table);
+    this.#pending.set(table, checking);
+    return checking;
+  }
+
+  async #inspect(table: DeferredTable): Promise<void> {
+    const name = basename(table.path);
+    const fault = await this.#links.faultOf(name);
+    if (fault !== null) {
+      this.#fault ??= new TidemarkError('CORRUPT', `table ${name} of the store: ${fault} damaged`);
+      throw this.#fault;
+    }
+    await this.#links.remove(name);
+    this.#pending.delete(table);
+    if (this.isDone) await this.#links.noteCleanEnd();
+  }
+
+  #covering(first: Uint8Array, last: Uint8Array, neighbours: number): DeferredTable[] {
+    return this.#levels.flatMap((level) => {
+      const from = countWhile(level, ({ ref }) => compareKeys(ref.largest, first) < 0);
+      const to = countWhile(level, ({ ref }) => compareKeys(ref.smallest, last) <= 0);
+      return level.slice(Math.max(0, from - neighbours), to + neighbours);
+    });
+  }
+}
+
+/** The tables of level 0 overlap, so each forms its own list. */
+function levelsOf(tables: readonly DeferredTable[]): DeferredTable[][] {
+  const levels = new Map<number, DeferredTable[]>();
+  for (const table of tables) {
+    const id = table.ref.level === 0 ? -table.ref.number : table.ref.level;
+    const level = levels.get(id) ?? [];
+    level.push(table);
+    levels.set(id, level);
+  }
+  // The versions of one key may continue in the next table.
+  const byKeys = (a: DeferredTable, b: DeferredTable): number =>
+    compareKeys(a.ref.smallest, b.ref.smallest) || compareKeys(a.ref.largest, b.ref.largest);
+  return [...levels.values()].map((level) => level.sort(byKeys));
+}
+
+/** Returns the length of the prefix for which `holds` is true, by binary search. */
+function countWhile(tables: readonly DeferredTable[], holds: (table: DeferredTable) => boolean): number {
+  let [low, high] = [0, tables.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (holds(tables[middle] as DeferredTable)) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
