@@ -25,7 +25,7 @@ const TYPE = { undefined: 0, integer: 1, real: 2, text: 3, blob: 4, null: 5 } as
 const TABLE = 0x54;
 const ROWID = '_rowid_';
 
-/** A changeset is held in memory twice, here and in SQLite. */
+/** The most that a writer holds in memory. */
 const MAX_CHANGESET_BYTES = 64 * MIB;
 const CHUNK_BYTES = MIB / 4;
 
@@ -86,6 +86,15 @@ export class ChangesetWriter {
 
   bytes(): Uint8Array {
     return Buffer.concat([...this.#chunks, this.#chunk.subarray(0, this.#chunkBytes)]);
+  }
+
+  /** Returns the bytes so far, and forgets them. The changeset continues with the next call. */
+  take(): Uint8Array {
+    const bytes = this.bytes();
+    this.#chunks.length = 0;
+    this.#chunkBytes = 0;
+    this.#bytes = 0;
+    return bytes;
   }
 
   #startTable(table: ComparedTable): void {

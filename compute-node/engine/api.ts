@@ -208,14 +208,23 @@ export interface ChangesetOutcome {
   readonly conflictCount: number;
 }
 
+/** The bytes of changeset `id` from `offset` on. */
+export interface ChangesetPart {
+  readonly id: number;
+  readonly offset: number;
+  readonly bytes: Uint8Array;
+}
+
 /** A connection that can also apply changesets. */
 export interface MergeConnection extends EngineConnection {
+  /** Keeps a part that is not the last one in a scratch file. Rejects with a SqlFailure if there is no space. */
+  stageChangeset(part: ChangesetPart): Promise<void>;
   /**
    * Applies a changeset of SQLite's session extension in the open write transaction, which stays open.
    * Conflicts are returned, not thrown. If the changeset cannot be applied at all, rejects with a SqlFailure
    * and applies none of it.
    */
-  applyChangeset(changeset: Uint8Array, policy: ConflictPolicy): Promise<ChangesetOutcome>;
+  applyChangeset(lastPart: ChangesetPart, policy: ConflictPolicy): Promise<ChangesetOutcome>;
 }
 
 /** A statement's error, thrown by calls that have no event stream (runScript, describe). */

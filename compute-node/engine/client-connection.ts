@@ -8,6 +8,7 @@ import type { Lsn } from '../../src/log/lsn.ts';
 import type { VolumeLog } from '../log/volume-log.ts';
 import {
   type ChangesetOutcome,
+  type ChangesetPart,
   type ConflictPolicy,
   type MergeConnection,
   type BatchResult,
@@ -117,8 +118,17 @@ export class ClientConnection implements MergeConnection {
     return done.description;
   }
 
-  async applyChangeset(changeset: Uint8Array, policy: ConflictPolicy): Promise<ChangesetOutcome> {
-    const source: BatchSource = { kind: 'changeset', changeset, policy };
+  async stageChangeset(part: ChangesetPart): Promise<void> {
+    const { done } = await this.#run(
+      { kind: 'changeset', part, policy: null },
+      { consistency: 'strong' },
+      null,
+    );
+    if (done.error !== null) throw new SqlFailure(done.error);
+  }
+
+  async applyChangeset(part: ChangesetPart, policy: ConflictPolicy): Promise<ChangesetOutcome> {
+    const source: BatchSource = { kind: 'changeset', part, policy };
     const { done } = await this.#run(source, { consistency: 'strong' }, null);
     if (done.error !== null) throw new SqlFailure(done.error);
     assert(done.changeset !== null, 'applying a changeset returned no outcome');

@@ -74,7 +74,7 @@ function needsNoPacking(message: Message): boolean {
 }
 
 function isLargeSource(source: BatchSource): boolean {
-  if (source.kind === 'changeset') return source.changeset.length > MAX_PACKED_BYTES;
+  if (source.kind === 'changeset') return source.part.bytes.length > MAX_PACKED_BYTES;
   if (source.kind !== 'steps') return source.sql.length > MAX_PACKED_BYTES;
   let length = 0;
   for (const { statement } of source.steps) length += statementLength(statement);

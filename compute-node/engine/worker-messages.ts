@@ -11,6 +11,7 @@ import type { Lsn } from '../../src/log/lsn.ts';
 import type { WriteObstacle } from '../log/write-obstacle.ts';
 import type {
   ChangesetOutcome,
+  ChangesetPart,
   ConflictPolicy,
   EngineLimits,
   BatchEvent,
@@ -116,7 +117,8 @@ export type BatchSource =
   | { readonly kind: 'steps'; readonly steps: readonly Step[] }
   | { readonly kind: 'script'; readonly sql: string }
   | { readonly kind: 'describe'; readonly sql: string }
-  | { readonly kind: 'changeset'; readonly changeset: Uint8Array; readonly policy: ConflictPolicy };
+  /** Without a policy, the part is only staged. */
+  | { readonly kind: 'changeset'; readonly part: ChangesetPart; readonly policy: ConflictPolicy | null };
 
 /**
  * A read-only statement that a reader thread runs as the writer thread would have: with the client's

@@ -6,6 +6,7 @@ import { merge } from '../../compute-node/diff/merge/merge.ts';
 import type { MergeOutcome } from '../../compute-node/diff/merge/outcome.ts';
 import type { Row } from '../../compute-node/diff/side.ts';
 import {
+  type ChangesetPart,
   type ConflictPolicy,
   type RunOptions,
   SqlFailure,
@@ -108,8 +109,8 @@ export class Branches {
         failingAsEngine(target, () => target.run(sql));
         return { lsn: 1 };
       },
-      applyChangeset: async (changeset: Uint8Array, conflictPolicy: ConflictPolicy) => {
-        const applied = applier.apply(target.db, changeset, conflictPolicy);
+      applyChangeset: async ({ bytes }: ChangesetPart, conflictPolicy: ConflictPolicy) => {
+        const applied = applier.apply(target.db, bytes, conflictPolicy);
         if (applied.code !== 0) throw new Error(`the changeset failed with code ${applied.code}`);
         return applied;
       },

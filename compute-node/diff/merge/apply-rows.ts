@@ -1,32 +1,33 @@
 /** Applies the source's row changes to the target as a changeset, in the open transaction. */
 import type { ChangesetConflict, ConflictPolicy, MergeConnection } from '../../engine/api.ts';
-import { ChangesetWriter, changesetColumns } from '../changeset.ts';
+import { changesetColumns } from '../changeset.ts';
 import { type MergeChanges, rowName } from './changes.ts';
+import { MergeChangeset } from './merge-changeset.ts';
 import type { Conflicts, MergeConflict } from '../migration/conflicts.ts';
 
 export type AppliedRows = Omit<Conflicts, 'add'>;
 
 export async function applyChanges(
   connection: MergeConnection,
-  { writer, tables, updated }: MergeChanges,
+  { changeset, tables, updated }: MergeChanges,
   policy: ConflictPolicy,
 ): Promise<AppliedRows> {
-  if (writer.sizeBytes === 0) return { listed: [], count: 0, unsettled: 0 };
-  const reported = await connection.applyChangeset(writer.bytes(), policy);
+  if (changeset.isEmpty) return { listed: [], count: 0, unsettled: 0 };
+  const reported = await changeset.apply(policy);
   const byName = new Map([...tables.keys()].map((table) => [table.name, table]));
   let { conflictCount } = reported;
   let unsettled = policy === 'abort' ? conflictCount : count(reported.conflicts, UNSETTLED[policy]);
   // The kinds of conflicts beyond the reported list are unknown, so all conflicts count as unresolved.
   if (policy !== 'abort' && conflictCount > reported.conflicts.length) unsettled = conflictCount;
   if (policy === 'theirs' && unsettled === 0) {
-    const again = new ChangesetWriter();
+    const again = new MergeChangeset(connection);
     for (const conflict of reported.conflicts) {
       if (conflict.kind !== 'gone' || conflict.table === null) continue;
       const row = updated.get(rowName(conflict.table, conflict.key));
-      if (row !== undefined) again.add(row.table, { ...row.change, kind: 'insert', before: null });
+      if (row !== undefined) again.writer.add(row.table, { ...row.change, kind: 'insert', before: null });
     }
-    if (again.sizeBytes > 0) {
-      const more = await connection.applyChangeset(again.bytes(), 'abort');
+    if (!again.isEmpty) {
+      const more = await again.apply('abort');
       conflictCount += more.conflictCount;
       unsettled += more.conflictCount;
     }

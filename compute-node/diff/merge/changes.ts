@@ -1,19 +1,19 @@
 /** Collects the source's changes since the merge base, in the shape that the merged tables will have. */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
-import type { ConflictPolicy } from '../../engine/api.ts';
-import { ChangesetWriter } from '../changeset.ts';
+import type { ConflictPolicy, MergeConnection } from '../../engine/api.ts';
 import type { DiffEvent } from '../diff.ts';
 import type { Projector } from '../migration/projector.ts';
 import type { NumberChange } from '../numbers.ts';
 import { type ComparedTable, type RowChange, isSameValue, sizeOfRow, textOfRow } from '../rows.ts';
 import type { Row } from '../side.ts';
 import { ContentChanges } from './by-content.ts';
+import { MergeChangeset } from './merge-changeset.ts';
 
 export interface MergeChanges {
-  readonly writer: ChangesetWriter;
+  readonly changeset: MergeChangeset;
   /** The changes to each shadow table, which are applied whole or not at all (virtual-tables.ts). */
-  readonly shadows: ReadonlyMap<string, ChangesetWriter>;
+  readonly shadows: ReadonlyMap<string, MergeChangeset>;
   /** The changes to each table's rows that no key identifies. */
   readonly byContent: ReadonlyMap<string, ContentChanges>;
   readonly numbers: readonly NumberChange[];
@@ -34,13 +34,14 @@ function tooManyUpdates(): TidemarkError {
 
 /** `renumbered` has the tables whose rows are matched by content, and says if the source may have renumbered them. */
 export async function collectChanges(
+  connection: MergeConnection,
   events: AsyncIterable<DiffEvent>,
   projector: Projector,
   policy: ConflictPolicy,
   renumbered: ReadonlyMap<string, boolean>,
 ): Promise<MergeChanges> {
-  const writer = new ChangesetWriter();
-  const shadows = new Map<string, ChangesetWriter>();
+  const changeset = new MergeChangeset(connection);
+  const shadows = new Map<string, MergeChangeset>();
   const byContent = new Map<string, ContentChanges>();
   const numbers: NumberChange[] = [];
   const tables = new Map<ComparedTable, { inserts: number; updates: number; deletes: number }>();
@@ -61,12 +62,14 @@ export async function collectChanges(
     counts[`${change.kind}s`] += 1;
     if (event.kind === 'skipped') continue;
     if (table.shapes[1]?.isShadow === true) {
-      const own = shadows.get(table.name) ?? new ChangesetWriter();
+      const own = shadows.get(table.name) ?? new MergeChangeset(connection);
       shadows.set(table.name, own);
-      own.add(table, change);
+      own.writer.add(table, change);
+      if (own.isFull) await own.stage();
       continue;
     }
-    writer.add(table, change, guardedColumns(table, change));
+    changeset.writer.add(table, change, guardedColumns(table, change));
+    if (changeset.isFull) await changeset.stage();
     if (policy !== 'theirs' || change.kind !== 'update' || change.after === null) continue;
     updated.set(rowName(table.name, change.key), { table, change: { ...change, before: null } });
     updatedBytes += sizeOfRow(change.after);
@@ -80,7 +83,7 @@ export async function collectChanges(
     tables.delete(table);
     byContent.delete(table.name);
   }
-  const { firstLeftOut } = writer;
+  const { firstLeftOut } = changeset.writer;
   if (firstLeftOut !== null) {
     throw new TidemarkError(
       'UNSUPPORTED',
@@ -90,7 +93,7 @@ export async function collectChanges(
       },
     );
   }
-  return { writer, shadows, byContent, numbers, tables, updated };
+  return { changeset, shadows, byContent, numbers, tables, updated };
 }
 
 /**

@@ -154,7 +154,7 @@ async function tryMerge(
     }
     const projector = new Projector(plan, sides, policy, new Set(renumbered.keys()));
     const events = differences.comparePoints(lineage, base, theirs, null, projector.projections);
-    const changes = await collectChanges(events, projector, policy, renumbered);
+    const changes = await collectChanges(connection, events, projector, policy, renumbered);
     return await mergeInTransaction(connection, {
       ...{ sides, plan, projector, changes, policy, dryRun, schemaVersion, untouched, targetChanges },
       sourceChanges: (table, projections) =>

@@ -80,7 +80,7 @@ export async function mergeInTransaction(
     await refuseBrokenDependents(side, plan);
     if (plan.changes.length > 0) await refuseUnindexedForeignKeys(side, sides);
     if (rows.unsettled + violations.count === 0)
-      await virtualTables.apply(connection, side, schema, new Set(rows.listed.map(({ table }) => table)));
+      await virtualTables.apply(side, schema, new Set(rows.listed.map(({ table }) => table)));
     const numbers = await mergeNumbers(side, schema, changes.numbers, policy);
 
     const isChecked = checksAtEnd && violations.count === 0;

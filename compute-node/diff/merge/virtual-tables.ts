@@ -5,7 +5,7 @@
  * content table, or the merge is refused.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
-import type { ConflictPolicy, MergeConnection } from '../../engine/api.ts';
+import type { ConflictPolicy } from '../../engine/api.ts';
 import { quoted } from '../../engine/sql/names.ts';
 import { tokensOf } from '../../engine/sql/tokens.ts';
 import { isSameSql } from '../definitions.ts';
@@ -64,12 +64,7 @@ export class VirtualTables {
   }
 
   /** `conflicting` names the tables in which a policy has discarded changes. */
-  async apply(
-    connection: MergeConnection,
-    merged: DiffSide,
-    schema: Schema,
-    conflicting: ReadonlySet<string | null>,
-  ): Promise<void> {
+  async apply(merged: DiffSide, schema: Schema, conflicting: ReadonlySet<string | null>): Promise<void> {
     const { changes, plan, policy } = this.#merge;
     const declared = this.#decisions.flatMap(({ indexed }) => indexed);
     const misplaced = new Set<string>();
@@ -90,9 +85,9 @@ export class VirtualTables {
       const copied = shadowsOf(plan.schemas.source, table.name).filter(
         ({ name }) => !isStale || name.endsWith('_config'),
       );
-      for (const writer of copied.flatMap(({ name }) => changes.shadows.get(name) ?? [])) {
+      for (const changeset of copied.flatMap(({ name }) => changes.shadows.get(name) ?? [])) {
         // A virtual table that was just created has initial rows, which the source's replace.
-        await connection.applyChangeset(writer.bytes(), 'theirs');
+        await changeset.apply('theirs');
       }
       if (isStale)
         await queryOne(

@@ -14,6 +14,7 @@
 import { assertNever } from '../../../src/base/assert.ts';
 import {
   type ChangesetOutcome,
+  type ChangesetPart,
   type ConflictPolicy,
   type EngineLimits,
   NOTHING_DONE,
@@ -105,7 +106,8 @@ export class BatchExecution {
           yield* this.#read(source.read);
           return;
         case 'changeset':
-          changeset = this.#applyChangeset(source.changeset, source.policy);
+          if (source.policy === null) this.#connection.changesets.add(source.part);
+          else changeset = this.#applyChangeset(source.part, source.policy);
           break;
         default:
           assertNever(source, 'program');
@@ -366,7 +368,7 @@ export class BatchExecution {
   }
 
   /** Applies a changeset. The transaction obtained the writer lock and a writable volume when it began. */
-  #applyChangeset(changeset: Uint8Array, policy: ConflictPolicy): ChangesetOutcome {
+  #applyChangeset(last: ChangesetPart, policy: ConflictPolicy): ChangesetOutcome {
     const handle = this.#handle();
     if (handle.isAutocommit || !this.#connection.holdsWriterLock()) {
       throw failure('SQLITE_MISUSE', 'a changeset must be applied in a write transaction');
@@ -374,7 +376,7 @@ export class BatchExecution {
     this.#timeSlice.startClock(false);
     try {
       this.#refuseStopped('');
-      return handle.applyChangeset(changeset, policy);
+      return this.#connection.changesets.use(last, (changeset) => handle.applyChangeset(changeset, policy));
     } finally {
       this.output.touch();
       this.#timeSlice.stopClock();

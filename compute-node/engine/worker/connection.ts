@@ -6,6 +6,7 @@ import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import type { SqlFailure, SqlRole } from '../api.ts';
 import type { ClientMemory } from '../client-memory.ts';
 import type { ModelAccess, ModelResponse } from '../model-calls.ts';
+import type { ScratchSpace } from '../scratch/scratch-space.ts';
 import type { OffloadedRead, BatchSource, ReadEnded } from '../worker-messages.ts';
 import type { Output } from './output.ts';
 import { CONCURRENT_IDLE_MS, type Concurrency } from './concurrent/concurrency.ts';
@@ -14,6 +15,7 @@ import type { ReadClock } from './read-clock.ts';
 import type { Task } from './scheduler.ts';
 import { failure, TIME_SLICE_EXCEEDED } from './sqlite/sql-errors.ts';
 import type { HandleUser, SqlHandle } from './handle/sql-handle.ts';
+import { StagedChangesets } from './staged-changesets.ts';
 import type { WriterLock } from './writer-lock.ts';
 
 export interface QueuedBatch {
@@ -51,6 +53,7 @@ export interface ConnectionEnvironment {
   readonly writerLock: WriterLock<Connection>;
   readonly openTransactions: Set<Connection>;
   readonly concurrency: Concurrency;
+  readonly scratch: ScratchSpace;
   nowMs(): number;
   isInterrupted(slot: number, run: number): boolean;
   leaseHandle(connection: Connection): SqlHandle;
@@ -75,6 +78,7 @@ export class Connection implements HandleUser, TransactionOwner {
   /** The declared models, or null if there are none or the connection is not a client's. */
   readonly models: readonly ModelAccess[] | null;
   readonly queue: QueuedBatch[] = [];
+  readonly changesets: StagedChangesets;
   readonly #env: ConnectionEnvironment;
   readonly #isApplier: boolean;
   #handle: SqlHandle | null = null;
@@ -125,6 +129,7 @@ export class Connection implements HandleUser, TransactionOwner {
     this.role = role;
     this.models = models ?? null;
     this.#isApplier = isApplier;
+    this.changesets = new StagedChangesets(env.scratch);
   }
 
   /** Returns the SQLite handle, leasing one on first use. May throw SqlFailure. */

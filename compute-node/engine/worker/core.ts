@@ -165,6 +165,7 @@ export class EngineCore {
       writerLock: this.#writerLock,
       openTransactions: this.#openTransactions,
       concurrency: this.#concurrency,
+      scratch: this.#scratch,
       nowMs: () => host.nowMs(),
       isInterrupted: (slot, run) => host.isInterrupted(slot, run),
       leaseHandle: (connection) => this.#handles.lease(connection),
@@ -464,6 +465,7 @@ export class EngineCore {
 
   #forget(connection: Connection): void {
     this.#giveHandleBack(connection);
+    connection.changesets.close();
     this.#connections.delete(connection.id);
   }
 

@@ -7,6 +7,7 @@ import {
   type BatchEvent,
   type BatchResult,
   type ChangesetOutcome,
+  type ChangesetPart,
   type ConflictPolicy,
   type ConnectOptions,
   type Engine,
@@ -42,8 +43,9 @@ export class GatedEngine extends WrappedEngine {
   override async connectToMerge(): Promise<MergeConnection> {
     const connection = await super.connectToMerge();
     return Object.assign(new GatedConnection(connection, this.#gate), {
-      applyChangeset: (changeset: Uint8Array, policy: ConflictPolicy): Promise<ChangesetOutcome> =>
-        connection.applyChangeset(changeset, policy),
+      stageChangeset: (part: ChangesetPart): Promise<void> => connection.stageChangeset(part),
+      applyChangeset: (lastPart: ChangesetPart, policy: ConflictPolicy): Promise<ChangesetOutcome> =>
+        connection.applyChangeset(lastPart, policy),
     });
   }
 

@@ -8,6 +8,7 @@
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import type { ChangesetConflict, ConflictPolicy, SqlValue } from '../../api.ts';
 import { decodeExactText } from '../../exact-text.ts';
+import type { ByteFile } from '../../scratch/byte-file.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 
 const CONFLICT = { data: 1, notFound: 2, conflict: 3, constraint: 4, foreignKey: 5 } as const;
@@ -19,6 +20,7 @@ const OPERATION = { delete: 9, insert: 18, update: 23 } as const;
  */
 const NO_FOREIGN_KEY_ACTIONS = 8;
 const VALUE_TYPE = { integer: 1, real: 2, text: 3, blob: 4 } as const;
+const CODE_IO_ERROR = 10;
 const DBCONFIG_ENABLE_TRIGGER = 1003;
 const DBCONFIG_DEFENSIVE = 1010;
 /** At most this many conflicts are reported in detail. The rest are only counted. */
@@ -36,17 +38,26 @@ interface Applying {
   count: number;
 }
 
+/** A changeset that SQLite reads from a scratch file. */
+interface Input {
+  readonly file: ByteFile;
+  offset: number;
+  error: Error | null;
+}
+
 export class ChangesetApplier {
   readonly #lib: SqliteLibrary;
   #callback: Pointer | null = null;
+  #inputCallback: Pointer | null = null;
   #applying: Applying | null = null;
+  #input: Input | null = null;
 
   constructor(lib: SqliteLibrary) {
     this.#lib = lib;
   }
 
   /** Applies the changeset without firing triggers, because it already contains their effects. */
-  apply(db: Pointer, changeset: Uint8Array, policy: ConflictPolicy): AppliedChangeset {
+  apply(db: Pointer, changeset: Uint8Array | ByteFile, policy: ConflictPolicy): AppliedChangeset {
     const lib = this.#lib;
     const { capi } = lib.sqlite3;
     this.#callback ??= lib.callback('i(pip)', (_context: Pointer, kind: number, change: Pointer) =>
@@ -54,30 +65,80 @@ export class ChangesetApplier {
     );
     const applying: Applying = { policy, conflicts: [], count: 0 };
     this.#applying = applying;
-    const at = lib.allocate(Math.max(1, changeset.length));
     capi.sqlite3_db_config(db, DBCONFIG_ENABLE_TRIGGER as never, 0, 0);
     // The shadow tables of virtual tables are writable only with defensive mode off.
     capi.sqlite3_db_config(db, DBCONFIG_DEFENSIVE as never, 0, 0);
     try {
-      lib.heap.set(changeset, at);
-      const code = lib.c.sqlite3changeset_apply_v2(
+      const code =
+        changeset instanceof Uint8Array
+          ? this.#applyBytes(db, changeset, this.#callback)
+          : this.#applyFile(db, changeset, this.#callback);
+      return { code, conflicts: applying.conflicts, conflictCount: applying.count };
+    } finally {
+      capi.sqlite3_db_config(db, DBCONFIG_DEFENSIVE as never, 1, 0);
+      capi.sqlite3_db_config(db, DBCONFIG_ENABLE_TRIGGER as never, 1, 0);
+      this.#applying = null;
+    }
+  }
+
+  #applyBytes(db: Pointer, bytes: Uint8Array, onConflict: Pointer): number {
+    const lib = this.#lib;
+    const at = lib.allocate(Math.max(1, bytes.length));
+    try {
+      lib.heap.set(bytes, at);
+      return lib.c.sqlite3changeset_apply_v2(
         db,
-        changeset.length,
+        bytes.length,
         at,
         0,
-        this.#callback,
+        onConflict,
         0,
         0,
         0,
         NO_FOREIGN_KEY_ACTIONS,
       );
-      return { code, conflicts: applying.conflicts, conflictCount: applying.count };
     } finally {
-      capi.sqlite3_db_config(db, DBCONFIG_DEFENSIVE as never, 1, 0);
-      capi.sqlite3_db_config(db, DBCONFIG_ENABLE_TRIGGER as never, 1, 0);
       lib.c.sqlite3_free(at);
-      this.#applying = null;
     }
+  }
+
+  #applyFile(db: Pointer, file: ByteFile, onConflict: Pointer): number {
+    const lib = this.#lib;
+    this.#inputCallback ??= lib.callback('i(ppp)', (_context: Pointer, into: Pointer, length: Pointer) =>
+      this.#onInput(into, length),
+    );
+    const input: Input = { file, offset: 0, error: null };
+    this.#input = input;
+    const code = lib.c.sqlite3changeset_apply_v2_strm(
+      db,
+      this.#inputCallback,
+      0,
+      0,
+      onConflict,
+      0,
+      0,
+      0,
+      NO_FOREIGN_KEY_ACTIONS,
+    );
+    this.#input = null;
+    if (input.error !== null) throw input.error;
+    return code;
+  }
+
+  /** Supplies up to `*length` bytes. A failure makes SQLite undo what it has applied. */
+  #onInput(into: Pointer, length: Pointer): number {
+    const lib = this.#lib;
+    const input = this.#input as Input;
+    const count = Math.min(lib.pointer(length), input.file.sizeBytes - input.offset);
+    try {
+      input.file.read(lib.bytes(into, count), input.offset);
+    } catch (error) {
+      input.error = error as Error;
+      return CODE_IO_ERROR;
+    }
+    input.offset += count;
+    lib.view.setInt32(length, count, true);
+    return 0;
   }
 
   #onConflict(kind: number, change: Pointer): number {

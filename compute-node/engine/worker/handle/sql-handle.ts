@@ -10,6 +10,7 @@
 import { assert } from '../../../../src/base/assert.ts';
 import type { TidemarkError } from '../../../../src/base/errors.ts';
 import { type Lsn, NO_LSN, toLsn } from '../../../../src/log/lsn.ts';
+import type { ByteFile } from '../../scratch/byte-file.ts';
 import type { ChangesetOutcome, ConflictPolicy, SqlFailure, SqlRole, SqlValue } from '../../api.ts';
 import type { ClientMemory } from '../../client-memory.ts';
 import type { PragmaResult, PragmaSettings } from '../sqlite/pragmas.ts';
@@ -346,7 +347,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   }
 
   /** Applies a changeset in the open transaction. */
-  applyChangeset(changeset: Uint8Array, policy: ConflictPolicy): ChangesetOutcome {
+  applyChangeset(changeset: Uint8Array | ByteFile, policy: ConflictPolicy): ChangesetOutcome {
     this.#reasons.clear();
     const applied = this.#env.changesets.apply(this.#db, changeset, policy);
     if (applied.code !== 0) throw explainChangesetFailure(this.lastError());

@@ -86,6 +86,17 @@ export interface SqliteExports {
     rebaseLength: Pointer,
     flags: number,
   ): number;
+  sqlite3changeset_apply_v2_strm(
+    db: Pointer,
+    input: Pointer,
+    inputContext: Pointer,
+    filter: Pointer,
+    conflict: Pointer,
+    context: Pointer,
+    rebase: Pointer,
+    rebaseLength: Pointer,
+    flags: number,
+  ): number;
   sqlite3changeset_op(
     change: Pointer,
     table: Pointer,

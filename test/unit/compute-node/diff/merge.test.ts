@@ -315,3 +315,39 @@ it.each([
   });
   expect(await rowsOf('ours', 'SELECT * FROM t')).toEqual([]);
 });
+
+describe('a changeset that is staged in parts', () => {
+  const TABLE = `CREATE TABLE big (id INTEGER PRIMARY KEY, place UNIQUE, body);
+    INSERT INTO big VALUES (1, 1, NULL), (2, 2, NULL), (1000, 1000, 'base')`;
+  /** Row 1 can take its place only after row 2 has left it, so SQLite must retry a change that it has read. */
+  const rows = (
+    count: number,
+  ): string => `UPDATE big SET place = 3 WHERE id = 2; UPDATE big SET place = 2 WHERE id = 1;
+    WITH RECURSIVE n(i) AS (SELECT 10 UNION ALL SELECT i + 1 FROM n WHERE i < ${9 + count})
+    INSERT INTO big SELECT i, i, printf('%.*c', 1000000 + i, char(i + 48)) FROM n;
+    UPDATE big SET body = 'theirs' WHERE id = 1000`;
+  const DIGEST =
+    "SELECT id, place, length(body), substr(body, -3), length(replace(body, substr(body, 1, 1), '')) FROM big";
+
+  beforeAll(() => {
+    for (let page = 1; page <= 2_500; page += 1) ALL_PAGES.add(page);
+  });
+
+  it('is applied whole or not at all', async () => {
+    await branch(TABLE, "UPDATE big SET body = 'ours' WHERE id = 1000", rows(9));
+    const before = await rowsOf('ours', DIGEST);
+    expect(await merged('abort')).toMatchObject({ applied: false, conflictCount: 1 });
+    expect(await rowsOf('ours', DIGEST)).toEqual(before);
+    expect(await merged('theirs')).toMatchObject({ applied: true, conflictCount: 1 });
+    expect(await rowsOf('ours', DIGEST)).toEqual(await rowsOf('theirs', DIGEST));
+  });
+
+  it('is refused if a part is missing', async () => {
+    const connection = await volumes.get('ours')!.engine.connectToMerge();
+    await connection.runScript('BEGIN IMMEDIATE', { consistency: 'strong' });
+    const applying = connection.applyChangeset({ id: 1, offset: 10, bytes: new Uint8Array(0) }, 'abort');
+    await expect(applying.finally(() => connection.close())).rejects.toThrow(
+      /a part of the changeset is missing/,
+    );
+  });
+});
