@@ -1,13 +1,15 @@
 /**
  * Runs statements that rewrite a whole database, beside plain SQLite on a file, and compares their results.
- * Another client reads meanwhile. At the end, the primary is killed in the middle of such a commit.
+ * Another client reads meanwhile. At the end, a storage node restarts, and the primary is killed in the middle of such a commit.
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { MIB, PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
+import type { ClusterNode } from '../../src/register/values.ts';
 import { AdminDriver } from '../drivers/admin.ts';
 import { WsConnection, type WsTarget } from '../drivers/ws.ts';
+import { timeRestart } from '../large/restart.ts';
 import { DIGEST, runPlain, STATEMENTS, UPDATE } from '../large/statements.ts';
 import { commitOf, type Watched, watch } from '../large/watch.ts';
 import { ownCluster } from '../own-cluster.ts';
@@ -57,17 +59,22 @@ export const large: Suite = {
       admin,
       target: { ...target, volume: `large-${bytes / MB}` },
     });
+    const [early, late] = own.nodes as [ClusterNode, ClusterNode];
+    const emptyStartMs = await timeRestart(own, early);
     const runs: Sized[] = [];
     for (const bytes of sizes) {
       const run = await measure(setting(bytes), bytes);
       context.found(outcomeOf(run));
       runs.push(run);
     }
+    context.say('Restarting a storage node…');
+    const starts = { emptyMs: emptyStartMs, fullMs: await timeRestart(own, late) };
     const failovers = await measureFailovers(setting(Math.max(...sizes)));
     const [first, second] = runs;
     return {
       tables: [],
       targets: [
+        atMost(`a storage node's start to its first vote at ${Math.max(...sizes) / MB} MB, relative to an empty store`, 2, '×', ratio(starts.fullMs, starts.emptyMs)),
         atMost(
           'failover during a large commit, relative to an idle volume',
           2,
@@ -76,7 +83,7 @@ export const large: Suite = {
         ),
         ...(first === undefined || second === undefined ? [] : growthTargets(first, second)),
       ],
-      results: { failovers },
+      results: { failovers, starts },
     };
   },
 };

@@ -1,0 +1,33 @@
+/** Restarts a storage node, and measures the time from the start of its new process to its first vote. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
+import { incarnationCounter } from '../../src/log/incarnation.ts';
+import type { ClusterNode } from '../../src/register/values.ts';
+import { untilAtRest } from '../process-io.ts';
+import type { OwnCluster } from '../suite.ts';
+
+const POLL_MS = 20;
+const STATUS_TIMEOUT_MS = 2_000;
+
+export async function timeRestart(own: OwnCluster, node: ClusterNode): Promise<number> {
+  await untilAtRest(own.storagePids);
+  const before = own.pid(node.nodeId);
+  process.kill(before, 'SIGTERM');
+  while (own.pid(node.nodeId) === before) await sleep(POLL_MS);
+  const startMs = performance.now();
+  while (!(await isVoting(node))) await sleep(POLL_MS);
+  return performance.now() - startMs;
+}
+
+/** Each attempt has its own client, because a client waits longer after every failed connection. */
+async function isVoting({ address }: ClusterNode): Promise<boolean> {
+  const client = new GrpcStorageNodeClient({ address });
+  try {
+    const { incarnation, segments } = await client.call('status', { clusterId: '' }, { timeoutMs: STATUS_TIMEOUT_MS });
+    return incarnationCounter(incarnation) > 0 && segments.every(({ quarantined }) => !quarantined);
+  } catch {
+    return false;
+  } finally {
+    client.close();
+  }
+}
