@@ -23,7 +23,11 @@ export async function timeRestart(own: OwnCluster, node: ClusterNode): Promise<n
 async function isVoting({ address }: ClusterNode): Promise<boolean> {
   const client = new GrpcStorageNodeClient({ address });
   try {
-    const { incarnation, segments } = await client.call('status', { clusterId: '' }, { timeoutMs: STATUS_TIMEOUT_MS });
+    const { incarnation, segments } = await client.call(
+      'status',
+      { clusterId: '' },
+      { timeoutMs: STATUS_TIMEOUT_MS },
+    );
     return incarnationCounter(incarnation) > 0 && segments.every(({ quarantined }) => !quarantined);
   } catch {
     return false;

@@ -74,7 +74,12 @@ export const large: Suite = {
     return {
       tables: [],
       targets: [
-        atMost(`a storage node's start to its first vote at ${Math.max(...sizes) / MB} MB, relative to an empty store`, 2, '×', ratio(starts.fullMs, starts.emptyMs)),
+        atMost(
+          `a storage node's start to its first vote at ${Math.max(...sizes) / MB} MB, relative to an empty store`,
+          2,
+          '×',
+          ratio(starts.fullMs, starts.emptyMs),
+        ),
         atMost(
           'failover during a large commit, relative to an idle volume',
           2,

@@ -1,6 +1,8 @@
 /** Formats running statements for display. */
 import type { RunningStatement } from '../../compute-node/engine/running-batches.ts';
 import type { KilledStatement } from '../../compute-node/server/admin/api.ts';
+import { formatBytes } from '../../src/base/format-bytes.ts';
+import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import { formatDuration } from '../terminal/progress.ts';
 import type { Style } from '../terminal/style.ts';
 import { displayWidth, printable } from '../terminal/width.ts';
@@ -15,19 +17,17 @@ export function statementsText(statements: readonly RunningStatement[], style: S
   if (statements.length === 0) return '';
   const rows = statements
     .slice(0, MAX_SHOWN)
-    .map(({ id, volume, ageMs, waitsFor, commit, sql }) => [
-      id,
-      volume,
-      formatDuration(ageMs),
-      commit === undefined
-        ? (waitsFor ?? '')
-        : `commit (${Math.floor((100 * commit.sentPages) / commit.totalPages)}%)`,
-      lineOf(sql),
-    ]);
+    .map((one) => [one.id, one.volume, formatDuration(one.ageMs), stateOf(one), lineOf(one.sql)]);
   const head = ['id', 'volume', 'age', 'waits for', 'statement'];
   const more = statements.length - rows.length;
   const rest = more === 0 ? '' : `  ${style.dim(`and ${more} more that started later`)}\n`;
   return `\n${style.bold('Running statements')}\n${tableText(head, rows, new Set([2]), style)}${rest}`;
+}
+
+function stateOf({ waitsFor, commit, changedPages }: RunningStatement): string {
+  if (commit !== undefined) return `commit (${Math.floor((100 * commit.sentPages) / commit.totalPages)}%)`;
+  if (waitsFor !== null || changedPages === undefined) return waitsFor ?? '';
+  return `SQLite (${formatBytes(changedPages * PAGE_SIZE_BYTES)} changed)`;
 }
 
 export function killedText({ id, volume, ageMs, sql, ended }: KilledStatement): string {

@@ -15,7 +15,7 @@ import type { Target } from '../client/target.ts';
 import { printable } from '../terminal/width.ts';
 import type { Encoding } from '../text/encodings.ts';
 import { readScript } from '../text/text-file.ts';
-import { type WatchedBatch, watchCommit } from './commit-progress.ts';
+import { type WatchedBatch, watchWrite } from './write-progress.ts';
 import { DOT_COMMANDS, type DotCommand } from './dot-commands.ts';
 import { describeError } from './error-place.ts';
 import { createRenderer } from './render/create.ts';
@@ -106,7 +106,7 @@ export class Shell implements ShellState {
     const startedMs = performance.now();
     const view = new ResultView(this);
     const over = new AbortController();
-    const clearBar = watchCommit(this.options.progress, this.#watched(statements[0]!.text), over.signal);
+    const clearBar = watchWrite(this.options.progress, this.#watched(statements[0]!.text), over.signal);
     try {
       await this.client.run(
         statements.map(({ text }) => ({ sql: text })),

@@ -42,6 +42,7 @@ interface BatchRunOptions {
   readonly credit: (bytes: number) => void;
   /** Cancels the rest of the batch. */
   readonly cancel: () => void;
+  readonly changedPages?: () => number;
   /** Collects the batch's metrics. If absent, none are collected. */
   readonly use?: BatchUse;
   /** Called when the worker has finished the batch, whether or not the result can be delivered. */
@@ -92,6 +93,10 @@ export class BatchRun {
     this.#large = commit;
     this.#options.use?.committed(commit.count * PAGE_SIZE_BYTES);
     this.#cancelLargeIfKilled();
+  }
+
+  get changedPages(): number {
+    return this.#options.changedPages?.() ?? 0;
   }
 
   /** How far a large commit is sent, or null if the batch waits for none. */

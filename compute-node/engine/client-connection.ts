@@ -34,6 +34,8 @@ export interface ConnectionLink {
   send(message: ToWorker): void;
   /** Returns a 32-bit batch id that is unique among the running batches. */
   nextRun(): number;
+  /** Returns the pages that the transaction of batch `run` has changed, if that batch is writing, or else 0. */
+  changedPages(run: number): number;
   /** Interrupts the batch with id `run`, or all of the connection's batches for EVERY_RUN. */
   interrupt(slot: number, run: number): void;
   /** Returns true if a connection other than the lock's owner has requested the writer lock. */
@@ -236,6 +238,7 @@ export class ClientConnection implements MergeConnection {
         }
       },
       cancel: () => this.#cancel(id),
+      changedPages: () => this.#link.changedPages(id),
       onDone: (done) => {
         const { isAutocommit, holdsWriterLock, hasState = false, isLost = false } = done;
         use?.end(done);

@@ -176,6 +176,7 @@ class VolumeEngine implements Engine {
         if (message.kind === 'cancel') this.#readers.cancel(message.connection, message.run);
         else if (message.kind === 'disconnect') this.#readers.cancel(message.connection, null);
       },
+      changedPages: (run) => (shared.get('writingRun') === run ? shared.get('changedPages') : 0),
       nextRun: () => {
         this.#lastRun = this.#lastRun === MAX_RUN ? 1 : this.#lastRun + 1;
         return this.#lastRun;

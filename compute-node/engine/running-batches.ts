@@ -24,6 +24,8 @@ export interface RunningStatement {
    * and null if running or unknown.
    */
   readonly waitsFor: 'client' | 'quorum' | 'model' | null;
+  /** Present while a long statement writes: the pages that its transaction has changed so far. */
+  readonly changedPages?: number;
   /** Present while a large commit is being sent to the storage nodes. */
   readonly commit?: LargeCommitProgress;
   /** The SQL as sent, truncated, with a batch's statements joined. Parameter values are not shown. */
@@ -39,6 +41,7 @@ type ListedSource =
 /** A batch as operators see it, wherever it runs. */
 interface ListedRun {
   readonly waitsFor: RunningStatement['waitsFor'];
+  readonly changedPages?: number;
   readonly commitProgress?: LargeCommitProgress | null;
   /** Settles when the batch has stopped completely. */
   readonly finished: Promise<unknown>;
@@ -126,7 +129,7 @@ export class RunningBatches {
       volume: this.#volume,
       ageMs: Math.round(performance.now() - startMs),
       waitsFor: run.waitsFor,
-      ...(run.commitProgress == null ? {} : { commit: run.commitProgress }),
+      ...progressOf(run),
       sql: textOf(source),
     };
   }
@@ -136,6 +139,14 @@ export class RunningBatches {
 export function wasRunningHere(id: string): boolean {
   const number = numberOf(id);
   return number !== null && number >= 1 && number <= lastNumber;
+}
+
+function progressOf({
+  commitProgress,
+  changedPages = 0,
+}: ListedRun): Pick<RunningStatement, 'commit' | 'changedPages'> {
+  if (commitProgress != null) return { commit: commitProgress };
+  return changedPages > 0 ? { changedPages } : {};
 }
 
 function numberOf(id: string): number | null {

@@ -25,6 +25,9 @@ const WIDE = {
   // The worker counts these two as well.
   replays: 11,
   conflicts: 12,
+  /** The worker names the batch that holds the writer lock, and the pages that its transaction has changed. */
+  writingRun: 13,
+  changedPages: 14,
 } as const;
 export type WideCell = keyof typeof WIDE;
 

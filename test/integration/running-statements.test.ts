@@ -89,6 +89,16 @@ describe('a running statement', () => {
     await response;
   });
 
+  it('shows how many pages it has changed', async () => {
+    const response =
+      pipeline(`CREATE TABLE endless AS WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)
+      SELECT zeroblob(100000) FROM n WHERE i <= 100`);
+    const { id, changedPages } = await running((statement) => (statement.changedPages ?? 0) > 1_000);
+    expect(changedPages).toBeLessThan(2_600);
+    await kill(id);
+    await response;
+  });
+
   it('is killed by its id, and its client learns who killed it', async () => {
     const response = pipeline(COUNTED);
     const { id } = await running();

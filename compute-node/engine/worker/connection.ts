@@ -187,6 +187,11 @@ export class Connection implements HandleUser, TransactionOwner {
     this.#handle?.lendTo(this, null);
   }
 
+  /** The number of pages that the open transaction has changed, except those that only SQLite's cache has. */
+  get changedPages(): number {
+    return this.#handle?.file.changedPages ?? 0;
+  }
+
   get hasState(): boolean {
     return this.#handle?.hasState ?? this.#hadState;
   }

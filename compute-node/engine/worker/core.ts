@@ -536,6 +536,8 @@ export class EngineCore {
     if (nowMs - this.#lastFlushMs < FLUSH_DELAY_MS) return;
     this.#lastFlushMs = nowMs;
     this.#host.flush();
+    const { owner } = this.#writerLock;
+    if (owner?.execution != null) this.#host.showProgress?.(owner.execution.run, owner.changedPages);
   }
 
   /** Serves other clients from inside a long statement, and offloads their reads to reader threads. */

@@ -80,6 +80,11 @@ class ThreadHost implements Host {
     return this.#shared.isInterrupted(slot, run);
   }
 
+  showProgress(run: number, changedPages: number): void {
+    this.#shared.set('changedPages', changedPages);
+    this.#shared.set('writingRun', run);
+  }
+
   post(message: FromWorker): void {
     this.#collected.push(message);
     if (this.#collected.length >= MAX_COLLECTED) this.flush();

@@ -15,6 +15,8 @@ export interface Host {
   /** Requests a `news` message once VDL, mtrBytesTaken or writability has changed. */
   wantUpdates(): void;
   isInterrupted(slot: number, run: number): boolean;
+  /** Shows operators how many pages the transaction of a long batch has changed. */
+  showProgress?(run: number, changedPages: number): void;
   /** Buffers a message, in order, until the next flush. */
   post(message: FromWorker): void;
   flush(): void;

@@ -136,6 +136,10 @@ export class VolumeFile implements Reader {
     if (lsn > this.#newestVersion) this.#newestVersion = lsn;
   }
 
+  get changedPages(): number {
+    return this.#overlay.size;
+  }
+
   isInterrupted(): boolean {
     return this.#owner.isInterrupted();
   }

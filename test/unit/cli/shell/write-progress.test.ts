@@ -1,16 +1,19 @@
 import { expect, it } from 'vitest';
-import { watchCommit } from '../../../../cli/shell/commit-progress.ts';
+import { watchWrite } from '../../../../cli/shell/write-progress.ts';
 
-it("draws the progress of the shell's own large commit, and erases it", async () => {
+it("draws the progress of the shell's own write and its commit, and erases it", async () => {
   let drawn = '';
   const output = { isTTY: true, write: (text: string) => (drawn += text) };
   const running = { id: 'a-1', volume: 'main', ageMs: 9_000, waitsFor: 'quorum' } as const;
+  let own: object = { changedPages: 1_000 };
   const list = async () => [
     { ...running, sql: 'VACUUM', commit: { sentPages: 90, totalPages: 100 } },
-    { ...running, sql: 'DELETE FROM t', commit: { sentPages: 25, totalPages: 100 } },
+    { ...running, sql: 'DELETE FROM t', ...own },
   ];
   const over = new AbortController();
-  const clear = watchCommit(output, { volume: 'main', sql: 'DELETE FROM t', list }, over.signal, 1);
+  const clear = watchWrite(output, { volume: 'main', sql: 'DELETE FROM t', list }, over.signal, 1);
+  await expect.poll(() => drawn).toMatch(/Changing pages .*MiB/);
+  own = { commit: { sentPages: 25, totalPages: 100 } };
   await expect.poll(() => drawn).toMatch(/Committing .* 25%/);
   over.abort();
   clear();
