@@ -82,8 +82,12 @@ export async function holdStandby(context: DeployContext, live: OpenedVolume): P
   const name = standbyNameOf(member);
   await live.log.confirmReadable();
   let standby = await volumes.peek(name)?.catch(() => null);
-  if (standby?.log.volume !== member.standby)
-    standby = await volumes.adopt(await recordOf(context, member.standby, name), modeChanged(name));
+  if (standby?.log.volume !== member.standby) {
+    const record = await recordOf(context, member.standby, name);
+    // That read takes seconds on a node that is cut off. The takeover is forced, and would depose a successor.
+    await live.log.confirmReadable();
+    standby = await volumes.adopt(record, modeChanged(name));
+  }
   // Another primary may have completed a switch meanwhile. The standby would then be live, and must get no steps.
   await live.log.confirmReadable();
   return standby;
