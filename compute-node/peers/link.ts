@@ -124,7 +124,8 @@ export class PeerLink {
   take(volume: string, from: string): PendingFailover {
     const question = this.#nextNumber();
     const taking: PendingTaking = { hasBegun: promised(), isOver: promised() };
-    taking.isOver.promise.catch(() => undefined);
+    // A caller may wait for only one of them, and an unhandled rejection would end the process.
+    for (const { promise } of [taking.hasBegun, taking.isOver]) promise.catch(() => undefined);
     if (this.#lost === null) {
       this.#takings.set(question, taking);
       this.#options.channel.send({ kind: 'take', question, volume, from });

@@ -439,3 +439,17 @@ describe('a large message on a slow link', () => {
     expect([linked.client.hasEnded, linked.engine.closed]).toEqual([true, 1]);
   });
 });
+
+it('a lost link leaves no rejection unhandled if the caller waits only for the end of a failover', async () => {
+  const channel = new Way<ToPrimary, FromPrimary>();
+  const link = new PeerLink({ channel, timers: new Intervals(), onClosed: () => undefined });
+  const unhandled: unknown[] = [];
+  const note = (error: unknown) => unhandled.push(error);
+  process.on('unhandledRejection', note);
+  const { isOver } = link.take('main', 'compute-1');
+  channel.onClosed('the connection broke');
+  await expect(isOver).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+  await new Promise(setImmediate);
+  process.off('unhandledRejection', note);
+  expect(unhandled).toEqual([]);
+});
