@@ -8,7 +8,7 @@ import type { ReadFreeSpace } from '../src/adapters/free-space.ts';
 import type { Logger } from '../src/adapters/logger.ts';
 import { GIB } from '../src/base/limits.ts';
 import type { Clock } from '../src/env/env.ts';
-import { ConfirmedStore } from './adapters/confirmed-store.ts';
+import { ConfirmedStore } from './adapters/leveldb-files/confirmed-store.ts';
 import type { DataDirectory } from './adapters/data-directory.ts';
 import { LevelStore } from './adapters/level-store.ts';
 import { type CheckedStore, checkedStore } from './adapters/leveldb-files/checked-store.ts';

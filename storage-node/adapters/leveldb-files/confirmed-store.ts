@@ -1,7 +1,7 @@
 /** A store that returns the result of a read only after the tables behind it are checked (unchecked-tables.ts). */
-import type { KvEntry, KvOp, KvRange } from '../../src/env/env.ts';
-import type { FileStore } from './encrypted-store.ts';
-import type { UncheckedTables } from './leveldb-files/unchecked-tables.ts';
+import type { KvEntry, KvOp, KvRange } from '../../../src/env/env.ts';
+import type { FileStore } from '../encrypted-store.ts';
+import type { UncheckedTables } from './unchecked-tables.ts';
 
 export class ConfirmedStore implements FileStore {
   readonly #store: FileStore;
