@@ -22,7 +22,7 @@ export interface ScrubReply {
   readonly unequalRanges: number;
   /** The number of suspect pages that currently await repair. */
   readonly pagesInDoubt: number;
-  /** Both times are 0 if no scrub has run since startup. `finishedMicros` is also 0 while one runs. */
+  /** `startedMicros` is 0 if no scrub has run since startup. `finishedMicros` is 0 while one runs. */
   readonly startedMicros: number;
   readonly finishedMicros: number;
   readonly findings: readonly string[];

@@ -67,7 +67,7 @@ export interface StatusReply {
   readonly memoryBytes: number;
   readonly segments: readonly SegmentStatus[];
   readonly refusal: Refusal | null;
-  /** When the last full scrub ended, or 0 if none has since the process started. */
+  /** When the last full scrub ended, or 0 if none has. Below level 6, a restart resets it. */
   readonly lastScrubMicros: number;
   /** The number and total duration of synced writes since the journal was opened. */
   readonly journalWrites: number;
