@@ -1,7 +1,7 @@
 /** Restarts a storage node, and measures the time from the start of its new process to its first vote. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
-import { incarnationCounter } from '../../src/log/incarnation.ts';
+import { whyNotVoting } from '../../src/messages/voting.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { untilAtRest } from '../process-io.ts';
 import type { OwnCluster } from '../suite.ts';
@@ -23,12 +23,8 @@ export async function timeRestart(own: OwnCluster, node: ClusterNode): Promise<n
 async function isVoting({ address }: ClusterNode): Promise<boolean> {
   const client = new GrpcStorageNodeClient({ address });
   try {
-    const { incarnation, segments } = await client.call(
-      'status',
-      { clusterId: '' },
-      { timeoutMs: STATUS_TIMEOUT_MS },
-    );
-    return incarnationCounter(incarnation) > 0 && segments.every(({ quarantined }) => !quarantined);
+    const status = await client.call('status', { clusterId: '' }, { timeoutMs: STATUS_TIMEOUT_MS });
+    return whyNotVoting(status) === null;
   } catch {
     return false;
   } finally {

@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { parseHostPort } from '../../src/register/node-list.ts';
-import { incarnationCounter } from '../../src/log/incarnation.ts';
+import { whyNotVoting } from '../../src/messages/voting.ts';
 import type { StatusReply } from '../../src/messages/status.ts';
 import { AdminClient } from '../client/admin.ts';
 import type { CliContext } from '../terminal/context.ts';
@@ -80,13 +80,15 @@ async function storageHealth(
   }
 }
 
-function requireVoting({ nodeId, incarnation, segments }: StatusReply): void {
-  const notYet = (why: string): TidemarkError =>
-    new TidemarkError('UNAVAILABLE', `storage node ${nodeId} is up, but does not vote yet: ${why}`, {
+function requireVoting(status: StatusReply): void {
+  const why = whyNotVoting(status);
+  if (why === null) return;
+  throw new TidemarkError(
+    'UNAVAILABLE',
+    `storage node ${status.nodeId} is up, but does not vote yet: ${why}`,
+    {
       nextStep:
         'Wait, and do not stop another storage node in the meantime. `tidemark status` shows all nodes.',
-    });
-  if (incarnationCounter(incarnation) === 0) throw notYet('too few of its peers have responded');
-  const unfit = segments.filter(({ isBase, quarantined, hydrated }) => !isBase && (quarantined || !hydrated));
-  if (unfit.length > 0) throw notYet(`it is copying ${unfit.length} of its ${segments.length} segments`);
+    },
+  );
 }
