@@ -51,7 +51,6 @@ export const DIGEST = `SELECT count(*) || ' ' || sum(id % 1009 * (amount + unico
   || ' ' || (SELECT group_concat(name) FROM sqlite_schema) FROM event`;
 
 export interface PlainRun {
-  readonly rows: number;
   readonly sizeBytes: number;
   /** The duration of each of the STATEMENTS, and the digest after it. */
   readonly statements: readonly { readonly tookMs: number; readonly digest: string }[];
@@ -81,7 +80,7 @@ export async function runPlain(path: string, bytes: number, say: (text: string) 
       const tookMs = performance.now() - startMs;
       return { tookMs, digest: String(Object.values(db.prepare(DIGEST).get() ?? {})[0]) };
     });
-    return { rows, sizeBytes: statSync(path).size, statements };
+    return { sizeBytes: statSync(path).size, statements };
   } finally {
     db.close();
     rmSync(copy);

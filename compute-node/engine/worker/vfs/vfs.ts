@@ -59,7 +59,7 @@ export interface Vfs {
   expect(client: VfsClient): void;
   /** Makes the next open of a main database use `file`. `companions` apply until the next call. */
   expectPlain(file: PlainFile, companions?: SidecarFiles): void;
-  /** The cause of the latest failed call on a file that is no volume. Whoever reports it may clear it. */
+  /** The error of the latest failed call on a file other than a volume. `FailureReasons` reports and clears it. */
   plainFailure: TidemarkError | null;
 }
 
