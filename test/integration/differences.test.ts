@@ -7,6 +7,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { PlainDatabase } from '../support/diff-database.ts';
 import { RealCluster } from '../support/real-cluster.ts';
 import { ChangesetApplier } from '../../compute-node/engine/worker/handle/apply-changeset.ts';
+import { MemoryFile } from '../../compute-node/engine/worker/vfs/memory-file.ts';
 
 const NUMBERS = 'with recursive n(value) as (select 1 union all select value + 1 from n where value < 2000)';
 
@@ -142,7 +143,10 @@ describe('the diff of two points in time', () => {
     const changeset = new Uint8Array(await response.arrayBuffer());
     const database = await databaseAt(`lsn:${before}`);
     const { lib, db } = database;
-    expect(new ChangesetApplier(lib).apply(db, changeset, 'abort')).toMatchObject({ code: 0, conflicts: [] });
+    expect(new ChangesetApplier(lib).apply(db, new MemoryFile(changeset), 'abort')).toMatchObject({
+      code: 0,
+      conflicts: [],
+    });
     const now = await databaseAt(`lsn:${await lsnNow()}`);
     expect(contents(database)).toEqual(contents(now));
   });

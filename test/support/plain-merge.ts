@@ -15,6 +15,7 @@ import {
 import { ChangesetApplier } from '../../compute-node/engine/worker/handle/apply-changeset.ts';
 import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import { enableVectors } from '../../compute-node/engine/worker/vectors/extension.ts';
+import { MemoryFile } from '../../compute-node/engine/worker/vfs/memory-file.ts';
 import { LEVELS } from '../../src/level/levels.ts';
 import { PlainDatabase, type Snapshot, differingPages } from './diff-database.ts';
 import { historyOf } from './schema-history.ts';
@@ -110,7 +111,7 @@ export class Branches {
         return { lsn: 1 };
       },
       applyChangeset: async ({ bytes }: ChangesetPart, conflictPolicy: ConflictPolicy) => {
-        const applied = applier.apply(target.db, bytes, conflictPolicy);
+        const applied = applier.apply(target.db, new MemoryFile(bytes), conflictPolicy);
         if (applied.code !== 0) throw new Error(`the changeset failed with code ${applied.code}`);
         return applied;
       },

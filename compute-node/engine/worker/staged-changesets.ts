@@ -1,9 +1,10 @@
 /** Collects the parts of a connection's large changesets in scratch files, until they are applied. */
-import { assert } from '../../../src/base/assert.ts';
 import type { ChangesetPart } from '../api.ts';
 import { ByteFile } from '../scratch/byte-file.ts';
 import type { ScratchSpace } from '../scratch/scratch-space.ts';
 import { failure } from './sqlite/sql-errors.ts';
+import { MemoryFile } from './vfs/memory-file.ts';
+import type { PlainFile } from './vfs/plain-file.ts';
 
 export class StagedChangesets {
   readonly #space: ScratchSpace;
@@ -13,23 +14,21 @@ export class StagedChangesets {
     this.#space = space;
   }
 
-  /** Throws TOO_LARGE if the scratch space is full. The changeset can then never be applied. */
-  add({ id, offset, bytes }: ChangesetPart): void {
+  /** Returns the changeset so far. Throws TOO_LARGE if the scratch space is full, and it can then never be applied. */
+  add({ id, offset, bytes }: ChangesetPart): PlainFile {
     this.#files ??= new Map();
     const file = this.#files.get(id) ?? new ByteFile(this.#space);
     this.#files.set(id, file);
     if (file.sizeBytes !== offset) throw failure('SQLITE_MISUSE', 'a part of the changeset is missing');
     file.write(bytes, offset);
+    return file;
   }
 
   /** Passes on the changeset that ends with `last`, and then discards it. */
-  use<Result>(last: ChangesetPart, work: (changeset: Uint8Array | ByteFile) => Result): Result {
-    if (last.offset === 0) return work(last.bytes);
+  use<Result>(last: ChangesetPart, work: (changeset: PlainFile) => Result): Result {
+    if (last.offset === 0) return work(new MemoryFile(last.bytes));
     try {
-      this.add(last);
-      const file = this.#files?.get(last.id);
-      assert(file !== undefined, 'a staged changeset has no file');
-      return work(file);
+      return work(this.add(last));
     } finally {
       this.#files?.get(last.id)?.close();
       this.#files?.delete(last.id);

@@ -8,8 +8,9 @@
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import type { ChangesetConflict, ConflictPolicy, SqlValue } from '../../api.ts';
 import { decodeExactText } from '../../exact-text.ts';
-import type { ByteFile } from '../../scratch/byte-file.ts';
+import { CODE_IO } from '../sqlite/sql-errors.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
+import type { PlainFile } from '../vfs/plain-file.ts';
 
 const CONFLICT = { data: 1, notFound: 2, conflict: 3, constraint: 4, foreignKey: 5 } as const;
 const RESPONSE = { omit: 0, replace: 1 } as const;
@@ -20,7 +21,6 @@ const OPERATION = { delete: 9, insert: 18, update: 23 } as const;
  */
 const NO_FOREIGN_KEY_ACTIONS = 8;
 const VALUE_TYPE = { integer: 1, real: 2, text: 3, blob: 4 } as const;
-const CODE_IO_ERROR = 10;
 const DBCONFIG_ENABLE_TRIGGER = 1003;
 const DBCONFIG_DEFENSIVE = 1010;
 /** At most this many conflicts are reported in detail. The rest are only counted. */
@@ -38,9 +38,9 @@ interface Applying {
   count: number;
 }
 
-/** A changeset that SQLite reads from a scratch file. */
+/** The changeset that SQLite is reading. */
 interface Input {
-  readonly file: ByteFile;
+  readonly file: PlainFile;
   offset: number;
   error: Error | null;
 }
@@ -57,7 +57,7 @@ export class ChangesetApplier {
   }
 
   /** Applies the changeset without firing triggers, because it already contains their effects. */
-  apply(db: Pointer, changeset: Uint8Array | ByteFile, policy: ConflictPolicy): AppliedChangeset {
+  apply(db: Pointer, changeset: PlainFile, policy: ConflictPolicy): AppliedChangeset {
     const lib = this.#lib;
     const { capi } = lib.sqlite3;
     this.#callback ??= lib.callback('i(pip)', (_context: Pointer, kind: number, change: Pointer) =>
@@ -69,10 +69,7 @@ export class ChangesetApplier {
     // The shadow tables of virtual tables are writable only with defensive mode off.
     capi.sqlite3_db_config(db, DBCONFIG_DEFENSIVE as never, 0, 0);
     try {
-      const code =
-        changeset instanceof Uint8Array
-          ? this.#applyBytes(db, changeset, this.#callback)
-          : this.#applyFile(db, changeset, this.#callback);
+      const code = this.#stream(db, changeset, this.#callback);
       return { code, conflicts: applying.conflicts, conflictCount: applying.count };
     } finally {
       capi.sqlite3_db_config(db, DBCONFIG_DEFENSIVE as never, 1, 0);
@@ -81,28 +78,7 @@ export class ChangesetApplier {
     }
   }
 
-  #applyBytes(db: Pointer, bytes: Uint8Array, onConflict: Pointer): number {
-    const lib = this.#lib;
-    const at = lib.allocate(Math.max(1, bytes.length));
-    try {
-      lib.heap.set(bytes, at);
-      return lib.c.sqlite3changeset_apply_v2(
-        db,
-        bytes.length,
-        at,
-        0,
-        onConflict,
-        0,
-        0,
-        0,
-        NO_FOREIGN_KEY_ACTIONS,
-      );
-    } finally {
-      lib.c.sqlite3_free(at);
-    }
-  }
-
-  #applyFile(db: Pointer, file: ByteFile, onConflict: Pointer): number {
+  #stream(db: Pointer, file: PlainFile, onConflict: Pointer): number {
     const lib = this.#lib;
     this.#inputCallback ??= lib.callback('i(ppp)', (_context: Pointer, into: Pointer, length: Pointer) =>
       this.#onInput(into, length),
@@ -134,7 +110,7 @@ export class ChangesetApplier {
       input.file.read(lib.bytes(into, count), input.offset);
     } catch (error) {
       input.error = error as Error;
-      return CODE_IO_ERROR;
+      return CODE_IO;
     }
     input.offset += count;
     lib.view.setInt32(length, count, true);

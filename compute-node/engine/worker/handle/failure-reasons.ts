@@ -7,14 +7,13 @@ import { sizeText } from '../../../../src/base/limits.ts';
 import type { SqlFailure, SqlRole } from '../../api.ts';
 import { missingModelsAdvice } from '../../model-calls.ts';
 import { type Denial, roleFailure } from './policy.ts';
-import { CODE_NO_MEMORY, failure, noMemory } from '../sqlite/sql-errors.ts';
+import { CODE_IO, CODE_NO_MEMORY, failure, noMemory } from '../sqlite/sql-errors.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { missingVectorsAdvice } from '../vectors/extension.ts';
 import type { Vfs } from '../vfs/vfs.ts';
 
 const CODE_READONLY = 8;
 const CODE_INTERRUPT = 9;
-const CODE_IO = 10;
 const CODE_FULL = 13;
 const CODE_TOO_BIG = 18;
 const CODE_AUTH = 23;

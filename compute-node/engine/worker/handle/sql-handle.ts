@@ -10,7 +10,6 @@
 import { assert } from '../../../../src/base/assert.ts';
 import type { TidemarkError } from '../../../../src/base/errors.ts';
 import { type Lsn, NO_LSN, toLsn } from '../../../../src/log/lsn.ts';
-import type { ByteFile } from '../../scratch/byte-file.ts';
 import type { ChangesetOutcome, ConflictPolicy, SqlFailure, SqlRole, SqlValue } from '../../api.ts';
 import type { ClientMemory } from '../../client-memory.ts';
 import type { PragmaResult, PragmaSettings } from '../sqlite/pragmas.ts';
@@ -19,6 +18,7 @@ import { explainChangesetFailure, CODE_NO_MEMORY, failure, noMemory } from '../s
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
 import type { OverlayLimits } from '../vfs/overlay.ts';
+import type { PlainFile } from '../vfs/plain-file.ts';
 import type { VfsClient } from '../vfs/vfs.ts';
 import { LOCK, VolumeFile, type VolumeFileOwner, type VolumeView } from '../vfs/volume-file.ts';
 import type { ChangesetApplier } from './apply-changeset.ts';
@@ -347,7 +347,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   }
 
   /** Applies a changeset in the open transaction. */
-  applyChangeset(changeset: Uint8Array | ByteFile, policy: ConflictPolicy): ChangesetOutcome {
+  applyChangeset(changeset: PlainFile, policy: ConflictPolicy): ChangesetOutcome {
     this.#reasons.clear();
     const applied = this.#env.changesets.apply(this.#db, changeset, policy);
     if (applied.code !== 0) throw explainChangesetFailure(this.lastError());

@@ -42,6 +42,7 @@ export function failure(
 export const TIME_SLICE_EXCEEDED = failure('SQLITE_INTERRUPT', 'the read exceeded its time slice');
 
 export const CODE_NO_MEMORY = 7;
+export const CODE_IO = 10;
 
 /** Returns a SQLITE_NOMEM error that names the limit that was reached. */
 export function noMemory(lib: SqliteLibrary): SqlFailure {

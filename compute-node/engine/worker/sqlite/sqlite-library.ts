@@ -75,17 +75,6 @@ export interface SqliteExports {
   _emscripten_stack_restore(top: Pointer): void;
   sqlite3_malloc(bytes: number): Pointer;
   sqlite3_free(pointer: Pointer): void;
-  sqlite3changeset_apply_v2(
-    db: Pointer,
-    length: number,
-    changeset: Pointer,
-    filter: Pointer,
-    conflict: Pointer,
-    context: Pointer,
-    rebase: Pointer,
-    rebaseLength: Pointer,
-    flags: number,
-  ): number;
   sqlite3changeset_apply_v2_strm(
     db: Pointer,
     input: Pointer,

@@ -8,6 +8,7 @@ import { MAX_HELD_BYTES } from '../../../../compute-node/diff/changed-keys.ts';
 import { type DiffEvent, diff } from '../../../../compute-node/diff/diff.ts';
 import type { Row } from '../../../../compute-node/diff/side.ts';
 import { ChangesetApplier } from '../../../../compute-node/engine/worker/handle/apply-changeset.ts';
+import { MemoryFile } from '../../../../compute-node/engine/worker/vfs/memory-file.ts';
 import { PlainDatabase, Snapshot, differingPages } from '../../../support/diff-database.ts';
 import { scaledRuns } from '../../../support/property-runs.ts';
 import { PLANS, randomWrites } from '../../../support/random-writes.ts';
@@ -78,7 +79,7 @@ async function applied(
   }
   const copy = await Snapshot.of(left.bytes);
   const { lib, db } = copy.database;
-  const { code, conflicts } = new ChangesetApplier(lib).apply(db, writer.bytes(), 'abort');
+  const { code, conflicts } = new ChangesetApplier(lib).apply(db, new MemoryFile(writer.bytes()), 'abort');
   expect({ code, conflicts }).toEqual({ code: 0, conflicts: [] });
   const rows = allRows(copy);
   copy.database.close();

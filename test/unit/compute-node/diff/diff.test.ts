@@ -6,6 +6,7 @@ import { type DiffEvent, diff } from '../../../../compute-node/diff/diff.ts';
 import { diffEventToJson } from '../../../../compute-node/diff/json.ts';
 import type { DiffSide, Row } from '../../../../compute-node/diff/side.ts';
 import { ChangesetApplier } from '../../../../compute-node/engine/worker/handle/apply-changeset.ts';
+import { MemoryFile } from '../../../../compute-node/engine/worker/vfs/memory-file.ts';
 import { PlainDatabase, differingPages } from '../../../support/diff-database.ts';
 
 async function eventsOf(
@@ -272,7 +273,7 @@ describe('a changeset', () => {
     database.run(before);
     database.run(other);
     const { lib, db } = database;
-    const outcome = new ChangesetApplier(lib).apply(db, writer.bytes(), policy);
+    const outcome = new ChangesetApplier(lib).apply(db, new MemoryFile(writer.bytes()), policy);
     const rows = database.rows('SELECT * FROM t ORDER BY 1');
     database.close();
     return { ...outcome, rows };
