@@ -3,6 +3,7 @@ import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { LEVELS } from '../../src/level/levels.ts';
 import type { VolumeId } from '../../src/log/lsn.ts';
 import type { PointInTime } from '../../src/timeline/point-in-time.ts';
+import { retryUntilDeadline } from '../cluster/io/retry.ts';
 import { CommitReader } from '../log/read/io/commit-reader.ts';
 import type { HistoryOptions } from '../log/read/io/pull-history.ts';
 import { volumeDropped } from '../log/write/writer-errors.ts';
@@ -16,11 +17,18 @@ import { type ChangeCursor, formatCursor } from './format/cursor.ts';
 import type { ChangeFormat } from './format/encoder.ts';
 import type { CommitSummary } from './format/events.ts';
 import { parseLines } from './format/parse-lines.ts';
-import { LiveEnd, type LiveEndContext } from './live-end.ts';
+import { LiveEnd, type LiveEndContext, type NameChecks, OUTAGE_TIMEOUT_MS, RETRY_MS } from './live-end.ts';
 import { NetChanges } from './net-changes.ts';
 import { checkCursor, cursorAt, endOf, parseStart } from './start-position.ts';
 import { StateReader } from './state-reader.ts';
-import { ContinuedStream, type Crossing, openCrossing, switchFrom } from './switches.ts';
+import {
+  type ConfirmedPoint,
+  ContinuedStream,
+  type Crossing,
+  confirmName,
+  openCrossing,
+  switchFrom,
+} from './switches.ts';
 
 /** The limit on live streams, and separately on bounded ones. Each has a thread and a page cache. */
 const MAX_STREAMS = 32;
@@ -51,7 +59,7 @@ export interface CommitRange {
   readonly tables?: readonly string[] | undefined;
 }
 
-export interface ChangeStreamsContext extends Omit<LiveEndContext, 'volumes'>, ComputeContext {
+export interface ChangeStreamsContext extends Omit<LiveEndContext, 'volumes' | 'names'>, ComputeContext {
   readonly timelines: Pick<TimelinesOnNode, 'resolve'>;
   /** The built SQL worker. The decoder's module is found relative to it. */
   readonly workerUrl: URL;
@@ -114,7 +122,6 @@ export class ChangeStreams {
 
   /** Opens a stream of one volume. It ends at a deployment's switch, or just after it. */
   async #openPart(name: string, options: ChangeStreamOptions): Promise<ChangeStream> {
-    const { timelines } = this.#context;
     if (name.includes('@')) {
       throw new TidemarkError('BAD_REQUEST', `'${name}' is a point in time, which never changes`, {
         nextStep: 'Name the volume, and pass the point in time as `from`.',
@@ -124,8 +131,8 @@ export class ChangeStreams {
     this.#requireLevel();
     const isSnapshot = options.snapshot === true;
     const atPoint =
-      from !== null && 'kind' in from ? cursorAt(await timelines.resolve(name, from), isSnapshot) : null;
-    const now = await timelines.resolve(name, null);
+      from !== null && 'kind' in from ? cursorAt(await this.#resolve(name, from), isSnapshot) : null;
+    const now = await this.#resolve(name, null);
     const cursor = from === null ? cursorAt(now, isSnapshot) : (atPoint ?? (from as ChangeCursor));
     let stream: ChangeStream | undefined;
     try {
@@ -134,7 +141,7 @@ export class ChangeStreams {
           ? null
           : await openCrossing(this.#context, this.#historyOptions(), now, cursor);
       if (from !== null && crossing === null) await checkCursor(this.#historyOptions(), now, cursor);
-      const last = options.to == null ? now : await timelines.resolve(name, options.to);
+      const last = options.to == null ? now : await this.#resolve(name, options.to);
       stream = this.#create(last, cursor, options, crossing);
       await stream.begin();
       return stream;
@@ -142,6 +149,16 @@ export class ChangeStreams {
       await stream?.close();
       throw await this.#explain(error, name, cursor.volume);
     }
+  }
+
+  /** Resolves a point in time, and waits for a switch that is under way. */
+  #resolve(name: string, pointInTime: PointInTime | null): Promise<ConfirmedPoint> {
+    const shouldRetry = (error: unknown): boolean => isTidemarkError(error, 'DEPOSED');
+    const policy = { timeoutMs: OUTAGE_TIMEOUT_MS, pauseMs: RETRY_MS, shouldRetry };
+    return retryUntilDeadline(this.#context, policy, async () => {
+      const resolved = await this.#context.timelines.resolve(name, pointInTime);
+      return { ...resolved, mode: await confirmName(this.#context, name, resolved.point.volume) };
+    });
   }
 
   /** A drop discards the volume's history, so the storage nodes answer a read that it overtakes with GONE. */
@@ -221,11 +238,15 @@ export class ChangeStreams {
   #liveEndOf(now: ResolvedPoint): LiveEnd {
     let end = this.#ends.get(now.point.volume);
     if (end === undefined || end.failure !== null || end.isSwitched) {
-      const wasSwitched = async (name: string, volume: VolumeId): Promise<boolean> => {
-        const named = await this.#context.directory.lookup(name);
-        return named !== null && (await switchFrom(this.#context, named.volume, volume)) !== null;
+      const context = this.#context;
+      const names: NameChecks = {
+        confirm: (name, volume) => confirmName(context, name, volume),
+        async wasSwitched(name, volume) {
+          const named = await context.directory.lookup(name);
+          return named !== null && switchFrom(await context.readMode?.(named.volume), volume) !== null;
+        },
       };
-      end = new LiveEnd({ ...this.#context, wasSwitched }, now.name, endOf(now));
+      end = new LiveEnd({ ...context, names }, now.name, endOf(now));
       this.#ends.set(now.point.volume, end);
     }
     end.learn(endOf(now));

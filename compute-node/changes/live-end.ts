@@ -8,6 +8,7 @@ import { CHANGE_STREAM_RETRIES, hasCodeIn } from '../../src/base/retry-codes.ts'
 import type { Clock, Timer, Timers } from '../../src/env/env.ts';
 import { type Lsn, toLsn, type VolumeId } from '../../src/log/lsn.ts';
 import { pause } from '../cluster/io/pause.ts';
+import { promised } from '../cluster/io/promised.ts';
 import { followChanges } from '../log/pages-changed.ts';
 import { type DurableEnd, durableEndOf } from '../log/read/durable-end.ts';
 import type { AdministeredLog } from '../log/volume-log.ts';
@@ -26,9 +27,15 @@ export function isTransient(error: unknown): boolean {
   return hasCodeIn(error, CHANGE_STREAM_RETRIES);
 }
 
-export interface LiveEndContext {
+export interface NameChecks {
+  /** Rejects with DEPOSED if a deployment's switch has frozen the volume (switches.ts). */
+  confirm(name: string, volume: VolumeId): Promise<unknown>;
   /** Returns true if a deployment's switch has taken the name from the volume. */
-  readonly wasSwitched?: (name: string, volume: VolumeId) => Promise<boolean>;
+  wasSwitched(name: string, volume: VolumeId): Promise<boolean>;
+}
+
+export interface LiveEndContext {
+  readonly names: NameChecks;
   readonly volumes: Pick<OpenVolumes, 'peek' | 'keepOpen'>;
   readonly locator: Pick<VolumeLocator, 'connect' | 'primaryOf' | 'hasMoved'>;
   readonly peers: Pick<PeerLinks, 'to'>;
@@ -45,6 +52,8 @@ export interface EndWatcher {
 
 /** A subscription to one primary. */
 interface Subscription {
+  /** Resolves when the primary's epoch has ended, or after `cancel`. */
+  readonly ended: Promise<void>;
   current(): DurableEnd;
   hold(lsn: Lsn | null): void;
   cancel(): void;
@@ -75,7 +84,7 @@ export class LiveEnd {
       .catch(async (error: unknown) => {
         if (
           !isTidemarkError(error, 'VOLUME_DROPPED') ||
-          (await context.wasSwitched?.(name, this.#volume)) !== true
+          !(await context.names.wasSwitched(name, this.#volume))
         )
           throw error;
         this.isSwitched = true;
@@ -130,35 +139,50 @@ export class LiveEnd {
     await connection.close();
     const opened = isHere ? await volumes.peek(this.#name) : null;
     const primary = locator.primaryOf(this.#name);
-    try {
-      if (opened !== null) await this.#followLog(opened.log);
-      else if (primary !== null) await this.#followFeed(primary);
-    } catch (error) {
-      locator.hasMoved(this.#name, null);
-      throw error;
-    } finally {
-      if (this.#subscription !== null) this.learn(this.#subscription.current());
-      this.#subscription = null;
+    if (opened !== null) await this.#use(this.#subscribeToLog(opened.log));
+    else if (primary !== null) {
+      const subscribing = this.#subscribeToFeed(primary);
+      subscribing.catch(() => locator.hasMoved(this.#name, null));
+      await this.#use(await subscribing);
     }
     if (!this.#isClosed) await pause(timers, RETRY_MS);
   }
 
-  #followLog(log: AdministeredLog): Promise<void> {
-    return new Promise((resolve, reject) => {
-      const cancel = (): void => {
-        for (const unsubscribe of subscriptions) unsubscribe();
-        resolve();
-      };
-      const subscriptions = [log.onVdl(() => this.#notify()), log.onEnded(() => queueMicrotask(cancel))];
-      const current = (): DurableEnd => durableEndOf(log);
-      const hold = (lsn: Lsn | null): void =>
-        log.past.holdReadPoint('change streams', lsn ?? log.vdl, lsn === null ? 0 : 3 * REPORT_INTERVAL_MS);
-      this.#subscribe({ current, hold, cancel }, reject);
-    });
+  /** Follows the subscription until it ends. */
+  async #use(subscription: Subscription): Promise<void> {
+    try {
+      if (subscription.current().manifest.volume !== this.#volume) throw this.#dropped();
+      await this.#context.names.confirm(this.#name, this.#volume);
+      if (this.#isClosed) return;
+      this.#subscription = subscription;
+      this.reportHolds();
+      this.#notify();
+      await subscription.ended;
+      this.learn(subscription.current());
+    } finally {
+      this.#subscription = null;
+      subscription.cancel();
+    }
   }
 
-  async #followFeed(primary: Peer): Promise<void> {
+  #subscribeToLog(log: AdministeredLog): Subscription {
+    const { promise: ended, resolve: onEnded } = promised<void>();
+    const listeners = [log.onVdl(() => this.#notify()), log.onEnded(() => onEnded())];
+    return {
+      ended,
+      current: () => durableEndOf(log),
+      hold: (lsn) =>
+        log.past.holdReadPoint('change streams', lsn ?? log.vdl, lsn === null ? 0 : 3 * REPORT_INTERVAL_MS),
+      cancel() {
+        for (const unsubscribe of listeners) unsubscribe();
+        onEnded();
+      },
+    };
+  }
+
+  async #subscribeToFeed(primary: Peer): Promise<Subscription> {
     const link = await this.#context.peers.to(primary);
+    const { promise: ended, resolve: onEnded } = promised<void>();
     return new Promise((resolve, reject) => {
       let end: DurableEnd | null = null;
       const feed = link.follow(this.#name, {
@@ -167,12 +191,9 @@ export class LiveEnd {
           const current = (): DurableEnd => end as DurableEnd;
           const cancel = (): void => {
             feed.end();
-            resolve();
+            onEnded();
           };
-          this.#subscribe(
-            { current, hold: (lsn) => feed.reportReadPoint(lsn ?? current().lsn), cancel },
-            reject,
-          );
+          resolve({ ended, current, hold: (lsn) => feed.reportReadPoint(lsn ?? current().lsn), cancel });
         },
         onChanged: (changed) => {
           if (end === null) return;
@@ -184,21 +205,9 @@ export class LiveEnd {
         onManifest: (manifest) => {
           if (end !== null) end = { ...end, manifest };
         },
-        onEnd: (reason) => (end === null ? reject(reason) : resolve()),
+        onEnd: (reason) => (end === null ? reject(reason) : onEnded()),
       });
     });
-  }
-
-  #subscribe(subscription: Subscription, reject: (error: unknown) => void): void {
-    const isOtherVolume = subscription.current().manifest.volume !== this.#volume;
-    if (isOtherVolume) reject(this.#dropped());
-    if (isOtherVolume || this.#isClosed) {
-      subscription.cancel();
-      return;
-    }
-    this.#subscription = subscription;
-    this.reportHolds();
-    this.#notify();
   }
 
   #notify(): void {

@@ -1,12 +1,17 @@
 /**
  * Carries a change stream across a deployment's switch. The stream reads the previous volume to its final state,
  * sends the difference from the successor's first state as one commit, and continues on the successor.
+ *
+ * Invariant: a stream takes no state from a frozen volume. Another node may take that volume over after the switch
+ * has recorded its final state, and the new opening can then lie above the successor's first commits.
  */
 import type { State } from '../../src/backup/piece.ts';
-import { openingOf, runsAround } from '../../src/backup/states.ts';
+import { runsAround } from '../../src/backup/states.ts';
+import { Deposed } from '../../src/base/deposed.ts';
 import type { Lsn, PageNumber, VolumeId } from '../../src/log/lsn.ts';
-import { lastStateOf, type Run } from '../../src/log/run.ts';
+import type { Run } from '../../src/log/run.ts';
 import { type NameSwitch, namingOf } from '../../src/register/deployment.ts';
+import type { VolumeMode } from '../../src/register/mode.ts';
 import { closingTail } from '../../src/timeline/visibility.ts';
 import { pagesBetween } from '../diff/point-pages.ts';
 import { Lineage } from '../diff/lineage.ts';
@@ -14,6 +19,7 @@ import type { DurableEnd } from '../log/read/durable-end.ts';
 import { CommitReader, type LogAdvance } from '../log/read/io/commit-reader.ts';
 import type { HistoryOptions } from '../log/read/io/pull-history.ts';
 import type { ComputeContext } from '../timelines/context.ts';
+import { isLosingName } from '../timelines/name-history.ts';
 import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
 import { readManifest, readRetention } from '../timelines/volume-registers.ts';
 import type { ChangeStream, StreamParts } from './change-stream.ts';
@@ -23,16 +29,28 @@ import { StateReader } from './state-reader.ts';
 
 export type Crossing = Pick<StreamParts, 'end' | 'commits' | 'pages'>;
 
-/** Returns the latest switch that took the name from `volume`, according to the volume that has it now. */
-export async function switchFrom(
+/** A point with the mode that `confirmName` returned for it. */
+export interface ConfirmedPoint extends ResolvedPoint {
+  readonly mode: VolumeMode | undefined;
+}
+
+/**
+ * Returns the mode of the volume that was found under `name`. Call it after reading a state of the volume, and before
+ * using that state. Rejects with DEPOSED if a switch has frozen the volume, or has taken the name from it.
+ */
+export async function confirmName(
   { readMode }: Pick<ComputeContext, 'readMode'>,
-  current: VolumeId,
+  name: string,
   volume: VolumeId,
-): Promise<NameSwitch | null> {
-  const naming = namingOf(await readMode?.(current));
-  // A standby keeps the record of the switches, but its tokens must not reach the other side's history.
-  if (naming?.periods.at(-1)?.to !== null) return null;
-  return naming.switches.findLast(({ from }) => from === volume) ?? null;
+): Promise<VolumeMode | undefined> {
+  const mode = await readMode?.(volume);
+  if (!isLosingName(mode, name)) return mode;
+  throw new Deposed('renamed', `volume '${name}' is being switched`, { nextStep: 'Retry the request.' });
+}
+
+/** Returns the latest switch that took the name from `volume`, according to the mode of another side. */
+export function switchFrom(mode: VolumeMode | undefined, volume: VolumeId): NameSwitch | null {
+  return namingOf(mode)?.switches.findLast(({ from }) => from === volume) ?? null;
 }
 
 /**
@@ -42,18 +60,12 @@ export async function switchFrom(
 export async function openCrossing(
   context: ComputeContext,
   options: HistoryOptions,
-  now: ResolvedPoint,
+  now: ConfirmedPoint,
   cursor: ChangeCursor,
 ): Promise<Crossing | null> {
-  let move = await switchFrom(context, now.point.volume, cursor.volume);
-  if (move !== null && cursor.lsn > move.end.lsn) {
-    const [from, to] = await Promise.all([
-      pointOf(context, now, move.from, move.end.lsn),
-      pointOf(context, now, move.to, move.start.lsn),
-    ]);
-    move = from && to && repeatedSwitch(move, cursor, from.manifest.runs, to.manifest.runs);
-  }
-  if (move === null) return null;
+  const move = switchFrom(now.mode, cursor.volume);
+  // A standby keeps the record of the switches, but its tokens must not reach the other side's history.
+  if (move === null || namingOf(now.mode)?.periods.at(-1)?.to !== null) return null;
   const [before, after] = await Promise.all([
     pointOf(context, now, move.from, move.end.lsn),
     pointOf(context, now, move.to, move.start.lsn),
@@ -99,31 +111,6 @@ export function commitsAcross(
       return [{ kind: 'jump', cause: 'switch', volume: to, state: start, pages }];
     },
   };
-}
-
-/**
- * A primary that completes an interrupted switch takes both volumes over again, after the switch was recorded. A
- * stream may have seen the frozen volume's new opening. Returns the switch from there to the successor's next
- * opening, or null if either volume has a commit in between.
- */
-export function repeatedSwitch(
-  move: NameSwitch,
-  cursor: State,
-  oldRuns: readonly Run[],
-  newRuns: readonly Run[],
-): NameSwitch | null {
-  const openingFrom = (runs: readonly Run[], recorded: State, lsn: number): State | null => {
-    for (const run of runs.filter((one) => openingOf(one).lsn >= recorded.lsn)) {
-      if (openingOf(run).lsn >= lsn) return openingOf(run);
-      if (lastStateOf(run) !== openingOf(run).lsn) return null;
-    }
-    return null;
-  };
-  const [end, start] = [
-    openingFrom(oldRuns, move.end, cursor.lsn),
-    openingFrom(newRuns, move.start, cursor.lsn + 1),
-  ];
-  return end?.lsn === cursor.lsn && start !== null ? { ...move, end, start } : null;
 }
 
 /** Resolves a run's opening in a volume that may have no name. Returns null if the volume was dropped. */

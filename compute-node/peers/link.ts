@@ -8,6 +8,7 @@ import type { Timer, Timers } from '../../src/env/env.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import { decodeManifest } from '../../src/register/codec.ts';
 import type { ManifestValue } from '../../src/register/values.ts';
+import { type Promised, promised } from '../cluster/io/promised.ts';
 import type { EngineConnection } from '../engine/api.ts';
 import type { RunningBatches } from '../engine/running-batches.ts';
 import type { ReplicaStart } from '../log/replica/io/replica-log.ts';
@@ -237,25 +238,9 @@ export class PeerLink {
   }
 }
 
-interface Promised<T> {
-  readonly promise: Promise<T>;
-  readonly resolve: (value: T) => void;
-  readonly reject: (reason: Error) => void;
-}
-
 interface PendingTaking {
   readonly hasBegun: Promised<void>;
   readonly isOver: Promised<void>;
-}
-
-function promised<T>(): Promised<T> {
-  let resolve: (value: T) => void = () => {};
-  let reject: (reason: Error) => void = () => {};
-  const promise = new Promise<T>((onValue, onFailure) => {
-    resolve = onValue;
-    reject = onFailure;
-  });
-  return { promise, resolve, reject };
 }
 
 function failTaking(taking: PendingTaking | undefined, reason: Error): void {

@@ -11,11 +11,13 @@ import { NameMoves } from '../../../compute-node/cluster/io/name-moves.ts';
 import { VolumeSettingsRegisters } from '../../../compute-node/cluster/io/volume-settings.ts';
 import { merge } from '../../../compute-node/diff/merge/merge.ts';
 import { OpenVolumes } from '../../../compute-node/volumes/open.ts';
+import { PointInTimeResolver } from '../../../compute-node/timelines/point-in-time-resolver.ts';
 import { readRetention } from '../../../compute-node/timelines/volume-registers.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
 import type { Side } from '../../../src/register/deployment.ts';
 import { ChangeMirror } from '../../support/change-mirror.ts';
 import { runOn } from '../../support/in-process-cluster.ts';
-import { until } from '../../support/until.ts';
+import { eventually, until } from '../../support/until.ts';
 import {
   node,
   other,
@@ -114,6 +116,40 @@ export function oneDeploymentSuite(): void {
     expect(mirror.rowsOf('users')).toEqual(['[1,"blue",null]', '[2,"green",null]']);
   });
 
+  it('continues a change stream although another node takes the frozen volume over after the decision', async () => {
+    await makeLive('blue');
+    const mirrorUsers = async (): Promise<readonly string[]> => {
+      const mirror = new ChangeMirror();
+      for await (const chunk of await other.changes.open('app', { snapshot: true })) {
+        for (const event of parseLines<ChangeEvent>(chunk)) mirror.apply(event);
+        if (mirror.tableNames.includes('versions') && mirror.rowsOf('users').length > 0) break;
+      }
+      return mirror.rowsOf('users');
+    };
+    let following: Promise<readonly string[]> | undefined;
+    // The other node must not complete the switch itself, so that green has a commit before any second takeover.
+    await supervisorOf(other).exclusively('app', async () => {
+      beforeNext(NameMoves.prototype, 'bind', async () => {
+        // Each takeover raises blue's LSN, until it has passed the one at which green opens.
+        for (let takeovers = 0; takeovers < 3; takeovers += 1) {
+          await other.closeHere('app', new TidemarkError('DEPOSED', 'closed'));
+          await eventually(() => other.volume('app'));
+        }
+        const resolve = vi.spyOn(PointInTimeResolver.prototype, 'resolve');
+        following = mirrorUsers();
+        following.catch(() => undefined);
+        await until(() => resolve.mock.settledResults.some(({ type }) => type === 'fulfilled'));
+      });
+      await makeLive('green');
+      await run('app', "INSERT INTO users (id, email) VALUES (2, 'green')");
+      await other.closeHere('app', new TidemarkError('DEPOSED', 'closed'));
+    });
+    await closeBothSides(node, 'app');
+    expect(await following).toEqual(['[2,"green",null]']);
+    await closeBothSides(other, 'app');
+    await eventually(() => node.volume('app'));
+  });
+
   it('cannot be written under an old name', async () => {
     await makeLive('green');
     await closeBothSides(node, 'app');
@@ -190,7 +226,7 @@ export function oneDeploymentSuite(): void {
       await run(name, `INSERT INTO users (id) VALUES (${id})`);
       await run('app', 'DELETE FROM users WHERE id = 1');
     };
-    const idsAfterMerge = async (from: string): Promise<string[]> => {
+    const idsAfterMerge = async (from: string): Promise<readonly string[]> => {
       await merge(node.differences, { from, into: 'app', base: null, policy: 'abort', dryRun: false });
       return rows('app', 'SELECT id FROM users');
     };

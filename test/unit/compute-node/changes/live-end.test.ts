@@ -65,9 +65,16 @@ async function following(isHere: boolean) {
     primary: new Primary(10),
     refusal: null as ErrorCode | null,
     isKeptOpen: false,
+    isFrozen: false,
     wakeUps: 0,
   };
   const context = {
+    names: {
+      confirm: async () => {
+        if (state.isFrozen) throw new TidemarkError('DEPOSED', 'the volume is being switched');
+      },
+      wasSwitched: async () => false,
+    },
     volumes: {
       peek: async () => ({ log: state.primary }),
       keepOpen: (_name: string, work: () => Promise<void>) => {
@@ -151,6 +158,19 @@ test.each(PLACES)('%s, another volume of the same name is never followed', async
   expect(end.failure).toMatchObject({ code: 'VOLUME_DROPPED' });
   expect(end.current.lsn).toBe(10);
 });
+
+test.each(PLACES)(
+  '%s, the end of a frozen volume counts only if its switch is given up',
+  async (_, isHere) => {
+    const { end, state, replacePrimary } = await following(isHere);
+    state.isFrozen = true;
+    await replacePrimary(new Primary(50));
+    expect([end.current.lsn, end.failure]).toEqual([10, null]);
+    state.isFrozen = false;
+    await replacePrimary(new Primary(90));
+    expect(end.current.lsn).toBe(90);
+  },
+);
 
 test.each(['UNAVAILABLE', 'NO_QUORUM', 'DATA_AT_RISK'] as const)(
   '%s is a pause, unless it lasts',
