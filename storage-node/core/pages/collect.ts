@@ -37,6 +37,7 @@ import { isRetained } from '../../../src/timeline/retained.ts';
 import { type VisibleStretch, runById, isVisible, visiblePath } from '../../../src/timeline/visibility.ts';
 import { collectChanges } from './change-index.ts';
 import { collectCommits } from './commit-index.ts';
+import { readNeighbours } from './neighbours.ts';
 import { BUNDLE, LAST_PAGE, after, parseGarbageKey, parsePageKey } from '../api/keys.ts';
 import type { CoreLimits } from '../api/limits.ts';
 import { peersOf } from '../segment/manifests.ts';
@@ -222,22 +223,21 @@ function* sweep(env: CollectEnv, segment: Segment, needs: Needs, floor: Lsn): Co
       const replacesOlder = kind !== BUNDLE && entries[index - 1]?.page === page;
       return replacesOlder || page === last?.page || !isVisible(headPath, volume, lsn);
     });
-    const ops: KvOp[] = [];
-    for (const { page } of candidates) ops.push(...(yield* collectPage(env, segment, page, needs, floor)));
-    yield* writeStore(ops);
+    const pages = candidates.map(({ page }) => page);
+    yield* writeStore(yield* collectPages(env, segment, pages, needs, floor));
     collection.sweepFrom = last === undefined ? null : ((last.page + 1) as PageNumber);
   }
 }
 
 function* collectMarked(env: CollectEnv, segment: Segment, needs: Needs, floor: Lsn): Coroutine<void> {
-  for (;;) {
-    const marks = yield* readRange({ ...segment.keys.garbageBelow(floor), limit: env.limits.collectBatch });
-    if (marks.length === 0) return;
+  // A query from the start of the range would step over every mark that this pass has deleted.
+  for (let range: KvRange | null = segment.keys.garbageBelow(floor); range !== null; ) {
+    const { entries: marks, rest }: Portion = yield* readPortion(range, env.limits.collectBatch);
     const pages = marks.map(({ key }) => parseGarbageKey(key).page);
-    const ops: KvOp[] = [];
-    for (const page of pages) ops.push(...(yield* collectPage(env, segment, page, needs, floor)));
+    const ops = yield* collectPages(env, segment, pages, needs, floor);
     for (const { key } of marks) ops.push({ type: 'del', key });
     yield* writeStore(ops);
+    range = rest;
   }
 }
 
@@ -252,36 +252,57 @@ interface EntryExtent {
   readonly isPermanent: boolean;
 }
 
-function* collectPage(
+/** Returns the deletions of these pages' unneeded entries. */
+function* collectPages(
   env: CollectEnv,
   segment: Segment,
-  page: PageNumber,
+  pages: readonly PageNumber[],
   needs: Needs,
   floor: Lsn,
 ): Coroutine<KvOp[]> {
   // A page has a mark for each of its images, but one visit per pass covers them all.
-  if (needs.visited.has(page)) return [];
-  needs.visited.add(page);
-  // A suspect page's marks can be deleted: its repair writes new ones with the copied entries.
-  if (segment.suspectPages.covers(page)) return [];
-  const entries: EntryExtent[] = [];
-  let range: KvRange | null = segment.keys.pageEntries(page, NO_LSN, (floor - 1) as Lsn);
-  while (range !== null) {
-    const portion: Portion = yield* readPortion(range, env.limits.collectBatch);
+  const due = [...new Set(pages)].filter((page) => !needs.visited.has(page));
+  for (const page of due) needs.visited.add(page);
+  const ops: KvOp[] = [];
+  for (const [page, entries] of yield* readExtents(env, segment, due, (floor - 1) as Lsn)) {
+    // A suspect page's marks can be deleted: its repair writes new ones with the copied entries.
+    if (segment.suspectPages.covers(page)) continue;
+    const gone = unneeded(segment, entries, needs, floor);
+    const goneBytes = gone.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+    segment.storedPages.grow(-goneBytes);
+    if (goneBytes > 0) segment.collection.noteDeleted(page, goneBytes);
+    for (const { key } of gone) ops.push({ type: 'del', key });
+  }
+  return ops;
+}
+
+/** Returns each page's entries up to `upToLsn`, oldest first. It leaves out suspect and damaged pages. */
+function* readExtents(
+  env: CollectEnv,
+  segment: Segment,
+  pages: readonly PageNumber[],
+  upToLsn: Lsn,
+): Coroutine<ReadonlyMap<PageNumber, readonly EntryExtent[]>> {
+  const { keys, suspectPages } = segment;
+  const intact = pages.filter((page) => !suspectPages.covers(page));
+  const extents = new Map<PageNumber, EntryExtent[]>(intact.map((page) => [page, []]));
+  const take = (page: PageNumber, entries: Entries): void => {
     try {
-      entries.push(...portion.entries.map((entry) => extentOf(env, entry)));
+      extents.get(page)?.push(...entries.map((entry) => extentOf(env, entry)));
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
       env.markPagesSuspect(segment, page, page, error.message);
-      return [];
+      extents.delete(page);
     }
-    range = portion.rest;
+  };
+  for (const page of yield* readNeighbours(keys, intact, upToLsn, take)) {
+    for (let range: KvRange | null = keys.pageEntries(page, NO_LSN, upToLsn); range !== null; ) {
+      const { entries, rest }: Portion = yield* readPortion(range, env.limits.collectBatch);
+      take(page, entries);
+      range = rest;
+    }
   }
-  const gone = unneeded(segment, entries, needs, floor);
-  const goneBytes = gone.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
-  segment.storedPages.grow(-goneBytes);
-  if (goneBytes > 0) segment.collection.noteDeleted(page, goneBytes);
-  return gone.map((entry) => ({ type: 'del', key: entry.key }));
+  return extents;
 }
 
 function extentOf(env: CollectEnv, { key, value }: Entries[number]): EntryExtent {

@@ -7,17 +7,11 @@ import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
 import type { Run } from '../../../src/log/run.ts';
 import { isVisible, visiblePath } from '../../../src/timeline/visibility.ts';
 import { BUNDLE, parsePageKey } from '../api/keys.ts';
-import { type Entries, type Coroutine, readRange, readRanges } from '../api/coroutine.ts';
+import { type Entries, type Coroutine, readRanges } from '../api/coroutine.ts';
 import type { PageHead } from '../segment/page-memory.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { CoalesceEnv } from './coalesce-env.ts';
-
-/** The most pages looked up in one range. The query returns an image and a few more entries for each. */
-const NEIGHBOURS = 64;
-const MIN_NEIGHBOURS = 4;
-/** The largest step between two pages of a group. The pages in between are read needlessly. */
-const MAX_STEP = 2;
-const ENTRIES_PER_NEIGHBOUR = 4;
+import { readNeighbours } from './neighbours.ts';
 
 export const NO_HEAD: PageHead = {
   newestLsn: NO_LSN,
@@ -57,7 +51,9 @@ export function* findHeads(
       heads.set(page, NO_HEAD);
     }
   };
-  const alone = yield* findNeighbours(segment, unknown, upToLsn, takeHead);
+  const alone = yield* readNeighbours(segment.keys, unknown, upToLsn, (page, entries) =>
+    takeHead(page, entries.toReversed(), false),
+  );
   const limit = env.limits.chainRecords + 1;
   const ranges = alone.map((page) => ({
     ...segment.keys.pageEntries(page, NO_LSN, upToLsn),
@@ -72,54 +68,6 @@ export function* findHeads(
     }
   }
   return heads;
-}
-
-/**
- * Looks up adjacent pages together, as an import or a new index produces them: one range over many pages
- * costs about as much as one over a single page. Returns the pages that need their own lookup, because they
- * have no neighbours or the result was truncated before their last entry.
- */
-function* findNeighbours(
-  segment: Segment,
-  pages: readonly PageNumber[],
-  upToLsn: Lsn,
-  takeHead: (page: PageNumber, entries: Entries, isCutOff: boolean) => void,
-): Coroutine<readonly PageNumber[]> {
-  const alone: PageNumber[] = [];
-  for (const group of neighboursAmong(pages)) {
-    const [first, last] = [group[0], group.at(-1)] as [PageNumber, PageNumber];
-    if (group.length < MIN_NEIGHBOURS) {
-      alone.push(...group);
-      continue;
-    }
-    const limit = group.length * ENTRIES_PER_NEIGHBOUR;
-    const entries = yield* readRange({ ...segment.keys.pagesBetween(first, last), limit });
-    const newestFirst = new Map<PageNumber, Entries[number][]>(group.map((page) => [page, []]));
-    let lastRead = first;
-    for (const entry of entries) {
-      const { page, lsn } = parsePageKey(entry.key);
-      lastRead = page;
-      if (lsn <= upToLsn) newestFirst.get(page)?.unshift(entry);
-    }
-    const isCutOff = entries.length === limit;
-    for (const [page, itsEntries] of newestFirst) {
-      if (isCutOff && page >= lastRead) alone.push(page);
-      else takeHead(page, itsEntries, false);
-    }
-  }
-  return alone;
-}
-
-function neighboursAmong(pages: readonly PageNumber[]): readonly (readonly PageNumber[])[] {
-  const groups: PageNumber[][] = [];
-  for (const page of pages.toSorted((a, b) => a - b)) {
-    const group = groups.at(-1);
-    const before = group?.at(-1);
-    const isNeighbour = before !== undefined && page - before <= MAX_STEP;
-    if (group !== undefined && isNeighbour && group.length < NEIGHBOURS) group.push(page);
-    else groups.push([page]);
-  }
-  return groups;
 }
 
 /** Computes a head from `entries`, newest first. `isCutOff` means that older entries may exist. */
