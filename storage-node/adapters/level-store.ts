@@ -8,7 +8,7 @@
  */
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Level } from 'level';
+import { type Iterator, Level } from 'level';
 import { fileError } from '../../src/adapters/file-errors.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { KIB, MIB } from '../../src/base/limits.ts';
@@ -31,12 +31,15 @@ const MAX_OPEN_FILES = 74;
 /** How much a range query fetches from LevelDB at a time. */
 const RANGE_CHUNK_BYTES = 256 * KIB;
 const ENTRIES_PER_FETCH = 1_000;
+/** A smaller fetch is left to the garbage collector, because releasing it costs another one. */
+const RELEASE_FROM_BYTES = 32 * KIB;
 /** A batch has large values if they average more than this. */
 const LARGE_VALUE_BYTES = 1 * KIB;
 /** No other key is near this one, so compacting it flushes the memtable and rewrites nothing. */
 const NOWHERE = Uint8Array.of(0xff, 0xff, 0xff, 0xff);
 
 type Db = Level<Uint8Array, Uint8Array>;
+type Pair = readonly [key: Uint8Array, value: Uint8Array];
 
 const NO_VALUE = new Uint8Array(0);
 
@@ -97,23 +100,27 @@ export class LevelStore implements KvStore {
     enoughBytes = Number.POSITIVE_INFINITY,
   }: KvRange): Promise<KvEntry[]> {
     return this.#run('reading', async () => {
-      const options = { gte, lt, reverse, limit: Number.isFinite(limit) ? limit : -1 };
       if (isKeysOnly) {
-        const keys = await this.#db.keys(options).all();
+        const keys = await this.#db
+          .keys({ gte, lt, reverse, limit: Number.isFinite(limit) ? limit : -1 })
+          .all();
         return keys.map((key) => ({ key, value: NO_VALUE }));
       }
-      const iterator = this.#db.iterator({ ...options, highWaterMarkBytes: RANGE_CHUNK_BYTES });
+      const iterator = this.#db.iterator({ gte, lt, reverse, highWaterMarkBytes: RANGE_CHUNK_BYTES });
       const entries: KvEntry[] = [];
       let bytes = 0;
+      let lastFetch: readonly Pair[] = [];
       try {
         while (entries.length < limit && bytes < enoughBytes) {
-          const some = await iterator.nextv(ENTRIES_PER_FETCH);
+          const some = await iterator.nextv(Math.min(ENTRIES_PER_FETCH, limit - entries.length));
           if (some.length === 0) break;
+          lastFetch = some;
           for (const [key, value] of some) {
             entries.push({ key, value });
             bytes += value.length;
           }
         }
+        await releaseFetch(iterator, lastFetch);
       } finally {
         await iterator.close();
       }
@@ -174,6 +181,21 @@ export class LevelStore implements KvStore {
       throw storeError(`${what} the store failed`, this.#directory, cause);
     }
   }
+}
+
+/**
+ * A closed iterator keeps a copy of its last fetch until a full garbage collection, and V8 does not account for it.
+ * A scan would pile up hundreds of MiB. Fetching one entry again replaces that copy.
+ */
+async function releaseFetch(
+  iterator: Iterator<Db, Uint8Array, Uint8Array>,
+  fetched: readonly Pair[],
+): Promise<void> {
+  const last = fetched.at(-1);
+  const freedBytes = fetched.reduce((sum, pair) => (pair === last ? sum : sum + pair[1].length), 0);
+  if (last === undefined || freedBytes < RELEASE_FROM_BYTES) return;
+  iterator.seek(last[0]);
+  await iterator.nextv(1);
 }
 
 function hasLargeValues(ops: readonly KvOp[]): boolean {
