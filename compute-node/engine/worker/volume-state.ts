@@ -20,6 +20,8 @@ import type { VolumeFile, VolumeView } from './vfs/volume-file.ts';
 
 /** A part of a large commit fills about one boxcar, and occupies the thread for a few milliseconds. */
 const PART_PAGES = 256;
+/** A part is sent as whole pages if storage returns none of their old versions for this long. */
+const BASE_PATIENCE_MS = 500;
 
 interface VolumeStateOptions {
   readonly headLsn: Lsn;
@@ -120,7 +122,11 @@ export class VolumeState implements VolumeView {
   nextLargePart(): readonly PageChange[] {
     const commit = this.cache.largeCommits.find(({ isSent }) => !isSent);
     assert(commit !== undefined, 'no large commit has records left');
-    return commit.nextPart(PART_PAGES, (page, at) => this.cache.baseAt(page, at));
+    return commit.nextPart(PART_PAGES, {
+      get: (page, at) => this.cache.baseAt(page, at),
+      fetch: (pages, at) => this.source.preload(pages, at),
+      waitFor: (pages) => this.source.awaitPreloaded(pages, BASE_PATIENCE_MS),
+    });
   }
 
   schemaChanged(cpl: Lsn): void {

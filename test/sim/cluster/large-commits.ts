@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { LargeCommitSource } from '../../../compute-node/engine/large-commit-source.ts';
 import { packChanges } from '../../../compute-node/engine/mtr-packing.ts';
 import { ScratchSpace } from '../../../compute-node/engine/scratch/scratch-space.ts';
-import type { LargeCommit } from '../../../compute-node/engine/worker/vfs/large-commit.ts';
+import type { Bases, LargeCommit } from '../../../compute-node/engine/worker/vfs/large-commit.ts';
 import type { PageCache } from '../../../compute-node/engine/worker/vfs/page-cache.ts';
 import type { AdministeredLog } from '../../../compute-node/log/volume-log.ts';
 import type { TidemarkError } from '../../../src/base/errors.ts';
@@ -50,6 +50,7 @@ export class LargeCommits {
   ): LargeCommitSource {
     const { cpl, pages, highestPage } = commit;
     opened.commits.push(commit);
+    const bases: Bases = { get: (page, at) => cache.baseAt(page, at), fetch: () => {}, waitFor: () => {} };
     const source = new LargeCommitSource(
       { cpl, count: pages.count, highestPage },
       {
@@ -58,7 +59,7 @@ export class LargeCommits {
           this.#process.after(this.#chance.pick(PAUSES_MS), () => {
             if (this.#chance.chance(CANCELLED)) source.cancel();
             if (source.isAbandoned) return;
-            source.onPart(packChanges(commit.nextPart(1, (page, at) => cache.baseAt(page, at))));
+            source.onPart(packChanges(commit.nextPart(1, bases)));
           }),
       },
     );

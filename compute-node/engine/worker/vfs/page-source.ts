@@ -14,7 +14,7 @@ import type { PageResponse } from '../../worker-messages.ts';
 import { isInteriorPage } from './btree-page.ts';
 import type { Host } from './host.ts';
 import type { PageCache } from './page-cache.ts';
-import type { Plan, ReadAhead } from './read-ahead.ts';
+import { MAX_WINDOW_PAGES, type Plan, type ReadAhead } from './read-ahead.ts';
 import type { PageCounters } from './use-meter.ts';
 
 /**
@@ -77,6 +77,22 @@ export class PageSource {
     reader.noteVersion(this.#cache.returnedLsn);
     reader.readAhead.noteRead(page, isInteriorPage(page, data));
     return data;
+  }
+
+  /** Requests those of the pages that are neither cached nor in flight, without waiting for them. */
+  preload(pages: readonly number[], at: Lsn): void {
+    const wanted = pages.filter((page) => this.#isWanted(page, at));
+    for (let from = 0; from < wanted.length; from += MAX_WINDOW_PAGES)
+      this.#request(wanted.slice(from, from + MAX_WINDOW_PAGES), at, true);
+  }
+
+  /** Blocks while any of the pages is in flight, until no response has arrived for `patienceMs`. */
+  awaitPreloaded(pages: readonly number[], patienceMs: number): void {
+    while (pages.some((page) => this.#pending.has(page))) {
+      const response = this.#host.nextPageResponse(patienceMs);
+      if (response === null) return;
+      this.#take(response);
+    }
   }
 
   /** The total time that this thread has been blocked waiting for pages. */

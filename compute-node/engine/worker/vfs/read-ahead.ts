@@ -10,7 +10,7 @@
 import { childrenOf } from './btree-page.ts';
 
 /** The largest window: 256 KiB, the most that one response from a storage node carries. */
-const MAX_WINDOW_PAGES = 64;
+export const MAX_WINDOW_PAGES = 64;
 const FIRST_WINDOW_PAGES = 4;
 const CACHED_READS = 8;
 const CACHED_INTERIORS = 8;

@@ -58,6 +58,27 @@ describe('a transaction that leaves memory', () => {
       expect(fresh.rows(reader, sql).join('\n') === plain.rows(sql).join('\n'), sql).toBe(true);
   });
 
+  it.each([
+    ['deltas, after it has fetched the old pages', null, 0.95, 1],
+    ['whole pages, if it cannot fetch the old ones', { code: 'NO_QUORUM', message: 'down' }, 0, 0.5],
+  ] as const)('is sent as %s', async (_, pageError, least, most) => {
+    const h = await CoreHarness.create({ limits: { ...SPILLING, pageCacheBytes: 4 * MIB } });
+    const c = h.connect();
+    h.ok(c, TABLE, fill(50_000), 'BEGIN', 'UPDATE event SET amount = amount + 1 WHERE amount > 1');
+    const total = h.rows(c, TOTAL);
+    h.holdsLargeCommits = true;
+    h.ok(c, 'COMMIT');
+    h.pageError = pageError;
+    h.holdsLargeCommits = false;
+    h.turn();
+    const changes = h.volume.mtrs.at(-1)?.mtr.changes ?? [];
+    const share = changes.filter(({ kind }) => kind === 'delta').length / changes.length;
+    expect(share).toBeGreaterThanOrEqual(least);
+    expect(share).toBeLessThanOrEqual(most);
+    const fresh = await CoreHarness.create({ volume: h.volume });
+    expect(fresh.rows(fresh.connect(), TOTAL)).toEqual(total);
+  });
+
   it('needs no more memory than a small one', async () => {
     const limits = { ...SPILLING, transactionMemoryBytes: MIB, sqlMemoryBytes: 0 };
     const h = await CoreHarness.create({ limits });
