@@ -58,8 +58,7 @@ async function admin(method: string, path: string, body?: object): Promise<void>
 
 async function sql(volume: string, statement: string, compute = 'compute-1'): Promise<string[]> {
   const client = createClient({ url: `${cluster.url(compute)}/${volume}/`, authToken: TOKEN });
-  // A busy machine can break a link between compute nodes. The mirrors do not mind if a write runs twice.
-  const { rows } = await eventually(() => client.execute(statement), POLLING).finally(() => client.close());
+  const { rows } = await client.execute(statement).finally(() => client.close());
   return rows.map((row) => JSON.stringify(Array.from(row))).sort();
 }
 
@@ -142,6 +141,8 @@ describe('a change stream', () => {
     await admin('POST', 'volumes/moves/failover', {});
     await sql('moves', "update t set v = 'back' where id = 1");
     await cluster.signal('compute-1', 'SIGKILL');
+    // This read waits for the takeover. A write that was forwarded to the dead node would have an unknown outcome.
+    await consumer.expectInStep('moves', 'compute-2');
     await sql('moves', "update t set v = 'killed' where id = 1", 'compute-2');
     await consumer.expectInStep('moves', 'compute-2');
     await cluster.startCompute();
