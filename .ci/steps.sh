@@ -45,6 +45,22 @@ required() {
   ((${#failures[@]} == before)) || exit 1
 }
 
+# in_memory COMMAND…: runs a command with its temporary files in memory, if there is room and programs may run there.
+in_memory() {
+  local folder status=0 least_kib=$((8 * 1024 * 1024))
+  if [ ! -w /dev/shm ] || (($(df -Pk /dev/shm | awk 'NR == 2 { print $4 }') < least_kib)) || grep -q ' /dev/shm .*noexec' /proc/mounts; then
+    echo 'Temporary files stay on the disk, because /dev/shm is too small or forbids programs.'
+    "$@"
+    return
+  fi
+  folder=$(mktemp -d /dev/shm/ci-XXXX) || return
+  # nginx's workers run as another user.
+  chmod 1777 "$folder"
+  TMPDIR=$folder "$@" || status=$?
+  rm -rf "$folder"
+  return "$status"
+}
+
 # Runs at every exit, so that an interrupted run also reports what it found.
 report() {
   local status=$? name
