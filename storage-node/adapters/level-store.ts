@@ -30,7 +30,8 @@ const DEFAULTS = { cacheBytes: 4 * MIB, writeBufferBytes: 4 * MIB, isCompressed:
 const MAX_OPEN_FILES = 74;
 /** How much a range query fetches from LevelDB at a time. */
 const RANGE_CHUNK_BYTES = 256 * KIB;
-const ENTRIES_PER_FETCH = 1_000;
+/** An iterator reserves 64 bytes for each entry of a fetch, and keeps them until a full garbage collection. */
+const ENTRIES_PER_FETCH = 256;
 /** A smaller fetch is left to the garbage collector, because releasing it costs another one. */
 const RELEASE_FROM_BYTES = 32 * KIB;
 /** A batch has large values if they average more than this. */

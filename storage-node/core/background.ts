@@ -43,6 +43,7 @@ export class Background {
       this.#isFlushing = true;
       ctx.run(this.#flushing(segments));
     }
+    limitPageHeads(segments, ctx.limits.nodePageHeads);
     const collectEnv = this.#collectEnv();
     for (const segment of segments) {
       if (isSettled && lacksSealed(segment))
@@ -122,4 +123,11 @@ export class Background {
       reclaim: (ranges: readonly KvRange[]) => ctx.emit({ kind: 'reclaim', ranges }),
     };
   }
+}
+
+/** Every segment loses the same share, so the heads of idle segments dwindle while busy ones store new heads. */
+function limitPageHeads(segments: readonly Segment[], maxHeads: number): void {
+  const count = segments.reduce((sum, { chains }) => sum + chains.heads.size, 0);
+  if (count <= maxHeads) return;
+  for (const { chains } of segments) chains.heads.dropOldest(1 - maxHeads / count);
 }

@@ -44,6 +44,8 @@ export interface CoreLimits {
   readonly cacheFromRecords: number;
   /** How many pages per segment have their newest LSN and chain length cached, at about 150 bytes each. */
   readonly pageHeads: number;
+  /** The same for all segments together, so that a node's memory does not grow with the number of its PGs. */
+  readonly nodePageHeads: number;
 
   /** The interval between a segment's gossip exchanges: normally, with a known gap, and when idle. */
   readonly gossipIntervalMs: number;
@@ -111,6 +113,7 @@ export const DEFAULT_CORE_LIMITS: CoreLimits = {
   pageCacheBytes: 8 * MIB,
   cacheFromRecords: 8,
   pageHeads: 32_768,
+  nodePageHeads: 65_536,
   gossipIntervalMs: 500,
   gossipGapIntervalMs: 50,
   gossipQuietIntervalMs: 1_000,

@@ -76,6 +76,8 @@ const RECLAIM_BYTES = 16 * MIB;
 const DROPPED_RECLAIM_BYTES = 1 * MIB;
 /** The most batches of keys swept in one pass. Repairs have to wait for the pass to end. */
 const SWEEP_BATCHES = 128;
+/** A pass remembers this many visited pages. Visiting a page again only costs a query. */
+const MAX_VISITED_PAGES = 32_768;
 
 export function isCollectionDue(env: CollectEnv, segment: Segment): boolean {
   if (segment.isQuarantined || !segment.work.mayCollect(env.nowMs)) return false;
@@ -179,7 +181,7 @@ interface Need {
 interface Needs {
   readonly oldestOfRuns: readonly Need[];
   readonly pins: readonly Need[];
-  /** The pages already collected in this pass. */
+  /** The pages recently collected in this pass. */
   readonly visited: Set<PageNumber>;
 }
 
@@ -261,6 +263,7 @@ function* collectPages(
   floor: Lsn,
 ): Coroutine<KvOp[]> {
   // A page has a mark for each of its images, but one visit per pass covers them all.
+  if (needs.visited.size > MAX_VISITED_PAGES) needs.visited.clear();
   const due = [...new Set(pages)].filter((page) => !needs.visited.has(page));
   for (const page of due) needs.visited.add(page);
   const ops: KvOp[] = [];

@@ -1,6 +1,6 @@
 /**
  * In-memory page data other than records: materialized versions (a cache bounded in bytes across the node's
- * segments) and page heads (bounded in number per segment). Both may be discarded at any time.
+ * segments) and page heads (bounded in number per segment and per node). Both may be discarded at any time.
  */
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { Lsn, PageNumber, RunId } from '../../../src/log/lsn.ts';
@@ -146,6 +146,9 @@ export interface PageHead {
   readonly thinnableImageLsn: Lsn | null;
 }
 
+/** A full cache drops many heads at once, because finding a Map's first key steps over all its deleted ones. */
+const DROPPED_SHARE = 1 / 16;
+
 /** A bounded cache of page heads. It is valid for one head run and is cleared when that run changes. */
 export class PageHeads {
   readonly #maxHeads: number;
@@ -155,6 +158,10 @@ export class PageHeads {
     this.#maxHeads = maxHeads;
   }
 
+  get size(): number {
+    return this.#heads.size;
+  }
+
   get(page: PageNumber): PageHead | null {
     return this.#heads.get(page) ?? null;
   }
@@ -162,10 +169,15 @@ export class PageHeads {
   put(page: PageNumber, head: PageHead): void {
     this.#heads.delete(page);
     this.#heads.set(page, head);
-    if (this.#heads.size <= this.#maxHeads) return;
+    if (this.#heads.size > this.#maxHeads) this.dropOldest(DROPPED_SHARE);
+  }
+
+  /** Drops this share of the heads, starting with the one that was stored longest ago. */
+  dropOldest(share: number): void {
+    const keptCount = Math.floor(this.#heads.size * (1 - share));
     for (const oldest of this.#heads.keys()) {
+      if (this.#heads.size <= keptCount) return;
       this.#heads.delete(oldest);
-      break;
     }
   }
 
