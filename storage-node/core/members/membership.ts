@@ -247,11 +247,12 @@ export function keepBases(ctx: NodeContext): void {
   for (const wanted of needed.values()) {
     const { volume, pg, throughLsn } = wanted;
     const known = ctx.segments.known(volume, pg);
-    if (known?.isInForce === true || (known?.left?.isBase === true && isBaseSufficient(known, wanted)))
-      continue;
+    if (known?.isInForce === true) continue;
+    if (known?.left?.isBase === true && known.isHydrated && isBaseSufficient(known, wanted)) continue;
     // The clone that depends on this base was dropped too, but this node has not learned that yet.
     if (known?.left?.isDropped === true) continue;
-    if (known !== null && !known.isHydrated) continue;
+    // A newcomer that left the PG after its copy can no longer catch up by gossip, so it copies again.
+    if (known?.hydration?.isCopied === false) continue;
     const base = known?.left?.isBase === true ? known : addSegment(ctx, volume, pg);
     const ops = base.leave({ ...LEFT, configVersion: known?.left?.configVersion ?? 0, isBase: true });
     ctx.persist([...ops, ...base.hydrate(freshHydrationId(ctx))], []);

@@ -119,6 +119,23 @@ describe('a clone', () => {
       expect(read(OLD, clone, lsn)).toBe('right');
   });
 
+  test('gets its base from a move of the parent that was reverted after the copy', () => {
+    const { cluster, parent, clone, install, known, read } = cloned();
+    parent.propose(OLD, NEW);
+    install(parent);
+    for (let ms = 0; ms < 12_000 && known(NEW, parent)?.hydration?.isCopied !== true; ms += 10)
+      cluster.advance(10);
+    expect(known(NEW, parent)).toMatchObject({ isHydrated: false, hydration: { isCopied: true } });
+    clone.propose(OLD, NEW);
+    install(clone);
+    parent.endChange('old');
+    install(parent, [...parent.members, NEW]);
+    cluster.advance(12_000);
+    expect(known(NEW, parent)).toMatchObject({ left: { isBase: true }, isHydrated: true });
+    expect(known(NEW, clone)).toMatchObject({ isHydrated: true, isInForce: true });
+    expect(read(NEW, clone, clone.lastLsn)).toBe('right');
+  });
+
   test('takes the base with it when it leaves', () => {
     const { cluster, parent, clone, move, known } = cloned();
     move(clone);
