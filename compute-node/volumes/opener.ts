@@ -67,13 +67,14 @@ export class VolumeOpener {
   readonly #options: VolumeOpenerOptions;
   readonly #eligibility: Eligibility;
   readonly #takeoverBackoff: TakeoverBackoff;
-  readonly #recentClones = new RecentClones();
+  readonly #recentClones: RecentClones;
   readonly #watchers: VolumeWatcher[] = [];
 
   constructor(options: VolumeOpenerOptions, eligibility: Eligibility) {
     this.#options = options;
     this.#eligibility = eligibility;
     this.#takeoverBackoff = new TakeoverBackoff(options.clock);
+    this.#recentClones = new RecentClones(options.clock);
   }
 
   watch(watcher: VolumeWatcher): void {
@@ -86,7 +87,7 @@ export class VolumeOpener {
   }
 
   noteClone(clone: RecentClone): void {
-    this.#recentClones.add(clone, this.#options.clock.now().monotonicMs);
+    this.#recentClones.add(clone);
   }
 
   /** Looks up a volume by name. Rejects with VOLUME_NOT_FOUND. */
@@ -193,8 +194,7 @@ export class VolumeOpener {
       if (this.#eligibility.wasRefused(found.volume)) await this.#eligibility.beforeTakeover(found);
       return found;
     };
-    const { monotonicMs } = this.#options.clock.now();
-    return this.#recentClones.takeOver(name, monotonicMs, find, (named, ownLastEpoch) =>
+    return this.#recentClones.takeOver(name, find, (named, ownLastEpoch) =>
       this.takeOver(named, { ownLastEpoch }),
     );
   }

@@ -4,8 +4,11 @@
  * node was faster after all, the higher epoch wins as usual.
  */
 import { isTidemarkError } from '../../src/base/errors.ts';
+import type { Clock } from '../../src/env/env.ts';
 import type { Epoch } from '../../src/log/epoch.ts';
 import type { TakenOver } from '../log/take-over/taken-over.ts';
+import { elapsedMs } from '../log/write/lease.ts';
+import { type ClockReading, readClocks } from '../cluster/clock-readings.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 
 /** After this time, another node may well have opened the clone. */
@@ -18,22 +21,26 @@ export interface RecentClone {
 }
 
 export class RecentClones {
-  readonly #clones = new Map<string, RecentClone & { readonly madeAtMs: number }>();
+  readonly #clock: Clock;
+  readonly #clones = new Map<string, RecentClone & { readonly madeAt: ClockReading }>();
 
-  add(clone: RecentClone, nowMs: number): void {
-    for (const [name, { madeAtMs }] of this.#clones)
-      if (nowMs - madeAtMs > RECENT_MS) this.#clones.delete(name);
-    this.#clones.set(clone.named.name, { ...clone, madeAtMs: nowMs });
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  add(clone: RecentClone): void {
+    const now = readClocks(this.#clock);
+    for (const [name, { madeAt }] of this.#clones) if (!isRecent(madeAt, now)) this.#clones.delete(name);
+    this.#clones.set(clone.named.name, { ...clone, madeAt: now });
   }
 
   /** Takes over the named volume. It calls `find` unless the volume is a recent clone. */
   async takeOver(
     name: string,
-    nowMs: number,
     find: () => Promise<NamedVolume>,
     takeOver: (named: NamedVolume, ownLastEpoch: Epoch | null) => Promise<TakenOver>,
   ): Promise<TakenOver> {
-    const clone = this.#take(name, nowMs);
+    const clone = this.#take(name);
     if (clone !== null) {
       try {
         return await takeOver(clone.named, clone.epoch);
@@ -46,9 +53,15 @@ export class RecentClones {
   }
 
   /** Returns each clone only once, because another node may hold it before it is opened again. */
-  #take(name: string, nowMs: number): RecentClone | null {
+  #take(name: string): RecentClone | null {
     const clone = this.#clones.get(name);
     this.#clones.delete(name);
-    return clone === undefined || nowMs - clone.madeAtMs > RECENT_MS ? null : clone;
+    return clone !== undefined && isRecent(clone.madeAt, readClocks(this.#clock)) ? clone : null;
   }
+}
+
+/** The monotonic clock alone would not count the time for which the machine was suspended. */
+function isRecent(madeAt: ClockReading, now: ClockReading): boolean {
+  const sinceMs = elapsedMs(madeAt, now);
+  return sinceMs !== null && sinceMs <= RECENT_MS;
 }
