@@ -9,6 +9,7 @@ import type { ReadPagesReply } from '../../../src/messages/pages.ts';
 import type { StorageNodeCore } from '../../../storage-node/core/node.ts';
 import { headRun } from '../../../src/timeline/visibility.ts';
 import type { SimCluster } from '../cluster/cluster.ts';
+import { primaryAmong } from '../cluster/compute-node.ts';
 import { readPointAt } from '../../../compute-node/log/read-point.ts';
 import type { World } from '../world/world.ts';
 
@@ -16,12 +17,14 @@ const LOOK_EVERY_MS = 100;
 
 export function checkConvergence(world: World, cluster: SimCluster, limitMs: number): void {
   let lag: string | null = 'not looked at';
+  const opening = new Set<string>();
   for (
     let atMs = world.nowMs;
     lag !== null && atMs < limitMs && world.violation === null;
     atMs += LOOK_EVERY_MS
   ) {
     world.run(atMs);
+    resumeChanges(world, cluster, opening);
     lag = whatLags(cluster);
   }
   if (world.violation !== null) return;
@@ -30,6 +33,23 @@ export function checkConvergence(world: World, cluster: SimCluster, limitMs: num
     return;
   }
   comparePages(world, cluster, limitMs);
+}
+
+/** Only a primary completes a membership change, so this opens such a volume, as the operator's command does. */
+function resumeChanges(world: World, cluster: SimCluster, opening: Set<string>): void {
+  for (const workload of cluster.workloads) {
+    const { name, volume } = workload;
+    const pgs = volume === null ? [] : (cluster.oracle.manifestOf(volume)?.pgs ?? []);
+    if (pgs.every(({ proposed }) => proposed === null)) continue;
+    if (opening.has(name) || primaryAmong(cluster.computes, name) !== null) continue;
+    opening.add(name);
+    world.after(0, null, 'resume a change', () => {
+      workload.until('look').then(
+        () => opening.delete(name),
+        (error: unknown) => world.fail('resuming a change', error),
+      );
+    });
+  }
 }
 
 /** Describes what has not converged yet, or returns null if everything has. */

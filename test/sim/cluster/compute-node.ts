@@ -472,7 +472,7 @@ export class SimComputeNode implements LinkAcceptor {
     const { world, oracle, shape } = this.#options;
     const { name } = options.name;
     const force = this.#forced.has(name) || options.force;
-    const rival = this.#settledRival(options.name);
+    const hasLiveRival = this.#watchRival(options.name);
     const deposedAtMs = this.#deposedAtMs.get(options.name.volume) ?? Number.NEGATIVE_INFINITY;
     const takenOver = await takeOverVolume({
       ...options,
@@ -481,7 +481,7 @@ export class SimComputeNode implements LinkAcceptor {
       keptRuns: shape.keptRuns,
     });
     oracle.onTakenOver(takenOver);
-    if (!force && rival !== null && (!rival.isEnded || rival.isDeposed) && options.awaits === undefined)
+    if (!force && hasLiveRival() && options.awaits === undefined)
       world.violate('yields', `${this.computeId} took ${name} from a live primary`);
     const isOrdered = force || options.awaits !== undefined || options.ownLastEpoch != null;
     if (!isOrdered && this.process.now().monotonicMs - deposedAtMs < SUCCESSOR_SPARED_MS)
@@ -521,23 +521,25 @@ export class SimComputeNode implements LinkAcceptor {
     return this.#asEngine(engine, !isCopy);
   }
 
-  /** Returns the engine of another primary that every node must know by now, because no fault interfered. */
-  #settledRival({ name, volume }: TakeOverVolumeOptions['name']): ModelEngine | null {
+  /**
+   * Returns a check for another primary that every node must know by now. It holds if no fault has interfered
+   * until the check is called, and the primary has not closed the volume by itself.
+   */
+  #watchRival({ name, volume }: TakeOverVolumeOptions['name']): () => boolean {
     const { primaryOf, world, links, nodes, hostOf } = this.#options;
     const primary = primaryOf(name);
     const engine = primary === this ? undefined : primary?.engines.get(name);
     const sinceMs = world.nowMs - NETWORK_SETTLES_MS;
-    if (primary === null || engine?.volume.volume !== volume) return null;
-    if (engine.openedAtMs > world.nowMs - PRIMARY_SETTLES_MS) return null;
-    const isHeard = nodes.every(({ nodeId }) => {
-      const { process } = hostOf(nodeId);
-      return (
-        isSteady(process, sinceMs) &&
-        links.isCleanSince(primary.computeId, nodeId, sinceMs) &&
-        links.isCleanSince(this.computeId, nodeId, sinceMs)
-      );
-    });
-    return isHeard && isSteady(primary.process, sinceMs) ? engine : null;
+    if (primary === null || engine?.volume.volume !== volume) return () => false;
+    if (engine.openedAtMs > world.nowMs - PRIMARY_SETTLES_MS) return () => false;
+    const isHeardBy = (nodeId: NodeId): boolean =>
+      isSteady(hostOf(nodeId).process, sinceMs) &&
+      links.isCleanSince(primary.computeId, nodeId, sinceMs) &&
+      links.isCleanSince(this.computeId, nodeId, sinceMs);
+    return () =>
+      (!engine.isEnded || engine.isDeposed) &&
+      isSteady(primary.process, sinceMs) &&
+      nodes.every(({ nodeId }) => isHeardBy(nodeId));
   }
 
   #openReplicaEngine(log: ReplicaLog, onEnded: (reason: Error) => void): Engine {
