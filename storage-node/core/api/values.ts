@@ -4,8 +4,15 @@
  * page, LSN or volume. Chunks, manifests and retention values have their own codecs (src/log, src/register).
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { type Format, openEnvelope, encodeEnvelope, checksumInPlace } from '../../../src/base/envelope.ts';
+import {
+  type Format,
+  openEnvelope,
+  encodeEnvelope,
+  checksumInPlace,
+  payloadOf,
+} from '../../../src/base/envelope.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
+import { MsgpackReader } from '../../../src/base/msgpack-reader.ts';
 import { packStrict, unpackStrict } from '../../../src/base/strict-msgpack.ts';
 import type { Crc32 } from '../../../src/base/crc32.ts';
 import type { Epoch } from '../../../src/log/epoch.ts';
@@ -22,6 +29,7 @@ const COMMITS_FORMAT: Format = { what: 'commit index entry', tag: 0x45, version:
 const CHANGES_FORMAT: Format = { what: 'change index entry', tag: 0x47, version: 1 };
 const HYDRATION_FORMAT: Format = { what: 'hydration', tag: 0x46, version: 1 };
 
+const IMAGE_FIELDS = 4;
 const IS_RECORD = 1;
 const IS_KEPT = 2;
 
@@ -182,16 +190,21 @@ export class ValueCodec {
         data: new Uint8Array(PAGE_SIZE_BYTES),
       };
     }
-    const fields = arrayField(openEnvelope(IMAGE_FORMAT, value, this.#boundTo(key)), IMAGE_FORMAT);
-    const flags = numberField(fields[0], IMAGE_FORMAT);
-    const data = bytesField(fields[3], IMAGE_FORMAT);
-    if (data.length !== PAGE_SIZE_BYTES) throw malformed(IMAGE_FORMAT);
+    // A scan decodes an image for every page, and the reader takes a fraction of msgpackr's time.
+    const payload = payloadOf(IMAGE_FORMAT, value, this.#boundTo(key));
+    const reader = new MsgpackReader(payload);
+    if (reader.arrayLength() !== IMAGE_FIELDS) throw malformed(IMAGE_FORMAT);
+    const flags = numberField(reader.number(), IMAGE_FORMAT);
+    const prevLsn = numberField(reader.number(), IMAGE_FORMAT) as Lsn;
+    const sinceKeptBytes = numberField(reader.number(), IMAGE_FORMAT);
+    reader.byteString();
+    if (!reader.isAtEnd || reader.end - reader.start !== PAGE_SIZE_BYTES) throw malformed(IMAGE_FORMAT);
     return {
       isRecord: (flags & IS_RECORD) !== 0,
       isKept: (flags & IS_KEPT) !== 0,
-      prevLsn: numberField(fields[1], IMAGE_FORMAT) as Lsn,
-      sinceKeptBytes: numberField(fields[2], IMAGE_FORMAT),
-      data,
+      prevLsn,
+      sinceKeptBytes,
+      data: new Uint8Array(payload.buffer, payload.byteOffset + reader.start, PAGE_SIZE_BYTES),
     };
   }
 

@@ -265,12 +265,10 @@ function searchMemory(
  */
 function* searchStore(env: PageReadEnv, level: Level, searches: Search[], fromLsn: Lsn): Coroutine<void> {
   const { keys, storedPages } = level.segment;
-  for (const search of searches) search.rest = keys.pageEntries(search.page, NO_LSN, fromLsn);
-  let open = searches;
-  if (areNeighbours(storedPages, open)) {
-    yield* searchNeighbours(env, level, open, fromLsn);
-    open = open.filter((search) => search.base === null && search.rest !== null);
-  }
+  let open = areNeighbours(storedPages, searches)
+    ? yield* searchNeighbours(env, level, searches, fromLsn)
+    : searches;
+  for (const search of open) search.rest = keys.pageEntries(search.page, NO_LSN, fromLsn);
   for (let limit = FIRST_ENTRIES; open.length > 0; limit = MORE_ENTRIES) {
     const ranges = open.flatMap(({ rest }) => (rest === null ? [] : [{ ...rest, reverse: true, limit }]));
     const replies = yield* readRanges(ranges, { isOfWritten: true });
@@ -292,13 +290,13 @@ function areNeighbours(stored: StoredPages, searches: readonly Search[]): boolea
   return span <= most || (span <= MAX_SPAN && stored.mostBetween(first.page, last.page) <= most);
 }
 
-/** Serves scans: reads one range over all pages and resolves those whose whole history was returned. */
+/** Serves scans with one range over all pages. Returns the searches whose history did not fit into it. */
 function* searchNeighbours(
   env: PageReadEnv,
   level: Level,
   searches: Search[],
   fromLsn: Lsn,
-): Coroutine<void> {
+): Coroutine<Search[]> {
   const [first, last] = [searches[0] as Search, searches[searches.length - 1] as Search];
   const limit = Math.ceil(searches.length * MAX_BETWEEN) * ENTRIES_PER_NEIGHBOUR;
   const range = { ...level.segment.keys.pagesBetween(first.page, last.page), limit };
@@ -313,8 +311,12 @@ function* searchNeighbours(
   const lastEntry = entries[entries.length - 1];
   const isCutOff = entries.length === limit && lastEntry !== undefined;
   const cutOffPage = isCutOff ? parsePageKey(lastEntry.key).page : null;
+  const unread: Search[] = [];
   for (const search of searches) {
-    if (cutOffPage !== null && search.page >= cutOffPage) continue;
+    if (cutOffPage !== null && search.page >= cutOffPage) {
+      unread.push(search);
+      continue;
+    }
     takeEntries(
       env,
       level,
@@ -324,6 +326,7 @@ function* searchNeighbours(
       Number.POSITIVE_INFINITY,
     );
   }
+  return unread;
 }
 
 /** Consumes `entries`, newest first. Fewer than `limit` entries mean that the page has no older ones. */
