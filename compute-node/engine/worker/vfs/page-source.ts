@@ -24,8 +24,8 @@ import type { PageCounters } from './use-meter.ts';
 const RESPONSE_TIMEOUT_MS = 60_000;
 /** How often a blocked statement checks for an interrupt or a timeout. */
 const INTERRUPT_CHECK_MS = 10;
-/** Prefetching pauses while more than this many pages (1 MiB) are in flight. */
-const MAX_AHEAD_PAGES = 256;
+/** Prefetching pauses while more than this many pages (4 MiB) are in flight. */
+const MAX_AHEAD_PAGES = 4 * MAX_WINDOW_PAGES;
 /** The limit on prefetched windows whose first page has not been read yet. */
 const MAX_MARKERS = 64;
 /** A fetched page can be evicted before it is read, but more than a few times in a row is a bug. */

@@ -6,15 +6,23 @@
  * a table or index scan visits wherever they are in the file. *Neighbours* are consecutive pages (overflow
  * chains, a freshly loaded table). A stream's window doubles with each miss that it explains, from 4 to
  * MAX_WINDOW_PAGES. A miss that fits no stream is fetched alone.
+ *
+ * A stream begins when a miss follows a recent read or a recent miss. Misses are remembered separately, because the
+ * inner loop of a join reads hundreds of cached pages between two pages of its outer loop.
  */
 import { childrenOf } from './btree-page.ts';
 
-/** The largest window: 256 KiB, the most that one response from a storage node carries. */
-export const MAX_WINDOW_PAGES = 64;
+/** The largest window: 1 MiB, which several storage nodes serve at once. */
+export const MAX_WINDOW_PAGES = 256;
 const FIRST_WINDOW_PAGES = 4;
+/** The statement waits for the first window under each interior page, so that one is smaller. */
+const MAX_CARRIED_PAGES = 64;
 const CACHED_READS = 8;
 const CACHED_INTERIORS = 8;
+const CACHED_MISSES = 16;
 const MAX_STREAMS = 4;
+/** A stream of neighbours has this many of the largest windows. */
+const NEIGHBOUR_WINDOWS = 8;
 
 /** A sequence of pages in their predicted read order. */
 interface Stream {
@@ -24,6 +32,13 @@ interface Stream {
   /** The index of the first page that has not been requested yet. */
   next: number;
   window: number;
+}
+
+interface Miss {
+  /** The parent of the page that missed, or 0 if it is unknown. */
+  readonly interior: number;
+  /** The page that a scan would read next. */
+  readonly successor: number;
 }
 
 export interface Plan {
@@ -37,6 +52,7 @@ export class ReadAhead {
   readonly #maxWindow: number;
   readonly #reads: number[] = [];
   readonly #interiors: number[] = [];
+  readonly #misses: Miss[] = [];
   readonly #streams: Stream[] = [];
   #readAt = 0;
   #carriedWindow = 0;
@@ -62,16 +78,22 @@ export class ReadAhead {
    * Plans the fetch for a miss. `lookUp` returns a cached page or null; `lastPage` is the database's size.
    */
   planMiss(page: number, lastPage: number, lookUp: (page: number) => Uint8Array | null): Plan {
-    const siblings = this.#siblingsOf(page, lookUp);
+    const earlier = this.#misses.find(({ successor }) => successor === page);
+    const siblings = this.#siblingsOf(page, earlier?.interior ?? 0, lookUp);
+    const successor = siblings?.children[siblings.index + 1] ?? page + 1;
+    this.#misses.unshift({ interior: siblings?.interior ?? 0, successor });
+    if (this.#misses.length > CACHED_MISSES) this.#misses.pop();
     if (siblings !== null) {
       const { interior, children, index } = siblings;
       const before = children[index - 1];
       const follows =
-        (before !== undefined && this.#reads.includes(before)) || (index === 0 && this.#carriedWindow > 0);
+        before === undefined
+          ? this.#carriedWindow > 0
+          : earlier !== undefined || this.#reads.includes(before);
       if (follows) return this.#follow(interior, children, index);
     }
-    if (page > 1 && this.#reads.includes(page - 1)) {
-      const end = Math.min(lastPage, page + this.#maxWindow * 8);
+    if (earlier !== undefined || this.#reads.includes(page - 1)) {
+      const end = Math.max(page, Math.min(lastPage, page + this.#maxWindow * NEIGHBOUR_WINDOWS));
       const neighbours = Array.from({ length: end - page + 1 }, (_, i) => page + i);
       return this.#follow(0, neighbours, 0);
     }
@@ -91,8 +113,11 @@ export class ReadAhead {
   #follow(interior: number, pages: readonly number[], index: number): Plan {
     const page = pages[index] as number;
     const known = this.#streams.findIndex((s) => s.interior === interior && s.pages.includes(page));
-    let window = index === 0 && interior !== 0 ? this.#carriedWindow : 0;
-    this.#carriedWindow = 0;
+    let window = 0;
+    if (index === 0 && interior !== 0) {
+      window = Math.min(MAX_CARRIED_PAGES, this.#carriedWindow);
+      this.#carriedWindow = 0;
+    }
     if (known >= 0) {
       window = (this.#streams[known] as Stream).window;
       this.#streams.splice(known, 1);
@@ -108,11 +133,13 @@ export class ReadAhead {
     return { now: this.nextWindow(stream), stream };
   }
 
+  /** Looks for the page among the children of `likelyInterior`, unless that is 0, and of the recently read pages. */
   #siblingsOf(
     page: number,
+    likelyInterior: number,
     lookUp: (page: number) => Uint8Array | null,
   ): { readonly interior: number; readonly children: readonly number[]; readonly index: number } | null {
-    for (const interior of this.#interiors) {
+    for (const interior of likelyInterior === 0 ? this.#interiors : [likelyInterior, ...this.#interiors]) {
       const data = lookUp(interior);
       if (data === null) continue;
       const children = childrenOf(interior, data);

@@ -79,6 +79,23 @@ describe('ReadAhead', () => {
     }
   });
 
+  it('follows the outer loop of a join, although the inner loop reads many cached pages in between', () => {
+    const lookUp = (page: number): Uint8Array | null =>
+      page === 9 ? interior([40, 12, 99, 7, 500, 3]) : null;
+    const ahead = new ReadAhead();
+    const runInnerLoop = () => {
+      for (let i = 0; i < 500; i += 1) ahead.noteRead(2000 + i * 2, i % 3 === 0);
+    };
+    ahead.noteRead(9, true);
+    expect(ahead.planMiss(40, 9000, lookUp).now).toEqual([40]);
+    runInnerLoop();
+    expect(ahead.planMiss(12, 9000, lookUp).now).toEqual([12, 99, 7, 500]);
+
+    expect(ahead.planMiss(700, 9000, lookUp).now).toEqual([700]);
+    runInnerLoop();
+    expect(ahead.planMiss(701, 9000, lookUp).now).toEqual([701, 702, 703, 704]);
+  });
+
   it('stays within the window it was given', () => {
     const ahead = new ReadAhead(2);
     ahead.noteRead(10, false);
