@@ -64,7 +64,7 @@ export interface NodeTransports {
 /** The parts that run SQLite. */
 export interface NodeSql {
   readonly engines: Engines;
-  /** The main thread's scratch space, for commits above `transactionMemoryBytes` that it receives. */
+  /** The main thread's scratch space, for commits above `transactionMemoryBytes` that it receives, and for deployments. */
   readonly scratch: ScratchSpace;
   readonly transactionMemoryBytes: number;
   /** The built engine worker. No thread is started from it until changes are decoded. */
@@ -232,7 +232,7 @@ export function assembleNode(options: AssemblyOptions): NodeParts {
     ...context,
     modes,
     timelines,
-    sql: sql.deployments ?? deployWithSqlite(changes),
+    sql: sql.deployments ?? deployWithSqlite(changes, sql.scratch),
     catchUpBackup: backups && ((name) => backups.catchUpAnywhere(name)),
   });
   const global = new GlobalDatabases({

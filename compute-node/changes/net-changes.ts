@@ -15,8 +15,8 @@ export interface ReadOptions {
   readonly isLimited: boolean;
   /** If true, each commit is decoded. Otherwise all appear as one, which costs less. */
   readonly isByCommit: boolean;
-  /** Receives the changes, in the format of format/replay.ts. */
-  readonly onChunk: (chunk: Uint8Array) => void;
+  /** Receives the changes, in the format of format/replay.ts. The next chunk waits for its result. */
+  readonly onChunk: (chunk: Uint8Array) => Promise<void>;
 }
 
 export interface NetChangesParts {
@@ -44,7 +44,7 @@ export class NetChanges {
     const decode = async (task: DecoderTask): Promise<void> => {
       for (let message: ToDecoder = task; ; message = { kind: 'more' }) {
         const output = await this.#request(message, end);
-        if (output.bytes.length > 0) onChunk(output.bytes);
+        if (output.bytes.length > 0) await onChunk(output.bytes);
         if (!output.hasMore) return;
       }
     };

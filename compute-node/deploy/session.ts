@@ -12,6 +12,7 @@ import { type ApplyPlan, makePlan } from './plan/plan.ts';
 import type { VolumeNames } from './apply/row-writer.ts';
 import { upgradeRules } from './rules/rules.ts';
 import type { Connectable } from './plan/sql.ts';
+import { type SpillOptions, SpillPool } from './spill/spill-pool.ts';
 import { ApplyStep, TableAltered } from './apply/step.ts';
 
 export interface SessionOptions {
@@ -40,12 +41,14 @@ export class Session {
   readonly rollbackObstacle: string | null;
   readonly #mapper: Mapper;
   readonly #names: VolumeNames;
+  readonly #spill: SpillOptions;
 
   private constructor(
     { standby, rules, names }: SessionOptions,
     plan: ApplyPlan,
     applier: Applier,
     mapper: Mapper,
+    spill: SpillOptions,
   ) {
     this.plan = plan;
     this.applier = applier;
@@ -53,9 +56,10 @@ export class Session {
     this.rollbackObstacle = rules.rollbackObstacle;
     this.#mapper = mapper;
     this.#names = names;
+    this.#spill = spill;
   }
 
-  static async open(options: SessionOptions): Promise<Session> {
+  static async open(options: SessionOptions, spill: SpillOptions): Promise<Session> {
     const { live, standby, targetSide, names, stream } = options;
     const [source, target] = await Promise.all([inspect(live), inspect(standby)]);
     const schemas =
@@ -67,7 +71,7 @@ export class Session {
       const plan = await makePlan({ source, target, targetSide, rules, mapper });
       applier = await Applier.open(standby, { plan, mapper, names, stream });
       await applier.raiseCounters(source.counters);
-      return new Session({ ...options, rules }, plan, applier, mapper);
+      return new Session({ ...options, rules }, plan, applier, mapper, spill);
     } catch (error) {
       await Promise.allSettled([applier?.close(), mapper.close()]);
       throw error;
@@ -79,18 +83,23 @@ export class Session {
     reach: Reach,
     read: (options: ReadOptions) => Promise<VolumeState>,
   ): Promise<{ readonly state: VolumeState; readonly hasChanges: boolean }> {
-    const step = new ApplyStep(this.plan, this.#names.source);
+    const pool = new SpillPool(this.#spill);
+    const step = new ApplyStep(this.plan, this.#names.source, pool);
     let hasChanges = false;
-    const state = await read({
-      isLimited: reach === 'limited',
-      isByCommit: reach !== 'merged' && this.plan.needsCommits,
-      onChunk: (chunk) => {
-        hasChanges = true;
-        step.add(chunk);
-      },
-    });
-    await this.applier.apply(step, state);
-    return { state, hasChanges };
+    try {
+      const state = await read({
+        isLimited: reach === 'limited',
+        isByCommit: reach !== 'merged' && this.plan.needsCommits,
+        onChunk: (chunk) => {
+          hasChanges = true;
+          return step.add(chunk);
+        },
+      });
+      await this.applier.apply(step, state);
+      return { state, hasChanges };
+    } finally {
+      pool.close();
+    }
   }
 
   async close(): Promise<void> {

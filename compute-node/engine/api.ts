@@ -274,7 +274,7 @@ export interface ConnectOptions {
   readonly role?: Role;
   /** True if Tidemark itself runs the statements, for example for a diff. Insights does not list them. */
   readonly isInternal?: boolean;
-  /** True for a deployment's applier: only TEMP triggers fire, and shadow tables are writable. */
+  /** True for a deployment's applier: only TEMP triggers fire, shadow tables are writable, and no transaction times out. */
   readonly isApplier?: boolean;
 }
 

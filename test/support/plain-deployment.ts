@@ -1,4 +1,5 @@
 /** Runs a deployment between two plain volumes, with the real rules, plan, decoder, applier and checks. */
+import { tmpdir } from 'node:os';
 import type { Comparison, FollowPlan, FollowRequest } from '../../compute-node/deploy/api.ts';
 import { dropCursor } from '../../compute-node/deploy/apply/applier.ts';
 import type { ApplyPlan } from '../../compute-node/deploy/plan/plan.ts';
@@ -14,6 +15,8 @@ import {
 import { withConnection } from '../../compute-node/deploy/plan/sql.ts';
 import { notReady } from '../../compute-node/deploy/status.ts';
 import { verify } from '../../compute-node/deploy/check/verify.ts';
+import type { SpillOptions } from '../../compute-node/deploy/spill/spill-pool.ts';
+import { ScratchSpace } from '../../compute-node/engine/scratch/scratch-space.ts';
 import { type FollowRules, otherSide, type Side } from '../../src/register/deployment.ts';
 import { databaseFrom } from './plain-merge.ts';
 import { PlainVolume } from './plain-volume.ts';
@@ -21,10 +24,16 @@ import { historyOf } from './schema-history.ts';
 
 const READ = { readonly: true };
 
+/** The memory holds about two rows, so most steps begin in memory and continue in scratch files. */
+export function testSpill(tempBytes = Number.POSITIVE_INFINITY, memoryBytes = 400): SpillOptions {
+  return { scratch: new ScratchSpace({ tempDirectory: tmpdir(), tempBytes }), memoryBytes };
+}
+
 export class PlainDeployment {
   readonly blue: PlainVolume;
   readonly green: PlainVolume;
   rules: FollowRules | null = null;
+  spill = testSpill();
   #side: Side = 'blue';
   #switches = 0;
   #start;
@@ -79,7 +88,7 @@ export class PlainDeployment {
     let session!: Session;
     await withWideningReach(async (reach) => {
       const names = { source: 'live', target: 'standby' };
-      session = await Session.open({ ...options, names, stream: `${this.#switches}` });
+      session = await Session.open({ ...options, names, stream: `${this.#switches}` }, this.spill);
       const cursor = (await session.applier.readCursor()) ?? this.#start;
       await session.step(reach, (read) => live.readChanges(cursor, read)).finally(() => session.close());
     });

@@ -7,14 +7,14 @@ import type { FollowRequest, Observer } from '../../compute-node/deploy/api.ts';
 import type { DeployContext } from '../../compute-node/deploy/context.ts';
 import { Deployments } from '../../compute-node/deploy/deployments.ts';
 import { withMember } from '../../compute-node/deploy/members.ts';
-import { Session } from '../../compute-node/deploy/session.ts';
+import { Session, type SessionOptions } from '../../compute-node/deploy/session.ts';
 import type { ConnectOptions } from '../../compute-node/engine/api.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
 import { DEFAULT_DEADLINES } from '../../src/base/deadlines.ts';
 import { deploymentOf, type LiveMember, type VolumeState } from '../../src/register/deployment.ts';
 import { DEFAULT_MODE, type VolumeMode } from '../../src/register/mode.ts';
 import { ManualClock } from './manual-clock.ts';
-import { PlainDeployment } from './plain-deployment.ts';
+import { PlainDeployment, testSpill } from './plain-deployment.ts';
 import type { PlainVolume } from './plain-volume.ts';
 
 const WATCH: Observer = { onProgress: () => {}, signal: new AbortController().signal };
@@ -107,7 +107,7 @@ export class StagedDeployment {
         }),
       },
       sql: {
-        openSession: Session.open,
+        openSession: (options: SessionOptions) => Session.open(options, testSpill()),
         openChanges: async (_: string, cursor: VolumeState) => {
           let position = cursor;
           const read = async (_end: unknown, options: ReadOptions) => {

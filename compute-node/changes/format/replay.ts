@@ -70,6 +70,10 @@ export function parseReplay(chunk: Uint8Array): readonly ReplayChange[] {
   });
 }
 
+export function encodeReplayRow(row: ReplayRow): EncodedRow {
+  return row.map(encode);
+}
+
 export function decodeReplayRow(row: EncodedRow): ReplayRow {
   return row.map(decode);
 }

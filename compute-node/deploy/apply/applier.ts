@@ -17,9 +17,10 @@ import { type EngineConnection, SqlFailure } from '../../engine/api.ts';
 import { ForeignKeyGuard } from './foreign-keys.ts';
 import { columnNames } from '../plan/inspect.ts';
 import type { Mapper } from '../plan/mapper.ts';
-import { type NetRow, type NetRows, type RowText, rowOf } from './net-rows.ts';
+import type { NetBatches, NetRows } from './net-rows.ts';
 import type { ApplyPlan } from '../plan/plan.ts';
-import { BATCH_ROWS, type RowUpdate, RowWriter, repairIn, type VolumeNames } from './row-writer.ts';
+import { type RowText, rowOf } from './row-text.ts';
+import { type RowUpdate, RowWriter, repairIn, type VolumeNames } from './row-writer.ts';
 import { type Connectable, halted, keyText, pick, runAll, withConnection } from '../plan/sql.ts';
 import type { ApplyStep } from './step.ts';
 import type { FollowedTable } from '../plan/table-plan.ts';
@@ -40,9 +41,6 @@ interface TableChanges {
   readonly rows: NetRows;
   readonly writer: RowWriter;
 }
-
-/** A batch of large rows ends after this much text. */
-const BATCH_LENGTH = 256 * 1024;
 
 export class Applier {
   readonly #connection: EngineConnection;
@@ -97,12 +95,12 @@ export class Applier {
   /** Applies one step, and resolves once it is durable. */
   async apply(step: ApplyStep, cursor: VolumeState): Promise<void> {
     const { plan, names, stream } = this.#options;
-    const changed = step.finish();
+    const changed = await step.finish();
     const tables = plan.tables.flatMap((table): readonly TableChanges[] => {
       const rows = changed.get(table.source.name);
       return rows === undefined
         ? []
-        : [{ table, rows, writer: new RowWriter(this.#connection, table, names) }];
+        : [{ table, rows, writer: new RowWriter(this.#connection, table, names, step.pool) }];
     });
     await runQueries(this.#connection, [
       { sql: 'BEGIN', args: [] },
@@ -130,29 +128,30 @@ export class Applier {
   }
 
   async #delete({ table, rows, writer }: TableChanges, areRestored: boolean): Promise<void> {
-    const filtered = table.map?.hasFilter === true && !areRestored ? rows.updates() : [];
-    for await (const batch of this.#mapped(table, rows.deletes(areRestored), filtered)) {
+    const filtered = table.map?.hasFilter === true && !areRestored ? [rows.updates()] : [];
+    for await (const batch of this.#mapped(table, rows.deletes(areRestored), ...filtered)) {
       const gone = batch.flatMap(([before, after]) => (before !== null && after === null ? [before] : []));
       await writer.delete(gone, { mayBeMissing: areRestored });
     }
   }
 
   async #update({ table, rows, writer }: TableChanges): Promise<void> {
-    const together: RowUpdate[] = [];
+    let hasUpdates = false;
     for await (const batch of this.#mapped(table, rows.updates())) {
+      hasUpdates = true;
       const updates = batch.filter((row): row is RowUpdate => !row.includes(null));
-      if (table.key.length > 0) together.push(...(await writer.update(updates)));
+      if (table.key.length > 0) writer.defer(await writer.update(updates));
       // Without a key, a row is found by its values. Updating such rows one by one could match a row that an
       // earlier update has just given the same values.
-      else together.push(...updates.filter(([before, after]) => textOfRow(before) !== textOfRow(after)));
+      else writer.defer(updates.filter(([before, after]) => textOfRow(before) !== textOfRow(after)));
     }
-    await writer.updateTogether(together);
-    if (table.hasCounter && rows.updates().next().done !== true) await writer.raiseCounter();
+    await writer.updateTogether();
+    if (table.hasCounter && hasUpdates) await writer.raiseCounter();
   }
 
   async #insert({ table, rows, writer }: TableChanges): Promise<void> {
-    const filtered = table.map?.hasFilter === true ? rows.updates() : [];
-    for await (const batch of this.#mapped(table, filtered, rows.inserts()))
+    const filtered = table.map?.hasFilter === true ? [rows.updates()] : [];
+    for await (const batch of this.#mapped(table, ...filtered, rows.inserts()))
       await writer.insert(
         batch.flatMap(([before, after]) => (before === null && after !== null ? [after] : [])),
       );
@@ -160,16 +159,16 @@ export class Applier {
 
   async *#mapped(
     table: FollowedTable,
-    ...lists: readonly Iterable<NetRow>[]
+    ...lists: readonly NetBatches[]
   ): AsyncGenerator<readonly MappedRow[]> {
-    for (const batch of batchesOf(lists)) {
+    for await (const batch of chained(lists)) {
       const befores = await this.#versions(
         table,
-        batch.map(({ before }) => before),
+        batch.map(([before]) => before),
       );
       const afters = await this.#versions(
         table,
-        batch.map(({ after }) => after),
+        batch.map(([, after]) => after),
       );
       yield batch.map((_, at) => [befores[at] ?? null, afters[at] ?? null]);
     }
@@ -213,16 +212,6 @@ export async function dropCursor(engine: Connectable): Promise<void> {
   );
 }
 
-function* batchesOf(lists: readonly Iterable<NetRow>[]): Generator<readonly NetRow[]> {
-  let batch: NetRow[] = [];
-  let length = 0;
-  for (const rows of lists) {
-    for (const row of rows) {
-      length += (row.before?.length ?? 0) + (row.after?.length ?? 0);
-      if (batch.push(row) < BATCH_ROWS && length < BATCH_LENGTH) continue;
-      yield batch;
-      [batch, length] = [[], 0];
-    }
-  }
-  if (batch.length > 0) yield batch;
+async function* chained(lists: readonly NetBatches[]): NetBatches {
+  for (const batches of lists) yield* batches;
 }

@@ -1,265 +1,157 @@
 /**
- * Merges one table's changes in consecutive commits, and keeps track of which row is which.
- *
- * A row that one commit deletes and a later one inserts is two rows. Within a commit, only the states before and
- * after it are known, so a row is identified by its primary key, or by its rowid if it has no key. The exceptions:
- * - A key that returns under another rowid with other values was replaced, because an update keeps the rowid.
- * - A row had its key updated if that key has followed an update of the row to which it refers, as in a cascade.
- * - A row also had its key updated if it has other columns, and equals exactly one deleted row in all of them.
- * - The rows of a table without a key were renumbered, as by VACUUM, if they only moved to lower rowids.
+ * Merges one table's changes in consecutive commits, and keeps track of which row is which. A row that one commit
+ * deletes and a later one inserts is two rows. Within a commit, pairing.ts decides.
  */
-import { decodeReplayRow, type EncodedRow, type ReplayRow } from '../../changes/format/replay.ts';
+import type { EncodedRow } from '../../changes/format/replay.ts';
 import type { TableShape } from '../../diff/schema.ts';
 import { columnNames } from '../plan/inspect.ts';
 import { hiddenRowid } from '../plan/mapper.ts';
-import { pick } from '../plan/sql.ts';
-
-/** A row in JSON, which takes a fraction of the memory of its values. */
-export type RowText = string;
+import { every, forEach, selected } from '../spill/passes.ts';
+import { SpillList } from '../spill/spill-list.ts';
+import { SpillMap } from '../spill/spill-map.ts';
+import type { SpillPool } from '../spill/spill-pool.ts';
+import { type Cascade, type ParentUpdate, successorsIn, type Version } from './pairing.ts';
+import { idOf, type RowText, textAt, valuesOf } from './row-text.ts';
 
 /** At least one version is present. */
-export interface NetRow {
-  readonly before: RowText | null;
-  readonly after: RowText | null;
-}
+export type NetRow = readonly [before: RowText | null, after: RowText | null];
 
-/** Two versions of a row whose update has changed a column to which a foreign key refers. */
-export type ParentUpdate = readonly [before: EncodedRow, after: EncodedRow];
-
-/** One commit's updates in the parent table of a foreign key. `from` and `to` are positions of columns. */
-export interface Cascade {
-  readonly from: readonly number[];
-  readonly to: readonly number[];
-  readonly updates: readonly ParentUpdate[];
-}
-
-interface Version {
-  readonly id: string;
-  readonly text: RowText;
-}
-
-/** The approximate memory for a changed row, besides its text. */
-const ROW_OVERHEAD_BYTES = 100;
-
-export function rowOf(text: RowText): ReplayRow {
-  return decodeReplayRow(JSON.parse(text));
-}
+export type NetBatches = AsyncIterable<readonly NetRow[]>;
 
 export class NetRows {
-  /** The approximate memory that the changes take. */
-  bytes = 0;
+  /** The current commit's updates of the referenced columns. They are complete after `endCommit`. */
+  readonly parentUpdates: SpillList<ParentUpdate>;
+  readonly #pool: SpillPool;
   readonly #key: readonly number[];
   readonly #referenced: readonly number[];
   readonly #hasHiddenRowid: boolean;
-  /** The changed rows that still exist, by their current id (`#idOf`). */
-  readonly #present = new Map<string, NetRow>();
+  /** The changed rows that still exist, by their current id. */
+  readonly #present: SpillMap<readonly [before: RowText | null, after: RowText]>;
   /** The deleted rows as they were before the step, by the id that they had then. */
-  readonly #deleted = new Map<string, RowText>();
+  readonly #deleted: SpillMap<RowText>;
   /** The versions that the current commit removed or added, and that `endCommit` has yet to pair. */
-  #left: Version[] = [];
-  #arrived: Version[] = [];
-  readonly #parentUpdates: ParentUpdate[] = [];
+  readonly #left: SpillList<Version>;
+  readonly #arrived: SpillList<Version>;
+  /** How many rows of `#present` the step inserted. */
+  #insertCount = 0;
   #isBacktrack = false;
 
-  /** `referenced` has the positions of the columns whose updates `endCommit` reports. */
-  constructor(table: TableShape, referenced: readonly number[]) {
+  /** `referenced` has the positions of the columns whose updates `parentUpdates` lists. */
+  constructor(table: TableShape, referenced: readonly number[], pool: SpillPool) {
+    this.#pool = pool;
     this.#referenced = referenced;
     this.#key = table.keyColumns.map((name) => columnNames(table).indexOf(name));
     this.#hasHiddenRowid = hiddenRowid(table) !== null;
+    this.parentUpdates = new SpillList(pool);
+    this.#present = new SpillMap(pool);
+    this.#deleted = new SpillMap(pool);
+    this.#left = new SpillList(pool);
+    this.#arrived = new SpillList(pool);
   }
 
   /** Adds the change of one entry in the table's b-tree. */
   add(before: EncodedRow | null, after: EncodedRow | null, isBacktrack: boolean): void {
     this.#isBacktrack = isBacktrack;
     const [old, now] = [before && this.#versionOf(before), after && this.#versionOf(after)];
-    if (old !== null && now !== null && old.id === now.id && this.#key.length > 0) {
+    if (old !== null && now !== null && old[0] === now[0] && this.#key.length > 0) {
       this.#put(now, this.#take(old));
-      this.#noteUpdate(old, now);
+      this.#noteUpdate(old[1], now[1]);
       return;
     }
     if (old !== null) this.#left.push(old);
     if (now !== null) this.#arrived.push(now);
   }
 
-  /** Returns the commit's updates of the referenced columns. */
-  endCommit(cascades: readonly Cascade[]): readonly ParentUpdate[] {
+  async endCommit(cascades: readonly Cascade[]): Promise<void> {
     const [left, arrived] = [this.#left, this.#arrived];
-    [this.#left, this.#arrived] = [[], []];
-    const predecessors = this.#pair(left, arrived, cascades);
-    const firsts = new Map(left.map((old) => [old, this.#take(old)]));
-    const kept = new Set(predecessors.values());
-    for (const [old, first] of firsts) {
-      if (kept.has(old) || first === null) continue;
-      this.#deleted.set(first === old.text ? old.id : this.#idOf(JSON.parse(first)), first);
-    }
-    for (const now of arrived) {
-      const old = predecessors.get(now);
-      this.#put(now, old === undefined ? null : (firsts.get(old) ?? null));
+    if (left.length === 0 && arrived.length === 0) return;
+    const commit = {
+      key: this.#key,
+      hasHiddenRowid: this.#hasHiddenRowid,
+      isBacktrack: this.#isBacktrack,
+      left,
+      arrived,
+      cascades,
+    };
+    const successors = await successorsIn(commit, this.#pool);
+    // A row may take the id that another gives up, so all rows leave before any arrives.
+    const moving = new SpillMap<readonly [first: RowText | null, old: RowText]>(this.#pool);
+    await forEach(left, (version) => {
+      const [id, old] = version;
+      const [first, successor] = [this.#take(version), successors.get(id)];
+      if (successor !== undefined) moving.set(successor, [first, old]);
+      else if (first !== null)
+        this.#deleted.set(first === old ? id : idOf(JSON.parse(first), this.#key), first);
+    });
+    await forEach(arrived, (version) => {
+      const [id, now] = version;
+      const [first = null, old] = moving.get(id) ?? [];
+      this.#put(version, first);
       if (old !== undefined) this.#noteUpdate(old, now);
-    }
-    return this.#parentUpdates.splice(0);
+    });
+    for (const finished of [left, arrived, successors, moving]) finished.close();
   }
 
   /** Yields the deleted rows that were later inserted again unchanged if `areRestored`, and the others if not. */
-  *deletes(areRestored: boolean): Generator<NetRow> {
-    for (const [id, before] of this.#deleted) {
-      const now = this.#present.get(id);
-      const isRestored = now?.before === null && valuesOf(now.after ?? '') === valuesOf(before);
-      if (isRestored === areRestored) yield { before, after: null };
-    }
-  }
-
-  *updates(): Generator<NetRow> {
-    for (const row of this.#present.values()) if (row.before !== null && row.before !== row.after) yield row;
-  }
-
-  *inserts(): Generator<NetRow> {
-    for (const row of this.#present.values()) if (row.before === null) yield row;
-  }
-
-  /** True if the changes cancel each other out. */
-  get isUnchanged(): boolean {
-    const isEmpty = (rows: Iterator<NetRow>): boolean => rows.next().done === true;
-    return (
-      isEmpty(this.deletes(false)) &&
-      isEmpty(this.updates()) &&
-      [...this.inserts()].length === this.#deleted.size
+  deletes(areRestored: boolean): NetBatches {
+    return selected(areRestored && this.#insertCount === 0 ? [] : this.#deleted, (row): NetRow | null =>
+      this.#isRestored(row) === areRestored ? [row[1], null] : null,
     );
   }
 
+  updates(): NetBatches {
+    return selected(this.#insertCount === this.#present.size ? [] : this.#present, ([, row]) =>
+      isUpdate(row) ? row : null,
+    );
+  }
+
+  inserts(): NetBatches {
+    return selected(this.#insertCount === 0 ? [] : this.#present, ([, row]) =>
+      row[0] === null ? row : null,
+    );
+  }
+
+  /** Returns true if the changes cancel each other out. */
+  async isUnchanged(): Promise<boolean> {
+    return (
+      this.#insertCount === this.#deleted.size &&
+      (await every(this.#deleted, (row) => this.#isRestored(row))) &&
+      (await every(this.#present, ([, row]) => !isUpdate(row)))
+    );
+  }
+
+  #isRestored([id, deleted]: Version): boolean {
+    const [before, after = ''] = this.#present.get(id) ?? [];
+    return before === null && valuesOf(after) === valuesOf(deleted);
+  }
+
   #versionOf(row: EncodedRow): Version {
-    const text = JSON.stringify(row);
-    this.bytes += text.length + ROW_OVERHEAD_BYTES;
-    return { id: this.#idOf(row), text };
+    return [idOf(row, this.#key), JSON.stringify(row)];
   }
 
-  #noteUpdate(old: Version, now: Version): void {
+  #noteUpdate(old: RowText, now: RowText): void {
     if (this.#referenced.length === 0) return;
-    const [before, after]: ParentUpdate = [JSON.parse(old.text), JSON.parse(now.text)];
-    if (textAt(before, this.#referenced) !== textAt(after, this.#referenced))
-      this.#parentUpdates.push([before, after]);
-  }
-
-  /** A primary key that contains NULL does not identify its row. */
-  #idOf(row: EncodedRow): string {
-    const key = pick(row, this.#key);
-    return JSON.stringify(key.length === 0 || key.includes(null) ? row.at(-1) : key);
+    if (textAt(JSON.parse(old), this.#referenced) !== textAt(JSON.parse(now), this.#referenced))
+      this.parentUpdates.push([old, now]);
   }
 
   /** Removes a row from `#present`. Returns its version from before the step, or null if the step inserted it. */
-  #take({ id, text }: Version): RowText | null {
-    const known = this.#present.get(id);
-    if (known === undefined) return text;
-    this.#present.delete(id);
-    this.bytes -= 2 * (text.length + ROW_OVERHEAD_BYTES);
-    return known.before;
+  #take([id, text]: Version): RowText | null {
+    const [first = text] = this.#present.take(id) ?? [];
+    if (first === null) this.#insertCount -= 1;
+    return first;
   }
 
-  #put({ id, text }: Version, first: RowText | null): void {
+  #put([id, text]: Version, first: RowText | null): void {
     // A row that a backtrack restores is the deleted row, not a new one.
     const isUndone = this.#isBacktrack && first === null && this.#deleted.get(id) === text;
-    if (isUndone) this.#deleted.delete(id);
-    this.#present.set(id, { before: isUndone ? text : first, after: text });
-  }
-
-  /** Maps each version in `arrived` to the version in `left` of the same row. New rows have no entry. */
-  #pair(
-    left: readonly Version[],
-    arrived: readonly Version[],
-    cascades: readonly Cascade[],
-  ): ReadonlyMap<Version, Version> {
-    const pairs = new Map<Version, Version>();
-    if (left.length === 0 || arrived.length === 0) return pairs;
-    if (this.#key.length === 0 && isRenumbering(left, arrived))
-      return new Map(arrived.map((now, at) => [now, left[at] as Version]));
-    const unpaired = new Map(left.map((old) => [old.id, old]));
-    const added = arrived.filter((now) => {
-      const old = unpaired.get(now.id);
-      if (old === undefined) return true;
-      unpaired.delete(now.id);
-      if (this.#key.length === 0 || this.#isBacktrack || valuesOf(old.text) === valuesOf(now.text))
-        pairs.set(now, old);
-      return false;
-    });
-    if (this.#key.length === 0 || unpaired.size === 0 || added.length === 0) return pairs;
-    for (const [now, old] of this.#cascaded([...unpaired.values()], added, cascades)) {
-      pairs.set(now, old);
-      unpaired.delete(old.id);
-    }
-    const olds = this.#byOtherValues(unpaired.values());
-    for (const [values, now] of this.#byOtherValues(added.filter((one) => !pairs.has(one)))) {
-      const old = olds.get(values);
-      if (now !== null && old != null) pairs.set(now, old);
-    }
-    return pairs;
-  }
-
-  /** Maps each version in `added` to the one in `left` that gets its key from the updates of the parent rows. */
-  #cascaded(
-    left: readonly Version[],
-    added: readonly Version[],
-    cascades: readonly Cascade[],
-  ): ReadonlyMap<Version, Version> {
-    const pairs = new Map<Version, Version>();
-    const keys = cascades
-      .filter(({ updates }) => updates.length > 0)
-      .map(({ from, to, updates }) => ({
-        from,
-        newValues: new Map(updates.map(([before, after]) => [textAt(before, to), pick(after, to)])),
-      }));
-    if (keys.length === 0) return pairs;
-    const byId = new Map(added.map((now) => [now.id, now]));
-    for (const old of left) {
-      const row: EncodedRow = JSON.parse(old.text);
-      const expected = [...row];
-      for (const { from, newValues } of keys) {
-        if (pick(row, from).includes(null)) continue;
-        for (const [at, value] of newValues.get(textAt(row, from))?.entries() ?? [])
-          expected[from[at] as number] = value;
-      }
-      const now = byId.get(this.#idOf(expected));
-      if (now === undefined) continue;
-      if (!this.#hasHiddenRowid || rowidOf(now.text) === rowidOf(old.text)) pairs.set(now, old);
-    }
-    return pairs;
-  }
-
-  /**
-   * Indexes rows by their non-key values. Values that several rows share map to null, and rows that have only key
-   * columns are omitted.
-   */
-  #byOtherValues(versions: Iterable<Version>): ReadonlyMap<string, Version | null> {
-    const found = new Map<string, Version | null>();
-    for (const version of versions) {
-      const row: EncodedRow = JSON.parse(version.text);
-      const rest = row.slice(0, -1).filter((_, at) => !this.#key.includes(at));
-      const values = JSON.stringify(this.#hasHiddenRowid ? [...rest, row.at(-1)] : rest);
-      if (rest.length > 0) found.set(values, found.has(values) ? null : version);
-    }
-    return found;
+    if (isUndone) this.#deleted.take(id);
+    else if (first === null) this.#insertCount += 1;
+    const replaced = this.#present.set(id, [isUndone ? text : first, text]);
+    if (replaced?.[0] === null) this.#insertCount -= 1;
   }
 }
 
-function isRenumbering(left: readonly Version[], arrived: readonly Version[]): boolean {
-  return (
-    left.length === arrived.length &&
-    left.every((old, at) => {
-      const now = arrived[at] as Version;
-      // A very large rowid has no numeric id, so the comparison is false. Renumbering can only have lowered it.
-      return !(Number(now.id) > Number(old.id)) && valuesOf(now.text) === valuesOf(old.text);
-    })
-  );
-}
-
-/** Returns the row without its rowid. */
-function valuesOf(text: RowText): string {
-  return text.slice(0, text.endsWith(']]') ? text.lastIndexOf(',[') : text.lastIndexOf(','));
-}
-
-function rowidOf(text: RowText): string {
-  return text.slice(valuesOf(text).length);
-}
-
-function textAt(row: EncodedRow, positions: readonly number[]): string {
-  return JSON.stringify(pick(row, positions));
+function isUpdate([before, after]: NetRow): boolean {
+  return before !== null && before !== after;
 }

@@ -12,6 +12,10 @@ import { quoted } from '../../engine/sql/names.ts';
 import { ForeignKeyGuard } from './foreign-keys.ts';
 import { halted, pick, placeholders, runAll } from '../plan/sql.ts';
 import { type FollowedTable, rowText } from '../plan/table-plan.ts';
+import { batchesOf } from '../spill/passes.ts';
+import { SpillList } from '../spill/spill-list.ts';
+import type { SpillPool } from '../spill/spill-pool.ts';
+import { type RowText, rowOf, textOf } from './row-text.ts';
 
 /** The names of the live volume and the standby, for messages. */
 export interface VolumeNames {
@@ -22,7 +26,6 @@ export interface VolumeNames {
 /** Two versions of a row, in the order of the plan's columns. */
 export type RowUpdate = readonly [before: Row, after: Row];
 
-export const BATCH_ROWS = 1_000;
 /** A failure that ends the transaction must not let the next statement commit by itself. */
 const IN_TRANSACTION = { kind: 'not', cond: { kind: 'is-autocommit' } } as const;
 
@@ -31,8 +34,12 @@ export class RowWriter {
   readonly #table: FollowedTable;
   readonly #names: VolumeNames;
   readonly #name: string;
+  readonly #pool: SpillPool;
+  readonly #deferred: SpillList<readonly [before: RowText, after: RowText]>;
 
-  constructor(connection: EngineConnection, table: FollowedTable, names: VolumeNames) {
+  constructor(connection: EngineConnection, table: FollowedTable, names: VolumeNames, pool: SpillPool) {
+    this.#pool = pool;
+    this.#deferred = new SpillList(pool);
     this.#connection = connection;
     this.#table = table;
     this.#names = names;
@@ -62,35 +69,38 @@ export class RowWriter {
     });
   }
 
+  /** Keeps updates for `updateTogether`. */
+  defer(updates: readonly RowUpdate[]): void {
+    for (const [before, after] of updates) this.#deferred.push([textOf(before), textOf(after)]);
+  }
+
   /**
-   * Applies updates that are valid only together, such as a swap of unique values. It deletes all their rows, and
-   * then inserts the new versions.
+   * Applies the deferred updates, which are valid only together, such as a swap of unique values. It deletes all
+   * their rows, and then inserts the new versions.
    */
-  async updateTogether(updates: readonly RowUpdate[]): Promise<void> {
+  async updateTogether(): Promise<void> {
+    if (this.#deferred.length === 0) return;
     const { columns, unmapped, ownRowid } = this.#table;
     const keptColumns = ownRowid === null ? unmapped : [...unmapped, ownRowid];
-    const kept: Row[] = [];
-    const inBatches = async (version: 0 | 1, queryOf: (row: Row, at: number) => Query): Promise<void> => {
-      for (let from = 0; from < updates.length; from += BATCH_ROWS) {
-        const rows = updates.slice(from, from + BATCH_ROWS).map((update) => update[version]);
-        const queries = rows.flatMap((row, at) => [
-          ForeignKeyGuard.moving(from + at),
-          queryOf(row, from + at),
-        ]);
-        const outcomes = await this.#run([...queries, ForeignKeyGuard.moving(null)]);
-        for (const [at, row] of rows.entries()) {
-          const [returned = []] = this.#require(row, outcomes[2 * at + 1]).rows;
-          if (version === 0) kept.push(returned);
-        }
-      }
-    };
-    await inBatches(0, (row) => this.#deleteOf(row, keptColumns));
+    const removed = new SpillList<readonly [after: RowText, kept: RowText]>(this.#pool);
+    for await (const batch of batchesOf(this.#deferred)) {
+      const rows = batch.map(([before]) => rowOf(before));
+      const kept = await this.#move(removed.length, rows, (row) => this.#deleteOf(row, keptColumns));
+      for (const [at, [, after]] of batch.entries()) removed.push([after, textOf(kept[at] ?? [])]);
+    }
+    this.#deferred.close();
     const sql = this.#insertSql([...columns, ...keptColumns]);
-    await inBatches(1, (row, at) => ({ sql, args: [...row, ...(kept[at] ?? [])] }));
+    let insertedCount = 0;
+    for await (const batch of batchesOf(removed)) {
+      const [rows, kept] = [batch.map(([after]) => rowOf(after)), batch.map(([, text]) => rowOf(text))];
+      await this.#move(insertedCount, rows, (row, at) => ({ sql, args: [...row, ...(kept[at] ?? [])] }));
+      insertedCount += batch.length;
+    }
     // An index of another table may include this row's values, and may have only an UPDATE trigger on this table.
     // An update that changes nothing fires that trigger.
-    for (let from = 0; from < updates.length; from += BATCH_ROWS)
-      await this.update(updates.slice(from, from + BATCH_ROWS).map(([, after]) => [after, after]));
+    for await (const batch of batchesOf(removed))
+      await this.update(batch.map(([after]) => rowOf(after)).map((row) => [row, row]));
+    removed.close();
   }
 
   /**
@@ -104,6 +114,17 @@ export class RowWriter {
       `SELECT max(${quoted(target.keyColumns[0] ?? '')}) FROM ${this.#name}`,
     );
     if (typeof highest === 'bigint') await raiseCounter(sqlSide(this.#connection), target.name, highest);
+  }
+
+  /** Runs one half of each of the updates that are numbered from `firstId`, and returns each statement's row. */
+  async #move(
+    firstId: number,
+    rows: readonly Row[],
+    queryOf: (row: Row, at: number) => Query,
+  ): Promise<readonly Row[]> {
+    const queries = rows.flatMap((row, at) => [ForeignKeyGuard.moving(firstId + at), queryOf(row, at)]);
+    const outcomes = await this.#run([...queries, ForeignKeyGuard.moving(null)]);
+    return rows.map((row, at) => this.#require(row, outcomes[2 * at + 1]).rows[0] ?? []);
   }
 
   #insertSql(columns: readonly string[]): string {

@@ -3,18 +3,16 @@
  * would halt the deployment does no harm once a later commit has undone it.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { MIB, sizeText } from '../../../src/base/limits.ts';
 import type { ChangeValue, NumberEvent, SchemaEvent } from '../../changes/format/events.ts';
 import { parseReplay } from '../../changes/format/replay.ts';
 import { textOfRow } from '../../diff/rows.ts';
 import type { TableShape } from '../../diff/schema.ts';
 import { columnNames } from '../plan/inspect.ts';
-import { NetRows, type ParentUpdate } from './net-rows.ts';
+import { NetRows } from './net-rows.ts';
+import type { Cascade } from './pairing.ts';
 import type { ApplyPlan } from '../plan/plan.ts';
 import { halted, START_AGAIN } from '../plan/sql.ts';
-
-/** The memory for the changes of one step. */
-const MAX_BYTES = 512 * MIB;
+import type { SpillPool } from '../spill/spill-pool.ts';
 
 /** Commits cannot be merged across a change of their table's definition, even if that is undone later. */
 export class TableAltered extends TidemarkError {
@@ -28,6 +26,8 @@ export class TableAltered extends TidemarkError {
 export class ApplyStep {
   /** The last value of each AUTOINCREMENT counter that changed, by table. */
   readonly counters = new Map<string, bigint>();
+  /** Holds the rows. */
+  readonly pool: SpillPool;
   readonly #plan: ApplyPlan;
   readonly #volume: string;
   readonly #tables: ReadonlyMap<string, TableShape>;
@@ -39,55 +39,59 @@ export class ApplyStep {
   #current: NetRows | null = null;
   #isBacktrack = false;
 
-  constructor(plan: ApplyPlan, volume: string) {
+  constructor(plan: ApplyPlan, volume: string, pool: SpillPool) {
+    this.pool = pool;
     this.#plan = plan;
     this.#volume = volume;
     const tables = [...plan.tables.map(({ source }) => source), ...plan.forbidden];
     this.#tables = new Map(tables.map((table) => [table.name, table]));
   }
 
-  /** Takes lines in the format of changes/format/replay.ts. Throws TableAltered or TOO_LARGE. */
-  add(chunk: Uint8Array): void {
+  /** Takes lines in the format of changes/format/replay.ts. Throws TableAltered or the error of a scratch file. */
+  async add(chunk: Uint8Array): Promise<void> {
     for (const change of parseReplay(chunk)) {
       if (change.kind === 'row') this.#current?.add(change.before, change.after, this.#isBacktrack);
       else if (change.kind === 'columns') this.#beginTable(change.table, change.columns);
-      else if (change.kind === 'begin') this.#beginCommit(change.isBacktrack);
+      else if (change.kind === 'begin') await this.#beginCommit(change.isBacktrack);
       else if (change.kind === 'schema') this.#noteSchema(change);
       else this.#noteNumber(change);
     }
-    if ([...this.#rows.values()].reduce((sum, { bytes }) => sum + bytes, 0) > MAX_BYTES)
-      throw new TidemarkError('TOO_LARGE', `the changes to apply at once exceed ${sizeText(MAX_BYTES)}`);
   }
 
   /** Returns the changed rows by source table. Throws DEPLOYMENT_HALTED if the standby cannot follow a change. */
-  finish(): ReadonlyMap<string, NetRows> {
-    this.#endCommit();
+  async finish(): Promise<ReadonlyMap<string, NetRows>> {
+    await this.#endCommit();
     for (const { what } of this.#altered.values())
       throw halted(`the schema has changed: ${what} in '${this.#volume}'`);
     for (const { name } of this.#plan.forbidden)
-      if (this.#rows.get(name)?.isUnchanged === false)
+      if ((await this.#rows.get(name)?.isUnchanged()) === false)
         throw halted(`table '${name}' is green's own, but was written in '${this.#volume}'`);
     return this.#rows;
   }
 
-  #beginCommit(isBacktrack: boolean): void {
-    this.#endCommit();
+  async #beginCommit(isBacktrack: boolean): Promise<void> {
+    await this.#endCommit();
     this.#isBacktrack = isBacktrack;
   }
 
   /** Ends the commit in parent tables first, because their updates explain the changed keys of their children. */
-  #endCommit(): void {
-    const updates = new Map<string, readonly ParentUpdate[]>();
-    const end = (name: string): readonly ParentUpdate[] => {
-      if (this.#changed.delete(name)) {
-        const cascades = this.#plan.keyReferences
-          .filter(({ child }) => child === name)
-          .map(({ parent, from, to }) => ({ from, to, updates: end(parent) }));
-        updates.set(name, this.#rows.get(name)?.endCommit(cascades) ?? []);
+  async #endCommit(): Promise<void> {
+    const ended = new Map<string, NetRows>();
+    const end = async (name: string): Promise<void> => {
+      const rows = this.#rows.get(name);
+      if (rows === undefined || !this.#changed.delete(name)) return;
+      const cascades: Cascade[] = [];
+      for (const { child, parent, from, to } of this.#plan.keyReferences) {
+        if (child !== name) continue;
+        await end(parent);
+        const updates = ended.get(parent)?.parentUpdates;
+        if (updates !== undefined) cascades.push({ from, to, updates });
       }
-      return updates.get(name) ?? [];
+      await rows.endCommit(cascades);
+      ended.set(name, rows);
     };
-    for (const name of this.#changed) end(name);
+    for (const name of this.#changed) await end(name);
+    for (const { parentUpdates } of ended.values()) parentUpdates.close();
   }
 
   #beginTable(name: string, columns: readonly string[]): void {
@@ -97,7 +101,7 @@ export class ApplyStep {
     if (textOfRow(columnNames(table)) !== textOfRow(columns))
       throw new TableAltered(name, 'altered', this.#volume);
     const referenced = this.#plan.keyReferences.flatMap(({ parent, to }) => (parent === name ? to : []));
-    this.#current = this.#rows.get(name) ?? new NetRows(table, referenced);
+    this.#current = this.#rows.get(name) ?? new NetRows(table, referenced, this.pool);
     this.#changed.add(name);
     this.#rows.set(name, this.#current);
   }

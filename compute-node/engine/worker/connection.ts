@@ -292,7 +292,8 @@ export class Connection implements HandleUser, TransactionOwner {
       this.#env.openTransactions.delete(this);
     } else if (this.transactionSinceMs === null) {
       this.transactionSinceMs = nowMs;
-      this.transactionDeadlineMs = nowMs + transactionTimeoutMs;
+      // The applier prepares its rows between statements, which takes longer the larger the commit is.
+      this.transactionDeadlineMs = this.#isApplier ? null : nowMs + transactionTimeoutMs;
       this.#env.openTransactions.add(this);
     }
     if (handle === null || !handle.isWriting || handle.file.isPrivate)

@@ -50,7 +50,7 @@ export function modelDeploySql(compute: SimComputeNode, sides: Sides): DeploySql
             ),
             ...without(after, before).map(appendOf),
           ];
-          onChunk(new TextEncoder().encode(JSON.stringify(changes)));
+          await onChunk(new TextEncoder().encode(JSON.stringify(changes)));
           position = end.lsn;
           return { lsn: position, micros: 0 };
         },
@@ -85,7 +85,7 @@ function openSession({ standby, stream }: SessionOptions, sides: Sides): FollowS
     },
     step: async (_reach, read) => {
       const changes: PlannedOperation[] = [];
-      const onChunk = (chunk: Uint8Array): void =>
+      const onChunk = async (chunk: Uint8Array): Promise<void> =>
         void changes.push(...(JSON.parse(new TextDecoder().decode(chunk)) as PlannedOperation[]));
       const state = await read({ isLimited: false, isByCommit: false, onChunk });
       await run([

@@ -13,7 +13,12 @@ import { PlainDeployment } from '../../../../support/plain-deployment.ts';
 const USERS = 'CREATE TABLE users (id INTEGER PRIMARY KEY, email TEXT)';
 
 /** Creates blue, and a green that has run the migration too. */
-async function deployment(schema: string, migration: string, request: Partial<FollowRequest> = {}) {
+async function deployment(
+  schema: string,
+  migration: string,
+  request: Partial<FollowRequest> = {},
+  limits = testLimits,
+) {
   const plain = await PlainDeployment.create(schema, migration);
   await plain.follow(request);
   const { blue } = plain;
@@ -22,16 +27,19 @@ async function deployment(schema: string, migration: string, request: Partial<Fo
     models: { accessFor } as never,
     volume: new MemoryVolume(),
     workerUrl: engineWorkerUrl,
-    limits: testLimits,
+    limits,
   });
   onTestFinished(() => green.close());
   const client = await green.connect({ readonly: false });
   await client.runScript(`${schema}; ${migration}`, { consistency: 'strong' });
   const open = (): Promise<Session> =>
-    Session.open({
-      ...{ live: blue, standby: green, targetSide: 'green', rules: plain.rules as FollowRules },
-      ...{ names: { source: 'main', target: 'main-green' }, stream: 's' },
-    });
+    Session.open(
+      {
+        ...{ live: blue, standby: green, targetSide: 'green', rules: plain.rules as FollowRules },
+        ...{ names: { source: 'main', target: 'main-green' }, stream: 's' },
+      },
+      plain.spill,
+    );
   let session = await open();
   const start = blue.end;
   return {
@@ -68,6 +76,13 @@ it('commits a step and its cursor together, or neither', async () => {
   await step("UPDATE users SET email = iif(id = 1, 'c', 'd')");
   await step("UPDATE users SET email = iif(id = 1, 'd', 'c')");
   expect(await rows('SELECT * FROM users')).toEqual(['1|d', '3|c']);
+});
+
+it('applies a step that takes longer than the transaction timeout', async () => {
+  const limits = { ...testLimits, transactionTimeoutMs: 0 };
+  const { step, rows } = await deployment(USERS, 'CREATE INDEX one ON users (email)', {}, limits);
+  await step("INSERT INTO users VALUES (1, 'a')");
+  expect(await rows('SELECT * FROM users')).toEqual(['1|a']);
 });
 
 it('halts at a new constraint that would replace a row, and at a row that green lacks', async () => {
