@@ -127,7 +127,7 @@ export function mergeText(
   ]
     .concat(
       merge.numbers.map((number) => `  ${numberText(number)}\n`),
-      (merge.migrations ?? []).map((line) => `Recognised: ${printableLine(line)}\n`),
+      (merge.migrations ?? []).map((line) => `Recognized: ${printableLine(line)}\n`),
       merge.conflictCount === 0 ? [] : [`Conflicts with ${into}:\n`, ...conflicts],
       (merge.warnings ?? []).map((warning) => `${style.yellow('Warning:')} ${printableLine(warning)}\n`),
       merge.applied && merge.fromLsn !== undefined && !from.includes('@')

@@ -175,7 +175,7 @@ function Tried({
         ))}
       </ul>
       {migrations.map((line) => (
-        <p key={line}>Recognised: {line}</p>
+        <p key={line}>Recognized: {line}</p>
       ))}
       {warnings.map((warning) => (
         <p key={warning}>{warning}</p>
