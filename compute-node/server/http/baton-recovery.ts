@@ -55,8 +55,9 @@ export class BatonRecovery {
       loss === 'ended' || loss === 'misrouted' || (loss === 'missed-response' && !isReported);
     if (!mustRefuse && (!hadTransaction || acceptsLoss(first, isReported)))
       return { hadTransaction, isReported };
-    if (loss === 'unknown' || loss === 'ended') throw invalidBaton();
+    if (loss === 'ended') throw invalidBaton();
     addBounded(this.#refused, baton);
+    if (loss === 'unknown') throw invalidBaton();
     if (loss === 'missed-response') throw batonReused();
     throw loss === 'expired' ? streamExpired(this.#streamIdleMs) : streamLost();
   }

@@ -171,6 +171,18 @@ describe('HttpStreams', () => {
     expect(take('main', baton)).toBe(null);
   });
 
+  it('are replaced if their client has missed the end of its transaction, once it accepts the loss', async () => {
+    for (const sql of ['select 1', 'begin immediate']) {
+      const stream = open();
+      await stream.stream.runScript('begin', STRONG);
+      const baton = streams.baton(stream);
+      await streams.end(stream);
+      expect(() => take('main', baton, streams, sql)).toThrow(code('BATON_INVALID'));
+      expect(() => take('main', baton, streams, 'delete from t')).toThrow(code('BATON_INVALID'));
+      expect(take('main', baton, streams, sql)).toBe(null);
+    }
+  });
+
   it('expire when idle, and report that', async () => {
     const stream = open();
     stream.sqls.store(1, 'select 1');
