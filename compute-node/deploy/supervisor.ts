@@ -4,7 +4,7 @@
  */
 import { Deposed } from '../../src/base/deposed.ts';
 import { isTidemarkError } from '../../src/base/errors.ts';
-import { type LiveMember, namingOf } from '../../src/register/deployment.ts';
+import { type LiveMember, namingOf, STANDBY_SUFFIXES } from '../../src/register/deployment.ts';
 import { KeyedMutex } from '../cluster/io/keyed-mutex.ts';
 import type { VolumeWatcher } from '../volumes/opener.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
@@ -46,9 +46,14 @@ export class Supervisor implements VolumeWatcher {
     return this.#loops.get(name) ?? null;
   }
 
-  /** Runs `work` while nothing else changes the deployment on this node. */
+  /** Runs `work` while nothing else changes the deployment on this node. Neither side is closed as idle meanwhile. */
   exclusively<T>(name: string, work: () => Promise<T>): Promise<T> {
-    return this.#mutex.take(name, () => this.#context.volumes.keepOpen(name, work));
+    const { volumes } = this.#context;
+    const withSidesOpen = ['', ...STANDBY_SUFFIXES].reduce<() => Promise<T>>(
+      (inner, suffix) => () => volumes.keepOpen(name + suffix, inner),
+      work,
+    );
+    return this.#mutex.take(name, withSidesOpen);
   }
 
   /**
