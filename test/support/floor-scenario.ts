@@ -167,7 +167,8 @@ export class FloorScenario {
   #backtrack(): void {
     if (this.#install !== null) return;
     const { windowMs } = decodeRetention(this.#register);
-    const lsn = this.#vdlAt(this.#nowMs - this.#random.below(windowMs));
+    // Half of the targets have left the window since they were resolved.
+    const lsn = this.#vdlAt(this.#nowMs - this.#random.below(2 * windowMs));
     this.#backtracks.backtrack('main', { kind: 'lsn', lsn }).catch((error: unknown) => {
       // GONE is expected if the target left the window before it was pinned.
       if (!isTidemarkError(error, 'GONE')) this.faults.push(String(error));
@@ -181,7 +182,10 @@ export class FloorScenario {
     const named = { name: 'main', volume: VOLUME, registerMembers: NODES, registerGeneration: 0 };
     const changeVolume: Registers['changeVolume'] = async (_register, _volume, place, change) => {
       const next = change(this.#register);
-      if (next !== null) this.#commit(decodeRetention(next));
+      if (next !== null) {
+        this.#judgePins(decodeRetention(this.#register), decodeRetention(next));
+        this.#commit(decodeRetention(next));
+      }
       const content = { ballot: { number: 1, writerId: 'o' }, version: 1, value: this.#register };
       return { content, changed: next !== null, place };
     };
@@ -257,6 +261,12 @@ export class FloorScenario {
   #commit(value: RetentionValue): void {
     this.#register = encodeRetention(value);
     this.#committed.add(textOf(this.#register));
+  }
+
+  #judgePins(before: RetentionValue, { pins }: RetentionValue): void {
+    for (const { point } of pins)
+      if (!isRetained(RUNS, before, point))
+        this.faults.push(`pinned ${point.lsn} below the GC horizon ${before.floor}`);
   }
 
   #judge(before: RetentionValue, next: RetentionValue): void {
