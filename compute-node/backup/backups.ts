@@ -17,7 +17,7 @@ import type { VolumeWatcher } from '../volumes/opener.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
 import type { BackupHooks } from '../timelines/context.ts';
 import type { PrimaryAccess } from '../timelines/primary-access.ts';
-import { readManifest } from '../timelines/volume-registers.ts';
+import { readManifest } from '../cluster/io/volume-registers.ts';
 import { type BackupLabel, isVerificationDue, type Verification } from './archive/label.ts';
 import { type BackupSummary, summaryOf } from './archive/summary.ts';
 import type { ArchiveSurvey } from './archive/volume-archive.ts';

@@ -1,7 +1,7 @@
 /** Marks a backup when its volume is found to be dropped, and deletes the backup `keepMs` later. */
 import { isTidemarkError } from '../../src/base/errors.ts';
 import { deploymentOf, namingOf } from '../../src/register/deployment.ts';
-import { readRetention } from '../timelines/volume-registers.ts';
+import { readRetention } from '../cluster/io/volume-registers.ts';
 import type { VolumeArchive } from './archive/volume-archive.ts';
 import type { BackupContext } from './upload/context.ts';
 

@@ -10,7 +10,7 @@ import { volumeDropped } from '../log/write/writer-errors.ts';
 import type { ComputeContext } from '../timelines/context.ts';
 import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
 import type { TimelinesOnNode } from '../timelines/timelines.ts';
-import { readRetention } from '../timelines/volume-registers.ts';
+import { readRetention } from '../cluster/io/volume-registers.ts';
 import { ChangeStream } from './change-stream.ts';
 import { DecoderThreads } from './decoder-threads.ts';
 import { type ChangeCursor, formatCursor } from './format/cursor.ts';

@@ -21,7 +21,7 @@ import type { HistoryOptions } from '../log/read/io/pull-history.ts';
 import type { ComputeContext } from '../timelines/context.ts';
 import { isLosingName } from '../timelines/name-history.ts';
 import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
-import { readManifest, readRetention } from '../timelines/volume-registers.ts';
+import { readManifest, readRetention } from '../cluster/io/volume-registers.ts';
 import type { ChangeStream, StreamParts } from './change-stream.ts';
 import type { ChangeCursor } from './format/cursor.ts';
 import { checkCursor, endOf } from './start-position.ts';

@@ -16,7 +16,7 @@ import {
 import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
 import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
 import { samePoint } from '../timelines/pins.ts';
-import { readManifest, readRetention } from '../timelines/volume-registers.ts';
+import { readManifest, readRetention } from '../cluster/io/volume-registers.ts';
 
 export class Lineage {
   readonly #directory: VolumeDirectory;

@@ -4,7 +4,7 @@ import { changedPages } from '../log/read/io/changed-pages.ts';
 import { PastLog } from '../log/read/io/past-log.ts';
 import type { ComputeContext } from '../timelines/context.ts';
 import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
-import { readManifest } from '../timelines/volume-registers.ts';
+import { readManifest } from '../cluster/io/volume-registers.ts';
 import type { Lineage } from './lineage.ts';
 
 /** The log does not hold back the GC horizon, so a read rejects with GONE once the point has expired. */

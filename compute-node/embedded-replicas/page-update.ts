@@ -26,7 +26,7 @@ import { changedPages } from '../log/read/io/changed-pages.ts';
 import type { PastLog } from '../log/read/io/past-log.ts';
 import type { ComputeContext } from '../timelines/context.ts';
 import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
-import { readRetention } from '../timelines/volume-registers.ts';
+import { readRetention } from '../cluster/io/volume-registers.ts';
 import type { Page, PageUpdate } from './api.ts';
 import { refusalOf } from './client-syntax.ts';
 

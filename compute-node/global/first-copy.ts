@@ -14,7 +14,7 @@ import { DEFAULT_MODE } from '../../src/register/mode.ts';
 import type { BulkLoad } from '../bulk-load/api.ts';
 import { READER_EXPIRY_MS } from '../log/write/io/floor-keeper.ts';
 import { RetainedState } from '../timelines/retained-state.ts';
-import { namedOf, readRetention } from '../timelines/volume-registers.ts';
+import { namedOf, readRetention } from '../cluster/io/volume-registers.ts';
 import type { PageProgress } from './api.ts';
 import { requireRoom } from './capacity.ts';
 import { type GlobalContext, requireAddressee, unknownRegion } from './link/context.ts';

@@ -12,7 +12,7 @@ import type { Lsn } from '../../src/log/lsn.ts';
 import { SNAPSHOT_PIN_PREFIX } from '../../src/timeline/resolve-point-in-time.ts';
 import { pinPoint } from '../timelines/pins.ts';
 import { pointOf } from '../timelines/retained-state.ts';
-import { namedOf, readRetention } from '../timelines/volume-registers.ts';
+import { namedOf, readRetention } from '../cluster/io/volume-registers.ts';
 import type { RegionLink } from './link/link.ts';
 import { withAnchor } from './link/anchors.ts';
 import { hasShown, isSameData } from './link/history.ts';

@@ -9,7 +9,7 @@ import type { VolumeMode } from '../../src/register/mode.ts';
 import { volumeDropped } from '../log/write/writer-errors.ts';
 import { modeOf } from '../volumes/modes.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
-import { namedOf, readRetention } from '../timelines/volume-registers.ts';
+import { namedOf, readRetention } from '../cluster/io/volume-registers.ts';
 import type { GlobalContext } from './link/context.ts';
 
 const MANAGER = { role: 'is being replaced by a copy from another region', nextStep: 'Retry the request.' };

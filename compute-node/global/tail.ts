@@ -1,6 +1,6 @@
 /** Notices when the operator drops the snapshots of a tail (rejoin.ts), so that the status stops listing them. */
 import { SNAPSHOT_PIN_PREFIX } from '../../src/timeline/resolve-point-in-time.ts';
-import { namedOf, readRetention } from '../timelines/volume-registers.ts';
+import { namedOf, readRetention } from '../cluster/io/volume-registers.ts';
 import type { RegionLink } from './link/link.ts';
 
 export async function checkTail(link: RegionLink): Promise<void> {

@@ -26,7 +26,7 @@ import type { Clone } from './api.ts';
 import type { ComputeContext } from './context.ts';
 import type { PointInTimeResolver, ResolvedPoint } from './point-in-time-resolver.ts';
 import { clonePin, pinPoint } from './pins.ts';
-import { readRetention } from './volume-registers.ts';
+import { readRetention } from '../cluster/io/volume-registers.ts';
 
 const ID_CHARS = 16;
 /** A clone this young cannot have been cleaned up as an orphan, because that takes minutes (drops.ts). */

@@ -25,7 +25,7 @@ import { WindowClock } from '../log/write/io/window-clock.ts';
 import { FloorWindow } from '../log/write/writer-floor.ts';
 import type { ComputeContext } from './context.ts';
 import { changeRetention } from './pins.ts';
-import { readManifest, readRetention } from './volume-registers.ts';
+import { readManifest, readRetention } from '../cluster/io/volume-registers.ts';
 
 const TICK_MS = 1_000;
 /** The interval between listings of the volumes, and between checks of a volume with nothing to expire. */

@@ -16,7 +16,7 @@ import { isRetained } from '../../src/timeline/retained.ts';
 import type { ReadPoint } from '../../src/log/run.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import type { Registers } from '../cluster/io/registers.ts';
-import { written } from './volume-registers.ts';
+import { written } from '../cluster/io/volume-registers.ts';
 
 export type Pin = RetentionValue['pins'][number];
 

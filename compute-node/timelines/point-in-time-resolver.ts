@@ -44,7 +44,7 @@ import type { ComputeContext } from './context.ts';
 import { isLiveSide, sinceSwitch } from './name-history.ts';
 import type { PointInTimeJson } from './primary-access.ts';
 import { droppedMeanwhile } from './pins.ts';
-import { readManifest, readRetention } from './volume-registers.ts';
+import { readManifest, readRetention } from '../cluster/io/volume-registers.ts';
 
 /** A resolved point in time, with the values of the volume's registers at resolution. */
 export interface ResolvedPoint extends ResolvedPointInTime {

@@ -25,7 +25,7 @@ import type { AdministeredLog } from '../log/volume-log.ts';
 import { READER_EXPIRY_MS } from '../log/write/io/floor-keeper.ts';
 import { volumeDropped } from '../log/write/writer-errors.ts';
 import type { ComputeContext } from './context.ts';
-import { namedOf, readManifest, readRetention } from './volume-registers.ts';
+import { namedOf, readManifest, readRetention } from '../cluster/io/volume-registers.ts';
 
 type Context = Pick<ComputeContext, 'directory' | 'clients' | 'links' | 'clock' | 'timers'>;
 

@@ -11,7 +11,7 @@ import type { Snapshot } from './api.ts';
 import type { ComputeContext } from './context.ts';
 import type { PointInTimeResolver, ResolvedPoint } from './point-in-time-resolver.ts';
 import { changeRetention, type Pin, pinPoint, samePoint } from './pins.ts';
-import { readRetention } from './volume-registers.ts';
+import { readRetention } from '../cluster/io/volume-registers.ts';
 
 /** The number of timestamps that a listing looks up concurrently. */
 const LIST_CONCURRENCY = 8;

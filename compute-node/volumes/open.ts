@@ -5,14 +5,17 @@
 import type { Role } from '../../src/access/roles.ts';
 import { Deposed } from '../../src/base/deposed.ts';
 import type { TidemarkError } from '../../src/base/errors.ts';
+import { hasCodeIn, MOVED } from '../../src/base/retry-codes.ts';
 import type { Timer } from '../../src/env/env.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import { QuorumSet } from '../../src/quorum/quorum-set.ts';
 import { DEFAULT_MODE, requireWritable } from '../../src/register/mode.ts';
-import { continuesFrom, leftBehind } from '../../src/timeline/ancestry.ts';
+import type { ManifestValue } from '../../src/register/values.ts';
+import { continuesFrom, leftBehind, leftByClosing } from '../../src/timeline/ancestry.ts';
 import { headRun } from '../../src/timeline/visibility.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import { surveyVolume, type VolumePrimary } from '../cluster/io/primary-survey.ts';
+import { readManifest } from '../cluster/io/volume-registers.ts';
 import type { NewEpoch } from '../cluster/manifests.ts';
 import type { EngineConnection } from '../engine/api.ts';
 import type { ReplicaLog } from '../log/replica/io/replica-log.ts';
@@ -245,7 +248,7 @@ export class OpenVolumes {
   /**
    * Closes the volume's head run and opens a new run from the target. Existing connections fail with
    * `reason`, and new requests wait. Resolves with the last LSN of the state that was left behind. Rejects
-   * with VOLUME_HELD or DEPOSED if another compute node took the volume first.
+   * with VOLUME_HELD or DEPOSED if another compute node took the volume before the backtrack was committed.
    */
   async rewind(
     named: NamedVolume,
@@ -265,15 +268,27 @@ export class OpenVolumes {
         throw new Deposed('region', `another region may have become the primary region of '${named.name}'`);
       // These checks hold for this run only. A later primary may have frozen the volume without this node knowing.
       const ifHeadIs = headRun(log.past.manifest.runs).id;
+      const { volume } = named;
+      const leftIn = ({ runs }: ManifestValue): Lsn | null =>
+        runs.at(-2)?.id === ifHeadIs || continuesFrom(runs, volume, rewindTo)
+          ? leftBehind(runs, volume)
+          : leftByClosing(runs, volume, ifHeadIs, rewindTo);
       let leftAtLsn: Lsn | null = null;
-      await guard.reopen(reason, {
-        find: () => named,
-        rewindTo: { ...rewindTo, ifHeadIs },
-        beforeOpening: ({ manifest: { runs, volume } }) => {
-          if (runs.at(-2)?.id === ifHeadIs || continuesFrom(runs, volume, rewindTo))
-            leftAtLsn = leftBehind(runs, volume);
-        },
-      });
+      try {
+        await guard.reopen(reason, {
+          find: () => named,
+          rewindTo: { ...rewindTo, ifHeadIs },
+          beforeOpening: ({ manifest }) => {
+            leftAtLsn = leftIn(manifest);
+          },
+        });
+      } catch (error) {
+        if (!hasCodeIn(error, MOVED)) throw error;
+        // Another node has taken the volume. If it found the backtrack committed, a retry would undo its commits.
+        const { runs } = await readManifest(this.#options.directory.registers, named);
+        leftAtLsn ??= leftByClosing(runs, volume, ifHeadIs, rewindTo);
+        if (leftAtLsn === null) throw error;
+      }
       if (leftAtLsn !== null) return { leftAtLsn };
       throw new Deposed(
         'newer-epoch',

@@ -3,7 +3,7 @@
  * by range (visibility.ts). Two points of one volume, of a clone and its parent, or of two clones share
  * everything up to where their paths diverge.
  */
-import { type Lsn, NO_LSN, type VolumeId } from '../log/lsn.ts';
+import { type Lsn, NO_LSN, type RunId, type VolumeId } from '../log/lsn.ts';
 import { lastStateOf, type ReadPoint, type Run } from '../log/run.ts';
 import { headRun, newestVisibleLsn, type VisibleStretch, visiblePath } from './visibility.ts';
 
@@ -73,6 +73,21 @@ export function continuesFrom(
     newestVisibleLsn(visiblePath(runs, run, lsn, volume), volume),
   );
   return start === target;
+}
+
+/** Works like `leftBehind` for the backtrack to `point` that closed the run `closed`. Returns null if none did. */
+export function leftByClosing(
+  runs: readonly Run[],
+  volume: VolumeId,
+  closed: RunId,
+  point: Pick<ReadPoint, 'run' | 'lsn'>,
+): Lsn | null {
+  const upToNext = runs.slice(0, runs.findIndex(({ id }) => id === closed) + 2);
+  const run = upToNext.at(-2);
+  if (run?.id !== closed) return null;
+  const { parent } = headRun(upToNext);
+  const isPlainTakeover = parent?.run === closed && parent.lsn === lastStateOf(run);
+  return !isPlainTakeover && continuesFrom(upToNext, volume, point) ? leftBehind(upToNext, volume) : null;
 }
 
 function stretchOf(

@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { ComputeNode } from '../../compute-node/node.ts';
-import { readRetention } from '../../compute-node/timelines/volume-registers.ts';
+import { readRetention } from '../../compute-node/cluster/io/volume-registers.ts';
 import { isTidemarkError } from '../../src/base/errors.ts';
 import type { NodeId, VolumeId } from '../../src/log/lsn.ts';
 import { InProcessCluster, type MortalTimelines, sql } from '../support/in-process-cluster.ts';

@@ -25,7 +25,7 @@ import {
   relist,
   verify,
 } from './maintenance.ts';
-import { namedOf } from '../../timelines/volume-registers.ts';
+import { namedOf } from '../../cluster/io/volume-registers.ts';
 import { readFacts } from './volume-facts.ts';
 
 const LOOK_MS = 20;

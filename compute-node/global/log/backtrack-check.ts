@@ -6,7 +6,7 @@ import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import { isRetained } from '../../../src/timeline/retained.ts';
 import { pointOf } from '../../timelines/retained-state.ts';
-import { namedOf, readRetention } from '../../timelines/volume-registers.ts';
+import { namedOf, readRetention } from '../../cluster/io/volume-registers.ts';
 import { translate } from '../link/anchors.ts';
 import { notReady } from '../link/context.ts';
 import { dataLsnOf, isSameData } from '../link/history.ts';

@@ -4,7 +4,7 @@ import type { Lsn } from '../../../src/log/lsn.ts';
 import { headRun } from '../../../src/timeline/visibility.ts';
 import { backtrackPin, changeRetention, pinPoint, unpin } from '../../timelines/pins.ts';
 import { pointOf } from '../../timelines/retained-state.ts';
-import { namedOf } from '../../timelines/volume-registers.ts';
+import { namedOf } from '../../cluster/io/volume-registers.ts';
 import type { RegionLink } from '../link/link.ts';
 import { positionOf } from '../link/anchors.ts';
 import { isSameData } from '../link/history.ts';

@@ -7,7 +7,7 @@ import type { FollowRequest, Progress, Observer } from '../../../compute-node/de
 import { Supervisor } from '../../../compute-node/deploy/supervisor.ts';
 import type { ComputeNode } from '../../../compute-node/node.ts';
 import { OpenVolumes } from '../../../compute-node/volumes/open.ts';
-import { readRetention } from '../../../compute-node/timelines/volume-registers.ts';
+import { readRetention } from '../../../compute-node/cluster/io/volume-registers.ts';
 import { silentLogger } from '../../../src/adapters/logger.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { type Side, STANDBY_SUFFIXES } from '../../../src/register/deployment.ts';

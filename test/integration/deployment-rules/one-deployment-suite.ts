@@ -12,7 +12,7 @@ import { VolumeSettingsRegisters } from '../../../compute-node/cluster/io/volume
 import { merge } from '../../../compute-node/diff/merge/merge.ts';
 import { OpenVolumes } from '../../../compute-node/volumes/open.ts';
 import { PointInTimeResolver } from '../../../compute-node/timelines/point-in-time-resolver.ts';
-import { readRetention } from '../../../compute-node/timelines/volume-registers.ts';
+import { readRetention } from '../../../compute-node/cluster/io/volume-registers.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { Side } from '../../../src/register/deployment.ts';
 import { ChangeMirror } from '../../support/change-mirror.ts';

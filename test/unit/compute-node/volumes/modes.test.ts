@@ -233,6 +233,20 @@ describe('the mode of a volume', () => {
     });
   });
 
+  it('does not make a committed backtrack fail when another node takes the volume before it is open', async () => {
+    const reason = new TidemarkError('BACKTRACKED', '');
+    const rival = computeNode('rival').volumes;
+    let isBacktracking = false;
+    const { volumes, modes } = computeNode('c1', async () => {
+      if (isBacktracking) await submit((await rival.adopt(await rival.lookup('main'), reason)).log);
+    });
+    const { log } = await modes.change(await volumes.get('main'), modeFor('writable'));
+    await submit(log);
+    isBacktracking = true;
+    const start = { run: toRunId(0), lsn: toLsn(0) };
+    expect(await volumes.rewind(await volumes.lookup('main'), start, reason)).toEqual({ leftAtLsn: log.vdl });
+  });
+
   it('is reported to every watcher', async () => {
     const { volumes, modes } = computeNode('c1');
     const seen: string[] = [];

@@ -1,6 +1,7 @@
 /** Opening, closing and rewinding volumes over real storage-node cores, with doubles of the SQL engines. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { openDirectory, type VolumeDirectory } from '../../../../compute-node/cluster/io/directory.ts';
+import { VolumeHeld } from '../../../../compute-node/cluster/io/primary-survey.ts';
 import { StorageLinks } from '../../../../compute-node/cluster/io/storage-links.ts';
 import type { Engine } from '../../../../compute-node/engine/api.ts';
 import { takeOverVolume } from '../../../../compute-node/log/take-over/io/run.ts';
@@ -153,5 +154,25 @@ describe('open volumes', () => {
     const [reopened] = volumes.opened();
     expect(reopened?.log).not.toBe(log);
     expect(headRun(reopened!.log.past.manifest.runs).parent).toMatchObject({ run, lsn: kept });
+  });
+
+  it.each([
+    ['succeed with a backtrack that was committed', true],
+    ['report a backtrack that was not committed', false],
+  ])('%s when another node took the volume', async (_, isCommitted) => {
+    const reason = new TidemarkError('BACKTRACKED', 'it went back');
+    const named = await computeNode('any').lookup('main');
+    const takeOver: OpenVolumesOptions['takeOver'] = async (options) => {
+      if (options.rewindTo == null) return takeOverVolume(options);
+      if (isCommitted) await takeOverVolume(options);
+      await commit((await computeNode('c2').adopt(named, reason)).log);
+      throw new VolumeHeld('main', { computeId: 'c2', url: 'http://there', ageMs: 0 });
+    };
+    const volumes = computeNode('c1', {}, { takeOver });
+    const { log } = await volumes.get('main');
+    const target = { run: headRun(log.past.manifest.runs).id, lsn: await commit(log) };
+    const undone = await commit(log);
+    const outcome = await volumes.rewind(named, target as never, reason).catch(({ code }) => code);
+    expect(outcome).toEqual(isCommitted ? { leftAtLsn: undone } : 'VOLUME_HELD');
   });
 });

@@ -1,11 +1,10 @@
 /** Reads the volume's manifest, which lists its runs and the storage nodes that hold it. */
-import { TidemarkError } from '../../src/base/errors.ts';
-import { decodeManifest, decodeRetention } from '../../src/register/codec.ts';
-import { placeOf, type VolumeRegister } from '../../src/register/place.ts';
-import { type ManifestValue, REGISTER_FORMAT, type RetentionValue } from '../../src/register/values.ts';
-import type { NamedVolume } from '../cluster/io/directory.ts';
-import type { Registers } from '../cluster/io/registers.ts';
-import type { AdministeredLog } from '../log/volume-log.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { decodeManifest, decodeRetention } from '../../../src/register/codec.ts';
+import { placeOf, type RegisterPlace, type VolumeRegister } from '../../../src/register/place.ts';
+import { type ManifestValue, REGISTER_FORMAT, type RetentionValue } from '../../../src/register/values.ts';
+import type { NamedVolume } from './directory.ts';
+import type { Registers } from './registers.ts';
 
 export async function readManifest(registers: Registers, named: NamedVolume): Promise<ManifestValue> {
   const { content } = await registers.readVolume('manifest', named.volume, placeOf(named));
@@ -28,7 +27,14 @@ export function written(named: NamedVolume, register: VolumeRegister, value: Uin
   });
 }
 
-export function namedOf({ name, volume, members }: AdministeredLog): NamedVolume {
+/** Returns the name and the place of the registers of an open volume's log. */
+export function namedOf({
+  name,
+  volume,
+  members,
+}: Pick<NamedVolume, 'name' | 'volume'> & {
+  readonly members: { readonly registers: RegisterPlace };
+}): NamedVolume {
   const { members: registerMembers, generation: registerGeneration } = members.registers;
   return { format: REGISTER_FORMAT, name, volume, registerMembers, registerGeneration };
 }
