@@ -3,6 +3,9 @@ import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Reporter, SerializedError, TestModule } from 'vitest/node';
 
+/** The error of a failed command has the command in its first line, and the cause after that. */
+const MESSAGE_LINES = 12;
+
 export class FileReport implements Reporter {
   readonly #directory: string;
 
@@ -27,7 +30,8 @@ export class FileReport implements Reporter {
   }
 
   #fail(what: string, error: SerializedError | undefined): void {
-    this.#append('failed-tests.txt', `${what}: ${error?.message?.split('\n')[0]}`);
+    const lines = String(error?.message).trim().split('\n').slice(0, MESSAGE_LINES);
+    this.#append('failed-tests.txt', `${what}: ${lines.join('\n    ')}`);
   }
 
   #append(name: string, line: string): void {
