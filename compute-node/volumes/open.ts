@@ -285,8 +285,8 @@ export class OpenVolumes {
       } catch (error) {
         if (!hasCodeIn(error, MOVED)) throw error;
         // Another node has taken the volume. If it found the backtrack committed, a retry would undo its commits.
-        const { runs } = await readManifest(this.#options.directory.registers, named);
-        leftAtLsn ??= leftByClosing(runs, volume, ifHeadIs, rewindTo);
+        const { registers } = this.#options.directory;
+        leftAtLsn ??= leftByClosing((await readManifest(registers, named)).runs, volume, ifHeadIs, rewindTo);
         if (leftAtLsn === null) throw error;
       }
       if (leftAtLsn !== null) return { leftAtLsn };
