@@ -40,6 +40,8 @@ const HALTED_RETRY_MS = 1_000;
 const HALTED_RETRY_FACTOR = 5;
 /** How long each step protects the history after the cursor from garbage collection. */
 const HOLD_MS = 10 * 60_000;
+/** A step that runs for long renews that protection at this interval. */
+const HOLD_RENEWAL_MS = 60_000;
 
 interface OpenSession {
   readonly session: FollowSession;
@@ -177,6 +179,9 @@ export class FollowLoop {
   #step(): Promise<boolean> {
     return this.#mutex.take('', async () => {
       if (this.#isStopped) return false;
+      // A halted deployment may never continue, so its retries let the history expire.
+      const renewal =
+        this.halt === null ? this.#context.timers.every(HOLD_RENEWAL_MS, () => this.#holdHistory()) : null;
       try {
         await withWideningReach(async (reach) => {
           if (reach !== 'limited') await this.#closeSession();
@@ -188,6 +193,8 @@ export class FollowLoop {
         await this.#closeSession();
         this.#noteFailure(error);
         return false;
+      } finally {
+        renewal?.cancel();
       }
     });
   }
@@ -206,9 +213,14 @@ export class FollowLoop {
       const { state, hasChanges } = await session.step(reach, (options) => changes.read(end, options));
       this.#areIndexesSound = wereSound && !hasChanges;
       this.#cursor = state;
-      if (!this.#isStopped) log.past.holdReadPoint('deployment', state.lsn, HOLD_MS);
+      this.#holdHistory();
     }
     if (this.#cursor?.lsn === end.lsn) this.#behindSinceMs = this.#live.log.vdl > end.lsn ? takenAtMs : null;
+  }
+
+  #holdHistory(): void {
+    if (this.#isStopped || this.#cursor === null) return;
+    this.#live.log.past.holdReadPoint('deployment', this.#cursor.lsn, HOLD_MS);
   }
 
   async #openSession(): Promise<OpenSession> {

@@ -19,7 +19,7 @@ import type { PlainVolume } from './plain-volume.ts';
 
 const WATCH: Observer = { onProgress: () => {}, signal: new AbortController().signal };
 const NAME = 'app';
-const never = () => ({ cancel: () => {} });
+const never = (_ms: number, _work: () => void) => ({ cancel: () => {} });
 
 /** Takes the place of the commit that decides a switch, so that the switch is given up and can be tried again. */
 class Decided extends Error {}
@@ -30,6 +30,8 @@ export class StagedDeployment {
   isBackupCurrent = true;
   hasGreenItsName = true;
   freezes = 0;
+  /** The LSNs from which the follow loop has protected blue's history, in order. */
+  readonly holds: number[] = [];
   readonly timers = { after: never, every: never, deadlines: DEFAULT_DEADLINES };
   /** Runs after the checks of a switch, while blue is still writable. */
   beforeFreeze: () => Promise<void> = async () => {};
@@ -73,6 +75,7 @@ export class StagedDeployment {
       ...{ start: blue.end, rules, verification: null, hasSwitched: false, keepsStandby: false },
     } as LiveMember;
     const live = opened(NAME, 'blue', blue, withMember(DEFAULT_MODE, 'writable', member));
+    live.log.past.holdReadPoint = (_, lsn) => void this.holds.push(lsn);
     const following = withMember(DEFAULT_MODE, 'following', { ...member, role: 'standby', side: 'green' });
     const standby = opened(`${NAME}-green`, 'green', green, following);
     const get = async (name: string) => (name === NAME ? live : standby);
@@ -124,7 +127,11 @@ export class StagedDeployment {
 
 function opened(name: string, volume: string, engine: PlainVolume, mode: Omit<VolumeMode, 'id'>) {
   const log = {
-    ...{ name, volume, past: { manifest: { pgs: [] }, holdReadPoint: () => {} } },
+    ...{
+      name,
+      volume,
+      past: { manifest: { pgs: [] }, holdReadPoint: (_reader: string, _lsn: number) => {} },
+    },
     ...{ onVdl: () => () => {}, onEnded: () => {}, confirmReadable: async () => {} },
     get vdl(): number {
       return engine.end.lsn;

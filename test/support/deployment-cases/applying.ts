@@ -53,6 +53,32 @@ export const APPLYING: Cases = {
     deepStrictEqual([await staged.problems(), limits], [[], [true, true, false]]);
   },
 
+  async 'renews its hold on the history during a long step, unless it has halted'() {
+    const staged = await StagedDeployment.create(ANN, UNIQUE_EMAIL);
+    const { blue } = staged.plain;
+    await staged.problems();
+    const cursor = blue.end.lsn;
+    const repeating = new Set<() => void>();
+    staged.timers.every = (_ms, work) => {
+      repeating.add(work);
+      return { cancel: () => void repeating.delete(work) };
+    };
+    staged.read = (from, options) => {
+      for (const work of repeating) work();
+      return blue.readChanges(from, options);
+    };
+    await blue.commit("INSERT INTO users VALUES (2, 'a')");
+    const holdsOfAFailedStep = async (): Promise<number[]> => {
+      staged.holds.length = 0;
+      await rejects(staged.problems(), /UNIQUE constraint failed/);
+      return [...new Set(staged.holds)];
+    };
+    deepStrictEqual(
+      [await holdsOfAFailedStep(), await holdsOfAFailedStep(), repeating.size],
+      [[cursor], [], 0],
+    );
+  },
+
   async "keeps green's own values in rows that swap unique values, and gives none to a new row with an old key"() {
     const deployment = await following(
       `${TWO}; INSERT INTO users VALUES (3, 'c'); ${UNIQUE_EMAIL}`,
