@@ -24,7 +24,7 @@ x-storage-node: &storage-node
 x-compute-node: &compute-node
   <<: *process
   command: ["compute-node"]
-  volumes: ["certs:/certs:ro"]
+  volumes: ["certs:/certs:ro", "scratch:/scratch"]
   healthcheck:
     test: ["CMD", "bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/8080 && printf 'GET /readyz HTTP/1.0\\r\\n\\r\\n' >&3 && grep -q ' 200 ' <&3"]
     interval: 5s
@@ -49,6 +49,7 @@ x-compute-environment: &compute-environment
   TIDEMARK_COMPUTE_ID: compute-1
   TIDEMARK_HOST: 0.0.0.0
   TIDEMARK_PORT: "8080"
+  TIDEMARK_TEMP_DIR: /scratch
 
 x-us-nodes: &us-nodes az1-a=az1@us-az1-a:7100,az1-b=az1@us-az1-b:7100,az2-a=az2@us-az2-a:7100,az2-b=az2@us-az2-b:7100,az3-a=az3@us-az3-a:7100,az3-b=az3@us-az3-b:7100
 x-eu-nodes: &eu-nodes az1-a=az1@eu-az1-a:7100,az1-b=az1@eu-az1-b:7100,az2-a=az2@eu-az2-a:7100,az2-b=az2@eu-az2-b:7100,az3-a=az3@eu-az3-a:7100,az3-b=az3@eu-az3-b:7100
@@ -149,6 +150,7 @@ services:
 volumes:
   certs:
   ca-key:
+  scratch:
   us-az1-a:
   us-az1-b:
   us-az2-a:

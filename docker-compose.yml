@@ -109,6 +109,8 @@ services:
       TIDEMARK_HOST: 0.0.0.0
       TIDEMARK_PORT: "8080"
       TIDEMARK_PAGE_CACHE_BYTES: ${TIDEMARK_PAGE_CACHE_BYTES:-268435456}
+      # Large sorts, transactions and imports use this folder, which is a volume on the disk.
+      TIDEMARK_TEMP_DIR: /scratch
       TIDEMARK_AUTH_TOKEN: ${TIDEMARK_AUTH_TOKEN:-}
       TIDEMARK_ALLOW_ORIGIN: ${TIDEMARK_ALLOW_ORIGIN:-}
       TIDEMARK_NODES: *nodes
@@ -117,7 +119,7 @@ services:
       AWS_ACCESS_KEY_ID: ${AWS_ACCESS_KEY_ID:-}
       AWS_SECRET_ACCESS_KEY: ${AWS_SECRET_ACCESS_KEY:-}
     ports: ["127.0.0.1:${TIDEMARK_PUBLISHED_PORT:-8080}:8080"]
-    volumes: ["certs:/certs:ro", "backups:/backups"]
+    volumes: ["certs:/certs:ro", "backups:/backups", "scratch:/scratch"]
     networks: [backbone]
     healthcheck:
       test: ["CMD", "bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/8080 && printf 'GET /readyz HTTP/1.0\\r\\n\\r\\n' >&3 && grep -q ' 200 ' <&3"]
@@ -159,6 +161,7 @@ volumes:
   certs:
   ca-key:
   backups:
+  scratch:
   az1-a:
   az1-b:
   az2-a:

@@ -227,7 +227,14 @@ export function assembleNode(options: AssemblyOptions): NodeParts {
     windowMs,
     giveUp: (named) => timelines.giveUp(named),
   });
-  const changes = new ChangeStreams({ ...context, timelines, locator, peers, workerUrl: sql.workerUrl });
+  const changes = new ChangeStreams({
+    ...context,
+    timelines,
+    locator,
+    peers,
+    workerUrl: sql.workerUrl,
+    scratchLimits: sql.scratch.limits,
+  });
   const deployments = new Deployments({
     ...context,
     modes,

@@ -110,6 +110,7 @@ export class ComputeNode {
         ? null
         : await (await import('./backup/destination.ts')).BackupDestination.open(
             options.backup,
+            options.engineLimits.tempDirectory,
             options.logger,
           );
     const level = new ProcessLevel({ who: `compute node ${options.computeId}` });
@@ -265,7 +266,12 @@ export class ComputeNode {
    * Rejects with NOT_A_DATABASE, CORRUPT or UNSUPPORTED.
    */
   openImport(file: ImportFile): Promise<ImportSource> {
-    return openImport({ ...file, level: this.level.inForce }, this.#options.workerUrl);
+    const { level, tempDirectory } = this;
+    return openImport({ ...file, level: level.inForce, tempDirectory }, this.#options.workerUrl);
+  }
+
+  get tempDirectory(): string {
+    return this.#options.engineLimits.tempDirectory;
   }
 
   /** Closes the volume on this node. Its users receive `reason`. */

@@ -20,6 +20,7 @@ export class BackupDestination {
   readonly #keys: DataKeys;
   readonly #config: BackupConfig;
   readonly #limits: BackupLimits;
+  readonly #tempDirectory: string;
   readonly #watch: FileWatch | null = null;
   readonly #closed = new AbortController();
   /** Trial restores run one at a time, because each needs disk space for a whole database. */
@@ -29,16 +30,23 @@ export class BackupDestination {
    * Sends no request to the store, so an unavailable store cannot keep a compute node from starting. Rejects
    * with BAD_REQUEST or IO_ERROR.
    */
-  static async open(config: BackupConfig, logger: Logger): Promise<BackupDestination> {
+  static async open(config: BackupConfig, tempDirectory: string, logger: Logger): Promise<BackupDestination> {
     const limits = limitsOf(config);
     const masters = config.keySource === null ? null : await readMasterKeys(config.keySource);
-    return new BackupDestination(await openArchive(config.url, masters), config, limits, logger);
+    return new BackupDestination(
+      await openArchive(config.url, masters),
+      config,
+      limits,
+      tempDirectory,
+      logger,
+    );
   }
 
   private constructor(
     { archive, keys }: OpenedArchive,
     config: BackupConfig,
     limits: BackupLimits,
+    tempDirectory: string,
     logger: Logger,
   ) {
     const { keySource } = config;
@@ -46,6 +54,7 @@ export class BackupDestination {
     this.#keys = keys;
     this.#config = config;
     this.#limits = limits;
+    this.#tempDirectory = tempDirectory;
     if (keySource?.kind !== 'file') return;
     this.#watch = watchFiles([keySource.path], () =>
       this.#readKeys().catch((error: unknown) =>
@@ -71,7 +80,13 @@ export class BackupDestination {
   }
 
   rebuildOf(selection: RestoreSelection, signal: AbortSignal = this.#closed.signal): RebuildOptions {
-    return { url: this.archive.store.url, masters: this.#keys.masters, selection, signal };
+    return {
+      url: this.archive.store.url,
+      masters: this.#keys.masters,
+      selection,
+      signal,
+      tempDirectory: this.#tempDirectory,
+    };
   }
 
   /** Rejects with IN_USE while the backup needs one of the `old` master keys. */

@@ -4,6 +4,7 @@ import { LEVELS } from '../../src/level/levels.ts';
 import type { VolumeId } from '../../src/log/lsn.ts';
 import type { PointInTime } from '../../src/timeline/point-in-time.ts';
 import { retryUntilDeadline } from '../cluster/io/retry.ts';
+import type { ScratchLimits } from '../engine/scratch/scratch-space.ts';
 import { CommitReader } from '../log/read/io/commit-reader.ts';
 import type { HistoryOptions } from '../log/read/io/pull-history.ts';
 import { volumeDropped } from '../log/write/writer-errors.ts';
@@ -63,6 +64,7 @@ export interface ChangeStreamsContext extends Omit<LiveEndContext, 'volumes' | '
   readonly timelines: Pick<TimelinesOnNode, 'resolve'>;
   /** The built SQL worker. The decoder's module is found relative to it. */
   readonly workerUrl: URL;
+  readonly scratchLimits: ScratchLimits;
 }
 
 export class ChangeStreams {
@@ -79,6 +81,7 @@ export class ChangeStreams {
     this.#context = context;
     this.#threads = new DecoderThreads(
       new URL('../../changes/decoder/worker.js', context.workerUrl),
+      context.scratchLimits,
       context.timers,
     );
   }

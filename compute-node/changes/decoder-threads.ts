@@ -1,11 +1,13 @@
 /** Starts the threads that decode change streams, and keeps the last one for a while for the next stream. */
-import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
+import { MessageChannel, type MessagePort, type Worker } from 'node:worker_threads';
 import { isGuest } from '../../src/adapters/guest.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import type { Timer, Timers } from '../../src/env/env.ts';
 import type { Lsn, PageNumber } from '../../src/log/lsn.ts';
 import type { PageVersion } from '../../src/messages/pages.ts';
+import type { ScratchLimits } from '../engine/scratch/scratch-space.ts';
+import { processMemoryBudget } from '../engine/wasm/memory-budget.ts';
 import { avoidWasmInliningBug } from '../engine/wasm/v8-flags.ts';
 import {
   type DecoderOutput,
@@ -36,13 +38,13 @@ export class DecoderThread {
   #pending: PendingRequest | null = null;
   #ended: unknown = null;
 
-  constructor(url: URL) {
+  constructor(url: URL, scratchLimits: ScratchLimits) {
     const { port1, port2 } = new MessageChannel();
     this.#pagesPort = port1;
-    const workerData: DecoderSetup = { pagesPort: port2, signal: this.#signal };
+    const setup: Omit<DecoderSetup, 'memory'> = { pagesPort: port2, signal: this.#signal, scratchLimits };
     const resourceLimits = { maxYoungGenerationSizeMb: YOUNG_GENERATION_MIB };
     avoidWasmInliningBug();
-    this.#worker = new Worker(url, { workerData, transferList: [port2], resourceLimits });
+    this.#worker = processMemoryBudget.startWorker(url, setup, { transferList: [port2], resourceLimits });
     this.#worker.on('message', (message: FromDecoder) => this.#onMessage(message));
     this.#worker.on('error', (cause) => {
       void this.end(new TidemarkError('INTERNAL', `the change decoder failed: ${cause.message}`, { cause }));
@@ -101,17 +103,19 @@ export class DecoderThread {
 
 export class DecoderThreads {
   readonly #url: URL;
+  readonly #scratchLimits: ScratchLimits;
   readonly #timers: Timers;
   #spare: { readonly thread: DecoderThread; readonly timer: Timer } | null = null;
   #isClosed = false;
 
-  constructor(url: URL, timers: Timers) {
+  constructor(url: URL, scratchLimits: ScratchLimits, timers: Timers) {
     this.#url = url;
+    this.#scratchLimits = scratchLimits;
     this.#timers = timers;
   }
 
   take(): DecoderThread {
-    return this.#takeSpare() ?? new DecoderThread(this.#url);
+    return this.#takeSpare() ?? new DecoderThread(this.#url, this.#scratchLimits);
   }
 
   async release(thread: DecoderThread): Promise<void> {

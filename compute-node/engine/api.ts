@@ -253,6 +253,8 @@ export interface ImportFile {
   readonly isPartial?: boolean;
   /** The level of the cluster that gets the database. The highest if absent. */
   readonly level?: number;
+  /** The place for a converted copy. The system's temporary folder if absent. */
+  readonly tempDirectory?: string;
 }
 
 /** The pages of a database to import, already in Tidemark's page format. */

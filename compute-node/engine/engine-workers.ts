@@ -42,7 +42,7 @@ export function startEngineWorker(workerUrl: URL, isSpare = false, onLoaded = ()
   });
   port1.unref();
   const workerData = { kind: 'engine', isSpare, sqlite, loaded: port2 } satisfies EngineStart;
-  return processMemoryBudget.startWorker(workerUrl, workerData, [port2]);
+  return processMemoryBudget.startWorker(workerUrl, workerData, { transferList: [port2] });
 }
 
 interface StartedThread {

@@ -6,8 +6,7 @@
  * The worker holds the writer lock throughout, so no other MTR is interleaved. The pages bypass the worker's
  * cache, so they must all be durable before the worker continues.
  */
-import { mkdtemp, open, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { newScratchKey, readScratch } from '../../src/adapters/encryption/scratch-file.ts';
 import { readUpTo } from '../../src/adapters/read-file.ts';
@@ -28,6 +27,7 @@ import {
   u32,
   VALID_FOR_AT,
 } from './database-file/sqlite-header.ts';
+import { makeTempFolder } from './scratch/temp-folder.ts';
 import { avoidWasmInliningBug } from './wasm/v8-flags.ts';
 import type { CheckResult, CheckSetup } from './worker-messages.ts';
 
@@ -68,7 +68,7 @@ export async function openImport(file: ImportFile, workerUrl: URL): Promise<Impo
   const { scratch = null } = file;
   const shape = await inspectSqliteFile(file.path, file.name, scratch);
   if (shape.sizeBytes === 0) return EMPTY;
-  const folder = shape.isOurFormat ? null : await mkdtemp(join(tmpdir(), 'tidemark-convert-'));
+  const folder = shape.isOurFormat ? null : await makeTempFolder('tidemark-convert-', file.tempDirectory);
   const leave = async (): Promise<void> => {
     if (folder !== null) await rm(folder, { recursive: true, force: true });
   };

@@ -228,7 +228,7 @@ it(
         TIDEMARK_BACKUP: store,
         TIDEMARK_BACKUP_VERIFY_MS: '2000',
         TIDEMARK_ENCRYPTION_KEY_FILE: join(folder, 'key'),
-        TMPDIR: join(folder, 'scratch'),
+        TIDEMARK_TEMP_DIR: join(folder, 'scratch'),
       },
     });
     await sql('main', 'CREATE TABLE t(a CHECK (a <> 2))', `INSERT INTO t VALUES ('${SECRET}')`);

@@ -124,7 +124,7 @@ it('a cluster is encrypted node by node, and then no file reveals its data', asy
   // The compute node's disk has the scratch files.
   const scratch = join(real.directory, 'scratch');
   await mkdir(scratch);
-  environment.TMPDIR = scratch;
+  environment.TIDEMARK_TEMP_DIR = scratch;
   await real.signal('compute-1', 'SIGTERM');
   await real.startCompute();
   const database = join(

@@ -12,6 +12,7 @@ import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import type { Lsn, PageNumber, VolumeId } from '../../src/log/lsn.ts';
 import { diffPage } from '../../src/log/page-diff.ts';
 import { PlainDatabase } from './diff-database.ts';
+import { testScratch } from './test-scratch.ts';
 
 let sharedCatalogs: Promise<CatalogReader> | null = null;
 
@@ -82,7 +83,7 @@ export class MemoryChanges {
   stream(start: Partial<StreamStart> = {}): MemoryStream {
     const defaults = { volumeName: 'main', cursor: this.cursor, tables: null, mustTablesExist: false };
     const full: StreamStart = { kind: 'start', format: { kind: 'tidemark' }, ...defaults, ...start };
-    return new MemoryStream(new LineProducer(full, this.catalogs, this.fetch));
+    return new MemoryStream(new LineProducer(full, this.catalogs, this.fetch, testScratch()));
   }
 }
 

@@ -1,5 +1,4 @@
 /** Runs a deployment between two plain volumes, with the real rules, plan, decoder, applier and checks. */
-import { tmpdir } from 'node:os';
 import type { Comparison, FollowPlan, FollowRequest } from '../../compute-node/deploy/api.ts';
 import { dropCursor } from '../../compute-node/deploy/apply/applier.ts';
 import type { ApplyPlan } from '../../compute-node/deploy/plan/plan.ts';
@@ -16,17 +15,17 @@ import { withConnection } from '../../compute-node/deploy/plan/sql.ts';
 import { notReady } from '../../compute-node/deploy/status.ts';
 import { verify } from '../../compute-node/deploy/check/verify.ts';
 import type { SpillOptions } from '../../compute-node/deploy/spill/spill-pool.ts';
-import { ScratchSpace } from '../../compute-node/engine/scratch/scratch-space.ts';
 import { type FollowRules, otherSide, type Side } from '../../src/register/deployment.ts';
 import { databaseFrom } from './plain-merge.ts';
 import { PlainVolume } from './plain-volume.ts';
 import { historyOf } from './schema-history.ts';
+import { testScratch } from './test-scratch.ts';
 
 const READ = { readonly: true };
 
 /** The memory holds about two rows, so most steps begin in memory and continue in scratch files. */
 export function testSpill(tempBytes = Number.POSITIVE_INFINITY, memoryBytes = 400): SpillOptions {
-  return { scratch: new ScratchSpace({ tempDirectory: tmpdir(), tempBytes }), memoryBytes };
+  return { scratch: testScratch(tempBytes), memoryBytes };
 }
 
 export class PlainDeployment {

@@ -21,6 +21,7 @@ import type { Lsn, PageNumber, VolumeId } from '../../src/log/lsn.ts';
 import type { VolumeState } from '../../src/register/deployment.ts';
 import { differingPages, type PlainDatabase } from './diff-database.ts';
 import { databaseFrom } from './plain-merge.ts';
+import { testScratch } from './test-scratch.ts';
 
 let catalogs: CatalogReader | undefined;
 
@@ -86,8 +87,11 @@ export class PlainVolume {
       } as const),
       cursor: { ...from, volume: 'v' as VolumeId, snapshot: null },
     };
-    const producer = new LineProducer(start, catalogs, (lsn, pages) =>
-      pages.map((page) => this.#page(lsn, page)),
+    const producer = new LineProducer(
+      start,
+      catalogs,
+      (lsn, pages) => pages.map((page) => this.#page(lsn, page)),
+      testScratch(),
     );
     let outputs: Iterator<DecoderOutput> = producer.run(start);
     const request = async (message: ToDecoder): Promise<DecoderOutput> => {

@@ -1,6 +1,5 @@
 /** Restores a point in time to a checked database file. It needs the store and the key, but no cluster. */
 import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { nodeClock } from '../../../src/adapters/clock.ts';
@@ -11,6 +10,7 @@ import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { ImportSource } from '../../engine/api.ts';
 import { openPages } from '../../engine/import-database.ts';
+import { makeTempFolder } from '../../engine/scratch/temp-folder.ts';
 import { avoidWasmInliningBug } from '../../engine/wasm/v8-flags.ts';
 import type { TrialOutcome } from '../upload/context.ts';
 import type { RestoreSelection } from './choose.ts';
@@ -26,6 +26,8 @@ export interface RebuildOptions {
   readonly isChecked?: boolean;
   /** Also read the pieces that this state does not need. */
   readonly readsAll?: boolean;
+  /** The place for a temporary file. The default is the system's temporary folder. */
+  readonly tempDirectory?: string;
   readonly onProgress?: (progress: RestoreProgress) => void;
   readonly onDamaged?: (piece: string | null, why: string) => void;
 }
@@ -33,8 +35,15 @@ export interface RebuildOptions {
 const WORKER_URL = new URL('./worker.js', import.meta.url);
 
 /** Restores to `path`. The file appears only when it is complete, checked and flushed. */
-export function rebuildFile(options: RebuildOptions, path: string): Promise<RebuiltState> {
-  return inFolder(dirname(path), `.${basename(path)}.`, async (partial) => {
+export async function rebuildFile(options: RebuildOptions, path: string): Promise<RebuiltState> {
+  const parent = dirname(path);
+  const folder = await mkdtemp(join(parent, `.${basename(path)}.`)).catch((cause: Error) => {
+    throw new TidemarkError('IO_ERROR', `cannot write to ${parent}: ${cause.message}`, {
+      cause,
+      nextStep: 'Check that the directory exists and that this user can write to it.',
+    });
+  });
+  return inFolder(folder, async (partial) => {
     const rebuilt = await run(options, partial, null);
     await installDatabaseFile(partial, path);
     return rebuilt;
@@ -42,11 +51,11 @@ export function rebuildFile(options: RebuildOptions, path: string): Promise<Rebu
 }
 
 /** Restores to an encrypted temporary file, which is deleted when `use` ends. */
-export function withRebuilt<T>(
+export async function withRebuilt<T>(
   options: RebuildOptions,
   use: (rebuilt: RebuiltState, source: ImportSource) => Promise<T>,
 ): Promise<T> {
-  return inFolder(tmpdir(), 'tidemark-restore-', async (path) => {
+  return inFolder(await makeTempFolder('tidemark-restore-', options.tempDirectory), async (path) => {
     const key = newScratchKey();
     const rebuilt = await run(options, path, key);
     const file = await openPages(path, key);
@@ -79,13 +88,8 @@ export async function tryRebuild(options: RebuildOptions): Promise<TrialOutcome>
   return { problem, damaged };
 }
 
-async function inFolder<T>(parent: string, prefix: string, work: (path: string) => Promise<T>): Promise<T> {
-  const folder = await mkdtemp(join(parent, prefix)).catch((cause: Error) => {
-    throw new TidemarkError('IO_ERROR', `cannot write to ${parent}: ${cause.message}`, {
-      cause,
-      nextStep: 'Check that the directory exists and that this user can write to it.',
-    });
-  });
+/** Removes `folder` when the work ends. */
+async function inFolder<T>(folder: string, work: (path: string) => Promise<T>): Promise<T> {
   try {
     return await work(join(folder, 'database'));
   } finally {

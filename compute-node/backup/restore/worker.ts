@@ -82,7 +82,8 @@ function failureOf(error: unknown, { path }: RebuildSetup): TidemarkError {
   const { syscall, message } = error as NodeJS.ErrnoException;
   if (syscall === undefined) throw error;
   return new TidemarkError('IO_ERROR', `${path} cannot be written: ${message}`, {
-    nextStep: 'A restore needs free space for the whole database there. Set TMPDIR to move temporary files.',
+    nextStep:
+      'A restore needs free space for the whole database there. Set TMPDIR, or --temp-dir on a compute node, to move temporary files.',
   });
 }
 

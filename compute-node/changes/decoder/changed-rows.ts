@@ -8,6 +8,7 @@
  */
 import { MIB } from '../../../src/base/limits.ts';
 import { isSameValue, textOfRow } from '../../diff/rows.ts';
+import type { ScratchSpace } from '../../engine/scratch/scratch-space.ts';
 import { type DecodedRow, type DecodedRowChange, needsRowid } from '../format/encoder.ts';
 import { ROWID_SLOT, type StoredTable } from './catalog.ts';
 import type { Cell } from './cells.ts';
@@ -26,6 +27,7 @@ export interface TableStep {
   readonly before: StoredTable;
   readonly after: StoredTable;
   readonly maxMovedBytes: number;
+  readonly scratch: ScratchSpace;
 }
 
 /** Returns true if the two versions of a table identify their rows in the same way. */
@@ -92,7 +94,8 @@ function* matchedOnDisk(
   pairs: Iterable<CellPair>,
   sizeBytes: number,
 ): Generator<DecodedRowChange> {
-  const spilled = new SpilledCells(Math.ceil(sizeBytes / step.maxMovedBytes), step.maxMovedBytes);
+  const { scratch, maxMovedBytes } = step;
+  const spilled = new SpilledCells(scratch, Math.ceil(sizeBytes / maxMovedBytes), maxMovedBytes);
   try {
     for (const [pair, rows] of unmatched(step, pairs))
       for (const keyed of keyedCells(pair, rows)) spilled.add(hashOfKey(rows[keyed[0]] as DecodedRow), keyed);

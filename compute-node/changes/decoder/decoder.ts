@@ -12,6 +12,7 @@ import { CURSOR_TABLE } from '../../../src/register/deployment.ts';
 import { noSuchTable } from '../../diff/missing-table.ts';
 import { HEADER_BYTES, SCHEMA_COOKIE_AT, u32 } from '../../engine/database-file/sqlite-header.ts';
 import type { SnapshotPath } from '../format/cursor.ts';
+import type { ScratchSpace } from '../../engine/scratch/scratch-space.ts';
 import type { DecodedChange } from '../format/encoder.ts';
 import { type Catalog, type CatalogReader, EMPTY_CATALOG, isInternalTable } from './catalog.ts';
 import { changedRows, haveSameKey, MAX_MOVED_BYTES } from './changed-rows.ts';
@@ -31,6 +32,7 @@ import { allCells, cellsFrom, TreeCursor } from './tree-cursor.ts';
 export interface DecoderOptions {
   readonly catalogs: CatalogReader;
   readonly fetch: FetchPages;
+  readonly scratch: ScratchSpace;
   /** The state to start from. */
   readonly lsn: number;
   /** The tables to stream, or null for all except shadow tables. */
@@ -157,12 +159,12 @@ export class ChangeDecoder {
     const sequences = after.catalog.tables.get(SEQUENCES)?.tree;
     if (!isSameSchema || (sequences !== undefined && dirty.trees.has(sequences)))
       yield* counterEvents(readCounters(pages.before, before), readCounters(pages.after, after));
-    const { maxMovedBytes = MAX_MOVED_BYTES } = this.#options;
+    const { scratch, maxMovedBytes = MAX_MOVED_BYTES } = this.#options;
     for (const table of after.tables.values()) {
       if (isSameSchema && !dirty.trees.has(table.tree)) continue;
       const old = before.tables.get(table.name);
       if (old !== undefined && haveSameKey(old, table)) {
-        yield* changedRows({ pages, dirty, before: old, after: table, maxMovedBytes });
+        yield* changedRows({ pages, dirty, before: old, after: table, maxMovedBytes, scratch });
         continue;
       }
       for (const cell of allCells(pages.after, table.tree.rootPage))

@@ -2,6 +2,7 @@
 import type { State } from '../../../src/backup/piece.ts';
 import { readSteps } from '../../../src/backup/steps.ts';
 import { KIB } from '../../../src/base/limits.ts';
+import type { ScratchSpace } from '../../engine/scratch/scratch-space.ts';
 import type { ChangeCursor, SnapshotPath } from '../format/cursor.ts';
 import { DebeziumEncoder } from '../format/debezium.ts';
 import type { ChangeEncoder, CommitStart, DecodedChange } from '../format/encoder.ts';
@@ -24,13 +25,14 @@ export class LineProducer {
   #text = '';
 
   /** Throws BAD_REQUEST for an unknown table or snapshot path. */
-  constructor(start: StreamStart, catalogs: CatalogReader, fetch: FetchPages) {
+  constructor(start: StreamStart, catalogs: CatalogReader, fetch: FetchPages, scratch: ScratchSpace) {
     const { cursor, tables, volumeName } = start;
     this.#cursor = cursor;
     this.#encoder = encoderFor(start);
     this.#decoder = new ChangeDecoder({
       catalogs,
       fetch,
+      scratch,
       lsn: cursor.lsn,
       tables,
       isPhysical: start.format.kind === 'replay',

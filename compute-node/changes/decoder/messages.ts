@@ -2,6 +2,8 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { State } from '../../../src/backup/piece.ts';
 import { type ErrorCode, isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import type { ScratchLimits } from '../../engine/scratch/scratch-space.ts';
+import type { BudgetSlot } from '../../engine/wasm/memory-budget.ts';
 import type { ChangeCursor } from '../format/cursor.ts';
 import type { ChangeFormat } from '../format/encoder.ts';
 
@@ -9,6 +11,8 @@ import type { ChangeFormat } from '../format/encoder.ts';
 export interface DecoderSetup {
   readonly pagesPort: MessagePort;
   readonly signal: Int32Array;
+  readonly scratchLimits: ScratchLimits;
+  readonly memory: BudgetSlot;
 }
 
 export interface StreamStart {

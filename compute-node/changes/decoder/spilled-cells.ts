@@ -1,13 +1,8 @@
-/**
- * Sorts cells into groups in a temporary file, so that each group can be paired in memory. The file is
- * encrypted and has no name, so nothing of it outlives the thread.
- */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+/** Sorts cells into groups in a scratch file, so that each group can be paired in memory. */
 import { deserialize, serialize } from 'node:v8';
-import { ScratchFile } from '../../../src/adapters/encryption/scratch-file.ts';
-import { TidemarkError } from '../../../src/base/errors.ts';
+import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import { ByteFile } from '../../engine/scratch/byte-file.ts';
+import type { ScratchSpace } from '../../engine/scratch/scratch-space.ts';
 import type { Cell } from './cells.ts';
 
 /** A cell from before (0) or after (1) the step, with the text of its row's key. */
@@ -32,12 +27,13 @@ export function detached(cell: Cell): Cell {
 }
 
 export class SpilledCells {
-  readonly #file = onDisk(namelessFile);
+  readonly #file: ByteFile;
   readonly #groups: readonly Group[];
   readonly #maxWaitingBytes: number;
 
   /** The cells that are not written yet take about `maxBytes` of memory. The caller must call `close`. */
-  constructor(groups: number, maxBytes: number) {
+  constructor(scratch: ScratchSpace, groups: number, maxBytes: number) {
+    this.#file = onDisk(() => new ByteFile(scratch));
     this.#groups = Array.from({ length: groups }, () => ({ waiting: [], waitingBytes: 0, extents: [] }));
     this.#maxWaitingBytes = maxBytes / groups;
   }
@@ -78,28 +74,15 @@ export class SpilledCells {
   }
 }
 
-function namelessFile(): ScratchFile {
-  const folder = mkdtempSync(join(tmpdir(), 'tidemark-changes-'));
-  try {
-    return ScratchFile.create(join(folder, 'cells'));
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
-  }
-}
-
+/** A stream can resume once there is room, so a failure is reported as a transient one. */
 function onDisk<T>(work: () => T): T {
   try {
     return work();
   } catch (cause) {
-    const { code } = cause as NodeJS.ErrnoException;
-    throw new TidemarkError(
-      'UNAVAILABLE',
-      `the compute node cannot sort a large commit in a temporary file (${code})`,
-      {
-        cause,
-        nextStep:
-          "Make room in the compute node's temporary folder (TMPDIR), then resume from the last cursor.",
-      },
-    );
+    if (!isTidemarkError(cause)) throw cause;
+    throw new TidemarkError('UNAVAILABLE', `the compute node cannot sort a large commit: ${cause.message}`, {
+      cause,
+      nextStep: 'Correct that, then resume from the last cursor.',
+    });
   }
 }

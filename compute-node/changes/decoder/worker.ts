@@ -2,6 +2,7 @@
 import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import { assert } from '../../../src/base/assert.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
+import { ScratchSpace } from '../../engine/scratch/scratch-space.ts';
 import { SqliteLibrary } from '../../engine/worker/sqlite/sqlite-library.ts';
 import { lowerThreadPriority } from '../../engine/worker/thread-priority.ts';
 import { CatalogReader } from './catalog.ts';
@@ -15,7 +16,9 @@ import {
   type ToDecoder,
 } from './messages.ts';
 
-function serve(port: MessagePort, { pagesPort, signal }: DecoderSetup, catalogs: CatalogReader): void {
+function serve(port: MessagePort, setup: DecoderSetup, catalogs: CatalogReader): void {
+  const { pagesPort, signal } = setup;
+  const scratch = new ScratchSpace(setup.scratchLimits, setup.memory);
   let producer: LineProducer | null = null;
   let outputs: Iterator<DecoderOutput> | null = null;
 
@@ -34,9 +37,9 @@ function serve(port: MessagePort, { pagesPort, signal }: DecoderSetup, catalogs:
 
   port.on('message', (message: ToDecoder) => {
     try {
-      // A stream that was closed in the middle of a commit may have left a temporary file open.
+      // A stream that was closed in the middle of a commit may have left a scratch file open.
       if (message.kind !== 'more') outputs?.return?.();
-      if (message.kind === 'start') producer = new LineProducer(message, catalogs, fetch);
+      if (message.kind === 'start') producer = new LineProducer(message, catalogs, fetch, scratch);
       if (message.kind !== 'more') outputs = producer?.run(message) ?? null;
       const output: DecoderOutput | undefined = outputs?.next().value;
       assert(output !== undefined, 'the decoder is asked only for output that it has');

@@ -32,6 +32,12 @@ export class ScratchSpace {
     this.#own = slot?.own ?? 1;
   }
 
+  /** The limits, from which another thread builds its own space. */
+  get limits(): ScratchLimits {
+    const { tempDirectory, tempBytes } = this.#limits;
+    return { tempDirectory, tempBytes };
+  }
+
   /** The size of all scratch files of the process. */
   get usedBytes(): number {
     return Atomics.load(this.#cells, TOTAL_CELL) * PAGE_SIZE_BYTES;

@@ -51,9 +51,9 @@ export class MemoryBudget {
   }
 
   /** Starts a thread with a slot as `workerData.memory`, and frees the slot when the thread ends. */
-  startWorker(url: URL, workerData: object, transferList: WorkerOptions['transferList'] = []): Worker {
+  startWorker(url: URL, workerData: object, options: WorkerOptions = {}): Worker {
     const memory = this.takeSlot();
-    const worker = new Worker(url, { workerData: { ...workerData, memory }, transferList });
+    const worker = new Worker(url, { ...options, workerData: { ...workerData, memory } });
     worker.once('exit', () => {
       Atomics.store(this.#cells, memory.own, 0);
       Atomics.sub(this.#scratchCells, TOTAL_CELL, Atomics.exchange(this.#scratchCells, memory.own, 0));

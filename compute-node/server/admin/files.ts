@@ -2,9 +2,8 @@
  * Imports and exports whole database files. An upload is received and checked before anything is created or
  * written, so a file that is unusable or arrives damaged leaves no trace.
  */
-import { mkdtemp, rm } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { receiveScratch } from '../../../src/adapters/encryption/scratch-file.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
@@ -13,6 +12,7 @@ import type { Lsn } from '../../../src/log/lsn.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import { checkVolumeName } from '../../cluster/io/directory.ts';
 import type { Engine, ImportSource, TransferProgress } from '../../engine/api.ts';
+import { makeTempFolder } from '../../engine/scratch/temp-folder.ts';
 import type { ComputeNode } from '../../node.ts';
 import { runQueries } from '../../diff/engine-side.ts';
 import { bulkLoadDatabase } from '../../bulk-load/load-database.ts';
@@ -110,7 +110,7 @@ async function importDatabase(
 ): Promise<void> {
   const foreignKeys = flagParameter(options, 'foreign-keys');
   const exists = await refuseUnlessEmpty(node, name);
-  const folder = await mkdtemp(join(tmpdir(), 'tidemark-import-'));
+  const folder = await makeTempFolder('tidemark-import-', node.tempDirectory);
   let source: ImportSource | null = null;
   try {
     const path = join(folder, 'upload.sqlite');

@@ -32,7 +32,7 @@ export class NewFile implements PlainFile {
         `a temporary file could not be written: ${(cause as Error).message}`,
         {
           cause,
-          nextStep: 'Free up disk space on the compute node, or set TMPDIR to another disk.',
+          nextStep: 'Free up disk space on the compute node, or choose another disk with --temp-dir.',
         },
       );
       throw this.failure;

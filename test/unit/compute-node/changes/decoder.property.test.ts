@@ -13,6 +13,7 @@ import { MemoryChanges } from '../../../support/memory-changes.ts';
 import { scaledRuns } from '../../../support/property-runs.ts';
 import { PLANS, randomWrites } from '../../../support/random-writes.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
+import { testScratch } from '../../../support/test-scratch.ts';
 
 const SEEDS = Array.from(
   { length: Number(process.env.TIDEMARK_CHANGES_SEEDS ?? scaledRuns(10)) },
@@ -95,6 +96,7 @@ test.each(SEEDS)('commits, net changes and backtracks equal the diff (seed %i)',
       fetch: volume.fetch,
       lsn: from,
       tables: null,
+      scratch: testScratch(),
       maxMovedBytes: 5_000,
     });
     let events: ChangeEvent[] = [];

@@ -9,6 +9,7 @@ import { enableVectors } from '../../../../compute-node/engine/worker/vectors/ex
 import { KIB } from '../../../../src/base/limits.ts';
 import { LEVELS } from '../../../../src/level/levels.ts';
 import { MemoryChanges } from '../../../support/memory-changes.ts';
+import { testScratch } from '../../../support/test-scratch.ts';
 
 let volume: MemoryChanges;
 beforeEach(async () => {
@@ -289,6 +290,7 @@ describe('records', () => {
       fetch,
       lsn: cursor.lsn,
       tables: null,
+      scratch: testScratch(),
       maxMovedBytes: 50_000,
     });
     const step = volume.commit('UPDATE t SET rowid = rowid + 5000, v = iif(v = 7, 0, v)');
@@ -301,11 +303,32 @@ describe('records', () => {
     expect(cellReads.mock.calls.length).toBeLessThan(6 * 4_000);
   });
 
+  test('a sort of moved rows stays within the scratch quota, and returns its space', () => {
+    volume.commit(
+      `CREATE TABLE t (k TEXT PRIMARY KEY, v); INSERT INTO t SELECT 'k' || n, n FROM ${series(2_000)}`,
+    );
+    const { catalogs, fetch, cursor } = volume;
+    const scratch = testScratch(16 * KIB);
+    const options = { catalogs, fetch, scratch, lsn: cursor.lsn, tables: null, maxMovedBytes: 50_000 };
+    const decoder = new ChangeDecoder(options);
+    const step = volume.commit('UPDATE t SET rowid = rowid + 5000');
+    expect(() => [...decoder.commit(step)]).toThrow(
+      expect.objectContaining({ code: 'UNAVAILABLE', message: expect.stringContaining('--temp-bytes') }),
+    );
+    expect(scratch.usedBytes).toBe(0);
+  });
+
   test('an integer in a REAL column is a real', () => {
     expect(inserted('CREATE TABLE t (v REAL)', '(1152921504606846976)')).toEqual([{ v: 2 ** 60 }]);
     // SQLite stores only small whole numbers as integers, and JSON shows those like reals.
     const { catalogs, fetch, cursor } = volume;
-    const decoder = new ChangeDecoder({ catalogs, fetch, lsn: cursor.lsn, tables: null });
+    const decoder = new ChangeDecoder({
+      catalogs,
+      fetch,
+      scratch: testScratch(),
+      lsn: cursor.lsn,
+      tables: null,
+    });
     expect([...decoder.commit(volume.commit('UPDATE t SET v = 3'))]).toMatchObject([
       { after: { values: [3] } },
     ]);
