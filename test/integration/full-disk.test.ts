@@ -19,7 +19,7 @@ import { type Lsn, NO_LSN, type PageNumber, type PgIndex, toLsn } from '../../sr
 import type { AppendRequest } from '../../src/messages/log.ts';
 import { type RunningStorageNode, startStorageNode } from '../../storage-node/start.ts';
 import { StreamLog } from '../contract/transport/transport-suite.ts';
-import { type BlankPeers, startBlankPeers } from '../support/blank-peers.ts';
+import { type BlankPeers, startBlankPeers, untilPeersResponded } from '../support/blank-peers.ts';
 import { TEST_NODES } from '../support/storage-cluster.ts';
 import { TestVolume } from '../support/storage-volume.ts';
 
@@ -67,7 +67,9 @@ async function startNode(): Promise<GrpcStorageNodeClient> {
     logger: silentLogger,
     onFatal: (error) => failures.push(error),
   });
-  return new GrpcStorageNodeClient({ nodeId: SELF.nodeId, address: node.address });
+  const client = new GrpcStorageNodeClient({ nodeId: SELF.nodeId, address: node.address });
+  await untilPeersResponded(client);
+  return client;
 }
 
 /** A load of incompressible page images. */

@@ -23,7 +23,7 @@ import { raiseFormat } from '../../storage-node/adapters/data-directory.ts';
 import { LevelStore } from '../../storage-node/adapters/level-store.ts';
 import { surveyStore } from '../../storage-node/adapters/leveldb-files/store-survey.ts';
 import { type RunningStorageNode, startStorageNode } from '../../storage-node/start.ts';
-import { type BlankPeers, startBlankPeers } from '../support/blank-peers.ts';
+import { type BlankPeers, startBlankPeers, untilPeersResponded } from '../support/blank-peers.ts';
 import { StreamLog } from '../contract/transport/transport-suite.ts';
 import { TEST_CLUSTER, TEST_NODES } from '../support/storage-cluster.ts';
 import { TestVolume } from '../support/storage-volume.ts';
@@ -81,7 +81,9 @@ class NodeProcess {
     exited.catch(() => {});
     const [line] = (await Promise.race([once(child.stdout!, 'data'), exited])) as [Buffer];
     const { address } = JSON.parse(line.toString()) as { address: string };
-    return new NodeProcess(child, address, stderr);
+    const node = new NodeProcess(child, address, stderr);
+    await untilPeersResponded(node.client);
+    return node;
   }
 
   async kill(signal: 'SIGKILL' | 'SIGTERM' = 'SIGKILL'): Promise<void> {
