@@ -21,7 +21,7 @@ import { serveSql } from './sql/served-sql.ts';
 import { firstState, globalStateOf, isSource, modeWith } from './link/state.ts';
 import { statusOf } from './status.ts';
 import { GlobalSupervisor } from './supervisor.ts';
-import { RESPONSE_TIMEOUT_MS, switchOver } from './switchover.ts';
+import { responseTimeoutMs, switchOver } from './switchover.ts';
 import { checkTail } from './tail.ts';
 import { verify } from './verify.ts';
 
@@ -134,7 +134,7 @@ export class GlobalDatabases {
     if (to === otherRegion && isSource(phase)) await switchOver(this.#supervisor, link);
     if (to === region && !isSource(phase)) {
       await link
-        .callCopy({ kind: 'switchover' }, 2 * RESPONSE_TIMEOUT_MS)
+        .callCopy({ kind: 'switchover' }, 2 * responseTimeoutMs(link))
         .catch((error: unknown) => Promise.reject(withDataLossHint(error)));
       await this.#untilPrimary(name, 0);
     }

@@ -7,6 +7,7 @@
  * 2. A frozen region becomes writable again only after the other has durably refused its offer.
  * 3. A promotion takes a number above every one that the region has seen.
  */
+import { deadlinesOf } from '../../src/base/deadlines.ts';
 import { CLOCK_RATE_ERROR } from '../../src/base/limits.ts';
 import type { Engine } from '../engine/api.ts';
 import type { PrimaryGate } from './gate.ts';
@@ -18,9 +19,6 @@ import type { View } from './link/messages.ts';
 import { demote, rejoin } from './rejoin.ts';
 import { advanceKeys } from './sql/advance-keys.ts';
 import { type GlobalState, isSource } from './link/state.ts';
-
-/** How long the primary region stays frozen while the secondary region applies its last commits. */
-const CATCH_UP_MS = 3_000;
 
 export interface StepParts {
   readonly link: RegionLink;
@@ -73,7 +71,8 @@ async function finishAdding(link: RegionLink): Promise<void> {
 
 async function respondToOffer(link: RegionLink, { lsn, lastOffer }: View): Promise<void> {
   link.prepareEngine();
-  await link.until(() => link.hasApplied(lsn) || link.state.stale !== null, CATCH_UP_MS);
+  const { catchUpMs } = deadlinesOf(link.context.timers);
+  await link.until(() => link.hasApplied(lsn) || link.state.stale !== null, catchUpMs);
   if (!link.hasApplied(lsn)) return link.update(() => ({ lastOffer }));
   await link.change((state) => (state.phase === 'secondary' ? promoted(link, state, lastOffer) : state));
   link.context.logger.log('info', 'became the primary region by a switchover', { name: link.name });

@@ -1,14 +1,18 @@
 /** The primary region's part of a switchover. steps.ts has the secondary region's response and the later steps. */
+import { deadlinesOf } from '../../src/base/deadlines.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { notReady } from './link/context.ts';
 import type { RegionLink } from './link/link.ts';
 import { isSource } from './link/state.ts';
 import type { GlobalSupervisor } from './supervisor.ts';
 
-/** How long the secondary region may take to catch up before the volume is frozen. Clients continue meanwhile. */
-const CATCH_UP_MS = 3_000;
-/** How long to wait for the response to an offer. It exceeds the time after which the secondary region refuses. */
-export const RESPONSE_TIMEOUT_MS = 10_000;
+/** The time that the secondary region gets to take over, once it has the last commit. */
+const RESPONSE_MARGIN_MS = 7_000;
+
+/** Returns how long to wait for the response to an offer. The secondary region refuses one after `catchUpMs`. */
+export function responseTimeoutMs({ context }: RegionLink): number {
+  return deadlinesOf(context.timers).catchUpMs + RESPONSE_MARGIN_MS;
+}
 
 /** Freezes the volume, and resolves once the other region is the primary region. */
 export async function switchOver(supervisor: GlobalSupervisor, link: RegionLink): Promise<void> {
@@ -17,7 +21,7 @@ export async function switchOver(supervisor: GlobalSupervisor, link: RegionLink)
   if (link.state.phase === 'primary') await offer(link);
   else if (link.state.phase === 'adding')
     throw notReady(`volume '${name}' is still being copied`, 'Retry when `tidemark global add` has ended.');
-  const untilMs = link.nowMs + RESPONSE_TIMEOUT_MS;
+  const untilMs = link.nowMs + responseTimeoutMs(link);
   while (link.nowMs < untilMs) {
     const current = (await supervisor.partsOf(name))?.link;
     if (current === undefined) break;
@@ -44,10 +48,12 @@ async function offer(link: RegionLink): Promise<void> {
   const ready = link.context.volumes.whenReady();
   await link.callCopy({ kind: 'exchange' });
   const hasCaughtUp = (): boolean => (link.partner?.position?.other ?? -1) >= vdl;
-  await link.until(() => hasCaughtUp() || link.partner?.stale != null, CATCH_UP_MS);
+  // The volume is not frozen yet, so clients continue during this wait.
+  const { catchUpMs } = deadlinesOf(link.context.timers);
+  await link.until(() => hasCaughtUp() || link.partner?.stale != null, catchUpMs);
   if (!hasCaughtUp()) {
     link.requireOpen();
-    const why = link.partner?.stale ?? `it is more than ${CATCH_UP_MS} ms behind`;
+    const why = link.partner?.stale ?? `it is more than ${catchUpMs} ms behind`;
     throw notReady(
       `region '${state.otherRegion}' cannot take over, because ${why}`,
       `Nothing was changed. See \`tidemark global status ${name}\`.`,

@@ -19,7 +19,7 @@ export interface Deadlines {
   readonly confirmMs: number;
   /** How long open transactions get to finish in a planned failover, a change of mode or a shutdown. */
   readonly drainMs: number;
-  /** How long clients wait for a deployment's standby to apply the last changes in a switch. */
+  /** How long a deployment's standby or a secondary region gets to apply the last changes before it takes over. */
   readonly catchUpMs: number;
 }
 

@@ -118,7 +118,7 @@ export const GLOBAL_MUTANTS: readonly Mutant[] = [
     HIT_SWITCHOVERS,
     edit(
       'steps.ts',
-      'await link.until(() => link.hasApplied(lsn) || link.state.stale !== null, CATCH_UP_MS);',
+      'await link.until(() => link.hasApplied(lsn) || link.state.stale !== null, catchUpMs);',
       '',
     ),
     edit('steps.ts', 'if (!link.hasApplied(lsn)) return link.update(() => ({ lastOffer }));', ''),
