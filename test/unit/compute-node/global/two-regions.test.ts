@@ -12,6 +12,7 @@ import { modeOf, VolumeModes } from '../../../../compute-node/volumes/modes.ts';
 import { Drops } from '../../../../compute-node/timelines/drops.ts';
 import { pinPoint } from '../../../../compute-node/timelines/pins.ts';
 import { pointOf, RetainedState } from '../../../../compute-node/timelines/retained-state.ts';
+import { DEFAULT_DEADLINES } from '../../../../src/base/deadlines.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { decodeHistoryRecords } from '../../../../src/log/history-records.ts';
 import { toLsn } from '../../../../src/log/lsn.ts';
@@ -166,6 +167,16 @@ describe('a pair of regions', () => {
     await expect(verifying).rejects.toMatchObject({ code: 'DEPOSED' });
     expect(onProgress).not.toHaveBeenCalled();
     expect(await us.global.verify('main', UNOBSERVED)).toMatchObject({ differingPages: 0 });
+  });
+
+  it("gives the secondary region the node's own deadline to catch up for a switchover", async () => {
+    const { us, add } = await twoRegions();
+    const deadlines = { ...DEFAULT_DEADLINES, catchUpMs: 70 };
+    Object.assign(us.context, { timers: { ...common.timers, deadlines } });
+    vi.spyOn(LogSource.prototype, 'read').mockRejectedValue(new TidemarkError('UNAVAILABLE', 'stalled'));
+    await add();
+    await write(us, 2, 5);
+    await expect(us.global.switchover('main', 'eu')).rejects.toThrow(/more than 70 ms behind/);
   });
 
   it('becomes writable after a refused switchover, and never offers that promotion number again', async () => {
