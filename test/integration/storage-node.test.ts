@@ -96,9 +96,7 @@ class NodeProcess {
 }
 
 async function takeOver(client: GrpcStorageNodeClient, volume: TestVolume): Promise<void> {
-  // The node refuses a fence until it has heard from its peers. A real writer retries, too.
-  const fence = () => client.call('fence', volume.fence(), { timeoutMs: 10_000 });
-  await expect.poll(async () => (await fence()).refusal).toBeNull();
+  expect((await client.call('fence', volume.fence(), { timeoutMs: 10_000 })).refusal).toBeNull();
   const installed = await client.call('install', volume.install(), { timeoutMs: 10_000 });
   expect(installed).toMatchObject({ installed: true, refusal: null });
 }
@@ -306,6 +304,7 @@ describe('startStorageNode', () => {
     const node = await start({ dataDir, logger });
     const client = new GrpcStorageNodeClient({ nodeId: node.nodeId, address: node.address });
     const volume = new TestVolume();
+    await untilPeersResponded(client);
     await takeOver(client, volume);
     const log = new StreamLog<'append'>();
     const stream = client.openStream('append', log);

@@ -10,7 +10,7 @@ import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { ImportSource } from '../../engine/api.ts';
 import { openPages } from '../../engine/import-database.ts';
-import { makeTempFolder } from '../../engine/scratch/temp-folder.ts';
+import { cannotWriteTo, makeTempFolder } from '../../engine/scratch/temp-folder.ts';
 import { avoidWasmInliningBug } from '../../engine/wasm/v8-flags.ts';
 import type { TrialOutcome } from '../upload/context.ts';
 import type { RestoreSelection } from './choose.ts';
@@ -38,10 +38,7 @@ const WORKER_URL = new URL('./worker.js', import.meta.url);
 export async function rebuildFile(options: RebuildOptions, path: string): Promise<RebuiltState> {
   const parent = dirname(path);
   const folder = await mkdtemp(join(parent, `.${basename(path)}.`)).catch((cause: Error) => {
-    throw new TidemarkError('IO_ERROR', `cannot write to ${parent}: ${cause.message}`, {
-      cause,
-      nextStep: 'Check that the directory exists and that this user can write to it.',
-    });
+    throw cannotWriteTo(parent, cause);
   });
   return inFolder(folder, async (partial) => {
     const rebuilt = await run(options, partial, null);

@@ -10,9 +10,13 @@ export async function makeTempFolder(prefix: string, parent: string = tmpdir()):
     await mkdir(parent, { recursive: true });
     return await mkdtemp(join(parent, prefix));
   } catch (cause) {
-    throw new TidemarkError('IO_ERROR', `cannot write to ${parent}: ${(cause as Error).message}`, {
-      cause,
-      nextStep: 'Check that this user can write to that directory.',
-    });
+    throw cannotWriteTo(parent, cause as Error);
   }
+}
+
+export function cannotWriteTo(directory: string, cause: Error): TidemarkError {
+  return new TidemarkError('IO_ERROR', `cannot write to ${directory}: ${cause.message}`, {
+    cause,
+    nextStep: 'Check that the directory exists and that this user can write to it.',
+  });
 }
