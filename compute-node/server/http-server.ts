@@ -23,6 +23,7 @@ import { setErrorStatus } from './embedded-replicas/grpc-web.ts';
 import { Console } from './console/console.ts';
 import type { ProxyToPrimary } from './admin/at-primary.ts';
 import { handleVolumeRequest, noSuchEndpoint } from './http/endpoints.ts';
+import { ClientSockets } from './transport/client-sockets.ts';
 import { allowAnyOrigin, replyError, replyJson, replyPreflight, replyText } from './transport/http-reply.ts';
 import { ServerRequest } from './transport/http-request.ts';
 import { AbortableResponse, canSendTrailers } from './transport/http-response.ts';
@@ -102,8 +103,8 @@ export interface HttpServer {
   readonly port: number;
   readonly webSockets: number;
   readonly httpStreams: number;
-  /** Waits a bounded time for running requests, then closes every stream. Idempotent. */
-  close(): Promise<void>;
+  /** Waits for running requests, up to its limit or `timeoutMs`, then closes every stream. Idempotent. */
+  close(timeoutMs?: number): Promise<void>;
 }
 
 export async function startHttpServer(options: HttpServerOptions): Promise<HttpServer> {
@@ -131,6 +132,7 @@ class RunningServer implements HttpServer {
   readonly #wsServer: WsServer;
   readonly #replicas: ReplicaEndpoints;
   readonly #console = new Console();
+  readonly #clientSockets = new ClientSockets();
   /** The latest response on each connection. */
   readonly #responses = new WeakMap<Socket, ServerResponse>();
   /** Unfinished HTTP/1.0 responses, which would look complete if their connections were just closed. */
@@ -188,6 +190,7 @@ class RunningServer implements HttpServer {
         });
       },
     );
+    this.#server.on('connection', (socket) => this.#clientSockets.add(socket));
     this.#acceptor = tls === null ? null : acceptTls(this.#server, tls, 'http/1.1');
     this.#server.on('upgrade', (request, socket, head) => {
       // Node.js has removed its own listener, and an error without a listener ends the process.
@@ -236,8 +239,8 @@ class RunningServer implements HttpServer {
     });
   }
 
-  close(): Promise<void> {
-    this.#closed ??= this.#close();
+  close(timeoutMs = Number.POSITIVE_INFINITY): Promise<void> {
+    this.#closed ??= this.#close(Math.min(timeoutMs, this.#options.limits.closeTimeoutMs));
     return this.#closed;
   }
 
@@ -247,8 +250,11 @@ class RunningServer implements HttpServer {
     const refusal = this.#isClosing ? closing() : transportRefusal(request, tls);
     const regionVolume = regionSqlVolume(request.url);
     if (refusal !== null) this.#wsServer.refuse(request, socket, refusal);
-    else if (request.url === PEER_PATH && acceptPeer !== undefined) await acceptPeer(request, socket, head);
-    else if (regionVolume !== null) {
+    else if (request.url === PEER_PATH && acceptPeer !== undefined) {
+      // Links from other compute nodes outlast the server. They end after the volumes are closed.
+      this.#clientSockets.delete(socket);
+      await acceptPeer(request, socket, head);
+    } else if (regionVolume !== null) {
       try {
         await acceptRegionSql(this.#context, globalDatabases, regionVolume, { request, socket, head });
         this.#wsServer.closeAtShutdown(socket);
@@ -397,20 +403,20 @@ class RunningServer implements HttpServer {
     }
   }
 
-  async #close(): Promise<void> {
+  async #close(timeoutMs: number): Promise<void> {
     this.#isClosing = true;
-    const httpClosed = new Promise<void>((resolve) => this.#server.close(() => resolve()));
+    this.#server.close();
     this.#server.closeIdleConnections();
     this.#acceptor?.close();
-    const late = lateAfter(this.#options.limits.closeTimeoutMs);
+    this.#context.httpStreams.stop();
+    const late = lateAfter(timeoutMs);
     await this.#wsServer.close(late.signal, CLOSE_HANDSHAKE_MS);
-    await Promise.race([httpClosed, late.reached]);
+    await Promise.race([this.#clientSockets.whenEmpty(), late.reached]);
     late.cancel();
     for (const response of this.#unchunked) response.destroy();
     this.#server.closeAllConnections();
-    // Links from other compute nodes keep the server open. They end later, after the volumes are closed.
     const destroyed = lateAfter(DESTROY_MS);
-    await Promise.race([httpClosed, destroyed.reached]);
+    await Promise.race([this.#clientSockets.whenEmpty(), destroyed.reached]);
     destroyed.cancel();
     this.#context.httpStreams.close();
     this.#context.requestProxy.close();

@@ -5,6 +5,7 @@ import { BUILD_VERSION } from '../../src/adapters/build-info.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import {
+  CLOSE_PROCESS_TIMEOUT_MS,
   DEFAULT_COMMIT_TIMEOUT_MS,
   DEFAULT_PG_PAGES,
   DEFAULT_WINDOW_MS,
@@ -120,6 +121,8 @@ export const ENGINE_WORKER_URL = new URL('../engine/worker/main.js', import.meta
 export const DEFAULT_MAX_OPEN_VOLUMES = 64;
 const DEFAULT_AUDIT_LOG_BYTES = 64 * MIB;
 const DEFAULT_IDLE_CLOSE_MS = 5 * 60_000;
+/** The part of a shutdown in which clients can finish. The rest is for closing the volumes and the last uploads. */
+const CLIENTS_FINISH_MS = 0.7 * CLOSE_PROCESS_TIMEOUT_MS;
 
 export function engineLimits(
   config: Partial<Omit<ComputeNodeConfig, 'nodes' | 'tls' | 'backup' | 'models'>>,
@@ -291,12 +294,14 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       isReady = false;
       probe?.close();
       waitsFor = 'closing';
+      const untilMs = performance.now() + CLIENTS_FINISH_MS * ready.deadlines.factor;
+      const leftMs = (): number => Math.max(0, untilMs - performance.now());
       if (handsOver) {
         await ready.leave();
         // The transactions still open run on other compute nodes, or on a primary that has no successor.
-        await sessions.drain(ready.deadlines.drainMs);
+        await sessions.drain(Math.min(ready.deadlines.drainMs, leftMs()));
       }
-      await server.close();
+      await server.close(leftMs());
       await ready.close();
       keySource?.close();
       await audit?.close();

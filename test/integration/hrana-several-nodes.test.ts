@@ -1,10 +1,10 @@
 /** Tests HTTP streams whose requests can reach any compute node of the cluster. */
 import { request as httpRequest } from 'node:http';
-import { connect } from 'node:net';
+import { connect, type Socket } from 'node:net';
 import { gzipSync } from 'node:zlib';
 import { openHttp } from '@libsql/hrana-client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { peerHeaders } from '../../compute-node/peers/peer-key.ts';
+import { PEER_PATH, peerHeaders } from '../../compute-node/peers/peer-key.ts';
 import { type Balancer, startBalancer } from '../support/balancer.ts';
 import { execute, integer } from '../support/hrana-requests.ts';
 import {
@@ -199,6 +199,48 @@ describe('a compute node that is gone', () => {
     await third.close();
     expect(await reported).toMatchObject({ status: 503, body: { code: 'OUTCOME_UNKNOWN' } });
     await pipeline(first, [execute('rollback'), { type: 'close' }], blocker.body.baton);
+  });
+});
+
+describe('a server that stops', () => {
+  it('rolls back a resting transaction, so that a request that waits for its lock finishes', async () => {
+    const hranaLimits = { closeTimeoutMs: 3_600_000 };
+    const node = await startNode('stopping', {
+      hranaLimits,
+      sessionLimits: { ...NO_IDLE_TIMEOUT, streamIdleMs: 3_600_000 },
+    });
+    await pipeline(node, [execute('begin immediate'), execute('create table abandoned (a)')]);
+    const waiting = pipeline(node, [execute('create table abandoned (b)')]);
+    await expect.poll(() => engine.waitingWriters).toBe(1);
+    await node.close();
+    expect((await waiting).body.results).toMatchObject([{ type: 'ok' }]);
+  });
+
+  it('stops waiting for a request when the time that is left has passed', async () => {
+    const node = await startNode('late', { hranaLimits: { closeTimeoutMs: 3_600_000 } });
+    const blocker = await pipeline(first, [execute('begin immediate')]);
+    const waiting = pipeline(node, [execute('create table late (a)')]).catch(() => 'cut off');
+    await expect.poll(() => engine.waitingWriters).toBe(1);
+    await node.server.close(0);
+    expect(await waiting).toBe('cut off');
+    await pipeline(first, [execute('rollback'), { type: 'close' }], blocker.body.baton);
+    await node.close();
+  });
+
+  it("does not wait for other compute nodes' links, and leaves them open", async () => {
+    const links: Socket[] = [];
+    const node = await startNode('linked', {
+      hranaLimits: { closeTimeoutMs: 3_600_000 },
+      acceptPeer: (_request, socket) => void links.push(socket),
+    });
+    const peer = connect(node.server.port, '127.0.0.1');
+    peer.write(
+      `GET ${PEER_PATH} HTTP/1.1\r\nhost: here\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n`,
+    );
+    await expect.poll(() => links).toHaveLength(1);
+    await node.close();
+    expect(links[0]?.destroyed).toBe(false);
+    for (const socket of [peer, ...links]) socket.destroy();
   });
 });
 

@@ -26,6 +26,8 @@ import type { ClusterMember } from '../peers/member.ts';
 
 /** How long an expired stream is remembered, so that its client gets STREAM_EXPIRED. */
 const REMEMBER_EXPIRED_MS = 10 * 60_000;
+/** A stopping server refuses every next request, so its streams expire after this short rest. */
+const STOPPING_IDLE_MS = 100;
 /** Outside a transaction, these statements leave nothing on a connection but its write counts. */
 const STATELESS = new Set(['SELECT', 'VALUES', 'WITH', 'INSERT', 'REPLACE', 'UPDATE', 'DELETE']);
 
@@ -57,6 +59,7 @@ export class HttpStreams {
    */
   readonly #ended = new Set<bigint>();
   readonly #recovery: BatonRecovery;
+  #isStopping = false;
 
   constructor(sessions: Sessions, member: () => Promise<ClusterMember>) {
     this.#sessions = sessions;
@@ -156,9 +159,9 @@ export class HttpStreams {
   }
 
   #watch(entry: KeptStream): void {
-    entry.timer = this.#sessions.timers.after(this.#sessions.limits.streamIdleMs, () =>
-      this.#expireIdle(entry),
-    );
+    const idleMs = this.#isStopping ? STOPPING_IDLE_MS : this.#sessions.limits.streamIdleMs;
+    entry.timer?.cancel();
+    entry.timer = this.#sessions.timers.after(idleMs, () => this.#expireIdle(entry));
   }
 
   /** Ends a taken stream. */
@@ -168,6 +171,12 @@ export class HttpStreams {
     timer?.cancel();
     if (hadReplaceableBaton) addBounded(this.#ended, id);
     await taken.stream.close();
+  }
+
+  /** Lets resting streams expire, so that their transactions do not hold up the requests that still run. */
+  stop(): void {
+    this.#isStopping = true;
+    for (const entry of this.#entries.values()) if (entry.status === 'resting') this.#watch(entry);
   }
 
   close(): void {
