@@ -5,7 +5,6 @@ import { drizzle } from 'drizzle-orm/libsql';
 import { integer, sqliteTable } from 'drizzle-orm/sqlite-core';
 import { concurrentTransaction } from '../../../client/retry.ts';
 import { codeOf } from '../errors.ts';
-import { nowMs } from '../history.ts';
 import { FAILING_STATEMENT, insertSql, ROLLBACK_STATEMENTS } from '../schema.ts';
 import type { Scenario, Worker } from './worker.ts';
 
@@ -154,7 +153,6 @@ async function pipeline<T>(
   items: readonly T[],
   send: (item: T) => Promise<unknown>,
 ): Promise<void> {
-  const fromMs = nowMs();
   const errors: unknown[] = [];
   const sent: Promise<unknown>[] = [];
   for (const item of items) {
@@ -162,6 +160,6 @@ async function pipeline<T>(
     await nextTurn();
   }
   await Promise.all(sent);
-  for (const error of errors.slice(1)) worker.recordError(error, fromMs);
+  for (const error of errors.slice(1)) worker.recordError(error);
   if (errors.length > 0) throw errors[0];
 }

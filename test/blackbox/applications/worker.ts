@@ -46,6 +46,7 @@ export class Worker {
   readonly random: SeededRandom;
   readonly record: Recorder;
   readonly #config: ApplicationConfig;
+  #scenarioFromMs = nowMs();
 
   constructor(name: string, config: ApplicationConfig, record: Recorder) {
     this.name = name;
@@ -61,10 +62,10 @@ export class Worker {
       await sleep(this.random.below(MAX_PAUSE_MS));
       const volume = this.random.pick(volumes);
       if (existsSync(pauseFile(directory, volume))) continue;
-      const fromMs = nowMs();
+      this.#scenarioFromMs = nowMs();
       await this.random
         .pick(scenarios)(this, volume)
-        .catch((error: unknown) => this.recordError(error, fromMs));
+        .catch((error: unknown) => this.recordError(error));
     }
   }
 
@@ -72,7 +73,8 @@ export class Worker {
     return existsSync(stopFile(this.#config.directory));
   }
 
-  recordError(error: unknown, fromMs: number): void {
+  /** The error's cause may lie anywhere in the scenario: a client that rests notices a broken connection later. */
+  recordError(error: unknown, fromMs = this.#scenarioFromMs): void {
     if (error instanceof GaveUp) return;
     const [code, message] = [codeOf(error), messageOf(error)];
     this.record({ kind: 'error', client: this.name, code, message, fromMs, toMs: nowMs() });
