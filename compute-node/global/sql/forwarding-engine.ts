@@ -222,9 +222,11 @@ class ForwardingConnection implements EngineConnection {
     const engine = this.#engine;
     const { link, primary } = engine;
     if (this.#remote === null && !this.hasEnded) this.#remote = await primary.connect(this.#role, signal);
-    // During a switchover, the batch waits for this region to become the primary region.
-    if (this.isAutocommit)
-      await link.until(() => !link.hasOffer && !engine.isDraining, FROZEN_TIMEOUT_MS, signal);
+    // The volume is reopened after a switchover, and may be while the copy has no position. A batch that was
+    // forwarded by then would end with an unknown outcome.
+    const isSettled = (): boolean =>
+      !link.hasOffer && !engine.isDraining && (link.isAnchored || link.state.stale !== null);
+    if (this.isAutocommit) await link.until(isSettled, FROZEN_TIMEOUT_MS, signal);
     if (this.#remote !== null && !this.hasEnded) return this.#remote.connection;
     this.abandonRemote();
     throw notStarted('the connection to the primary region has ended');

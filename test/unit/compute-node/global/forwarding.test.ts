@@ -26,6 +26,7 @@ async function forwarding() {
     context: { commitTimeoutMs: 0 },
     log: { vdl: OFFSET + 7 },
     nowMs: 0,
+    isAnchored: true,
     hasApplied: () => !copy.isBehind,
     callCopy: async () => ({ view: { number: 1, phase: 'primary', lsn: primary.lsn } }),
     // Every wait times out after one turn of the event loop.
@@ -38,7 +39,7 @@ async function forwarding() {
   const engine = new ForwardingEngine(link as unknown as RegionLink, sqlLinks as unknown as SqlLinks);
   const connection = await engine.connect({ readonly: false });
   await run(connection, 'CREATE TABLE t (v)');
-  return { connection, primary, remote, copy };
+  return { connection, primary, remote, copy, link, engine };
 }
 
 function run(connection: EngineConnection, sql: string, events: BatchEvent[] = []) {
@@ -60,6 +61,18 @@ describe('a forwarded batch', () => {
     expect((await run(connection, 'INSERT INTO t VALUES (1)', events)).lsn).toBe(OFFSET + 7);
     expect(events.at(-1)).toMatchObject({ commitLsn: OFFSET + 5 });
     expect(primary.runs.at(-1)?.consistency).toBe('strong');
+  });
+
+  it('is not sent while the copy has no position, because a backtrack may still reopen it', async () => {
+    const { connection, primary, link, engine } = await forwarding();
+    link.isAnchored = false;
+    link.until = async (condition) => {
+      if (!condition()) await engine.close();
+      return condition();
+    };
+    const batches = primary.runs.length;
+    await expect(run(connection, 'INSERT INTO t VALUES (1)')).rejects.toMatchObject({ code: 'DEPOSED' });
+    expect(primary.runs).toHaveLength(batches);
   });
 
   it('has an unknown outcome if its commit does not arrive here in time', async () => {
