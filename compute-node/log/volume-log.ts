@@ -143,6 +143,8 @@ export interface AdministeredLog extends VolumeLog {
   readonly confirmedSequence: number;
   readonly members: VolumeMembers;
   readonly past: VolumePast;
+  /** Call it before a close that this node's next takeover follows. Other nodes then leave the volume alone. */
+  expectReopening(): void;
 }
 
 /** What is needed to resolve a point in time of the volume (src/timeline/resolve-point-in-time.ts). */

@@ -75,6 +75,8 @@ export class SlotGuard {
     assert(REOPENING.includes(turn.by), `the transition '${turn.by}' must not reopen a volume`);
     const previous = this.current();
     const lastEpoch = await epochOnceClosed(previous, clock);
+    // An adoption opens another volume, and this one is free for any node.
+    if (turn.by !== 'adopt') (await previous)?.log.expectReopening();
     const takeOver = async (): Promise<TakenOver> => {
       const named = await find();
       const ownLastEpoch = (await previous)?.log.volume === named.volume ? lastEpoch() : null;

@@ -19,6 +19,11 @@ export interface HeartbeatVolume {
    * on restart.
    */
   readonly keep: boolean;
+  /**
+   * With `release`: the sender takes the volume over again, so the node keeps reporting it as the primary. Older
+   * releases ignore this field, which at worst costs a race for the next epoch.
+   */
+  readonly reopens?: boolean;
 }
 
 export interface HeartbeatRequest {

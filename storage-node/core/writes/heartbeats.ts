@@ -55,7 +55,7 @@ function onVolume(
   if (unverified !== undefined) return refused(unverified);
   if (heartbeat.release) {
     ctx.leases.release(volume, epoch);
-    ctx.leases.forgetPrimary(volume, computeId);
+    if (heartbeat.reopens !== true) ctx.leases.forgetPrimary(volume, computeId);
     ctx.releaseHeld();
   }
   // Earlier leases stand until they expire, as the old primary may rely on them until it gets this reply.

@@ -113,6 +113,7 @@ class WrittenLog implements AdministeredLog {
   #isFlushDue = false;
   #laterFlush: Timer | null = null;
   #ended: TidemarkError | null = null;
+  #reopens = false;
   #closing: Promise<void> | null = null;
   #leave: (() => void)[] = [];
   #timer: Timer | null = null;
@@ -360,6 +361,10 @@ class WrittenLog implements AdministeredLog {
     });
   }
 
+  expectReopening(): void {
+    this.#reopens = true;
+  }
+
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
@@ -481,12 +486,9 @@ class WrittenLog implements AdministeredLog {
 
   #heartbeatFor(node: NodeId, sequence: number): HeartbeatVolume | null {
     const retention = this.#floor.retentionFor(node, sequence);
-    return this.#writer.heartbeatFor(
-      node,
-      this.#reported.isReleasing,
-      retention,
-      this.#reported.reportsAllPgs,
-    );
+    const { isReleasing, reportsAllPgs } = this.#reported;
+    const heartbeat = this.#writer.heartbeatFor(node, isReleasing, retention, reportsAllPgs);
+    return heartbeat !== null && this.#reopens ? { ...heartbeat, reopens: true } : heartbeat;
   }
 
   #onGrant(node: NodeId, sent: SentHeartbeat, incarnation: string, grant: HeartbeatGrant): void {

@@ -161,6 +161,20 @@ describe('the mode of a volume', () => {
     expect(log.past.manifest.runs.map(({ lastLsn }) => lastLsn)).toEqual([1, null]);
   });
 
+  it('leaves the volume to no other node between the close and the takeover', async () => {
+    const { volumes } = computeNode('c1');
+    const rival = computeNode('c2');
+    await (await volumes.get('main')).log.past.announce();
+    transport.stopTime();
+    const find = async () => {
+      await expect(rival.volumes.get('main')).rejects.toMatchObject({ code: 'VOLUME_HELD' });
+      return volumes.lookup('main');
+    };
+    await volumes.transition('main', 'mode', (guard) =>
+      guard.reopen(new TidemarkError('DEPOSED', ''), { find, force: true }),
+    );
+  });
+
   it('does not change if it must drain and a transaction stays open', async () => {
     const { volumes, modes } = computeNode('c1');
     const opened = await volumes.get('main');
