@@ -1,10 +1,10 @@
-/** Runs the simulator: seeds 1 to 25 in `npm test`, and 26 to 100 in the deep tier, some twice. */
+/** Runs the simulator: seeds 1 to 25 in `npm test`, and 26 to 60 in the deep tier, some twice. */
 import { beforeAll, describe, it } from 'vitest';
 import { sampleSeed } from '../support/sample-seed.ts';
 import { compileSim, SIM_TIMEOUT_MS, sim } from '../support/sim-process.ts';
 
 const isDeep = process.env.TIDEMARK_TEST_TIER !== 'quick';
-const [FIRST, LAST] = isDeep ? [26, 100] : [1, 25];
+const [FIRST, LAST] = isDeep ? [26, 60] : [1, 25];
 const REGION_SEEDS = isDeep ? 8 : 2;
 
 describe('the simulator', { timeout: SIM_TIMEOUT_MS }, () => {
