@@ -154,7 +154,8 @@ export class BatchRun {
 
   #rejectWith(error: unknown): void {
     const mayCommit = this.#hasCommitted || this.#large?.isAbandoned === false;
-    this.#reject(mayCommit ? outcomeUnknown(error) : error);
+    const reason = this.#large?.refusal ?? error;
+    this.#reject(mayCommit ? outcomeUnknown(reason) : reason);
   }
 
   async #give(): Promise<void> {

@@ -29,6 +29,8 @@ export class LargeCommitSource implements LargeMtr {
   readonly count: number;
   readonly highestPage: number;
   readonly parts: AsyncIterable<readonly PageChange[]>;
+  /** The error for the committing client, if it differs from the reason why the engine ends. */
+  refusal: TidemarkError | null = null;
   readonly #handlers: SourceHandlers;
   #releasedCount = 0;
   #isAbandoned = false;

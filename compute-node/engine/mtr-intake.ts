@@ -11,7 +11,7 @@ import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import type { VolumeLog } from '../log/volume-log.ts';
 import type { WriteObstacle } from '../log/write-obstacle.ts';
-import { LargeCommitSource } from './large-commit-source.ts';
+import { LargeCommitSource, largeCommitAbandoned } from './large-commit-source.ts';
 import { unpackChanges } from './mtr-packing.ts';
 import type { SharedState } from './shared-state.ts';
 
@@ -127,7 +127,9 @@ export class MtrIntake {
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
       this.close();
-      this.#onRefused(error);
+      // Other clients' smaller transactions may still fit, so they are retried on the reopened volume.
+      if (error.code === 'DISK_FULL') commit.refusal = error;
+      this.#onRefused(commit.refusal === null ? error : largeCommitAbandoned(error));
       return;
     }
     this.#sending = null;

@@ -11,11 +11,16 @@ export function isShort(space: DiskSpace): boolean {
   return space.freeBytes < space.neededBytes;
 }
 
+/** Returns a text that is equal for the nodes of one machine that share a disk. */
+export function diskKey({ totalBytes, path }: DiskSpace): string {
+  return `${totalBytes} ${parentOf(path)}`;
+}
+
 /** Describes the shortages. A disk that several nodes of one machine share is listed once. */
 export function shortageText(shortages: Shortages): string {
   const disks = new Map<string, { readonly nodes: NodeId[]; readonly spaces: DiskSpace[] }>();
   for (const [node, space] of shortages) {
-    const key = `${space.totalBytes} ${parentOf(space.path)}`;
+    const key = diskKey(space);
     const disk = disks.get(key) ?? { nodes: [], spaces: [] };
     disk.nodes.push(node);
     disk.spaces.push(space);

@@ -483,4 +483,17 @@ describe('reading from storage', () => {
     await read.finished;
     expect(read.events).toMatchObject([{ kind: 'step-error', error: { code: 'SQLITE_INTERRUPT' } }]);
   });
+
+  it('tells only its own client that a large commit does not fit, so that the others retry', async () => {
+    const volume = new MemoryVolume();
+    volume.submitLarge = () => Promise.reject(new TidemarkError('DISK_FULL', 'no room'));
+    const limits = { ...testLimits, transactionMemoryBytes: 65_536 };
+    const engine = await openEngine({ volume, workerUrl: engineWorkerUrl, limits });
+    opened.push(engine);
+    const [a, b] = [await engine.connect({ readonly: false }), await engine.connect({ readonly: false })];
+    await rows(a, 'CREATE TABLE t (x)');
+    const large = start(a, 'INSERT INTO t VALUES (randomblob(1000000))');
+    await expect(large.finished).rejects.toMatchObject({ code: 'DISK_FULL' });
+    await expect(start(b, 'SELECT 1').finished).rejects.toMatchObject({ code: 'DEPOSED' });
+  });
 });

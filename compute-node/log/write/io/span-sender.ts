@@ -17,6 +17,8 @@ interface SpanSenderOptions {
   nowMs(): number;
   /** Resolves when all submitted MTRs are durable. */
   drain(): Promise<void>;
+  /** Rejects with DISK_FULL if the storage nodes have no room for this many pages. */
+  requireRoom(pages: number): Promise<void>;
   /** Throws if the log has ended or is closing. */
   checkIsOpen(): void;
   /** Submits a part, and returns the MTR if the part completes it. */
@@ -40,10 +42,10 @@ export class SpanSender {
   }
 
   async send({ count, highestPage, parts }: LargeMtr): Promise<SubmittedMtr> {
-    const { writer, timeoutMs, nowMs, drain, checkIsOpen, submitPart, hurry } = this.#options;
+    const { writer, timeoutMs, nowMs, drain, requireRoom, checkIsOpen, submitPart, hurry } = this.#options;
     assert(!this.#isSending, 'another span is being sent');
     this.#isSending = true;
-    await drain();
+    await Promise.all([drain(), requireRoom(count)]);
     checkIsOpen();
     writer.beginSpan(count, highestPage);
     hurry();

@@ -57,6 +57,7 @@ import { ReadConfirmation } from './read-confirmation.ts';
 import { Registers } from '../../../cluster/io/registers.ts';
 import type { StorageLinks } from '../../../cluster/io/storage-links.ts';
 import { NodeNotices } from './node-notices.ts';
+import { requireRoomForSpan } from './span-room.ts';
 import { SpanSender } from './span-sender.ts';
 import { WritableWaiters } from './writable-waiters.ts';
 import { WriterCalls } from './writer-calls.ts';
@@ -167,6 +168,11 @@ class WrittenLog implements AdministeredLog {
       timeoutMs: commitTimeoutMs,
       nowMs: () => this.#nowMs(),
       drain: () => this.whenDurable(this.headLsn),
+      requireRoom: (pages) =>
+        requireRoomForSpan(
+          { cluster: cluster(), clients: links.clients, volume: this.volume, pgs: this.#writer.manifest.pgs },
+          pages,
+        ),
       checkIsOpen: () => this.#checkIsOpen(),
       submitPart: (changes, highestPage) => this.#submitPart(changes, highestPage),
       hurry: () => this.#step({ kind: 'hurry' }),
