@@ -82,6 +82,11 @@ export class VolumeTracker {
     return this.#settledLsn;
   }
 
+  /** True while a part of a span is settled, and its end is not. */
+  get isInsideSpan(): boolean {
+    return isInside(this.#span, this.#settledLsn);
+  }
+
   /** Lets the settled LSN enter the span. A committed manifest must have declared it. */
   enterSpan(span: CommitSpan): void {
     assert(

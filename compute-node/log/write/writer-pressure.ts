@@ -18,6 +18,13 @@ import { FreeSpace } from './pacing/free-space.ts';
 
 /** If the engine ignores backpressure, MTRs are refused beyond this multiple of `maxHardeningBytes`. */
 const HARD_BOUND_FACTOR = 16;
+/**
+ * A span also slows down for a single segment whose backlog is between these multiples of `maxBacklogBytes`. Over
+ * minutes at full speed, even a slightly slower node would fill its memory. One that falls further behind at the
+ * slow pace is stuck, and is left behind.
+ */
+const LAGGING_FACTOR = 2;
+const STUCK_FACTOR = 4;
 
 export class Pressure {
   readonly #parts: WriterParts;
@@ -102,13 +109,18 @@ export class Pressure {
   /** Records how much of its log the lane's segment has not coalesced yet. */
   onBacklog(lane: Lane, bytes: number): void {
     lane.backlogBytes = bytes;
-    const { limits, manifests, sending } = this.#parts;
+    const { limits, manifests, sending, tracker } = this.#parts;
+    const lags = ({ node, backlogBytes }: Lane): boolean =>
+      node.isUp &&
+      backlogBytes > LAGGING_FACTOR * limits.maxBacklogBytes &&
+      backlogBytes <= STUCK_FACTOR * limits.maxBacklogBytes;
+    const waitsForSlowest = tracker.isInsideSpan && sending.streamOf(lane).lanes.some(lags);
     const keepsUp = (node: NodeId): boolean => {
       const other = sending.streamOf(lane).laneOf(node);
       return other !== undefined && other.backlogBytes <= limits.maxBacklogBytes;
     };
     const pg = lane.pgIndex as PgIndex;
-    this.#throttle.note(pg, !manifests.quorumOf(pg).isWriteQuorum(keepsUp));
+    this.#throttle.note(pg, waitsForSlowest || !manifests.quorumOf(pg).isWriteQuorum(keepsUp));
   }
 
   get #hardeningBytes(): number {

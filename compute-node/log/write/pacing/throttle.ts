@@ -2,7 +2,7 @@
  * Throttles new MTRs while storage nodes are behind with coalescing. Records that are not yet in page form
  * occupy a node's memory and must be applied on reads. At full speed the writer would fill the nodes until
  * they refuse appends, and nothing would become durable until they had caught up. So the writer slows down
- * earlier, but only if no write quorum keeps up: one or two slow nodes do not throttle it.
+ * earlier, but only if no write quorum keeps up: one or two slow nodes throttle only a span (writer-pressure.ts).
  */
 import type { PgIndex } from '../../../../src/log/lsn.ts';
 

@@ -4,8 +4,8 @@ import { HEAD_FIRST, mtrOf, NODES, recordsOf, WriterNet } from '../../../../supp
 
 const BEFORE = HEAD_FIRST - 1;
 
-function declared(count: number, highestPage = 3, lal = 10) {
-  const net = new WriterNet({ lal });
+function declared(count: number, highestPage = 3, lal = 10, limits = {}) {
+  const net = new WriterNet({ lal, limits });
   net.upAll();
   net.writer.beginSpan(count, highestPage);
   net.step({ kind: 'flush' });
@@ -56,6 +56,27 @@ describe('a span', () => {
       .filter(({ isCpl }) => isCpl);
     expect(commits).toMatchObject([{ lsn: BEFORE + 40, commitTimeMicros: 9_038 }]);
   });
+
+  it.each([
+    { backlogBytes: 2_000, isUp: true, isPaced: false },
+    { backlogBytes: 2_001, isUp: true, isPaced: true },
+    { backlogBytes: 2_001, isUp: false, isPaced: false },
+    { backlogBytes: 4_001, isUp: true, isPaced: false },
+  ])(
+    'slows down for one node that lags, unless it is stuck or gone: %j',
+    ({ backlogBytes, isUp, isPaced }) => {
+      const { net, send } = declared(40, 3, 10, { maxBacklogBytes: 1_000, pacedBytesPerSecond: 1 });
+      const [slow, other] = NODES as unknown as [NodeId, NodeId];
+      net.commitManifest();
+      send(1);
+      net.deliverAll();
+      net.heartbeat(slow, { backlogBytes });
+      if (!isUp) net.down(slow);
+      net.heartbeat(other);
+      send(2);
+      expect(net.writer.roomInSpan === 0).toBe(isPaced);
+    },
+  );
 
   it('stays within the LAL of what is settled', () => {
     const { net, send } = declared(40);
