@@ -100,7 +100,8 @@ export class Child {
   }
 
   async #waitUntilReady(): Promise<Extract<ReadyLine, { ready: true }>> {
-    const line = await Promise.race([this.#firstLine(), this.ended.then(() => null)]);
+    // The exit of a process can be reported before its last output, so only the end of the output counts.
+    const line = await this.#firstLine();
     if (line === null) {
       const reason = await this.ended;
       throw new TidemarkError(
@@ -128,7 +129,8 @@ export class Child {
           if (parsed !== null) resolve(parsed);
         }
       });
-      stdout.on('end', () => resolve(null));
+      stdout.on('close', () => resolve(null));
+      this.#process.on('error', () => resolve(null));
     });
   }
 

@@ -158,7 +158,8 @@ async function startKeeper({
   const line = await new Promise<string | null>((resolve) => {
     lines.once('line', resolve);
     child.once('error', () => resolve(null));
-    child.once('exit', () => resolve(null));
+    // The exit of a process can be reported before its last output.
+    lines.once('close', () => resolve(null));
   });
   child.stdout.destroy();
   const output = line === null ? null : parseReadyLine(line);

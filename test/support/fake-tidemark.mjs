@@ -3,6 +3,7 @@
  * its environment selects failures. FAKE_FAIL=code makes it fail to start, and FAKE_FAIL_TIMES=n limits that
  * to n times. FAKE_BROKEN=az1-a makes that one of several nodes fail to start.
  */
+import { spawn } from 'node:child_process';
 import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 
 const [kind, ...flags] = process.argv.slice(2);
@@ -18,7 +19,11 @@ if (process.env.FAKE_FAIL !== undefined && failed < Number(process.env.FAKE_FAIL
   writeFileSync(failures, String(failed + 1));
   console.error(`${name} cannot`);
   const error = { code: process.env.FAKE_FAIL, message: 'told to fail', nextStep: 'do not' };
-  process.stdout.write(`${JSON.stringify({ ready: false, kind, error })}\n`, () => process.exit(1));
+  // The line arrives after the exit, as it can on a busy machine.
+  const line = JSON.stringify({ ready: false, kind, error });
+  const print = 'setTimeout(() => console.log(process.argv[1]), 50)';
+  spawn(process.execPath, ['-e', print, line], { stdio: ['ignore', 'inherit', 'ignore'] });
+  process.exit(1);
 } else {
   const end = (reason) => {
     appendFileSync(`${folder}/events`, `end ${name} ${reason}\n`);
