@@ -3,6 +3,7 @@
  * removes it on shutdown. The registry only lists candidates: a caller must contact a node to know that it is
  * alive.
  */
+import { deadlinesOf } from '../../../src/base/deadlines.ts';
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Clock, Timer, Timers } from '../../../src/env/env.ts';
@@ -60,7 +61,7 @@ export class ComputeNodes {
     const { clock, timers } = this.#options;
     return Promise.race([
       this.#change((others) => others, clock.now().wallMicros),
-      pause(timers, LEAVE_TIMEOUT_MS).then(() => false),
+      pause(timers, LEAVE_TIMEOUT_MS * deadlinesOf(timers).factor).then(() => false),
     ]);
   }
 

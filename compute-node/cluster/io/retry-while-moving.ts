@@ -1,4 +1,5 @@
 /** Retries work that met a volume in the middle of a failover or an idle close. */
+import { deadlinesOf } from '../../../src/base/deadlines.ts';
 import { type CodeSet, hasCodeIn } from '../../../src/base/retry-codes.ts';
 import type { Clock, Timers } from '../../../src/env/env.ts';
 import { retryUntilDeadline } from './retry.ts';
@@ -18,6 +19,7 @@ export async function retryWhileMoving<T>(
   } catch (error) {
     if (!shouldRetry(error)) throw error;
     // The first retry is immediate, and the timeout starts with it.
-    return retryUntilDeadline(environment, { timeoutMs: TIMEOUT_MS, pauseMs: RETRY_MS, shouldRetry }, work);
+    const timeoutMs = TIMEOUT_MS * deadlinesOf(environment.timers).factor;
+    return retryUntilDeadline(environment, { timeoutMs, pauseMs: RETRY_MS, shouldRetry }, work);
   }
 }
