@@ -389,7 +389,8 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
   DISK_FULL: {
     status: 507,
     meaning: 'A disk has too little free space.',
-    advice: 'Free some space. Writes resume automatically.',
+    advice:
+      'Free some space. Writes resume automatically. If only a large commit does not fit, use smaller transactions.',
   },
 };
 
