@@ -341,25 +341,21 @@ describe('a WebSocket', () => {
 
   it('closes when its token expires', async () => {
     // Clocks may differ by 5 s.
-    const socket = await RawWs.open(server.wsUrl, ['hrana3'], await hello({ exp: inSeconds(-3) }));
+    const socket = await RawWs.open(server.wsUrl, ['hrana3'], await hello({ exp: inSeconds(0) }));
     await socket.ask({ type: 'open_stream', stream_id: 1 });
     expect((await socket.execute(1, 'SELECT 1')).type).toBe('response_ok');
     expect(await socket.closed).toMatchObject({ code: 1008, reason: expect.stringContaining('expired') });
   });
 
   it('continues with a newer token of the same client, and with no other', async () => {
-    const socket = await RawWs.open(
-      server.wsUrl,
-      ['hrana3'],
-      await hello({ sub: 'ann', exp: inSeconds(-3) }),
-    );
+    const socket = await RawWs.open(server.wsUrl, ['hrana3'], await hello({ sub: 'ann', exp: inSeconds(0) }));
     await socket.ask({ type: 'open_stream', stream_id: 1 });
     // The request comes while the new token is being checked.
     socket.send({ type: 'hello', ...(await hello({ sub: 'ann', exp: inSeconds(60) })) });
     const response = socket.execute(1, 'SELECT 1');
     expect((await response).type).toBe('hello_ok');
     expect((await socket.next()).type).toBe('response_ok');
-    await new Promise((resolve) => setTimeout(resolve, 2_500));
+    await new Promise((resolve) => setTimeout(resolve, 5_500));
     expect((await socket.execute(1, 'SELECT 1')).type).toBe('response_ok');
     socket.send({ type: 'hello', ...(await hello({ sub: 'ann' }, 'write')) });
     expect(await socket.next()).toMatchObject({ type: 'hello_error', error: { code: 'FORBIDDEN' } });

@@ -4,7 +4,7 @@ import { writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { JWTPayload } from 'jose';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { claimsOf, grantsOf } from '../../../../../compute-node/server/access/claims.ts';
 import { KeySource } from '../../../../../compute-node/server/access/key-source.ts';
 import { parseTokenKeys } from '../../../../../compute-node/server/access/token-keys.ts';
@@ -91,10 +91,13 @@ describe('a signed token', () => {
   });
 
   it('is refused once it has expired, though it was accepted before', async () => {
+    vi.useFakeTimers({ toFake: ['Date'] });
+    onTestFinished(() => void vi.useRealTimers());
     // Clocks may differ by 5 s.
     const token = await maker.token([], { exp: inSeconds(-4) });
     await maker.tokens.check(token);
-    await expect.poll(() => refusal(token), { interval: 100 }).toMatch(/expired at/);
+    vi.setSystemTime(Date.now() + 1_000);
+    expect(await refusal(token)).toMatch(/expired at/);
   });
 
   it('can only be continued by a token with the same subject and rights', async () => {
