@@ -60,14 +60,17 @@ export class DurabilityWaiters {
     }
   }
 
+  noteProgress(vcl: Lsn, nowMs: number): void {
+    if (vcl <= this.#vcl) return;
+    this.#vcl = vcl;
+    this.#progressedAtMs = nowMs;
+  }
+
   /**
    * Rejects overdue waiters unless `vcl` has advanced recently. `obstacle` explains the stall in the error.
    */
   expire(vcl: Lsn, nowMs: number, obstacle: WriteObstacle | null = null): void {
-    if (vcl > this.#vcl) {
-      this.#vcl = vcl;
-      this.#progressedAtMs = nowMs;
-    }
+    this.noteProgress(vcl, nowMs);
     if (nowMs < Math.max(this.#nextDeadlineMs, this.#progressedAtMs + this.#timeoutMs)) return;
     const live = this.#waiters.slice(this.#first);
     this.#waiters = live.filter((waiter) => waiter.deadlineMs > nowMs);

@@ -5,10 +5,17 @@
  * therefore ends the epoch's writes, and only a takeover makes the volume writable again.
  */
 import { assert } from '../../../../src/base/assert.ts';
+import { type Lsn, NO_LSN } from '../../../../src/log/lsn.ts';
 import type { PageChange } from '../../../../src/log/record.ts';
 import type { LargeMtr, SubmittedMtr } from '../../volume-log.ts';
 import type { VolumeWriter } from '../writer.ts';
 import { WritableWaiters } from './writable-waiters.ts';
+
+/**
+ * A span survives a stall of this many timeouts. Its own load can make LevelDB's compactions hold up every node's
+ * journal for longer than one, and giving up would waste minutes of work.
+ */
+const STALL_TIMEOUTS = 6;
 
 interface SpanSenderOptions {
   readonly writer: VolumeWriter;
@@ -31,6 +38,9 @@ export class SpanSender {
   readonly waiters = new WritableWaiters();
   readonly #options: SpanSenderOptions;
   #isSending = false;
+  /** The end of the latest span. */
+  #lastLsn: Lsn = NO_LSN;
+  #progress = { vcl: NO_LSN, atMs: 0 };
 
   constructor(options: SpanSenderOptions) {
     this.#options = options;
@@ -41,6 +51,14 @@ export class SpanSender {
     return this.#isSending;
   }
 
+  /** Returns true while a span is not durable, and has not been stalled for too long. Call it on every tick. */
+  mayStillProgress(nowMs: number): boolean {
+    const { writer, timeoutMs } = this.#options;
+    if (writer.vdl >= this.#lastLsn) return false;
+    if (writer.vcl > this.#progress.vcl) this.#progress = { vcl: writer.vcl, atMs: nowMs };
+    return nowMs - this.#progress.atMs < STALL_TIMEOUTS * timeoutMs;
+  }
+
   async send({ count, highestPage, parts }: LargeMtr): Promise<SubmittedMtr> {
     const { writer, timeoutMs, nowMs, drain, requireRoom, checkIsOpen, submitPart, hurry } = this.#options;
     assert(!this.#isSending, 'another span is being sent');
@@ -48,6 +66,8 @@ export class SpanSender {
     await Promise.all([drain(), requireRoom(count)]);
     checkIsOpen();
     writer.beginSpan(count, highestPage);
+    this.#lastLsn = (writer.vdl + count) as Lsn;
+    this.#progress = { vcl: writer.vcl, atMs: nowMs() };
     hurry();
     for await (const part of parts) {
       for (let from = 0; from < part.length; ) {

@@ -516,11 +516,14 @@ class WrittenLog implements AdministeredLog {
     const nowMs = this.#nowMs();
     this.#step({ kind: 'tick' });
     if (this.#ended !== null) return;
-    this.#durability.expire(this.#writer.vcl, nowMs, this.#writer.obstacle);
+    const { vcl, hardeningRecords, obstacle } = this.#writer;
+    const isPatient = this.#spans.mayStillProgress(nowMs) && obstacle === null && this.#closing === null;
+    if (isPatient) this.#durability.noteProgress(vcl, nowMs);
+    else this.#durability.expire(vcl, nowMs, obstacle);
     this.#confirmation.expire(nowMs);
-    const { hardeningRecords, obstacle } = this.#writer;
-    for (const waiters of [this.#writableWaiters, this.#spans.waiters])
-      waiters.expire(nowMs, { name: this.name, hardeningRecords, obstacle });
+    const volume = { name: this.name, hardeningRecords, obstacle };
+    this.#writableWaiters.expire(nowMs, volume);
+    if (!isPatient) this.#spans.waiters.expire(nowMs, volume);
     void this.#floor.tick(this.#options.clock.now());
   }
 

@@ -2,6 +2,8 @@
  * Tests an open volume with all its drivers, against real storage-node cores over an in-memory transport, in
  * real time.
  */
+import { Readable } from 'node:stream';
+import { setImmediate as turn, setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import { openDirectory } from '../../../../../compute-node/cluster/io/directory.ts';
 import { openWrittenLog } from '../../../../../compute-node/log/write/io/written-log.ts';
@@ -252,6 +254,41 @@ describe('storage nodes that fail', () => {
     await volume.whenDurable(cpl);
     expect(await readByte(volume, volume.vdl, 1)).toBe(2);
     await commit(volume, fill(3, 1));
+  });
+
+  it.each(['stall', 'are gone'])('limits the wait of a large commit whose storage nodes %s', async (how) => {
+    const timeoutMs = 600_000;
+    let aheadMs = 0;
+    const now = () => ({ ...nodeClock.now(), monotonicMs: nodeClock.now().monotonicMs + aheadMs });
+    const { transport, openWriter } = await cluster();
+    const volume = await openWriter('c1', { commitTimeoutMs: timeoutMs, clock: { ...nodeClock, now } });
+    await commit(volume, fill(1, 1));
+    await until(() => volume.status().nodes.every(({ connected }) => connected));
+    const send = transport.cluster.send.bind(transport.cluster);
+    transport.cluster.send = (node, method, ...rest) =>
+      (method === 'append' ? undefined : send(node, method, ...rest)) as never;
+    const parts = Readable.from([fill(2, 1, 2).changes]);
+    const { cpl } = await volume.submitLarge({ count: 2, highestPage: 2, parts });
+    if (how === 'are gone') for (const node of NODES.slice(0, 3)) transport.crash(node);
+    let outcome = 'pending';
+    volume.whenDurable(cpl).catch(({ code }) => {
+      outcome = code;
+    });
+    // The log's next tick is due before this timer, and records the VCL.
+    await sleep(150);
+    const outcomeAfter = async (timeouts: number): Promise<string> => {
+      aheadMs = timeouts * timeoutMs;
+      await until(() => !volume.writable);
+      // The tick that ends this wait also ends the commit's, if that is overdue.
+      await volume.whenWritable(0).catch(() => undefined);
+      return outcome;
+    };
+    expect(await outcomeAfter(5)).toBe(how === 'stall' ? 'pending' : 'OUTCOME_UNKNOWN');
+    expect(await outcomeAfter(6)).toBe('OUTCOME_UNKNOWN');
+    void volume.close();
+    await turn();
+    aheadMs += 2 * timeoutMs;
+    await volume.close();
   });
 
   it('with four of six gone no strong read is served', async () => {
