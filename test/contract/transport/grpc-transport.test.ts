@@ -231,8 +231,10 @@ describe('gRPC adapter', () => {
         { timeoutMs: 500 },
       );
       const large = node.client.call('registerList', { clusterId: '', prefix: '' }, { timeoutMs: 5_000 });
-      await expect(large).rejects.toSatisfy((error) => isTidemarkError(error, 'TOO_LARGE'));
-      await expect(other).rejects.toSatisfy((error) => isTidemarkError(error, 'TIMEOUT'));
+      await Promise.all([
+        expect(large).rejects.toSatisfy((error) => isTidemarkError(error, 'TOO_LARGE')),
+        expect(other).rejects.toSatisfy((error) => isTidemarkError(error, 'TIMEOUT')),
+      ]);
     } finally {
       await node.close();
     }

@@ -1,6 +1,5 @@
 import { spawn } from 'node:child_process';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { measure } from '../../../bench/contest.ts';
 import { Metered } from '../../../bench/metered.ts';
 import { cpuTimeMs } from '../../../bench/process-io.ts';
 
@@ -34,7 +33,11 @@ describe.runIf(process.platform === 'linux')('CPU time', () => {
       },
       [],
     );
-    for (const clients of [1, 2]) await measure(metered, clients, { warmUpMs: 0, durationMs: 100 });
+    for (const clients of [1, 2]) {
+      const crew = await metered.crew(clients);
+      for (let round = 0; round < 3; round += 1) for (const operate of crew.operations) await operate();
+      await crew.close();
+    }
     expect([metered.spentMs(1), metered.spentMs(2)]).toEqual([5, 20]);
     expect(metered.spentMs(3)).toBeNull();
   });
