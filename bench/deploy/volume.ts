@@ -29,7 +29,7 @@ export const REBUILD: Migration = {
   maps: { [TABLE]: `SELECT *, length(v) AS size FROM ${TABLE}` },
 };
 
-/** Takes the same time at any size. A rebuild of a gigabyte would exceed the limit of a transaction. */
+/** Takes the same time at any size. */
 export const ADD_COLUMN: Migration = {
   statements: [`ALTER TABLE ${TABLE} ADD COLUMN size INTEGER NOT NULL DEFAULT 0`],
   maps: {},
@@ -37,6 +37,7 @@ export const ADD_COLUMN: Migration = {
 
 export class MigratedVolume {
   readonly target: WsTarget;
+  readonly megabytes: number;
   /** The imported rows have the ids from 1 to this. */
   readonly rows: number;
   /** The newest id that a writer has used. */
@@ -51,14 +52,15 @@ export class MigratedVolume {
     context.closeLater(() => admin.close());
     await admin.importFile(target.volume, path);
     await rm(path);
-    const volume = new MigratedVolume(target, rows, admin);
+    const volume = new MigratedVolume(target, megabytes, rows, admin);
     // The first request makes this compute node the primary.
     await volume.execute(['SELECT 1']);
     return volume;
   }
 
-  private constructor(target: WsTarget, rows: number, admin: AdminDriver) {
+  private constructor(target: WsTarget, megabytes: number, rows: number, admin: AdminDriver) {
     this.target = target;
+    this.megabytes = megabytes;
     this.rows = rows;
     this.lastId = rows;
     this.#admin = admin;

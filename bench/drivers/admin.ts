@@ -1,11 +1,14 @@
 /**
- * The parts of the admin API that benchmarks use: JSON requests, line-delimited responses, and the upload of
- * a database file.
+ * The parts of the admin API that benchmarks use: JSON requests, line-delimited responses, and the transfer of
+ * database files.
  */
+import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { Agent, IncomingMessage } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { RebuiltState } from '../../compute-node/backup/restore/messages.ts';
+import type { BackupStatus } from '../../compute-node/backup/status.ts';
 import type { ComputeNodeStatus } from '../../compute-node/monitoring/status.ts';
 import type { VolumeLogStatus } from '../../compute-node/log/volume-log.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -77,6 +80,37 @@ export class AdminDriver {
     });
     const last = parseLines<{ readonly done?: boolean }>(text).at(-1);
     if (last?.done !== true) throw new TidemarkError('UNAVAILABLE', `the import into ${volume} ended early`);
+  }
+
+  /** Downloads a volume as a database file, and returns the file's SHA-256. */
+  async fileDigest(volume: string): Promise<string> {
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      const path = `/-/volumes/${encodeURIComponent(volume)}/database`;
+      this.#open('GET', path, {}).on('response', resolve).on('error', reject).end();
+    });
+    if (response.statusCode !== 200) await responseText(response);
+    const hash = createHash('sha256');
+    for await (const chunk of response) hash.update(chunk as Buffer);
+    return hash.digest('hex');
+  }
+
+  /** Resolves when the backup has the volume's newest commit. */
+  async backUp(volume: string): Promise<void> {
+    const path = `/-/volumes/${encodeURIComponent(volume)}/backup`;
+    while (!(await this.json<{ isCurrent: boolean }>('POST', path, {})).isCurrent) {
+      const { volumes } = await this.json<BackupStatus>('GET', '/-/backup');
+      const error = volumes.find(({ error }) => error)?.error;
+      if (error) throw new TidemarkError('UNAVAILABLE', `the backup failed: ${error.message}`);
+    }
+  }
+
+  /** Restores a volume's backup as the new volume `name`. */
+  async restore(volume: string, name: string): Promise<RebuiltState> {
+    const lines = await this.events<{ restored?: RebuiltState }>('/-/restores', { volume, name });
+    const restored = lines.at(-1)?.restored;
+    if (restored === undefined)
+      throw new TidemarkError('UNAVAILABLE', `the restore of ${volume} ended early`);
+    return restored;
   }
 
   close(): void {

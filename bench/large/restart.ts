@@ -15,8 +15,12 @@ export async function timeRestart(own: OwnCluster, node: ClusterNode): Promise<n
   process.kill(before, 'SIGTERM');
   while (own.pid(node.nodeId) === before) await sleep(POLL_MS);
   const startMs = performance.now();
-  while (!(await isVoting(node))) await sleep(POLL_MS);
+  await untilVoting(node);
   return performance.now() - startMs;
+}
+
+export async function untilVoting(node: ClusterNode): Promise<void> {
+  while (!(await isVoting(node))) await sleep(POLL_MS);
 }
 
 /** Each attempt has its own client, because a client waits longer after every failed connection. */

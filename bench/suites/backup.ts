@@ -5,7 +5,6 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { RebuiltState } from '../../compute-node/backup/restore/messages.ts';
 import type { BackupStatus } from '../../compute-node/backup/status.ts';
 import { newKeyText } from '../../src/adapters/encryption/master-keys.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
@@ -138,20 +137,10 @@ async function restore(context: SuiteContext, admin: AdminDriver, bytes: number)
     await act();
     return sizeBytes / MB / ((performance.now() - startedMs) / 1_000);
   };
-  const copied = await rateOf('Backing up…', async () => {
-    while (!(await admin.json<{ isCurrent: boolean }>('POST', '/-/volumes/large/backup', {})).isCurrent) {
-      const error = (await admin.json<BackupStatus>('GET', '/-/backup')).volumes.find(
-        ({ error }) => error,
-      )?.error;
-      if (error) throw new Error(error.message);
-    }
-  });
+  const copied = await rateOf('Backing up…', () => admin.backUp('large'));
   const restored = await rateOf('Restoring…', async () => {
-    const lines = await admin.events<{ restored?: RebuiltState }>('/-/restores', {
-      volume: 'large',
-      name: 'restored',
-    });
-    if (lines.at(-1)?.restored?.sizeBytes !== sizeBytes) throw new Error('the restore ended early');
+    if ((await admin.restore('large', 'restored')).sizeBytes !== sizeBytes)
+      throw new Error('the restored volume has another size');
   });
   return {
     tables: [

@@ -4,6 +4,7 @@ import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-pr
 import { measure, median } from '../contest.ts';
 import { measureKills } from '../deploy/kills.ts';
 import { measureLag } from '../deploy/lag.ts';
+import { measureRebuild } from '../deploy/rebuild.ts';
 import { ADD_COLUMN, MigratedVolume, REBUILD, TABLE } from '../deploy/volume.ts';
 import { REST_MS, WRITERS_PER_NODE, Writers } from '../deploy/writers.ts';
 import { AdminDriver } from '../drivers/admin.ts';
@@ -60,7 +61,7 @@ export const deploy: Suite = {
     await settle();
     context.found(await measureFollowing(context, form, alone, followed));
     await settle();
-    context.found(await measureMigration(context, form, own.computeUrls, inPlace, deployed));
+    context.found(await measureRebuild(context, own.computeUrls, { deployed, inPlace }));
     return measureKills(context, own, await imported('killed', 1));
   },
 };
@@ -184,60 +185,5 @@ async function measureFollowing(
       },
     ],
     results: { rounds, lagP50Ms: lag.percentileMs(0.5), lagP99Ms: lag.percentileMs(0.99) },
-  };
-}
-
-async function measureMigration(
-  context: SuiteContext,
-  { rebuiltMb }: Form,
-  urls: readonly string[],
-  inPlace: MigratedVolume,
-  deployed: MigratedVolume,
-): Promise<SuiteOutcome> {
-  const run = async (way: string, volume: MigratedVolume, steps: Record<string, () => Promise<unknown>>) => {
-    context.say(`Rebuilding a table of ${rebuiltMb} MB ${way}…`);
-    const writers = await Writers.open(volume, urls);
-    const startedMs = performance.now();
-    for (const [step, work] of Object.entries(steps)) pausesMs[step] = await writers.longestPauseMs(work);
-    const tookMs = performance.now() - startedMs;
-    const pauseMs = Math.max(...Object.keys(steps).map((step) => pausesMs[step] ?? 0));
-    return { way, pauseMs, tookMs, failed: writers.failures.length, lost: await writers.closeAndCountLost() };
-  };
-  const pausesMs: Record<string, number> = {};
-  let verifiedPerSecond = 0;
-  const migrations = [
-    await run('in a deployment', deployed, {
-      'create, migrate and follow': () => deployed.deploy(REBUILD),
-      verify: async () => {
-        verifiedPerSecond = await deployed.verify();
-      },
-      switch: () => deployed.moveTo('green'),
-      finish: () => deployed.command('/finish'),
-    }),
-    await run('in place', inPlace, { 'in place': () => inPlace.execute(REBUILD.statements) }),
-  ];
-  const byStep = Object.entries(pausesMs).map(([step, ms]) => `${step} ${ms.toFixed(0)} ms`);
-  return {
-    tables: [
-      {
-        title: `Rebuilding a table of ${rebuiltMb} MB while clients write to it`,
-        head: ['', "writers' longest pause, ms", 'duration, ms', 'failed statements', 'lost writes'],
-        rows: migrations.map(({ way, ...figures }) => [
-          way,
-          ...Object.values(figures).map((n) => n.toFixed(0)),
-        ]),
-        note: `The longest pause by step: ${byStep.join('; ')}. The deployment verified ${verifiedPerSecond.toFixed(0)} rows per second.`,
-      },
-    ],
-    targets: [
-      {
-        name: 'writes lost during the rebuilds',
-        wanted: 0,
-        is: 'at-most',
-        unit: '',
-        found: migrations.reduce((sum, { lost }) => sum + lost, 0),
-      },
-    ],
-    results: { migrations, pausesMs, verifiedPerSecond },
   };
 }

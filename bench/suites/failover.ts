@@ -6,6 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
+import { COMPUTE_NAMES, primaryOf, untilBothRespond } from '../compute-pair.ts';
 import { AdminDriver } from '../drivers/admin.ts';
 import { WsConnection, type WsTarget } from '../drivers/ws.ts';
 import { Histogram } from '../histogram.ts';
@@ -40,7 +41,6 @@ export const failover: Suite = {
         storageProcesses: DEFAULT_STORAGE_PROCESSES,
       },
     );
-    const names = ['compute', 'compute-2'];
     const setUp = await WsConnection.open(target);
     await setUp.execute('CREATE TABLE written (id INTEGER PRIMARY KEY)');
     setUp.close();
@@ -80,7 +80,7 @@ export const failover: Suite = {
           }
         })();
         await sleep(200);
-        await change(way, own, primary, names[at] as string);
+        await change(way, own, primary, COMPUTE_NAMES[at] as string);
         // Wait until writes succeed again.
         const before = acknowledged.size;
         while (acknowledged.size < before + 3) await sleep(5);
@@ -92,7 +92,7 @@ export const failover: Suite = {
         if (atPrimary !== null) {
           // The read is already queued when the old primary resumes. An error does not count as stale.
           const response = atPrimary.execute(NEWEST).catch(() => null);
-          process.kill(own.pid(names[at] as string), 'SIGCONT');
+          process.kill(own.pid(COMPUTE_NAMES[at] as string), 'SIGCONT');
           const rows = await response;
           if (rows !== null && Number(rows[0]?.[0]?.value) < last.id) staleReads += 1;
           atPrimary.close();
@@ -116,37 +116,6 @@ async function change(way: Way, own: OwnCluster, primary: WsTarget, name: string
   }
   const pid = own.pid(name);
   process.kill(pid, way === 'killed' ? 'SIGKILL' : 'SIGSTOP');
-}
-
-/** Returns the primary's index among the compute nodes. */
-async function primaryOf(own: OwnCluster, target: WsTarget): Promise<number> {
-  for (;;) {
-    for (const [i, httpOrigin] of own.computeUrls.entries()) {
-      const { volumes } = await new AdminDriver({ ...target, httpOrigin })
-        .json<{ volumes: { name: string; role: string }[] }>('GET', '/-/topology?own=true')
-        .catch(() => ({ volumes: [] }));
-      if (volumes.some(({ name, role }) => name === 'main' && role === 'holder')) return i;
-    }
-    const connection = await WsConnection.open(target);
-    await connection.execute('SELECT 1');
-    connection.close();
-    await sleep(50);
-  }
-}
-
-/** Restarts a killed compute node, and waits until both are ready. */
-async function untilBothRespond(own: OwnCluster): Promise<void> {
-  own.reviveCompute();
-  for (const url of own.computeUrls) {
-    for (;;) {
-      const isReady = await fetch(`${url}/readyz`, { signal: AbortSignal.timeout(1_000) }).then(
-        ({ ok }) => ok,
-        () => false,
-      );
-      if (isReady) break;
-      await sleep(100);
-    }
-  }
 }
 
 async function missing(

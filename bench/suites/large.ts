@@ -9,10 +9,10 @@ import { MIB, PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { AdminDriver } from '../drivers/admin.ts';
 import { WsConnection, type WsTarget } from '../drivers/ws.ts';
+import { largeCluster } from '../large/cluster.ts';
 import { timeRestart } from '../large/restart.ts';
 import { DIGEST, runPlain, STATEMENTS, UPDATE } from '../large/statements.ts';
 import { commitOf, type Watched, watch } from '../large/watch.ts';
-import { ownCluster } from '../own-cluster.ts';
 import { untilAtRest } from '../process-io.ts';
 import type { OwnCluster, Suite, SuiteContext, SuiteOutcome } from '../suite.ts';
 import { atMost, ratio, type Target } from '../target.ts';
@@ -21,10 +21,9 @@ const MB = 1e6;
 const QUICK_BYTES = 200 * MB;
 const USUAL_BYTES = 1_000 * MB;
 const FULL_BYTES = 5_000 * MB;
-const LEAST_PGS = 3;
-/** A short history window keeps the six copies of every version from filling the disk. */
-const WINDOW_MS = 10_000;
 const RETRY_MS = 20;
+/** A short history window keeps the six copies of every version from filling the disk. */
+const SETTINGS = { TIDEMARK_WINDOW_MS: '10000' };
 
 interface Setting {
   readonly context: SuiteContext;
@@ -45,12 +44,7 @@ export const large: Suite = {
   run: async (context) => {
     const isFull = !context.isQuick && context.shortLoad === null;
     const sizes = context.isQuick ? [QUICK_BYTES] : isFull ? [USUAL_BYTES, FULL_BYTES] : [USUAL_BYTES];
-    const pgPages = Math.floor(Math.min(...sizes) / PAGE_SIZE_BYTES / LEAST_PGS);
-    const { own, target } = await ownCluster(context, 'this suite reads the memory use of local processes', {
-      isApart: true,
-      computeNodes: 2,
-      computeArgs: [`--pg-pages=${pgPages}`, `--window-ms=${WINDOW_MS}`, `--temp-dir=${context.scratch}`],
-    });
+    const { own, target } = await largeCluster(context, Math.min(...sizes), SETTINGS);
     const admin = new AdminDriver(target);
     context.closeLater(() => admin.close());
     const setting = (bytes: number): Setting => ({

@@ -1,0 +1,63 @@
+/**
+ * Rehearses what operators fear on a large volume: a migration under load, crashes during large commits, and a
+ * restore. The volume is backed up throughout, so the restore also covers the first two.
+ */
+import { join } from 'node:path';
+import { measureRebuild } from '../deploy/rebuild.ts';
+import { MigratedVolume } from '../deploy/volume.ts';
+import { AdminDriver } from '../drivers/admin.ts';
+import type { WsTarget } from '../drivers/ws.ts';
+import { largeCluster } from '../large/cluster.ts';
+import { measureKills } from '../large/kills.ts';
+import type { Suite, SuiteContext, SuiteOutcome } from '../suite.ts';
+import { atMost } from '../target.ts';
+
+const FULL = { megabytes: 1_000, kills: 20 };
+const QUICK = { megabytes: 100, kills: 5 };
+const VOLUME = 'drilled';
+const RESTORED = 'restored';
+
+export const drills: Suite = {
+  name: 'drills',
+  about: 'a volume of 1 GB through a rebuild in a deployment, 20 kills during large commits, and a restore',
+  run: async (context) => {
+    const { megabytes, kills } = context.isQuick ? QUICK : FULL;
+    const { own, target } = await largeCluster(context, megabytes * 1e6, {
+      TIDEMARK_BACKUP: join(context.scratch, 'store'),
+      TIDEMARK_BACKUP_VOLUMES: VOLUME,
+    });
+    const volume = await MigratedVolume.import(context, { ...target, volume: VOLUME }, megabytes);
+    context.found(await measureRebuild(context, own.computeUrls, { deployed: volume }));
+    context.found(await measureKills(context, own, volume, kills));
+    return compareWithRestore(context, target);
+  },
+};
+
+async function compareWithRestore(context: SuiteContext, target: WsTarget): Promise<SuiteOutcome> {
+  const admin = new AdminDriver(target);
+  context.closeLater(() => admin.close());
+  context.say('Restoring the backup…');
+  await admin.backUp(VOLUME);
+  const startedMs = performance.now();
+  const { sizeBytes } = await admin.restore(VOLUME, RESTORED);
+  const restoreMs = performance.now() - startedMs;
+  context.say('Comparing it with the volume…');
+  const isEqual = (await admin.fileDigest(VOLUME)) === (await admin.fileDigest(RESTORED));
+  return {
+    tables: [
+      {
+        title: 'Restoring the backup as a new volume',
+        head: ['MB', 'seconds', 'its exported file'],
+        rows: [
+          [
+            (sizeBytes / 1e6).toFixed(0),
+            (restoreMs / 1_000).toFixed(0),
+            isEqual ? 'is identical' : 'differs',
+          ],
+        ],
+      },
+    ],
+    targets: [atMost('restores that differ from the volume', 0, '', isEqual ? 0 : 1)],
+    results: { restore: { sizeBytes, restoreMs, isEqual } },
+  };
+}
