@@ -37,10 +37,15 @@ const HIDDEN_VARIABLES = [
 ];
 /**
  * glibc keeps freed memory in one arena per thread: a storage node under load uses 113 MB, or 100 MB with two
- * arenas. The limit must be set before the process starts. Journals are smaller than usual because startup
+ * arenas. A write or flush that waits for LevelDB's compactions occupies a thread of Node.js's pool, and with the
+ * usual four, reads and the journal would wait too. Both must be set before the process starts. Journals are smaller than usual because startup
  * reads and writes them in full, which is slow for six on one disk.
  */
-const DEFAULT_VARIABLES = { MALLOC_ARENA_MAX: '2', TIDEMARK_JOURNAL_BYTES: '16MiB' };
+const DEFAULT_VARIABLES = {
+  MALLOC_ARENA_MAX: '2',
+  UV_THREADPOOL_SIZE: '12',
+  TIDEMARK_JOURNAL_BYTES: '16MiB',
+};
 const LOG_TAIL_CHARS = 2_000;
 
 export class Child {

@@ -55,6 +55,8 @@ const MAX_ENTRY_BYTES = 4 * MIB;
 const MAX_REPEATED_SHARE = 1 / 4;
 /** A background checkpoint starts when this fraction of the ring is live. */
 const CHECKPOINT_SHARE = 1 / 2;
+/** The ring is nearly full above this fraction. The rest is for small writes until the checkpoint ends. */
+const NEARLY_FULL_SHARE = 3 / 4;
 /** The idle time after which an empty entry follows the last real one. */
 const DEFAULT_IDLE_MS = 20;
 /** The msgpack and array overhead of one operation. */
@@ -151,6 +153,12 @@ export class Journal {
   /** The bytes waiting for the disk, which drive backpressure on writers. */
   get queuedBytes(): number {
     return this.#queuedBytes;
+  }
+
+  /** True if further writes may soon have to wait for a checkpoint. A checkpoint then runs, or is about to. */
+  get isNearlyFull(): boolean {
+    const usedSectors = this.#ring.liveSectors + this.#queuedBytes / SECTOR_BYTES;
+    return this.#mayRelease && usedSectors > this.#ring.sectors * NEARLY_FULL_SHARE;
   }
 
   /** Reports that the store has received all recovered data that it lacked, so ring space may be reused. */
@@ -348,6 +356,8 @@ export class Journal {
       .catch((error: unknown) => this.#fail(error as Error))
       .finally(() => {
         this.#checkpoint = null;
+        // No further entry may come to start the next one, because records wait while the ring is nearly full.
+        if (this.isNearlyFull && !this.#hasFailed && !this.#isClosed) this.#checkpointIfFull();
       });
     return this.#checkpoint;
   }

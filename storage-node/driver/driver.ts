@@ -38,6 +38,7 @@ import type {
   StoreQuery,
   StoreResult,
 } from '../core/api/effects.ts';
+import { FairIntake } from './fair-intake.ts';
 import type { Gauges } from './gauges.ts';
 import { Reclaimer } from './reclaimer.ts';
 import { type StoreWriter, sizeOf } from './store-writer.ts';
@@ -109,6 +110,8 @@ export interface DriverOptions {
 const TICK_MS = 100;
 /** A live peer responds within this time in any state. The core's own waits are longer. */
 const PEER_CALL_TIMEOUT_MS = 2_000;
+/** The node is congested (fair-intake.ts) above this many bytes that wait for the store. */
+const CONGESTED_BYTES = 8 * MIB;
 /** Reading of appends pauses above the first number of queued bytes and resumes below the second. */
 const PAUSE_APPENDS_BYTES = 16 * MIB;
 const RESUME_APPENDS_BYTES = 4 * MIB;
@@ -122,6 +125,7 @@ export class StorageNodeDriver implements ServerHandlers {
   readonly #options: DriverOptions;
   readonly #core: Core;
   readonly #reclaimer: Reclaimer;
+  readonly #intake: FairIntake;
   readonly #events: CoreEvent[] = [];
   #isStepping = false;
   #isStopped = false;
@@ -137,6 +141,9 @@ export class StorageNodeDriver implements ServerHandlers {
     this.#options = options;
     this.#core = options.core;
     this.#reclaimer = new Reclaimer(options.reclaim, options.storeWriter);
+    this.#intake = new FairIntake(
+      () => options.journal.isNearlyFull || options.storeWriter.queuedBytes > CONGESTED_BYTES,
+    );
     this.#areFaultsKnown = options.storeFaults.suspectRanges.length > 0;
   }
 
@@ -151,11 +158,11 @@ export class StorageNodeDriver implements ServerHandlers {
   }
 
   onRequest = (id: RequestId, request: NodeRequest): void => {
-    const isSpaceShort = this.#options.gauges.freeSpace !== 'enough';
-    // A take-over's own appends are still accepted. They are few, and without them the volume could not even
-    // be read once its writer is gone.
-    if (request.method === 'append' && isSpaceShort && !request.body.recovery) {
-      this.#reply(id, this.#refuseForSpace(request.body));
+    // A take-over's own appends never wait, and are accepted on a nearly full disk. They are few, and without
+    // them the volume could not even be read once its writer is gone.
+    if (request.method === 'append' && !request.body.recovery) {
+      const { body } = request;
+      this.#intake.offer(body.volume, body.boxcar.length, () => this.#onAppend(id, body));
       return;
     }
     if (request.method === 'scrub' && request.body.start) this.#options.tables.checkSoon();
@@ -177,6 +184,12 @@ export class StorageNodeDriver implements ServerHandlers {
     this.#events.length = 0;
     this.#ticker?.cancel();
     this.#options.tables.stop();
+  }
+
+  #onAppend(id: RequestId, body: AppendRequest): void {
+    if (this.#isStopped) return;
+    if (this.#options.gauges.freeSpace !== 'enough') this.#reply(id, this.#refuseForSpace(body));
+    else this.#post({ kind: 'request', replyTo: id, request: { method: 'append', body } });
   }
 
   #post(event: CoreEvent): void {
@@ -268,6 +281,7 @@ export class StorageNodeDriver implements ServerHandlers {
     } catch (error) {
       this.fail(error as Error);
     }
+    this.#intake.release();
     if (this.#areAppendsPaused) this.#updateBackpressure();
   }
 
@@ -357,7 +371,12 @@ export class StorageNodeDriver implements ServerHandlers {
     }
     try {
       const body = await client.call(request.method, request.body, { timeoutMs: PEER_CALL_TIMEOUT_MS });
-      this.#post({ kind: 'peer-reply', token, reply: { method: request.method, body } as PeerReply });
+      const reply = { method: request.method, body } as PeerReply;
+      const deliver = (): void => this.#post({ kind: 'peer-reply', token, reply });
+      if (request.method === 'pullRecords' && reply.method === 'pullRecords') {
+        const sizeBytes = reply.body.boxcars.reduce((sum, { length }) => sum + length, 0);
+        this.#intake.offer(request.body.volume, sizeBytes, deliver);
+      } else deliver();
     } catch (error) {
       this.#post({ kind: 'peer-failed', token, message: (error as Error).message });
     }
@@ -365,6 +384,7 @@ export class StorageNodeDriver implements ServerHandlers {
 
   #onTick(): void {
     this.#post({ kind: 'tick' });
+    this.#intake.release();
     this.#updateBackpressure();
     this.#forgetHealedFaults();
     this.#reportDisk();
