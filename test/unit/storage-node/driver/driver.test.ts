@@ -12,7 +12,7 @@ import { createLogger } from '../../../../src/adapters/logger.ts';
 import { AssertionError } from '../../../../src/base/assert.ts';
 import type { KvOp, KvRange, KvStore } from '../../../../src/env/env.ts';
 import type { StorageNodeClient } from '../../../../src/messages/transport.ts';
-import type { NodeId } from '../../../../src/log/lsn.ts';
+import type { NodeId, VolumeId } from '../../../../src/log/lsn.ts';
 import type { DiskSpace } from '../../../../src/messages/status.ts';
 import { type JournalWrites, SECTOR_BYTES } from '../../../../storage-node/adapters/journal-disk.ts';
 import { Journal } from '../../../../storage-node/adapters/journal.ts';
@@ -442,6 +442,25 @@ describe('storage node driver', () => {
     store.release();
     await sleep(200);
     expect(paused).toEqual([true, false]);
+  });
+
+  it('serves other requests while a stalled store holds up a flood of appends, and then completes the flood', async () => {
+    const { core, driver, store, replies } = await rig(emptyImage(8 << 20));
+    store.held = [];
+    core.script = (event) => {
+      if (event.kind !== 'request') return [];
+      const value = event.request.method === 'append' ? 'x'.repeat(event.request.body.boxcar.length) : 'x';
+      return [{ kind: 'persist', ops: [home(1, value)], whenDurable: [reply(event.replyTo)] }];
+    };
+    const flood = Array.from({ length: 24 }, (_, i) => i + 1);
+    const body = appendRequest(7, new Uint8Array(700_000));
+    for (const id of flood) driver.onRequest(id, { method: 'append', body });
+    driver.onRequest(25, { method: 'append', body: { ...appendRequest(7), volume: 'other' as VolumeId } });
+    list(26, driver);
+    await eventually(() => expect(replies.slice(-2)).toEqual([25, 26]));
+    expect(replies).not.toContain(24);
+    store.release();
+    await eventually(() => expect(replies.filter((id) => id < 25)).toEqual(flood));
   });
 
   it('refuses appends, and appends only, while the disk is nearly full; not those of a takeover', async () => {
