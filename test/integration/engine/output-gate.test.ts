@@ -469,6 +469,42 @@ describe('reading from storage', () => {
     expect(pageCache.bytes).toBeLessThanOrEqual(pageCache.limitBytes);
   });
 
+  it('reads ahead the rows of an index range, in both directions, and hardly beyond it', async () => {
+    const volume = new MemoryVolume();
+    const first = await open({}, volume);
+    const a = await first.connect();
+    await rows(a, 'CREATE TABLE other (x)');
+    await rows(a, 'CREATE TABLE t (id INTEGER PRIMARY KEY, k, owner, x)');
+    await rows(
+      a,
+      `WITH RECURSIVE g(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM g WHERE i<20000)
+       INSERT INTO t SELECT i, i * 7919 % 20011, i * 7919 % 2003, hex(zeroblob(400)) FROM g`,
+    );
+    await rows(a, 'CREATE INDEX t_k ON t (k)');
+    await rows(a, 'CREATE INDEX t_owner ON t (owner)');
+    await first.engine.close();
+    const costOf = async (where: string) => {
+      const { engine, connect } = await open({}, volume);
+      const b = await connect();
+      await rows(b, 'SELECT * FROM other');
+      volume.readRequests.length = 0;
+      volume.pagesRead = 0;
+      const found = await rows(b, `SELECT length(x) FROM t WHERE ${where}`);
+      await engine.close();
+      return { rows: found.length, requests: volume.readRequests.length, pages: volume.pagesRead };
+    };
+    for (const order of ['ASC', 'DESC']) {
+      const range = await costOf(`k BETWEEN 5000 AND 6500 ORDER BY k ${order}`);
+      expect(range.rows).toBeGreaterThan(1_400);
+      expect(range.requests).toBeLessThan(range.rows / 10);
+      expect(range.pages).toBeLessThan(range.rows * 1.3);
+    }
+    const oneValue = await costOf('owner = 1000');
+    expect(oneValue.rows).toBe(10);
+    // Each row may need an interior page too, and the index and the table's root take three.
+    expect(oneValue.pages).toBeLessThanOrEqual(23);
+  });
+
   it('a page that comes late can be interrupted', async () => {
     const volume = new MemoryVolume();
     const first = await open({}, volume);

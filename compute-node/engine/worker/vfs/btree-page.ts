@@ -2,6 +2,11 @@
  * Parses the one part of SQLite's file format that read-ahead needs: an interior b-tree page lists its
  * children in key order.
  */
+import { varint } from '../../database-file/btree-cells.ts';
+import { u16, u32 } from '../../database-file/sqlite-header.ts';
+
+/** Returns a cached page or null. The next call may overwrite the bytes. */
+export type LookUp = (page: number) => Uint8Array | null;
 
 const INTERIOR_INDEX = 0x02;
 const INTERIOR_TABLE = 0x05;
@@ -30,4 +35,21 @@ export function childrenOf(page: number, data: Uint8Array): number[] {
   }
   children.push(view.getUint32(header + 8));
   return children;
+}
+
+/** Returns the child of an interior table page that would hold the rowid, or null for any other page. */
+export function childHolding(page: number, data: Uint8Array, rowid: bigint): number | null {
+  const header = page === 1 ? FILE_HEADER_BYTES : 0;
+  const cells = u16(data, header + 3);
+  if (data[header] !== INTERIOR_TABLE || header + 12 + cells * 2 > data.length) return null;
+  let child = u32(data, header + 8);
+  for (let low = 0, high = cells; low < high; ) {
+    const middle = (low + high) >>> 1;
+    const cell = u16(data, header + 12 + middle * 2);
+    const key = varint(data, cell + 4);
+    if (key === null) return null;
+    if (key.value < rowid) low = middle + 1;
+    else [high, child] = [middle, u32(data, cell)];
+  }
+  return child > 1 ? child : null;
 }

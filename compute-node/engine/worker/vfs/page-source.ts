@@ -76,6 +76,7 @@ export class PageSource {
     const data = cached ?? this.#fetch(page, at, reader);
     reader.noteVersion(this.#cache.returnedLsn);
     reader.readAhead.noteRead(page, isInteriorPage(page, data));
+    reader.readAhead.lookups.noteRead(page, data);
     return data;
   }
 

@@ -2,15 +2,17 @@
  * Predicts which pages a connection will read next from those that it has read. A prediction is only a hint,
  * and a wrong one costs a fetch.
  *
- * It follows two kinds of streams. *Siblings* are the children of an interior b-tree page in key order, which
+ * It follows three kinds of streams. *Siblings* are the children of an interior b-tree page in key order, which
  * a table or index scan visits wherever they are in the file. *Neighbours* are consecutive pages (overflow
- * chains, a freshly loaded table). A stream's window doubles with each miss that it explains, from 4 to
+ * chains, a freshly loaded table). *Lookups* are the table pages to which the entries of an index leaf lead
+ * (index-lookups.ts). A stream's window doubles with each miss that it explains, from 4 to
  * MAX_WINDOW_PAGES. A miss that fits no stream is fetched alone.
  *
  * A stream begins when a miss follows a recent read or a recent miss. Misses are remembered separately, because the
  * inner loop of a join reads hundreds of cached pages between two pages of its outer loop.
  */
-import { childrenOf } from './btree-page.ts';
+import { childrenOf, type LookUp } from './btree-page.ts';
+import { IndexLookups } from './index-lookups.ts';
 
 /** The largest window: 1 MiB, which several storage nodes serve at once. */
 export const MAX_WINDOW_PAGES = 256;
@@ -26,7 +28,7 @@ const NEIGHBOUR_WINDOWS = 8;
 
 /** A sequence of pages in their predicted read order. */
 interface Stream {
-  /** The parent page of a sibling stream, or 0 for a neighbour stream. */
+  /** The parent page of a sibling stream, the index leaf of a lookup stream, or 0 for a neighbour stream. */
   readonly interior: number;
   readonly pages: readonly number[];
   /** The index of the first page that has not been requested yet. */
@@ -49,6 +51,7 @@ export interface Plan {
 
 /** Tracks the access pattern of one connection. */
 export class ReadAhead {
+  readonly lookups = new IndexLookups();
   readonly #maxWindow: number;
   readonly #reads: number[] = [];
   readonly #interiors: number[] = [];
@@ -74,10 +77,8 @@ export class ReadAhead {
     this.#readAt = (this.#readAt + 1) % CACHED_READS;
   }
 
-  /**
-   * Plans the fetch for a miss. `lookUp` returns a cached page or null; `lastPage` is the database's size.
-   */
-  planMiss(page: number, lastPage: number, lookUp: (page: number) => Uint8Array | null): Plan {
+  /** Plans the fetch for a miss. `lastPage` is the database's size. */
+  planMiss(page: number, lastPage: number, lookUp: LookUp): Plan {
     const earlier = this.#misses.find(({ successor }) => successor === page);
     const siblings = this.#siblingsOf(page, earlier?.interior ?? 0, lookUp);
     const successor = siblings?.children[siblings.index + 1] ?? page + 1;
@@ -97,7 +98,8 @@ export class ReadAhead {
       const neighbours = Array.from({ length: end - page + 1 }, (_, i) => page + i);
       return this.#follow(0, neighbours, 0);
     }
-    return { now: [page], stream: null };
+    const looked = this.#maxWindow > 1 ? this.lookups.predict(page, lookUp) : null;
+    return looked === null ? { now: [page], stream: null } : this.#follow(this.lookups.indexLeaf, looked, 0);
   }
 
   /** Returns the stream's next window, which is empty at the end of the stream. */
@@ -137,7 +139,7 @@ export class ReadAhead {
   #siblingsOf(
     page: number,
     likelyInterior: number,
-    lookUp: (page: number) => Uint8Array | null,
+    lookUp: LookUp,
   ): { readonly interior: number; readonly children: readonly number[]; readonly index: number } | null {
     for (const interior of likelyInterior === 0 ? this.#interiors : [likelyInterior, ...this.#interiors]) {
       const data = lookUp(interior);
