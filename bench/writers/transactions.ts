@@ -63,7 +63,7 @@ export const COMPARISONS: readonly Comparison[] = [
     name: 'sysbench write-only',
     note: `The table still has its ${metric(SYSBENCH_ROWS)} rows.`,
     workload: () => sysbench('write-only', 'interactive', SYSBENCH_ROWS),
-    wanted: { [POSTGRES]: 0.6 },
+    wanted: { [POSTGRES]: 0.8 },
     joinedRounds: 1,
   },
   {

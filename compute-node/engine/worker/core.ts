@@ -135,14 +135,16 @@ export class EngineCore {
     });
     this.#scratch = new ScratchSpace(limits, lib.share?.slot);
     this.#overlayLimits = transactionLimits(limits, this.#scratch, () => this.#level);
-    this.#writerLock = new WriterLock((connection) => {
+    const wake = (connection: Connection): void => {
       if (connection.task !== null) this.#scheduler.wake(connection.task);
-    });
+    };
+    this.#writerLock = new WriterLock(wake);
     this.#lib = lib;
-    this.#concurrency = new Concurrency(lib, this.#volume);
+    this.#concurrency = new Concurrency(lib, this.#volume, () => host.nowMs());
     this.#handles = this.#newPool(lib);
     this.#batchEnvironment = {
       limits,
+      wake,
       concurrency: this.#concurrency,
       writerLock: this.#writerLock,
       nowMs: () => host.nowMs(),

@@ -13,7 +13,12 @@ import { MIB } from '../../../src/base/limits.ts';
 import type { Statement } from '../api.ts';
 import { changesExistingRows, kindOf } from '../sql/text.ts';
 import { asksForConcurrent, needsLockFor, needsLockForScript } from './concurrent/lock-rules.ts';
-import { refuseOvertakenScan, replayConcurrent, resumeConcurrent } from './concurrent/replay.ts';
+import {
+  refreshConcurrent,
+  refuseOvertakenScan,
+  replayConcurrent,
+  resumeConcurrent,
+} from './concurrent/replay.ts';
 import { StatementRun } from './concurrent/statement-run.ts';
 import { isRepeatableError, type Transcript } from './concurrent/transcript.ts';
 import type { Connection } from './connection.ts';
@@ -24,7 +29,7 @@ import { asSqlFailure, failure, TIME_SLICE_EXCEEDED } from './sqlite/sql-errors.
 import type { PreparedStatement } from './sqlite/statement.ts';
 import type { TimeSlice } from './time-slice.ts';
 import { UseMeter } from './vfs/use-meter.ts';
-import { type WriteEnvironment, WritePermission } from './write-permission.ts';
+import { isStale, type WriteEnvironment, WritePermission } from './write-permission.ts';
 
 /** The number of rows between checks of the clock. */
 const ROWS_PER_LOOK = 32;
@@ -115,6 +120,8 @@ export class StatementExecution {
   /** Runs a step of a concurrent transaction, which first takes the writer lock if the step needs it. */
   *runConcurrently(index: number, request: Statement, handle: SqlHandle, transcript: Transcript): Work {
     const startMs = this.#env.nowMs();
+    if (this.#env.concurrency.contention.needsTurn(transcript, request))
+      yield* this.#takeTurn(request, handle, transcript);
     if (!needsLockFor(request, transcript, handle)) {
       this.#output.mark();
       try {
@@ -175,6 +182,26 @@ export class StatementExecution {
     this.#timeSlice.startClock(false);
     try {
       replayConcurrent(this.#env.concurrency, this.#connection, handle);
+    } finally {
+      this.#timeSlice.stopClock();
+    }
+  }
+
+  /** Waits for the transaction's turn at a contended statement, and moves it to the newest state. */
+  *#takeTurn(request: Statement, handle: SqlHandle, transcript: Transcript): Work {
+    const { concurrency } = this.#env;
+    const startMs = this.#env.nowMs();
+    this.meter ??= new UseMeter(handle.file.taken);
+    yield* concurrency.contention.awaitTurn(transcript, request, {
+      timeSlice: this.#timeSlice,
+      wake: () => this.#env.wake(this.#connection),
+      patienceMs: handle.settings.busyTimeoutMs,
+    });
+    this.meter.lockMs = this.#env.nowMs() - startMs;
+    if (!isStale(handle)) return;
+    this.#timeSlice.startClock(false);
+    try {
+      refreshConcurrent(concurrency, this.#connection, handle, transcript);
     } finally {
       this.#timeSlice.stopClock();
     }

@@ -23,6 +23,8 @@ export interface WriteEnvironment {
   readonly writerLock: WriterLock<Connection>;
   readonly concurrency: Concurrency;
   nowMs(): number;
+  /** Resumes the connection's batch if it is waiting. */
+  wake(connection: Connection): void;
   /** Returns whether writes may start. If not, the caller's task is woken when that may have changed. */
   isWritable(): boolean;
   /** Returns the reason why the volume is not writable, if it is known. */
@@ -168,6 +170,6 @@ export class WritePermission {
   }
 }
 
-function isStale({ file }: SqlHandle): boolean {
+export function isStale({ file }: SqlHandle): boolean {
   return file.lock >= LOCK.shared && !file.isNewest;
 }

@@ -4,6 +4,7 @@ import type { KnownSchemas, SchemaVersion } from '../handle/schema-versions.ts';
 import type { SqlHandle } from '../handle/sql-handle.ts';
 import type { SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
+import { Contention } from './contention.ts';
 import { ReservedRowids } from './reserved-rowids.ts';
 import { ChangeWatcher, type RowChanges } from './row-changes.ts';
 import { InputSource, type StatementInputs } from './statement-inputs.ts';
@@ -20,6 +21,7 @@ interface Volume {
 
 export class Concurrency {
   readonly rowids: ReservedRowids;
+  readonly contention: Contention;
   readonly scans = new TableScans();
   /** The volume setting that makes an interactive BEGIN IMMEDIATE concurrent. */
   isDefault = false;
@@ -31,7 +33,8 @@ export class Concurrency {
   #inputs: InputSource;
   #open = 0;
 
-  constructor(lib: SqliteLibrary, volume: Volume) {
+  constructor(lib: SqliteLibrary, volume: Volume, nowMs: () => number) {
+    this.contention = new Contention(nowMs);
     this.#volume = volume;
     this.#inputs = InputSource.of(lib);
     this.rowids = new ReservedRowids(() => volume.head());
@@ -81,6 +84,7 @@ export class Concurrency {
 
   end(transcript: Transcript): void {
     transcript.release();
+    this.contention.endTurn(transcript);
     if (transcript.isConcurrent) this.#open -= 1;
   }
 }

@@ -62,6 +62,24 @@ export function resumeConcurrent(
     loseToConflict(concurrency, connection, handle);
 }
 
+/**
+ * Makes the newest state the snapshot of a concurrent transaction, which continues without the writer lock. After a
+ * conflict, it throws and the transaction is gone.
+ */
+export function refreshConcurrent(
+  concurrency: Concurrency,
+  connection: TransactionOwner,
+  handle: SqlHandle,
+  transcript: Transcript,
+): void {
+  const opening = transcript.opening.replace('BEGIN IMMEDIATE', 'BEGIN');
+  if (
+    !canMatch(concurrency, transcript, handle.schemaVersion) ||
+    !replayInOrder(concurrency, connection, handle, transcript, opening)
+  )
+    loseToConflict(concurrency, connection, handle);
+}
+
 /** Throws a conflict if an overtaken transaction, which continues after its replay, must not run `sql`. */
 export function refuseOvertakenScan(
   concurrency: Concurrency,
@@ -155,7 +173,10 @@ function replay(
     const reruns = transcript.statements.map(
       (recorded): Rerun => ({ recorded, changes: new Map(), isBelowNewest: false }),
     );
-    return reruns.every((rerun) => matches(concurrency, handle, rerun)) ? reruns : null;
+    const differing = reruns.findIndex((rerun) => !matches(concurrency, handle, rerun));
+    if (differing < 0) return reruns;
+    concurrency.contention.noteConflict(transcript, differing);
+    return null;
   } catch (thrown) {
     handle.rollback();
     throw thrown;
