@@ -28,6 +28,7 @@ export interface RunOptions {
   readonly shortLoad?: ShortLoad | null;
   readonly peers: SuiteContext['peers'];
   readonly beside: SuiteContext['beside'];
+  readonly zoneDelayMs?: number;
   /** The command line as the user typed it. */
   readonly command: string;
   /** Writes the next part of the report. */
@@ -116,7 +117,7 @@ function contextFor(
   scratch: string,
   ending: Ending,
 ): Omit<SuiteContext, 'found'> {
-  const { isQuick, load, shortLoad = null, peers, beside, say } = options;
+  const { isQuick, load, shortLoad = null, peers, beside, zoneDelayMs = 0, say } = options;
   return {
     isQuick,
     load,
@@ -124,6 +125,7 @@ function contextFor(
     scratch,
     peers,
     beside,
+    zoneDelayMs,
     say,
     closeLater: (close) => ending.add(close),
     cluster: async (shape = {}) => {

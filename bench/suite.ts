@@ -72,6 +72,8 @@ export interface SuiteContext {
   readonly peers: 'none' | 'present' | 'install';
   /** A built checkout of another release to compare with, or null. */
   readonly beside: string | null;
+  /** The round trip between zones that the suite `quorum` adds, or 0. */
+  readonly zoneDelayMs: number;
 }
 
 /** The context for resources that outlive a suite. */
@@ -102,6 +104,8 @@ export interface ClusterOptions {
   readonly env?: Readonly<Record<string, string>>;
   /** Extra flags for the compute node. */
   readonly computeArgs?: readonly string[];
+  /** Returns the addresses at which the compute nodes of a separate cluster reach its storage nodes. */
+  readonly routeTo?: (nodes: readonly ClusterNode[]) => Promise<readonly ClusterNode[]>;
   /** Starts a separate cluster, which is never shared and stops when the suite ends. */
   readonly isApart?: boolean;
 }

@@ -10,6 +10,8 @@ import { join } from 'node:path';
 import { startChild } from '../children/child.ts';
 import type { Contender } from '../contest.ts';
 import type { SuiteContext } from '../suite.ts';
+import type { Delays } from '../zones/delays.ts';
+import { NEAR_COPIES } from '../zones/distant-zones.ts';
 
 const NODES = 6;
 const QUORUM = 4;
@@ -17,18 +19,19 @@ const QUORUM = 4;
 const PAYLOAD_BYTES = 256;
 const HEAD_BYTES = 8;
 
-export async function floorContender(context: SuiteContext): Promise<Contender> {
-  const sockets: Socket[] = [];
+/** With `delays`, four of the processes are in distant zones. */
+export async function floorContender(context: SuiteContext, delays?: Delays): Promise<Contender> {
+  const ports: number[] = [];
   for (let i = 0; i < NODES; i++) {
     const directory = join(context.scratch, `floor-${i}`);
     mkdirSync(directory, { recursive: true });
     const child = await startChild<{ port: number }>('floor/node', [directory]);
     context.closeLater(() => child.stop());
-    const socket = connect(child.ready.port, '127.0.0.1');
-    socket.setNoDelay(true);
-    context.closeLater(() => void socket.destroy());
-    sockets.push(socket);
+    ports.push(child.ready.port);
   }
+  if (delays !== undefined) ports.push(...(await delays.before(ports.splice(NEAR_COPIES), context)));
+  const sockets = ports.map((port) => connect(port, '127.0.0.1').setNoDelay(true));
+  for (const socket of sockets) context.closeLater(() => void socket.destroy());
   const floor = new Floor(sockets);
   return {
     name: 'floor',

@@ -1,4 +1,4 @@
-/** Restarts a storage node, and measures the time from the start of its new process to its first vote. */
+/** Restarts storage nodes, and measures the time from the start of a new process to its first vote. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
 import { whyNotVoting } from '../../src/messages/voting.ts';
@@ -17,6 +17,15 @@ export async function timeRestart(own: OwnCluster, node: ClusterNode): Promise<n
   const startMs = performance.now();
   await untilVoting(node);
   return performance.now() - startMs;
+}
+
+/** Stops all storage processes at once, and resolves when their successors vote. */
+export async function restartStorage(own: OwnCluster): Promise<void> {
+  await untilAtRest(own.storagePids);
+  const before = own.storagePids;
+  for (const pid of before) process.kill(pid, 'SIGTERM');
+  while (own.storagePids.some((pid) => before.includes(pid))) await sleep(POLL_MS);
+  for (const node of own.nodes) await untilVoting(node);
 }
 
 export async function untilVoting(node: ClusterNode): Promise<void> {

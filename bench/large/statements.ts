@@ -1,22 +1,10 @@
 /** The table of the suite `large`, its statements, and their run in plain SQLite on a file. */
 import { copyFileSync, rmSync, statSync } from 'node:fs';
-import { TidemarkError } from '../../src/base/errors.ts';
+import { openPlain } from './plain-sqlite.ts';
 
 /** A row takes about this much of the file. */
 const ROW_BYTES = 125;
 const COLUMNS = 'id INTEGER PRIMARY KEY, code TEXT NOT NULL, amount INTEGER NOT NULL, note TEXT';
-
-/** The oldest supported Node.js has neither this module nor its types. */
-const NODE_SQLITE: string = 'node:sqlite';
-interface NodeSqlite {
-  readonly DatabaseSync: new (
-    path: string,
-  ) => {
-    exec(sql: string): void;
-    prepare(sql: string): { get(): object | undefined };
-    close(): void;
-  };
-}
 
 export interface LargeStatement {
   readonly name: string;
@@ -58,20 +46,15 @@ export interface PlainRun {
 
 /** Writes a database of about `bytes` to `path`, and runs the statements on a copy of it. */
 export async function runPlain(path: string, bytes: number, say: (text: string) => void): Promise<PlainRun> {
-  const { DatabaseSync }: NodeSqlite = await import(NODE_SQLITE).catch(() => {
-    throw new TidemarkError('UNSUPPORTED', "this suite compares with Node.js's own SQLite", {
-      nextStep: 'Run it with Node.js 22.13 or later.',
-    });
-  });
   const rows = Math.round(bytes / ROW_BYTES);
-  const made = new DatabaseSync(path);
+  const made = await openPlain(path);
   made.exec(`PRAGMA page_size = 4096; CREATE TABLE event (${COLUMNS});
     WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT ${rows})
     INSERT INTO event SELECT i, hex(randomblob(16)), i % 1000, printf('%.60c%015d', 'n', i * 7919) FROM n`);
   made.close();
   const copy = `${path}.copy`;
   copyFileSync(path, copy);
-  const db = new DatabaseSync(copy);
+  const db = await openPlain(copy);
   try {
     const statements = STATEMENTS.map(({ name, sql }) => {
       say(`${name} in plain SQLite…`);

@@ -7,11 +7,14 @@ import type { SuiteContext } from '../suite.ts';
 import type { SqlWay } from '../ways/way.ts';
 import { dqliteContender } from './dqlite.ts';
 import { etcdContender } from './etcd.ts';
-import { postgresWay } from './postgres.ts';
+import { postgresWay, type ReplicationRoute } from './postgres.ts';
 
 /** Opens the SQL databases. */
-export async function openSqlPeers(context: SuiteContext): Promise<readonly SqlWay[]> {
-  const postgres = context.peers === 'none' ? null : await postgresWay(context);
+export async function openSqlPeers(
+  context: SuiteContext,
+  route?: ReplicationRoute,
+): Promise<readonly SqlWay[]> {
+  const postgres = context.peers === 'none' ? null : await postgresWay(context, route);
   return postgres === null ? [] : [postgres];
 }
 

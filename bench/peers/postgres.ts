@@ -13,9 +13,12 @@ import { freePorts } from '../../client/local-cluster/ports.ts';
 import { PostgresConnection, PostgresError } from '../drivers/postgres.ts';
 import type { Lasting, SuiteContext } from '../suite.ts';
 import type { Arg, Mode, Row, SqlClient, SqlRunner, SqlStatement, SqlWay } from '../ways/way.ts';
+import type { Delays } from '../zones/delays.ts';
 import { endWithBenchmark, removeWithBenchmark } from './left-behind.ts';
 import { findUser, install, type User } from './system.ts';
 
+/** This is PostgreSQL's default. */
+export const SHARED_BUFFERS_MIB = 128;
 const STANDBYS = 5;
 const SYNCED_STANDBYS = 3;
 const PROGRAMS = '/usr/lib/postgresql';
@@ -25,8 +28,11 @@ const CONFLICTS: ReadonlySet<string> = new Set(['40001', '40P01', '23505']);
 
 const run = promisify(execFile);
 
-/** Returns the port through which standbys reach the primary, which listens on `port`. */
-type ReplicationRoute = (port: number, context: Lasting) => Promise<number>;
+/** All standbys but the first `nearStandbys` reach the primary with a delay. */
+export interface ReplicationRoute {
+  readonly delays: Delays;
+  readonly nearStandbys: number;
+}
 
 interface PostgresWay extends SqlWay {
   /** The server processes, each of which has child processes. */
@@ -82,11 +88,7 @@ class PostgresGroup {
     this.pids = pids;
   }
 
-  static async start(
-    folder: string,
-    context: Lasting,
-    route: ReplicationRoute = async (port) => port,
-  ): Promise<PostgresGroup> {
+  static async start(folder: string, context: Lasting, route?: ReplicationRoute): Promise<PostgresGroup> {
     const user = findUser('postgres');
     const directory = mkdtempSync(join(tmpdir(), 'tidemark-bench-postgres-'));
     context.closeLater(removeWithBenchmark(directory));
@@ -114,8 +116,9 @@ class PostgresGroup {
       ]),
     );
     const pids = [await serve(folder, user, primary, port, context)];
-    const primaryPort = await route(port, context);
+    const [delayedPort = port] = (await route?.delays.before([port], context)) ?? [];
     for (const [index, name] of names.entries()) {
+      const primaryPort = index < (route?.nearStandbys ?? 0) ? port : delayedPort;
       const data = join(directory, name);
       await call(folder, user, 'pg_basebackup', [
         `--dbname=host=127.0.0.1 port=${primaryPort} user=bench application_name=${name}`,
@@ -146,7 +149,7 @@ function settings(directory: string, port: number, more: readonly string[]): str
     `port = ${port}`,
     `unix_socket_directories = '${directory}'`,
     'fsync = on',
-    'shared_buffers = 128MB',
+    `shared_buffers = ${SHARED_BUFFERS_MIB}MB`,
     'log_min_messages = fatal',
     ...more,
   ];

@@ -7,18 +7,18 @@
  * lock. They are compared with PostgreSQL, which has the same delay to its standbys.
  */
 import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
-import { type BenchChild, startChild } from '../children/child.ts';
 import { contest, findStanding, type Standing, standingsTable, warmUp, withNotes } from '../contest.ts';
 import { Metered } from '../metered.ts';
 import { ownStorageNodes } from '../own-cluster.ts';
 import { postgresWay } from '../peers/postgres.ts';
-import type { Lasting, Suite, SuiteContext, SuiteOutcome, Table } from '../suite.ts';
+import type { Suite, SuiteContext, SuiteOutcome, Table } from '../suite.ts';
 import { ratio } from '../target.ts';
 import { inProcessWay } from '../ways/in-process.ts';
 import type { SqlWay } from '../ways/way.ts';
 import { sysbench } from '../workloads/sysbench.ts';
 import { updates } from '../workloads/update.ts';
 import { prepareWorkload, workloadContender } from '../workloads/workload.ts';
+import { Delays } from '../zones/delays.ts';
 
 const WORKLOAD = updates('bench_latency', 1_000);
 const CLIENTS: readonly number[] = [1, 8];
@@ -42,13 +42,7 @@ export const latency: Suite = {
       storageProcesses: DEFAULT_STORAGE_PROCESSES,
     });
     const delays = new Delays();
-    const ports = await delays.before(
-      own.nodes.map(({ address }) => Number(address.split(':').at(-1))),
-      context,
-    );
-    const way = await inProcessWay(
-      own.nodes.map((node, i) => ({ ...node, address: `127.0.0.1:${ports[i]}` })),
-    );
+    const way = await inProcessWay(await delays.beforeNodes(own.nodes, context));
     context.closeLater(() => way.close());
     context.say(`Loading data (${way.name})…`);
     await prepareWorkload(TRANSACTIONS, way);
@@ -57,23 +51,6 @@ export const latency: Suite = {
     return transactions(context, { ...way, pids: own.storagePids }, delays);
   },
 };
-
-/** Controls all delay proxies. Each direction is delayed by half of the round trip. */
-class Delays {
-  readonly #proxies: BenchChild<{ readonly ports: readonly number[] }>[] = [];
-
-  /** Resolves to the ports that lead to `ports` with a delay. */
-  async before(ports: readonly number[], context: Lasting): Promise<readonly number[]> {
-    const proxy = await startChild<{ ports: readonly number[] }>('children/delay-proxy', ports.map(String));
-    context.closeLater(() => proxy.stop());
-    this.#proxies.push(proxy);
-    return proxy.ready.ports;
-  }
-
-  set(roundTripMs: number): void {
-    for (const proxy of this.#proxies) proxy.tell({ delayMs: roundTripMs / 2 });
-  }
-}
 
 async function commits(context: SuiteContext, way: SqlWay, delays: Delays): Promise<SuiteOutcome> {
   await prepareWorkload(WORKLOAD, way);
@@ -126,10 +103,7 @@ interface TransactionStanding extends Standing {
 
 async function transactions(context: SuiteContext, ours: Measured, delays: Delays): Promise<SuiteOutcome> {
   delays.set(0);
-  const peer =
-    context.peers === 'none'
-      ? null
-      : await postgresWay(context, async (port, lasting) => (await delays.before([port], lasting))[0]!);
+  const peer = context.peers === 'none' ? null : await postgresWay(context, { delays, nearStandbys: 0 });
   if (peer !== null) {
     context.say(`Loading data (${peer.name})…`);
     await prepareWorkload(TRANSACTIONS, peer);

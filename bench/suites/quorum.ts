@@ -24,10 +24,12 @@ import { floorContender } from '../floor/floor.ts';
 import { openPutPeers, openSqlPeers } from '../peers/open.ts';
 import { metric } from '../report.ts';
 import type { LoadSettings, Suite, SuiteContext, SuiteOutcome, Table } from '../suite.ts';
-import { ratio, type Target } from '../target.ts';
+import { atMost, ratio, type Target } from '../target.ts';
 import { openWays, WAYS } from '../ways/open.ts';
 import { updates } from '../workloads/update.ts';
 import { prepareWorkload, workloadContender } from '../workloads/workload.ts';
+import { Delays } from '../zones/delays.ts';
+import { NEAR_COPIES, withDistantZones } from '../zones/distant-zones.ts';
 
 /** The number of clients in the throughput targets. */
 const MANY_CLIENTS = 64;
@@ -44,14 +46,16 @@ const SHORT_NOTE = 'This was a short run. --full runs longer, with more clients,
 export const quorum: Suite = {
   name: 'quorum',
   about: "Tidemark's write-quorum latency: one-row commits, each synced to disk on four of six storage nodes",
-  run: async (context) => {
-    const { shortLoad, isQuick, say } = context;
+  run: async (given) => {
+    const { shortLoad, isQuick, zoneDelayMs, say } = given;
     const deadlineMs = shortLoad?.isTimeLimited === true ? performance.now() + ROUNDS_END_MS : Infinity;
     const isFull = !isQuick && shortLoad === null;
-    const load = shortLoad ?? context.load;
+    const load = shortLoad ?? given.load;
     const clients = load.clients ?? (isFull ? [1, 8, 32, 64, 256] : [1, 8, 64]);
     say(`Starting the cluster${deadlineMs < Infinity ? '; the whole run takes less than a minute' : ''}…`);
-    const contenders = await openContenders(context, isFull);
+    const delays = zoneDelayMs > 0 ? new Delays(zoneDelayMs) : undefined;
+    const context = delays === undefined ? given : await withDistantZones(given, delays);
+    const contenders = await openContenders(context, isFull, delays);
     if (shortLoad !== null) await warmUpBriefly(contenders, load, say);
     const { own } = await context.cluster();
     const hasBreakdown = own !== null && !isQuick;
@@ -59,7 +63,8 @@ export const quorum: Suite = {
     const standings = await contest({ contenders, clients, load, say, deadlineMs, afterwardsMs });
 
     // The members of etcd and dqlite exchange messages all the time, so they start after the others' turns.
-    const putPeers = shortLoad === null || context.peers === 'install' ? await openPutPeers(context) : [];
+    const hasPutPeers = delays === undefined && (shortLoad === null || context.peers === 'install');
+    const putPeers = hasPutPeers ? await openPutPeers(context) : [];
     const puts =
       putPeers.length === 0
         ? []
@@ -73,7 +78,7 @@ export const quorum: Suite = {
 
     const [throughput, ...latencies] = standingsCharts('commits', standings);
     const measured: SuiteOutcome = {
-      tables: [latencyTable(standings, shortLoad !== null), ...putTables(puts, putPeers)],
+      tables: [latencyTable(standings, context), ...putTables(puts, putPeers)],
       charts: [...latencies, throughput!],
       targets: [],
       results: { standings, puts },
@@ -86,14 +91,22 @@ export const quorum: Suite = {
       context.found(measured);
       throw error;
     }
-    return { tables: [], targets: targets(standings, puts), results: {} };
+    return {
+      tables: [],
+      targets: delays === undefined ? targets(standings, puts) : distantTargets(standings, zoneDelayMs),
+      results: {},
+    };
   },
 };
 
-async function openContenders(context: SuiteContext, isFull: boolean): Promise<readonly Contender[]> {
-  const floor = await floorContender(context);
+async function openContenders(
+  context: SuiteContext,
+  isFull: boolean,
+  delays: Delays | undefined,
+): Promise<readonly Contender[]> {
+  const floor = await floorContender(context, delays);
   const ways = await openWays(context, isFull ? WAYS : ['in process', 'WebSocket']);
-  const peers = await openSqlPeers(context);
+  const peers = await openSqlPeers(context, delays && { delays, nearStandbys: NEAR_COPIES - 1 });
   const workload = updates('bench_quorum', 10_000);
   for (const way of [...ways, ...peers]) await prepareWorkload(workload, way);
   return [...[...ways, ...peers].map((way) => workloadContender(workload, way)), floor];
@@ -113,7 +126,7 @@ async function warmUpBriefly(
   }
 }
 
-function latencyTable(standings: readonly Standing[], isShort: boolean): Table {
+function latencyTable(standings: readonly Standing[], { shortLoad, zoneDelayMs }: SuiteContext): Table {
   const rows = standings.map((standing) => {
     const { p50, p99, p999 } = latencyCells(standing);
     const { contender, clients, median, pooled } = standing;
@@ -128,7 +141,10 @@ function latencyTable(standings: readonly Standing[], isShort: boolean): Table {
       BASELINE_NOTE,
       ...(standings.some(({ contender }) => contender === 'PostgreSQL') ? [POSTGRES_NOTE] : []),
       ...(hasRoughMetric(rows) ? [ROUGH_NOTE] : []),
-      ...(isShort ? [SHORT_NOTE] : []),
+      ...(zoneDelayMs > 0
+        ? [`Four of each system's six copies are in other zones, a round trip of ${zoneDelayMs} ms away.`]
+        : []),
+      ...(shortLoad === null ? [] : [SHORT_NOTE]),
     ].join('\n'),
   };
 }
@@ -137,6 +153,13 @@ function putTables(puts: readonly Standing[], peers: readonly Contender[]): read
   if (puts.length === 0) return [];
   const table = standingsTable('One-row updates compared with key-value puts', 'commits', puts);
   return [withNotes(table, ...peers.flatMap((peer) => peer.note?.() ?? []))];
+}
+
+/** PostgreSQL's clients use a socket, so they are compared with those over WebSocket. */
+function distantTargets(standings: readonly Standing[], zoneDelayMs: number): readonly Target[] {
+  const p50 = (name: string) => findStanding(standings, name, 1)?.p50Ms || null;
+  const name = `commit p50 at 1 client over WebSocket with zones ${zoneDelayMs} ms apart, relative to PostgreSQL`;
+  return [atMost(name, 1.5, '×', ratio(p50('WebSocket'), p50('PostgreSQL')))];
 }
 
 function targets(standings: readonly Standing[], puts: readonly Standing[]): readonly Target[] {

@@ -1,12 +1,14 @@
 /**
- * Scans a table right after a restart of the compute node, so that every page comes from the storage nodes,
- * and then again with a warm cache.
+ * Measures reads that the page cache cannot serve: a scan right after a restart of the compute node, reports on a
+ * large volume, and one-row statements on data that exceeds the cache.
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import { WsConnection } from '../drivers/ws.ts';
 import { median } from '../contest.ts';
 import { ownCluster } from '../own-cluster.ts';
-import type { Suite } from '../suite.ts';
+import { measureBeyondCache } from '../scan/beyond-cache.ts';
+import { measureQueries } from '../scan/queries.ts';
+import type { Suite, SuiteContext, SuiteOutcome } from '../suite.ts';
 import { WsClient } from '../ways/ws.ts';
 import { fillTable } from '../workloads/rows.ts';
 
@@ -22,44 +24,52 @@ interface ScanRound {
 
 export const scan: Suite = {
   name: 'scan',
-  about: 'a full scan, cold (right after a restart of the compute node) and warm',
+  about:
+    'reads from storage: a cold scan, reports on 1 GB beside plain SQLite, and one-row statements beside PostgreSQL',
   run: async (context) => {
-    const { target, own } = await ownCluster(context, 'a cold scan needs a compute node that it can restart');
-    const rows = context.isQuick ? QUICK_ROWS : FULL_ROWS;
-    const megabytes = (rows * ROW_CHARS) / 1_000_000;
-    context.say(`Loading ${megabytes} MB…`);
-    const loader = new WsClient(await WsConnection.open(target));
-    await fillTable(loader, TABLE, rows, ROW_CHARS);
-    loader.close();
-    const rounds: ScanRound[] = [];
-    for (let round = 0; round < context.load.rounds; round++) {
-      context.say(`Scan, round ${round + 1} of ${context.load.rounds}…`);
-      await own.restartCompute();
-      const reader = await WsConnection.open(target);
-      rounds.push({
-        coldSeconds: await scanOnce(reader, rows),
-        warmSeconds: await scanOnce(reader, rows),
-      });
-      reader.close();
-    }
-    const cold = megabytes / median(rounds.map(({ coldSeconds }) => coldSeconds));
-    const warm = megabytes / median(rounds.map(({ warmSeconds }) => warmSeconds));
-    return {
-      tables: [
-        {
-          title: `Scan of ${megabytes} MB, median of ${rounds.length}`,
-          head: ['', 'MB/s'],
-          rows: [
-            ['cold', cold.toFixed(1)],
-            ['warm', warm.toFixed(1)],
-          ],
-        },
-      ],
-      targets: [{ name: 'cold scan', wanted: 40, is: 'at-least', unit: 'MB/s', found: cold }],
-      results: rounds,
-    };
+    context.found(await measureScan(context));
+    context.found(await measureQueries(context));
+    if (!context.isQuick) await measureBeyondCache(context);
+    return { tables: [], targets: [], results: {} };
   },
 };
+
+async function measureScan(context: SuiteContext): Promise<SuiteOutcome> {
+  const { target, own } = await ownCluster(context, 'a cold scan needs a compute node that it can restart');
+  const rows = context.isQuick ? QUICK_ROWS : FULL_ROWS;
+  const megabytes = (rows * ROW_CHARS) / 1_000_000;
+  context.say(`Loading ${megabytes} MB…`);
+  const loader = new WsClient(await WsConnection.open(target));
+  await fillTable(loader, TABLE, rows, ROW_CHARS);
+  loader.close();
+  const rounds: ScanRound[] = [];
+  for (let round = 0; round < context.load.rounds; round++) {
+    context.say(`Scan, round ${round + 1} of ${context.load.rounds}…`);
+    await own.restartCompute();
+    const reader = await WsConnection.open(target);
+    rounds.push({
+      coldSeconds: await scanOnce(reader, rows),
+      warmSeconds: await scanOnce(reader, rows),
+    });
+    reader.close();
+  }
+  const cold = megabytes / median(rounds.map(({ coldSeconds }) => coldSeconds));
+  const warm = megabytes / median(rounds.map(({ warmSeconds }) => warmSeconds));
+  return {
+    tables: [
+      {
+        title: `Scan of ${megabytes} MB, median of ${rounds.length}`,
+        head: ['', 'MB/s'],
+        rows: [
+          ['cold', cold.toFixed(1)],
+          ['warm', warm.toFixed(1)],
+        ],
+      },
+    ],
+    targets: [{ name: 'cold scan', wanted: 40, is: 'at-least', unit: 'MB/s', found: cold }],
+    results: { rounds },
+  };
+}
 
 /** Returns the duration of the scan in seconds. */
 async function scanOnce(connection: WsConnection, rows: number): Promise<number> {

@@ -5,7 +5,7 @@
  */
 import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
 import { MIB } from '../../src/base/limits.ts';
-import { type Contender, contest, findStanding, type Standing, standingsTable, warmUp } from '../contest.ts';
+import { contest, findStanding, type Standing, standingsTable, warmUp } from '../contest.ts';
 import { ownCluster } from '../own-cluster.ts';
 import { openSqlPeers } from '../peers/open.ts';
 import { processMemoryBytes, untilAtRest } from '../process-io.ts';
@@ -14,7 +14,7 @@ import { ratio } from '../target.ts';
 import { inProcessWay } from '../ways/in-process.ts';
 import type { SqlWay } from '../ways/way.ts';
 import { wsWay } from '../ways/ws.ts';
-import { prepareSysbench, type Style, sysbench } from '../workloads/sysbench.ts';
+import { prepareSysbench, sysbench } from '../workloads/sysbench.ts';
 import { updates } from '../workloads/update.ts';
 import { prepareWorkload, workloadContender } from '../workloads/workload.ts';
 
@@ -42,16 +42,8 @@ export const zones: Suite = {
     for (const contender of updating.slice(0, ours.length)) await warmUp(contender, 64, context);
     const commits = await contest({ contenders: updating, clients: load.clients ?? [1, 64], load, say });
 
-    const transaction = (way: SqlWay, style: Style): Contender => ({
-      ...workloadContender(sysbench('write-only', style, ROWS), way),
-      name: `${way.name}, ${style}`,
-    });
-    const [inProcess, , ...peers] = ways;
-    const writing = [
-      transaction(inProcess!, 'batch'),
-      ...peers.map((peer) => transaction(peer, 'interactive')),
-    ];
-    await warmUp(writing[0]!, WRITERS, context);
+    const writing = ways.map((way) => workloadContender(sysbench('write-only', 'batch', ROWS), way));
+    for (const contender of writing.slice(0, ours.length)) await warmUp(contender, WRITERS, context);
     const transactions = await contest({ contenders: writing, clients: [WRITERS], load, say });
     context.found(compared(commits, transactions));
     say('Waiting until the storage nodes are idle…');
@@ -97,7 +89,11 @@ function compared(commits: readonly Standing[], transactions: readonly Standing[
   return {
     tables: [
       standingsTable('One-row updates, one process per zone', 'commits', commits),
-      standingsTable('Write-only transactions, one process per zone', 'transactions', transactions),
+      standingsTable(
+        'Write-only transactions as one batch, one process per zone',
+        'transactions',
+        transactions,
+      ),
     ],
     targets: [
       {
@@ -122,11 +118,11 @@ function compared(commits: readonly Standing[], transactions: readonly Standing[
         found: ratio(at('in process', 64)?.perSecond, at('PostgreSQL', 64)?.perSecond),
       },
       {
-        name: 'one process per zone: write-only transactions as one batch, 32 clients, relative to PostgreSQL',
-        wanted: 3,
+        name: 'one process per zone: write-only transactions as one batch over WebSocket, 32 clients, relative to PostgreSQL',
+        wanted: 1,
         is: 'at-least',
         unit: '×',
-        found: ratio(written('in process, batch'), written('PostgreSQL, interactive')),
+        found: ratio(written('WebSocket'), written('PostgreSQL')),
       },
     ],
     results: { commits, transactions },

@@ -6,7 +6,7 @@ import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { loadSuites, SUITE_NAMES } from '../../bench/registry.ts';
 import type { BenchHost, StartedCluster } from '../../bench/stage.ts';
-import type { ClusterOptions, LoadSettings, ShortLoad, SuiteContext } from '../../bench/suite.ts';
+import type { ClusterOptions, LoadSettings, ShortLoad, Suite, SuiteContext } from '../../bench/suite.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { parseTarget } from '../client/target.ts';
 import type { CliContext } from '../terminal/context.ts';
@@ -25,6 +25,7 @@ interface BenchFlags {
   readonly rounds?: string;
   readonly clients?: string;
   readonly storageProcesses?: string;
+  readonly zoneDelay?: string;
   readonly url?: string;
   readonly authToken?: string;
   readonly json?: string;
@@ -35,6 +36,8 @@ interface BenchFlags {
 }
 
 const MIN_SECONDS = 0.05;
+/** A lease must survive several round trips. */
+const MAX_ZONE_DELAY_MS = 50;
 const QUICK: Defaults = { durationMs: 1_000, warmUpMs: 300, rounds: 3 };
 const SHORT: Defaults = { durationMs: 600, warmUpMs: 100, rounds: 3 };
 const FULL: Defaults = { durationMs: 5_000, warmUpMs: 1_000, rounds: 3 };
@@ -56,6 +59,7 @@ export function addBenchCommand(program: Command, context: CliContext): void {
       '--storage-processes <N>',
       'as for `tidemark up`; default: 6, because some suites stop single nodes',
     )
+    .option('--zone-delay <MS>', 'round trip between zones, such as 1, for every system (quorum suite)')
     .option('--url <URL>', 'measure this compute node instead')
     .option('--auth-token <TOKEN>', 'token for --url (TIDEMARK_AUTH_TOKEN)')
     .option(
@@ -76,6 +80,7 @@ async function runBench(names: readonly string[], flags: BenchFlags, context: Cl
   }
   const only = (flags.only ?? '').split(',').filter((name) => name !== '');
   const suites = await loadSuites([...names, ...only], flags.quick === true);
+  const zoneDelayMs = flags.zoneDelay === undefined ? 0 : zoneDelay(flags.zoneDelay, suites);
   const [{ runSuites }, { hasFailure, hasShortfall, saveReport }] = await Promise.all([
     import('../../bench/runner.ts'),
     import('../../bench/report.ts'),
@@ -95,6 +100,7 @@ async function runBench(names: readonly string[], flags: BenchFlags, context: Cl
       shortLoad: shortLoad(flags),
       peers: peersOf(flags.peers),
       beside: flags.beside === undefined ? null : resolve(flags.beside),
+      zoneDelayMs,
       command: ['tidemark', ...process.argv.slice(2)].join(' '),
       write: (text) => void context.stdout.write(text),
       // Progress goes to stderr, because stdout carries the report.
@@ -146,6 +152,7 @@ class CommandHost implements BenchHost {
         withoutCompute: options.withoutCompute === true,
         computeNodes: options.computeNodes,
         computeArgs: options.computeArgs ?? [],
+        routeTo: options.routeTo,
         onEvent: (event) => {
           // A process that dies during a measurement distorts the results, so the user is warned.
           if (event.kind === 'died') {
@@ -185,6 +192,20 @@ class CommandHost implements BenchHost {
 function peersOf(text: string): SuiteContext['peers'] {
   if (text === 'none' || text === 'present' || text === 'install') return text;
   throw new TidemarkError('BAD_REQUEST', `--peers: "${text}" is not one of none, present, install`);
+}
+
+function zoneDelay(text: string, suites: readonly Suite[]): number {
+  const value = Number(text);
+  if (text.trim() === '' || !(value >= 0 && value <= MAX_ZONE_DELAY_MS)) {
+    throw new TidemarkError(
+      'BAD_REQUEST',
+      `--zone-delay: "${text}" is not a number of milliseconds from 0 to ${MAX_ZONE_DELAY_MS}`,
+    );
+  }
+  if (suites.every(({ name }) => name === 'quorum')) return value;
+  throw new TidemarkError('BAD_REQUEST', '--zone-delay applies only to the suite quorum', {
+    nextStep: `Run \`tidemark bench quorum --zone-delay ${text}\`.`,
+  });
 }
 
 function pidOf(cluster: LocalCluster, name: string): number {

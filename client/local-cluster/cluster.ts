@@ -47,6 +47,8 @@ export interface LocalClusterOptions {
   readonly env: Readonly<Record<string, string | undefined>>;
   /** Additional flags for the compute nodes. */
   readonly computeArgs?: readonly string[];
+  /** Returns other addresses at which the compute nodes reach the storage nodes, such as those of a proxy. */
+  readonly routeTo?: ((nodes: readonly ClusterNode[]) => Promise<readonly ClusterNode[]>) | undefined;
   /** True to start only storage nodes, because the caller runs its own compute node. */
   readonly withoutCompute?: boolean;
   /** True if the cluster serves the applications that share this directory (keeper.ts). */
@@ -77,6 +79,8 @@ export class LocalCluster {
   readonly #options: LocalClusterOptions;
   readonly #lock: DirectoryLock;
   readonly #storage: readonly Supervisor[];
+  /** The storage nodes as the compute nodes reach them. */
+  #routed: readonly ClusterNode[] | undefined;
   #hasStarted = false;
   readonly #compute: ComputeProcess[] = [];
   #isStopped = false;
@@ -190,6 +194,8 @@ export class LocalCluster {
   }
 
   async #startAll(): Promise<void> {
+    const { routeTo } = this.#options;
+    if (routeTo !== undefined) this.#routed = await routeTo(this.nodes);
     const storage = this.#startStorage();
     // The compute nodes are spawned now, so that they load their code while the storage nodes start.
     const compute = Promise.all(
@@ -265,7 +271,7 @@ export class LocalCluster {
       `--compute-id=compute${suffix}`,
       `--host=${this.#options.host}`,
       `--port=${port}`,
-      `--nodes=${formatNodeList(this.nodes)}`,
+      `--nodes=${formatNodeList(this.#routed ?? this.nodes)}`,
       // All processes of a local cluster run this release.
       '--auto-upgrade=yes',
       ...(this.#options.computeArgs ?? []),

@@ -1,0 +1,125 @@
+/** Runs reports on a volume that is much larger than the page cache, beside plain SQLite on the same file. */
+import { rmSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
+import { MIB } from '../../src/base/limits.ts';
+import { median } from '../contest.ts';
+import { AdminDriver } from '../drivers/admin.ts';
+import { WsConnection } from '../drivers/ws.ts';
+import { openPlain, type PlainDatabase } from '../large/plain-sqlite.ts';
+import { restartStorage } from '../large/restart.ts';
+import { ownCluster } from '../own-cluster.ts';
+import type { SuiteContext, SuiteOutcome } from '../suite.ts';
+import { atMost, ratio } from '../target.ts';
+
+const FULL = { events: 8_000_000, cacheBytes: 64 * MIB };
+const QUICK = { events: 800_000, cacheBytes: 8 * MIB };
+const EVENTS_PER_CUSTOMER = 40;
+const VOLUME = 'scanned';
+
+/** Each query returns one text, which both systems must agree on. `most` is the target, relative to SQLite. */
+const QUERIES = [
+  { name: 'count(*)', most: 5, sql: "SELECT count(*) || '' FROM event NOT INDEXED" },
+  {
+    name: 'GROUP BY with 12 values',
+    most: 3,
+    sql: 'SELECT group_concat(total) FROM (SELECT sum(amount) AS total FROM event GROUP BY kind)',
+  },
+  {
+    name: 'join with a sum by country',
+    most: 2,
+    sql: `SELECT group_concat(total) FROM (SELECT sum(amount) AS total
+          FROM event CROSS JOIN customer ON customer.id = event.customer GROUP BY country)`,
+  },
+  {
+    name: 'index range of 20,000 scattered rows',
+    most: null,
+    sql: `SELECT sum(amount) || '' FROM event INDEXED BY event_customer WHERE customer BETWEEN 1001 AND 1500`,
+  },
+] as const;
+
+export async function measureQueries(context: SuiteContext): Promise<SuiteOutcome> {
+  const { events, cacheBytes } = context.isQuick ? QUICK : FULL;
+  const { own, target } = await ownCluster(context, 'this suite cannot restart a cluster at --url', {
+    isApart: true,
+    storageProcesses: DEFAULT_STORAGE_PROCESSES,
+    computeArgs: [`--page-cache-bytes=${cacheBytes}`, `--temp-dir=${context.scratch}`],
+  });
+  const path = join(context.scratch, `${VOLUME}.sqlite`);
+  context.say(`Writing a file with ${events.toLocaleString('en')} events…`);
+  const plain = await openPlain(path);
+  context.closeLater(() => {
+    plain.close();
+    rmSync(path);
+  });
+  fill(plain, events);
+  context.say('Importing it…');
+  const admin = new AdminDriver(target);
+  await admin.importFile(VOLUME, path).finally(() => admin.close());
+
+  context.say('Restarting the cluster…');
+  await restartStorage(own);
+  await own.restartCompute();
+  const client = await WsConnection.open({ ...target, volume: VOLUME });
+  context.closeLater(() => client.close());
+  const timings = QUERIES.map((query) => ({ ...query, oursMs: [] as number[], plainMs: [] as number[] }));
+  for (let round = 0; round < context.load.rounds; round += 1) {
+    for (const { name, sql, oursMs, plainMs } of timings) {
+      context.say(`Round ${round + 1} of ${context.load.rounds}: ${name}…`);
+      const startMs = performance.now();
+      const found = (await client.execute(sql))[0]?.[0]?.value;
+      const middleMs = performance.now();
+      const [expected] = Object.values(plain.prepare(sql).get() ?? {});
+      oursMs.push(middleMs - startMs);
+      plainMs.push(performance.now() - middleMs);
+      if (found !== expected) throw new Error(`${name} gave ${found}, and ${expected} in plain SQLite`);
+    }
+  }
+  return outcomeOf(timings, statSync(path).size, cacheBytes);
+}
+
+function fill(db: PlainDatabase, events: number): void {
+  const customers = events / EVENTS_PER_CUSTOMER;
+  const series = (count: number): string =>
+    `WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT ${count})`;
+  db.exec(`PRAGMA page_size = 4096;
+    CREATE TABLE customer (id INTEGER PRIMARY KEY, name TEXT NOT NULL, country TEXT NOT NULL);
+    CREATE TABLE event (id INTEGER PRIMARY KEY, customer INTEGER NOT NULL, kind TEXT NOT NULL,
+      amount INTEGER NOT NULL, code TEXT NOT NULL, note TEXT);
+    ${series(customers)} INSERT INTO customer SELECT i, 'Customer ' || i, 'country ' || (i % 40) FROM n;
+    ${series(events)} INSERT INTO event SELECT i, 1 + abs(random() % ${customers}), 'kind ' || (i % 12), i % 1000,
+      hex(randomblob(16)), printf('%.40c%015d', 'n', i * 7919) FROM n;
+    CREATE INDEX event_customer ON event (customer)`);
+}
+
+interface Timing {
+  readonly name: string;
+  readonly most: number | null;
+  readonly oursMs: readonly number[];
+  readonly plainMs: readonly number[];
+}
+
+function outcomeOf(timings: readonly Timing[], sizeBytes: number, cacheBytes: number): SuiteOutcome {
+  const seconds = (ms = Number.NaN): string => (ms / 1_000).toFixed(2);
+  // The first query of the first round is the one that meets a cluster which has just started.
+  const judgedMs = ({ oursMs }: Timing, index: number) => (index === 0 ? oursMs[0] : median(oursMs));
+  return {
+    tables: [
+      {
+        title: `Queries on ${(sizeBytes / 1e6).toFixed(0)} MB, with a page cache of ${cacheBytes / MIB} MiB`,
+        head: ['', 'SQLite, s', 'Tidemark, s', 'first round, s'],
+        rows: timings.map(({ name, oursMs, plainMs }) => [
+          name,
+          ...[median(plainMs), median(oursMs), oursMs[0]].map(seconds),
+        ]),
+        note: "The first round follows a restart of the whole cluster. Every result equals plain SQLite's.",
+      },
+    ],
+    targets: timings.flatMap((timing, i) => {
+      const name = `${timing.name}${i === 0 ? ' right after a start' : ''}, relative to plain SQLite`;
+      const found = ratio(judgedMs(timing, i), median(timing.plainMs));
+      return timing.most === null ? [] : [atMost(name, timing.most, '×', found)];
+    }),
+    results: { queries: timings.map(({ name, oursMs, plainMs }) => ({ name, oursMs, plainMs })) },
+  };
+}

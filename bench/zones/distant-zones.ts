@@ -1,0 +1,26 @@
+/**
+ * Spreads each system's six copies over three zones, for --zone-delay. The writer shares its zone with two copies,
+ * and the other four are a round trip away. A quorum of four therefore needs two of those.
+ */
+import type { ClusterNode } from '../../src/register/values.ts';
+import { ownCluster } from '../own-cluster.ts';
+import type { SuiteContext } from '../suite.ts';
+import type { Delays } from './delays.ts';
+
+export const NEAR_COPIES = 2;
+
+/** Returns a context whose cluster has distant zones. It shares nothing with other suites. */
+export async function withDistantZones(context: SuiteContext, delays: Delays): Promise<SuiteContext> {
+  let nodes: readonly ClusterNode[] = [];
+  const { own, target } = await ownCluster(context, '--zone-delay works only with local storage nodes', {
+    isApart: true,
+    routeTo: async (direct) => {
+      const isNear = ({ az }: ClusterNode): boolean => az === direct[0]?.az;
+      const distant = direct.filter((node) => !isNear(node));
+      nodes = [...direct.filter(isNear), ...(await delays.beforeNodes(distant, context))];
+      return nodes;
+    },
+  });
+  const cluster = { target, own: { ...own, nodes } };
+  return { ...context, cluster: async () => cluster, keep: (_name, make) => make(context) };
+}
