@@ -18,8 +18,7 @@ afterEach(async () => {
   await Promise.all(opened.splice(0).map((engine) => engine.close()));
 });
 
-async function open(maxReaders = Number.POSITIVE_INFINITY) {
-  const volume = new MemoryVolume();
+async function open(maxReaders = Number.POSITIVE_INFINITY, volume = new MemoryVolume()) {
   let readers = 0;
   const takeReader = (): Worker | null => {
     readers += 1;
@@ -83,6 +82,28 @@ describe('long reads', () => {
     await ended;
     await query(a, 'INSERT INTO t VALUES (2)');
     expect(await query(b, 'SELECT count(*) FROM t')).toEqual([[2n]]);
+  });
+
+  it('run beside a DROP TABLE, which SQLite does in one instruction', async () => {
+    const first = await open();
+    const loader = await first.connect();
+    await query(loader, 'CREATE TABLE t AS SELECT 1 AS v');
+    await query(
+      loader,
+      'CREATE TABLE big AS WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n LIMIT 8000) SELECT zeroblob(3000) FROM n',
+    );
+    await first.engine.close();
+    const { volume, connect } = await open(Number.POSITIVE_INFINITY, first.volume);
+    const [a, b] = [await connect(), await connect()];
+    await query(b, 'SELECT v FROM t');
+    volume.pagesRead = 0;
+    volume.readDelayMs = 500;
+    const dropping = query(a, 'DROP TABLE big');
+    await expect.poll(() => volume.pagesRead).toBeGreaterThan(0);
+    expect(await query(b, 'SELECT v, (SELECT count(*) FROM sqlite_schema) FROM t')).toEqual([[1n, 2n]]);
+    expect(volume.pagesRead).toBeLessThan(8_000);
+    volume.readDelayMs = 0;
+    await dropping;
   });
 
   it('see what their transaction sees, whatever others write', async () => {

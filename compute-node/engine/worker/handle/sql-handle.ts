@@ -40,6 +40,8 @@ import { type ScriptStep, StatementPreparer } from './statement-preparer.ts';
 const ROW = 100;
 const DONE = 101;
 const CODE_INTERRUPT = 9;
+/** A statement checks for other clients after this many page reads and writes. */
+const TRANSFERS_PER_CHECK = 32;
 
 export interface HandleEnvironment extends ConnectionSetup {
   readonly view: VolumeView;
@@ -92,6 +94,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   /** The number of redo records that the current client has written. */
   #writtenRecords = 0;
   #isStepping = false;
+  #transfers = 0;
   #isRollingBack = false;
 
   private constructor(env: HandleEnvironment, id: number, { readonly, role }: HandleKind) {
@@ -435,6 +438,15 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     // Outside a step, SQLite may be using memory that other connections' statements also use.
     if (this.#isStepping) this.#user?.duringStep();
     return 0;
+  }
+
+  /**
+   * DROP TABLE, and the copy that ends a VACUUM, visit every page in a single instruction, during which SQLite
+   * calls no progress handler.
+   */
+  beforeTransfer(): void {
+    this.#transfers = (this.#transfers + 1) % TRANSFERS_PER_CHECK;
+    if (this.#transfers === 0 && this.#isStepping) this.#user?.duringStep();
   }
 
   /** The authorizer. A non-zero result makes the prepare fail. */

@@ -39,6 +39,8 @@ export interface VfsClient {
   readonly file: VolumeFile;
   /** Records the cause of the error code that SQLite is about to report. */
   noteFailure(error: TidemarkError): void;
+  /** Called before each read and write of the volume file. It may call into SQLite on other connections. */
+  beforeTransfer(): void;
   /** Answers a PRAGMA, or returns null to let SQLite handle it. */
   pragma(name: string, argument: string | null): PragmaResult | null;
 }
@@ -168,15 +170,18 @@ export function installVfs(
     xRead: (file: Pointer, into: Pointer, length: number, offset: bigint): number =>
       guarded(file, IOERR_READ, () => {
         const client = volumes.get(file);
-        // The view stays valid: nothing here calls into SQLite, so the heap cannot grow.
+        client?.beforeTransfer();
+        // The view stays valid: nothing from here on calls into SQLite, so the heap cannot grow.
         const target = lib.bytes(into, length);
         const complete = (client?.file ?? plainFile(file)).read(target, Number(offset));
         return complete ? OK : IOERR_SHORT_READ;
       }),
     xWrite: (file: Pointer, from: Pointer, length: number, offset: bigint): number =>
       guarded(file, IOERR_WRITE, () => {
+        const client = volumes.get(file);
+        client?.beforeTransfer();
         const bytes = lib.bytes(from, length);
-        (volumes.get(file)?.file ?? plainFile(file)).write(bytes, Number(offset));
+        (client?.file ?? plainFile(file)).write(bytes, Number(offset));
         return OK;
       }),
     xTruncate: (file: Pointer, size: bigint): number =>
