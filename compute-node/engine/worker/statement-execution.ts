@@ -187,16 +187,23 @@ export class StatementExecution {
     }
   }
 
-  /** Waits for the transaction's turn at a contended statement, and moves it to the newest state. */
+  /** Waits for a turn at a contended statement, for at most the busy timeout, and moves the transaction to the newest state. */
   *#takeTurn(request: Statement, handle: SqlHandle, transcript: Transcript): Work {
     const { concurrency } = this.#env;
     const startMs = this.#env.nowMs();
     this.meter ??= new UseMeter(handle.file.taken);
-    yield* concurrency.contention.awaitTurn(transcript, request, {
-      timeSlice: this.#timeSlice,
-      wake: () => this.#env.wake(this.#connection),
-      patienceMs: handle.settings.busyTimeoutMs,
-    });
+    const { contention } = concurrency;
+    const deadlineMs = startMs + handle.settings.busyTimeoutMs;
+    contention.askForTurn(transcript, request, () => this.#env.wake(this.#connection));
+    try {
+      for (;;) {
+        const untilMs = contention.waitsUntilMs(transcript);
+        if (untilMs === null || this.#env.nowMs() >= deadlineMs) break;
+        yield* this.#timeSlice.wait(Math.min(untilMs, deadlineMs));
+      }
+    } finally {
+      contention.stopWaiting(transcript);
+    }
     this.meter.lockMs = this.#env.nowMs() - startMs;
     if (!isStale(handle)) return;
     this.#timeSlice.startClock(false);

@@ -10,9 +10,6 @@
  *    overtaken, and its later changes would have no earlier run to be compared with (overtaking.ts).
  */
 import type { SqlValue, Statement } from '../../api.ts';
-import type { Work } from '../scheduler.ts';
-import type { TimeSlice } from '../time-slice.ts';
-import { WriterLock } from '../writer-lock.ts';
 import type { Transcript } from './transcript.ts';
 
 /** A statement is contended for this long after its last conflict. */
@@ -24,15 +21,20 @@ const MAX_SQL_CHARS = 4_096;
 
 interface Claim {
   readonly key: string;
-  readonly queue: WriterLock<Claim>;
   readonly wake: () => void;
+}
+
+/** The claims for one statement and its arguments. The first has had its turn since `sinceMs`. */
+interface Queue {
+  readonly claims: Claim[];
+  sinceMs: number;
 }
 
 export class Contention {
   readonly #nowMs: () => number;
   /** Maps SQL texts to the time of their last conflict, oldest first. */
   readonly #contended = new Map<string, number>();
-  readonly #queues = new Map<string, WriterLock<Claim>>();
+  readonly #queues = new Map<string, Queue>();
   readonly #claims = new Map<Transcript, Claim>();
 
   constructor(nowMs: () => number) {
@@ -58,40 +60,45 @@ export class Contention {
     );
   }
 
-  /** Waits for the transaction's turn. After `patienceMs`, the transaction goes on without one. */
-  *awaitTurn(
-    transcript: Transcript,
-    request: Statement,
-    { timeSlice, wake, patienceMs }: { timeSlice: TimeSlice; wake: () => void; patienceMs: number },
-  ): Work {
-    const key = keyOf(request);
-    const queue = this.#queues.get(key) ?? new WriterLock<Claim>((next) => next.wake());
-    const claim = { key, queue, wake };
-    this.#queues.set(key, queue);
+  /** Queues the transaction. `wake` is called when its turn comes. */
+  askForTurn(transcript: Transcript, request: Statement, wake: () => void): void {
+    const claim = { key: keyOf(request), wake };
+    const queue = this.#queues.get(claim.key) ?? { claims: [], sinceMs: this.#nowMs() };
+    queue.claims.push(claim);
+    this.#queues.set(claim.key, queue);
     this.#claims.set(transcript, claim);
-    const deadlineMs = this.#nowMs() + patienceMs;
-    try {
-      for (let nowMs = this.#nowMs(); !queue.acquire(claim, nowMs); nowMs = this.#nowMs()) {
-        if (nowMs >= queue.sinceMs + TURN_MS) queue.release(queue.owner as Claim, nowMs);
-        else if (nowMs >= deadlineMs) return;
-        else yield* timeSlice.wait(Math.min(deadlineMs, queue.sinceMs + TURN_MS));
-      }
-    } finally {
-      if (queue.owner !== claim) this.#leave(claim);
-    }
+  }
+
+  /** Returns the time at which the current turn ends, or null if the transaction need not wait. */
+  waitsUntilMs(transcript: Transcript): number | null {
+    const claim = this.#claims.get(transcript);
+    const queue = claim && this.#queues.get(claim.key);
+    if (claim === undefined || queue === undefined) return null;
+    const isWaiting = (): boolean => queue.claims.indexOf(claim) > 0;
+    if (isWaiting() && this.#nowMs() >= queue.sinceMs + TURN_MS) this.#leave(queue.claims[0]);
+    return isWaiting() ? queue.sinceMs + TURN_MS : null;
+  }
+
+  /** Takes the transaction out of its queue, unless it has its turn. */
+  stopWaiting(transcript: Transcript): void {
+    if (this.waitsUntilMs(transcript) !== null) this.#leave(this.#claims.get(transcript));
   }
 
   /** Call it when the transaction ends or takes the writer lock. */
   endTurn(transcript: Transcript): void {
-    const claim = this.#claims.get(transcript);
+    this.#leave(this.#claims.get(transcript));
     this.#claims.delete(transcript);
-    if (claim !== undefined) this.#leave(claim);
   }
 
-  #leave(claim: Claim): void {
-    const { key, queue } = claim;
-    queue.release(claim, this.#nowMs());
-    if (queue.owner === null && this.#queues.get(key) === queue) this.#queues.delete(key);
+  #leave(claim: Claim | undefined): void {
+    const queue = claim && this.#queues.get(claim.key);
+    if (claim === undefined || queue === undefined) return;
+    const at = queue.claims.indexOf(claim);
+    if (at >= 0) queue.claims.splice(at, 1);
+    if (queue.claims.length === 0) this.#queues.delete(claim.key);
+    if (at !== 0) return;
+    queue.sinceMs = this.#nowMs();
+    queue.claims[0]?.wake();
   }
 }
 

@@ -83,6 +83,18 @@ describe('a contended statement', () => {
     expect(h.errorOf(a, 'COMMIT')?.extendedCode).toBe(CONFLICT);
   });
 
+  it('passes the turn over a transaction whose busy timeout has ended its wait', async () => {
+    const { h, a, b, c, next } = await afterConflict();
+    h.ok(b, 'ROLLBACK', 'PRAGMA busy_timeout = 10', 'BEGIN CONCURRENT');
+    next(a);
+    const [impatient, patient] = [next(b), next(c)];
+    h.finish(impatient.run);
+    expect(impatient.result()?.rows).toEqual([[2n]]);
+    expect(patient.result()).toBeUndefined();
+    h.ok(a, 'COMMIT');
+    expect(patient.result()?.rows).toEqual([[3n]]);
+  });
+
   it('leaves a transaction with a reserved rowid on its snapshot, so that being overtaken is noticed', async () => {
     const { h, a, b, next } = await afterConflict();
     const insert = [
