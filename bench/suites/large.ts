@@ -57,6 +57,8 @@ export const large: Suite = {
     const emptyStartMs = await timeRestart(own, early);
     const runs: Sized[] = [];
     for (const bytes of sizes) {
+      // The previous size's volume would keep its page cache.
+      if (runs.length > 0) await own.restartCompute();
       const run = await measure(setting(bytes), bytes);
       context.found(outcomeOf(run));
       runs.push(run);
