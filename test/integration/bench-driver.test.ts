@@ -303,13 +303,26 @@ describe('the harness', () => {
 });
 
 describe('the command', () => {
-  it('exits with code 1 and a message, without a stack trace, when a suite fails', async () => {
-    const main = join(import.meta.dirname, '../../dist/cli/main.js');
-    const { code, output } = await new Promise<{ code: unknown; output: string }>((resolve) => {
-      execFile(process.execPath, [main, 'bench', 'scan', '--url', server.url], (error, stdout, stderr) =>
+  const bench = (...args: string[]) =>
+    new Promise<{ code: unknown; output: string }>((resolve) => {
+      const main = join(import.meta.dirname, '../../dist/cli/main.js');
+      execFile(process.execPath, [main, 'bench', ...args, '--url', server.url], (error, stdout, stderr) =>
         resolve({ code: error?.code, output: stdout + stderr }),
       );
     });
+
+  it.each([
+    [['quorum', '--zone-delay', '1ms'], '"1ms" is not a number of milliseconds from 0 to 50'],
+    [['select', '--zone-delay', '1'], '--zone-delay applies only to the suite quorum'],
+    [['quorum', '--zone-delay', '1'], '--zone-delay works only with local storage nodes'],
+  ])('refuses %j', async (args, message) => {
+    const { code, output } = await bench(...args);
+    expect(code).toBeGreaterThan(0);
+    expect(output).toContain(message);
+  });
+
+  it('exits with code 1 and a message, without a stack trace, when a suite fails', async () => {
+    const { code, output } = await bench('scan');
     expect(code).toBe(1);
     expect(output).toMatch(/FAILED: a cold scan needs .*\. Omit --url/);
     expect(output).not.toMatch(/^\s+at /m);
