@@ -2,9 +2,10 @@
  * Runs statements that rewrite a whole database, beside plain SQLite on a file, and compares their results.
  * Another client reads meanwhile. At the end, a storage node restarts, and the primary is killed in the middle of such a commit.
  */
-import { rmSync } from 'node:fs';
+import { rmSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { TidemarkError } from '../../src/base/errors.ts';
 import { MIB, PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { AdminDriver } from '../drivers/admin.ts';
@@ -21,6 +22,8 @@ const MB = 1e6;
 const QUICK_BYTES = 200 * MB;
 const USUAL_BYTES = 1_000 * MB;
 const FULL_BYTES = 5_000 * MB;
+/** Six copies share one disk, and a commit needs room for its pages on each, uncompressed. */
+const DISK_FACTOR = 15;
 const RETRY_MS = 20;
 /** A short history window keeps the six copies of every version from filling the disk. */
 const SETTINGS = { TIDEMARK_WINDOW_MS: '10000' };
@@ -44,6 +47,7 @@ export const large: Suite = {
   run: async (context) => {
     const isFull = !context.isQuick && context.shortLoad === null;
     const sizes = context.isQuick ? [QUICK_BYTES] : isFull ? [USUAL_BYTES, FULL_BYTES] : [USUAL_BYTES];
+    requireDisk(context.scratch, Math.max(...sizes) * DISK_FACTOR);
     const { own, target } = await largeCluster(context, Math.min(...sizes), SETTINGS);
     const admin = new AdminDriver(target);
     context.closeLater(() => admin.close());
@@ -57,8 +61,11 @@ export const large: Suite = {
     const emptyStartMs = await timeRestart(own, early);
     const runs: Sized[] = [];
     for (const bytes of sizes) {
-      // The previous size's volume would keep its page cache.
-      if (runs.length > 0) await own.restartCompute();
+      if (bytes !== sizes[0]) {
+        // The smaller volume would keep its disk space, and its memory in the compute node.
+        await admin.json('DELETE', `/-/volumes/${setting(USUAL_BYTES).target.volume}`);
+        await own.restartCompute();
+      }
       const run = await measure(setting(bytes), bytes);
       context.found(outcomeOf(run));
       runs.push(run);
@@ -88,6 +95,15 @@ export const large: Suite = {
     };
   },
 };
+
+function requireDisk(directory: string, neededBytes: number): void {
+  const { bavail, bsize } = statfsSync(directory);
+  if (bavail * bsize >= neededBytes) return;
+  const [free, needed] = [bavail * bsize, neededBytes].map((bytes) => (bytes / 1e9).toFixed(0));
+  throw new TidemarkError('DISK_FULL', `this run needs ${needed} GB in ${directory}, which has ${free} GB`, {
+    nextStep: 'Set TMPDIR to a folder on a larger disk, or run a smaller size.',
+  });
+}
 
 async function measure({ context, own, admin, target }: Setting, bytes: number): Promise<Sized> {
   const path = join(context.scratch, `${target.volume}.sqlite`);
