@@ -102,7 +102,7 @@ services:
     environment: &compute-environment
       <<: *tls-environment
       # The size of V8's young generation, in MiB. With thousands of clients, most objects in a smaller one are still in use when it is collected.
-      NODE_OPTIONS: --max-semi-space-size=64
+      NODE_OPTIONS: --max-semi-space-size=32
       TIDEMARK_COMPUTE_ID: compute-1
       # The address at which the other compute node reaches this one. It uses mutual TLS regardless of the scheme.
       TIDEMARK_ADVERTISE_URL: http://compute:8080

@@ -6,11 +6,11 @@ import { existsSync } from 'node:fs';
 import type { Encryptor } from '../src/adapters/encryption/vault.ts';
 import type { ReadFreeSpace } from '../src/adapters/free-space.ts';
 import type { Logger } from '../src/adapters/logger.ts';
-import { GIB } from '../src/base/limits.ts';
+import { GIB, MIB } from '../src/base/limits.ts';
 import type { Clock } from '../src/env/env.ts';
 import { ConfirmedStore } from './adapters/leveldb-files/confirmed-store.ts';
 import type { DataDirectory } from './adapters/data-directory.ts';
-import { LevelStore } from './adapters/level-store.ts';
+import { LevelStore, type LevelStoreOptions } from './adapters/level-store.ts';
 import { type CheckedStore, checkedStore } from './adapters/leveldb-files/checked-store.ts';
 import { LiveTables } from './adapters/leveldb-files/live-tables.ts';
 import type { UncheckedTables } from './adapters/leveldb-files/unchecked-tables.ts';
@@ -18,6 +18,11 @@ import { type FileStore, EncryptedStore } from './adapters/encrypted-store.ts';
 import { DividedStore, isDivided } from './driver/divided-store.ts';
 import type { StoreFaults } from './driver/driver.ts';
 
+/**
+ * The log is deleted soon after it is written, so compressing it is wasted work. LevelDB merges every four flushed
+ * buffers, and with large ones, most of the log has been deleted by then.
+ */
+const LOG_STORE: LevelStoreOptions = { isCompressed: false, writeBufferBytes: 16 * MIB };
 /** No node keeps this much log, unless a peer was down for a long time while its volumes were busy. */
 const AMPLE_BYTES = 2 * GIB;
 
@@ -84,7 +89,7 @@ export class StoreFiles {
     this.#checked.push(
       await checkedStore(logStorePath, { ...this.#options, isExpected, deferAboveBytes: undefined }),
     );
-    this.#log = await openStore(logStorePath, this.#options.encryptor, null);
+    this.#log = await openStore(logStorePath, this.#options.encryptor, null, LOG_STORE);
     await this.store.divide(this.#log);
   }
 
@@ -124,8 +129,9 @@ async function openStore(
   path: string,
   encryptor: Encryptor | null,
   unchecked: UncheckedTables | null,
+  tuning: LevelStoreOptions = {},
 ): Promise<FileStore> {
-  const files = await LevelStore.open(path, { isCompressed: encryptor === null });
+  const files = await LevelStore.open(path, { isCompressed: encryptor === null, ...tuning });
   const store = unchecked === null ? files : new ConfirmedStore(files, unchecked);
   return encryptor === null ? store : new EncryptedStore(store, encryptor);
 }

@@ -1,5 +1,6 @@
 /** Starts the cluster of the suites `large` and `drills`. It has two compute nodes, and a process per storage node. */
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
+import { DEFAULT_JOURNAL_BYTES } from '../../storage-node/adapters/journal.ts';
 import { ownCluster } from '../own-cluster.ts';
 import type { SuiteContext } from '../suite.ts';
 
@@ -16,6 +17,7 @@ export function largeCluster(
     isApart: true,
     computeNodes: 2,
     computeArgs: [`--pg-pages=${pgPages}`, `--temp-dir=${context.scratch}`],
-    env,
+    // A local cluster's small journals would be flushed before the log store's write buffer is full.
+    env: { TIDEMARK_JOURNAL_BYTES: String(DEFAULT_JOURNAL_BYTES), ...env },
   });
 }

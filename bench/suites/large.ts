@@ -38,6 +38,8 @@ interface Setting {
 interface Sized {
   readonly sizeBytes: number;
   readonly importMs: number;
+  /** The digest after the last statement. */
+  readonly digest: unknown;
   readonly statements: readonly (Watched & { readonly name: string; readonly plainMs: number })[];
 }
 
@@ -63,7 +65,7 @@ export const large: Suite = {
     for (const bytes of sizes) {
       if (bytes !== sizes[0]) {
         // The smaller volume would keep its disk space, and its memory in the compute node.
-        await admin.json('DELETE', `/-/volumes/${setting(USUAL_BYTES).target.volume}`);
+        await admin.json('DELETE', `/-/volumes/${setting(USUAL_BYTES).target.volume}?force=true`);
         await own.restartCompute();
       }
       const run = await measure(setting(bytes), bytes);
@@ -72,7 +74,7 @@ export const large: Suite = {
     }
     context.say('Restarting a storage node…');
     const starts = { emptyMs: emptyStartMs, fullMs: await timeRestart(own, late) };
-    const failovers = await measureFailovers(setting(Math.max(...sizes)));
+    const failovers = await measureFailovers(setting(Math.max(...sizes)), runs.at(-1)?.digest);
     const [first, second] = runs;
     return {
       tables: [],
@@ -130,16 +132,14 @@ async function measure({ context, own, admin, target }: Setting, bytes: number):
       throw new Error(`after ${name}, the volume has ${found}, and plain SQLite ${digest}`);
     statements.push({ name, plainMs, ...watched });
   }
-  return { sizeBytes: plain.sizeBytes, importMs, statements };
+  return { sizeBytes: plain.sizeBytes, importMs, digest: plain.statements.at(-1)?.digest, statements };
 }
 
 /** Kills the primary twice, and times the first write through the other compute node. */
-async function measureFailovers({
-  context,
-  own,
-  admin,
-  target,
-}: Setting): Promise<Record<'duringMs' | 'idleMs', number>> {
+async function measureFailovers(
+  { context, own, admin, target }: Setting,
+  before: unknown,
+): Promise<Record<'duringMs' | 'idleMs', number>> {
   const other = { ...target, httpOrigin: own.computeUrls[1] as string };
   const failOver = async (primary: string, successor: WsTarget): Promise<number> => {
     const client = await WsConnection.open(successor);
@@ -153,7 +153,6 @@ async function measureFailovers({
   context.say('Killing the primary during a large commit, and then an idle one…');
   const client = await WsConnection.open(target);
   context.closeLater(() => client.close());
-  const before = await digestAt(client);
   let isOver = false;
   const end = (): void => {
     isOver = true;

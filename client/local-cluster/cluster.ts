@@ -26,9 +26,9 @@ const STORAGE_HOST = '127.0.0.1';
 const PORT_WAIT_MS = 5_000;
 /**
  * Enlarges V8's young generation (in MiB). With thousands of clients, new objects are still live at each
- * collection and would be copied every time.
+ * collection and would be copied every time. A busy thread keeps twice the maximum resident.
  */
-const COMPUTE_NODE_ARGS = ['--max-semi-space-size=64', '--min-semi-space-size=16'];
+const COMPUTE_NODE_ARGS = ['--max-semi-space-size=32', '--min-semi-space-size=16'];
 const COMPUTE_STOP_MS = 4_000;
 const STORAGE_STOP_MS = 4_000;
 

@@ -42,7 +42,7 @@ import { encryptHardState, encryptPayload } from './journal-encryption.ts';
 import { type JournalState, recoverJournal } from './journal-recovery.ts';
 import { RingSpace } from './journal-ring.ts';
 
-/** At 64 MiB, the ring spans many flushes of the store's 4 MiB write buffer. */
+/** At 64 MiB, the ring spans four flushes of the log store's write buffer. */
 export const DEFAULT_JOURNAL_BYTES = 64 * MIB;
 /**
  * An entry takes at most this fraction of the ring, so that a write never has to wait for the previous entry

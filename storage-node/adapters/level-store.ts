@@ -16,7 +16,7 @@ import type { KvEntry, KvOp, KvRange, KvStore } from '../../src/env/env.ts';
 import { makeDirectory, sync } from '../../src/adapters/durable-files.ts';
 import { finishSyncs } from './system-syncs.ts';
 
-interface LevelStoreOptions {
+export interface LevelStoreOptions {
   /** The size of the cache of uncompressed blocks. */
   readonly cacheBytes?: number;
   /** The size of the memtable. Twice as much memory is used during a flush. */

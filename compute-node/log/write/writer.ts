@@ -60,7 +60,7 @@ const DEFAULT_LIMITS: WriterLimits = {
   maxBoxcarBytes: MAX_BOXCAR_BYTES,
   maxHardeningBytes: 32 * MIB,
   maxUnackedBytesPerNode: MAX_UNACKED_BYTES_PER_NODE,
-  maxInFlightBytesPerNode: 8 * MIB,
+  maxInFlightBytesPerNode: 4 * MIB,
   maxBacklogBytes: 32 * MIB,
   pacedBytesPerSecond: 1 * MIB,
   stallMs: 2_000,
