@@ -59,15 +59,15 @@ export function cpuTimeMs(pids: readonly number[]): number | null {
   return ticks * TICK_MS;
 }
 
-/** Processes are idle when together they use at most this share of a core for this long. */
-const REST = { share: 0.15, forMs: 1_500, timeoutMs: 30_000 };
+/** Processes are idle when on average each uses at most this share of a core for this long. */
+const REST = { share: 0.05, forMs: 1_500, timeoutMs: 30_000 };
 
 /** Waits until the processes are idle. It also resolves on timeout, or if CPU time is unavailable. */
 export async function untilAtRest(pids: readonly number[]): Promise<void> {
   for (let waitedMs = 0; waitedMs < REST.timeoutMs; waitedMs += REST.forMs) {
     const beforeMs = cpuTimeMs(pids) ?? 0;
     await sleep(REST.forMs);
-    if ((cpuTimeMs(pids) ?? 0) - beforeMs <= REST.share * REST.forMs) return;
+    if ((cpuTimeMs(pids) ?? 0) - beforeMs <= pids.length * REST.share * REST.forMs) return;
   }
 }
 
