@@ -63,6 +63,8 @@ export interface ContestOptions {
   readonly clients: readonly number[];
   readonly load: LoadSettings;
   readonly say: (text: string) => void;
+  /** Returns the length of a phase with this many clients, in place of `load.durationMs`. */
+  readonly phaseMs?: (clients: number) => number;
   /** A time of `performance.now()`. Rounds after the first are skipped if they would end later. */
   readonly deadlineMs?: number;
   /** The expected duration of what follows the contest, which is added to the estimate. */
@@ -71,16 +73,23 @@ export interface ContestOptions {
 
 export async function contest(options: ContestOptions): Promise<Standing[]> {
   const { contenders, clients, load, say, deadlineMs = Infinity, afterwardsMs = 0 } = options;
+  const { phaseMs = () => load.durationMs } = options;
   const entries = clients.flatMap((count) =>
     contenders.map((contender) => ({ contender, count, rounds: [] as LoadResult[], pool: new Histogram() })),
   );
   const startedMs = performance.now();
   let turns = 0;
   let saidMs = -Infinity;
-  const turnMs = (): number =>
-    turns === 0 ? load.warmUpMs + load.durationMs : (performance.now() - startedMs) / turns;
+  const turnsMs = entries.map(({ count }) => load.warmUpMs + phaseMs(count));
+  const plannedMs = (count: number): number =>
+    Array.from({ length: count }, (_, i) => turnsMs[i % turnsMs.length] ?? 0).reduce((a, b) => a + b, 0);
+  /** Estimates the time until this many turns are done. The pauses between turns so far will recur. */
+  const untilMs = (count: number): number => {
+    const pauseMs = turns === 0 ? 0 : (performance.now() - startedMs - plannedMs(turns)) / turns;
+    return plannedMs(count) - plannedMs(turns) + (count - turns) * pauseMs;
+  };
   for (let round = 0; round < load.rounds; round++) {
-    if (round > 0 && performance.now() + entries.length * turnMs() > deadlineMs) {
+    if (round > 0 && performance.now() + untilMs(turns + entries.length) > deadlineMs) {
       say(
         `Stopping after round ${round} of ${load.rounds} to end on time; --rounds ${load.rounds} runs them all.`,
       );
@@ -89,11 +98,11 @@ export async function contest(options: ContestOptions): Promise<Standing[]> {
     for (const { contender, count, rounds, pool } of entries) {
       if (performance.now() - saidMs >= PROGRESS_INTERVAL_MS) {
         saidMs = performance.now();
-        const leftMs = (load.rounds * entries.length - turns) * turnMs() + afterwardsMs;
+        const leftMs = untilMs(load.rounds * entries.length) + afterwardsMs;
         const turn = `${labelOf(contender.name)}, ${clientsText(count)}`;
         say(`Round ${round + 1} of ${load.rounds}, ${durationText(leftMs)} left: ${turn}…`);
       }
-      rounds.push(await measure(contender, count, load, pool));
+      rounds.push(await measure(contender, count, { ...load, durationMs: phaseMs(count) }, pool));
       turns += 1;
     }
   }

@@ -34,9 +34,12 @@ import { NEAR_COPIES, withDistantZones } from '../zones/distant-zones.ts';
 /** The number of clients in the throughput targets. */
 const MANY_CLIENTS = 64;
 /** The default form's rounds end by this time, which leaves room for the breakdown and the shutdown. */
-const ROUNDS_END_MS = 47_000;
-const TIDEMARK_WARM_UP_MS = 2_500;
-const OTHER_WARM_UP_MS = 300;
+const ROUNDS_END_MS = 51_000;
+/** The default form warms up with each number of clients for this long. */
+const TIDEMARK_WARM_UP_MS = 2_200;
+const OTHER_WARM_UP_MS = 250;
+/** In the default form, one client gets most of a round, because a p99 needs 1,000 samples. */
+const PHASE_MS = { oneClient: 1_100, more: 300 };
 
 const BASELINE_NOTE =
   'Baseline (floor): six bare processes that only append and sync, of which four must reply; no SQL, no database.';
@@ -56,11 +59,13 @@ export const quorum: Suite = {
     const delays = zoneDelayMs > 0 ? new Delays(zoneDelayMs) : undefined;
     const context = delays === undefined ? given : await withDistantZones(given, delays);
     const contenders = await openContenders(context, isFull, delays);
-    if (shortLoad !== null) await warmUpBriefly(contenders, load, say);
+    if (shortLoad !== null) await warmUpBriefly(contenders, clients, load, say);
     const { own } = await context.cluster();
     const hasBreakdown = own !== null && !isQuick;
     const afterwardsMs = hasBreakdown ? commitTimeMs(load, clients) : 0;
-    const standings = await contest({ contenders, clients, load, say, deadlineMs, afterwardsMs });
+    const phaseMs = (count: number): number =>
+      deadlineMs < Infinity ? PHASE_MS[count === 1 ? 'oneClient' : 'more'] : load.durationMs;
+    const standings = await contest({ contenders, clients, load, phaseMs, say, deadlineMs, afterwardsMs });
 
     // The members of etcd and dqlite exchange messages all the time, so they start after the others' turns.
     const hasPutPeers = delays === undefined && (shortLoad === null || context.peers === 'install');
@@ -112,17 +117,23 @@ async function openContenders(
   return [...[...ways, ...peers].map((way) => workloadContender(workload, way)), floor];
 }
 
-/** A new Tidemark process is several times slower until V8 has compiled its hot paths. */
+/**
+ * A new Tidemark process is several times slower until V8 has compiled its hot paths. One client takes other paths
+ * than many do, so the warm-up uses every number of clients, and ends with the one that is measured first.
+ */
 async function warmUpBriefly(
   contenders: readonly Contender[],
+  clients: readonly number[],
   load: LoadSettings,
   print: SuiteContext['say'],
 ): Promise<void> {
   const timeMs = ({ name }: Contender): number =>
     Math.min(5 * load.durationMs, WAYS.some((way) => way === name) ? TIDEMARK_WARM_UP_MS : OTHER_WARM_UP_MS);
-  print(`Warming up for ${durationText(contenders.reduce((sum, one) => sum + timeMs(one), 0))}…`);
-  for (const contender of contenders) {
-    await measure(contender, MANY_CLIENTS, { warmUpMs: 0, durationMs: timeMs(contender) });
+  const totalMs = clients.length * contenders.reduce((sum, one) => sum + timeMs(one), 0);
+  print(`Warming up for ${durationText(totalMs)}…`);
+  for (const count of clients.toReversed()) {
+    for (const contender of contenders)
+      await measure(contender, count, { warmUpMs: 0, durationMs: timeMs(contender) });
   }
 }
 
