@@ -265,7 +265,8 @@ export class Drops {
     for (let waitedMs = 0; ; waitedMs += CLOSING_POLL_MS) {
       const { connections } = engine.status();
       if (connections === 0) return;
-      if (waitedMs >= CLOSING_MS) throw inUse(name, `${connections} connections to it are open`);
+      if (waitedMs >= CLOSING_MS)
+        throw inUse(name, `it has ${connections} open connection${connections === 1 ? '' : 's'}`);
       await pause(this.#context.timers, CLOSING_POLL_MS);
     }
   }

@@ -11,6 +11,7 @@ import type { NodeId, VolumeId } from '../../../../src/log/lsn.ts';
 import { diskKey, isShort, shortageText } from '../../../../src/messages/shortages.ts';
 import type { DiskSpace } from '../../../../src/messages/status.ts';
 import { QuorumSet } from '../../../../src/quorum/quorum-set.ts';
+import { parseHostPort } from '../../../../src/register/node-list.ts';
 import type { ClusterNode, ClusterValue, PgConfig } from '../../../../src/register/values.ts';
 import type { StorageNodeClients } from '../../../cluster/io/registers.ts';
 
@@ -65,7 +66,7 @@ async function readDisks(
       .catch(() => null);
     const disk = reply?.disk ?? null;
     if (disk === null) return [];
-    const place = `${address.replace(/:\d+$/, '')} ${diskKey(disk)}`;
+    const place = `${parseHostPort(address).host} ${diskKey(disk)}`;
     return [{ nodeId, place, disk }];
   };
   return (await Promise.all(cluster.nodes.filter(({ nodeId }) => isMember(nodeId)).map(read))).flat();
