@@ -61,6 +61,19 @@ export class Pressure {
       : quorumObstacle(this.#parts.nodes.all, shortages);
   }
 
+  /** True if each PG has a write quorum of nodes that are connected and at worst overloaded. A stall then ends by itself. */
+  get hasWillingQuorum(): boolean {
+    const { manifests, nodes, sending } = this.#parts;
+    const isWilling = (node: NodeId): boolean => {
+      const link = nodes.get(node);
+      return link?.isUp === true && (link.refusal === null || link.refusal.code === 'OVERLOADED');
+    };
+    return (
+      !this.#freeSpace.isOut &&
+      sending.streams.every(({ pg }) => manifests.quorumOf(pg).isWriteQuorum(isWilling))
+    );
+  }
+
   /** The most records that can be submitted at once. */
   get maxRecords(): number {
     return Math.floor(this.#lal / 2);

@@ -229,6 +229,11 @@ export class VolumeWriter {
     return this.#lifecycle.isOpen ? this.#pressure.obstacle : null;
   }
 
+  /** True if a stall can only be due to load, because enough storage nodes are willing to take records. */
+  get hasWillingQuorum(): boolean {
+    return this.#pressure.hasWillingQuorum;
+  }
+
   /** The nodes that hold segments of this volume. */
   get links(): Iterable<NodeLink> {
     return this.#nodes.all;

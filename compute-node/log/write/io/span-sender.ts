@@ -51,12 +51,12 @@ export class SpanSender {
     return this.#isSending;
   }
 
-  /** Returns true while a span is not durable, and has not been stalled for too long. Call it on every tick. */
+  /** Returns true while a span is not durable, has a willing quorum, and has not stalled for too long. Call it on every tick. */
   mayStillProgress(nowMs: number): boolean {
     const { writer, timeoutMs } = this.#options;
     if (writer.vdl >= this.#lastLsn) return false;
     if (writer.vcl > this.#progress.vcl) this.#progress = { vcl: writer.vcl, atMs: nowMs };
-    return nowMs - this.#progress.atMs < STALL_TIMEOUTS * timeoutMs;
+    return writer.hasWillingQuorum && nowMs - this.#progress.atMs < STALL_TIMEOUTS * timeoutMs;
   }
 
   async send({ count, highestPage, parts }: LargeMtr): Promise<SubmittedMtr> {

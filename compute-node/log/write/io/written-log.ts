@@ -517,7 +517,7 @@ class WrittenLog implements AdministeredLog {
     this.#step({ kind: 'tick' });
     if (this.#ended !== null) return;
     const { vcl, hardeningRecords, obstacle } = this.#writer;
-    const isPatient = this.#spans.mayStillProgress(nowMs) && obstacle === null && this.#closing === null;
+    const isPatient = this.#spans.mayStillProgress(nowMs) && this.#closing === null;
     if (isPatient) this.#durability.noteProgress(vcl, nowMs);
     else this.#durability.expire(vcl, nowMs, obstacle);
     this.#confirmation.expire(nowMs);

@@ -78,6 +78,21 @@ describe('a span', () => {
     },
   );
 
+  it.each([
+    { code: 'QUARANTINED', refusing: 2, isWilling: true },
+    { code: 'QUARANTINED', refusing: 3, isWilling: false },
+    { code: 'OVERLOADED', refusing: 6, isWilling: true },
+  ] as const)('has a willing quorum while four nodes are at worst overloaded: %j', (given) => {
+    const { net, send } = declared(40);
+    net.commitManifest();
+    for (const node of NODES.slice(0, given.refusing))
+      net.node(node).refusal = { code: given.code, message: 'no', promised: null };
+    send(1);
+    net.deliverAll();
+    expect(net.writer.obstacle?.why).toContain(given.code);
+    expect(net.writer.hasWillingQuorum).toBe(given.isWilling);
+  });
+
   it('stays within the LAL of what is settled', () => {
     const { net, send } = declared(40);
     net.commitManifest();

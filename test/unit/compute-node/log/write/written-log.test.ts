@@ -256,7 +256,7 @@ describe('storage nodes that fail', () => {
     await commit(volume, fill(3, 1));
   });
 
-  it.each(['stall', 'are gone'])('limits the wait of a large commit whose storage nodes %s', async (how) => {
+  it.each([0, 2, 3])('limits the wait of a large commit if %i are gone and the rest stall', async (gone) => {
     const timeoutMs = 600_000;
     let aheadMs = 0;
     const now = () => ({ ...nodeClock.now(), monotonicMs: nodeClock.now().monotonicMs + aheadMs });
@@ -269,7 +269,7 @@ describe('storage nodes that fail', () => {
       (method === 'append' ? undefined : send(node, method, ...rest)) as never;
     const parts = Readable.from([fill(2, 1, 2).changes]);
     const { cpl } = await volume.submitLarge({ count: 2, highestPage: 2, parts });
-    if (how === 'are gone') for (const node of NODES.slice(0, 3)) transport.crash(node);
+    for (const node of NODES.slice(0, gone)) transport.crash(node);
     let outcome = 'pending';
     volume.whenDurable(cpl).catch(({ code }) => {
       outcome = code;
@@ -283,7 +283,7 @@ describe('storage nodes that fail', () => {
       await volume.whenWritable(0).catch(() => undefined);
       return outcome;
     };
-    expect(await outcomeAfter(5)).toBe(how === 'stall' ? 'pending' : 'OUTCOME_UNKNOWN');
+    expect(await outcomeAfter(5)).toBe(gone < 3 ? 'pending' : 'OUTCOME_UNKNOWN');
     expect(await outcomeAfter(6)).toBe('OUTCOME_UNKNOWN');
     void volume.close();
     await turn();
