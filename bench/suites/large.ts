@@ -125,7 +125,10 @@ async function measure({ context, own, admin, target }: Setting, bytes: number):
     const watched = await watch(own, admin, target, async () => {
       for (const text of sql) await client.execute(text);
     });
-    context.say(`It took ${seconds(watched.tookMs)} s. Comparing the result…`);
+    const peaks = [watched.computeBytes, watched.storageBytes].map((peak) => (peak / MIB).toFixed(0));
+    context.say(
+      `It took ${seconds(watched.tookMs)} s, with ${peaks[0]} MiB on the compute node and ${peaks[1]} on a storage node. Comparing the result…`,
+    );
     const { tookMs: plainMs = Number.NaN, digest } = plain.statements[i] ?? {};
     const found = await digestAt(client);
     if (found !== digest)
