@@ -29,6 +29,7 @@ export function governHeapGrowth(usualPercent: number): void {
   if (isGoverned) return;
   isGoverned = true;
   growBy(usualPercent);
+  collectBuffersEarly();
   const backToUsual = setTimeout(() => growBy(usualPercent), HEADROOM_LASTS_MS).unref();
   let lastMs = Number.NEGATIVE_INFINITY;
   new PerformanceObserver((list) => {
@@ -43,6 +44,14 @@ export function governHeapGrowth(usualPercent: number): void {
       lastMs = startTime;
     }
   }).observe({ entryTypes: ['gc'] });
+}
+
+/**
+ * V8 starts a minor collection when new buffers reach four times this capacity, and a full one at 64 MiB. In V8 13
+ * (Node.js 24) the default capacity is 32 MiB, so the full collection always comes first. Later versions lack the flag.
+ */
+function collectBuffersEarly(): void {
+  if (process.versions.v8.startsWith('13.')) setFlagsFromString('--scavenger-max-new-space-capacity-mb=8');
 }
 
 function growBy(percent: number): void {

@@ -1,7 +1,7 @@
 /**
  * Tracks a storage node's page-read latency as exponential averages of mean and deviation (the estimator of
  * RFC 6298). The router uses it to choose a node and to decide when a read is late. Small reads and batches
- * are tracked separately, because a 256 KiB reply is expected to be slower.
+ * are tracked separately, because a large reply is expected to be slower.
  */
 
 /** No read is hedged sooner: below this, a second request costs more than it saves. */

@@ -19,8 +19,8 @@ import type { Lsn, NodeId, PageNumber, PgIndex, RunId } from '../../../src/log/l
 import type { PageVersion, ReadPagesReply } from '../../../src/messages/pages.ts';
 import { NodeLatency } from './read-router-latency.ts';
 
-/** The most pages in one request: 256 KiB of data, well below the message size limit. */
-export const MAX_PAGES_PER_FETCH = 64;
+/** The most pages in one request: 512 KiB of data, which is below the message size limit. */
+export const MAX_PAGES_PER_FETCH = 128;
 /** The most concurrent fetches. Further fetches queue, so that a scan cannot fill the streams. */
 const MAX_FETCHES_IN_FLIGHT = 64;
 const MAX_ATTEMPTS_IN_FLIGHT = 3;
