@@ -483,8 +483,8 @@ describe('reading from storage', () => {
     await rows(a, 'CREATE INDEX t_k ON t (k)');
     await rows(a, 'CREATE INDEX t_owner ON t (owner)');
     await first.engine.close();
-    const costOf = async (where: string) => {
-      const { engine, connect } = await open({}, volume);
+    const costOf = async (where: string, options = {}) => {
+      const { engine, connect } = await open(options, volume);
       const b = await connect();
       await rows(b, 'SELECT * FROM other');
       volume.readRequests.length = 0;
@@ -499,6 +499,9 @@ describe('reading from storage', () => {
       expect(range.requests).toBeLessThan(range.rows / 10);
       expect(range.pages).toBeLessThan(range.rows * 1.3);
     }
+    // These rows fill the cache several times, while SQLite reads the table's root only once.
+    const long = await costOf('k BETWEEN 5000 AND 11000', { pageCacheBytes: 4 * 1024 * 1024 });
+    expect(long.requests).toBeLessThan(long.rows / 10);
     const oneValue = await costOf('owner = 1000');
     expect(oneValue.rows).toBe(10);
     // Each row may need an interior page too, and the index and the table's root take three.

@@ -83,10 +83,15 @@ export class PageCache {
 
   /** Returns the page at read point `at`, or null on a miss. The result is valid until the next call. */
   get(page: number, at: number): Uint8Array | null {
-    const data = this.#writtenAt(page, at) ?? this.#copied(this.#shared.read(page, at, this.#copy));
+    const data = this.use(page, at);
     if (data === null) this.misses += 1;
     else this.hits += 1;
     return data;
+  }
+
+  /** Works like `get`, but does not affect the statistics. */
+  use(page: number, at: number): Uint8Array | null {
+    return this.#writtenAt(page, at) ?? this.#copied(this.#shared.read(page, at, this.#copy));
   }
 
   /** Works like `get`, but affects neither the statistics nor the eviction order. */

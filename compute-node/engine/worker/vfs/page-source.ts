@@ -150,7 +150,13 @@ export class PageSource {
   #plan(page: number, at: Lsn, reader: Reader): Plan {
     // Page 1 holds the database's size, which planning needs, so it is fetched alone.
     if (page === 1) return { now: [page], stream: null };
-    return reader.readAhead.planMiss(page, reader.knownSizePages, (p) => this.#cache.peek(p, at));
+    return reader.readAhead.planMiss(page, reader.knownSizePages, (p) => this.#lookUp(p, at));
+  }
+
+  /** An interior page counts as used. SQLite keeps its own copy, so the cache would evict what planning needs. */
+  #lookUp(page: number, at: Lsn): Uint8Array | null {
+    const data = this.#cache.peek(page, at);
+    return data !== null && isInteriorPage(page, data) ? this.#cache.use(page, at) : data;
   }
 
   /** Prefetches the stream's next window. Reading that window's first page prefetches the one after it. */
