@@ -248,6 +248,7 @@ async function start(
     readSpace: freeSpaceOf(directory.path),
     isExpected: !disk.isNew,
     deferAboveBytes: config.deferChecksAboveBytes,
+    journalBytes: disk.ringBytes,
     logger,
     clock: nodeClock,
     onProgress: (doneBytes, totalBytes) => {

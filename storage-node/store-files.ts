@@ -23,6 +23,8 @@ import type { StoreFaults } from './driver/driver.ts';
  * buffers, and with large ones, most of the log has been deleted by then.
  */
 const LOG_STORE: LevelStoreOptions = { isCompressed: false, writeBufferBytes: 16 * MIB };
+/** A smaller journal flushes the log before such a buffer is full, so the tuning would only cost memory. */
+const TUNED_FROM_JOURNAL_BYTES = 32 * MIB;
 /** No node keeps this much log, unless a peer was down for a long time while its volumes were busy. */
 const AMPLE_BYTES = 2 * GIB;
 
@@ -34,6 +36,8 @@ interface StoreFilesOptions {
   readonly isExpected: boolean;
   /** The tables of a larger page store are checked after it has opened. By default, all are checked first. */
   readonly deferAboveBytes?: number | undefined;
+  /** The size of the node's journal. By default, it counts as small. */
+  readonly journalBytes?: number;
   readonly logger: Logger;
   readonly clock: Clock;
   /** Reads the disk's free space. */
@@ -89,7 +93,9 @@ export class StoreFiles {
     this.#checked.push(
       await checkedStore(logStorePath, { ...this.#options, isExpected, deferAboveBytes: undefined }),
     );
-    this.#log = await openStore(logStorePath, this.#options.encryptor, null, LOG_STORE);
+    const { encryptor, journalBytes = 0 } = this.#options;
+    const tuning = journalBytes >= TUNED_FROM_JOURNAL_BYTES ? LOG_STORE : {};
+    this.#log = await openStore(logStorePath, encryptor, null, tuning);
     await this.store.divide(this.#log);
   }
 
