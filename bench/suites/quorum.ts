@@ -35,7 +35,7 @@ import { NEAR_COPIES, withDistantZones } from '../zones/distant-zones.ts';
 const MANY_CLIENTS = 64;
 /** The default form's rounds end by this time, which leaves room for the breakdown and the shutdown. */
 const ROUNDS_END_MS = 51_000;
-/** The default form warms up with each number of clients for this long. */
+/** The warm-up with each number of clients takes this long. */
 const TIDEMARK_WARM_UP_MS = 2_200;
 const OTHER_WARM_UP_MS = 250;
 /** In the default form, one client gets most of a round, because a p99 needs 1,000 samples. */
@@ -59,7 +59,8 @@ export const quorum: Suite = {
     const delays = zoneDelayMs > 0 ? new Delays(zoneDelayMs) : undefined;
     const context = delays === undefined ? given : await withDistantZones(given, delays);
     const contenders = await openContenders(context, isFull, delays);
-    if (shortLoad !== null) await warmUpBriefly(contenders, clients, load, say);
+    // With --quick, the shared cluster is already warm.
+    if (!isQuick) await warmUpBriefly(contenders, clients, load, say);
     const { own } = await context.cluster();
     const hasBreakdown = own !== null && !isQuick;
     const afterwardsMs = hasBreakdown ? commitTimeMs(load, clients) : 0;
