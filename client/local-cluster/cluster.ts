@@ -7,6 +7,7 @@ import { mkdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { fileError, isFileError } from '../../src/adapters/file-errors.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
+import { CLOSE_PROCESS_TIMEOUT_MS } from '../../src/base/limits.ts';
 import { formatNodeList } from '../../src/register/node-list.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
@@ -22,8 +23,8 @@ import { takeDirectory } from './take-directory.ts';
 import { storageTlsVariables } from './tls-variables.ts';
 
 const STORAGE_HOST = '127.0.0.1';
-/** The children of a killed process need this long, at most, to notice and release their ports. */
-const PORT_WAIT_MS = 5_000;
+/** The children of a killed process need this long, at most, to notice it and shut down, which releases their ports. */
+const PORT_WAIT_MS = 5_000 + CLOSE_PROCESS_TIMEOUT_MS;
 /**
  * Enlarges V8's young generation (in MiB). With thousands of clients, new objects are still live at each
  * collection and would be copied every time. A busy thread keeps twice the maximum resident.

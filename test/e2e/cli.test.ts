@@ -285,7 +285,8 @@ describe('a persistent cluster', () => {
       up.kill('SIGKILL');
       await finished(up);
       up = launch(['up', '--data', data, '--port', port, '--storage-processes', '6']);
-      await until(() => up.out.includes('Ready in'), 'ready after a kill');
+      await until(() => up.out.includes('Ready in') || up.exitCode !== null, 'ready after a kill');
+      expect(up.exitCode, up.err).toBeNull();
       process.kill(pidOf(`--data=${join(data, 'nodes', 'az1-a')}`), 'SIGKILL');
       await until(() => up.out.includes('az1-a is running again'), 'az1-a back');
       expect(await run(['sql', '--csv', '-e', 'select b from t'], '', env)).toMatchObject({
