@@ -2,10 +2,10 @@
  * Runs statements that rewrite a whole database, beside plain SQLite on a file, and compares their results.
  * Another client reads meanwhile. At the end, a storage node restarts, and the primary is killed in the middle of such a commit.
  */
-import { rmSync, statfsSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { TidemarkError } from '../../src/base/errors.ts';
+import { freeSpaceOf, requireFreeSpace } from '../../src/adapters/free-space.ts';
 import { MIB, PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { AdminDriver } from '../drivers/admin.ts';
@@ -49,7 +49,8 @@ export const large: Suite = {
   run: async (context) => {
     const isFull = !context.isQuick && context.shortLoad === null;
     const sizes = context.isQuick ? [QUICK_BYTES] : isFull ? [USUAL_BYTES, FULL_BYTES] : [USUAL_BYTES];
-    requireDisk(context.scratch, Math.max(...sizes) * DISK_FACTOR);
+    const space = await freeSpaceOf(context.scratch)();
+    requireFreeSpace(space, Math.max(...sizes) * DISK_FACTOR, context.scratch);
     const { own, target } = await largeCluster(context, Math.min(...sizes), SETTINGS);
     const admin = new AdminDriver(target);
     context.closeLater(() => admin.close());
@@ -97,15 +98,6 @@ export const large: Suite = {
     };
   },
 };
-
-function requireDisk(directory: string, neededBytes: number): void {
-  const { bavail, bsize } = statfsSync(directory);
-  if (bavail * bsize >= neededBytes) return;
-  const [free, needed] = [bavail * bsize, neededBytes].map((bytes) => (bytes / 1e9).toFixed(0));
-  throw new TidemarkError('DISK_FULL', `this run needs ${needed} GB in ${directory}, which has ${free} GB`, {
-    nextStep: 'Set TMPDIR to a folder on a larger disk, or run a smaller size.',
-  });
-}
 
 async function measure({ context, own, admin, target }: Setting, bytes: number): Promise<Sized> {
   const path = join(context.scratch, `${target.volume}.sqlite`);
