@@ -27,6 +27,8 @@ export class NodeLink {
   isUp = false;
   /** True while the transport applies backpressure. */
   isFull = false;
+  /** True from when the node is dropped from the live set until it acknowledges a boxcar again. */
+  isLeftBehind = false;
   unackedBytes = 0;
   inFlightBytes = 0;
   ackLatencyMs: number | null = null;
@@ -39,7 +41,13 @@ export class NodeLink {
     this.nodeId = nodeId;
   }
 
-  onAckLatency(elapsedMs: number): void {
+  /** True if the node is connected, and refuses records at most for overload. */
+  get isWilling(): boolean {
+    return this.isUp && (this.refusal === null || this.refusal.code === 'OVERLOADED');
+  }
+
+  onAcknowledged(elapsedMs: number): void {
+    this.isLeftBehind = false;
     this.ackLatencyMs =
       this.ackLatencyMs === null
         ? elapsedMs
@@ -178,7 +186,7 @@ export class Lane {
       this.#acked += 1;
     }
     if (this.#next < this.#acked) this.#next = this.#acked;
-    if (newest !== null) this.node.onAckLatency(nowMs - newest.closedAtMs);
+    if (newest !== null) this.node.onAcknowledged(nowMs - newest.closedAtMs);
     if (this.#acked !== before) {
       this.#lastProgressMs = nowMs;
       this.#silenceTimeout = 1;

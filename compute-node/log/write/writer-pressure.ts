@@ -38,7 +38,7 @@ export class Pressure {
   constructor(parts: WriterParts, lal: number) {
     this.#parts = parts;
     this.#lal = lal;
-    this.#throttle = new Throttle(parts.limits.pacedBytesPerSecond);
+    this.#throttle = new Throttle(parts.limits.pacedBytesPerSecond, () => this.#isOutrunningANode);
   }
 
   get isHolding(): boolean {
@@ -64,10 +64,7 @@ export class Pressure {
   /** True if each PG has a write quorum of nodes that are connected and at worst overloaded. A stall then ends by itself. */
   get hasWillingQuorum(): boolean {
     const { manifests, nodes, sending } = this.#parts;
-    const isWilling = (node: NodeId): boolean => {
-      const link = nodes.get(node);
-      return link?.isUp === true && (link.refusal === null || link.refusal.code === 'OVERLOADED');
-    };
+    const isWilling = (node: NodeId): boolean => nodes.get(node)?.isWilling === true;
     return (
       !this.#freeSpace.isOut &&
       sending.streams.every(({ pg }) => manifests.quorumOf(pg).isWriteQuorum(isWilling))
@@ -134,6 +131,19 @@ export class Pressure {
     };
     const pg = lane.pgIndex as PgIndex;
     this.#throttle.note(pg, waitsForSlowest || !manifests.quorumOf(pg).isWriteQuorum(keepsUp));
+  }
+
+  /**
+   * True if a span is halfway to dropping a node from the live set. Catching up from its peers would cost the
+   * cluster more than waiting for it. A node that is dropped even at the slow pace is not waited for again.
+   */
+  get #isOutrunningANode(): boolean {
+    const { limits, nodes, sending, tracker } = this.#parts;
+    if (!tracker.isInsideSpan) return false;
+    const allowedBytes = limits.maxUnackedBytesPerNode / 2 - sending.hardeningBytes;
+    for (const link of nodes.all)
+      if (link.isWilling && !link.isLeftBehind && link.unackedBytes > allowedBytes) return true;
+    return false;
   }
 
   get #hardeningBytes(): number {

@@ -141,6 +141,7 @@ export class Sending {
       (lane) => !lane.isDropped && lane.unackedRecords > 0 && this.streamOf(lane).canSpare(lane),
     );
     if (spared.length === 0) return;
+    node.isLeftBehind = true;
     for (const lane of spared) {
       lane.drop();
       this.streamOf(lane).release();

@@ -8,29 +8,33 @@ import type { PgIndex } from '../../../../src/log/lsn.ts';
 
 export class Throttle {
   readonly #bytesPerSecond: number;
+  readonly #isOutrunning: () => boolean;
   /** The PGs in which no write quorum keeps up. */
   readonly #behind = new Set<PgIndex>();
   /** The bytes accepted while throttled that the rate has not yet paid off. */
   #debtBytes = 0;
   #countedAtMs = 0;
 
-  constructor(bytesPerSecond: number) {
+  /** The throttle also applies while `isOutrunning` returns true. */
+  constructor(bytesPerSecond: number, isOutrunning: () => boolean) {
     this.#bytesPerSecond = bytesPerSecond;
+    this.#isOutrunning = isOutrunning;
   }
 
   /** True while new MTRs should wait. The debt shrinks over time, so writes never stop entirely. */
   get isHolding(): boolean {
-    return this.#debtBytes > 0;
+    return this.#debtBytes > 0 && (this.#behind.size > 0 || this.#isOutrunning());
   }
 
   note(pg: PgIndex, isBehind: boolean): void {
     if (isBehind) this.#behind.add(pg);
     else this.#behind.delete(pg);
-    if (this.#behind.size === 0) this.#debtBytes = 0;
   }
 
   onTaken(bytes: number): void {
     if (this.#behind.size > 0) this.#debtBytes += bytes;
+    // Earlier bytes are forgiven, because the slowest node's acknowledgements let these in.
+    else this.#debtBytes = this.#isOutrunning() ? bytes : 0;
   }
 
   onTick(nowMs: number): void {

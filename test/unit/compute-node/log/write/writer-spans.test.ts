@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { NodeId } from '../../../../../src/log/lsn.ts';
+import type { NodeId, PgIndex } from '../../../../../src/log/lsn.ts';
 import { HEAD_FIRST, mtrOf, NODES, recordsOf, WriterNet } from '../../../../support/writer-net.ts';
 
 const BEFORE = HEAD_FIRST - 1;
@@ -77,6 +77,64 @@ describe('a span', () => {
       expect(net.writer.roomInSpan === 0).toBe(isPaced);
     },
   );
+
+  describe('with a node that acknowledges late', () => {
+    const [slow, ...others] = NODES as unknown as [NodeId, ...NodeId[]];
+    const drops = (net: WriterNet) =>
+      net.effects.filter((effect) => effect.kind === 'log' && effect.message.includes('too far behind'));
+    const outrun = () => {
+      const limits = { maxUnackedBytesPerNode: 1_000, pacedBytesPerSecond: 100 };
+      const { net, send } = declared(10_000, 3, 1_000, limits);
+      net.commitManifest();
+      const sendWhileRoom = (most = 100): number => {
+        let sent = 0;
+        for (; sent < most && net.writer.roomInSpan > 0; sent += 1) {
+          send(1);
+          net.deliverAll(others);
+        }
+        return sent;
+      };
+      return { net, sendWhileRoom };
+    };
+
+    it('goes at the pace of that node, which stays in the live set', () => {
+      const { net, sendWhileRoom } = outrun();
+      for (let round = 0; round < 20; round += 1) {
+        expect(sendWhileRoom()).toBeGreaterThan(1);
+        expect(net.writer.roomInSpan).toBe(0);
+        net.deliverAll([slow]);
+      }
+      expect(drops(net)).toEqual([]);
+    });
+
+    it('leaves it behind if it is stuck, and waits again only once it has caught up', () => {
+      const { net, sendWhileRoom } = outrun();
+      for (let second = 0; second < 50 && drops(net).length === 0; second += 1) {
+        sendWhileRoom();
+        net.tick(1_000);
+      }
+      expect(drops(net)).toHaveLength(1);
+      net.heartbeat(slow);
+      expect(sendWhileRoom()).toBe(100);
+
+      const caughtUp = net.sent.filter(({ node }) => node === others[0]).map(({ request }) => request);
+      net
+        .node(slow)
+        .segment(0 as PgIndex)
+        .take(caughtUp.flatMap(recordsOf));
+      net.heartbeat(slow);
+      sendWhileRoom(1);
+      net.deliverAll();
+      expect(sendWhileRoom()).toBeLessThan(100);
+    });
+
+    it('does not wait for it once it is gone', () => {
+      const { net, sendWhileRoom } = outrun();
+      sendWhileRoom();
+      net.down(slow);
+      expect(sendWhileRoom()).toBe(100);
+    });
+  });
 
   it.each([
     { code: 'QUARANTINED', refusing: 2, isWilling: true },
