@@ -130,12 +130,14 @@ export class VolumeInsights {
 
   took(use: StatementUse): void {
     const nowMs = this.#options.nowMs();
-    const pattern = this.#patternOf(use);
-    if (!use.isInternal && !isMarkedInternal(use.sql)) this.#totalsOf(pattern, nowMs).add(use);
+    // Tidemark's own statements can be long, so they are tokenized only for the slow log.
+    const pattern = use.isInternal || isMarkedInternal(use.sql) ? null : this.#patternOf(use);
+    if (pattern !== null) this.#totalsOf(pattern, nowMs).add(use);
     this.ever.add(use);
     this.#addLoad(use, nowMs);
     const { slow } = this.#options;
-    if (slow !== undefined && use.elapsedMs >= slow.slowMs) slow.onSlow(this.name, pattern, use);
+    if (slow !== undefined && use.elapsedMs >= slow.slowMs)
+      slow.onSlow(this.name, pattern ?? this.#patternOf(use), use);
   }
 
   /** Returns the minutes and slots that overlap the time range. */
