@@ -255,7 +255,7 @@ export function addComputeNodeCommand(program: Command, context: CliContext): vo
         logger,
       };
       const { startComputeNode } = await import('../../compute-node/server/start.ts');
-      const doAllEnd = listenForAllEnd();
+      const doAllEnd = listenForAllEnd(context.env);
       await parentMessage(context.env);
       const running = await startComputeNode(config);
       governHeapGrowth(V8_DECIDES);

@@ -43,13 +43,13 @@ export function notifyChild(child: ChildProcess, word: typeof GO | typeof ALL_EN
   if (child.connected) child.send(word, () => undefined);
 }
 
-/** Returns a function that reports whether the parent has sent `all end`. */
-export function listenForAllEnd(): () => boolean {
+/** Returns a function that reports whether the parent has sent `all end`, or was a local cluster's and has died. */
+export function listenForAllEnd(env: Readonly<Record<string, string | undefined>>): () => boolean {
   let doAllEnd = false;
   process.on('message', (message) => {
     doAllEnd ||= message === ALL_END;
   });
-  return () => doAllEnd;
+  return () => doAllEnd || (env[AWAIT_PARENT] !== undefined && !process.connected);
 }
 
 /** Resolves when the parent sends `go`, or immediately if this process need not wait. */
