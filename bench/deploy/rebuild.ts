@@ -4,6 +4,8 @@ import { atMost } from '../target.ts';
 import { type MigratedVolume, REBUILD } from './volume.ts';
 import { Writers } from './writers.ts';
 
+const MAX_REFUSED_SWITCHES = 10;
+
 export async function measureRebuild(
   context: SuiteContext,
   urls: readonly string[],
@@ -27,13 +29,16 @@ export async function measureRebuild(
     return { way, ...total, failed: writers.failures.length, lost: await writers.closeAndCountLost() };
   };
   let verifiedPerSecond = 0;
+  let refusedSwitches = 0;
   const migrations = [
     await run('in a deployment', deployed, {
       'create, migrate and follow': () => deployed.deploy(REBUILD),
       verify: async () => {
         verifiedPerSecond = await deployed.verify();
       },
-      switch: () => deployed.moveTo('green'),
+      switch: async () => {
+        refusedSwitches = await switchPatiently(deployed);
+      },
       finish: () => deployed.command('/finish'),
     }),
   ];
@@ -46,6 +51,7 @@ export async function measureRebuild(
   );
   const notes = [
     `The longest pause by step: ${steps.join('; ')}. The deployment verified ${verifiedPerSecond.toFixed(0)} rows per second.`,
+    `The switch was refused ${refusedSwitches} times because green lagged.`,
     ...failures.slice(0, 1).map((failure) => `The first failure: ${failure}`),
   ];
   const lost = migrations.reduce((sum, migration) => sum + migration.lost, 0);
@@ -66,6 +72,20 @@ export async function measureRebuild(
       migrations,
       pausesMs: Object.fromEntries(byStep.map(({ step, pauseMs }) => [step, pauseMs])),
       verifiedPerSecond,
+      refusedSwitches,
     },
   };
+}
+
+/** Repeats a switch that was refused because green lagged, as the error advises. Returns the number of refusals. */
+async function switchPatiently(volume: MigratedVolume): Promise<number> {
+  for (let refusals = 0; ; refusals += 1) {
+    try {
+      await volume.moveTo('green');
+      return refusals;
+    } catch (error) {
+      const hasLagged = /lags by|did not apply the last changes/.test(String(error));
+      if (!hasLagged || refusals === MAX_REFUSED_SWITCHES) throw error;
+    }
+  }
 }

@@ -278,6 +278,11 @@ export interface ConnectOptions {
   readonly isInternal?: boolean;
   /** True for a deployment's applier: only TEMP triggers fire, shadow tables are writable, and no transaction times out. */
   readonly isApplier?: boolean;
+  /**
+   * True for a connection that only loads pages. If a statement needs a page that is neither cached nor in flight,
+   * it requests the page and fails with SQLITE_INTERRUPT.
+   */
+  readonly isProbe?: boolean;
 }
 
 /** The SQL engine of one open volume. */

@@ -217,6 +217,7 @@ class VolumeEngine implements Engine {
     role = 'admin',
     isInternal,
     isApplier,
+    isProbe,
   }: ConnectOptions): Promise<ClientConnection> {
     this.#refuseEnded();
     if (this.#connections.size >= this.#options.limits.maxConnections) {
@@ -248,6 +249,7 @@ class VolumeEngine implements Engine {
       role: sqlRoleOf(role),
       ...(models === undefined ? null : { models }),
       ...(isApplier === true ? { isApplier } : null),
+      ...(isProbe === true ? { isProbe } : null),
     });
     return connection;
   }

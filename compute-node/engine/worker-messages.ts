@@ -171,6 +171,7 @@ export type ToWorker =
       /** Absent if no model is declared or the connection is not a client's. */
       readonly models?: readonly ModelAccess[];
       readonly isApplier?: boolean;
+      readonly isProbe?: boolean;
     }
   | {
       readonly kind: 'run';

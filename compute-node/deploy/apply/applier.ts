@@ -44,11 +44,13 @@ interface TableChanges {
 
 export class Applier {
   readonly #connection: EngineConnection;
+  readonly #probe: EngineConnection;
   readonly #options: ApplierOptions;
   readonly #foreignKeys: ForeignKeyGuard;
 
-  private constructor(connection: EngineConnection, options: ApplierOptions) {
+  private constructor(connection: EngineConnection, probe: EngineConnection, options: ApplierOptions) {
     this.#connection = connection;
+    this.#probe = probe;
     this.#options = options;
     this.#foreignKeys = new ForeignKeyGuard(connection, options.plan.foreignKeys, options.names);
   }
@@ -56,7 +58,13 @@ export class Applier {
   /** After a failed call, the applier must be closed, which rolls its transaction back. */
   static async open(engine: Connectable, options: ApplierOptions): Promise<Applier> {
     const connection = await engine.connect({ readonly: false, isInternal: true, isApplier: true });
-    const applier = new Applier(connection, options);
+    const probe = await engine
+      .connect({ readonly: true, isInternal: true, isProbe: true })
+      .catch(async (error: unknown) => {
+        await connection.close();
+        throw error;
+      });
+    const applier = new Applier(connection, probe, options);
     try {
       await runAll(
         connection,
@@ -100,7 +108,7 @@ export class Applier {
       const rows = changed.get(table.source.name);
       return rows === undefined
         ? []
-        : [{ table, rows, writer: new RowWriter(this.#connection, table, names, step.pool) }];
+        : [{ table, rows, writer: new RowWriter(this.#connection, this.#probe, table, names, step.pool) }];
     });
     await runQueries(this.#connection, [
       { sql: 'BEGIN', args: [] },
@@ -123,8 +131,8 @@ export class Applier {
     await runAll(this.#connection, 'COMMIT');
   }
 
-  close(): Promise<void> {
-    return this.#connection.close();
+  async close(): Promise<void> {
+    await Promise.all([this.#connection.close(), this.#probe.close()]);
   }
 
   async #delete({ table, rows, writer }: TableChanges, areRestored: boolean): Promise<void> {

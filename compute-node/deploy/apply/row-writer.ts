@@ -15,6 +15,7 @@ import { type FollowedTable, rowText } from '../plan/table-plan.ts';
 import { batchesOf } from '../spill/passes.ts';
 import { SpillList } from '../spill/spill-list.ts';
 import type { SpillPool } from '../spill/spill-pool.ts';
+import { loadRows } from './row-loader.ts';
 import { type RowText, rowOf, textOf } from './row-text.ts';
 
 /** The names of the live volume and the standby, for messages. */
@@ -31,28 +32,38 @@ const IN_TRANSACTION = { kind: 'not', cond: { kind: 'is-autocommit' } } as const
 
 export class RowWriter {
   readonly #connection: EngineConnection;
+  readonly #probe: EngineConnection;
   readonly #table: FollowedTable;
   readonly #names: VolumeNames;
   readonly #name: string;
   readonly #pool: SpillPool;
   readonly #deferred: SpillList<readonly [before: RowText, after: RowText]>;
 
-  constructor(connection: EngineConnection, table: FollowedTable, names: VolumeNames, pool: SpillPool) {
+  constructor(
+    connection: EngineConnection,
+    probe: EngineConnection,
+    table: FollowedTable,
+    names: VolumeNames,
+    pool: SpillPool,
+  ) {
     this.#pool = pool;
     this.#deferred = new SpillList(pool);
     this.#connection = connection;
+    this.#probe = probe;
     this.#table = table;
     this.#names = names;
     this.#name = `main.${quoted(table.target.name)}`;
   }
 
   async delete(rows: readonly Row[], { mayBeMissing }: { readonly mayBeMissing: boolean }): Promise<void> {
+    await this.#load(rows);
     const outcomes = await this.#run(rows.map((row) => this.#deleteOf(row, [])));
     for (const [at, row] of rows.entries())
       if (!mayBeMissing || outcomes[at]?.error !== null) this.#require(row, outcomes[at]);
   }
 
   async insert(rows: readonly Row[]): Promise<void> {
+    await this.#load(rows);
     const sql = this.#insertSql(this.#table.columns);
     const outcomes = await this.#run(rows.map((args) => ({ sql, args })));
     for (const [at, row] of rows.entries()) this.#require(row, outcomes[at]);
@@ -60,6 +71,7 @@ export class RowWriter {
 
   /** Returns the updates that a constraint refused, perhaps because another row has yet to give up a value. */
   async update(updates: readonly RowUpdate[]): Promise<readonly RowUpdate[]> {
+    await this.#load(updates.map(([before]) => before));
     const outcomes = await this.#run(updates.map((update) => this.#updateOf(update)));
     return updates.filter(([before], at) => {
       if (outcomes[at]?.error?.code.startsWith('SQLITE_CONSTRAINT') && !this.#connection.isAutocommit)
@@ -125,6 +137,17 @@ export class RowWriter {
     const queries = rows.flatMap((row, at) => [ForeignKeyGuard.moving(firstId + at), queryOf(row, at)]);
     const outcomes = await this.#run([...queries, ForeignKeyGuard.moving(null)]);
     return rows.map((row, at) => this.#require(row, outcomes[2 * at + 1]).rows[0] ?? []);
+  }
+
+  /** Loads the pages of those rows that have a key. Finding any other row may take a scan. */
+  async #load(rows: readonly Row[]): Promise<void> {
+    const { key, source } = this.#table;
+    if (key.length === 0 || source.isShadow) return;
+    const finders = rows.filter((row) => !pick(row, key).includes(null)).map((row) => this.#finderOf(row));
+    await loadRows(
+      this.#probe,
+      finders.map(({ sql, args }) => ({ sql: `SELECT * FROM ${this.#name} WHERE ${sql}`, args })),
+    );
   }
 
   #insertSql(columns: readonly string[]): string {

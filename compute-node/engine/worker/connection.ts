@@ -68,6 +68,7 @@ interface ConnectionKind {
   readonly role: SqlRole;
   readonly models?: readonly ModelAccess[] | undefined;
   readonly isApplier?: boolean;
+  readonly isProbe?: boolean;
 }
 
 export class Connection implements HandleUser, TransactionOwner {
@@ -77,6 +78,7 @@ export class Connection implements HandleUser, TransactionOwner {
   readonly role: SqlRole;
   /** The declared models, or null if there are none or the connection is not a client's. */
   readonly models: readonly ModelAccess[] | null;
+  readonly isProbe: boolean;
   readonly queue: QueuedBatch[] = [];
   readonly changesets: StagedChangesets;
   readonly #env: ConnectionEnvironment;
@@ -120,7 +122,7 @@ export class Connection implements HandleUser, TransactionOwner {
     env: ConnectionEnvironment,
     id: number,
     slot: number,
-    { readonly, role, models, isApplier = false }: ConnectionKind,
+    { readonly, role, models, isApplier = false, isProbe = false }: ConnectionKind,
   ) {
     this.#env = env;
     this.id = id;
@@ -129,6 +131,7 @@ export class Connection implements HandleUser, TransactionOwner {
     this.role = role;
     this.models = models ?? null;
     this.#isApplier = isApplier;
+    this.isProbe = isProbe;
     this.changesets = new StagedChangesets(env.scratch);
   }
 

@@ -65,6 +65,7 @@ export interface HandleKind {
 export interface HandleUser {
   /** The read point of an offloaded read, or null if the handle chooses its own. */
   readonly givenReadPoint: Lsn | null;
+  readonly isProbe?: boolean;
   holdsWriterLock(): boolean;
   /** Returns the reason to stop the statement, or null to continue. It is polled while SQLite runs. */
   stopReason(): SqlFailure | null;
@@ -151,6 +152,10 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     this.#foreignKeys.lend(memory?.foreignKeys ?? null);
     this.#statements.changeClient();
     this.restoreCounts(memory);
+  }
+
+  get isProbe(): boolean {
+    return this.#user?.isProbe === true;
   }
 
   /** Configures the handle for a deployment's applier. No other client can use it afterwards. */

@@ -41,6 +41,8 @@ export interface Reader {
   readonly readAhead: ReadAhead;
   /** The database's size as this reader last saw it, which bounds read-ahead. */
   readonly knownSizePages: number;
+  /** See ConnectOptions. */
+  readonly isProbe?: boolean;
   isInterrupted(): boolean;
   /** Records that the reader received a page version with this LSN. */
   noteVersion(lsn: number): void;
@@ -122,6 +124,9 @@ export class PageSource {
         // The page is in flight. If that fails, the next attempt requests it itself and reports the error.
         this.#await(pending, reader);
         this.#failures.delete(pending);
+      } else if (reader.isProbe === true && page !== 1) {
+        this.preload([page], at);
+        throw new TidemarkError('INTERRUPTED', 'the page was requested');
       } else {
         this.#fetchPlanned(page, at, reader);
       }

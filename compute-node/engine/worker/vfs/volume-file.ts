@@ -61,6 +61,7 @@ export interface VolumeView {
 
 /** The callbacks of the connection that owns the file. */
 export interface VolumeFileOwner {
+  readonly isProbe?: boolean;
   /** Returns the read point for the next xLock(SHARED). */
   nextReadPoint(): Lsn;
   holdsWriterLock(): boolean;
@@ -138,6 +139,10 @@ export class VolumeFile implements Reader {
 
   get changedPages(): number {
     return this.#overlay.size;
+  }
+
+  get isProbe(): boolean {
+    return this.#owner.isProbe === true;
   }
 
   isInterrupted(): boolean {
