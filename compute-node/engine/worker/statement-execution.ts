@@ -254,7 +254,8 @@ export class StatementExecution {
       : null;
     const statement = run?.statement ?? prepared;
     const wantRows = options.request?.wantRows === true;
-    const isOffloadable = options.mayOffload && !mayWrite && statement.isQuery && !handle.hasOwnView;
+    const isOffloadable =
+      options.mayOffload && !connection.isProbe && !mayWrite && statement.isQuery && !handle.hasOwnView;
     const isConcurrent = handle.file.isPrivate;
     this.#timeSlice.startClock(isOffloadable);
     const heldBack = this.#output.bytes;
