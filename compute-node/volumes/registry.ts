@@ -290,7 +290,7 @@ export class VolumeRegistry {
         volume: key,
         error: reason,
       });
-    if (!isDeposed) log('error', 'the SQL engine of a volume crashed');
+    if (!isDeposed) log('error', 'the SQL engine of a volume has stopped');
     // A read replica ends whenever its primary closes the volume, which is routine.
     else if (this.#pointsInTime.has(key)) log('info', 'a read replica or a point in time has closed');
     else log('warn', 'this compute node is no longer the primary of a volume');

@@ -114,6 +114,9 @@ async function isReadable(epoch: BackupTenure, piece: Piece, read: () => Promise
     return true;
   } catch (error) {
     if (!isTidemarkError(error, 'CORRUPT')) throw error;
+    // An earlier primary may have merged the piece since it was listed. The new listing reports a real loss.
+    await relist(epoch);
+    if (!epoch.inventory.catalogue.pieces.some(({ name }) => name === piece.name)) return false;
     epoch.context.logger.log('warn', 'a piece of the backup cannot be read', { name: epoch.log.name, error });
     await epoch.inventory.distrust([piece.name]);
     return false;
