@@ -326,7 +326,7 @@ async function start(
   });
   driver.serve(server);
   driver.start(recovery, nodeRandom.id(12));
-  if (storeFiles.unchecked !== null) void tables.checkDeferred(storeFiles.unchecked);
+  if (storeFiles.unchecked.length > 0) void tables.checkDeferred(storeFiles.unchecked);
 
   return {
     listening: server.address,

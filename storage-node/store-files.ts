@@ -34,7 +34,7 @@ interface StoreFilesOptions {
   readonly encryptor: Encryptor | null;
   /** True if a store existed before. */
   readonly isExpected: boolean;
-  /** The tables of a larger page store are checked after it has opened. By default, all are checked first. */
+  /** The tables of a larger part are checked after it has opened. By default, all are checked first. */
   readonly deferAboveBytes?: number | undefined;
   /** The size of the node's journal. By default, it counts as small. */
   readonly journalBytes?: number;
@@ -48,7 +48,6 @@ interface StoreFilesOptions {
 export class StoreFiles {
   readonly store: DividedStore;
   readonly tables: LiveTables;
-  readonly unchecked: UncheckedTables | null;
   readonly #options: StoreFilesOptions;
   readonly #pages: FileStore;
   readonly #checked: CheckedStore[];
@@ -59,7 +58,6 @@ export class StoreFiles {
     const { storePath, logStorePath } = options.directory;
     this.store = new DividedStore(pages);
     this.tables = new LiveTables([storePath, logStorePath]);
-    this.unchecked = checked.unchecked;
     this.#options = options;
     this.#pages = pages;
     this.#checked = [checked];
@@ -90,12 +88,11 @@ export class StoreFiles {
       );
       return;
     }
-    this.#checked.push(
-      await checkedStore(logStorePath, { ...this.#options, isExpected, deferAboveBytes: undefined }),
-    );
+    const checked = await checkedStore(logStorePath, { ...this.#options, isExpected });
+    this.#checked.push(checked);
     const { encryptor, journalBytes = 0 } = this.#options;
     const tuning = journalBytes >= TUNED_FROM_JOURNAL_BYTES ? LOG_STORE : {};
-    this.#log = await openStore(logStorePath, encryptor, null, tuning);
+    this.#log = await openStore(logStorePath, encryptor, checked.unchecked, tuning);
     await this.store.divide(this.#log);
   }
 
@@ -105,6 +102,11 @@ export class StoreFiles {
     if (space === null) return true;
     const { freeBytes } = space;
     return freeBytes >= AMPLE_BYTES || freeBytes >= 2 * (await this.#pages.sizeBytes());
+  }
+
+  /** The deferred checks of both parts. */
+  get unchecked(): readonly UncheckedTables[] {
+    return this.#checked.flatMap(({ unchecked }) => unchecked ?? []);
   }
 
   /** The faults found so far in both parts. */

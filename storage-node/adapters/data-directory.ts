@@ -11,7 +11,7 @@
  *                                            (leveldb-files/suspect-ranges.ts)
  *     store.unchecked/                       links to tables that are not checked yet, from format 6 on
  *                                            (leveldb-files/table-links.ts)
- *     log-store/, log-store.doubts           the same for the log, from format 3 on (driver/divided-store.ts)
+ *     log-store/, log-store.*                the same for the log, from format 3 on (driver/divided-store.ts)
  *     lock/                                  keeps a second process out (store-lock.ts)
  *
  * `format` is the level at which the node operates (src/level/levels.ts); a build that does not know it

@@ -55,14 +55,16 @@ export class TableScrub implements TableChecks {
   }
 
   /** Checks the tables that the start has deferred. */
-  async checkDeferred(tables: Pick<UncheckedTables, 'isDone' | 'checkNext'>): Promise<void> {
+  async checkDeferred(parts: readonly Pick<UncheckedTables, 'isDone' | 'checkNext'>[]): Promise<void> {
     const { logger, timers, onDamage } = this.#options;
     try {
-      while (!tables.isDone && !this.#isStopped) {
-        const pauseMs = (1_000 * (await tables.checkNext())) / BYTES_PER_SECOND;
-        await new Promise<void>((resolve) => timers.after(pauseMs, resolve));
+      for (const tables of parts) {
+        while (!tables.isDone && !this.#isStopped) {
+          const pauseMs = (1_000 * (await tables.checkNext())) / BYTES_PER_SECOND;
+          await new Promise<void>((resolve) => timers.after(pauseMs, resolve));
+        }
       }
-      if (tables.isDone) logger.log('info', 'finished the deferred check of the store');
+      if (parts.every(({ isDone }) => isDone)) logger.log('info', 'finished the deferred check of the store');
     } catch (error) {
       if (!this.#isStopped) onDamage(error as Error);
     }

@@ -268,20 +268,20 @@ describe('startStorageNode', () => {
     return node;
   };
 
-  it('finds damage in a large store after its start, and repairs it in place', async () => {
+  it.each(['store', 'log-store'])('repairs a large %s in place after its start', async (part) => {
     const dataDir = await temporaryDirectory();
     await (await start({ dataDir })).close();
     await raiseFormat({ path: dataDir, nodeId: SELF.nodeId, vault: null }, LEVELS.deferredChecks);
     await (await start({ dataDir })).close();
     // No read of the start comes near the middle of these tables.
-    const store = await LevelStore.open(join(dataDir, 'store'));
+    const store = await LevelStore.open(join(dataDir, part));
     const values = Array.from({ length: 5 }, () => randomBytes(1_000));
     for (const [i, value] of values.entries()) {
       await store.batch([{ type: 'put', key: Uint8Array.of(0xf0, i), value }], { sync: false });
       await store.flush();
     }
     await store.close();
-    for (const { path } of (await surveyStore(join(dataDir, 'store'))).tables) {
+    for (const { path } of (await surveyStore(join(dataDir, part))).tables) {
       const bytes = await readFile(path);
       const at = bytes.indexOf(values[2]!);
       if (at >= 0) await writeFile(path, bytes.fill(0, at, at + 8));

@@ -1,5 +1,5 @@
 /**
- * Keeps hard links to the tables whose check is deferred, in `store.unchecked/`. A compaction copies damaged data
+ * Keeps hard links to the tables whose check is deferred, beside their store. A compaction copies damaged data
  * under new checksums and deletes the table that shows the damage, but the link keeps that evidence until the
  * table has been checked, also across restarts.
  */

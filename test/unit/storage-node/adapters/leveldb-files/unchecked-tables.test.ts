@@ -8,6 +8,7 @@ import { nodeClock } from '../../../../../src/adapters/clock.ts';
 import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import { LevelStore } from '../../../../../storage-node/adapters/level-store.ts';
 import { EVERYTHING, surveyStore } from '../../../../../storage-node/adapters/leveldb-files/store-survey.ts';
+import { KIND } from '../../../../../storage-node/core/api/keys.ts';
 import { StoreFiles } from '../../../../../storage-node/store-files.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
 
@@ -60,15 +61,15 @@ async function open(deferAboveBytes = 0): Promise<StoreFiles> {
     deferAboveBytes,
     logger: silentLogger,
     clock: nodeClock,
-    readSpace: async () => ({ freeBytes: 0, totalBytes: 0 }),
+    readSpace: async () => ({ freeBytes: 1e9, totalBytes: 1e9 }),
     onProgress: () => undefined,
   });
   return files;
 }
 
 /** Flips a bit in one value, which LevelDB does not notice. Returns the table's path. */
-async function damage(): Promise<string> {
-  for (const { path } of (await surveyStore(storePath)).tables) {
+async function damage(directory = storePath): Promise<string> {
+  for (const { path } of (await surveyStore(directory)).tables) {
     const bytes = await readFile(path);
     const at = bytes.indexOf(values[DAMAGED_KEY]!);
     if (at < 0) continue;
@@ -93,7 +94,7 @@ const linkedTables = async (): Promise<number> =>
 test('a small store is checked before it opens', async () => {
   await damage();
   const { unchecked, faults } = await open(1e9);
-  expect(unchecked).toBeNull();
+  expect(unchecked).toEqual([]);
   expect(faults.findings).toHaveLength(1);
 });
 
@@ -106,7 +107,7 @@ test('a read checks only the tables near its keys, and the pass checks the rest'
   expect(await store.range({ ...ALL, limit: 2 })).toHaveLength(2);
   expect(await store.range({ ...ALL, limit: 2, reverse: true })).toHaveLength(2);
   expect(await linkedTables()).toBeGreaterThan(0);
-  while (!unchecked!.isDone) await unchecked!.checkNext();
+  while (!unchecked[0]!.isDone) await unchecked[0]!.checkNext();
   expect(await readdir(`${storePath}.unchecked`)).toEqual([]);
   expect((await store.range(ALL)).map(({ value }) => Buffer.from(value))).toEqual(values);
 });
@@ -127,7 +128,7 @@ test.each([
     await expect(read(opened)).rejects.toMatchObject(CORRUPT);
     await expect(opened.store.get(keyOf(0))).rejects.toMatchObject(CORRUPT);
     const { store, faults, unchecked } = await open();
-    expect(unchecked).toBeNull();
+    expect(unchecked).toEqual([]);
     expect(faults.suspectRanges).toHaveLength(1);
     expect(faults.suspectRanges).not.toEqual([EVERYTHING]);
     expect(await store.get(keyOf(DAMAGED_KEY))).toBeUndefined();
@@ -156,7 +157,7 @@ test('a compaction of intact tables raises no doubt, and the next start defers a
   await opened.store.reclaim(ALL);
   const { faults, unchecked } = await open();
   expect(faults).toMatchObject({ findings: [], suspectRanges: [] });
-  expect(unchecked).not.toBeNull();
+  expect(unchecked).toHaveLength(1);
 });
 
 test('a start after a crash during the pass checks everything', async () => {
@@ -165,12 +166,29 @@ test('a start after a crash during the pass checks everything', async () => {
   await cp(`${storePath}.unchecked`, image, { recursive: true });
   await close();
   await cp(image, `${storePath}.unchecked`, { recursive: true });
-  expect((await open()).unchecked).toBeNull();
+  expect((await open()).unchecked).toEqual([]);
 });
 
 test('a table of the wrong size is found at the start', async () => {
   await truncate(await damage(), 100);
   const { unchecked, faults } = await open();
-  expect(unchecked).toBeNull();
+  expect(unchecked).toEqual([]);
   expect(faults.suspectRanges).toHaveLength(1);
+});
+
+test('the log store opens unchecked too, and returns no damaged chunk', async () => {
+  const key = Uint8Array.of(KIND.chunk, 1);
+  const first = await open();
+  await first.divide();
+  await first.store.batch([{ type: 'put', key, value: values[DAMAGED_KEY]! }], { sync: false });
+  await first.store.flush();
+  await close();
+  await damage(join(home, 'log-store'));
+  const second = await open();
+  await second.divide();
+  expect(second.unchecked).toHaveLength(2);
+  await expect(second.store.get(key)).rejects.toMatchObject(CORRUPT);
+  const third = await open();
+  await third.divide();
+  expect(third.faults.findings).toHaveLength(1);
 });
