@@ -108,7 +108,9 @@ services:
       TIDEMARK_ADVERTISE_URL: http://compute:8080
       TIDEMARK_HOST: 0.0.0.0
       TIDEMARK_PORT: "8080"
-      TIDEMARK_PAGE_CACHE_BYTES: ${TIDEMARK_PAGE_CACHE_BYTES:-268435456}
+      TIDEMARK_PAGE_CACHE_BYTES: ${TIDEMARK_PAGE_CACHE_BYTES:-}
+      TIDEMARK_CACHE_MEMORY_BYTES: ${TIDEMARK_CACHE_MEMORY_BYTES:-}
+      TIDEMARK_BALANCE: ${TIDEMARK_BALANCE:-}
       # Large sorts, transactions and imports use this folder, which is a volume on the disk.
       TIDEMARK_TEMP_DIR: /scratch
       TIDEMARK_AUTH_TOKEN: ${TIDEMARK_AUTH_TOKEN:-}

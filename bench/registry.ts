@@ -43,6 +43,7 @@ const LOADERS: Readonly<Record<string, () => Promise<Suite>>> = {
   insights: async () => (await import('./suites/insights.ts')).insights,
   tls: async () => (await import('./suites/tls.ts')).tls,
   idle: async () => (await import('./suites/idle.ts')).idle,
+  capacity: async () => (await import('./suites/capacity.ts')).capacity,
   memory: async () => (await import('./suites/memory.ts')).memory,
   timeline: async () => (await import('./suites/timeline.ts')).timeline,
 };

@@ -124,6 +124,8 @@ export interface BenchCluster {
 export interface OwnCluster {
   readonly nodes: readonly ClusterNode[];
   readonly directory: string;
+  /** The `tidemark` command, for a suite that starts further processes. */
+  readonly commandPath: string;
   /** The first URL is that of `target`. */
   readonly computeUrls: readonly string[];
   /** Returns a process id by name: a storage node's id, `compute` or `compute-2`. */

@@ -29,7 +29,10 @@ export interface OpenConfig {
   readonly consistency?: VolumeOptions['consistency'];
   /** The compute node's name in `tidemark status`. The default derives from the host name and process id. */
   readonly computeId?: string;
+  /** The limit on one volume's page cache. The default is `cacheMemoryBytes` if that is given, or else 256 MiB. */
   readonly pageCacheBytes?: number;
+  /** The limit on all page caches of the process. The default is a quarter of the memory. */
+  readonly cacheMemoryBytes?: number;
   readonly maxTransactionBytes?: number;
   /** A transaction's changed pages move to a scratch file beyond this size. The default is 32 MiB. */
   readonly transactionMemoryBytes?: number;

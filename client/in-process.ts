@@ -23,7 +23,7 @@ import { BUILD_VERSION } from '../src/adapters/build-info.ts';
 import { awaited, becomeGuest } from '../src/adapters/guest.ts';
 import { silentLogger } from '../src/adapters/logger.ts';
 import { TidemarkError } from '../src/base/errors.ts';
-import { DEFAULT_COMMIT_TIMEOUT_MS, DEFAULT_PG_PAGES, DEFAULT_WINDOW_MS } from '../src/base/limits.ts';
+import { DEFAULT_COMMIT_TIMEOUT_MS, DEFAULT_PG_PAGES, DEFAULT_WINDOW_MS, MIB } from '../src/base/limits.ts';
 import { formatNodeList, parseNodeList } from '../src/register/node-list.ts';
 import type { ClusterNode } from '../src/register/values.ts';
 import { awaitedClient } from './awaited-client.ts';
@@ -39,6 +39,8 @@ import { type Deadlines, scaledDeadlines } from '../src/base/deadlines.ts';
 const DEFAULT_DIRECTORY = 'tidemark-data';
 const DEFAULT_VOLUME = 'main';
 const DEFAULT_CONCURRENCY = 256;
+/** The memory belongs to the application, so one volume does not take the whole budget unless it is asked to. */
+const PAGE_CACHE_BYTES = 256 * MIB;
 /** The path of the built `tidemark` command, which runs the storage nodes. */
 const COMMAND_PATH = fileURLToPath(new URL('../cli/main.js', import.meta.url));
 
@@ -131,7 +133,10 @@ async function joinCluster(
     tls,
     dialBy,
     workerUrl: ENGINE_WORKER_URL,
-    engineLimits: engineLimits(config),
+    engineLimits: engineLimits({
+      ...config,
+      pageCacheBytes: config.pageCacheBytes ?? config.cacheMemoryBytes ?? PAGE_CACHE_BYTES,
+    }),
     commitTimeoutMs: config.commitTimeoutMs ?? DEFAULT_COMMIT_TIMEOUT_MS,
     deadlines: deadlinesIn(config),
     maxOpenVolumes: DEFAULT_MAX_OPEN_VOLUMES,

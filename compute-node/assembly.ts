@@ -28,6 +28,7 @@ import { accessMembers, type RemoteMembers } from './operations/members-access.t
 import { NodeOperations } from './operations/nodes.ts';
 import type { MembersAccess } from './operations/segment-mover.ts';
 import { type Dial, PeerLinks } from './peers/links.ts';
+import type { FailoverCause } from './peers/messages.ts';
 import { ServedLinks } from './peers/served-links.ts';
 import type { ComputeContext } from './timelines/context.ts';
 import type { PrimaryAccess } from './timelines/primary-access.ts';
@@ -91,6 +92,8 @@ export interface AssemblyOptions {
   readonly startBackups?:
     | ((node: Omit<BackupsOptions, 'archive' | 'limits' | 'tryRestore' | 'isIncluded'>) => Backups)
     | undefined;
+  /** Called before a planned failover to this node, which it refuses by throwing. */
+  readonly onArrival?: (volume: string, cause: FailoverCause) => void;
   /** Replacements for defaults that do not suit the simulator's short runs. */
   readonly tuning?: {
     readonly volumes?: Pick<OpenVolumesOptions, 'takeOver'>;
@@ -184,6 +187,7 @@ export function assembleNode(options: AssemblyOptions): NodeParts {
   const servedLinks = new ServedLinks({
     ...environment,
     volumes,
+    onArrival: options.onArrival,
     nextPrimary: (volume) => nextPrimaryIn(volumes.stateOf(volume), { computeId: incarnation, url }),
   });
 

@@ -36,6 +36,8 @@ export interface ComputeNodeOptions {
   ) => Dial;
   /** An optional label for the node's purpose. Clients can request a node by its label. */
   readonly label?: string;
+  /** Gives primaries to less busy compute nodes that have this option too, and takes theirs. */
+  readonly isBalanced?: boolean;
   /** The built engine worker. */
   readonly workerUrl: URL;
   readonly engineLimits: EngineLimits;

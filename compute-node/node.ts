@@ -20,6 +20,9 @@ import type { ClusterNode, ComputeNodeEntry } from '../src/register/values.ts';
 import { assembleNode, type NodeEnvironment, type NodeParts } from './assembly.ts';
 import type { Backups } from './backup/backups.ts';
 import type { BackupDestination } from './backup/destination.ts';
+import { balancedNode } from './balance/balanced-node.ts';
+import { Balancer } from './balance/balancer.ts';
+import type { MoveOffer } from './balance/plan.ts';
 import type { ChangeStreams } from './changes/change-streams.ts';
 import { newIncarnation } from './cluster/incarnation.ts';
 import type { Credentials, NodeRequest } from './cluster/io/compute-node-request.ts';
@@ -58,6 +61,7 @@ import type { MovedVolume } from './volumes/routing/planned-failovers.ts';
 import type { OpenedVolume } from './volumes/registry.ts';
 import { type RoutingOptions, localLocator, RoutedConnection } from './volumes/routing/routed-connection.ts';
 import { httpPrimaryAccess } from './timelines/primary-access.ts';
+import { CloneExpiry } from './timelines/clone-expiry.ts';
 import { PageEraser } from './timelines/page-eraser.ts';
 import type { TimelinesOnNode } from './timelines/timelines.ts';
 import { DEFAULT_DEADLINES, type Deadlines } from '../src/base/deadlines.ts';
@@ -87,6 +91,8 @@ export class ComputeNode {
   /** The long-running operations that were started on this node. */
   readonly runningOperations: RunningOperations;
   readonly timelines: TimelinesOnNode;
+  readonly cloneExpiry: CloneExpiry;
+  readonly balancer: Balancer;
   readonly modes: VolumeModes;
   /** Bulk-loads new volumes from pages, for imports and restores. */
   readonly bulkLoader: NodeBulkLoader;
@@ -203,6 +209,7 @@ export class ComputeNode {
         workerUrl: options.workerUrl,
         closeIdleConnections: (name) => this.replicaSource.closeIdleConnections(name),
       },
+      onArrival: (name, cause) => this.balancer.onArrival(name, cause),
       startBackups: destination?.start.bind(destination),
     });
     const { context, backups } = parts;
@@ -217,6 +224,14 @@ export class ComputeNode {
     this.backup = destination === null || backups === undefined ? null : { destination, volumes: backups };
     const serve: LinkAcceptor['serve'] = (channel) => parts.servedLinks.serve(channel);
     this.linkAcceptor = { incarnation: computeId, secret, serve, logger };
+    this.balancer = new Balancer({
+      ...environment,
+      incarnation: computeId,
+      label: options.label ?? null,
+      isEnabled: options.isBalanced === true,
+      maxOpenVolumes: options.maxOpenVolumes,
+      node: balancedNode(parts, this.#credentials),
+    });
     this.monitor = new Monitor({
       self: { computeId: options.computeId, url: options.advertiseUrl, label: options.label ?? null },
       directory,
@@ -228,9 +243,13 @@ export class ComputeNode {
       computeNodes: parts.computeNodes,
       credentials: this.#credentials,
       deadlines: this.deadlines,
+      balancer: this.balancer,
       globalVolumes: () => this.global.held,
     });
     this.#eraser = new PageEraser(context);
+    this.cloneExpiry = new CloneExpiry(context, (named, nowMicros) =>
+      this.timelines.expire(named, nowMicros),
+    );
     this.replicaSource = new ReplicaSourceOnNode(context, this.timelines);
     this.differences = new Differences(context, this.timelines);
   }
@@ -380,14 +399,24 @@ export class ComputeNode {
     return this.#parts.failovers.move(name, to);
   }
 
+  /** Responds to another node's balancer. If it returns true, a thread is ready for the volume. */
+  async considerMove(offer: MoveOffer): Promise<boolean> {
+    if (!this.balancer.consider(offer)) return false;
+    await this.#parts.volumes.whenReady();
+    return true;
+  }
+
   /** Moves the open volumes to other compute nodes, if there are any. Call it before `close`. */
-  leave(): Promise<void> {
-    return this.#parts.leave();
+  async leave(): Promise<void> {
+    await this.balancer.stop();
+    await this.#parts.leave();
   }
 
   /** Waits a bounded time for submitted commits to become durable, releases the leases, and disconnects. */
   async close(): Promise<void> {
     this.#eraser.stop();
+    this.cloneExpiry.stop();
+    await this.balancer.stop();
     this.global.stop();
     await this.deployments.close();
     await this.changes.close();

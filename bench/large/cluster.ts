@@ -16,7 +16,7 @@ export function largeCluster(
   return ownCluster(context, 'this suite cannot kill the processes of a cluster at --url', {
     isApart: true,
     computeNodes: 2,
-    computeArgs: [`--pg-pages=${pgPages}`, `--temp-dir=${context.scratch}`],
+    computeArgs: [`--pg-pages=${pgPages}`, `--temp-dir=${context.scratch}`, '--page-cache-bytes=256MiB'],
     // A local cluster's small journals would be flushed before the log store's write buffer is full.
     env: { TIDEMARK_JOURNAL_BYTES: String(DEFAULT_JOURNAL_BYTES), ...env },
   });

@@ -105,8 +105,9 @@ export class AdminClient {
     name: string,
     foreignKeys?: boolean,
     concurrentTransactions?: boolean,
+    maxBytes?: number | null,
   ): Promise<ResponseOf<'POST /-/volumes'>> {
-    return this.call('POST /-/volumes', { body: { name, foreignKeys, concurrentTransactions } });
+    return this.call('POST /-/volumes', { body: { name, foreignKeys, concurrentTransactions, maxBytes } });
   }
 
   async nodes(): Promise<ResponseOf<'GET /-/nodes'>['nodes']> {

@@ -8,11 +8,19 @@ import type {
   VolumeNode,
   VolumeSettings,
 } from '../../compute-node/timelines/api.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
 import { AdminClient } from './admin.ts';
 import type { Target } from './target.ts';
 
 /** A change may first have to take over the volume and wait for a quorum. */
 const CHANGE_TIMEOUT_MS = 60_000;
+
+/** Returns the error for a field that the response lacks. */
+export function ignoredByOlderRelease(message: string): TidemarkError {
+  return new TidemarkError('UNSUPPORTED', message, {
+    nextStep: 'Update all nodes, then run `tidemark upgrade`.',
+  });
+}
 
 export class TimelinesClient {
   readonly #admin: AdminClient;
@@ -26,8 +34,15 @@ export class TimelinesClient {
   }
 
   /** Creates the clone `name` from `source`, which is VOLUME or VOLUME@WHEN. */
-  clone(source: string, name: string): Promise<Clone> {
-    return this.#change('POST /-/clones', { body: { source, name } });
+  clone(source: string, name: string, expiresInMs?: number): Promise<Clone> {
+    return this.#change('POST /-/clones', { body: { source, name, expiresInMs } });
+  }
+
+  changeExpiry(
+    volume: string,
+    expiresInMs: number | null,
+  ): Promise<ResponseOf<'PUT /-/volumes/NAME/expiry'>> {
+    return this.#change('PUT /-/volumes/NAME/expiry', { names: [volume], body: { expiresInMs } });
   }
 
   drop(volume: string, force: boolean): Promise<ResponseOf<'DELETE /-/volumes/NAME'>> {
@@ -55,6 +70,10 @@ export class TimelinesClient {
 
   dropSnapshot(volume: string, name: string): Promise<Snapshot> {
     return this.#change('DELETE /-/volumes/NAME/snapshots/NAME', { names: [volume, name] });
+  }
+
+  settings(volume: string): Promise<VolumeSettings> {
+    return this.#admin.call('GET /-/volumes/NAME/settings', { names: [volume] });
   }
 
   changeSettings(volume: string, body: BodyOf<'PUT /-/volumes/NAME/settings'>): Promise<VolumeSettings> {

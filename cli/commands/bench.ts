@@ -169,6 +169,7 @@ class CommandHost implements BenchHost {
       own: {
         nodes: cluster.nodes,
         directory,
+        commandPath: context.commandPath,
         computeUrls: cluster.urls,
         pid: (name) => pidOf(cluster, name),
         get storagePids() {

@@ -107,7 +107,13 @@ const SETTINGS = {
   pageCacheBytes: {
     key: 'pageCacheBytes',
     placeholder: 'BYTES',
-    help: 'page cache size per open volume; default 256MiB',
+    help: 'maximum size of the page cache of one volume; by default only --cache-memory-bytes limits it',
+    parse: byteCount(),
+  },
+  cacheMemoryBytes: {
+    key: 'cacheMemoryBytes',
+    placeholder: 'BYTES',
+    help: "memory for the page caches, shared by all volumes; default a quarter of the container's or machine's memory, and at least --page-cache-bytes",
     parse: byteCount(),
   },
   maxOpenVolumes: {
@@ -212,6 +218,12 @@ const SETTINGS = {
     placeholder: 'LABEL',
     help: 'label of this node; requests to /VOLUME~LABEL/ are served by nodes with that label',
     parse: labelText,
+  },
+  balance: {
+    key: 'balance',
+    placeholder: 'yes|no',
+    help: 'move primaries from an overloaded compute node to less busy ones with the same label and this setting; default no',
+    parse: yesOrNo(),
   },
   autoUpgrade: {
     key: 'autoUpgrade',

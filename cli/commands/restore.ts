@@ -11,7 +11,7 @@ import type { Command } from 'commander';
 import { type RestoreSelection, stateText } from '../../compute-node/backup/restore/choose.ts';
 import type { RebuiltState, RestoreProgress } from '../../compute-node/backup/restore/messages.ts';
 import { rebuildFile, withRebuilt } from '../../compute-node/backup/restore/rebuild.ts';
-import { restoreConcurrency } from '../../compute-node/backup/restore/settings.ts';
+import { restoreSettings } from '../../compute-node/backup/restore/settings.ts';
 import type { ImportSource } from '../../compute-node/engine/api.ts';
 import { parseLocation } from '../../src/adapters/object-store/location.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -144,7 +144,7 @@ async function toVolume(
       await Promise.race([importing, once(signal, 'abort')]);
       if (signal.aborted) return rebuilt;
       const timelines = new TimelinesClient(targetOf(flags, context));
-      return restoreConcurrency(rebuilt, (settings) => timelines.changeSettings(volume, settings));
+      return restoreSettings(rebuilt, (settings) => timelines.changeSettings(volume, settings));
     }),
   );
 }

@@ -5,11 +5,11 @@
 import type { Command } from 'commander';
 import { parsePointInTime, splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { checkVolume, DEFAULT_URL, type Target, targetUrl, withVolume } from '../client/target.ts';
-import { TimelinesClient } from '../client/timelines.ts';
+import { ignoredByOlderRelease, TimelinesClient } from '../client/timelines.ts';
 import { isConfirmed } from '../terminal/confirm.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { durationMs, pointInTimeText } from '../terminal/points-in-time.ts';
-import { renderWindow } from '../reports/timelines-report.ts';
+import { expiryText, renderWindow } from '../reports/timelines-report.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 
 interface TimelineFlags extends TargetFlags {
@@ -24,19 +24,30 @@ export function addTimelineCommands(program: Command, context: CliContext): void
   )
     .argument('<SOURCE[@WHEN]>', 'volume or point in time: main, main@-15m, main@lsn:123, main@SNAPSHOT')
     .argument('<NEW>', 'name of the clone')
+    .option(
+      '--expires-in <DURATION>',
+      'drop the clone after this long, such as 2h or 7d, unless it has clones or snapshots',
+    )
     .option('--json', 'print JSON')
-    .action(async (source: string, name: string, flags: TimelineFlags) => {
+    .action(async (source: string, name: string, flags: TimelineFlags & { readonly expiresIn?: string }) => {
       checkVolume(splitPointInTime(source).name);
       checkVolume(name);
       const target = targetOf(flags, context);
-      const clone = await new TimelinesClient(target).clone(source, name);
-      const { from } = clone;
+      const expiresInMs =
+        (flags.expiresIn ?? 'never') === 'never' ? undefined : durationMs(flags.expiresIn as string);
+      const clone = await new TimelinesClient(target).clone(source, name, expiresInMs);
+      const { from, expiresAtMicros } = clone;
+      if (expiresInMs !== undefined && expiresAtMicros === undefined)
+        throw ignoredByOlderRelease(
+          `volume ${name} was created without an expiry, which this compute node does not support`,
+        );
       print(
         context,
         flags,
         clone,
         `Volume ${clone.name} is a clone of ${from.name} at ${pointInTimeText(from.point.lsn, from.committedAtMicros)}.\n` +
-          `Its URL is ${targetUrl(withVolume(target, clone.name))}, and it shares unchanged data with ${from.name}.\n`,
+          `Its URL is ${targetUrl(withVolume(target, clone.name))}, and it shares unchanged data with ${from.name}.\n` +
+          (expiresAtMicros === undefined ? '' : `It ${expiryText(expiresAtMicros)}.\n`),
       );
     });
 

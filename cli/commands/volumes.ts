@@ -1,11 +1,14 @@
 /** `tidemark volumes` lists, creates and configures volumes. */
 import { type Command, Option } from 'commander';
-import { TidemarkError } from '../../src/base/errors.ts';
+import { formatBytes } from '../../src/base/format-bytes.ts';
+import type { SettingsChange } from '../../src/register/settings.ts';
 import { AdminClient } from '../client/admin.ts';
 import { checkVolume, targetUrl, withVolume } from '../client/target.ts';
-import { TimelinesClient } from '../client/timelines.ts';
+import { ignoredByOlderRelease, TimelinesClient } from '../client/timelines.ts';
+import { byteCount } from '../process/settings.ts';
 import type { CliContext } from '../terminal/context.ts';
-import { renderVolumes } from '../reports/timelines-report.ts';
+import { durationMs } from '../terminal/points-in-time.ts';
+import { expiryText, renderVolumes } from '../reports/timelines-report.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 
 interface VolumesFlags extends TargetFlags {
@@ -15,6 +18,8 @@ interface VolumesFlags extends TargetFlags {
 interface SettingsFlags extends VolumesFlags {
   readonly foreignKeys?: Switch;
   readonly concurrentTransactions?: Switch;
+  readonly maxSize?: string;
+  readonly expiresIn?: string;
 }
 
 type Switch = 'on' | 'off';
@@ -41,15 +46,22 @@ export function addVolumesCommand(program: Command, context: CliContext): void {
     .argument('<NAME>', 'volume name, of a–z, 0–9 and "-"')
     .addOption(foreignKeysOption().default('on'))
     .addOption(concurrentOption())
+    .addOption(maxSizeOption())
     .option('--json', 'print JSON')
     .action(async (name: string, flags: SettingsFlags) => {
       checkVolume(name);
       const target = targetOf(flags, context);
+      const maxBytes = maxBytesOf(flags);
       const created = await new AdminClient(target).createVolume(
         name,
         flags.foreignKeys !== 'off',
         isOn(flags.concurrentTransactions),
+        maxBytes,
       );
+      if (maxBytes != null && (await new TimelinesClient(target).settings(name)).maxBytes !== maxBytes)
+        throw ignoredByOlderRelease(
+          `volume ${name} was created without a maximum size, which this compute node does not support`,
+        );
       context.stdout.write(
         flags.json === true
           ? `${JSON.stringify(created)}\n`
@@ -60,35 +72,65 @@ export function addVolumesCommand(program: Command, context: CliContext): void {
     .argument('<NAME>')
     .addOption(foreignKeysOption())
     .addOption(concurrentOption())
+    .addOption(maxSizeOption())
+    .option(
+      '--expires-in <DURATION|never>',
+      'change when a clone with an expiry is dropped, counted from now',
+    )
     .option('--json', 'print JSON')
     .action(async (name: string, flags: SettingsFlags, command: Command) => {
-      const [foreignKeys, concurrentTransactions] = [flags.foreignKeys, flags.concurrentTransactions].map(
-        isOn,
-      );
-      if (foreignKeys === undefined && concurrentTransactions === undefined)
-        command.error('error: specify --foreign-keys or --concurrent-transactions');
+      const change = {
+        foreignKeys: isOn(flags.foreignKeys),
+        concurrentTransactions: isOn(flags.concurrentTransactions),
+        maxBytes: maxBytesOf(flags),
+      };
+      const { expiresIn } = flags;
+      const lines = changeTexts(change);
+      if (lines.length === 0 && expiresIn === undefined)
+        command.error('error: specify --foreign-keys, --concurrent-transactions, --max-size or --expires-in');
       checkVolume(name);
       const client = new TimelinesClient(targetOf(flags, context));
-      const settings = await client.changeSettings(name, { foreignKeys, concurrentTransactions });
-      // An older release ignores the field.
-      if (concurrentTransactions === true && !settings.concurrentTransactions) {
-        throw new TidemarkError(
-          'UNSUPPORTED',
-          'this compute node has no setting for concurrent transactions',
-          {
-            nextStep: 'Update all nodes, then run `tidemark upgrade`.',
-          },
-        );
-      }
-      if (flags.json === true) {
-        context.stdout.write(`${JSON.stringify(settings)}\n`);
-        return;
-      }
-      if (foreignKeys !== undefined)
-        context.stdout.write(`Volume ${name} ${foreignKeysText(foreignKeys)}.\n`);
-      if (concurrentTransactions !== undefined)
-        context.stdout.write(`Volume ${name} ${concurrentText(concurrentTransactions)}.\n`);
+      const expiry =
+        expiresIn === undefined
+          ? null
+          : await client.changeExpiry(name, expiresIn === 'never' ? null : durationMs(expiresIn));
+      const settings = await (lines.length === 0
+        ? client.settings(name)
+        : client.changeSettings(name, change));
+      if (change.concurrentTransactions === true && !settings.concurrentTransactions)
+        throw ignoredByOlderRelease('this compute node has no setting for concurrent transactions');
+      if (change.maxBytes != null && settings.maxBytes !== change.maxBytes)
+        throw ignoredByOlderRelease('this compute node has no setting for a maximum size');
+      if (expiry !== null) lines.push(expiryText(expiry.expiresAtMicros));
+      context.stdout.write(
+        flags.json === true
+          ? `${JSON.stringify({ ...settings, ...expiry })}\n`
+          : lines.map((line) => `Volume ${name} ${line}.\n`).join(''),
+      );
     });
+}
+
+/** Each text completes "the volume …". */
+function changeTexts({ foreignKeys, concurrentTransactions, maxBytes }: SettingsChange): string[] {
+  return [
+    ...(foreignKeys === undefined ? [] : [foreignKeysText(foreignKeys)]),
+    ...(concurrentTransactions === undefined ? [] : [concurrentText(concurrentTransactions)]),
+    ...(maxBytes === undefined
+      ? []
+      : [maxBytes === null ? 'has no maximum size' : `has a maximum size of ${formatBytes(maxBytes)}`]),
+  ];
+}
+
+function maxBytesOf({ maxSize }: SettingsFlags): number | null | undefined {
+  if (maxSize === undefined) return undefined;
+  return maxSize === 'none' ? null : byteCount()(maxSize);
+}
+
+function maxSizeOption(): Option {
+  return new Option(
+    '--max-size <BYTES|none>',
+    'refuse writes that would grow the database beyond this size, such as 10GiB',
+  );
 }
 
 function isOn(value: Switch | undefined): boolean | undefined {

@@ -48,16 +48,25 @@ export function yesOrNo(): (value: string) => boolean {
 /** Returns a parser for sizes such as `268435456`, `256MiB` or `1GiB`. */
 export function byteCount(): (value: string) => number {
   return (value) => {
-    const match = /^(\d+)\s*(|B|KiB|MiB|GiB|K|M|G)$/i.exec(value);
-    const unit = { '': 1, b: 1, k: KIB, kib: KIB, m: MIB, mib: MIB, g: GIB, gib: GIB }[
-      match?.[2]?.toLowerCase() ?? '?'
-    ];
+    const match = /^(\d+|\d+\.\d+(?=\s*[KMGT]))\s*(|B|KiB|MiB|GiB|TiB|K|M|G|T)$/i.exec(value);
+    const unit = {
+      '': 1,
+      b: 1,
+      k: KIB,
+      kib: KIB,
+      m: MIB,
+      mib: MIB,
+      g: GIB,
+      gib: GIB,
+      t: KIB * GIB,
+      tib: KIB * GIB,
+    }[match?.[2]?.toLowerCase() ?? '?'];
     if (match === null || unit === undefined) {
       throw new TidemarkError('BAD_REQUEST', `"${value}" is not a number of bytes`, {
-        nextStep: 'Use a size such as 268435456 or 256MiB.',
+        nextStep: 'Use a size such as 268435456 or 256MiB. The units are KiB, MiB, GiB and TiB.',
       });
     }
-    return Number(match[1]) * unit;
+    return Math.round(Number(match[1]) * unit);
   };
 }
 

@@ -10,6 +10,7 @@ import { displayWidth, padEnd, padStart, printableFields } from '../terminal/wid
 import { unusedKeyWarning } from './encryption-report.ts';
 
 const MAX_LISTED = 5;
+const MAX_MOVES = 20;
 
 export function renderStatus(received: ClusterReport, style: Style): string {
   const report = printableFields(received);
@@ -21,6 +22,7 @@ export function renderStatus(received: ClusterReport, style: Style): string {
     ...(report.authWarnings ?? []).map((warning) => style.yellow(`Warning: ${warning}`)),
     '',
     ...computeNodes(report, style),
+    ...balancingMoves(report, style),
     style.bold('Storage nodes'),
     nodeTable(report, style) + shortages(report, style) + unusedKeys(report, style),
     style.bold('Volumes'),
@@ -57,16 +59,44 @@ function computeNodes({ computeNodes: nodes = [] }: ClusterReport, style: Style)
       volumes.filter(({ role }) => role === 'holder').map(({ name, vdl }) => [name, vdl] as const),
     ),
   );
-  const rows = nodes.map(({ computeId, url, label, volumes, reachable }) => {
+  const rows = nodes.map(({ computeId, url, label, volumes, reachable, balance }) => {
     const held = volumes.filter(({ role }) => role === 'holder').map(({ name }) => name);
     const followed = volumes
       .filter(({ role }) => role === 'follower')
       .map(({ name, vdl }) => `${name}${lagText((newest.get(name) ?? vdl) - vdl)}`);
     const state = reachable ? style.green('up') : style.red('unreachable');
-    return [computeId, url, label ?? '', state, listText(held), listText(followed)];
+    return [
+      computeId,
+      url,
+      label ?? '',
+      state,
+      balance?.load.toFixed(2) ?? '',
+      listText(held),
+      listText(followed),
+    ];
   });
-  const head = ['compute node', 'address', 'label', 'state', 'primary of', 'replica of'];
-  return [style.bold('Compute nodes'), tableText(head, rows, new Set(), style)];
+  const head = ['compute node', 'address', 'label', 'state', 'load', 'primary of', 'replica of'];
+  return [style.bold('Compute nodes'), tableText(head, rows, new Set([4]), style)];
+}
+
+/** Returns the table of the latest moves that balanced the load, or nothing if there were none. */
+function balancingMoves({ computeNodes: nodes = [] }: ClusterReport, style: Style): readonly string[] {
+  const moves = nodes.flatMap(({ computeId: from, balance }) =>
+    (balance?.moves ?? []).map((move) => ({ ...move, from })),
+  );
+  const rows = moves
+    .sort((a, b) => b.atMicros - a.atMicros)
+    .slice(0, MAX_MOVES)
+    .map(({ atMicros, volume, from, to, reason }) => [
+      `${formatDuration(Math.max(0, Date.now() - atMicros / 1_000))} ago`,
+      volume,
+      from,
+      to,
+      reason,
+    ]);
+  if (rows.length === 0) return [];
+  const head = ['when', 'volume', 'from', 'to', 'reason'];
+  return [style.bold('Moves that balanced the load'), tableText(head, rows, new Set(), style)];
 }
 
 function lagText(records: number): string {

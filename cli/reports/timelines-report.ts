@@ -17,6 +17,10 @@ export function renderVolumes(volumes: readonly VolumeNode[], style: Style): str
   if (hasKeyless) head.push('foreign keys');
   const hasConcurrent = volumes.some(({ concurrentTransactions }) => concurrentTransactions === true);
   if (hasConcurrent) head.push('concurrent transactions');
+  const hasLimit = volumes.some(({ maxBytes }) => maxBytes != null);
+  if (hasLimit) head.push('maximum size');
+  const hasExpiry = volumes.some(({ expiresAtMicros }) => expiresAtMicros !== undefined);
+  if (hasExpiry) head.push('expires');
   const rows = treeRows(volumes, style).map(({ title, node }) =>
     node === null
       ? [title]
@@ -29,9 +33,18 @@ export function renderVolumes(volumes: readonly VolumeNode[], style: Style): str
           node.parent === null ? '' : `lsn:${node.parent.lsn}`,
           ...(hasKeyless ? [node.foreignKeys ? '' : 'off'] : []),
           ...(hasConcurrent ? [node.concurrentTransactions ? 'on' : ''] : []),
+          ...(hasLimit ? [node.maxBytes == null ? '' : formatBytes(node.maxBytes)] : []),
+          ...(hasExpiry ? [timeText(node.expiresAtMicros ?? null)] : []),
         ],
   );
   return tableText(head, rows, new Set([1, 2, 3, 4]), style);
+}
+
+/** Completes "the volume …". */
+export function expiryText(expiresAtMicros: number | null): string {
+  return expiresAtMicros === null
+    ? 'does not expire'
+    : `expires at ${formatTime(expiresAtMicros)}, and is dropped then unless it has clones or snapshots`;
 }
 
 export function renderSnapshots(snapshots: readonly Snapshot[], volume: string, style: Style): string {

@@ -36,12 +36,14 @@ export async function carrySettings(
   successor: NamedVolume,
 ): Promise<CarriedSettings> {
   const { startSettings } = liveOf(frozen) as LiveMember;
+  // An older release recorded fewer settings.
+  const atStart = { ...startSettings, ...sqlSettingsOf(startSettings) };
   const [now, own] = await Promise.all([
     readSettings(context, namedOf(frozen.log)),
     readSettings(context, successor),
   ]);
   const carried = <Key extends keyof CarriedSettings>(key: Key): CarriedSettings[Key] =>
-    now[key] === startSettings[key] ? own[key] : now[key];
+    now[key] === atStart[key] ? own[key] : now[key];
   const windowMs = carried('windowMs');
   if (windowMs !== own.windowMs) {
     // A process that has stalled must not undo a later change.

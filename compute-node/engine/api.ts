@@ -311,20 +311,33 @@ export interface Engine {
    */
   erasePages(pages: readonly number[]): Promise<boolean>;
   status(): EngineStatus;
+  readonly times: EngineTimes;
   /** True if nothing is running, no transaction is open and no connection has session state. */
   readonly isAtRest: boolean;
+  /**
+   * True if a client would lose something on another engine, even between transactions: session state, a transfer, or
+   * the counts of its earlier writes.
+   */
+  readonly hasClientState: boolean;
   /**
    * Prepares for `close`: open transactions may finish, while new batches wait and then fail with the reason
    * for closing. Resolves when the transactions have ended, or after `timeoutMs`.
    */
   drain(timeoutMs: number): Promise<void>;
-  /** Works like `drain`, but after `timeoutMs` it lets the waiting batches run, and returns false. */
-  tryDrain(timeoutMs: number): Promise<boolean>;
+  /** Works like `drain`, but after `timeoutMs` it lets the waiting batches run, and returns false. It does the same if `mayClose` refuses the drained engine. */
+  tryDrain(timeoutMs: number, mayClose?: () => boolean): Promise<boolean>;
   /**
    * Closes the engine; its thread may exit later. With a `reason`, nothing new starts, submitted commits get
    * a bounded time to become durable, and remaining clients then fail with that reason.
    */
   close(reason?: TidemarkError): Promise<void>;
+}
+
+/** The time that the engine's threads have worked since it was opened, without their waits for pages. */
+export interface EngineTimes {
+  readonly workMs: number;
+  /** The part that went to commits and transactions, which only a primary can run. */
+  readonly writeMs: number;
 }
 
 export interface EngineStatus {
@@ -350,7 +363,10 @@ export interface EngineStatus {
 }
 
 export interface EngineLimits extends ScratchLimits {
+  /** The limit on this volume's page cache. */
   readonly pageCacheBytes: number;
+  /** The limit on all page caches of the process (cache/cache-budget.ts). The engine opened last sets it. */
+  readonly cacheMemoryBytes: number;
   /**
    * The limit on one transaction's dirty pages, or null for the default (worker/transaction-limits.ts).
    * Exceeding it raises TOO_LARGE, which the client sees as SQLITE_FULL with a clear message.

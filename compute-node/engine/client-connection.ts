@@ -38,6 +38,8 @@ export interface ConnectionLink {
   changedPages(run: number): number;
   /** Interrupts the batch with id `run`, or all of the connection's batches for EVERY_RUN. */
   interrupt(slot: number, run: number): void;
+  /** Reports a batch outside a transaction that may call `last_insert_rowid()`, `changes()` or `total_changes()`. */
+  onCountsRead(): void;
   /** Returns true if a connection other than the lock's owner has requested the writer lock. */
   isWriterLockWanted(): boolean;
   /** Returns the reason why the engine accepts no more batches, or null while it does. */
@@ -49,6 +51,8 @@ export interface ConnectionLink {
   /** Reports that the worker has released the connection. */
   closed(connection: ClientConnection): void;
 }
+
+const COUNT_CALL = /(?:last_insert_rowid|changes)\s*\(\s*\)/i;
 
 type Consistency = Pick<RunOptions, 'consistency' | 'minLsn' | 'signal'>;
 
@@ -224,6 +228,7 @@ export class ClientConnection implements MergeConnection {
     if (ended !== null) throw ended;
     if (signal?.aborted === true) throw interrupted();
 
+    if (this.#isAutocommit && readsCounts(source)) this.#link.onCountsRead();
     const id = this.#link.nextRun();
     const { meter } = this.#link;
     const use = meter?.isMeasuring === true ? new BatchUse(meter) : null;
@@ -304,6 +309,13 @@ export class ClientConnection implements MergeConnection {
       return;
     }
   }
+}
+
+function readsCounts(source: BatchSource): boolean {
+  if (source.kind === 'script') return COUNT_CALL.test(source.sql);
+  if (source.kind !== 'steps') return false;
+  for (const { statement } of source.steps) if (COUNT_CALL.test(statement.sql)) return true;
+  return false;
 }
 
 function closedConnection(): TidemarkError {

@@ -56,7 +56,8 @@ export class EngineThread {
     this.#stopListening = () => {
       for (const [event, listener] of Object.entries(listeners)) worker.off(event, listener);
     };
-    worker.postMessage({ ...setup, shared: shared.buffers, pagePort: port2 } satisfies WorkerSetup, [port2]);
+    const whole: WorkerSetup = { ...setup, shared: shared.buffers, pagePort: port2 };
+    worker.postMessage(whole, [port2, setup.cache.port]);
   }
 
   send(message: ToWorker): void {

@@ -12,6 +12,8 @@ import type { Worker } from 'node:worker_threads';
 import type { Role } from '../../src/access/roles.ts';
 import { Deposed } from '../../src/base/deposed.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { formatBytes } from '../../src/base/format-bytes.ts';
+import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import { HIGHEST_LEVEL } from '../../src/level/levels.ts';
 import type { ProcessLevel } from '../../src/level/process-level.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
@@ -24,11 +26,14 @@ import type {
   EngineConnection,
   EngineLimits,
   EngineStatus,
+  EngineTimes,
   ImportSource,
   MergeConnection,
   SqlRole,
   TransferProgress,
 } from './api.ts';
+import { processCacheBudget } from './cache/cache-budget.ts';
+import type { VolumeCache } from './cache/volume-cache.ts';
 import { ClientConnection, type ConnectionLink } from './client-connection.ts';
 import { EngineThread } from './engine-thread.ts';
 import { startEngineWorker } from './engine-workers.ts';
@@ -39,7 +44,6 @@ import type { ModelProvider } from './model-calls.ts';
 import { closedError, MtrIntake } from './mtr-intake.ts';
 import { ReaderPool } from './reader-pool.ts';
 import { RunningBatches } from './running-batches.ts';
-import { SharedPages } from './shared-pages.ts';
 import { SharedState, type WideCell } from './shared-state.ts';
 import { internalMeter, type StatementMeter } from './statement-use.ts';
 import { VolumeImport } from './volume-import.ts';
@@ -95,7 +99,7 @@ class VolumeEngine implements Engine {
   readonly running: RunningBatches;
   readonly #options: OpenEngineOptions;
   readonly #volume: VolumeLog;
-  readonly #pages: SharedPages;
+  readonly #cache: VolumeCache;
   readonly #writer: EngineThread;
   readonly #readers: ReaderPool;
   readonly #intake: MtrIntake;
@@ -109,6 +113,9 @@ class VolumeEngine implements Engine {
   /** The pending `erasePages` calls, in order. */
   readonly #erasing: ((isDone: boolean) => void)[] = [];
   #enforcesForeignKeys: boolean;
+  #maxBytes: number | null = null;
+  /** True once any client has read the counts of its writes outside a transaction. It will probably do so again. */
+  #areCountsRead = false;
   #lastConnection = 0;
   #lastSlot = 0;
   #lastRun = 0;
@@ -128,8 +135,12 @@ class VolumeEngine implements Engine {
     this.running = new RunningBatches(volume.name);
     this.#enforcesForeignKeys = options.enforcesForeignKeys ?? true;
     processMemoryBudget.setLimit(limits.sqlMemoryBytes);
-    this.#pages = SharedPages.create(limits.pageCacheBytes);
+    processCacheBudget.setLimit(limits.cacheMemoryBytes);
     const shared = SharedState.create(limits.maxConnections + 1);
+    this.#cache = processCacheBudget.open(
+      Math.min(limits.pageCacheBytes, limits.cacheMemoryBytes),
+      () => shared.timeMs('work') + shared.timeMs('pageWait'),
+    );
     shared.vdl = volume.vdl;
     shared.set('lowestReadPoint', volume.vdl);
     shared.setFlag('writable', volume.writable ? 1 : 0);
@@ -182,6 +193,9 @@ class VolumeEngine implements Engine {
         return this.#lastRun;
       },
       interrupt: (slot, run) => shared.interrupt(slot, run),
+      onCountsRead: () => {
+        this.#areCountsRead = true;
+      },
       isWriterLockWanted: () => shared.get('writerLockWanted') > 0,
       ended: () => this.#ended ?? this.#leaving,
       draining: () => this.#draining?.over ?? null,
@@ -199,13 +213,15 @@ class VolumeEngine implements Engine {
     return this.#connect(options);
   }
 
-  applySettings({ foreignKeys, concurrentTransactions }: SqlSettings): void {
+  applySettings({ foreignKeys, concurrentTransactions, maxBytes }: SqlSettings): void {
+    this.#maxBytes = maxBytes;
     this.#enforcesForeignKeys = foreignKeys;
     if (this.#ended !== null) return;
     for (const thread of [this.#writer, ...this.#readers.threads]) {
       thread.send({ kind: 'settings', enforcesForeignKeys: foreignKeys });
     }
     this.#send({ kind: 'concurrency', isDefault: concurrentTransactions });
+    this.#send({ kind: 'max-size', bytes: maxBytes });
   }
 
   connectToMerge(): Promise<MergeConnection> {
@@ -276,6 +292,16 @@ class VolumeEngine implements Engine {
     this.#refuseEnded();
     const { readonlyReason } = this.#options;
     if (readonlyReason !== undefined) throw new TidemarkError('UNSUPPORTED', readonlyReason);
+    const [sizeBytes, maxBytes] = [
+      source.pages * PAGE_SIZE_BYTES,
+      this.#maxBytes ?? Number.POSITIVE_INFINITY,
+    ];
+    if (sizeBytes > maxBytes) {
+      const sizes = `${formatBytes(sizeBytes)}, and the volume's maximum size is ${formatBytes(maxBytes)}`;
+      throw new TidemarkError('TOO_LARGE', `the database has ${sizes}`, {
+        nextStep: 'Raise the limit with `tidemark volumes set --max-size`.',
+      });
+    }
     return this.#import.run(source, onProgress);
   }
 
@@ -291,15 +317,16 @@ class VolumeEngine implements Engine {
     const readers = this.#readers.threads;
     const inAll = (cell: WideCell): number =>
       readers.reduce((sum, thread) => sum + thread.shared.get(cell), shared.get(cell));
+    const cacheBytes = this.#cache.pages.bytes + shared.get('submittedPages') * PAGE_SIZE_BYTES;
     return {
       connections: this.#connections.size,
       transfers: this.#exports.size + (this.#import.isInFlight ? 1 : 0),
       openTransactions: shared.get('openTransactions'),
       readerThreads: readers.length,
       pageCache: {
-        pages: shared.get('cachePages'),
-        bytes: shared.get('cacheBytes'),
-        limitBytes: this.#options.limits.pageCacheBytes,
+        pages: cacheBytes / PAGE_SIZE_BYTES,
+        bytes: cacheBytes,
+        limitBytes: Math.min(this.#options.limits.pageCacheBytes, this.#options.limits.cacheMemoryBytes),
         hits: inAll('cacheHits'),
         misses: inAll('cacheMisses'),
       },
@@ -311,9 +338,19 @@ class VolumeEngine implements Engine {
     };
   }
 
+  get times(): EngineTimes {
+    const { shared } = this.#writer;
+    return { workMs: shared.timeMs('work'), writeMs: shared.timeMs('write') };
+  }
+
   get isAtRest(): boolean {
     const isTransferring = this.#exports.size > 0 || this.#import.isInFlight;
     return !isTransferring && [...this.#connections.values()].every((c) => c.isAtRest && !c.hasState);
+  }
+
+  get hasClientState(): boolean {
+    if (this.#areCountsRead || this.#exports.size > 0 || this.#import.isInFlight) return true;
+    return [...this.#connections.values()].some((c) => c.hasState || (c.isAtRest && !c.isAutocommit));
   }
 
   async drain(timeoutMs: number): Promise<void> {
@@ -330,9 +367,9 @@ class VolumeEngine implements Engine {
     }
   }
 
-  async tryDrain(timeoutMs: number): Promise<boolean> {
+  async tryDrain(timeoutMs: number, mayClose = (): boolean => true): Promise<boolean> {
     await this.drain(timeoutMs);
-    if (!this.#isBusy && !this.#import.isInFlight) return true;
+    if (!this.#isBusy && !this.#import.isInFlight && mayClose()) return true;
     this.#draining?.end();
     this.#draining = null;
     return false;
@@ -380,7 +417,7 @@ class VolumeEngine implements Engine {
       shared,
       setup: {
         role,
-        pages: this.#pages.buffers,
+        cache: this.#cache.attach(),
         headLsn: volume.headLsn,
         limits,
         databaseName: volume.name,
@@ -389,7 +426,10 @@ class VolumeEngine implements Engine {
         enforcesForeignKeys: this.#enforcesForeignKeys,
         level: this.#options.level?.inForce ?? HIGHEST_LEVEL,
       },
-      onMessages,
+      onMessages: (messages) => {
+        processCacheBudget.topUp(this.#cache, shared.get('submittedPages'));
+        onMessages(messages);
+      },
       onBroken: (reason) => this.#end(reason),
     });
   }
@@ -407,7 +447,7 @@ class VolumeEngine implements Engine {
       );
     }
     if (others !== undefined) {
-      this.#leave.push(others.onChanges((changed) => this.#pages.supersedeChanged(changed)));
+      this.#leave.push(others.onChanges((changed) => this.#cache.pages.supersedeChanged(changed)));
     }
     this.#leave.push(
       this.#volume.onVdl((vdl) => this.#onVdl(vdl)),
@@ -561,6 +601,7 @@ class VolumeEngine implements Engine {
     // End all threads together, because a terminated thread may hold a lock on the shared pages.
     this.#readers.close();
     this.#writer.end(isUnused ? (this.#options.onWorkerFree ?? null) : null);
+    processCacheBudget.close(this.#cache);
     if (this.#closing === null) this.#options.onEnded?.(reason);
   }
 }

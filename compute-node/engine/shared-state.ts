@@ -2,7 +2,7 @@
  * The few numbers that the main thread and a SQL thread share through memory, so that they are visible in the
  * middle of a statement: VDL, whether writes may start, interrupts, and the SQL thread's statistics.
  *
- * Each cell has one writer, which its comment names. LSNs and counters are 64-bit integers. All threads of a
+ * Each cell but the times has one writer, which its comment names. LSNs and counters are 64-bit integers. All threads of a
  * volume share the VDL and interrupt cells, so a value that one thread has seen is visible to the others.
  */
 
@@ -12,22 +12,21 @@ const WIDE = {
   /** The main thread adds up the bytes of the MTRs that it has taken from the worker. */
   mtrBytesTaken: 1,
   // The worker writes all of these statistics.
-  cachePages: 2,
-  cacheBytes: 3,
-  cacheHits: 4,
-  cacheMisses: 5,
-  databasePages: 6,
-  statements: 7,
-  commits: 8,
-  openTransactions: 9,
+  submittedPages: 2,
+  cacheHits: 3,
+  cacheMisses: 4,
+  databasePages: 5,
+  statements: 6,
+  commits: 7,
+  openTransactions: 8,
   /** The worker sets this to 1 while the writer lock is contended, and to 0 otherwise. */
-  writerLockWanted: 10,
+  writerLockWanted: 9,
   // The worker counts these two as well.
-  replays: 11,
-  conflicts: 12,
+  replays: 10,
+  conflicts: 11,
   /** The worker names the batch that holds the writer lock, and the pages that its transaction has changed. */
-  writingRun: 13,
-  changedPages: 14,
+  writingRun: 12,
+  changedPages: 13,
 } as const;
 export type WideCell = keyof typeof WIDE;
 
@@ -43,17 +42,21 @@ const FLAG = {
 } as const;
 type FlagCell = keyof typeof FLAG;
 
+/** Every thread of the volume adds microseconds to these cells, which follow VDL. */
+const TIME = { work: 1, write: 2, pageWait: 3 } as const;
+export type TimeCell = keyof typeof TIME;
+
 /** A wildcard batch id that matches all batches of a connection. */
 export const EVERY_RUN = -1;
 
 const WIDE_CELLS = Object.keys(WIDE).length;
 const FLAG_CELLS = Object.keys(FLAG).length;
-const VDL_BYTES = 8;
+const COMMON_CELLS = 1 + Object.keys(TIME).length;
 
 export interface SharedBuffers {
   readonly wide: SharedArrayBuffer;
   readonly flags: SharedArrayBuffer;
-  /** The cells that all threads of the volume share: VDL, then the interrupts. */
+  /** The cells that all threads of the volume share: VDL, the times, then the interrupts. */
   readonly common: SharedArrayBuffer;
 }
 
@@ -61,20 +64,20 @@ export class SharedState {
   readonly buffers: SharedBuffers;
   readonly #wide: BigInt64Array;
   readonly #flags: Int32Array;
-  readonly #vdl: BigInt64Array;
+  readonly #common: BigInt64Array;
   readonly #interrupts: Int32Array;
 
   constructor(buffers: SharedBuffers) {
     this.buffers = buffers;
     this.#wide = new BigInt64Array(buffers.wide);
     this.#flags = new Int32Array(buffers.flags);
-    this.#vdl = new BigInt64Array(buffers.common, 0, 1);
-    this.#interrupts = new Int32Array(buffers.common, VDL_BYTES);
+    this.#common = new BigInt64Array(buffers.common, 0, COMMON_CELLS);
+    this.#interrupts = new Int32Array(buffers.common, COMMON_CELLS * 8);
   }
 
   /** Creates the state. `interruptSlots` is the number of connections that can be interrupted separately. */
   static create(interruptSlots: number): SharedState {
-    return SharedState.#with(new SharedArrayBuffer(VDL_BYTES + interruptSlots * 4));
+    return SharedState.#with(new SharedArrayBuffer(COMMON_CELLS * 8 + interruptSlots * 4));
   }
 
   static #with(common: SharedArrayBuffer): SharedState {
@@ -92,11 +95,11 @@ export class SharedState {
 
   /** The latest VDL, which the main thread writes. */
   get vdl(): number {
-    return Number(Atomics.load(this.#vdl, 0));
+    return Number(Atomics.load(this.#common, 0));
   }
 
   set vdl(vdl: number) {
-    Atomics.store(this.#vdl, 0, BigInt(vdl));
+    Atomics.store(this.#common, 0, BigInt(vdl));
   }
 
   get(cell: WideCell): number {
@@ -109,6 +112,14 @@ export class SharedState {
 
   add(cell: WideCell, value: number): void {
     Atomics.add(this.#wide, WIDE[cell], BigInt(value));
+  }
+
+  timeMs(cell: TimeCell): number {
+    return Number(Atomics.load(this.#common, TIME[cell])) / 1_000;
+  }
+
+  addTime(cell: TimeCell, elapsedMs: number): void {
+    Atomics.add(this.#common, TIME[cell], BigInt(Math.round(elapsedMs * 1_000)));
   }
 
   flag(cell: FlagCell): number {

@@ -25,7 +25,7 @@ import type {
 import type { ClientMemory } from './client-memory.ts';
 import type { Patches } from './database-file/patches.ts';
 import type { ModelAccess, ModelRequest, ModelResponse, PassNeeds, PassSetup } from './model-calls.ts';
-import type { SharedPagesBuffers } from './shared-pages.ts';
+import type { CacheAccess } from './cache/volume-cache.ts';
 import type { SharedBuffers } from './shared-state.ts';
 import type { SqliteModule } from './wasm/sqlite-module.ts';
 import type { MessagePort } from 'node:worker_threads';
@@ -55,7 +55,7 @@ export type ThreadRole = 'writer' | 'reader';
 export interface WorkerSetup {
   readonly role: ThreadRole;
   readonly shared: SharedBuffers;
-  readonly pages: SharedPagesBuffers;
+  readonly cache: CacheAccess;
   /** Page responses arrive here, so that the worker can receive them in the middle of a statement. */
   readonly pagePort: MessagePort;
   readonly headLsn: Lsn;
@@ -208,6 +208,8 @@ export type ToWorker =
   | { readonly kind: 'settings'; readonly enforcesForeignKeys: boolean }
   /** Sets whether an interactive BEGIN IMMEDIATE is concurrent. */
   | { readonly kind: 'concurrency'; readonly isDefault: boolean }
+  /** Sets the volume's maximum size, or removes it. */
+  | { readonly kind: 'max-size'; readonly bytes: number | null }
   /** The cluster's level has risen. */
   | { readonly kind: 'level'; readonly level: number }
   /** Reports why the volume accepts no writes. The value is null if that is unknown or no longer so. */

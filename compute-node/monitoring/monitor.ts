@@ -1,6 +1,7 @@
 /** Produces a compute node's reports: the cluster status, a volume's live status, and the topology. */
 import { nodeClock } from '../../src/adapters/clock.ts';
 import { nodeTimers } from '../../src/adapters/timers.ts';
+import type { Balancer } from '../balance/balancer.ts';
 import type { Credentials } from '../cluster/io/compute-node-request.ts';
 import type { ComputeNodes } from '../cluster/io/compute-nodes.ts';
 import type { VolumeDirectory } from '../cluster/io/directory.ts';
@@ -29,6 +30,7 @@ interface MonitorOptions {
   readonly computeNodes: ComputeNodes;
   readonly credentials: Credentials;
   readonly deadlines: Deadlines;
+  readonly balancer: Pick<Balancer, 'status'>;
   readonly globalVolumes: () => readonly GlobalStatus[];
 }
 
@@ -62,7 +64,7 @@ export class Monitor {
   }
 
   get ownTopology(): OwnTopology {
-    const { self, volumes, replicas } = this.#options;
+    const { self, volumes, replicas, balancer } = this.#options;
     const asPrimary = volumes
       .opened()
       .map(({ name, log }) => ({ name, role: 'holder' as const, vdl: log.vdl }));
@@ -72,7 +74,12 @@ export class Monitor {
       vdl,
     }));
     const global = this.#options.globalVolumes();
-    return { ...self, volumes: [...asPrimary, ...asReplica], ...(global.length === 0 ? {} : { global }) };
+    return {
+      ...self,
+      volumes: [...asPrimary, ...asReplica],
+      balance: balancer.status,
+      ...(global.length === 0 ? {} : { global }),
+    };
   }
 
   topology(): Promise<Topology> {

@@ -2,6 +2,7 @@
 import { nodeTimers } from '../../src/adapters/timers.ts';
 import { isTidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
+import type { BalanceStatus } from '../balance/balancer.ts';
 import { callComputeNode, type Credentials } from '../cluster/io/compute-node-request.ts';
 import { nameOfIncarnation } from '../cluster/incarnation.ts';
 import type { ComputeNodes } from '../cluster/io/compute-nodes.ts';
@@ -24,6 +25,8 @@ export interface OwnTopology {
   readonly url: string;
   readonly label: string | null;
   readonly volumes: readonly VolumeAtNode[];
+  /** Absent for an older release, and for a node that does not respond. */
+  readonly balance?: BalanceStatus;
   /** The global volumes whose primary is this node. Absent if there are none. */
   readonly global?: readonly GlobalStatus[];
 }

@@ -13,7 +13,7 @@ import type { EngineConnection } from '../engine/api.ts';
 import type { RunningBatches } from '../engine/running-batches.ts';
 import type { ReplicaStart } from '../log/replica/io/replica-log.ts';
 import type { PagesChanged } from '../log/pages-changed.ts';
-import type { FromPrimary, PeerChannel, ToPrimary } from './messages.ts';
+import type { FailoverCause, FromPrimary, PeerChannel, ToPrimary } from './messages.ts';
 import { RemoteConnection, type RemoteEnd } from './remote-connection.ts';
 import { LivenessMeter } from './liveness.ts';
 import { deserializeError } from './serialized-errors.ts';
@@ -122,14 +122,14 @@ export class PeerLink {
   }
 
   /** Requests that the other node take the volume over as soon as this node (`from`) has released it. */
-  take(volume: string, from: string): PendingFailover {
+  take(volume: string, from: string, cause: FailoverCause = 'stop'): PendingFailover {
     const question = this.#nextNumber();
     const taking: PendingTaking = { hasBegun: promised(), isOver: promised() };
     // A caller may wait for only one of them, and an unhandled rejection would end the process.
     for (const { promise } of [taking.hasBegun, taking.isOver]) promise.catch(() => undefined);
     if (this.#lost === null) {
       this.#takings.set(question, taking);
-      this.#options.channel.send({ kind: 'take', question, volume, from });
+      this.#options.channel.send({ kind: 'take', question, volume, from, cause });
     } else {
       failTaking(taking, this.#lost);
     }

@@ -95,9 +95,18 @@ export type ToPrimary =
   | { readonly kind: 'read-point'; readonly feed: number; readonly lsn: Lsn }
   /** Requests the current VDL. */
   | { readonly kind: 'ask-newest'; readonly feed: number; readonly question: number }
-  /** Requests that the receiver take the volume over as soon as the sender has released it. */
-  | { readonly kind: 'take'; readonly question: number; readonly volume: string; readonly from: string }
+  /** Requests that the receiver take the volume over as soon as the sender has released it. Older releases send no cause. */
+  | {
+      readonly kind: 'take';
+      readonly question: number;
+      readonly volume: string;
+      readonly from: string;
+      readonly cause?: FailoverCause;
+    }
   | { readonly kind: 'alive' };
+
+/** Why a planned failover happens: on request, to balance the load, or because the primary stops. */
+export type FailoverCause = 'operator' | 'balance' | 'stop';
 
 export type FromPrimary =
   | {

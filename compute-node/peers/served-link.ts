@@ -11,7 +11,7 @@ import type { VolumeMode } from '../../src/register/mode.ts';
 import type { Engine } from '../engine/api.ts';
 import type { AdministeredLog } from '../log/volume-log.ts';
 import { ALIVE_INTERVAL_MS } from './link.ts';
-import type { FromPrimary, Peer, PeerChannel, ToPrimary } from './messages.ts';
+import type { FailoverCause, FromPrimary, Peer, PeerChannel, ToPrimary } from './messages.ts';
 import { notOpenHere, ServedConnection } from './served-connection.ts';
 import { type Replica, ServedFeed } from './served-feed.ts';
 import { LivenessMeter } from './liveness.ts';
@@ -67,6 +67,8 @@ export interface ServedLinkOptions {
   readonly feeds: ServedFeeds;
   /** Returns the next primary of a volume that was open here, or null if it is unknown. */
   readonly nextPrimary: (volume: string) => Peer | null;
+  /** Called before a planned failover to this node, which it refuses by throwing. */
+  readonly onArrival?: ((volume: string, cause: FailoverCause) => void) | undefined;
   readonly timers: Timers;
   readonly onClosed: () => void;
   /** How long the other end may be silent. The default is `silentMs` of the node's deadlines. */
@@ -303,9 +305,15 @@ export class ServedLink {
     following?.feed.remove(following.replica);
   }
 
-  async #take({ question, volume, from }: Extract<ToPrimary, { kind: 'take' }>): Promise<void> {
+  async #take({
+    question,
+    volume,
+    from,
+    cause = 'operator',
+  }: Extract<ToPrimary, { kind: 'take' }>): Promise<void> {
     let error: unknown = null;
     try {
+      this.#options.onArrival?.(volume, cause);
       const { opening } = await this.#options.volumes.takeFrom(volume, from);
       this.#send({ kind: 'taking', question });
       await opening;

@@ -5,7 +5,8 @@ import type { Random } from '../../src/env/env.ts';
 import type { FromPrimary, PeerChannel, ToPrimary } from './messages.ts';
 import { ServedFeeds, ServedLink, type ServedLinkOptions } from './served-link.ts';
 
-interface ServedLinksOptions extends Pick<ServedLinkOptions, 'volumes' | 'nextPrimary' | 'timers'> {
+interface ServedLinksOptions
+  extends Pick<ServedLinkOptions, 'volumes' | 'nextPrimary' | 'onArrival' | 'timers'> {
   readonly random: Random;
   readonly logger: Logger;
 }
@@ -21,13 +22,14 @@ export class ServedLinks {
 
   /** Serves the requests that arrive on an authenticated channel, until either side closes it. */
   serve(channel: PeerChannel<FromPrimary, ToPrimary>): void {
-    const { volumes, nextPrimary, timers, random, logger } = this.#options;
+    const { volumes, nextPrimary, onArrival, timers, random, logger } = this.#options;
     const link: ServedLink = new ServedLink({
       id: random.id(8),
       channel,
       volumes,
       feeds: this.#feeds,
       nextPrimary,
+      onArrival,
       timers,
       onClosed: () => this.#links.delete(link),
       onBug: (error) => noteRequestBug(logger, error, 'a forwarded request'),

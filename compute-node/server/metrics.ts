@@ -69,6 +69,12 @@ export function metricsText(
       '0 while fewer than four of the six storage nodes with the cluster registers respond, so no volume can be opened.',
       probe === null ? [] : [[{}, probe.hasWriteQuorum ? 1 : 0]],
     ),
+    gauge('load', 'Time that SQL threads work per second, smoothed over a few seconds.', [
+      [{}, node.balancer.status.load],
+    ]),
+    counter('balancing_moves_total', 'Volumes given to other compute nodes to balance the load.', [
+      [{}, node.balancer.status.moved],
+    ]),
     gauge('streams', 'Open client streams.', [[{}, sessions.streams]]),
     gauge(
       'engines',

@@ -1,5 +1,5 @@
 /** Starts a complete compute node from a configuration: volumes, sessions, client protocol and admin API. */
-import { tmpdir } from 'node:os';
+import { tmpdir, totalmem } from 'node:os';
 import { resolve } from 'node:path';
 import { BUILD_VERSION } from '../../src/adapters/build-info.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
@@ -71,8 +71,10 @@ export interface ComputeNodeConfig extends ExpectedClaims, RegionsConfig {
   readonly allowOrigin?: readonly string[];
   /** Lets embedded replicas keep transactions open through an HTTP proxy. */
   readonly unsafeReplicaTransactions?: boolean;
-  /** Memory for pages, per open volume. */
+  /** Memory for pages, per open volume. The default is all of `cacheMemoryBytes`. */
   readonly pageCacheBytes?: number;
+  /** Memory for pages, for all volumes together. */
+  readonly cacheMemoryBytes?: number;
   readonly maxOpenVolumes?: number;
   readonly pgPages?: number;
   readonly windowMs?: number;
@@ -95,6 +97,8 @@ export interface ComputeNodeConfig extends ExpectedClaims, RegionsConfig {
   readonly slowStatementMs?: number;
   /** See ComputeNodeOptions. */
   readonly label?: string;
+  /** See `isBalanced` in ComputeNodeOptions. */
+  readonly balance?: boolean;
   /** The consistency level of reads whose clients specify none. */
   readonly defaultConsistency?: DefaultConsistencies;
   /** An idle volume is closed after this time. The default is 5 minutes, and 0 means never. */
@@ -119,6 +123,8 @@ export interface RunningComputeNode {
 /** Where the build puts the engine's worker, beside this module. */
 export const ENGINE_WORKER_URL = new URL('../engine/worker/main.js', import.meta.url);
 export const DEFAULT_MAX_OPEN_VOLUMES = 64;
+/** The share of the memory that the page caches get by default. The rest is for SQL, threads and other processes. */
+const CACHE_SHARE = 1 / 4;
 const DEFAULT_AUDIT_LOG_BYTES = 64 * MIB;
 const DEFAULT_IDLE_CLOSE_MS = 5 * 60_000;
 /** The part of a shutdown in which clients can finish. The rest is for closing the volumes and the last uploads. */
@@ -128,8 +134,11 @@ export function engineLimits(
   config: Partial<Omit<ComputeNodeConfig, 'nodes' | 'tls' | 'backup' | 'models'>>,
 ): EngineLimits {
   const { maxTransactionBytes = null } = config;
+  const cacheMemoryBytes =
+    config.cacheMemoryBytes ?? Math.max(Math.floor(memoryBytes() * CACHE_SHARE), config.pageCacheBytes ?? 0);
   return {
-    pageCacheBytes: config.pageCacheBytes ?? 256 * MIB,
+    pageCacheBytes: config.pageCacheBytes ?? cacheMemoryBytes,
+    cacheMemoryBytes,
     maxTransactionBytes,
     transactionMemoryBytes: config.transactionMemoryBytes ?? 32 * MIB,
     tempDirectory: resolve(config.tempDir ?? tmpdir()),
@@ -247,6 +256,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       backup: config.backup,
       models,
       regions,
+      isBalanced: config.balance === true,
       isLevelRaised: config.autoUpgrade === true,
       logger,
     });
@@ -307,6 +317,11 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       await audit?.close();
     },
   };
+}
+
+/** Returns the container's memory limit, or else the machine's memory. Without a limit, Node.js reports 0 or 2^64. */
+function memoryBytes(): number {
+  return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
 }
 
 function warnIfPlain({ host, nodes, tls = null, logger }: ComputeNodeConfig): void {

@@ -48,6 +48,8 @@ export interface Clone {
   readonly name: string;
   readonly volume: VolumeId;
   readonly from: ResolvedPointInTime;
+  /** When the clone is dropped automatically. Absent if it is not. */
+  readonly expiresAtMicros?: number;
 }
 
 export interface BacktrackOptions {
@@ -84,6 +86,8 @@ export interface VolumeNode extends StoredSettings {
   readonly sharedBytes: number | null;
   readonly windowMs: number;
   readonly snapshots: number;
+  /** When the volume is dropped, unless it has clones or snapshots. Absent if it has no expiry. */
+  readonly expiresAtMicros?: number;
   /** Present if clients cannot write to the volume. It completes "the volume …". */
   readonly readOnlyReason?: string;
 }

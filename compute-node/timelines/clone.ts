@@ -23,6 +23,7 @@ import { creationTimedOut } from '../cluster/io/volume-records.ts';
 import { cloneManifest } from '../cluster/manifests.ts';
 import { placeSix } from '../cluster/placement.ts';
 import type { Clone } from './api.ts';
+import { expiryAfter } from './clone-expiry.ts';
 import type { ComputeContext } from './context.ts';
 import type { PointInTimeResolver, ResolvedPoint } from './point-in-time-resolver.ts';
 import { clonePin, pinPoint } from './pins.ts';
@@ -45,7 +46,12 @@ export interface ManagedClone {
   readonly mode: VolumeMode;
 }
 
-interface CloneOptions extends Partial<ManagedClone> {
+export interface CloneChoices extends Partial<ManagedClone> {
+  /** The clone is dropped after this long. It never inherits its parent's expiry. */
+  readonly expiresInMs?: number | undefined;
+}
+
+interface CloneOptions extends CloneChoices {
   readonly context: ComputeContext;
   readonly resolver: PointInTimeResolver;
   /** Cleans up the remains of a clone whose creation failed. */
@@ -57,7 +63,7 @@ export function newVolumeId(random: Random): VolumeId {
 }
 
 export async function cloneVolume(options: CloneOptions, source: CloneSource, name: string): Promise<Clone> {
-  const { context, resolver, mode } = options;
+  const { context, resolver, mode, expiresInMs } = options;
   const { directory, random } = context;
   checkVolumeName(name);
   if (name === source.name) {
@@ -71,6 +77,8 @@ export async function cloneVolume(options: CloneOptions, source: CloneSource, na
   const from = await resolving;
   const settings = directory.settings.read(from.named.volume);
   settings.catch(() => undefined);
+  const expiry =
+    expiresInMs === undefined ? {} : { expiresAtMicros: await expiryAfter(context, from.named, expiresInMs) };
   await announce(context, from);
   const child: NamedVolume = {
     format: REGISTER_FORMAT,
@@ -86,7 +94,7 @@ export async function cloneVolume(options: CloneOptions, source: CloneSource, na
     // Each write waits for the previous one, but runs its prepare phase concurrently.
     const entered = settled([
       directory.records.enter(child),
-      ...firstValues(context, child, epoch, from),
+      ...firstValues(context, child, epoch, from, expiry),
       settings.then(({ mode: _, ...ofParent }) =>
         directory.settings.create(child.volume, { ...ofParent, ...(mode && { mode }) }),
       ),
@@ -104,7 +112,7 @@ export async function cloneVolume(options: CloneOptions, source: CloneSource, na
   }
   context.volumes.noteClone({ named: child, epoch });
   context.logger.log('info', 'cloned a volume', { from: source.name, lsn: from.point.lsn, name });
-  return { name, volume: child.volume, from };
+  return { name, volume: child.volume, from, ...expiry };
 }
 
 /**
@@ -133,6 +141,7 @@ function firstValues(
   child: NamedVolume,
   epoch: Epoch,
   { point, manifest, retention, committedAtMicros }: ResolvedPoint,
+  expiry: Pick<RetentionValue, 'expiresAtMicros'>,
 ): readonly Promise<unknown>[] {
   const { volume } = child;
   const { registers } = directory;
@@ -143,6 +152,7 @@ function firstValues(
     windowMs: retention.windowMs,
     dropped: false,
     pins: [],
+    ...expiry,
   };
   const origin = cloneManifest({
     volume,

@@ -11,6 +11,8 @@ import type { PrimaryAccess } from './primary-access.ts';
 
 /** The notifications that the backup service needs. None of them rejects or takes long. */
 export interface BackupHooks {
+  /** Returns true once the volume's backup has all its commits, or false if it does not get there. */
+  catchUpAnywhere(name: string): Promise<boolean>;
   /** Called when a volume is created, or its snapshots or settings change. */
   onChanged(name: string): void;
   beforeDrop(name: string): Promise<void>;

@@ -28,13 +28,14 @@ import { REGISTER_FORMAT, type RetentionValue } from '../../src/register/values.
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import type { VolumePrimary } from '../cluster/io/primary-survey.ts';
 import { pause } from '../cluster/io/pause.ts';
+import { readRetention } from '../cluster/io/volume-registers.ts';
 import { volumeDropped } from '../log/write/writer-errors.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
 import { retryWhileMoving } from '../cluster/io/retry-while-moving.ts';
 import type { ComputeContext } from './context.ts';
 import { isKeptByDeployment } from './name-history.ts';
 import { keyPrefix } from './open-points-in-time.ts';
-import { childOf, clonePin, isClonePin, type Pin, unpin } from './pins.ts';
+import { changeRetention, childOf, clonePin, isClonePin, isSnapshotPin, type Pin, unpin } from './pins.ts';
 
 const SWEEP_INTERVAL_MS = 30_000;
 const ORPHAN_AGE_MS = 120_000;
@@ -114,6 +115,41 @@ export class Drops {
     }
     await backups?.afterDrop(name);
     return { name };
+  }
+
+  /**
+   * Drops the volume if it has expired by `nowMicros`, unless it has clones or snapshots or a feature manages it. The
+   * mark comes before the name's removal here (clone-expiry.ts), and the next call finishes what a crash leaves.
+   */
+  async expire(named: NamedVolume, nowMicros: number): Promise<void> {
+    const { backups, directory, logger, volumes } = this.#context;
+    const { name, volume } = named;
+    const isDue = ({ dropped, expiresAtMicros = Number.POSITIVE_INFINITY, pins }: RetentionValue): boolean =>
+      !dropped && expiresAtMicros <= nowMicros && !pins.some((pin) => isClonePin(pin) || isSnapshotPin(pin));
+    let retention = await readRetention(directory.registers, named);
+    if (isDue(retention)) {
+      const { kind, manager } = await directory.settings.readMode(volume);
+      if (kind !== 'writable' || manager !== null) return;
+      const isBackedUp = (await backups?.catchUpAnywhere(name)) ?? true;
+      // Several nodes may get here at once. Only the one that makes the mark reports the drop.
+      let isMarkedHere = false;
+      retention = await changeRetention(directory.registers, named, (current) => {
+        isMarkedHere = isDue(current);
+        return isMarkedHere ? { ...current, floor: END_OF_HISTORY, dropped: true, pins: [] } : null;
+      });
+      if (isMarkedHere)
+        logger.log(isBackedUp ? 'info' : 'warn', 'dropped a clone that has expired', {
+          name,
+          volume,
+          isBackedUp: backups && isBackedUp,
+        });
+    }
+    if (!retention.dropped || !(await directory.names.drop(named))) return;
+    if ((await volumes.peek(name)?.catch(() => null))?.log.volume === volume)
+      await volumes.end(name, volumeDropped(name));
+    await volumes.endPointsInTime(keyPrefix(volume), volumeDropped(name));
+    await this.clearAway(named);
+    await backups?.afterDrop(name);
   }
 
   /**

@@ -12,6 +12,7 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import { decodeRetention, encodeRetention } from '../../src/register/codec.ts';
 import { placeOf } from '../../src/register/place.ts';
 import type { ManifestValue, RetentionValue } from '../../src/register/values.ts';
+import { SNAPSHOT_PIN_PREFIX } from '../../src/timeline/resolve-point-in-time.ts';
 import { isRetained } from '../../src/timeline/retained.ts';
 import type { ReadPoint } from '../../src/log/run.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
@@ -28,6 +29,7 @@ const BACKTRACK_PREFIX = 'backtrack:';
 export const clonePin = (child: string): string => CLONE_PREFIX + child;
 export const backtrackPin = (attempt: string): string => BACKTRACK_PREFIX + attempt;
 export const isClonePin = ({ name }: Pin): boolean => name.startsWith(CLONE_PREFIX);
+export const isSnapshotPin = ({ name }: Pin): boolean => name.startsWith(SNAPSHOT_PIN_PREFIX);
 export const isBacktrackPin = ({ name }: Pin): boolean => name.startsWith(BACKTRACK_PREFIX);
 /** Returns the volume id of the clone that owns the pin. */
 export const childOf = ({ name }: Pin): string => name.slice(CLONE_PREFIX.length);

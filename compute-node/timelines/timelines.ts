@@ -16,7 +16,8 @@ import type {
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import { Backtracks } from './backtrack.ts';
 import { ClockWatch } from './clock-watch.ts';
-import { type CloneSource, cloneVolume, type ManagedClone } from './clone.ts';
+import { type CloneChoices, type CloneSource, cloneVolume } from './clone.ts';
+import { changeExpiry } from './clone-expiry.ts';
 import type { ComputeContext } from './context.ts';
 import { Drops } from './drops.ts';
 import { type Commits, type CommitsOptions, Histories, type Timeline } from './history.ts';
@@ -77,10 +78,10 @@ export class TimelinesOnNode implements Timelines {
     return this.#pointsInTime.open(resolved, true);
   }
 
-  clone(source: CloneSource, newName: string, managed?: ManagedClone): Promise<Clone> {
+  clone(source: CloneSource, newName: string, choices?: CloneChoices): Promise<Clone> {
     const giveUp = this.#drops.clearAway.bind(this.#drops);
     const cloning = cloneVolume(
-      { context: this.#context, resolver: this.#resolver, giveUp, ...managed },
+      { context: this.#context, resolver: this.#resolver, giveUp, ...choices },
       source,
       newName,
     );
@@ -91,6 +92,16 @@ export class TimelinesOnNode implements Timelines {
     this.#recent.forget(name);
     // A point that was resolved during the drop may have been cached again.
     return this.#drops.drop(name, options).finally(() => this.#recent.forget(name));
+  }
+
+  /** Drops the volume if it has expired by `nowMicros` and nothing keeps it. */
+  expire(named: NamedVolume, nowMicros: number): Promise<void> {
+    return this.#drops.expire(named, nowMicros).finally(() => this.#recent.forget(named.name));
+  }
+
+  /** Moves a clone's expiry to `afterMs` from now, or removes it for null. Returns the new expiry. */
+  changeExpiry(name: string, afterMs: number | null): Promise<number | null> {
+    return changeExpiry(this.#context, name, afterMs);
   }
 
   /** Forgets the recently resolved points in time of a name that now leads to another volume. */

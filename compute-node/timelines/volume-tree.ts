@@ -12,13 +12,13 @@ import type { SegmentStatus } from '../../src/messages/status.ts';
 import { WRITE_QUORUM } from '../../src/quorum/quorum.ts';
 import { decodeManifest, decodeRetention } from '../../src/register/codec.ts';
 import { decodeMoved, placeOf, registerKey, type VolumeRegister } from '../../src/register/place.ts';
-import { SNAPSHOT_PIN_PREFIX } from '../../src/timeline/resolve-point-in-time.ts';
 import type { RunParent } from '../../src/log/run.ts';
-import { mapSettings } from '../../src/register/settings.ts';
+import { sqlSettingsOf } from '../../src/register/settings.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import { scanRegisters } from '../cluster/io/register-scan.ts';
 import type { VolumeNode } from './api.ts';
 import type { ComputeContext } from './context.ts';
+import { isSnapshotPin } from './pins.ts';
 
 const STATUS_TIMEOUT_MS = 1_500;
 const READ_CONCURRENCY = 16;
@@ -40,7 +40,7 @@ export async function volumeTree(context: ComputeContext): Promise<readonly Volu
     const value = retentions.get(volume);
     // The volume was created or dropped during the listing.
     if (value === undefined) return [];
-    const { windowMs, pins } = decodeRetention(value);
+    const { windowMs, pins, expiresAtMicros } = decodeRetention(value);
     const parent = parents.get(volume) ?? null;
     const ancestors = ancestorsOf(volume, parents);
     const mode = settings.get(volume)?.mode;
@@ -53,8 +53,9 @@ export async function volumeTree(context: ComputeContext): Promise<readonly Volu
         ownBytes: bytes && (bytes.get(volume) ?? 0),
         sharedBytes: bytes && ancestors.reduce((sum, ancestor) => sum + (bytes.get(ancestor) ?? 0), 0),
         windowMs,
-        snapshots: pins.filter((pin) => pin.name.startsWith(SNAPSHOT_PIN_PREFIX)).length,
-        ...mapSettings((setting) => settings.get(volume)?.[setting] === true),
+        snapshots: pins.filter(isSnapshotPin).length,
+        ...sqlSettingsOf(settings.get(volume) ?? {}),
+        ...(expiresAtMicros !== undefined && { expiresAtMicros }),
         ...(isReadOnly && { readOnlyReason: mode.manager?.role ?? `is ${mode.kind}` }),
       },
     ];
@@ -94,7 +95,7 @@ function ancestorsOf(volume: VolumeId, parents: ReadonlyMap<VolumeId, RunParent 
  * Returns the committed register value of each volume. It scans once per set of six register members, and
  * reads registers that have moved individually.
  */
-async function readAll(
+export async function readAll(
   { directory, clients }: ComputeContext,
   register: VolumeRegister,
   volumes: readonly NamedVolume[],

@@ -34,6 +34,11 @@ export class SlotGuard {
     this.#held = parts;
   }
 
+  /** True while an operation that is going to write keeps the volume open. */
+  get isKept(): boolean {
+    return this.#parts.slot.isKept;
+  }
+
   /** Returns the volume once an opening in progress has ended, or null if it is not open here. */
   async current(): Promise<OpenedVolume | null> {
     const { registry, name } = this.#parts;

@@ -133,6 +133,13 @@ export class OpenVolumes {
     return this.#registry.keepOpen(name, work);
   }
 
+  /** Returns true if neither a client's state nor a deployment or another region ties the volume to this node. */
+  mayMove(name: string): boolean {
+    const opened = this.#registry.closable(name);
+    const { kind, manager } = opened?.mode ?? DEFAULT_MODE;
+    return opened !== null && kind === 'writable' && manager === null && !opened.engine.hasClientState;
+  }
+
   /** Returns the volume if it is open or being opened here, without any network request. */
   peek(name: string): Promise<OpenedVolume> | null {
     return this.#registry.peek(name);

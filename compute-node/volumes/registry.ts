@@ -136,6 +136,12 @@ export class VolumeRegistry {
     return this.#slotOf(this.#volumes, name).keep(work);
   }
 
+  /** Returns the volume if it is open, in no transition, and could be closed and opened again. */
+  closable(name: string): OpenedVolume | null {
+    const slot = this.#volumes.get(name);
+    return slot?.state.kind === 'open' && this.#mayClose(slot) ? slot.opened : null;
+  }
+
   /** The volume, if it is open or being opened. */
   peek(name: string): Promise<OpenedVolume> | null {
     const entry = this.#volumes.get(name)?.entry;

@@ -8,6 +8,7 @@ import type {
   Engine,
   EngineConnection,
   EngineStatus,
+  EngineTimes,
   ImportSource,
   MergeConnection,
   RunOptions,
@@ -30,6 +31,14 @@ export class WrappedEngine implements Engine {
 
   get isAtRest(): boolean {
     return this.#engine.isAtRest;
+  }
+
+  get hasClientState(): boolean {
+    return this.#engine.hasClientState;
+  }
+
+  get times(): EngineTimes {
+    return this.#engine.times;
   }
 
   connect(options: ConnectOptions): Promise<EngineConnection> {
@@ -67,8 +76,8 @@ export class WrappedEngine implements Engine {
     return this.#engine.drain(timeoutMs);
   }
 
-  tryDrain(timeoutMs: number): Promise<boolean> {
-    return this.#engine.tryDrain(timeoutMs);
+  tryDrain(timeoutMs: number, mayClose?: () => boolean): Promise<boolean> {
+    return this.#engine.tryDrain(timeoutMs, mayClose);
   }
 
   close(reason?: TidemarkError): Promise<void> {

@@ -12,6 +12,7 @@ import './side.css';
 
 const LINE_PX = 32;
 /** Shorter lists need no filter field. */
+const EXPIRY_FORMAT = { month: 'short', day: 'numeric', hour: 'numeric', minute: 'numeric' } as const;
 const FILTERED_FROM = 8;
 
 export function Side({ onChosen }: { readonly onChosen: () => void }) {
@@ -77,7 +78,7 @@ export function Side({ onChosen }: { readonly onChosen: () => void }) {
       )}
       <ul ref={box} class="volumes">
         <li style={{ height: `${from * LINE_PX}px` }} aria-hidden="true" />
-        {lines.slice(from, to).map(({ volume: { name }, depth }, i) => (
+        {lines.slice(from, to).map(({ volume: { name, expiresAtMicros }, depth }, i) => (
           <li key={name}>
             <a
               class={`volume ${wanted !== '' && from + i === active ? 'active' : ''}`}
@@ -88,6 +89,14 @@ export function Side({ onChosen }: { readonly onChosen: () => void }) {
             >
               {depth > 0 && <Icon name="branch" />}
               <span>{name}</span>
+              {expiresAtMicros !== undefined && (
+                <small
+                  class="soft"
+                  title={`Expires at ${new Date(expiresAtMicros / 1_000).toLocaleString()}, unless it has clones or snapshots`}
+                >
+                  until {new Date(expiresAtMicros / 1_000).toLocaleString(undefined, EXPIRY_FORMAT)}
+                </small>
+              )}
             </a>
           </li>
         ))}

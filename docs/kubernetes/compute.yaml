@@ -2,7 +2,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata: { name: compute }
 spec:
-  replicas: 2
+  # The autoscaler below sets the number of replicas. A number here would reset it at every update.
   selector: { matchLabels: { app: tidemark-compute } }
   template:
     metadata: { labels: { app: tidemark-compute } }
@@ -26,8 +26,13 @@ spec:
             - { name: TIDEMARK_HOST, value: "0.0.0.0" }
             # This must be the pod's own address, because other compute nodes forward requests to it.
             - { name: TIDEMARK_ADVERTISE_URL, value: "https://$(POD_IP):8080" }
+            - { name: TIDEMARK_BALANCE, value: "yes" }
             - { name: TIDEMARK_TEMP_DIR, value: /scratch }
             - { name: TIDEMARK_TEMP_BYTES, value: 16GiB }
+          # The page caches take a quarter of the memory limit. A CPU limit would stall the node and cause failovers.
+          resources:
+            requests: { cpu: "1", memory: 4Gi }
+            limits: { memory: 4Gi }
           ports: [{ containerPort: 8080 }]
           # The node responds with 503 while it starts, and as soon as it begins to stop.
           readinessProbe: { httpGet: { path: /readyz, port: 8080 }, periodSeconds: 2 }
@@ -41,6 +46,21 @@ spec:
         - { name: certs, secret: { secretName: tidemark-tls } }
         # Large sorts and transactions use this space, up to TIDEMARK_TEMP_BYTES.
         - { name: scratch, emptyDir: {} }
+---
+apiVersion: autoscaling/v2
+kind: HorizontalPodAutoscaler
+metadata: { name: compute }
+spec:
+  scaleTargetRef: { apiVersion: apps/v1, kind: Deployment, name: compute }
+  minReplicas: 2
+  maxReplicas: 10
+  metrics:
+    - type: Resource
+      resource: { name: cpu, target: { type: Utilization, averageUtilization: 70 } }
+  behavior:
+    # A new node needs half a minute to get its share, and one that stops hands its volumes over.
+    scaleUp: { stabilizationWindowSeconds: 30, policies: [{ type: Pods, value: 2, periodSeconds: 60 }] }
+    scaleDown: { stabilizationWindowSeconds: 600, policies: [{ type: Pods, value: 1, periodSeconds: 120 }] }
 ---
 apiVersion: v1
 kind: Service

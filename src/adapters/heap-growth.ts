@@ -30,6 +30,8 @@ export function governHeapGrowth(usualPercent: number): void {
   isGoverned = true;
   growBy(usualPercent);
   collectBuffersEarly();
+  // A minimum for the young generation is meant for the main thread. Every later thread would get it too.
+  setFlagsFromString('--min-semi-space-size=0');
   const backToUsual = setTimeout(() => growBy(usualPercent), HEADROOM_LASTS_MS).unref();
   let lastMs = Number.NEGATIVE_INFINITY;
   new PerformanceObserver((list) => {

@@ -32,6 +32,12 @@ export const LEVELS = {
   deferredChecks: 6,
   /** The hard state may hold the scrub's position (storage-node/core/scrub/bookmark.ts). */
   scrubBookmarks: 6,
+  /** A volume's settings may hold a maximum size (src/register/codec.ts). */
+  maxSize: 6,
+  /** A retention value may hold an expiry (compute-node/timelines/clone-expiry.ts). */
+  expiry: 6,
+  /** Several appends may share a message (src/adapters/grpc/bundles.ts). */
+  bundles: 6,
 } as const satisfies Readonly<Record<string, number>>;
 
 export const FIRST_LEVEL: number = LEVELS.first;

@@ -91,4 +91,6 @@ export interface StatusReply {
   readonly masterKey: string;
   /** True if the node was given a master key but its data directory is not encrypted. */
   readonly isKeyUnused: boolean;
+  /** The node's wall clock. Older releases report 0. */
+  readonly nowMicros: number;
 }

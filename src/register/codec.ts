@@ -40,11 +40,15 @@ const MANIFEST: Format = { what: 'manifest', tag: 0x12, version: REGISTER_FORMAT
 /** From level 6 on. It is written only with a span, or with a run that closed inside one. */
 const MANIFEST_V2: Format = { ...MANIFEST, version: 2 };
 const RETENTION: Format = { what: 'retention value', tag: 0x13, version: REGISTER_FORMAT };
+/** From level 6 on. It is written only for a volume that has an expiry. */
+const RETENTION_V2: Format = { ...RETENTION, version: 2 };
 const SETTINGS: Format = { what: 'volume settings', tag: 0x16, version: REGISTER_FORMAT };
 /** From level 5 on. It is written only while its third field is true. */
 const SETTINGS_V2: Format = { ...SETTINGS, version: 2 };
 /** From level 5 on. It is written only for a volume that has a mode. */
 const SETTINGS_V3: Format = { ...SETTINGS, version: 3 };
+/** From level 6 on. It is written only for a volume that has a maximum size. */
+const SETTINGS_V4: Format = { ...SETTINGS, version: 4 };
 const SECRET: Format = { what: 'cluster secret', tag: 0x17, version: REGISTER_FORMAT };
 const SKEWED_SPANS: Format = { what: 'skewed spans', tag: 0x19, version: REGISTER_FORMAT };
 const COMPUTE_NODES: Format = { what: 'compute nodes', tag: 0x18, version: REGISTER_FORMAT };
@@ -192,15 +196,14 @@ export function decodeManifest(bytes: Uint8Array): ManifestValue {
 
 export function encodeRetention(value: RetentionValue): Uint8Array {
   const pins = value.pins.map(({ name, point }) => [name, point.volume, point.run, point.lsn]);
-  return encodeEnvelope(
-    RETENTION,
-    [value.volume, value.floor, value.windowMs, value.dropped, pins],
-    softCrc32,
-  );
+  const fields = [value.volume, value.floor, value.windowMs, value.dropped, pins];
+  if (value.expiresAtMicros === undefined) return encodeEnvelope(RETENTION, fields, softCrc32);
+  return encodeEnvelope(RETENTION_V2, [...fields, value.expiresAtMicros], softCrc32);
 }
 
 export function decodeRetention(bytes: Uint8Array): RetentionValue {
-  const fields = new FieldReader(RETENTION.what, openEnvelope(RETENTION, bytes, softCrc32));
+  const format = bytes[0] === RETENTION_V2.version ? RETENTION_V2 : RETENTION;
+  const fields = new FieldReader(format.what, openEnvelope(format, bytes, softCrc32));
   const value: RetentionValue = {
     format: REGISTER_FORMAT,
     volume: fields.string('volume', MAX_ID_CHARS) as VolumeId,
@@ -208,6 +211,7 @@ export function decodeRetention(bytes: Uint8Array): RetentionValue {
     windowMs: fields.int('window', 0),
     dropped: fields.bool('dropped'),
     pins: fields.list('pin', readPin),
+    ...(format === RETENTION_V2 ? { expiresAtMicros: fields.int('expiry', 0) } : {}),
   };
   fields.end();
   fields.check(areDistinct(value.pins.map((pin) => pin.name)), 'duplicate pin name');
@@ -215,18 +219,22 @@ export function decodeRetention(bytes: Uint8Array): RetentionValue {
 }
 
 export function encodeSettings(value: SettingsValue): Uint8Array {
-  const { volume, foreignKeys, concurrentTransactions = false, mode } = value;
-  if (mode !== undefined) {
-    const { id, kind, manager, features } = mode;
-    const fields = [id, kind, manager && [manager.role, manager.nextStep], JSON.stringify(features)];
-    return encodeEnvelope(SETTINGS_V3, [volume, foreignKeys, concurrentTransactions, ...fields], softCrc32);
-  }
+  const { volume, foreignKeys, concurrentTransactions = false, maxBytes = null, mode } = value;
+  const first = [volume, foreignKeys, concurrentTransactions];
+  if (maxBytes !== null)
+    return encodeEnvelope(
+      SETTINGS_V4,
+      [...first, maxBytes, mode === undefined ? null : modeFields(mode)],
+      softCrc32,
+    );
+  if (mode !== undefined) return encodeEnvelope(SETTINGS_V3, [...first, ...modeFields(mode)], softCrc32);
   if (concurrentTransactions) return encodeEnvelope(SETTINGS_V2, [volume, foreignKeys, true], softCrc32);
   return encodeEnvelope(SETTINGS, [volume, foreignKeys], softCrc32);
 }
 
 export function decodeSettings(bytes: Uint8Array): SettingsValue {
-  const format = [SETTINGS_V2, SETTINGS_V3].find(({ version }) => version === bytes[0]) ?? SETTINGS;
+  const format =
+    [SETTINGS_V2, SETTINGS_V3, SETTINGS_V4].find(({ version }) => version === bytes[0]) ?? SETTINGS;
   const fields = new FieldReader(format.what, openEnvelope(format, bytes, softCrc32));
   const value: SettingsValue = {
     format: REGISTER_FORMAT,
@@ -234,9 +242,20 @@ export function decodeSettings(bytes: Uint8Array): SettingsValue {
     foreignKeys: fields.bool('foreign keys'),
     ...(format === SETTINGS ? {} : { concurrentTransactions: fields.bool('concurrent transactions') }),
     ...(format === SETTINGS_V3 ? { mode: readMode(fields) } : {}),
+    ...(format === SETTINGS_V4 ? readSizeAndMode(fields) : {}),
   };
   fields.end();
   return value;
+}
+
+function modeFields({ id, kind, manager, features }: VolumeMode): unknown[] {
+  return [id, kind, manager && [manager.role, manager.nextStep], JSON.stringify(features)];
+}
+
+function readSizeAndMode(fields: FieldReader): Pick<SettingsValue, 'maxBytes' | 'mode'> {
+  const maxBytes = fields.int('maximum size', 1);
+  const mode = fields.nullable('mode', (element, what) => readMode(new FieldReader(what, element)));
+  return mode === null ? { maxBytes } : { maxBytes, mode };
 }
 
 function readMode(fields: FieldReader): VolumeMode {

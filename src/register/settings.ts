@@ -8,9 +8,11 @@ export interface SqlSettings {
   readonly foreignKeys: boolean;
   /** Whether an interactive BEGIN IMMEDIATE is concurrent. */
   readonly concurrentTransactions: boolean;
+  /** The size beyond which the database cannot grow, or null for no limit. */
+  readonly maxBytes: number | null;
 }
 
-export type SettingName = keyof SqlSettings;
+type SettingName = keyof SqlSettings;
 
 /** The settings that a user changes or chooses. The others keep their value. */
 export type SettingsChange = Partial<SqlSettings>;
@@ -19,13 +21,15 @@ export type SettingsChange = Partial<SqlSettings>;
 export type StoredSettings = SettingsChange & Pick<SqlSettings, 'foreignKeys'>;
 
 /** The settings of a new volume. A setting that an older release did not store has its default too. */
-const DEFAULTS: SqlSettings = { foreignKeys: true, concurrentTransactions: false };
+const DEFAULTS: SqlSettings = { foreignKeys: true, concurrentTransactions: false, maxBytes: null };
 
 const NAMES = Object.keys(DEFAULTS) as readonly SettingName[];
 
-/** Returns an object with one field for each setting. */
-export function mapSettings<T>(fieldOf: (name: SettingName) => T): Record<SettingName, T> {
-  return Object.fromEntries(NAMES.map((name) => [name, fieldOf(name)])) as Record<SettingName, T>;
+/** Returns settings with the value that `settingOf` gives for each. */
+export function mapSettings(
+  settingOf: <Name extends SettingName>(name: Name) => SqlSettings[Name],
+): SqlSettings {
+  return Object.fromEntries(NAMES.map((name) => [name, settingOf(name)])) as unknown as SqlSettings;
 }
 
 /** Returns only the settings of `source`, with the default for each one that it lacks. */

@@ -107,6 +107,8 @@ export interface RetentionValue {
   readonly windowMs: number;
   readonly dropped: boolean;
   readonly pins: readonly { readonly name: string; readonly point: ReadPoint }[];
+  /** When a clone is dropped automatically. Absent if it is not. */
+  readonly expiresAtMicros?: number;
 }
 
 /** A period stamped by a wrong clock. Times strictly between the bounds may resolve to the wrong state. */

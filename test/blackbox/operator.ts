@@ -5,6 +5,7 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { startBusyVolume } from '../support/busy-volumes.ts';
 import { type RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import type { Admin } from './admin.ts';
@@ -35,7 +36,11 @@ interface Bookmark extends State {
 }
 
 interface Topology {
-  readonly nodes: readonly { computeId: string; volumes: readonly { name: string; role: string }[] }[];
+  readonly nodes: readonly {
+    computeId: string;
+    volumes: readonly { name: string; role: string }[];
+    balance?: { moved: number };
+  }[];
 }
 
 const MAX_PAUSE_MS = 1_500;
@@ -93,6 +98,7 @@ export class Operator {
     const deployment: Act = ['deployment', () => this.#deploy(this.#random.pick(VOLUMES), perform, progress)];
     for (let isFirstDeck = true; nowMs() < untilMs || isFirstDeck; isFirstDeck = false) {
       const deck = [...this.#volumeActs, ...this.#processActs, idleClose, deployment];
+      if (isFirstDeck) deck.push(['overload, until volumes move', () => this.#overload()]);
       while (deck.length > 0 && (isFirstDeck || nowMs() < untilMs)) {
         await sleep(this.#random.below(MAX_PAUSE_MS));
         const acts = deck.splice(this.#random.below(deck.length), 1);
@@ -163,6 +169,26 @@ export class Operator {
     const first = this.#random.pick(COMPUTE_NODES);
     for (const name of new Set([first, ...COMPUTE_NODES])) await this.#admin.read(volume, cluster.url(name));
     rmSync(pauseFile(directory, volume));
+  }
+
+  /** Gives one compute node busy volumes. Its balancer then moves some of them, or of the applications' volumes. */
+  async #overload(): Promise<void> {
+    const url = this.#installation.cluster.url(this.#random.pick(COMPUTE_NODES));
+    const moved = async (): Promise<number> =>
+      (await this.#admin.json<Topology>('GET', '/-/topology')).nodes.reduce(
+        (sum, { balance }) => sum + (balance?.moved ?? 0),
+        0,
+      );
+    const before = await moved();
+    const busy = await Promise.all([1, 2, 3, 4].map((n) => startBusyVolume(url, `busy-${n}`)));
+    try {
+      for (const deadlineMs = nowMs() + WAIT_MS; (await moved()) === before; await sleep(250)) {
+        if (nowMs() > deadlineMs) throw new Error('an overloaded compute node moves no volume');
+      }
+    } finally {
+      for (const text of (await Promise.all(busy.map((volume) => volume.finish()))).flat())
+        this.#record({ kind: 'violation', text: `during balancing: ${text}` });
+    }
   }
 
   async #primaryOf(volume: string): Promise<string | undefined> {

@@ -48,6 +48,7 @@ export async function run(options: RunOptions): Promise<RunResult> {
     TIDEMARK_BACKUP: backupUrl,
     TIDEMARK_IDLE_CLOSE_MS: String(IDLE_CLOSE_MS),
     TIDEMARK_AUTO_UPGRADE: 'yes',
+    TIDEMARK_BALANCE: 'yes',
     // Transactions of more than eight pages take the path of large ones.
     TIDEMARK_TRANSACTION_MEMORY_BYTES: '32KiB',
     // The embedded replicas connect through nginx, over a network that loses nothing.

@@ -178,15 +178,6 @@ const WITH_SPAN: ManifestValue = {
   span: { afterLsn: toLsn(10_001_000), lastLsn: toLsn(10_300_000), afterMicros: STAMP },
 };
 
-export const LEVEL_6_CASES: readonly GoldenCase[] = [
-  {
-    name: 'register-manifest-span',
-    encode: () => encodeManifest(WITH_SPAN),
-    decode: decodeManifest,
-    value: WITH_SPAN,
-  },
-];
-
 const BULK_LOADED = bulkLoadedManifest({
   volume: VOLUME,
   epoch: EPOCH,
@@ -304,4 +295,33 @@ export const LEVEL_5_CASES: readonly GoldenCase[] = [
     decode: decodeName,
     value: RESERVED_NAME,
   },
+];
+
+const EXPIRING = { ...BULK_LOADED_RETENTION, expiresAtMicros: 1_800_000_000_000_000 };
+
+export const LEVEL_6_CASES: readonly GoldenCase[] = [
+  {
+    name: 'register-manifest-span',
+    encode: () => encodeManifest(WITH_SPAN),
+    decode: decodeManifest,
+    value: WITH_SPAN,
+  },
+  {
+    name: 'register-retention-expiry',
+    encode: () => encodeRetention(EXPIRING),
+    decode: decodeRetention,
+    value: EXPIRING,
+  },
+  ...Object.entries({
+    'max-size': { ...SETTINGS, concurrentTransactions: false },
+    'max-size-mode': WITH_MODE,
+  }).map(([name, settings]) => {
+    const value = { ...settings, maxBytes: 10 * 2 ** 30 };
+    return {
+      name: `register-settings-${name}`,
+      encode: () => encodeSettings(value),
+      decode: decodeSettings,
+      value,
+    };
+  }),
 ];

@@ -120,6 +120,18 @@ function bearer(token: string | null): Record<string, string> {
   return token === null ? {} : { authorization: `Bearer ${token}` };
 }
 
+it('lets only an administrator change a maximum size', async () => {
+  await node.ensureVolume('tenant');
+  const statusOf = async (role: Role, body: object) => {
+    const init = { method: 'PUT', headers: bearer(await roleOn('tenant', role)), body: JSON.stringify(body) };
+    return (await fetch(`${server.url}/-/volumes/tenant/settings`, init)).status;
+  };
+  expect(await statusOf('admin', { maxBytes: 2 ** 20 })).toBe(200);
+  expect(await statusOf('branch', { maxBytes: null })).toBe(403);
+  expect(await statusOf('schema', { foreignKeys: false })).toBe(200);
+  expect(await node.timelines.settings('tenant')).toMatchObject({ maxBytes: 2 ** 20 });
+});
+
 describe.each(ALL_ROUTES)('%s', (route, need) => {
   const isMissing = route === 'GET /-/' && readStaticFiles().size === 0;
   it.skipIf(isMissing)(`requires the role that the table states`, async () => {

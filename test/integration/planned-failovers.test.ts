@@ -7,8 +7,10 @@ import type { FromPrimary, PeerChannel, ToPrimary } from '../../compute-node/pee
 import { SqlEngines } from '../../compute-node/volumes/engines.ts';
 import { SlotGuard } from '../../compute-node/volumes/guard.ts';
 import { VolumeLocator } from '../../compute-node/volumes/routing/locator.ts';
+import { PlannedFailovers } from '../../compute-node/volumes/routing/planned-failovers.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
-import { InProcessCluster } from '../support/in-process-cluster.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
+import { InProcessCluster, runOn } from '../support/in-process-cluster.ts';
 import { until } from '../support/until.ts';
 
 const WRITABLE = { kind: 'writable', manager: null, features: {} } as const;
@@ -92,6 +94,64 @@ it('lets the mode be updated while it drains the volume', async () => {
   );
   await first.failOver('updated', 'c2');
   expect((await second.volume('updated')).mode?.features).toEqual({ a: 1 });
+});
+
+/** Moves the volume as the balancer does, which the nodes of this test cannot ask over HTTP. */
+async function moveUnnoticed(name: string) {
+  const { move } = PlannedFailovers.prototype;
+  let isMoved = false;
+  const spy = vi.spyOn(PlannedFailovers.prototype, 'move');
+  spy.mockImplementationOnce(async function (this: PlannedFailovers) {
+    isMoved = await this.moveUnnoticed(name, { computeId: second.incarnation, url: '' });
+    return undefined as unknown as ReturnType<typeof move>;
+  });
+  await first.failOver(name, null);
+  return isMoved;
+}
+
+it.each([
+  ['transaction', ['BEGIN IMMEDIATE'], 'COMMIT'],
+  ['temporary-table', ['CREATE TEMP TABLE own(x)'], 'SELECT * FROM own'],
+  ['pragma', ['PRAGMA foreign_keys = OFF'], 'SELECT 1'],
+  ['rowid', ['SELECT last_insert_rowid()', 'INSERT INTO t VALUES (1)'], 'SELECT last_insert_rowid()'],
+])('does not balance a volume whose client has state: %s', async (name, before, after) => {
+  await openAtFirst(name);
+  const connection = await first.connect(name);
+  for (const sql of ['CREATE TABLE t(x)', ...before]) await runOn(connection, sql);
+  expect(await moveUnnoticed(name)).toBe(false);
+  await runOn(connection, after);
+  expect(isOpenAt(name)).toEqual([true, false]);
+});
+
+it('does not balance a volume whose client gets state during the drain', async () => {
+  const { engine } = await openAtFirst('late');
+  const connection = await first.connect('late');
+  await runOn(connection, 'BEGIN');
+  const tryDrain = engine.tryDrain.bind(engine);
+  vi.spyOn(engine, 'tryDrain').mockImplementationOnce(async (_, mayClose) => {
+    const drained = tryDrain(60_000, mayClose);
+    for (const sql of ['CREATE TEMP TABLE own(x)', 'COMMIT']) await runOn(connection, sql);
+    return drained;
+  });
+  expect(await moveUnnoticed('late')).toBe(false);
+  await runOn(connection, 'SELECT * FROM own');
+});
+
+it('balances a volume under a connection, which also continues if the next primary refuses', async () => {
+  await openAtFirst('balanced');
+  const connection = await first.connect('balanced');
+  await runOn(connection, 'CREATE TABLE t(x)');
+  const arrivals = vi.spyOn(second.balancer, 'onArrival').mockImplementationOnce(() => {
+    throw new TidemarkError('UNAVAILABLE', 'this compute node is stopping');
+  });
+  await expect(moveUnnoticed('balanced')).rejects.toThrow(/stopping/);
+  await runOn(connection, 'INSERT INTO t VALUES (1)');
+  expect(await moveUnnoticed('balanced')).toBe(true);
+  await runOn(connection, 'INSERT INTO t VALUES (2)');
+  expect(isOpenAt('balanced')).toEqual([false, true]);
+  await openAtFirst('requested');
+  await first.failOver('requested', 'c2');
+  expect(arrivals.mock.calls.map(([, cause]) => cause)).toEqual(['balance', 'balance', 'operator']);
 });
 
 // This test comes last, because the first node leaves the cluster.

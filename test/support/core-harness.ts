@@ -13,7 +13,7 @@ import type {
 } from '../../compute-node/engine/api.ts';
 import { MemoryBudget, MemoryShare } from '../../compute-node/engine/wasm/memory-budget.ts';
 import { unpackChanges } from '../../compute-node/engine/mtr-packing.ts';
-import { SharedPages } from '../../compute-node/engine/shared-pages.ts';
+import { SharedPages } from '../../compute-node/engine/cache/shared-pages.ts';
 import { avoidWasmInliningBug } from '../../compute-node/engine/wasm/v8-flags.ts';
 import { EngineCore } from '../../compute-node/engine/worker/core.ts';
 import type { Host } from '../../compute-node/engine/worker/vfs/host.ts';
@@ -36,6 +36,7 @@ import { MemoryVolume } from './memory-volume.ts';
 
 export const testLimits: EngineLimits = {
   pageCacheBytes: 16 * MIB,
+  cacheMemoryBytes: 1_024 * MIB,
   maxTransactionBytes: 64 * MIB,
   transactionMemoryBytes: 32 * MIB,
   tempDirectory: tmpdir(),

@@ -2,7 +2,7 @@
  * A reader thread for a CoreHarness, simulated on the current thread. It runs the reads that the writer
  * offloads, over their shared pages. It refuses reads above VDL, which only the writer can serve.
  */
-import { SharedPages } from '../../compute-node/engine/shared-pages.ts';
+import { SharedPages } from '../../compute-node/engine/cache/shared-pages.ts';
 import { EngineCore } from '../../compute-node/engine/worker/core.ts';
 import type { Host } from '../../compute-node/engine/worker/vfs/host.ts';
 import { LongReads } from '../../compute-node/engine/worker/long-reads.ts';

@@ -34,6 +34,8 @@ type Outcome = 'ok' | 'error' | 'skipped';
 export class MemoryEngine implements Engine {
   /** Always empty. */
   readonly running = new RunningBatches('memory');
+  readonly times = { workMs: 0, writeMs: 0 };
+  readonly hasClientState = false;
   readonly #file: string;
   /** Keeps the shared database alive. */
   readonly #anchor: Database;

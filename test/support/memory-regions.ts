@@ -137,7 +137,7 @@ export async function twoRegions(secondLal = 1_000) {
   const add = (maxLagMs: number | null = null) => us.global.add('main', { to: 'eu', maxLagMs }, UNOBSERVED);
   /** Sends a request to `us` as if `eu` had this view. */
   const ask = async (question: Question, fields: Partial<View> = {}) => {
-    const settings = { foreignKeys: false, concurrentTransactions: false };
+    const settings = { foreignKeys: false, concurrentTransactions: false, maxBytes: null };
     const view = { ...(await eu.state()), lsn: toLsn(1), position: null, settings, ...fields };
     return us.global.respond('main', { to: 'us', view, question });
   };

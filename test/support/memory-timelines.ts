@@ -130,7 +130,12 @@ export class MemoryTimelines implements Timelines {
 
   async settings(name: string): Promise<VolumeSettings> {
     this.#held(name);
-    return { name, foreignKeys: !this.keyless.has(name), concurrentTransactions: this.#concurrent.has(name) };
+    return {
+      name,
+      foreignKeys: !this.keyless.has(name),
+      concurrentTransactions: this.#concurrent.has(name),
+      maxBytes: null,
+    };
   }
 
   async changeSettings(name: string, change: Partial<Omit<VolumeSettings, 'name'>>): Promise<VolumeSettings> {

@@ -6,7 +6,7 @@
  */
 import { strict as assert } from 'node:assert';
 import type { SqlValue } from '../../compute-node/engine/api.ts';
-import { SharedPages } from '../../compute-node/engine/shared-pages.ts';
+import { SharedPages } from '../../compute-node/engine/cache/shared-pages.ts';
 import { EngineCore } from '../../compute-node/engine/worker/core.ts';
 import type { Host } from '../../compute-node/engine/worker/vfs/host.ts';
 import { LongReads } from '../../compute-node/engine/worker/long-reads.ts';

@@ -10,7 +10,7 @@ import { pathToFileURL } from 'node:url';
 import { parentPort, workerData } from 'node:worker_threads';
 
 const { dist, buffers, vdl: vdlBuffer, role, seed, runMs } = workerData;
-const { SharedPages } = await import(`${pathToFileURL(dist)}/compute-node/engine/shared-pages.js`);
+const { SharedPages } = await import(`${pathToFileURL(dist)}/compute-node/engine/cache/shared-pages.js`);
 const { PageCache } = await import(`${pathToFileURL(dist)}/compute-node/engine/worker/vfs/page-cache.js`);
 
 const PAGES = 500;

@@ -1,23 +1,35 @@
-/** Restores the volume setting that loading a database does not carry. */
+/** Restores the volume settings that loading a database does not carry. */
 import { isTidemarkError } from '../../../src/base/errors.ts';
+import { type SettingsChange, sqlSettingsOf } from '../../../src/register/settings.ts';
 import type { RebuiltState } from './messages.ts';
 
+const LOSSES = [
+  ['concurrentTransactions', 'concurrent transactions were on in the original, but could not be turned on'],
+  ['maxBytes', 'the original had a maximum size, which could not be set'],
+] as const;
+
 /**
- * Turns on concurrent transactions if the original had them on. The data is complete by now, so a refusal, as
- * by a cluster at a lower level, becomes a note. An older release ignores the field in `change`.
+ * Applies those of the original's settings that differ from the defaults. The data is complete by now, so a
+ * refusal, as by a cluster at a lower level, becomes a note. An older release ignores a field in `change`.
  */
-export async function restoreConcurrency(
+export async function restoreSettings(
   rebuilt: RebuiltState,
-  change: (settings: { concurrentTransactions: true }) => Promise<{ concurrentTransactions?: boolean }>,
+  change: (settings: SettingsChange) => Promise<SettingsChange>,
 ): Promise<RebuiltState> {
-  if (rebuilt.concurrentTransactions !== true) return rebuilt;
-  let why = 'this compute node has no such setting';
-  try {
-    if ((await change({ concurrentTransactions: true })).concurrentTransactions === true) return rebuilt;
-  } catch (error) {
-    if (!isTidemarkError(error)) throw error;
-    why = error.message;
+  const [original, defaults] = [sqlSettingsOf(rebuilt), sqlSettingsOf({})];
+  const notes = [...rebuilt.notes];
+  for (const [name, loss] of LOSSES) {
+    if (original[name] === defaults[name]) continue;
+    let why = 'this compute node has no such setting';
+    try {
+      // A limit that the target already has was set for it on purpose.
+      if (name === 'maxBytes' && (await change({})).maxBytes != null) continue;
+      if ((await change({ [name]: original[name] }))[name] === original[name]) continue;
+    } catch (error) {
+      if (!isTidemarkError(error)) throw error;
+      why = error.message;
+    }
+    notes.push(`${loss} (${why}); use \`tidemark volumes set\``);
   }
-  const note = `concurrent transactions were on in the original, but could not be turned on (${why}); use \`tidemark volumes set\``;
-  return { ...rebuilt, notes: [...rebuilt.notes, note] };
+  return { ...rebuilt, notes };
 }

@@ -82,23 +82,26 @@ export class VolumeSettingsRegisters {
 
   /** Throws UNSUPPORTED while a compute node of an older release, which cannot read a mode, may be running. */
   requireModes(): void {
-    const { inForce } = this.#level;
-    if (inForce >= LEVELS.modes) return;
-    throw new TidemarkError(
-      'UNSUPPORTED',
-      `this operation needs level ${LEVELS.modes}, and the cluster is at level ${inForce}`,
-      { nextStep: 'Update all nodes, then run `tidemark upgrade`.' },
-    );
+    this.requireLevel(LEVELS.modes, 'this operation');
   }
 
   /** Throws if a compute node of an older release may still have to read these settings. */
-  refuseUnsupported({ concurrentTransactions }: SettingsChange): void {
+  refuseUnsupported({ concurrentTransactions, maxBytes }: SettingsChange): void {
+    if (concurrentTransactions === true)
+      this.requireLevel(LEVELS.concurrentSetting, 'the setting for concurrent transactions');
+    if (maxBytes != null) this.requireLevel(LEVELS.maxSize, 'a maximum size');
+  }
+
+  /** Throws UNSUPPORTED if the cluster is below `level`, which `what` needs. */
+  requireLevel(level: number, what: string): void {
     const { inForce } = this.#level;
-    if (concurrentTransactions !== true || inForce >= LEVELS.concurrentSetting) return;
+    if (inForce >= level) return;
     throw new TidemarkError(
       'UNSUPPORTED',
-      `the setting for concurrent transactions needs level ${LEVELS.concurrentSetting}, and the cluster is at level ${inForce}`,
-      { nextStep: 'Update all nodes, then run `tidemark upgrade`.' },
+      `${what} needs level ${level}, and the cluster is at level ${inForce}`,
+      {
+        nextStep: 'Update all nodes, then run `tidemark upgrade`.',
+      },
     );
   }
 

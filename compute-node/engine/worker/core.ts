@@ -9,7 +9,7 @@
  */
 import { assert } from '../../../src/base/assert.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { MIB, PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
+import { MIB } from '../../../src/base/limits.ts';
 import { HIGHEST_LEVEL } from '../../../src/level/levels.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import type { PageChange } from '../../../src/log/record.ts';
@@ -17,7 +17,7 @@ import type { WriteObstacle } from '../../log/write-obstacle.ts';
 import type { EngineLimits } from '../api.ts';
 import { packChanges } from '../mtr-packing.ts';
 import { ScratchSpace } from '../scratch/scratch-space.ts';
-import type { SharedPages } from '../shared-pages.ts';
+import type { SharedPages } from '../cache/shared-pages.ts';
 import type { FromWorker, OffloadedRead, ThreadRole, ToWorker } from '../worker-messages.ts';
 import { ChangesetApplier } from './handle/apply-changeset.ts';
 import { ChangeCounts } from './handle/change-counts.ts';
@@ -74,8 +74,8 @@ export interface CoreOptions {
 }
 
 export interface CoreStatistics {
-  readonly cachePages: number;
-  readonly cacheBytes: number;
+  /** The pages that wait for VDL, outside the shared cache. */
+  readonly submittedPages: number;
   readonly cacheHits: number;
   readonly cacheMisses: number;
   readonly databasePages: number;
@@ -105,6 +105,7 @@ export class EngineCore {
   readonly #batchEnvironment: BatchEnvironment;
   readonly #connectionEnvironment: ConnectionEnvironment;
   #enforcesForeignKeys: boolean;
+  #maxBytes: number | null = null;
   #level: number;
   #obstacle: WriteObstacle | null = null;
   #mtrBytes = 0;
@@ -207,8 +208,8 @@ export class EngineCore {
       changesets: new ChangesetApplier(lib),
       changeCounts: new ChangeCounts(lib),
       enforcesForeignKeys: () => this.#enforcesForeignKeys,
+      maxBytes: () => this.#maxBytes,
       overlay: this.#overlayLimits,
-      maxReadAheadPages: Math.floor(limits.pageCacheBytes / PAGE_SIZE_BYTES / 8),
     });
   }
 
@@ -252,8 +253,7 @@ export class EngineCore {
   get statistics(): CoreStatistics {
     const { cache, databasePages, lowestReadPoint } = this.#volume;
     return {
-      cachePages: cache.pages,
-      cacheBytes: cache.bytes,
+      submittedPages: cache.submittedPages,
       cacheHits: cache.hits,
       cacheMisses: cache.misses,
       databasePages,
@@ -328,6 +328,9 @@ export class EngineCore {
         return;
       case 'settings':
         this.#enforcesForeignKeys = message.enforcesForeignKeys;
+        return;
+      case 'max-size':
+        this.#maxBytes = message.bytes;
         return;
       case 'level':
         this.#level = message.level;

@@ -2,6 +2,7 @@
  * Returns a SQL thread's memory to the budget (memory-budget.ts). A WebAssembly heap cannot shrink, so one that
  * is large and mostly free is replaced by a new instance of SQLite, between transactions.
  */
+import { collectGarbage } from '../../../src/adapters/garbage.ts';
 import { type MemoryShare, UNCOUNTED_BYTES } from '../wasm/memory-budget.ts';
 import type { SqliteModule } from '../wasm/sqlite-module.ts';
 import type { EngineCore } from './core.ts';
@@ -63,20 +64,5 @@ export class HeapRenewal {
   #isWasteful(): boolean {
     const { length } = this.#library.heap;
     return length > UNCOUNTED_BYTES && this.#library.usedBytes < length / 4;
-  }
-}
-
-/** V8 frees the old heap only in a full collection, which an idle thread may never start by itself. */
-async function collectGarbage(): Promise<void> {
-  if (!process.features.inspector) return;
-  const { Session } = await import('node:inspector/promises');
-  const session = new Session();
-  try {
-    session.connect();
-    await session.post('HeapProfiler.collectGarbage');
-  } catch {
-    // Node.js's permission model can forbid the inspector. The heap is then freed by a later collection.
-  } finally {
-    session.disconnect();
   }
 }

@@ -6,11 +6,11 @@
  * shared memory and takes the response from the page port.
  */
 import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
+import { freeNow } from '../../../src/adapters/garbage.ts';
 import { assert } from '../../../src/base/assert.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { type BudgetSlot, MemoryShare } from '../wasm/memory-budget.ts';
 import { type Posted, postMessages, receivedMessages } from '../message-packing.ts';
-import { SharedPages } from '../shared-pages.ts';
 import { SharedState } from '../shared-state.ts';
 import { compileSqlite } from '../wasm/sqlite-module.ts';
 import type {
@@ -23,7 +23,8 @@ import type {
   WorkerSetup,
 } from '../worker-messages.ts';
 import { checkDatabase } from './import/check-database.ts';
-import { EngineCore } from './core.ts';
+import { openCacheView } from './cache-view.ts';
+import { type CoreStatistics, EngineCore } from './core.ts';
 import { failThread } from './fail-thread.ts';
 import { HeapRenewal } from './heap-renewal.ts';
 import type { Host } from './vfs/host.ts';
@@ -47,6 +48,10 @@ class ThreadHost implements Host {
   readonly #pagePort: MessagePort;
   readonly #shared: SharedState;
   #collected: FromWorker[] = [];
+  /** The start of the time that has not been counted yet. */
+  #sinceMs = performance.now();
+  /** True if that time includes a commit or a transaction. */
+  isWriting = false;
   /** This is assigned once a core exists to receive the messages. */
   takeMessages: () => void = () => {};
 
@@ -87,14 +92,36 @@ class ThreadHost implements Host {
 
   post(message: FromWorker): void {
     this.#collected.push(message);
+    this.isWriting ||= message.kind === 'mtr';
     if (this.#collected.length >= MAX_COLLECTED) this.flush();
   }
 
   flush(): void {
-    if (this.#collected.length === 0) return;
     const messages = this.#collected;
-    this.#collected = [];
-    postMessages(this.#port, messages);
+    if (messages.length > 0) {
+      this.#collected = [];
+      postMessages(this.#port, messages);
+    }
+    this.#countWork();
+  }
+
+  /** Returns the time since the previous call. Call it when the thread wakes up, so that its sleep is not work. */
+  lap(): number {
+    const sinceMs = this.#sinceMs;
+    this.#sinceMs = performance.now();
+    return this.#sinceMs - sinceMs;
+  }
+
+  #countWork(): void {
+    const workMs = this.lap();
+    this.#shared.addTime('work', workMs);
+    if (this.isWriting) this.#shared.addTime('write', workMs);
+    this.isWriting = false;
+  }
+
+  /** A thread that scans would otherwise hold tens of MiB of used responses. */
+  release({ buffer }: Uint8Array<ArrayBuffer>): void {
+    freeNow(buffer);
   }
 
   nextPageResponse(timeoutMs: number): PageResponse | null {
@@ -103,7 +130,9 @@ class ThreadHost implements Host {
     const arrived = receiveMessageOnPort(this.#pagePort);
     if (arrived !== undefined) return arrived.message as PageResponse;
     if (timeoutMs === 0) return null;
+    this.#countWork();
     this.#shared.waitForPageResponse(seen, timeoutMs);
+    this.#shared.addTime('pageWait', this.lap());
     if (this.#shared.flag('closed') === 1)
       throw new TidemarkError('UNAVAILABLE', 'the SQL engine was closed');
     return (receiveMessageOnPort(this.#pagePort)?.message as PageResponse | undefined) ?? null;
@@ -146,6 +175,7 @@ function runEngine(
   if (setup.role === 'reader') lowerThreadPriority();
   const shared = new SharedState(setup.shared);
   const host = new ThreadHost(port, setup.pagePort, shared);
+  const cache = openCacheView(setup.cache);
   const core = new EngineCore(heap.library, host, {
     limits: setup.limits,
     headLsn: setup.headLsn,
@@ -154,7 +184,7 @@ function runEngine(
     isWrittenElsewhere: setup.isWrittenElsewhere,
     enforcesForeignKeys: setup.enforcesForeignKeys,
     level: setup.level,
-    pages: new SharedPages(setup.pages),
+    pages: cache.pages,
     role: setup.role,
     ...(setup.role === 'writer' ? { longReads: new LongReads() } : {}),
   });
@@ -170,6 +200,7 @@ function runEngine(
   const retire = (): void => {
     host.flush();
     setup.pagePort.close();
+    cache.close();
     onRetired();
   };
   const takeMore = (): boolean => {
@@ -189,7 +220,9 @@ function runEngine(
     timer = null;
     do {
       core.turn(TIME_SLICE_MS);
-      publish(core, shared);
+      const { statistics } = core;
+      publish(statistics, shared);
+      host.isWriting ||= statistics.openTransactions > 0;
       host.flush();
       // Some messages are answered outside a time slice, so any new message requires another round.
     } while (takeMore() || core.hasReady);
@@ -199,22 +232,25 @@ function runEngine(
       return;
     }
     const deadlineMs = core.nextDeadlineMs;
-    if (deadlineMs !== null) timer = setTimeout(pump, Math.max(1, deadlineMs - host.nowMs()));
+    if (deadlineMs !== null) timer = setTimeout(wake, Math.max(1, deadlineMs - host.nowMs()));
+  };
+  const wake = (): void => {
+    host.lap();
+    pump();
   };
   heap.consider(core);
   host.post({ kind: 'ready' });
   host.flush();
   return (posted) => {
+    host.lap();
     accept(posted);
     pump();
   };
 }
 
-function publish(core: EngineCore, shared: SharedState): void {
-  const { statistics } = core;
+function publish(statistics: CoreStatistics, shared: SharedState): void {
   shared.set('lowestReadPoint', statistics.lowestReadPoint);
-  shared.set('cachePages', statistics.cachePages);
-  shared.set('cacheBytes', statistics.cacheBytes);
+  shared.set('submittedPages', statistics.submittedPages);
   shared.set('cacheHits', statistics.cacheHits);
   shared.set('cacheMisses', statistics.cacheMisses);
   shared.set('databasePages', statistics.databasePages);

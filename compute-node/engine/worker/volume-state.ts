@@ -7,7 +7,7 @@
 import { assert } from '../../../src/base/assert.ts';
 import { type Lsn, toLsn } from '../../../src/log/lsn.ts';
 import type { PageChange } from '../../../src/log/record.ts';
-import type { SharedPages } from '../shared-pages.ts';
+import type { SharedPages } from '../cache/shared-pages.ts';
 import type { ThreadRole } from '../worker-messages.ts';
 import type { Host } from './vfs/host.ts';
 import type { Offload } from './connection.ts';

@@ -10,6 +10,7 @@
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
+import { LEVELS } from '../../../src/level/levels.ts';
 import { areSameSettings, type SqlSettings, sqlSettingsOf } from '../../../src/register/settings.ts';
 import { KeyedMutex } from '../../cluster/io/keyed-mutex.ts';
 import type { AdministeredLog } from '../../log/volume-log.ts';
@@ -201,10 +202,11 @@ export class RegionLink {
   }
 
   hasSettings(settings: SqlSettings): boolean {
-    return this.#settings !== null && areSameSettings(this.#settings.value, settings);
+    return this.#settings !== null && areSameSettings(this.#settings.value, this.#storable(settings));
   }
 
-  async storeSettings(value: SqlSettings): Promise<void> {
+  async storeSettings(settings: SqlSettings): Promise<void> {
+    const value = this.#storable(settings);
     await this.#recentSettings();
     if (this.hasSettings(value)) return;
     await this.context.directory.settings.change(this.log.volume, value);
@@ -281,6 +283,13 @@ export class RegionLink {
         region: this.state.otherRegion,
         error,
       });
+  }
+
+  /** The other region may be at a higher level than this one. */
+  #storable(settings: SqlSettings): SqlSettings {
+    return this.context.directory.level.inForce >= LEVELS.maxSize
+      ? settings
+      : { ...settings, maxBytes: null };
   }
 
   async #recentSettings(): Promise<SqlSettings> {

@@ -120,7 +120,12 @@ const word = v.pipe(v.string(), v.maxLength(63));
 const reason = v.nullable(v.pipe(v.string(), v.maxLength(MAX_REASON_CHARS)));
 const state = v.object({ lsn, micros: count });
 const target = v.object({ lsn, yours: v.nullable(lsn) });
-const settings = { foreignKeys: v.boolean(), concurrentTransactions: v.boolean() };
+const settings = {
+  foreignKeys: v.boolean(),
+  concurrentTransactions: v.boolean(),
+  // Older releases send none.
+  maxBytes: v.nullish(v.pipe(count, v.minValue(1)), null),
+};
 const page = v.pipe(
   count,
   v.minValue(1),

@@ -7,7 +7,7 @@ import { summaryOf } from '../../backup/archive/summary.ts';
 import type { RestoreSelection } from '../../backup/restore/choose.ts';
 import type { RebuiltState, RestoreProgress } from '../../backup/restore/messages.ts';
 import { withRebuilt } from '../../backup/restore/rebuild.ts';
-import { restoreConcurrency } from '../../backup/restore/settings.ts';
+import { restoreSettings } from '../../backup/restore/settings.ts';
 import { type BackupStatus, statusOfOpen, type VolumeBackupStatus } from '../../backup/status.ts';
 import { checkVolumeName } from '../../cluster/io/directory.ts';
 import type { ComputeNode } from '../../node.ts';
@@ -129,7 +129,7 @@ async function restoreBackup(
         await loadDatabase(node, { name, exists, foreignKeys, signal }, source, ({ doneBytes: done }) =>
           onProgress({ phase: 'writing', done, total }),
         );
-        return restoreConcurrency(rebuilt, (settings) => node.timelines.changeSettings(name, settings));
+        return restoreSettings(rebuilt, (settings) => node.timelines.changeSettings(name, settings));
       },
     );
     return { restored: { ...restored, notes: [...restored.notes, ...behind] } };

@@ -13,6 +13,7 @@ import { DIFF_ROUTES } from './diff.ts';
 import { FILE_ROUTES } from './files.ts';
 import { GLOBAL_ROUTES } from './global.ts';
 import { HISTORY_ROUTES } from './history.ts';
+import { LOAD_ROUTES } from './load.ts';
 import { LOG_ROUTES } from './log.ts';
 import { INSIGHT_ROUTES } from './insights.ts';
 import { NODE_ROUTES } from './nodes.ts';
@@ -35,6 +36,7 @@ export const ADMIN_ROUTES = {
   ...DEPLOYMENT_ROUTES,
   ...GLOBAL_ROUTES,
   ...STATUS_ROUTES,
+  ...LOAD_ROUTES,
   ...INSIGHT_ROUTES,
   ...STATEMENT_ROUTES,
   ...OPERATION_ROUTES,

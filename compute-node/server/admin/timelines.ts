@@ -8,16 +8,35 @@ import type { ResolvedPointInTime } from '../../timelines/api.ts';
 import { count, offByDefault, text } from './body.ts';
 import { route } from './route.ts';
 
+const TEN_YEARS_MS = 3_650 * 86_400_000;
+const LIFETIME = 'must be a whole number of milliseconds, between one second and ten years';
+const lifetime = v.pipe(
+  v.number(LIFETIME),
+  v.integer(LIFETIME),
+  v.minValue(1_000, LIFETIME),
+  v.maxValue(TEN_YEARS_MS, LIFETIME),
+);
+
 export const TIMELINE_ROUTES = {
   'POST /-/clones': route({
     what: 'creates a clone',
     need: { body: { source: 'read', name: 'branch' } },
-    body: v.object({ source: text, name: text }),
+    body: v.object({ source: text, name: text, expiresInMs: v.optional(lifetime) }),
     status: 201,
     handle: async ({ node, body }) => {
-      const { name, volume, from } = await node.timelines.clone(splitPointInTime(body.source), body.name);
-      return { name, volume, from: pointInTimeBody(from) };
+      const { expiresInMs } = body;
+      const clone = await node.timelines.clone(splitPointInTime(body.source), body.name, { expiresInMs });
+      return { ...clone, from: pointInTimeBody(clone.from) };
     },
+  }),
+  'PUT /-/volumes/NAME/expiry': route({
+    what: 'changes or removes the expiry of a clone',
+    need: { volume: 'admin' },
+    body: v.object({ expiresInMs: v.nullable(lifetime) }),
+    handle: async ({ node, name, body }) => ({
+      name,
+      expiresAtMicros: await node.timelines.changeExpiry(name, body.expiresInMs),
+    }),
   }),
   'GET /-/volumes/NAME/snapshots': route({
     what: 'lists snapshots',

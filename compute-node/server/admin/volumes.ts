@@ -1,12 +1,19 @@
 /** The admin routes that list, create, drop, configure and fail over volumes. */
 import * as v from 'valibot';
-import { mapSettings } from '../../../src/register/settings.ts';
+import { KIB } from '../../../src/base/limits.ts';
+import type { SqlSettings } from '../../../src/register/settings.ts';
 import { readableVolumes } from '../../timelines/volume-tree.ts';
-import { mayRead } from '../access/require.ts';
+import { mayRead, requireVolume } from '../access/require.ts';
 import { flag, text } from './body.ts';
 import { route } from './route.ts';
 
-const SETTINGS = mapSettings(() => v.optional(flag));
+const MIN_MAX_BYTES = 64 * KIB;
+const BYTES = `must be a whole number of bytes, at least ${MIN_MAX_BYTES}, or null for no limit`;
+const SETTINGS = {
+  foreignKeys: v.optional(flag),
+  concurrentTransactions: v.optional(flag),
+  maxBytes: v.nullish(v.pipe(v.number(BYTES), v.safeInteger(BYTES), v.minValue(MIN_MAX_BYTES, BYTES))),
+} satisfies Record<keyof SqlSettings, unknown>;
 const PAGES = 'must be a whole number of pages, at least 1';
 
 export const VOLUME_ROUTES = {
@@ -49,10 +56,13 @@ export const VOLUME_ROUTES = {
     handle: ({ node, name }) => node.timelines.settings(name),
   }),
   'PUT /-/volumes/NAME/settings': route({
-    what: 'changes the volume settings',
+    what: 'changes the volume settings; the maximum size requires `admin`',
     need: { volume: 'schema' },
     body: v.object(SETTINGS),
-    handle: ({ node, name, body }) => node.timelines.changeSettings(name, body),
+    handle: ({ node, client, name, body }) => {
+      if (body.maxBytes !== undefined) requireVolume(client, 'admin', name);
+      return node.timelines.changeSettings(name, body);
+    },
   }),
   // Another compute node sends this request after it has changed the settings.
   'POST /-/volumes/NAME/settings': route({

@@ -54,6 +54,8 @@ const COLUMNS: Readonly<Record<TimelineStatement['kind'], readonly Column[]>> = 
     integer('snapshots'),
     integer('foreign_keys'),
     integer('concurrent_transactions'),
+    integer('max_bytes'),
+    text('expires_at'),
   ],
   'show-snapshots': SNAPSHOT_COLUMNS,
 };
@@ -117,6 +119,8 @@ export async function runTimelineStatement(
         BigInt(node.snapshots),
         node.foreignKeys ? 1n : 0n,
         node.concurrentTransactions ? 1n : 0n,
+        wholeNumber(node.maxBytes ?? null),
+        timeText(node.expiresAtMicros ?? null),
       ]);
     case 'show-snapshots':
       return (await timelines.snapshots(statement.of ?? volume)).map(snapshotRow);
@@ -127,7 +131,7 @@ export async function runTimelineStatement(
 
 /** Throws SQLITE_AUTH if the client lacks a role that the statement needs. */
 function checkRoles(statement: TimelineStatement, { volume, grants }: StatementContext): void {
-  const named: Readonly<Partial<Record<string, string | boolean | null>>> = { ...statement };
+  const named: Readonly<Partial<Record<string, string | number | boolean | null>>> = { ...statement };
   const needs: TimelineEntry['on'] = TIMELINE_STATEMENTS[statement.kind].on;
   for (const [part, needed] of Object.entries(needs)) {
     const on = String(named[part] ?? volume);

@@ -1,6 +1,6 @@
 /**
- * Planned failovers move one volume at an operator's request, or all volumes when this node stops. Clients
- * notice only a pause.
+ * Planned failovers move one volume at an operator's request or to balance the load, or all volumes when this
+ * node stops. Clients notice only a pause.
  *
  * 1. The next primary is notified. From then on, requests for the volume wait there.
  * 2. This node holds back new batches and gives open transactions a bounded time to finish. It then waits for
@@ -15,15 +15,18 @@ import type { Timers } from '../../../src/env/env.ts';
 import { nameOfIncarnation } from '../../cluster/incarnation.ts';
 import type { ComputeNodes } from '../../cluster/io/compute-nodes.ts';
 import type { PeerLinks } from '../../peers/links.ts';
-import type { Peer } from '../../peers/messages.ts';
+import type { FailoverCause, Peer } from '../../peers/messages.ts';
 import type { SlotGuard } from '../guard.ts';
 import type { OpenVolumes } from '../open.ts';
 import type { VolumeLocator } from './locator.ts';
 
+/** A move that nobody asked for holds new batches back for at most this fraction of the usual time. */
+const UNNOTICED_DRAIN_SHARE = 1 / 8;
+
 export interface PlannedFailoversOptions {
   /** The id of this compute node's incarnation. */
   readonly incarnation: string;
-  readonly volumes: Pick<OpenVolumes, 'transition' | 'names'>;
+  readonly volumes: Pick<OpenVolumes, 'transition' | 'names' | 'mayMove'>;
   readonly computeNodes: Pick<ComputeNodes, 'others' | 'leave'>;
   readonly peers: Pick<PeerLinks, 'to'>;
   readonly locator: Pick<VolumeLocator, 'leaveTo'>;
@@ -51,11 +54,34 @@ export class PlannedFailovers {
   move(name: string, to: string | null): Promise<MovedVolume> {
     return this.#options.volumes.transition(name, 'failover', async (guard) => {
       await guard.open();
-      return this.#move(guard, name, to);
+      return this.#move(guard, name, to, 'operator');
     });
   }
 
-  async #move(guard: SlotGuard, name: string, to: string | null): Promise<MovedVolume> {
+  /**
+   * Moves the volume only if no client loses a transaction or connection state, and returns false otherwise. It
+   * drains before it notifies `next`, because a notified node cannot be called off.
+   */
+  moveUnnoticed(name: string, next: Peer): Promise<boolean> {
+    const { volumes, peers, timers } = this.#options;
+    if (!volumes.mayMove(name)) return Promise.resolve(false);
+    return volumes.transition(name, 'failover', async (guard) => {
+      await peers.to(next);
+      const engine = (await guard.current())?.engine;
+      const drainMs = deadlinesOf(timers).drainMs * UNNOTICED_DRAIN_SHARE;
+      if (!(await engine?.tryDrain(drainMs, () => !engine.hasClientState && !guard.isKept))) return false;
+      try {
+        await this.#moveTo(guard, name, next, 'balance');
+      } catch (error) {
+        // The batches that the drain holds back reopen the volume.
+        await guard.close(new Deposed('failover', `volume '${name}' was closed for a failover that failed`));
+        throw error;
+      }
+      return true;
+    });
+  }
+
+  async #move(guard: SlotGuard, name: string, to: string | null, cause: FailoverCause): Promise<MovedVolume> {
     const others = await this.#options.computeNodes.others();
     const called = (id: string | null) =>
       others.filter(
@@ -65,7 +91,7 @@ export class PlannedFailovers {
     let failure: unknown = null;
     for (const { incarnation, url } of wanted) {
       try {
-        await this.#moveTo(guard, name, { computeId: incarnation, url });
+        await this.#moveTo(guard, name, { computeId: incarnation, url }, cause);
         return { name, to: nameOfIncarnation(incarnation), url };
       } catch (error) {
         if (!isTidemarkError(error)) throw error;
@@ -87,12 +113,12 @@ export class PlannedFailovers {
   }
 
   /** Rejects if `next` is unreachable or fails to take over. The next request then triggers a takeover. */
-  async #moveTo(guard: SlotGuard, name: string, next: Peer): Promise<void> {
+  async #moveTo(guard: SlotGuard, name: string, next: Peer, cause: FailoverCause): Promise<void> {
     const { incarnation, peers, timers, logger } = this.#options;
-    const taking = (await peers.to(next)).take(name, incarnation);
+    const taking = (await peers.to(next)).take(name, incarnation, cause);
     await taking.hasBegun;
     const to = nameOfIncarnation(next.computeId);
-    logger.log('info', 'planned failover of a volume', { volume: name, to });
+    logger.log('info', 'planned failover of a volume', { volume: name, to, cause });
     guard.directTo(next);
     try {
       await guard.drain(deadlinesOf(timers).drainMs);
@@ -117,7 +143,7 @@ export class PlannedFailovers {
     locator.leaveTo(next.map(({ incarnation, url }) => ({ computeId: incarnation, url })));
     const moves = volumes.names().map((name) =>
       volumes.transition(name, 'failover', async (guard) => {
-        if ((await guard.current()) !== null) await this.#move(guard, name, null);
+        if ((await guard.current()) !== null) await this.#move(guard, name, null, 'stop');
       }),
     );
     const results = await Promise.allSettled(moves);

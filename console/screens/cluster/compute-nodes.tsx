@@ -12,6 +12,7 @@ import { Regions } from './regions.tsx';
 
 const AGAIN_MS = 2_000;
 const LISTED = 3;
+const LISTED_MOVES = 20;
 
 export function ComputeNodes({ volume }: { readonly volume: string }) {
   const topology = useRequest(() => admin.topology(), [], useStore(revision));
@@ -36,7 +37,9 @@ export function ComputeNodes({ volume }: { readonly volume: string }) {
               <b class={`state ${node.reachable ? 'good' : 'gone'}`}>{node.computeId}</b>
               {node.label !== null && <span class="badge">{node.label}</span>}
               <span class="number">{roleText(node, volume, held?.vdl ?? null)}</span>
-              <span class="soft fills">{[node.url, ...otherVolumes(node, volume)].join(' · ')}</span>
+              <span class="soft fills">
+                {[node.url, ...loadText(node), ...otherVolumes(node, volume)].join(' · ')}
+              </span>
               {mayMove && node.reachable && held !== undefined && !node.volumes.includes(held) && (
                 <button
                   type="button"
@@ -51,8 +54,35 @@ export function ComputeNodes({ volume }: { readonly volume: string }) {
         </ul>
         {!isWhole && <p class="soft">Without a quorum, this list may be incomplete.</p>}
       </section>
+      <Moves nodes={nodes} />
     </>
   );
+}
+
+/** Lists the latest moves that balanced the load. */
+function Moves({ nodes }: { readonly nodes: readonly TopologyNode[] }) {
+  const moves = nodes
+    .flatMap(({ computeId: from, balance }) => (balance?.moves ?? []).map((move) => ({ ...move, from })))
+    .sort((a, b) => b.atMicros - a.atMicros);
+  if (moves.length === 0) return null;
+  return (
+    <section aria-label="Moves that balanced the load">
+      <h2>Moves that balanced the load</h2>
+      <ul class="lines">
+        {moves.slice(0, LISTED_MOVES).map(({ atMicros, volume, from, to, reason }) => (
+          <li key={`${atMicros} ${volume}`}>
+            <b>{volume}</b>
+            <span class="number">{`${from} → ${to}`}</span>
+            <span class="soft fills">{`${new Date(atMicros / 1_000).toLocaleString()} · ${reason}`}</span>
+          </li>
+        ))}
+      </ul>
+    </section>
+  );
+}
+
+function loadText({ balance }: TopologyNode): readonly string[] {
+  return balance === undefined ? [] : [`load ${balance.load.toFixed(2)}`];
 }
 
 function roleText({ reachable, volumes }: TopologyNode, volume: string, primaryVdl: number | null): string {

@@ -207,6 +207,7 @@ export function refuse(request: NodeRequest, because: Refusal, self: Refuser): N
           disk: null,
           masterKey: '',
           isKeyUnused: false,
+          nowMicros: 0,
         },
       };
     default:

@@ -200,6 +200,9 @@ export function oneDeploymentSuite(): void {
     expect(await settings()).toEqual([true, false, 1]);
     await makeLive('green');
     expect(await settings()).toEqual([true, true, 1]);
+    await node.timelines.changeSettings('app', { maxBytes: 2 ** 30 });
+    await makeLive('blue');
+    expect(await other.timelines.settings('app')).toMatchObject({ maxBytes: 2 ** 30 });
   });
 
   it('repeats a change of a setting that reached a volume too late for its switch', async () => {

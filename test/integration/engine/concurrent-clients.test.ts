@@ -23,7 +23,7 @@ const engine = await openEngine({
   workerUrl: engineWorkerUrl,
   limits: testLimits,
 });
-engine.applySettings({ foreignKeys: true, concurrentTransactions: true });
+engine.applySettings({ foreignKeys: true, concurrentTransactions: true, maxBytes: null });
 
 afterAll(() => engine.close());
 

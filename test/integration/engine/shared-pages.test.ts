@@ -2,7 +2,7 @@
 import { fileURLToPath } from 'node:url';
 import { Worker } from 'node:worker_threads';
 import { describe, expect, it } from 'vitest';
-import { SharedPages } from '../../../compute-node/engine/shared-pages.ts';
+import { SharedPages } from '../../../compute-node/engine/cache/shared-pages.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 
 const threadUrl = new URL('../../support/shared-pages-thread.mjs', import.meta.url);

@@ -15,7 +15,7 @@ import type { LargeCommitSource } from '../../../compute-node/engine/large-commi
 import { Output } from '../../../compute-node/engine/worker/output.ts';
 import type { LargeCommit } from '../../../compute-node/engine/worker/vfs/large-commit.ts';
 import { PageCache } from '../../../compute-node/engine/worker/vfs/page-cache.ts';
-import { SharedPages } from '../../../compute-node/engine/shared-pages.ts';
+import { SharedPages } from '../../../compute-node/engine/cache/shared-pages.ts';
 import { LOCK, VolumeFile, type VolumeView } from '../../../compute-node/engine/worker/vfs/volume-file.ts';
 import { WriterLock } from '../../../compute-node/engine/worker/writer-lock.ts';
 import type {
@@ -492,7 +492,6 @@ class Work {
       },
       {
         overlay: { maxPages: () => MAX_OVERLAY_PAGES, spillsTo: () => (isLarge ? SIM_SCRATCH : null) },
-        maxReadAheadPages: 0,
       },
     );
   }

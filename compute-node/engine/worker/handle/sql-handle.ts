@@ -35,6 +35,7 @@ import {
 } from './open-connection.ts';
 import { PreparedStatements } from './prepared-statements.ts';
 import { CachedSchema, type KnownSchemas, type SchemaVersion } from './schema-versions.ts';
+import { SizeLimit } from './size-limit.ts';
 import { type ScriptStep, StatementPreparer } from './statement-preparer.ts';
 
 const ROW = 100;
@@ -51,8 +52,9 @@ export interface HandleEnvironment extends ConnectionSetup {
   readonly changeCounts: ChangeCounts;
   /** Returns the volume's default, for clients that have not set `PRAGMA foreign_keys`. */
   enforcesForeignKeys(): boolean;
+  /** Returns the volume's maximum size, or null if it has none. */
+  maxBytes(): number | null;
   readonly overlay: OverlayLimits;
-  readonly maxReadAheadPages: number;
 }
 
 /** The properties that a client and a handle must share for the handle to be lent to it. */
@@ -85,6 +87,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   readonly #schema: CachedSchema;
   readonly #statements = new PreparedStatements();
   readonly #foreignKeys: ForeignKeys;
+  readonly #sizeLimit: SizeLimit;
   readonly #authorizer: Authorizer;
   readonly #preparer: StatementPreparer;
   #db: Pointer = 0;
@@ -103,13 +106,13 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     this.#reasons = new FailureReasons(env, env.readonlyReason, env.limits.maxRowBytes, role);
     this.#schema = new CachedSchema(env.schemas);
     this.#foreignKeys = new ForeignKeys(env.lib, () => env.enforcesForeignKeys());
+    this.#sizeLimit = new SizeLimit(() => env.maxBytes());
     this.id = id;
     this.readonly = readonly;
     this.role = role;
     this.settings = { busyTimeoutMs: env.limits.busyTimeoutMs, maxBusyTimeoutMs: env.limits.busyTimeoutMs };
     this.file = new VolumeFile(env.view, this, {
       overlay: env.overlay,
-      maxReadAheadPages: env.maxReadAheadPages,
     });
     this.#authorizer = new Authorizer(env.lib, role, this.#reasons);
     this.#preparer = new StatementPreparer(env, this, {
@@ -161,6 +164,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   /** Configures the handle for a deployment's applier. No other client can use it afterwards. */
   serveApplier(): void {
     this.#authorizer.leavesTrace = true;
+    this.#sizeLimit.isExempt = true;
     configureForApplier(this.#env.lib, this.#db);
   }
 
@@ -324,6 +328,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   /** Steps the statement. Returns true if a row is available, or false when it is done. */
   step(statement: PreparedStatement): boolean {
     this.#reasons.clear();
+    this.#sizeLimit.noteStep(statement, this.isWriting);
     if (statement.kind === 'schema' && this.#preparer.runEmulated(statement)) return false;
     this.#isStepping = true;
     const rc = this.#env.lib.c.sqlite3_step(statement.pointer);
@@ -357,6 +362,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   /** Applies a changeset in the open transaction. */
   applyChangeset(changeset: PlainFile, policy: ConflictPolicy): ChangesetOutcome {
     this.#reasons.clear();
+    this.#sizeLimit.noteOtherWrite();
     const applied = this.#env.changesets.apply(this.#db, changeset, policy);
     if (applied.code !== 0) throw explainChangesetFailure(this.lastError());
     return { conflicts: applied.conflicts, conflictCount: applied.conflictCount };
@@ -480,6 +486,10 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
 
   isInterrupted(): boolean {
     return !this.#isRollingBack && (this.#user?.stopReason() ?? null) !== null;
+  }
+
+  checkGrowth(pages: number): void {
+    this.#sizeLimit.checkGrowth(pages);
   }
 
   committed(cpl: Lsn, records: number): void {

@@ -27,4 +27,6 @@ export interface Host {
    * engine was closed in the meantime.
    */
   nextPageResponse(timeoutMs: number): PageResponse | null;
+  /** Reports that a response's pages have been copied. */
+  release?(data: Uint8Array<ArrayBuffer>): void;
 }

@@ -15,7 +15,7 @@
  */
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
-import { type Found, type IsSeen, SharedPages } from '../../shared-pages.ts';
+import { type Found, type IsSeen, SharedPages } from '../../cache/shared-pages.ts';
 import type { ThreadRole } from '../../worker-messages.ts';
 import type { LargeCommit } from './large-commit.ts';
 
@@ -31,7 +31,6 @@ interface WrittenVersion {
 }
 
 export class PageCache {
-  readonly #limitBytes: number;
   readonly #shared: SharedPages;
   /** The versions above the last known VDL, by page. Each list is oldest first and never empty. */
   readonly #written = new Map<number, WrittenVersion[]>();
@@ -54,22 +53,26 @@ export class PageCache {
     shared: SharedPages = SharedPages.create(limitBytes),
     role: ThreadRole = 'writer',
   ) {
-    this.#limitBytes = limitBytes;
     this.#shared = shared;
     this.#knownFrom = role === 'writer' ? 0 : Number.POSITIVE_INFINITY;
   }
 
-  get pages(): number {
-    return this.bytes / PAGE_SIZE_BYTES;
+  get submittedPages(): number {
+    return this.#submitted.length - this.#durable;
   }
 
   get bytes(): number {
     return this.#shared.bytes + this.#writtenBytes;
   }
 
+  /** The number of durable pages that fit at present. */
+  get capacity(): number {
+    return this.#shared.capacity;
+  }
+
   /** True if so many pages are waiting for VDL that the thread should be notified when it advances. */
   get isWaiting(): boolean {
-    return this.#writtenBytes * 8 > this.#limitBytes || this.#large.length > 0;
+    return this.#writtenBytes * 8 > this.capacity * PAGE_SIZE_BYTES || this.#large.length > 0;
   }
 
   get largeCommits(): readonly LargeCommit[] {
@@ -178,7 +181,7 @@ export class PageCache {
   }
 
   get #writtenBytes(): number {
-    return (this.#submitted.length - this.#durable) * PAGE_SIZE_BYTES;
+    return this.submittedPages * PAGE_SIZE_BYTES;
   }
 
   #becameDurable(page: number, vdl: number, isSeen: IsSeen): void {

@@ -140,6 +140,7 @@ export class PageSource {
   }
 
   #fetchPlanned(page: number, at: Lsn, reader: Reader): void {
+    reader.readAhead.fitTo(this.#cache.capacity);
     const plan = this.#plan(page, at, reader);
     const last = reader.knownSizePages;
     const wanted = plan.now.filter((p) => p === page || (p >= 2 && p <= last && this.#isWanted(p, at)));
@@ -169,6 +170,7 @@ export class PageSource {
     const { stream } = plan;
     if (stream === null || this.#pending.size > MAX_AHEAD_PAGES) return;
     const last = reader.knownSizePages;
+    reader.readAhead.fitTo(this.#cache.capacity);
     for (;;) {
       const window = reader.readAhead.nextWindow(stream);
       if (window.length === 0) return;
@@ -245,6 +247,7 @@ export class PageSource {
       if (!(error instanceof TidemarkError)) throw error;
       if (!request.isAhead) this.#failures.set(response.request, error);
     }
+    this.#host.release?.(response.data);
   }
 
   #store(request: Request, response: Extract<PageResponse, { readonly error: null }>): void {

@@ -52,7 +52,8 @@ export interface Plan {
 /** Tracks the access pattern of one connection. */
 export class ReadAhead {
   readonly lookups = new IndexLookups();
-  readonly #maxWindow: number;
+  readonly #limit: number;
+  #maxWindow: number;
   readonly #reads: number[] = [];
   readonly #interiors: number[] = [];
   readonly #misses: Miss[] = [];
@@ -61,7 +62,13 @@ export class ReadAhead {
   #carriedWindow = 0;
 
   constructor(maxWindowPages = MAX_WINDOW_PAGES) {
-    this.#maxWindow = Math.max(1, Math.min(MAX_WINDOW_PAGES, maxWindowPages));
+    this.#limit = Math.max(1, Math.min(MAX_WINDOW_PAGES, maxWindowPages));
+    this.#maxWindow = this.#limit;
+  }
+
+  /** Keeps the windows so small that those in flight do not evict one another from a cache of this size. */
+  fitTo(cachePages: number): void {
+    this.#maxWindow = Math.max(1, Math.min(this.#limit, cachePages >>> 3));
   }
 
   /** Records a page read. Call it for both hits and misses. */

@@ -66,6 +66,8 @@ export interface VolumeFileOwner {
   nextReadPoint(): Lsn;
   holdsWriterLock(): boolean;
   isInterrupted(): boolean;
+  /** Throws TOO_LARGE if the database must not grow to this many pages. */
+  checkGrowth?(pages: number): void;
   /** Reports that the transaction became an MTR with this CPL and number of records. */
   committed(cpl: Lsn, records: number): void;
 }
@@ -73,7 +75,7 @@ export interface VolumeFileOwner {
 export type LockResult = 'ok' | 'busy' | 'stale';
 
 export class VolumeFile implements Reader {
-  readonly readAhead: ReadAhead;
+  readonly readAhead = new ReadAhead();
   readonly #view: VolumeView;
   readonly #owner: VolumeFileOwner;
   readonly #overlay: Overlay;
@@ -98,17 +100,12 @@ export class VolumeFile implements Reader {
    */
   #newestVersion = 0;
 
-  constructor(
-    view: VolumeView,
-    owner: VolumeFileOwner,
-    limits: { readonly overlay: OverlayLimits; readonly maxReadAheadPages: number },
-  ) {
+  constructor(view: VolumeView, owner: VolumeFileOwner, limits: { readonly overlay: OverlayLimits }) {
     this.#view = view;
     this.#owner = owner;
     this.#overlay = new Overlay(view.cache, limits.overlay);
     this.#readPoint = view.vdl();
     this.#changeCounter = new ChangeCounter(this.#readPoint);
-    this.readAhead = new ReadAhead(limits.maxReadAheadPages);
   }
 
   get lock(): number {
@@ -199,7 +196,7 @@ export class VolumeFile implements Reader {
     return true;
   }
 
-  /** Writes one page into the overlay. Throws TOO_LARGE at the transaction's limit or the scratch quota. */
+  /** Writes one page into the overlay. Throws TOO_LARGE at the transaction's or the volume's limit, or the scratch quota. */
   write(bytes: Uint8Array, offset: number): void {
     assert(this.#lock >= LOCK.reserved, 'a write requires the writer lock');
     assert(
@@ -303,6 +300,7 @@ export class VolumeFile implements Reader {
     // SQLite writes the old pages back during a rollback. They equal the base, so ignore them.
     if (this.#isDoomed) return;
     try {
+      if (page > (this.#baseSizePages ?? 0)) this.#owner.checkGrowth?.(page);
       this.#overlay.set(page, bytes);
     } catch (error) {
       this.#isDoomed = true;

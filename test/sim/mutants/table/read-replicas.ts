@@ -10,7 +10,7 @@ const LINK = 'compute-node/peers/link.ts';
 const REMOTE_CONNECTION = 'compute-node/peers/remote-connection.ts';
 const ROUTED_CONNECTION = 'compute-node/volumes/routing/routed-connection.ts';
 const TAKE_OVER = 'compute-node/log/take-over/io/run.ts';
-const SHARED_PAGES = 'compute-node/engine/shared-pages.ts';
+const SHARED_PAGES = 'compute-node/engine/cache/shared-pages.ts';
 
 export const REPLICA_MUTANTS: readonly Mutant[] = [
   {

@@ -2,7 +2,7 @@
 import type { Mutant } from '../mutant.ts';
 
 const BATCH = 'compute-node/engine/worker/statement-execution.ts';
-const SHARED_PAGES = 'compute-node/engine/shared-pages.ts';
+const SHARED_PAGES = 'compute-node/engine/cache/shared-pages.ts';
 
 export const READERS: readonly Mutant[] = [
   {
@@ -56,7 +56,7 @@ export const READERS: readonly Mutant[] = [
     edits: [
       {
         file: SHARED_PAGES,
-        find: 'const isCurrent = newer === NONE && (this.#written[bucket] as number) <= at;',
+        find: 'const isCurrent = newer === NONE && this.#lastWritten(bucket) <= at;',
         replace: 'const isCurrent = newer === NONE;',
       },
     ],

@@ -45,7 +45,7 @@ export const SPAN_MUTANTS: readonly Mutant[] = [
     hint: OFTEN,
     edits: [
       {
-        file: 'compute-node/engine/shared-pages.ts',
+        file: 'compute-node/engine/cache/shared-pages.ts',
         find: 'if (span !== undefined) this.clear(span.lastLsn);',
         replace: '',
       },

@@ -121,6 +121,7 @@ describe('commands', () => {
     expect(await json('volumes')).toMatchObject({ volumes: [{ name: 'main', foreignKeys: false }] });
     expect(await json('volumes', 'set', 'main', '--foreign-keys', 'on')).toEqual({
       name: 'main',
+      maxBytes: null,
       foreignKeys: true,
       concurrentTransactions: false,
     });

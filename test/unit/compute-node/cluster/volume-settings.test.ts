@@ -49,6 +49,17 @@ describe('the settings of a volume', () => {
     await expect(directory.createVolume('other', on)).rejects.toMatchObject({ code: 'UNSUPPORTED' });
   });
 
+  it('include a maximum size only from level 6 on, and can lose it at any level', async () => {
+    const directory = await directoryOver(network());
+    const limit = { maxBytes: 2 ** 40 };
+    const { volume } = await directory.createVolume('main', limit);
+    expect(await directory.settings.change(volume, { foreignKeys: false })).toMatchObject(limit);
+    vi.spyOn(directory.level, 'inForce', 'get').mockReturnValue(5);
+    await expect(directory.settings.change(volume, limit)).rejects.toMatchObject({ code: 'UNSUPPORTED' });
+    await expect(directory.createVolume('other', limit)).rejects.toMatchObject({ code: 'UNSUPPORTED' });
+    expect(await directory.settings.change(volume, { maxBytes: null })).not.toHaveProperty('maxBytes');
+  });
+
   it('keep their initial values until they are changed, on every compute node', async () => {
     const transport = network();
     const [one, other] = [await directoryOver(transport), await directoryOver(transport)];

@@ -29,6 +29,7 @@ class Bench {
       nextRun: () => ++this.#lastRun,
       changedPages: () => 0,
       interrupt: () => {},
+      onCountsRead: () => {},
       isWriterLockWanted: () => false,
       ended: () => this.ended,
       draining: () => null,

@@ -265,6 +265,8 @@ describe('a connection with timelines', () => {
       'snapshots',
       'foreign_keys',
       'concurrent_transactions',
+      'max_bytes',
+      'expires_at',
     ]);
   });
 

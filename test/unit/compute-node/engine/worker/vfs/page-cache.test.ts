@@ -4,7 +4,7 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { type IsSeen, SharedPages } from '../../../../../../compute-node/engine/shared-pages.ts';
+import { type IsSeen, SharedPages } from '../../../../../../compute-node/engine/cache/shared-pages.ts';
 import { PageCache, ZERO_PAGE } from '../../../../../../compute-node/engine/worker/vfs/page-cache.ts';
 import { scaledRuns } from '../../../../../support/property-runs.ts';
 

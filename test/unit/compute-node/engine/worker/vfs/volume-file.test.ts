@@ -75,7 +75,6 @@ function bench(
     },
     {
       overlay: { maxPages: () => options.maxOverlayPages ?? 100, spillsTo: () => null },
-      maxReadAheadPages: 8,
     },
   );
   return { file, state, cache };

@@ -17,16 +17,21 @@
  * Pages are partitioned into parts by a hash of their numbers. Each part has its own lock, hash table and
  * CLOCK eviction, in which pages read twice survive a scan and prefetched pages stay until the scan reaches
  * them. A thread that dies holding a lock would block the others, so a volume's threads end together.
+ *
+ * Slots are numbered in rows, with one slot for each part. The cache grows and shrinks by its last rows, whose
+ * frames are in the last chunks (page-frames.ts). Consecutive pages have neighbouring buckets, so a small
+ * database touches little of the index, however large the limit is.
  */
-import { TidemarkError } from '../../src/base/errors.ts';
-import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
-import type { PagesChanged } from '../log/pages-changed.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
+import type { PagesChanged } from '../../log/pages-changed.ts';
+import { CHUNK_PAGES, PageFrames } from './page-frames.ts';
 
 const MAX_PART_BITS = 6;
 /** Parts with fewer slots than this fill unevenly. */
 const MIN_PART_SLOTS = 64;
 const MIN_BUCKET_BITS = 6;
-/** Spreads adjacent pages over all parts (Knuth's multiplicative hash). */
+/** Spreads evenly spaced pages over all parts (Knuth's multiplicative hash). */
 const HASH_FACTOR = 0x9e37_79b1;
 
 /** The indexes of each part's 32-bit control cells. */
@@ -34,9 +39,17 @@ const LOCK = 0;
 const HAND = 1;
 /** The most recently freed slot, plus one. The rest of the free list follows through `next`. */
 const FREE = 2;
-/** The number of slots that have ever been used. */
+/** The number of rows in which the part has used its slot. */
 const USED = 3;
 const PART_CELLS = 4;
+
+/** The number of versions that have data. This cell and the next two belong to the whole cache. */
+const HELD = 0;
+/** The number of rows that a part may use. */
+const ROWS = 1;
+/** The newest update of the chunks. */
+const GENERATION = 2;
+const CACHE_CELLS = 3;
 
 const UNLOCKED = 0;
 const LOCKED = 1;
@@ -44,6 +57,8 @@ const LOCKED = 1;
 const CONTENDED = 2;
 /** How often a thread polls a held lock before it sleeps. A lock is held for less than a microsecond. */
 const SPINS = 200;
+/** Shrinking gives up on a lock after this long, because its holder may have died. */
+const SHRINK_WAIT_MS = 20;
 
 /** The page survives the clock hand's next pass, because it was read again or prefetched. */
 const REFERENCED = 1;
@@ -51,13 +66,16 @@ const REFERENCED = 1;
 const AHEAD = 2;
 /** The page was never written. It reads as zeros, and its frame is unused. */
 const EMPTY = 4;
+/** The slot is in the free list. */
+const VACANT = 8;
 
 const NONE = -1;
 
 export interface SharedPagesBuffers {
   readonly slots: number;
   readonly index: SharedArrayBuffer;
-  readonly frames: SharedArrayBuffer;
+  /** The frames of a cache with a fixed size. Empty if its chunks arrive as updates. */
+  readonly chunks: readonly SharedArrayBuffer[];
 }
 
 export type Found = 'data' | 'zeros' | 'nothing';
@@ -73,13 +91,14 @@ interface Geometry {
 
 export class SharedPages {
   readonly buffers: SharedPagesBuffers;
-  readonly #bucketBits: number;
-  readonly #partSlots: number;
-  readonly #hashShift: number;
+  readonly #partBits: number;
+  readonly #partMask: number;
+  readonly #bucketMask: number;
   /** The control cells of each part. */
   readonly #cells: Int32Array;
-  /** The number of versions that have data. */
-  readonly #held: Int32Array;
+  readonly #cacheCells: Int32Array;
+  /** For each part, the LSN of the last `clear`. */
+  readonly #cleared: Float64Array;
   /** Each bucket's first slot, plus one. The versions of a page are chained newest first. */
   readonly #heads: Int32Array;
   /** For each bucket, the newest LSN that the volume's writer assigned to one of its pages. */
@@ -91,19 +110,19 @@ export class SharedPages {
   /** The next slot in the bucket or in the free list, plus one. */
   readonly #next: Int32Array;
   readonly #flags: Int32Array;
-  readonly #frames: Uint8Array;
+  readonly #frames: PageFrames;
   /** The LSN of the version that `read` or `peek` last returned. */
   returnedLsn = 0;
 
-  constructor(buffers: SharedPagesBuffers) {
+  constructor(buffers: SharedPagesBuffers, frames: PageFrames = new PageFrames(buffers.chunks)) {
     this.buffers = buffers;
     const { partBits, bucketBits, partSlots } = geometryOf(buffers.slots);
     const parts = 1 << partBits;
     const buckets = parts << bucketBits;
     const slots = parts * partSlots;
-    this.#bucketBits = bucketBits;
-    this.#partSlots = partSlots;
-    this.#hashShift = 32 - partBits - bucketBits;
+    this.#partBits = partBits;
+    this.#partMask = parts - 1;
+    this.#bucketMask = buckets - 1;
     let at = 0;
     const next = <Cells>(
       Type: new (buffer: SharedArrayBuffer, at: number, length: number) => Cells,
@@ -114,6 +133,7 @@ export class SharedPages {
       at += length * bytes;
       return cells;
     };
+    this.#cleared = next(Float64Array, parts, 8);
     this.#written = next(Float64Array, buckets, 8);
     this.#lsn = next(Float64Array, slots, 8);
     this.#through = next(Float64Array, slots, 8);
@@ -122,26 +142,67 @@ export class SharedPages {
     this.#next = next(Int32Array, slots, 4);
     this.#flags = next(Int32Array, slots, 4);
     this.#cells = next(Int32Array, parts * PART_CELLS, 4);
-    this.#held = next(Int32Array, 1, 4);
-    this.#frames = new Uint8Array(buffers.frames);
+    this.#cacheCells = next(Int32Array, CACHE_CELLS, 4);
+    this.#frames = frames;
   }
 
-  /** Creates an empty cache. The operating system commits the memory only as it is used. */
+  /** Creates an empty cache of a fixed size. */
   static create(limitBytes: number): SharedPages {
+    const allocate = (bytes: number): SharedArrayBuffer => new SharedArrayBuffer(bytes);
+    const { slots, index } = SharedPages.withoutFrames(limitBytes, allocate).buffers;
+    const chunks = Array.from({ length: Math.ceil(slots / CHUNK_PAGES) }, (_, chunk) =>
+      allocate(Math.min(CHUNK_PAGES, slots - chunk * CHUNK_PAGES) * PAGE_SIZE_BYTES),
+    );
+    const pages = new SharedPages({ slots, index, chunks });
+    pages.growTo(slots);
+    return pages;
+  }
+
+  /** Creates the index of a cache that can grow to `limitBytes`. */
+  static withoutFrames(limitBytes: number, allocate: (bytes: number) => SharedArrayBuffer): SharedPages {
     const { partBits, bucketBits, partSlots } = geometryOf(Math.floor(limitBytes / PAGE_SIZE_BYTES));
     const parts = 1 << partBits;
     const slots = parts * partSlots;
-    const indexBytes = (parts << bucketBits) * 12 + slots * 28 + parts * PART_CELLS * 4 + 4;
-    return new SharedPages({
-      slots,
-      index: new SharedArrayBuffer(indexBytes),
-      frames: new SharedArrayBuffer(slots * PAGE_SIZE_BYTES),
-    });
+    const indexBytes =
+      (parts << bucketBits) * 12 + slots * 28 + parts * (8 + PART_CELLS * 4) + CACHE_CELLS * 4;
+    return new SharedPages({ slots, index: allocate(indexBytes), chunks: [] });
   }
 
   /** The total size of the versions that have data. */
   get bytes(): number {
-    return Atomics.load(this.#held, 0) * PAGE_SIZE_BYTES;
+    return Atomics.load(this.#cacheCells, HELD) * PAGE_SIZE_BYTES;
+  }
+
+  /** The number of versions that fit at present. */
+  get capacity(): number {
+    return Atomics.load(this.#cacheCells, ROWS) << this.#partBits;
+  }
+
+  /** Makes every thread apply the updates of the chunks up to `generation` before it touches a frame. */
+  publish(generation: number): void {
+    Atomics.store(this.#cacheCells, GENERATION, generation);
+  }
+
+  growTo(slots: number): void {
+    Atomics.store(this.#cacheCells, ROWS, Math.min(slots, this.buffers.slots) >>> this.#partBits);
+  }
+
+  /**
+   * Drops the versions beyond the first `slots` slots, whose frames no thread touches afterwards. Returns false, and
+   * keeps the capacity, if a lock is held for too long.
+   */
+  shrinkTo(slots: number): boolean {
+    const rows = slots >>> this.#partBits;
+    const before = Atomics.exchange(this.#cacheCells, ROWS, rows);
+    for (let part = 0; part <= this.#partMask; part += 1) {
+      if (!this.#await(part * PART_CELLS, SHRINK_WAIT_MS)) {
+        Atomics.store(this.#cacheCells, ROWS, before);
+        return false;
+      }
+      this.#dropRowsFrom(rows, part);
+      this.#unlock(part * PART_CELLS);
+    }
+    return true;
   }
 
   /** Copies the page at read point `at` to the start of `into`. For 'zeros', nothing is copied. */
@@ -243,7 +304,7 @@ export class SharedPages {
       this.#unlock(part);
       throw newerLsn <= at ? lostVersion(page, at, lsn, newerLsn) : foreignVersion(page, at, lsn);
     }
-    const isCurrent = newer === NONE && (this.#written[bucket] as number) <= at;
+    const isCurrent = newer === NONE && this.#lastWritten(bucket) <= at;
     const through = knownThrough ?? (isCurrent ? Number.POSITIVE_INFINITY : at);
     if (isSame) this.#through[slot] = Math.max(this.#through[slot] as number, through);
     else this.#insert(bucket, page, lsn, through, data, isAhead ? REFERENCED | AHEAD : 0);
@@ -255,36 +316,57 @@ export class SharedPages {
    * requested before that LSN will be valid only up to its own read point.
    */
   clear(lsn: number): void {
-    const buckets = 1 << this.#bucketBits;
-    for (let first = 0; first < this.#heads.length; first += buckets) {
-      const part = this.#lock(first);
-      for (let bucket = first; bucket < first + buckets; bucket += 1) {
-        while (this.#heads[bucket] !== 0) this.#remove(bucket, (this.#heads[bucket] as number) - 1);
-        this.#written[bucket] = Math.max(this.#written[bucket] as number, lsn);
-      }
-      this.#unlock(part);
+    for (let part = 0; part <= this.#partMask; part += 1) {
+      const cells = this.#lock(part);
+      this.#dropRowsFrom(0, part);
+      this.#cleared[part] = Math.max(this.#cleared[part] as number, lsn);
+      this.#unlock(cells);
     }
   }
 
+  #dropRowsFrom(rows: number, part: number): void {
+    const cells = part * PART_CELLS;
+    const used = this.#cells[cells + USED] as number;
+    if (used <= rows) return;
+    for (let row = used - 1; row >= rows; row -= 1) {
+      const slot = this.#slotAt(row, part);
+      if (this.#flags[slot] !== VACANT) this.#remove(this.#bucketOf(this.#page[slot] as number), slot);
+    }
+    this.#cells[cells + FREE] = 0;
+    for (let row = 0; row < rows; row += 1) {
+      if (this.#flags[this.#slotAt(row, part)] === VACANT) this.#vacate(this.#slotAt(row, part));
+    }
+    this.#cells[cells + USED] = rows;
+    this.#cells[cells + HAND] = 0;
+  }
+
+  #slotAt(row: number, part: number): number {
+    return (row << this.#partBits) | part;
+  }
+
+  /** The bucket's lowest bits are its part. Each run of pages starts at another part. */
   #bucketOf(page: number): number {
-    return Math.imul(page, HASH_FACTOR) >>> this.#hashShift;
+    const shift = Math.imul(page >>> this.#partBits, HASH_FACTOR) >>> (32 - MAX_PART_BITS);
+    return (page & this.#bucketMask & ~this.#partMask) | ((page + shift) & this.#partMask);
   }
 
   /** Locks the bucket's part, and returns the part's first cell for `unlock`. */
   #lock(bucket: number): number {
-    const part = (bucket >>> this.#bucketBits) * PART_CELLS;
+    const part = (bucket & this.#partMask) * PART_CELLS;
     if (Atomics.compareExchange(this.#cells, part + LOCK, UNLOCKED, LOCKED) !== UNLOCKED) this.#await(part);
     return part;
   }
 
-  #await(part: number): void {
+  /** Takes the lock, or returns false if it is not released within `timeoutMs`. */
+  #await(part: number, timeoutMs = Number.POSITIVE_INFINITY): boolean {
     for (let i = 0; i < SPINS; i += 1) {
       if (Atomics.load(this.#cells, part + LOCK) !== UNLOCKED) continue;
-      if (Atomics.compareExchange(this.#cells, part + LOCK, UNLOCKED, LOCKED) === UNLOCKED) return;
+      if (Atomics.compareExchange(this.#cells, part + LOCK, UNLOCKED, LOCKED) === UNLOCKED) return true;
     }
     while (Atomics.exchange(this.#cells, part + LOCK, CONTENDED) !== UNLOCKED) {
-      Atomics.wait(this.#cells, part + LOCK, CONTENDED);
+      if (Atomics.wait(this.#cells, part + LOCK, CONTENDED, timeoutMs) === 'timed-out') return false;
     }
+    return true;
   }
 
   #unlock(part: number): void {
@@ -296,9 +378,16 @@ export class SharedPages {
   #copyOut(slot: number, into: Uint8Array): Found {
     this.returnedLsn = this.#lsn[slot] as number;
     if (((this.#flags[slot] as number) & EMPTY) !== 0) return 'zeros';
-    const at = slot * PAGE_SIZE_BYTES;
-    into.set(this.#frames.subarray(at, at + PAGE_SIZE_BYTES));
+    into.set(this.#frameOf(slot));
     return 'data';
+  }
+
+  #frameOf(slot: number): Uint8Array {
+    return this.#frames.of(slot, Atomics.load(this.#cacheCells, GENERATION));
+  }
+
+  #lastWritten(bucket: number): number {
+    return Math.max(this.#written[bucket] as number, this.#cleared[bucket & this.#partMask] as number);
   }
 
   #newestOf(bucket: number, page: number): number {
@@ -355,8 +444,8 @@ export class SharedPages {
     this.#page[slot] = page;
     this.#flags[slot] = data === null ? flags | EMPTY : flags;
     if (data !== null) {
-      this.#frames.set(data, slot * PAGE_SIZE_BYTES);
-      Atomics.add(this.#held, 0, 1);
+      this.#frameOf(slot).set(data);
+      Atomics.add(this.#cacheCells, HELD, 1);
     }
     let before = NONE;
     let other = this.#newestOf(bucket, page);
@@ -374,7 +463,7 @@ export class SharedPages {
   }
 
   #takeSlot(bucket: number): number {
-    const part = bucket >>> this.#bucketBits;
+    const part = bucket & this.#partMask;
     const cells = part * PART_CELLS;
     const free = this.#cells[cells + FREE] as number;
     if (free !== 0) {
@@ -382,9 +471,9 @@ export class SharedPages {
       return free - 1;
     }
     const used = this.#cells[cells + USED] as number;
-    if (used < this.#partSlots) {
+    if (used < Atomics.load(this.#cacheCells, ROWS)) {
       this.#cells[cells + USED] = used + 1;
-      return part * this.#partSlots + used;
+      return this.#slotAt(used, part);
     }
     this.#evict(part);
     return this.#takeSlot(bucket);
@@ -394,9 +483,9 @@ export class SharedPages {
     const cells = part * PART_CELLS;
     for (;;) {
       const hand = this.#cells[cells + HAND] as number;
-      const slot = part * this.#partSlots + hand;
+      const slot = this.#slotAt(hand, part);
       // Advance first, so that the new page in this slot is not the next one evicted.
-      this.#cells[cells + HAND] = hand + 1 === this.#partSlots ? 0 : hand + 1;
+      this.#cells[cells + HAND] = hand + 1 === this.#cells[cells + USED] ? 0 : hand + 1;
       const flags = this.#flags[slot] as number;
       if ((flags & REFERENCED) === 0) {
         this.#remove(this.#bucketOf(this.#page[slot] as number), slot);
@@ -415,8 +504,13 @@ export class SharedPages {
       while ((this.#next[before] as number) - 1 !== slot) before = (this.#next[before] as number) - 1;
       this.#next[before] = this.#next[slot] as number;
     }
-    if (((this.#flags[slot] as number) & EMPTY) === 0) Atomics.sub(this.#held, 0, 1);
-    const free = (bucket >>> this.#bucketBits) * PART_CELLS + FREE;
+    if (((this.#flags[slot] as number) & EMPTY) === 0) Atomics.sub(this.#cacheCells, HELD, 1);
+    this.#vacate(slot);
+  }
+
+  #vacate(slot: number): void {
+    const free = (slot & this.#partMask) * PART_CELLS + FREE;
+    this.#flags[slot] = VACANT;
     this.#next[slot] = this.#cells[free] as number;
     this.#cells[free] = slot + 1;
   }

@@ -1,0 +1,33 @@
+/** A compute node that a suite adds to its running cluster, and removes again as Kubernetes would. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { createInterface } from 'node:readline';
+import { formatNodeList } from '../../src/register/node-list.ts';
+import type { OwnCluster, SuiteContext } from '../suite.ts';
+
+export interface JoiningNode {
+  /** Sends SIGTERM, and resolves when the node has handed its volumes over and exited. */
+  stop(): Promise<void>;
+}
+
+/** Resolves when the node is ready. */
+export async function joinComputeNode(
+  context: SuiteContext,
+  own: OwnCluster,
+  args: readonly string[],
+): Promise<JoiningNode> {
+  const command = [own.commandPath, 'compute-node', '--port=0', `--nodes=${formatNodeList(own.nodes)}`];
+  // The IPC channel makes the child exit when this process ends.
+  const child = spawn(process.execPath, [...command, '--log-level=warn', ...args], {
+    stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
+  });
+  const exited = once(child, 'exit');
+  const stop = async (): Promise<void> => {
+    child.kill('SIGTERM');
+    await exited;
+  };
+  context.closeLater(stop);
+  for await (const line of createInterface({ input: child.stdout! }))
+    if (line.includes('"ready":true')) return { stop };
+  throw new Error('a joining compute node exited before it was ready');
+}

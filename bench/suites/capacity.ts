@@ -1,0 +1,25 @@
+/** Measures many volumes on one compute node, and how their load spreads when more nodes join. */
+import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
+import { measureCacheMemory } from '../capacity/cache-memory.ts';
+import { measureManyVolumes } from '../capacity/many-volumes.ts';
+import { measureScaling } from '../capacity/scaling.ts';
+import { ownCluster } from '../own-cluster.ts';
+import type { Suite, SuiteContext, SuiteOutcome } from '../suite.ts';
+
+export const capacity: Suite = {
+  name: 'capacity',
+  about:
+    'many volumes: their commits, the memory of their caches, and their balance as compute nodes join and leave',
+  run: async (context) => {
+    for (const measure of [measureCommits, measureCacheMemory, measureScaling])
+      context.found(await measure(context));
+    return { tables: [], targets: [], results: {} };
+  },
+};
+
+async function measureCommits(context: SuiteContext): Promise<SuiteOutcome> {
+  const why = 'this suite cannot read the CPU time of a cluster at --url';
+  const options = { isApart: true, storageProcesses: DEFAULT_STORAGE_PROCESSES };
+  const { own, target } = await ownCluster(context, why, options);
+  return measureManyVolumes(context, own, target);
+}

@@ -1,0 +1,120 @@
+/**
+ * One memory budget for all page caches of the process. While memory is free, a cache grows as its pages arrive.
+ * Once it is not, the caches get shares by the time spent on their volumes (shares.ts), and chunks move from those
+ * above their share to those below it.
+ */
+import { discard } from '../../../src/adapters/garbage.ts';
+import { CHUNK_BYTES } from './page-frames.ts';
+import { shareOut } from './shares.ts';
+import { VolumeCache } from './volume-cache.ts';
+
+const INTERVAL_MS = 1_000;
+/** The weight of the last interval in a volume's activity. */
+const SMOOTHING = 0.2;
+/** The activity of an idle volume, in milliseconds per interval. */
+const IDLE_WEIGHT = 0.01;
+/** A cache keeps a surplus below this fraction of its size, so that noise does not cost it pages. */
+const TOLERATED_SURPLUS = 1 / 8;
+
+interface Member {
+  /** Returns the total time that the volume's threads have been busy. */
+  readonly busyMs: () => number;
+  lastBusyMs: number;
+  activity: number;
+  /** The cache does not grow beyond this many chunks. It is Infinity while all caches can have what they want. */
+  share: number;
+}
+
+export class CacheBudget {
+  readonly #members = new Map<VolumeCache, Member>();
+  #limitChunks = Number.POSITIVE_INFINITY;
+  #usedChunks = 0;
+  #timer: NodeJS.Timeout | undefined;
+
+  setLimit(bytes: number): void {
+    this.#limitChunks = Math.floor(bytes / CHUNK_BYTES);
+  }
+
+  get limitBytes(): number {
+    return this.#limitChunks * CHUNK_BYTES;
+  }
+
+  /** The memory that the caches may fill at present. */
+  get grantedBytes(): number {
+    return this.#usedChunks * CHUNK_BYTES;
+  }
+
+  open(limitBytes: number, busyMs: () => number): VolumeCache {
+    const cache = new VolumeCache(limitBytes);
+    this.#members.set(cache, { busyMs, lastBusyMs: 0, activity: 0, share: Number.POSITIVE_INFINITY });
+    this.#usedChunks += 1;
+    cache.grow(1);
+    this.topUp(cache);
+    this.#timer ??= setInterval(() => this.rebalance(), INTERVAL_MS).unref();
+    return cache;
+  }
+
+  close(cache: VolumeCache): void {
+    if (!this.#members.delete(cache)) return;
+    this.#usedChunks -= cache.chunks;
+    cache.close();
+    if (this.#members.size > 0) return;
+    clearInterval(this.#timer);
+    this.#timer = undefined;
+  }
+
+  /** Grows the cache from free memory, if it is nearly full or `comingPages` are about to fill it. */
+  topUp(cache: VolumeCache, comingPages = 0, spare?: SharedArrayBuffer[]): void {
+    const wanted = Math.min(cache.wantedChunks(comingPages), this.#members.get(cache)?.share ?? 0);
+    const count = Math.min(wanted - cache.chunks, this.#limitChunks - this.#usedChunks);
+    if (count <= 0) return;
+    this.#usedChunks += count;
+    cache.grow(count, spare);
+  }
+
+  /** Moves memory to the caches of busy volumes. A timer calls this. */
+  rebalance(): void {
+    const members = [...this.#members];
+    const claims = members.map(([cache, member]) => ({
+      wanted: cache.wantedChunks(),
+      weight: IDLE_WEIGHT + activityOf(member),
+    }));
+    const isScarce = claims.reduce((sum, { wanted }) => sum + wanted, 0) > this.#limitChunks;
+    const shares = isScarce ? shareOut(this.#limitChunks, claims) : claims.map(({ wanted }) => wanted);
+    const surpluses = members.map(([cache, member], index) => {
+      const share = shares[index] as number;
+      member.share = isScarce ? share : Number.POSITIVE_INFINITY;
+      return { cache, surplus: cache.chunks - share };
+    });
+    const spare = this.#reclaim(surpluses);
+    for (const [cache] of members) this.topUp(cache, 0, spare);
+    discard(spare, spare.length * CHUNK_BYTES);
+  }
+
+  /** Takes as many chunks from the largest surpluses as the other caches lack. */
+  #reclaim(surpluses: { readonly cache: VolumeCache; readonly surplus: number }[]): SharedArrayBuffer[] {
+    const lacking = surpluses.reduce((sum, { surplus }) => sum + Math.max(0, -surplus), 0);
+    const spare: SharedArrayBuffer[] = [];
+    for (const { cache, surplus } of surpluses.sort((a, b) => b.surplus - a.surplus)) {
+      const free = this.#limitChunks - this.#usedChunks;
+      const count = Math.min(surplus, lacking - free);
+      if (count <= 0) break;
+      if (free >= 0 && surplus < cache.chunks * TOLERATED_SURPLUS) continue;
+      for (const chunk of cache.shrink(cache.chunks - count)) {
+        this.#usedChunks -= 1;
+        spare.push(chunk);
+      }
+    }
+    return spare;
+  }
+}
+
+export const processCacheBudget = new CacheBudget();
+
+/** Takes a sample, and returns the member's smoothed activity. */
+function activityOf(member: Member): number {
+  const busyMs = member.busyMs();
+  member.activity += (busyMs - member.lastBusyMs - member.activity) * SMOOTHING;
+  member.lastBusyMs = busyMs;
+  return member.activity;
+}

@@ -1,0 +1,62 @@
+/**
+ * One thread's view of the memory that holds a cache's pages. Shared memory cannot shrink, so it comes in chunks,
+ * which the main thread adds and takes away (volume-cache.ts).
+ */
+import { assert } from '../../../src/base/assert.ts';
+import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
+
+const CHUNK_BITS = 9;
+export const CHUNK_PAGES = 1 << CHUNK_BITS;
+export const CHUNK_BYTES = CHUNK_PAGES * PAGE_SIZE_BYTES;
+
+/** One change of a cache's chunks: the first `kept` stay, and `added` follow them. */
+export interface ChunkUpdate {
+  readonly generation: number;
+  readonly kept: number;
+  readonly added: readonly SharedArrayBuffer[];
+}
+
+/** The origin of the updates for a cache that changes its size. */
+export interface ChunkSource {
+  /** Returns the next update without waiting for the event loop. */
+  receive(): ChunkUpdate | undefined;
+  onDropped(chunks: readonly ArrayBufferLike[]): void;
+}
+
+export class PageFrames {
+  readonly #chunks: Uint8Array[];
+  readonly #source: ChunkSource | null;
+  #generation = 0;
+
+  constructor(chunks: readonly SharedArrayBuffer[], source: ChunkSource | null = null) {
+    this.#chunks = chunks.map(viewOf);
+    this.#source = source;
+  }
+
+  /** Returns the slot's frame, after applying the updates up to `generation`. */
+  of(slot: number, generation: number): Uint8Array {
+    while (this.#generation < generation) {
+      const update = this.#source?.receive();
+      assert(update !== undefined, 'a change of the page cache was announced before it was sent');
+      this.apply(update);
+    }
+    const at = (slot & (CHUNK_PAGES - 1)) * PAGE_SIZE_BYTES;
+    return (this.#chunks[slot >>> CHUNK_BITS] as Uint8Array).subarray(at, at + PAGE_SIZE_BYTES);
+  }
+
+  apply({ generation, kept, added }: ChunkUpdate): void {
+    this.#generation = generation;
+    this.dropFrom(kept);
+    for (const chunk of added) this.#chunks.push(viewOf(chunk));
+  }
+
+  dropFrom(chunk: number): void {
+    const dropped = this.#chunks.splice(chunk);
+    if (dropped.length > 0) this.#source?.onDropped(dropped.map(({ buffer }) => buffer));
+  }
+}
+
+/** A view with a fixed length is faster than one that follows a growable buffer. */
+function viewOf(chunk: SharedArrayBuffer): Uint8Array {
+  return new Uint8Array(chunk, 0, chunk.byteLength);
+}

@@ -1,0 +1,96 @@
+/**
+ * The main thread's side of one volume's page cache. It owns the chunks of memory, and tells the volume's threads
+ * about every change.
+ *
+ * Invariants
+ * 1. An update is posted to all threads before its generation is published, and that before its slots can be used.
+ *    A thread can therefore always get a slot's frame, even in the middle of a statement.
+ * 2. A chunk is handed back only after its pages were removed under every lock, so another volume may use it.
+ * 3. The chunks of a closed cache are never handed back, because a terminated thread may still be writing to them.
+ */
+import { MessageChannel, type MessagePort } from 'node:worker_threads';
+import { discard } from '../../../src/adapters/garbage.ts';
+import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
+import { CHUNK_BYTES, CHUNK_PAGES, type ChunkUpdate } from './page-frames.ts';
+import { SharedPages, type SharedPagesBuffers } from './shared-pages.ts';
+
+/** A cache wants this much more than it holds, so that it need not evict while memory is free. */
+const HEADROOM_FACTOR = 1.25;
+/** This covers the pages that a scan has in flight. */
+const HEADROOM_CHUNKS = 3;
+
+/** What a thread needs to use the cache. The updates of the chunks arrive on `port`. */
+export interface CacheAccess {
+  readonly buffers: SharedPagesBuffers;
+  readonly port: MessagePort;
+}
+
+export class VolumeCache {
+  /** The main thread's view, which has no frames. */
+  readonly pages: SharedPages;
+  readonly #maxChunks: number;
+  readonly #chunks: SharedArrayBuffer[] = [];
+  readonly #ports = new Set<MessagePort>();
+  #generation = 0;
+
+  /** The cache is unusable until it has grown by one chunk. */
+  constructor(limitBytes: number) {
+    this.pages = SharedPages.withoutFrames(limitBytes, mappedBuffer);
+    this.#maxChunks = Math.ceil(this.pages.buffers.slots / CHUNK_PAGES);
+  }
+
+  get chunks(): number {
+    return this.#chunks.length;
+  }
+
+  /** Returns the number of chunks that the cache could use, given that `comingPages` are about to enter it. */
+  wantedChunks(comingPages = 0): number {
+    const pages = this.pages.bytes / PAGE_SIZE_BYTES + comingPages;
+    return Math.min(this.#maxChunks, Math.ceil((pages * HEADROOM_FACTOR) / CHUNK_PAGES) + HEADROOM_CHUNKS);
+  }
+
+  /** Admits one more thread, until that thread closes its port or ends. */
+  attach(): CacheAccess {
+    const { port1, port2 } = new MessageChannel();
+    this.#ports.add(port1);
+    port1.once('close', () => this.#ports.delete(port1));
+    port1.unref();
+    port1.postMessage({ generation: this.#generation, kept: 0, added: this.#chunks } satisfies ChunkUpdate);
+    return { buffers: this.pages.buffers, port: port2 };
+  }
+
+  /** Adds `count` chunks. It takes them from `spare` while that has any. */
+  grow(count: number, spare: SharedArrayBuffer[] = []): void {
+    const added = Array.from({ length: count }, () => spare.pop() ?? mappedBuffer(CHUNK_BYTES));
+    this.#update(this.#chunks.length, added);
+    this.pages.growTo(this.#chunks.length * CHUNK_PAGES);
+  }
+
+  /** Returns the chunks beyond the first `kept`, or none if a thread keeps the cache locked. */
+  shrink(kept: number): SharedArrayBuffer[] {
+    return this.pages.shrinkTo(kept * CHUNK_PAGES) ? this.#update(kept, []) : [];
+  }
+
+  close(): void {
+    for (const port of this.#ports) port.close();
+    discard(this.#chunks.splice(0), this.pages.bytes);
+  }
+
+  #update(kept: number, added: readonly SharedArrayBuffer[]): SharedArrayBuffer[] {
+    const dropped = this.#chunks.splice(kept);
+    for (const chunk of added) this.#chunks.push(chunk);
+    this.#generation += 1;
+    const update: ChunkUpdate = { generation: this.#generation, kept, added };
+    for (const port of this.#ports) port.postMessage(update);
+    this.pages.publish(this.#generation);
+    return dropped;
+  }
+}
+
+/**
+ * V8 maps a growable buffer directly, so the system commits its memory as it is used and gets it back when it is
+ * freed. An ordinary buffer may come from `malloc`, which does neither.
+ */
+function mappedBuffer(bytes: number): SharedArrayBuffer {
+  return new SharedArrayBuffer(bytes, { maxByteLength: bytes });
+}

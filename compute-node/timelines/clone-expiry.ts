@@ -1,0 +1,128 @@
+/**
+ * Drops the clones whose expiry has passed. Every compute node looks for them, so any one that runs will do.
+ *
+ * Invariants
+ * 1. The expiry is in the retention register, next to the pins. One change of that register checks both and marks
+ *    the volume as dropped (drops.ts), so an acknowledged snapshot, clone or extension always keeps the volume.
+ * 2. The storage nodes' clocks set and judge an expiry, so no single wrong clock ends a clone early.
+ */
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import type { Timer } from '../../src/env/env.ts';
+import { LEVELS } from '../../src/level/levels.ts';
+import { WRITE_QUORUM } from '../../src/quorum/quorum.ts';
+import { decodeRetention } from '../../src/register/codec.ts';
+import type { NamedVolume } from '../cluster/io/directory.ts';
+import type { ComputeContext } from './context.ts';
+import { changeRetention, droppedMeanwhile } from './pins.ts';
+import { readAll } from './volume-tree.ts';
+
+const SWEEP_INTERVAL_MS = 30_000;
+const CLOCK_TIMEOUT_MS = 2_000;
+
+/** Drops the volume if it has expired by `nowMicros` and nothing keeps it. */
+type Expire = (named: NamedVolume, nowMicros: number) => Promise<void>;
+
+export class CloneExpiry {
+  readonly #context: ComputeContext;
+  readonly #expire: Expire;
+  readonly #timer: Timer;
+  #sweeping: Promise<void> | null = null;
+  #isStopped = false;
+
+  constructor(context: ComputeContext, expire: Expire) {
+    this.#context = context;
+    this.#expire = expire;
+    this.#timer = context.timers.every(SWEEP_INTERVAL_MS, () => void this.sweep());
+  }
+
+  /** It logs cluster errors instead of rejecting. */
+  sweep(): Promise<void> {
+    this.#sweeping ??= this.#logged(() => this.#sweep()).finally(() => {
+      this.#sweeping = null;
+    });
+    return this.#sweeping;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#timer.cancel();
+  }
+
+  async #sweep(): Promise<void> {
+    const { directory } = this.#context;
+    if (directory.level.inForce < LEVELS.expiry) return;
+    const names = await directory.list();
+    const retentions = await readAll(this.#context, 'retention', names);
+    let nowMicros: number | null = null;
+    for (const named of names) {
+      const bytes = retentions.get(named.volume);
+      const expiresAtMicros = bytes && decodeRetention(bytes).expiresAtMicros;
+      if (expiresAtMicros === undefined || this.#isStopped) continue;
+      nowMicros ??= await clusterTime(this.#context, named);
+      const atMicros = nowMicros;
+      if (expiresAtMicros <= atMicros) await this.#logged(() => this.#expire(named, atMicros));
+    }
+  }
+
+  async #logged(work: () => Promise<void>): Promise<void> {
+    try {
+      await work();
+    } catch (error) {
+      if (!isTidemarkError(error)) throw error;
+      if (!this.#isStopped)
+        this.#context.logger.log('warn', 'could not drop expired clones; will retry', { error });
+    }
+  }
+}
+
+/** Returns the time that lies `afterMs` ahead. Rejects with UNSUPPORTED or NO_QUORUM. */
+export async function expiryAfter(
+  context: ComputeContext,
+  near: NamedVolume,
+  afterMs: number,
+): Promise<number> {
+  context.directory.settings.requireLevel(LEVELS.expiry, 'an expiry');
+  return (await clusterTime(context, near)) + afterMs * 1_000;
+}
+
+/** Moves a clone's expiry to `afterMs` from now, or removes it for null. Returns the new expiry. */
+export async function changeExpiry(
+  context: ComputeContext,
+  name: string,
+  afterMs: number | null,
+): Promise<number | null> {
+  const named = await context.volumes.lookup(name);
+  const wanted = afterMs === null ? null : await expiryAfter(context, named, afterMs);
+  await changeRetention(context.directory.registers, named, ({ expiresAtMicros, ...others }) => {
+    if (others.dropped) throw droppedMeanwhile(named);
+    if (wanted === null) return expiresAtMicros === undefined ? null : others;
+    if (expiresAtMicros !== undefined) return { ...others, expiresAtMicros: wanted };
+    throw new TidemarkError('BAD_REQUEST', `volume '${name}' has no expiry to change`, {
+      nextStep:
+        'Only `tidemark clone --expires-in` gives a volume one. To drop the volume, use `tidemark drop`.',
+    });
+  });
+  return wanted;
+}
+
+/** Returns the median time of the storage nodes that keep the volume's registers. */
+async function clusterTime({ clients, directory }: ComputeContext, named: NamedVolume): Promise<number> {
+  const request = { clusterId: directory.cluster.clusterId, onlyVolume: named.volume };
+  const replies = await Promise.allSettled(
+    named.registerMembers.map((node) =>
+      clients.get(node)?.call('status', request, { timeoutMs: CLOCK_TIMEOUT_MS }),
+    ),
+  );
+  const times = replies
+    .map((reply) => (reply.status === 'fulfilled' ? (reply.value?.nowMicros ?? 0) : 0))
+    .filter((micros) => micros > 0)
+    .sort((a, b) => a - b);
+  if (times.length >= WRITE_QUORUM) return times[(times.length - 1) >> 1] as number;
+  throw new TidemarkError(
+    'NO_QUORUM',
+    `only ${times.length} of the four required storage nodes told their time`,
+    {
+      nextStep: 'Start the storage nodes that did not respond, then retry.',
+    },
+  );
+}
