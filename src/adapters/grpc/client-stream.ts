@@ -12,11 +12,14 @@
  */
 import type { ClientDuplexStream, Metadata, ServiceError } from '@grpc/grpc-js';
 import { TidemarkError } from '../../base/errors.ts';
+import { LEVELS } from '../../level/levels.ts';
 import { type ProcessLevel, type StreamPeer, storageNodeName } from '../../level/process-level.ts';
 import { LevelGate, LevelAnnouncer } from '../../level/stream-level.ts';
 import type { ClientStream, StreamHandlers } from '../../messages/transport.ts';
 import type { NodeId } from '../../log/lsn.ts';
+import type { AppendRequest } from '../../messages/log.ts';
 import type { StorageNodeMethods, StreamMethod } from '../../messages/methods.ts';
+import { Bundler, MAX_BUNDLED_BYTES, unbundle } from './bundles.ts';
 import type { NodeChannel } from './channel.ts';
 import { headOf, streamPeerOf } from './handshake.ts';
 import { errorOfStatus } from './statuses.ts';
@@ -36,7 +39,8 @@ type State =
       readonly kind: 'up';
       readonly call: Call;
       readonly node: StreamPeer;
-      readonly announcer: LevelAnnouncer;
+      readonly write: (message: object) => boolean;
+      readonly bundler: Bundler;
     }
   | { readonly kind: 'pausing'; readonly timer: NodeJS.Timeout }
   | { readonly kind: 'closed' };
@@ -49,6 +53,7 @@ export class GrpcClientStream<M extends StreamMethod> implements ClientStream<M>
   readonly #handlers: StreamHandlers<M>;
   #state: State;
   #pauseMs = MIN_PAUSE_MS;
+  #lastVolume: string | null = null;
 
   constructor(
     channel: NodeChannel,
@@ -76,8 +81,20 @@ export class GrpcClientStream<M extends StreamMethod> implements ClientStream<M>
         `the ${this.#method} stream to storage node ${this.#nodeId} is down`,
       );
     }
-    const { call, announcer } = this.#state;
-    return call.write(announcer.levelled(request));
+    const { call, write, bundler } = this.#state;
+    if (this.#method === 'append' && this.#mayWait(request as AppendRequest, bundler)) {
+      bundler.add(request);
+      return !call.writableNeedDrain;
+    }
+    bundler.flush();
+    return write(request);
+  }
+
+  /** While several volumes write, an append waits for others until the end of the event loop's iteration. */
+  #mayWait({ volume, boxcar }: AppendRequest, bundler: Bundler): boolean {
+    const isAlone = bundler.isEmpty && (this.#lastVolume ?? volume) === volume;
+    this.#lastVolume = volume;
+    return !isAlone && boxcar.length <= MAX_BUNDLED_BYTES && this.#level.inForce >= LEVELS.bundles;
   }
 
   /** Drops the connection if the node does not support this process's new level. */
@@ -90,6 +107,7 @@ export class GrpcClientStream<M extends StreamMethod> implements ClientStream<M>
 
   close(): void {
     const state = this.#state;
+    if (state.kind === 'up') state.bundler.flush();
     this.#state = { kind: 'closed' };
     switch (state.kind) {
       case 'connecting':
@@ -118,7 +136,9 @@ export class GrpcClientStream<M extends StreamMethod> implements ClientStream<M>
     );
     const gate = new LevelGate<Decoded>(
       this.#level,
-      (reply) => this.#onReply(call, reply),
+      (reply) => {
+        for (const one of unbundle(reply, definition.responseDeserialize)) this.#onReply(call, one);
+      },
       (why) => this.#leave(call, why as TidemarkError),
     );
     call.on('metadata', (metadata: Metadata) => this.#onUp(call, metadata));
@@ -147,7 +167,16 @@ export class GrpcClientStream<M extends StreamMethod> implements ClientStream<M>
       return;
     }
     clearTimeout(this.#state.watchdog);
-    this.#state = { kind: 'up', call, node, announcer: new LevelAnnouncer(this.#level) };
+    const announcer = new LevelAnnouncer(this.#level);
+    const write = (message: object): boolean => this.#owns(call) && call.write(announcer.levelled(message));
+    const { requestSerialize: serialize } = methodDefinition(this.#method);
+    this.#state = {
+      kind: 'up',
+      call,
+      node,
+      write,
+      bundler: new Bundler({ serialize, write, schedule: setImmediate }),
+    };
     this.#pauseMs = MIN_PAUSE_MS;
     this.#handlers.onUp();
   }

@@ -31,6 +31,7 @@ import { formatHostPort, parseHostPort } from '../../register/node-list.ts';
 import type { StorageNodeMethod, StorageNodeMethods } from '../../messages/methods.ts';
 import type { OlderProcess } from '../../messages/status.ts';
 import { bind } from './bind.ts';
+import { Bundler, unbundle } from './bundles.ts';
 import {
   FLOW_CONTROL_WINDOW_BYTES,
   keepaliveOptions,
@@ -183,11 +184,21 @@ export class StorageNodeServer {
         () => method === 'append' && this.#appendsPaused,
       );
       if (method === 'append') this.#appendStreams.add(exchange);
-      this.#serve(call, exchange, (message) => {
+      const deliver = (message: object): void => {
         const id = this.#nextId++;
         exchange.expect(id);
         this.#replyChannels.set(id, exchange);
         this.#handlers.onRequest(id, { method, body: message } as IncomingRequest);
+      };
+      const { requestDeserialize, responseSerialize } = methodDefinition(method);
+      this.#serve(call, exchange, (message, fail) => {
+        const messages = unbundle(message, requestDeserialize);
+        if (messages.length > 1) exchange.bundleReplies(responseSerialize);
+        for (const one of messages) {
+          if (exchange.isOver) return;
+          if (one instanceof TidemarkError) fail(one);
+          else deliver(one);
+        }
       });
     };
   }
@@ -251,7 +262,7 @@ export class StorageNodeServer {
   #serve(
     call: ServerDuplexStream<Decoded, object>,
     exchange: StreamExchange,
-    onMessage: (message: object) => void,
+    onMessage: (message: object, fail: (error: TidemarkError) => void) => void,
   ): void {
     const client = { ...streamPeerOf(call.metadata, ''), host: hostOf(call.getPeer()) };
     const why = this.#level.whyIncompatible(client);
@@ -274,7 +285,7 @@ export class StorageNodeServer {
       (message) => {
         if (exchange.isOver) return;
         if (message instanceof TidemarkError) fail(message);
-        else onMessage(message);
+        else onMessage(message, fail);
       },
       (cause) => fail(cause as TidemarkError),
     );
@@ -311,6 +322,7 @@ class StreamExchange implements ReplyChannel {
   readonly #unanswered = new Set<RequestId>();
   #isOver = false;
   #isBackpressured = false;
+  #bundler: Bundler | null = null;
 
   constructor(call: ServerDuplexStream<Decoded, object>, level: ProcessLevel, isHeld: () => boolean) {
     this.#call = call;
@@ -336,7 +348,17 @@ class StreamExchange implements ReplyChannel {
 
   send(id: RequestId, body: object): void {
     this.forget(id);
-    this.write(body);
+    if (this.#bundler === null) this.write(body);
+    else this.#bundler.add(body);
+  }
+
+  /** From now on, the replies that one journal write releases share a message. */
+  bundleReplies(serialize: (reply: object) => Uint8Array): void {
+    this.#bundler ??= new Bundler({
+      serialize,
+      write: (reply) => this.write(reply),
+      schedule: queueMicrotask,
+    });
   }
 
   write(body: object): void {

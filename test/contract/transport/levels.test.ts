@@ -2,12 +2,18 @@
  * Tests levels over gRPC (src/level). Nothing of a level reaches a process that does not run at that level or
  * does not support it.
  */
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { Bundler } from '../../../src/adapters/grpc/bundles.ts';
 import { GrpcStorageNodeClient } from '../../../src/adapters/grpc/client.ts';
-import { type OutgoingReply, StorageNodeServer } from '../../../src/adapters/grpc/server.ts';
+import {
+  type OutgoingReply,
+  type ServerHandlers,
+  StorageNodeServer,
+} from '../../../src/adapters/grpc/server.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { ProcessLevel, type Completion } from '../../../src/level/process-level.ts';
-import type { NodeId } from '../../../src/log/lsn.ts';
+import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
+import type { AppendRequest } from '../../../src/messages/log.ts';
 import { appendReply, appendRequest, StreamLog } from './transport-suite.ts';
 
 const FIRST = 1;
@@ -47,6 +53,35 @@ describe('levels between processes', () => {
 
   const knows = (highest: number, inForce = FIRST, who = 'compute node c') =>
     new ProcessLevel({ who, highest, inForce });
+
+  it.each([
+    [5, false],
+    [6, true],
+  ])(
+    'appends of several volumes keep their order, and at level %i share messages: %s',
+    async (level, isBundled) => {
+      const handlers: ServerHandlers = {
+        onRequest: (id, { body }) =>
+          server.reply(id, { method: 'append', body: appendReply((body as AppendRequest).vdl) }),
+        onAbandoned: () => {},
+      };
+      const server = await StorageNodeServer.listen('127.0.0.1:0', handlers, knows(6, level, 'node'));
+      opened.push(server);
+      const log = new StreamLog<'append'>();
+      const stream = connect(server.address, knows(6, level)).openStream('append', log);
+      await log.until(log.has('up'));
+      const bundled = vi.spyOn(Bundler.prototype, 'add');
+      const lsns = Array.from({ length: 300 }, (_, i) => i + 1);
+      for (const lsn of lsns) {
+        const boxcar = new Uint8Array(lsn % 100 === 50 ? 20_000 : 100);
+        stream.send({ ...appendRequest(lsn, boxcar), volume: `volume-${lsn % 3}` as VolumeId });
+      }
+      await log.until(() => log.replies.length === lsns.length);
+      expect(log.replies).toMatchObject(lsns.map((lsn) => appendReply(lsn)));
+      expect(bundled.mock.calls.length > lsns.length).toBe(isBundled);
+      bundled.mockRestore();
+    },
+  );
 
   it.each(['call', 'stream'] as const)(
     'a node accepts nothing before its disk has the level: %s',
