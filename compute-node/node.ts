@@ -407,16 +407,16 @@ export class ComputeNode {
   }
 
   /** Moves the open volumes to other compute nodes, if there are any. Call it before `close`. */
-  async leave(): Promise<void> {
-    await this.balancer.stop();
-    await this.#parts.leave();
+  leave(): Promise<void> {
+    this.balancer.stop();
+    return this.#parts.leave();
   }
 
   /** Waits a bounded time for submitted commits to become durable, releases the leases, and disconnects. */
   async close(): Promise<void> {
     this.#eraser.stop();
     this.cloneExpiry.stop();
-    await this.balancer.stop();
+    this.balancer.stop();
     this.global.stop();
     await this.deployments.close();
     await this.changes.close();

@@ -113,11 +113,10 @@ export class Balancer {
     if (cause === 'balance') this.#recentlyMoved.set(name, this.#nowMs + MOVED_MS);
   }
 
-  /** Resolves when the moves in progress have ended. */
-  async stop(): Promise<void> {
+  /** Starts no further move. It does not wait for a round, whose requests could outlast the shutdown's deadline. */
+  stop(): void {
     this.#isStopped = true;
     this.#timer.cancel();
-    await this.#round;
   }
 
   get #nowMs(): number {
@@ -174,7 +173,7 @@ export class Balancer {
     const { name } = move;
     try {
       if (this.#isStopped || !(await node.offer(to, offer))) return false;
-      if (!this.#mayMove(name)) return true;
+      if (this.#isStopped || !this.#mayMove(name)) return true;
       this.#staying.set(name, this.#nowMs + RETRY_MS);
       if (await node.move(name, to)) this.#record(move);
       return true;

@@ -138,7 +138,7 @@ class VolumeEngine implements Engine {
     processCacheBudget.setLimit(limits.cacheMemoryBytes);
     const shared = SharedState.create(limits.maxConnections + 1);
     this.#cache = processCacheBudget.open(
-      Math.min(limits.pageCacheBytes, limits.cacheMemoryBytes),
+      limits.pageCacheBytes,
       () => shared.timeMs('work') + shared.timeMs('pageWait'),
     );
     shared.vdl = volume.vdl;
@@ -326,7 +326,7 @@ class VolumeEngine implements Engine {
       pageCache: {
         pages: cacheBytes / PAGE_SIZE_BYTES,
         bytes: cacheBytes,
-        limitBytes: Math.min(this.#options.limits.pageCacheBytes, this.#options.limits.cacheMemoryBytes),
+        limitBytes: this.#cache.limitBytes,
         hits: inAll('cacheHits'),
         misses: inAll('cacheMisses'),
       },

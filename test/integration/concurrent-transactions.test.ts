@@ -154,6 +154,11 @@ describe('concurrent transactions', () => {
 
     await client.execute('CREATE CLONE child');
     const settings = await (await fetch(`${cluster.url(SECOND)}/-/volumes/child/settings`)).json();
-    expect(settings).toEqual({ name: 'child', foreignKeys: true, concurrentTransactions: true });
+    expect(settings).toEqual({
+      name: 'child',
+      foreignKeys: true,
+      concurrentTransactions: true,
+      maxBytes: null,
+    });
   });
 });

@@ -35,17 +35,13 @@ export class CacheBudget {
     this.#limitChunks = Math.floor(bytes / CHUNK_BYTES);
   }
 
-  get limitBytes(): number {
-    return this.#limitChunks * CHUNK_BYTES;
-  }
-
   /** The memory that the caches may fill at present. */
   get grantedBytes(): number {
     return this.#usedChunks * CHUNK_BYTES;
   }
 
   open(limitBytes: number, busyMs: () => number): VolumeCache {
-    const cache = new VolumeCache(limitBytes);
+    const cache = new VolumeCache(Math.min(limitBytes, Math.max(1, this.#limitChunks) * CHUNK_BYTES));
     this.#members.set(cache, { busyMs, lastBusyMs: 0, activity: 0, share: Number.POSITIVE_INFINITY });
     this.#usedChunks += 1;
     cache.grow(1);

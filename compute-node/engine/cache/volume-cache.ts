@@ -28,6 +28,7 @@ export interface CacheAccess {
 export class VolumeCache {
   /** The main thread's view, which has no frames. */
   readonly pages: SharedPages;
+  readonly limitBytes: number;
   readonly #maxChunks: number;
   readonly #chunks: SharedArrayBuffer[] = [];
   readonly #ports = new Set<MessagePort>();
@@ -35,6 +36,7 @@ export class VolumeCache {
 
   /** The cache is unusable until it has grown by one chunk. */
   constructor(limitBytes: number) {
+    this.limitBytes = limitBytes;
     this.pages = SharedPages.withoutFrames(limitBytes, mappedBuffer);
     this.#maxChunks = Math.ceil(this.pages.buffers.slots / CHUNK_PAGES);
   }

@@ -92,7 +92,7 @@ describe('balancing', () => {
 
   it('gives nothing to a node that is stopping, and no more than its room to another', async () => {
     const model = crowded(32, [{}, { maxOpenVolumes: 3 }]);
-    await model.nodes[1]!.balancer.stop();
+    model.nodes[1]!.balancer.stop();
     await model.run(60);
     expect(counts(model)).toEqual([29, 0, 3]);
     expect(() => model.nodes[1]!.balancer.onArrival('late', 'balance')).toThrow(/stopping/);
