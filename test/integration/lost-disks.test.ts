@@ -1,9 +1,11 @@
 /** The runbook for lost disks (docs/operate.md): empty storage nodes under their old ids. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { ComputeNode } from '../../compute-node/node.ts';
 import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
 import { createLogger } from '../../src/adapters/logger.ts';
 import { NO_EPOCH } from '../../src/log/epoch.ts';
+import { incarnationCounter } from '../../src/log/incarnation.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import { InProcessCluster, sql } from '../support/in-process-cluster.ts';
 
@@ -14,6 +16,8 @@ const LOST = ['az1-a', 'az1-b', 'az2-a'] as NodeId[];
 const CURRENT = 'az2-b' as NodeId;
 const BEHIND = ['az3-a', 'az3-b'] as NodeId[];
 const WAITING = /needs three intact copies to recover/;
+/** A node writes what it has heard within this time. Its timers run in this process, so they fire first. */
+const MEMORY_WRITTEN_MS = 500;
 let cluster: InProcessCluster;
 let node: ComputeNode;
 
@@ -40,6 +44,23 @@ async function refusalOf(nodeId: NodeId): Promise<string | undefined> {
     ?.message;
 }
 
+/** Returns true if `keeper` remembers an incarnation of `nodeId`, by which that node can learn of a lost disk. */
+async function remembers(keeper: NodeId, nodeId: NodeId): Promise<boolean> {
+  const question = {
+    clusterId: '',
+    nodeId,
+    incarnation: '',
+    segments: [],
+    registers: [],
+    asks: { after: '' },
+    recalls: null,
+  };
+  const { recalls } = await sendRequest(keeper, (c) =>
+    c.call('exchangeMemory', question, { timeoutMs: 20_000 }),
+  );
+  return incarnationCounter(recalls?.incarnation ?? '') > 0;
+}
+
 async function reopen(): Promise<void> {
   node = await cluster.openCompute('c1');
 }
@@ -51,6 +72,10 @@ beforeEach(async () => {
   await sql(node, 'main', 'CREATE TABLE t AS SELECT 1 AS x, randomblob(100000) AS padding');
   await node.timelines.clone({ name: 'main', pointInTime: null }, 'copy');
   await rows('copy');
+  // A node's memory of its peers lags by up to a second, and this cluster may be younger than that.
+  for (const keeper of BEHIND)
+    for (const id of [...LOST, CURRENT]) await expect.poll(() => remembers(keeper, id), POLLING).toBe(true);
+  await sleep(MEMORY_WRITTEN_MS);
   await stop(BEHIND);
   await sql(node, 'main', 'INSERT INTO t (x) VALUES (2)');
   await cluster.closeCompute(node);
