@@ -182,7 +182,8 @@ export class Operator {
     const before = await moved();
     const busy = await Promise.all([1, 2, 3, 4].map((n) => startBusyVolume(url, `busy-${n}`)));
     try {
-      for (const deadlineMs = nowMs() + WAIT_MS; (await moved()) === before; await sleep(250)) {
+      // If the other nodes are busy too, the overload is mild and must last for a minute.
+      for (const deadlineMs = nowMs() + 3 * WAIT_MS; (await moved()) === before; await sleep(250)) {
         if (nowMs() > deadlineMs) throw new Error('an overloaded compute node moves no volume');
       }
     } finally {
