@@ -8,7 +8,7 @@ import { checkVolume, DEFAULT_URL, type Target, targetUrl, withVolume } from '..
 import { ignoredByOlderRelease, TimelinesClient } from '../client/timelines.ts';
 import { isConfirmed } from '../terminal/confirm.ts';
 import type { CliContext } from '../terminal/context.ts';
-import { durationMs, pointInTimeText } from '../terminal/points-in-time.ts';
+import { durationMs, lifetimeMs, pointInTimeText } from '../terminal/points-in-time.ts';
 import { expiryText, renderWindow } from '../reports/timelines-report.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 
@@ -33,8 +33,7 @@ export function addTimelineCommands(program: Command, context: CliContext): void
       checkVolume(splitPointInTime(source).name);
       checkVolume(name);
       const target = targetOf(flags, context);
-      const expiresInMs =
-        (flags.expiresIn ?? 'never') === 'never' ? undefined : durationMs(flags.expiresIn as string);
+      const expiresInMs = lifetimeMs(flags.expiresIn ?? 'never') ?? undefined;
       const clone = await new TimelinesClient(target).clone(source, name, expiresInMs);
       const { from, expiresAtMicros } = clone;
       if (expiresInMs !== undefined && expiresAtMicros === undefined)

@@ -7,7 +7,7 @@ import { checkVolume, targetUrl, withVolume } from '../client/target.ts';
 import { ignoredByOlderRelease, TimelinesClient } from '../client/timelines.ts';
 import { byteCount } from '../process/settings.ts';
 import type { CliContext } from '../terminal/context.ts';
-import { durationMs } from '../terminal/points-in-time.ts';
+import { lifetimeMs } from '../terminal/points-in-time.ts';
 import { expiryText, renderVolumes } from '../reports/timelines-report.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 
@@ -90,10 +90,7 @@ export function addVolumesCommand(program: Command, context: CliContext): void {
         command.error('error: specify --foreign-keys, --concurrent-transactions, --max-size or --expires-in');
       checkVolume(name);
       const client = new TimelinesClient(targetOf(flags, context));
-      const expiry =
-        expiresIn === undefined
-          ? null
-          : await client.changeExpiry(name, expiresIn === 'never' ? null : durationMs(expiresIn));
+      const expiry = expiresIn === undefined ? null : await client.changeExpiry(name, lifetimeMs(expiresIn));
       const settings = await (lines.length === 0
         ? client.settings(name)
         : client.changeSettings(name, change));

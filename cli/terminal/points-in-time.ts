@@ -34,6 +34,11 @@ export function durationMs(text: string): number {
   });
 }
 
+/** Parses the value of `--expires-in`. Returns null for `never`. */
+export function lifetimeMs(text: string): number | null {
+  return text === 'never' ? null : durationMs(text);
+}
+
 function tryPointInTime(text: string): ReturnType<typeof parsePointInTime> | null {
   try {
     return parsePointInTime(text);

@@ -79,7 +79,7 @@ export class Balancer {
   }
 
   get own(): NodeLoad {
-    const { incarnation, label, isEnabled, maxOpenVolumes, node } = this.#options;
+    const { incarnation, label, maxOpenVolumes, node } = this.#options;
     const engines = node.engines();
     const coming = this.#meter.arriving.filter(
       (name) => !engines.some(({ primaryOf }) => primaryOf === name),
@@ -88,14 +88,13 @@ export class Balancer {
       id: incarnation,
       label,
       load: this.#meter.load,
-      isBalancing: isEnabled && !this.#isStopped,
+      isBalancing: this.#isBalancing,
       hasRoom: engines.length + coming.length < maxOpenVolumes,
     };
   }
 
   get status(): BalanceStatus {
-    const { load, isBalancing } = this.own;
-    return { load, isBalancing, moved: this.#moved, moves: this.#moves };
+    return { load: this.#meter.load, isBalancing: this.#isBalancing, moved: this.#moved, moves: this.#moves };
   }
 
   /** Returns true if this node takes the volume. Its load counts from then on. */
@@ -117,6 +116,10 @@ export class Balancer {
   stop(): void {
     this.#isStopped = true;
     this.#timer.cancel();
+  }
+
+  get #isBalancing(): boolean {
+    return this.#options.isEnabled && !this.#isStopped;
   }
 
   get #nowMs(): number {

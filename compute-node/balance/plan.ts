@@ -107,8 +107,9 @@ function shed(
   const moves: PlannedMove[] = [];
   let fromLoad = self.load;
   while (moves.length < MAX_MOVES && fromLoad > meanLoad * EVEN) {
-    const [to, toLoad] = leastBy([...loads], ([, load]) => load) ?? ['', meanLoad];
-    if (toLoad >= meanLoad) break;
+    const least = leastBy([...loads], ([, load]) => load);
+    if (least === undefined || least[1] >= meanLoad) break;
+    const [to, toLoad] = least;
     const ideal = Math.min(fromLoad - meanLoad, meanLoad - toLoad);
     const fitting = [...left].filter(({ load, wasMoved }) =>
       narrowsGap(wasMoved ? 2 * load : load, fromLoad - toLoad),

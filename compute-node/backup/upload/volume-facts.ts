@@ -6,6 +6,7 @@ import { sqlSettingsOf } from '../../../src/register/settings.ts';
 import type { NamedVolume, VolumeDirectory } from '../../cluster/io/directory.ts';
 import { volumeDropped } from '../../log/write/writer-errors.ts';
 import { readRetention } from '../../cluster/io/volume-registers.ts';
+import { isSnapshotPin } from '../../timelines/pins.ts';
 import type { VolumeFacts } from '../archive/label.ts';
 
 /** Rejects with VOLUME_DROPPED after a drop, which removes snapshots that the backup must keep. */
@@ -17,7 +18,7 @@ export async function readFacts(directory: VolumeDirectory, named: NamedVolume):
   ]);
   if (dropped) throw volumeDropped(named.name);
   const snapshots = pins
-    .filter(({ name }) => name.startsWith(SNAPSHOT_PIN_PREFIX))
+    .filter(isSnapshotPin)
     .map(({ name, point }) => ({ name: name.slice(SNAPSHOT_PIN_PREFIX.length), lsn: point.lsn }));
   const { mode } = settings;
   const periods = namingOf(mode)?.periods;

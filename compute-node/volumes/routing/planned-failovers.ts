@@ -20,7 +20,7 @@ import type { SlotGuard } from '../guard.ts';
 import type { OpenVolumes } from '../open.ts';
 import type { VolumeLocator } from './locator.ts';
 
-/** A move that nobody asked for holds new batches back for at most this fraction of the usual time. */
+/** A balancing move holds new batches back for at most this fraction of the usual drain time. */
 const UNNOTICED_DRAIN_SHARE = 1 / 8;
 
 export interface PlannedFailoversOptions {

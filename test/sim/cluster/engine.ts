@@ -490,9 +490,7 @@ class Work {
           this.onCommitted(cpl);
         },
       },
-      {
-        overlay: { maxPages: () => MAX_OVERLAY_PAGES, spillsTo: () => (isLarge ? SIM_SCRATCH : null) },
-      },
+      { maxPages: () => MAX_OVERLAY_PAGES, spillsTo: () => (isLarge ? SIM_SCRATCH : null) },
     );
   }
 

@@ -111,9 +111,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     this.readonly = readonly;
     this.role = role;
     this.settings = { busyTimeoutMs: env.limits.busyTimeoutMs, maxBusyTimeoutMs: env.limits.busyTimeoutMs };
-    this.file = new VolumeFile(env.view, this, {
-      overlay: env.overlay,
-    });
+    this.file = new VolumeFile(env.view, this, env.overlay);
     this.#authorizer = new Authorizer(env.lib, role, this.#reasons);
     this.#preparer = new StatementPreparer(env, this, {
       authorizer: this.#authorizer,

@@ -100,10 +100,10 @@ export class VolumeFile implements Reader {
    */
   #newestVersion = 0;
 
-  constructor(view: VolumeView, owner: VolumeFileOwner, limits: { readonly overlay: OverlayLimits }) {
+  constructor(view: VolumeView, owner: VolumeFileOwner, limits: OverlayLimits) {
     this.#view = view;
     this.#owner = owner;
-    this.#overlay = new Overlay(view.cache, limits.overlay);
+    this.#overlay = new Overlay(view.cache, limits);
     this.#readPoint = view.vdl();
     this.#changeCounter = new ChangeCounter(this.#readPoint);
   }

@@ -73,9 +73,7 @@ function bench(
       isInterrupted: () => false,
       committed: (cpl) => state.commits.push(cpl),
     },
-    {
-      overlay: { maxPages: () => options.maxOverlayPages ?? 100, spillsTo: () => null },
-    },
+    { maxPages: () => options.maxOverlayPages ?? 100, spillsTo: () => null },
   );
   return { file, state, cache };
 }
