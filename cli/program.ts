@@ -21,6 +21,7 @@ interface CommandModule {
 const COMMANDS: readonly CommandModule[] = [
   { names: ['up'], load: async () => (await import('./commands/up.ts')).addUpCommand },
   { names: ['sql'], load: async () => (await import('./commands/sql.ts')).addSqlCommand },
+  { names: ['analyze'], load: async () => (await import('./commands/analyze.ts')).addAnalyzeCommand },
   { names: ['console'], load: async () => (await import('./commands/console.ts')).addConsoleCommand },
   { names: ['status'], load: async () => (await import('./commands/status.ts')).addStatusCommand },
   { names: ['failover'], load: async () => (await import('./commands/failover.ts')).addFailoverCommand },

@@ -1,5 +1,6 @@
 /** Reads a change stream from a compute node, and reconnects where that cannot repeat a line. */
 import type { IncomingMessage } from 'node:http';
+import { addAbortSignal } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { CHANGE_STREAM_RECONNECTS, hasCodeIn } from '../../src/base/retry-codes.ts';
@@ -33,12 +34,13 @@ export interface ReceivedLines {
   readonly cursor: string | undefined;
 }
 
-/** Yields lines until an error ends the stream. `onReconnect` receives the error before a new connection. */
+/** Yields lines until an error or `signal` ends the stream. `onReconnect` receives the error before a new connection. */
 export async function* followChanges(
   target: Target,
   volume: string,
   query: ChangesQuery,
   onReconnect: (error: TidemarkError) => void,
+  signal?: AbortSignal,
 ): AsyncGenerator<ReceivedLines> {
   const admin = new AdminClient(target);
   // Debezium's format has no lines for cursors. They are requested nevertheless, and left out of the output.
@@ -50,6 +52,7 @@ export async function* followChanges(
     try {
       const request = { names: [volume], query: { ...query, from: cursor ?? query.from, cursors } };
       const response = await admin.open('GET /-/volumes/NAME/changes', request, SILENCE_TIMEOUT_MS);
+      if (signal !== undefined) addAbortSignal(signal, response);
       for await (const lines of batchesOf(response)) {
         lostAtMs = null;
         const failure = lines.at(-1)?.startsWith(ERROR_LINE) ? lines.pop() : undefined;
@@ -67,6 +70,7 @@ export async function* followChanges(
       }
       throw brokenStream('the compute node ended it');
     } catch (error) {
+      signal?.throwIfAborted();
       if (!hasCodeIn(error, CHANGE_STREAM_RECONNECTS) || cursor === undefined || isInCommit) throw error;
       if (lostAtMs === null) onReconnect(error);
       lostAtMs ??= performance.now();

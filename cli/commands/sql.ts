@@ -1,5 +1,6 @@
 /** `tidemark sql` runs the SQL shell interactively, on a script from stdin, or on `-e` arguments. */
 import type { Command } from 'commander';
+import type { SqlClient } from '../../compute-node/dump/sql-client.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { HranaSqlClient } from '../client/hrana-client.ts';
 import { parsePlace, type Target, targetUrl } from '../client/target.ts';
@@ -9,16 +10,18 @@ import { defaultHistoryPath, History } from '../shell/history.ts';
 import { unescapeBlanks } from '../shell/import/options.ts';
 import { MODES, type Mode } from '../shell/render/renderer.ts';
 import { Shell } from '../shell/shell.ts';
-import type { Settings } from '../shell/state.ts';
+import type { Dialect, Settings } from '../shell/state.ts';
 import { type Encoding, encodingNamed } from '../text/encodings.ts';
 import { streamScript } from '../text/text-file.ts';
 import { collect } from './repeated-option.ts';
 import { addShellOptions, type ShellFlags } from './shell-options.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 
-interface SqlFlags extends TargetFlags, ShellFlags {
+export interface SqlFlags extends TargetFlags, ShellFlags {
   readonly execute: readonly string[];
 }
+
+type ShellSetup = ShellFlags & { readonly dialect?: Dialect | undefined };
 
 /** Matches scripts that may write. False positives are possible, such as a keyword inside a string. */
 const MAY_WRITE =
@@ -32,16 +35,24 @@ export function addSqlCommand(program: Command, context: CliContext): void {
     .option('-e, --execute <SQL>', 'run this SQL and exit; can be repeated', collect, []);
   addShellOptions(addTargetOptions(command)).action(async (place: string | undefined, flags: SqlFlags) => {
     const here = targetOf(flags, context);
-    const target = place === undefined ? here : parsePlace(place, here);
-    if (flags.execute.length > 0) {
-      const script = flags.execute.map((text) => (/;\s*$|^\s*\./.test(text) ? `${text}\n` : `${text};\n`));
-      await runShellScript(context, target, flags, script, null);
-    } else if (context.stdin.isTTY === true) {
-      await runShellInteractive(context, target, flags);
-    } else {
-      await runShellScript(context, target, flags, stdinText(context, flags), null);
-    }
+    await runShell(context, place === undefined ? here : parsePlace(place, here), flags);
   });
+}
+
+/** Runs the statements after `-e`, or else those from stdin or from the user. */
+export function runShell(
+  context: CliContext,
+  target: Target,
+  given: SqlFlags,
+  dialect?: Dialect,
+): Promise<void> {
+  const flags = { ...given, dialect };
+  if (flags.execute.length > 0) {
+    const script = flags.execute.map((text) => (/;\s*$|^\s*\./.test(text) ? `${text}\n` : `${text};\n`));
+    return runShellScript(context, target, flags, script, null);
+  }
+  if (context.stdin.isTTY === true) return runShellInteractive(context, target, flags);
+  return runShellScript(context, target, flags, stdinText(context, flags), null);
 }
 
 /**
@@ -51,7 +62,7 @@ export function addSqlCommand(program: Command, context: CliContext): void {
 export async function runShellScript(
   context: CliContext,
   target: Target,
-  flags: ShellFlags,
+  flags: ShellSetup,
   script: AsyncIterable<string> | Iterable<string>,
   name: string | null,
   stopped?: Promise<void>,
@@ -106,7 +117,7 @@ function leftOpen(): TidemarkError {
 export async function runShellInteractive(
   context: CliContext,
   target: Target,
-  flags: ShellFlags,
+  flags: ShellSetup,
   stopped?: Promise<void>,
 ): Promise<void> {
   const shell = await openShell(context, target, flags, true);
@@ -118,7 +129,7 @@ export async function runShellInteractive(
       history: new History(flags.history ?? defaultHistoryPath(context.env)),
       input: context.stdin,
       output: context.stdout,
-      greeting: `${bold('Tidemark')} at ${targetUrl(target)}   ${dim('.help lists commands, Ctrl-D exits')}\n`,
+      greeting: `${flags.dialect?.name ?? `${bold('Tidemark')} at`} ${targetUrl(target)}   ${dim('.help lists commands, Ctrl-D exits')}\n`,
       ...(stopped === undefined ? {} : { stopped }),
     });
   } finally {
@@ -137,10 +148,11 @@ export async function* stdinText(context: CliContext, flags: ShellFlags): AsyncG
 async function openShell(
   context: CliContext,
   target: Target,
-  flags: ShellFlags,
+  flags: ShellSetup,
   isInteractive: boolean,
 ): Promise<Shell> {
-  const connect = (where: Target): Promise<HranaSqlClient> => HranaSqlClient.open(where);
+  const { dialect } = flags;
+  const connect = dialect?.connect ?? ((where: Target): Promise<SqlClient> => HranaSqlClient.open(where));
   const settings: Partial<Settings> = {
     mode: modeOf(flags),
     headers: flags.headers !== false,
@@ -148,6 +160,7 @@ async function openShell(
   };
   const client = await connect(target);
   const shell = new Shell({
+    dialect,
     client,
     target,
     connect,
@@ -158,7 +171,7 @@ async function openShell(
     isInteractive,
     isTerminal: context.stdout.isTTY === true,
     settings,
-    progress: context.stderr.isTTY === true ? context.stderr : null,
+    progress: context.stderr.isTTY === true && dialect === undefined ? context.stderr : null,
   });
   if (flags.separator !== undefined) shell.setSeparator(unescapeBlanks(flags.separator));
   return shell;

@@ -16,20 +16,9 @@ import { runImport } from './import-command.ts';
 import { IMPORT_USAGE, unescapeBlanks } from './import/options.ts';
 import { MODES, type Mode, type Write } from './render/renderer.ts';
 import { listTables } from '../../compute-node/dump/tables.ts';
-import type { ShellState } from './state.ts';
+import type { DotCommand, ShellState } from './state.ts';
 import { fileOf, parseOptions } from '../text/words.ts';
 import { writeWhole } from '../text/write-file.ts';
-
-export interface DotCommand {
-  readonly name: string;
-  readonly aliases?: readonly string[];
-  readonly usage: string;
-  readonly help: string;
-  /** The argument words for tab completion. TABLE expands to the table names, VOLUME to the volume names. */
-  readonly completes?: readonly string[];
-  /** Runs the command. The result is awaited; false means that it failed and has printed the error. */
-  run(shell: ShellState, args: readonly string[]): unknown;
-}
 
 /** A dump goes to its file in chunks of this size, not row by row. */
 const DUMP_WRITE_CHARS = 64 * 1024;
@@ -255,21 +244,23 @@ async function runSchema(shell: ShellState, args: readonly string[]): Promise<vo
   await shell.options.write(text);
 }
 
-function helpText(): string {
-  const width = Math.max(
-    ...DOT_COMMANDS.filter(({ usage: u }) => u.length < 30).map(({ usage: u }) => u.length),
-  );
-  const lines = DOT_COMMANDS.map((command) =>
+export function commandsText(commands: readonly DotCommand[]): string {
+  const width = Math.max(...commands.filter(({ usage: u }) => u.length < 30).map(({ usage: u }) => u.length));
+  const lines = commands.map((command) =>
     command.usage.length > width
       ? `${command.usage}\n${' '.repeat(width)}  ${command.help}`
       : `${command.usage.padEnd(width)}  ${command.help}`,
   );
+  return lines.join('\n');
+}
+
+function helpText(): string {
   const statements = Object.values(STATEMENT_FORMS).map((form) => `  ${form};`);
-  return `${lines.join('\n')}\n\nThese statements manage volumes (a point in time is '-15m', a timestamp, 'lsn:N' or a snapshot):\n${statements.join('\n')}\n\nA statement ends with ";" and can span several lines. Ctrl-C discards the input, or cancels the running statement.\n`;
+  return `${commandsText(DOT_COMMANDS)}\n\nThese statements manage volumes (a point in time is '-15m', a timestamp, 'lsn:N' or a snapshot):\n${statements.join('\n')}\n\nA statement ends with ";" and can span several lines. Ctrl-C discards the input, or cancels the running statement.\n`;
 }
 
 /** Lays out names in columns, as `ls` does. */
-function inColumns(given: readonly string[], width = 80): string {
+export function inColumns(given: readonly string[], width = 80): string {
   if (given.length === 0) return '';
   const names = given.map(printableLine);
   const cell = Math.max(...names.map(displayWidth)) + 2;
@@ -287,7 +278,7 @@ function inColumns(given: readonly string[], width = 80): string {
 }
 
 /** Converts a SQL LIKE pattern to a RegExp. A pattern without wildcards matches as a prefix. */
-function like(pattern: string): RegExp {
+export function like(pattern: string): RegExp {
   const escaped = pattern.replace(/[.*+?^${}()|[\]\\]/g, '\\$&');
   if (!/[%_]/.test(pattern)) return new RegExp(`^${escaped}`, 'i');
   return new RegExp(`^${escaped.replaceAll('%', '.*').replaceAll('_', '.')}$`, 'is');

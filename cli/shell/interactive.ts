@@ -5,7 +5,6 @@
 import { createInterface, type Interface } from 'node:readline';
 import { AdminClient } from '../client/admin.ts';
 import { complete, type DotWords, volumePlace } from './completion.ts';
-import { DOT_COMMANDS } from './dot-commands.ts';
 import type { History } from './history.ts';
 import { loadNames, NO_NAMES, type SchemaNames } from './import/schema.ts';
 import type { Shell } from './shell.ts';
@@ -22,10 +21,12 @@ interface InteractiveOptions {
   readonly stopped?: Promise<void>;
 }
 
-const DOTS: DotWords = {
-  names: DOT_COMMANDS.map(({ name, usage }) => (usage === name ? name : `${name} `)),
-  args: Object.fromEntries(DOT_COMMANDS.map(({ name, completes }) => [name, completes ?? []])),
-};
+function dotWordsOf({ commands }: Shell): DotWords {
+  return {
+    names: commands.map(({ name, usage }) => (usage === name ? name : `${name} `)),
+    args: Object.fromEntries(commands.map(({ name, completes }) => [name, completes ?? []])),
+  };
+}
 
 /** Runs the shell until the user quits. */
 export async function runInteractive(options: InteractiveOptions): Promise<void> {
@@ -147,7 +148,12 @@ class InteractiveSession {
   async #complete(line: string): Promise<[string[], string]> {
     await this.#refreshNames();
     if (volumePlace(line, this.#earlier) !== null) await this.#refreshVolumes();
-    const { candidates, fragment } = complete(line, this.#earlier, this.#names, DOTS);
+    const { candidates, fragment } = complete(
+      line,
+      this.#earlier,
+      this.#names,
+      dotWordsOf(this.#options.shell),
+    );
     // Readline prints candidates as they are.
     return [candidates.filter((word) => printableLine(word) === word), fragment];
   }
@@ -155,6 +161,11 @@ class InteractiveSession {
   /** Reloads stale names, unless a statement is running or the query would fix a transaction's read point. */
   async #refreshNames(): Promise<void> {
     const { shell } = this.#options;
+    const { dialect } = shell.options;
+    if (dialect !== undefined) {
+      this.#names = { ...this.#names, ...dialect.names(shell.client) };
+      return;
+    }
     if (!shell.isSchemaStale || this.#isRunning || !shell.client.isAutocommit) return;
     this.#isRunning = true;
     try {

@@ -16,11 +16,17 @@ import { printable } from '../terminal/width.ts';
 import type { Encoding } from '../text/encodings.ts';
 import { readScript } from '../text/text-file.ts';
 import { type WatchedBatch, watchWrite } from './write-progress.ts';
-import { DOT_COMMANDS, type DotCommand } from './dot-commands.ts';
+import { DOT_COMMANDS } from './dot-commands.ts';
 import { describeError } from './error-place.ts';
 import { createRenderer } from './render/create.ts';
 import type { Renderer, Write } from './render/renderer.ts';
-import { DEFAULT_SETTINGS, type Settings, type ShellOptions, type ShellState } from './state.ts';
+import {
+  DEFAULT_SETTINGS,
+  type DotCommand,
+  type Settings,
+  type ShellOptions,
+  type ShellState,
+} from './state.ts';
 import { type SplitStatement, SqlSplitter } from './splitter.ts';
 import { splitWords } from '../text/words.ts';
 
@@ -143,6 +149,10 @@ export class Shell implements ShellState {
     return { volume: target.volume, sql, list };
   }
 
+  get commands(): readonly DotCommand[] {
+    return this.options.dialect?.commands ?? DOT_COMMANDS;
+  }
+
   /** The abort signal of the running command. */
   get signal(): AbortSignal {
     return this.#stop.signal;
@@ -172,7 +182,7 @@ export class Shell implements ShellState {
   async dotCommand(line: string, where: string | null): Promise<boolean> {
     try {
       const [name = '', ...args] = splitWords(line.trim().replace(/(?<=\S);$/, ''));
-      return (await findCommand(name).run(this, args)) !== false;
+      return (await findCommand(name, this.commands).run(this, args)) !== false;
     } catch (error) {
       await this.failWith(error, where);
       return false;
@@ -236,10 +246,10 @@ function placeText(name: string, line: number): string {
   return name === '' ? `line ${line}` : `${printable(name)}:${line}`;
 }
 
-function findCommand(name: string): DotCommand {
-  const exact = DOT_COMMANDS.find((command) => command.name === name || command.aliases?.includes(name));
+function findCommand(name: string, commands: readonly DotCommand[]): DotCommand {
+  const exact = commands.find((command) => command.name === name || command.aliases?.includes(name));
   if (exact !== undefined) return exact;
-  const near = DOT_COMMANDS.filter((command) => name.length > 1 && command.name.startsWith(name));
+  const near = commands.filter((command) => name.length > 1 && command.name.startsWith(name));
   if (near.length === 1) return near[0]!;
   throw new TidemarkError('BAD_REQUEST', `"${name}" is not a shell command`, {
     nextStep:

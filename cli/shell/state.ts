@@ -3,6 +3,7 @@ import type { SqlClient } from '../../compute-node/dump/sql-client.ts';
 import type { Target } from '../client/target.ts';
 import type { Style } from '../terminal/style.ts';
 import type { Encoding } from '../text/encodings.ts';
+import type { SchemaNames } from './import/schema.ts';
 import type { Mode, Write } from './render/renderer.ts';
 
 export interface Settings {
@@ -33,7 +34,29 @@ export const DEFAULT_SETTINGS: Readonly<Settings> = {
   bail: true,
 };
 
+export interface DotCommand {
+  readonly name: string;
+  readonly aliases?: readonly string[];
+  readonly usage: string;
+  readonly help: string;
+  /** The argument words for tab completion. TABLE expands to the table names, VOLUME to the volume names. */
+  readonly completes?: readonly string[];
+  /** Runs the command. The result is awaited; false means that it failed and has printed the error. */
+  run(shell: ShellState, args: readonly string[]): unknown;
+}
+
+/** Makes the shell run another engine's SQL than that of a volume. */
+export interface Dialect {
+  /** The words before the volume's URL in the greeting. */
+  readonly name: string;
+  readonly connect: () => Promise<SqlClient>;
+  readonly commands: readonly DotCommand[];
+  /** Returns the names for completion. */
+  readonly names: (client: SqlClient) => Omit<SchemaNames, 'volumes'>;
+}
+
 export interface ShellOptions {
+  readonly dialect?: Dialect | undefined;
   readonly client: SqlClient;
   readonly target: Target;
   /** Connects to another volume for `.open`. */

@@ -1,0 +1,257 @@
+/**
+ * One table of a copy. Its rows are stored under a number, with the columns `c0`, `c1` and so on, because the stream
+ * matches columns by position. The last column, `r`, holds the rowid of a row whose key needs it. Users see a view.
+ */
+import type {
+  ChangeRow,
+  ChangeValue,
+  RowEvent,
+  SchemaEvent,
+} from '../../compute-node/changes/format/events.ts';
+import { quoted } from '../../compute-node/engine/sql/names.ts';
+import {
+  append,
+  type ColumnLayout,
+  type ColumnType,
+  constantSql,
+  convertedSql,
+  decoderOf,
+  isWide,
+  kindOf,
+  kindsSql,
+  storedSql,
+  textOfKey,
+  typeOf,
+  typeSql,
+  type Value,
+} from './column-types.ts';
+import type { DuckSession } from './duckdb.ts';
+
+export const OWN_SCHEMA = '_tidemark';
+
+export interface TableLayout {
+  readonly id: number;
+  readonly name: string;
+  readonly columns: readonly ColumnLayout[];
+  /** The positions of the primary key's columns. */
+  readonly key: readonly number[];
+  /** The number of rows that the load has stored, for its progress. */
+  readonly loadedRows: number;
+}
+
+export type TableEvent = SchemaEvent & Required<Pick<SchemaEvent, 'columns' | 'keyColumns'>>;
+
+/** The stream removed a row that the copy does not have. */
+export class OutOfStep extends Error {}
+
+/** SQLite allows an empty name, and DuckDB does not. */
+export function visibleName(name: string): string {
+  return quoted(name === '' ? '(no name)' : name);
+}
+
+export function viewSql({ id, name, columns }: TableLayout): string {
+  const list = columns.map((column, index) => `c${index} AS ${visibleName(column.name)}`);
+  return `CREATE VIEW main.${visibleName(name)} AS SELECT ${list.join(', ')} FROM ${OWN_SCHEMA}.t${id}`;
+}
+
+/** Reads the rows of events that use the names of one layout. A result ends with the value of `r`. */
+class RowReader {
+  readonly #columns: readonly { readonly name: string; readonly decode: (value: ChangeValue) => Value }[];
+  readonly #key: readonly number[];
+
+  constructor({ columns, key }: TableLayout) {
+    this.#columns = columns.map(({ name, declaredType }) => ({ name, decode: decoderOf(declaredType) }));
+    this.#key = key;
+  }
+
+  read(row: ChangeRow, key: ChangeRow): Value[] {
+    const values = this.#columns.map(({ name, decode }) => decode(row[name] ?? null));
+    const needsRowid = this.#key.length === 0 || this.#key.some((index) => values[index] === null);
+    values.push(needsRowid ? readRowid(key._rowid_ ?? null) : null);
+    return values;
+  }
+
+  keyOf(values: readonly Value[]): Value[] {
+    return [...this.#key, values.length - 1].map((index) => values[index] ?? null);
+  }
+}
+
+const readRowid = decoderOf('INTEGER');
+
+export class CopiedTable {
+  layout: TableLayout;
+  readonly #session: DuckSession;
+  #after: RowReader;
+  /** In a commit that alters the table, old rows have the old columns. It is null if those rows are gone already. */
+  #before: RowReader | null;
+  /** The keys of stored rows that must go, and the rows that must be added after that. */
+  #removed: Value[][] = [];
+  #added = new Map<string | number, Value[]>();
+  #readRows = 0;
+  #mayNarrow = false;
+
+  static async create(session: DuckSession, id: number, event: TableEvent): Promise<CopiedTable> {
+    const table = new CopiedTable(session, layoutOf(id, event));
+    await table.#createEmpty();
+    return table;
+  }
+
+  constructor(session: DuckSession, layout: TableLayout) {
+    this.#session = session;
+    this.layout = layout;
+    this.#after = new RowReader(layout);
+    this.#before = this.#after;
+  }
+
+  get #stored(): string {
+    return `${OWN_SCHEMA}.t${this.layout.id}`;
+  }
+
+  /** Collects a change until the next `flush`. */
+  take({ kind, key, before, after }: RowEvent): void {
+    if (before !== null && this.#before !== null) {
+      const old = this.#before.keyOf(this.#before.read(before, key));
+      if (!this.#added.delete(textOfKey(old))) this.#removed.push(old);
+    }
+    if (after === null) return;
+    const values = this.#after.read(after, key);
+    this.#added.set(kind === 'read' ? this.#readRows++ : textOfKey(this.#after.keyOf(values)), values);
+  }
+
+  /** Ends the commit that altered the table. */
+  endAlteration(): void {
+    this.#before = this.#after;
+  }
+
+  async alter(event: TableEvent): Promise<void> {
+    await this.flush();
+    const old = this.layout;
+    const next = layoutOf(old.id, event);
+    this.#after = new RowReader(next);
+    if (next.columns.length < old.columns.length) {
+      // All rows follow when a column has been dropped.
+      this.layout = next;
+      this.#before = null;
+      return this.#createEmpty();
+    }
+    // A stored row must be found by its key even if that has moved. The other columns of such a row follow.
+    const sources = next.columns.map(({ declaredType }, index) => {
+      const from = old.key[next.key.indexOf(index)] ?? index;
+      const column = old.columns[from];
+      if (column !== undefined) return { from, kinds: column.kinds, sql: storedSql(`c${from}`, column) };
+      const initial = decoderOf(declaredType)(event.columns[index]?.default ?? null);
+      return { from: -1, kinds: kindOf(initial), sql: constantSql(initial) };
+    });
+    const columns = next.columns.map((column, index) => ({ ...column, kinds: sources[index]!.kinds }));
+    this.layout = { ...next, columns };
+    const isKept = (column: ColumnLayout, index: number): boolean =>
+      sources[index]!.from === index && typeOf(column) === typeOf(old.columns[index]!);
+    if (columns.every(isKept)) return;
+    const list = columns.map((column, index) => `${convertedSql(sources[index]!.sql, column)} AS c${index}`);
+    await this.#session.run(
+      `CREATE OR REPLACE TABLE ${this.#stored} AS SELECT ${list.join()}, r FROM ${this.#stored}`,
+    );
+    this.#mayNarrow = true;
+  }
+
+  async drop(): Promise<void> {
+    await this.#session.run(`DROP TABLE ${this.#stored}`);
+  }
+
+  /** Writes the collected changes. It first widens the columns that they do not fit. */
+  async flush(): Promise<void> {
+    if (this.#removed.length > 0) await this.#deleteRemoved();
+    if (this.#added.size === 0) return;
+    const kinds = this.layout.columns.map((column) => column.kinds);
+    for (const values of this.#added.values())
+      for (let index = 0; index < kinds.length; index += 1) kinds[index]! |= kindOf(values[index] ?? null);
+    await this.#setKinds(kinds);
+    await this.#append([`t${this.layout.id}`, OWN_SCHEMA], this.layout.columns, this.#added.values());
+    this.layout = { ...this.layout, loadedRows: this.layout.loadedRows + this.#readRows };
+    this.#readRows = 0;
+    this.#added.clear();
+  }
+
+  /** Gives up wide types that the rows no longer need, so that a stray value has no lasting effect. */
+  async narrow(): Promise<void> {
+    const { columns } = this.layout;
+    if (this.#mayNarrow && columns.some(isWide)) {
+      const list = columns.map((column, index) =>
+        isWide(column) ? kindsSql(storedSql(`c${index}`, column)) : column.kinds,
+      );
+      const kinds = await this.#session.firstRow(`SELECT ${list.join()} FROM ${this.#stored}`);
+      await this.#setKinds(kinds.map(Number));
+    }
+    this.#mayNarrow = false;
+  }
+
+  async #setKinds(kinds: readonly number[]): Promise<void> {
+    const columns = [...this.layout.columns];
+    for (const [index, old] of columns.entries()) {
+      const column = { ...old, kinds: kinds[index] ?? 0 };
+      columns[index] = column;
+      this.#mayNarrow ||= column.kinds !== old.kinds;
+      if (typeOf(column) === typeOf(old)) continue;
+      const converted = convertedSql(storedSql(`c${index}`, old), column);
+      await this.#session.run(
+        `ALTER TABLE ${this.#stored} ALTER c${index} TYPE ${typeSql(column)} USING ${converted}`,
+      );
+    }
+    this.layout = { ...this.layout, columns };
+  }
+
+  async #deleteRemoved(): Promise<void> {
+    const { key, columns, name } = this.layout;
+    const names = [...key.map((index) => `c${index}`), 'r'];
+    const keyColumns = key.map((index) => columns[index]!);
+    const fits = (values: readonly Value[]): boolean =>
+      keyColumns.every(({ kinds }, place) => (kindOf(values[place] ?? null) & ~kinds) === 0);
+    await this.#session.run(
+      `CREATE OR REPLACE TEMP TABLE removed AS SELECT ${names.join()} FROM ${this.#stored} LIMIT 0`,
+    );
+    await this.#append(['removed', 'main', 'temp'], keyColumns, this.#removed.filter(fits));
+    const isSame = names
+      .map((column) => `stored.${column} IS NOT DISTINCT FROM removed.${column}`)
+      .join(' AND ');
+    const deleted = await this.#session.run(
+      `DELETE FROM ${this.#stored} AS stored USING temp.removed WHERE ${isSame}`,
+    );
+    if (deleted !== this.#removed.length)
+      throw new OutOfStep(`the copy of ${quoted(name)} does not match the volume`);
+    this.#removed = [];
+    this.#mayNarrow = true;
+  }
+
+  async #append(
+    place: readonly [table: string, schema: string, catalog?: string],
+    columns: readonly ColumnLayout[],
+    rows: Iterable<readonly Value[]>,
+  ): Promise<void> {
+    const types: readonly ColumnType[] = [...columns.map(typeOf), 'BIGINT'];
+    const appender = await this.#session.connection.createAppender(...place);
+    try {
+      for (const values of rows) {
+        for (let index = 0; index < types.length; index += 1)
+          append(appender, index, types[index]!, values[index] ?? null);
+        appender.endRow();
+      }
+    } finally {
+      appender.closeSync();
+    }
+  }
+
+  async #createEmpty(): Promise<void> {
+    const list = this.layout.columns.map((column, index) => `c${index} ${typeSql(column)}`);
+    await this.#session.run(`CREATE OR REPLACE TABLE ${this.#stored} (${list.join()}, r BIGINT)`);
+  }
+}
+
+function layoutOf(id: number, { name, columns, keyColumns }: TableEvent): TableLayout {
+  return {
+    id,
+    name,
+    columns: columns.map((column) => ({ name: column.name, declaredType: column.type, kinds: 0 })),
+    loadedRows: 0,
+    key: keyColumns.map((keyName) => columns.findIndex((column) => column.name === keyName)),
+  };
+}

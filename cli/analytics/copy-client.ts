@@ -1,0 +1,178 @@
+/** Runs the shell's statements in DuckDB, on a copy that is attached for reading only. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { DuckDBPreparedStatement, DuckDBType, DuckDBValue } from '@duckdb/node-api';
+import type { OnEvent, SqlClient, SqlStatement } from '../../compute-node/dump/sql-client.ts';
+import type { SqlError, SqlValue } from '../../compute-node/engine/api.ts';
+import { firstWords } from '../../compute-node/engine/sql/words.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
+import type { TableLayout } from './copied-table.ts';
+import { DuckSession, duckdb, failureOf } from './duckdb.ts';
+import type { LocalCopy } from './local-copy.ts';
+
+/** A decimal with at most 15 digits prints the same as the nearest double. */
+const MAX_EXACT_DECIMAL = 10n ** 15n;
+
+export class CopyClient implements SqlClient {
+  isAutocommit = true;
+  /** The copy's tables when it was last attached. */
+  tables: readonly TableLayout[] = [];
+  readonly #copy: LocalCopy;
+  readonly #session: DuckSession;
+  readonly #scratch: string;
+  readonly #isInteractive: boolean;
+  #isAttached = false;
+  #stop = new AbortController();
+
+  /**
+   * Brings the copy up to date. A script then sees one commit throughout. An interactive shell frees the file between
+   * transactions, and updates it before each.
+   */
+  static async open(copy: LocalCopy, isInteractive: boolean, signal: AbortSignal): Promise<CopyClient> {
+    const scratch = mkdtempSync(join(tmpdir(), 'tidemark-analyze-'));
+    const session = await DuckSession.open({ temp_directory: scratch });
+    const client = new CopyClient(copy, session, scratch, isInteractive);
+    try {
+      await client.#attach(signal);
+      await session.run('SET errors_as_json = true');
+      await client.#release();
+      return client;
+    } catch (error) {
+      client.close();
+      throw error;
+    }
+  }
+
+  private constructor(copy: LocalCopy, session: DuckSession, scratch: string, isInteractive: boolean) {
+    this.#copy = copy;
+    this.#session = session;
+    this.#scratch = scratch;
+    this.#isInteractive = isInteractive;
+  }
+
+  async run(statements: readonly SqlStatement[], onEvent: OnEvent): Promise<void> {
+    this.#stop = new AbortController();
+    const { signal } = this.#stop;
+    await this.#attach(signal);
+    try {
+      for (const [step, { sql }] of statements.entries()) {
+        const error = await this.#runStep(sql, step, onEvent, signal).then(() => null, sqlErrorOf);
+        signal.throwIfAborted();
+        if (error !== null) return await onEvent({ kind: 'step-error', step, error });
+      }
+    } finally {
+      await this.#release();
+    }
+  }
+
+  interrupt(): boolean {
+    this.#stop.abort(new TidemarkError('INTERRUPTED', 'interrupted'));
+    this.#session.connection.interrupt();
+    return false;
+  }
+
+  close(): void {
+    this.#session.close();
+    rmSync(this.#scratch, { recursive: true, force: true });
+  }
+
+  async #attach(signal: AbortSignal): Promise<void> {
+    if (this.#isAttached) return;
+    this.tables = (await this.#copy.attach(this.#session, signal)).tables;
+    this.#isAttached = true;
+  }
+
+  async #release(): Promise<void> {
+    if (!this.#isInteractive || !this.isAutocommit) return;
+    await this.#copy.detach(this.#session);
+    this.#isAttached = false;
+  }
+
+  async #runStep(sql: string, step: number, onEvent: OnEvent, signal: AbortSignal): Promise<void> {
+    const { ATTACH, DETACH, TRANSACTION } = duckdb().StatementType;
+    // DuckDB may find several statements where the shell's splitter, which knows SQLite's syntax, saw one.
+    const parts = await this.#session.connection.extractStatements(sql);
+    for (let index = 0; index < parts.count; index += 1) {
+      const statement = await parts.prepare(index);
+      try {
+        const type = statement.statementType;
+        if (type === ATTACH || type === DETACH)
+          throw new Error('ATTACH and DETACH could make the copy writable');
+        await this.#stream(statement, step, onEvent, signal);
+        if (type === TRANSACTION) this.isAutocommit = !/^(?:BEGIN|START)$/.test(firstWords(sql, 1)[0] ?? '');
+      } finally {
+        statement.destroySync();
+      }
+    }
+  }
+
+  async #stream(
+    statement: DuckDBPreparedStatement,
+    step: number,
+    onEvent: OnEvent,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { ResultReturnType, StatementType } = duckdb();
+    const startedMs = performance.now();
+    signal.throwIfAborted();
+    const result = await statement.stream();
+    try {
+      if (result.returnType === ResultReturnType.QUERY_RESULT) {
+        const types = result.columnTypes();
+        const isPlan = result.statementType === StatementType.EXPLAIN;
+        const names = isPlan ? ['plan'] : result.columnNames();
+        await onEvent({
+          kind: 'step-begin',
+          step,
+          columns: names.map((name) => ({ name, declaredType: null })),
+        });
+        for await (const chunk of result.yieldRows()) {
+          signal.throwIfAborted();
+          const rows = isPlan
+            ? chunk.flatMap(([, plan]) =>
+                String(plan)
+                  .trimEnd()
+                  .split('\n')
+                  .map((line) => [line]),
+              )
+            : chunk.map((row) => row.map((value, index) => sqlValueOf(value, types[index])));
+          await onEvent({ kind: 'rows', rows });
+        }
+      } else await result.fetchAllChunks();
+      const counts = { affectedRows: result.rowsChanged, lastInsertRowid: 0n, rowsRead: 0, rowsWritten: 0 };
+      await onEvent({ kind: 'step-end', step, ...counts, durationMs: performance.now() - startedMs });
+    } finally {
+      result.closeSync();
+    }
+  }
+}
+
+/** Converts a value to one of SQLite's types, as which the shell prints it. Anything else becomes its exact text. */
+function sqlValueOf(value: DuckDBValue, type: DuckDBType | undefined): SqlValue {
+  if (value === null || typeof value === 'string' || typeof value === 'bigint') return value;
+  if (typeof value === 'boolean') return BigInt(value);
+  const { DuckDBBlobValue, DuckDBDecimalValue, DuckDBTypeId, DuckDBUnionValue, DuckDBVariantValue } =
+    duckdb();
+  if (typeof value === 'number') {
+    if (type?.typeId !== DuckDBTypeId.DOUBLE && type?.typeId !== DuckDBTypeId.FLOAT) return BigInt(value);
+    return Number.isNaN(value) ? 'NaN' : value;
+  }
+  if (value instanceof DuckDBBlobValue) return value.bytes;
+  if (value instanceof DuckDBVariantValue) return sqlValueOf(value.value, value.type);
+  if (value instanceof DuckDBUnionValue && type?.typeId === DuckDBTypeId.UNION)
+    return sqlValueOf(value.value, type.memberTypeForTag(value.tag));
+  const isShortDecimal =
+    value instanceof DuckDBDecimalValue &&
+    value.value < MAX_EXACT_DECIMAL &&
+    value.value > -MAX_EXACT_DECIMAL;
+  return isShortDecimal ? Number(String(value)) : String(value);
+}
+
+function sqlErrorOf(error: unknown): SqlError {
+  const { message, offset } = failureOf(error);
+  const nextStep = /read-only mode|copy writable/.test(message)
+    ? 'The copy cannot be changed. Keep a result with CREATE TEMP TABLE or COPY … TO, and change the volume with `tidemark sql`.'
+    : undefined;
+  return { code: 'DuckDB', extendedCode: null, message, offset, nextStep };
+}

@@ -1,0 +1,192 @@
+/** Keeps a copy in step with its volume (docs/analytics.md). */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type ChangeCursor, formatCursor, parseCursor } from '../../compute-node/changes/format/cursor.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
+import { CHANGE_STREAM_RECONNECTS, hasCodeIn } from '../../src/base/retry-codes.ts';
+import { type ChangesQuery, followChanges, type ReceivedLines } from '../client/changes.ts';
+import type { Target } from '../client/target.ts';
+import type { OutputStream } from '../terminal/context.ts';
+import { pointInTimeText } from '../terminal/points-in-time.ts';
+import { printableLine } from '../terminal/width.ts';
+import { OutOfStep } from './copied-table.ts';
+import { CopyFile, type CopyState } from './copy-file.ts';
+import { CopyWriter, isLoaded } from './copy-writer.ts';
+import type { DuckSession } from './duckdb.ts';
+import { LoadProgress } from './load-progress.ts';
+
+/** An update gives up once it has been interrupted at the same cursor for this long. */
+const RETRY_TIMEOUT_MS = 30_000;
+const RETRY_PAUSE_MS = 500;
+
+/** The errors after which only a new load helps. */
+const RELOAD_REASONS: Readonly<Record<string, string>> = {
+  GONE: 'the copy is older than the history window',
+  VOLUME_DROPPED: 'the copy belongs to another volume',
+  CUT: 'the volume never had the state of the copy',
+};
+
+export interface CopyOptions {
+  /** Its `volume` is a plain name. */
+  readonly target: Target;
+  /** The point in time, or null for the newest commit. */
+  readonly when: string | null;
+  readonly selection: readonly string[];
+  readonly path: string;
+  readonly stderr: OutputStream;
+}
+
+export class LocalCopy {
+  readonly #options: CopyOptions;
+  readonly #file: CopyFile;
+  readonly #progress: LoadProgress;
+  /** A relative point in time is resolved only once. */
+  #past: ChangeCursor | null = null;
+  /** The cursor that was last named to the user. */
+  #named: string | null = null;
+
+  constructor(options: CopyOptions) {
+    this.#options = options;
+    this.#file = new CopyFile(options.path, this.say);
+    this.#progress = new LoadProgress(options.stderr, options.target);
+  }
+
+  readonly say = (text: string): void => {
+    this.#progress.clear();
+    this.#options.stderr.write(`${printableLine(text)}\n`);
+  };
+
+  /** Attaches the copy for reading, with everything that was acknowledged before this call. */
+  async attach(reader: DuckSession, signal: AbortSignal): Promise<CopyState> {
+    const wanted = await this.#wanted(signal);
+    await this.#file.prepare();
+    // Another process may change the copy between an update and the next attachment.
+    for (let proven = formatCursor(wanted); ; proven = await this.#update(wanted, signal)) {
+      const state = await this.#file.attach(reader, 'READ_ONLY', signal);
+      if (state.cursor === proven && this.#hasSelection(state)) {
+        this.#name(proven);
+        return state;
+      }
+      await this.detach(reader);
+    }
+  }
+
+  detach(reader: DuckSession): Promise<void> {
+    return this.#file.detach(reader);
+  }
+
+  /** Resolves when the volume has left the state that was last attached. The file is free meanwhile. */
+  async untilChanged(signal: AbortSignal): Promise<void> {
+    const from = this.#named ?? undefined;
+    try {
+      for await (const { text, cursor } of this.#stream({ from, net: true }, signal))
+        if (cursor !== from || /^\{"kind":"(?!heartbeat)/m.test(text)) return;
+    } catch (error) {
+      if (reloadReason(error) === undefined) throw error;
+    }
+  }
+
+  /** A stream's first line names its starting point. */
+  async #wanted(signal: AbortSignal): Promise<ChangeCursor> {
+    const { when } = this.#options;
+    if (this.#past !== null) return this.#past;
+    const lines = followChanges(
+      this.#options.target,
+      this.#options.target.volume,
+      { from: when ?? undefined },
+      () => {},
+      signal,
+    );
+    for await (const { text } of lines) {
+      if (text === '') continue;
+      const cursor = parseCursor(JSON.parse(text.slice(0, text.indexOf('\n'))).cursor);
+      if (when !== null) this.#past = cursor;
+      if (cursor !== null) return cursor;
+      break;
+    }
+    throw new TidemarkError('INTERNAL', 'the change stream did not begin with a cursor');
+  }
+
+  /** Brings the copy to `wanted` or, unless that lies in the past, beyond it. Returns the copy's cursor. */
+  async #update(wanted: ChangeCursor, signal: AbortSignal): Promise<string> {
+    let refused: { readonly cursor: string | null; readonly reason: string } | null = null;
+    let broken = null as { readonly cursor: string | null; readonly atMs: number } | null;
+    for (;;) {
+      let writer = null as CopyWriter | null;
+      try {
+        return await this.#file.write(signal, (session, state) => {
+          writer = new CopyWriter(session, state, this.say);
+          const reason =
+            refused?.cursor === state.cursor ? refused.reason : this.#whyNotUsable(state, wanted);
+          return this.#feed(writer, reason, wanted, signal);
+        });
+      } catch (error) {
+        signal.throwIfAborted();
+        const cursor = writer?.cursor ?? null;
+        const reason = reloadReason(error);
+        if (reason !== undefined && refused === null) refused = { cursor, reason };
+        else if (hasCodeIn(error, CHANGE_STREAM_RECONNECTS)) {
+          if (broken === null || broken.cursor !== cursor) {
+            broken = { cursor, atMs: performance.now() };
+            this.say(`${error.message}; reconnecting`);
+          }
+          if (performance.now() - broken.atMs > RETRY_TIMEOUT_MS) throw error;
+          await sleep(RETRY_PAUSE_MS);
+        } else throw error instanceof TidemarkError ? error : this.#file.failure(error);
+      } finally {
+        this.#progress.clear();
+      }
+    }
+  }
+
+  /** With a `reason`, the copy is loaded anew. */
+  async #feed(
+    writer: CopyWriter,
+    reason: string | null,
+    wanted: ChangeCursor,
+    signal: AbortSignal,
+  ): Promise<string> {
+    const { target, path, selection } = this.#options;
+    let from = writer.cursor ?? '';
+    if (reason !== null) {
+      // The wait for the file may have been long.
+      from = formatCursor({ ...(await this.#wanted(signal)), snapshot: [] });
+      this.say(`Loading ${target.volume} into ${path}, because ${reason}.`);
+      await writer.clear(selection);
+    } else if (!isLoaded(writer)) this.say(`Resuming the load of ${target.volume} into ${path}.`);
+    for await (const { text } of this.#stream({ from, net: true }, signal)) {
+      if (await writer.apply(text, wanted.lsn)) break;
+      if (!isLoaded(writer)) this.#progress.update(writer.layouts);
+    }
+    return writer.cursor as string;
+  }
+
+  #whyNotUsable(state: CopyState, wanted: ChangeCursor): string | null {
+    const cursor = parseCursor(state.cursor ?? '');
+    if (cursor === null) return 'there is no copy yet';
+    if (!this.#hasSelection(state)) return 'the copy has another selection of tables';
+    const isAtPoint = formatCursor({ ...cursor, snapshot: null }) === formatCursor(wanted);
+    return this.#options.when === null || isAtPoint ? null : 'the copy shows another point in time';
+  }
+
+  #hasSelection({ selection }: CopyState): boolean {
+    return JSON.stringify(selection) === JSON.stringify(this.#options.selection);
+  }
+
+  #stream(query: ChangesQuery, signal: AbortSignal): AsyncGenerator<ReceivedLines> {
+    const { target, selection } = this.#options;
+    const onReconnect = ({ message }: TidemarkError): void => this.say(`${message}; reconnecting`);
+    return followChanges(target, target.volume, { ...query, table: selection }, onReconnect, signal);
+  }
+
+  #name(cursor: string): void {
+    const { lsn, micros } = parseCursor(cursor) as ChangeCursor;
+    if (cursor !== this.#named)
+      this.say(`The copy shows ${this.#options.target.volume}@${pointInTimeText(lsn, micros)}.`);
+    this.#named = cursor;
+  }
+}
+
+function reloadReason(error: unknown): string | undefined {
+  if (error instanceof OutOfStep) return error.message;
+  return error instanceof TidemarkError ? RELOAD_REASONS[error.code] : undefined;
+}

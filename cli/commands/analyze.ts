@@ -1,0 +1,106 @@
+/** `tidemark analyze` runs DuckDB's SQL on a local copy of a volume (docs/analytics.md). */
+import { resolve } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Command } from 'commander';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { CHANGE_STREAM_RETRIES, hasCodeIn } from '../../src/base/retry-codes.ts';
+import { parsePointInTime } from '../../src/timeline/point-in-time.ts';
+import { CopyClient } from '../analytics/copy-client.ts';
+import { defaultCopyPath } from '../analytics/copy-file.ts';
+import { copyDialect } from '../analytics/copy-shell.ts';
+import { duckdb } from '../analytics/duckdb.ts';
+import { LocalCopy } from '../analytics/local-copy.ts';
+import { parsePlace } from '../client/target.ts';
+import type { CliContext } from '../terminal/context.ts';
+import { EXIT_INTERRUPTED } from '../terminal/exit.ts';
+import { collect } from './repeated-option.ts';
+import { addShellOptions } from './shell-options.ts';
+import { runShell, type SqlFlags } from './sql.ts';
+import { addTargetOptions, targetOf } from './target-options.ts';
+
+interface AnalyzeFlags extends SqlFlags {
+  readonly copy?: string;
+  readonly table: readonly string[];
+  readonly follow?: boolean;
+}
+
+/** `--follow` leaves the file to other processes for this long between updates. */
+const FOLLOW_PAUSE_MS = 1_000;
+
+export function addAnalyzeCommand(program: Command, context: CliContext): void {
+  const command = program
+    .command('analyze')
+    .description('Run reports with DuckDB on a local copy of a volume, which is first brought up to date.')
+    .argument('[VOLUME]', 'volume, point in time or URL: dev, main@-15m, http://127.0.0.1:8080/dev/')
+    .option('-e, --execute <SQL>', 'run this SQL and exit; can be repeated', collect, [])
+    .option('--copy <FILE>', 'keep the copy in this file (default: in your cache directory)')
+    .option('--table <NAME>', 'copy only this table; can be repeated', collect, [])
+    .option('--follow', 'keep the copy current until interrupted, and run -e after each update');
+  addShellOptions(addTargetOptions(command)).action((place: string | undefined, flags: AnalyzeFlags) =>
+    analyze(place, flags, context),
+  );
+}
+
+async function analyze(place: string | undefined, flags: AnalyzeFlags, context: CliContext): Promise<void> {
+  const here = targetOf(flags, context);
+  const named = place === undefined ? here : parsePlace(place, here);
+  // A routing label chooses where SQL runs, which does not concern a copy.
+  const [, volume = '', when = null] = /^([^~@]*)[^@]*(?:@(.*))?$/s.exec(named.volume) ?? [];
+  if (when !== null) parsePointInTime(when);
+  if (when !== null && flags.follow === true)
+    throw new TidemarkError(
+      'BAD_REQUEST',
+      'a point in time never changes, so --follow has nothing to follow',
+    );
+  duckdb();
+  const selection = [...new Set(flags.table.map((name) => name.toLowerCase()))].sort();
+  const name = { origin: named.httpOrigin, volume, isPast: when !== null, selection };
+  const path = resolve(flags.copy ?? defaultCopyPath(name, context.env));
+  const copy = new LocalCopy({ target: { ...named, volume }, when, selection, path, stderr: context.stderr });
+  const isInteractive = flags.execute.length === 0 && context.stdin.isTTY === true;
+  try {
+    if (flags.follow !== true) {
+      const open = (): Promise<CopyClient> =>
+        untilSignal((signal) => CopyClient.open(copy, isInteractive, signal));
+      return await runShell(context, named, flags, copyDialect(open));
+    }
+    await untilSignal((signal) => {
+      const open = (): Promise<CopyClient> => CopyClient.open(copy, false, signal);
+      const round = async (): Promise<void> =>
+        flags.execute.length > 0
+          ? runShell(context, named, flags, copyDialect(open))
+          : (await open()).close();
+      return follow(copy, round, signal);
+    });
+  } catch (error) {
+    if (!isTidemarkError(error, 'INTERRUPTED')) throw error;
+    if (flags.follow !== true) copy.say('Interrupted. The next run continues from the last saved point.');
+    // SIGTERM is the ordinary end of a service.
+    if (flags.follow !== true || error.message === 'SIGINT') context.setExitCode(EXIT_INTERRUPTED);
+  }
+}
+
+/** After its first round, the command outlasts any outage. */
+async function follow(copy: LocalCopy, round: () => Promise<void>, signal: AbortSignal): Promise<never> {
+  await round();
+  for (let isDown = false; ; ) {
+    await sleep(FOLLOW_PAUSE_MS, undefined, { signal }).catch(() => signal.throwIfAborted());
+    try {
+      await copy.untilChanged(signal);
+      await round();
+      isDown = false;
+    } catch (error) {
+      if (!hasCodeIn(error, CHANGE_STREAM_RETRIES)) throw error;
+      if (!isDown) copy.say(`${error.message}; trying again every second`);
+      isDown = true;
+    }
+  }
+}
+
+/** The first SIGINT or SIGTERM aborts `work` with INTERRUPTED. A second one ends the process. */
+async function untilSignal<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  const stop = new AbortController();
+  const abort = (name: NodeJS.Signals): void => stop.abort(new TidemarkError('INTERRUPTED', name));
+  process.once('SIGINT', abort).once('SIGTERM', abort);
+  return work(stop.signal).finally(() => process.off('SIGINT', abort).off('SIGTERM', abort));
+}
