@@ -24,6 +24,11 @@ export function processMemoryBytes(pid: number): number | null {
   return statusBytes(pid, 'VmRSS');
 }
 
+/** Returns the highest resident memory so far, or null if it is unavailable. */
+export function processPeakBytes(pid: number): number | null {
+  return statusBytes(pid, 'VmHWM');
+}
+
 /** Excludes mapped files, which are in the system's cache: code, and up to 64 tables of each LevelDB. */
 export function processHeapBytes(pid: number): number | null {
   return statusBytes(pid, 'RssAnon');

@@ -18,6 +18,7 @@ const LOADERS: Readonly<Record<string, () => Promise<Suite>>> = {
   growth: async () => (await import('./suites/growth.ts')).growth,
   coalescing: async () => (await import('./suites/coalescing.ts')).coalescing,
   scan: async () => (await import('./suites/scan.ts')).scan,
+  analytics: async () => (await import('./suites/analytics.ts')).analytics,
   vectors: async () => (await import('./suites/vectors.ts')).vectors,
   sysbench: async () => (await import('./suites/sysbench.ts')).sysbench,
   ycsb: async () => (await import('./suites/ycsb.ts')).ycsb,

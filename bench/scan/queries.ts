@@ -1,20 +1,16 @@
 /** Runs reports on a volume that is much larger than the page cache, beside plain SQLite on the same file. */
-import { rmSync, statSync } from 'node:fs';
-import { join } from 'node:path';
 import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
 import { MIB } from '../../src/base/limits.ts';
 import { median } from '../contest.ts';
-import { AdminDriver } from '../drivers/admin.ts';
 import { WsConnection } from '../drivers/ws.ts';
-import { openPlain, type PlainDatabase } from '../large/plain-sqlite.ts';
 import { restartStorage } from '../large/restart.ts';
 import { ownCluster } from '../own-cluster.ts';
 import type { SuiteContext, SuiteOutcome } from '../suite.ts';
 import { atMost, ratio } from '../target.ts';
+import { importEvents } from './events.ts';
 
 const FULL = { events: 8_000_000, cacheBytes: 64 * MIB };
 const QUICK = { events: 800_000, cacheBytes: 8 * MIB };
-const EVENTS_PER_CUSTOMER = 40;
 const VOLUME = 'scanned';
 
 /** Each query returns one text, which both systems must agree on. `most` is the target, relative to SQLite. */
@@ -45,17 +41,7 @@ export async function measureQueries(context: SuiteContext): Promise<SuiteOutcom
     storageProcesses: DEFAULT_STORAGE_PROCESSES,
     computeArgs: [`--page-cache-bytes=${cacheBytes}`, `--temp-dir=${context.scratch}`],
   });
-  const path = join(context.scratch, `${VOLUME}.sqlite`);
-  context.say(`Writing a file with ${events.toLocaleString('en')} events…`);
-  const plain = await openPlain(path);
-  context.closeLater(() => {
-    plain.close();
-    rmSync(path);
-  });
-  fill(plain, events);
-  context.say('Importing it…');
-  const admin = new AdminDriver(target);
-  await admin.importFile(VOLUME, path).finally(() => admin.close());
+  const { plain, sizeBytes } = await importEvents(context, { ...target, volume: VOLUME }, events);
 
   context.say('Restarting the cluster…');
   await restartStorage(own);
@@ -75,21 +61,7 @@ export async function measureQueries(context: SuiteContext): Promise<SuiteOutcom
       if (found !== expected) throw new Error(`${name} gave ${found}, and ${expected} in plain SQLite`);
     }
   }
-  return outcomeOf(timings, statSync(path).size, cacheBytes);
-}
-
-function fill(db: PlainDatabase, events: number): void {
-  const customers = events / EVENTS_PER_CUSTOMER;
-  const series = (count: number): string =>
-    `WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT ${count})`;
-  db.exec(`PRAGMA page_size = 4096;
-    CREATE TABLE customer (id INTEGER PRIMARY KEY, name TEXT NOT NULL, country TEXT NOT NULL);
-    CREATE TABLE event (id INTEGER PRIMARY KEY, customer INTEGER NOT NULL, kind TEXT NOT NULL,
-      amount INTEGER NOT NULL, code TEXT NOT NULL, note TEXT);
-    ${series(customers)} INSERT INTO customer SELECT i, 'Customer ' || i, 'country ' || (i % 40) FROM n;
-    ${series(events)} INSERT INTO event SELECT i, 1 + abs(random() % ${customers}), 'kind ' || (i % 12), i % 1000,
-      hex(randomblob(16)), printf('%.40c%015d', 'n', i * 7919) FROM n;
-    CREATE INDEX event_customer ON event (customer)`);
+  return outcomeOf(timings, sizeBytes, cacheBytes);
 }
 
 interface Timing {
