@@ -14,6 +14,9 @@ import type { LocalCopy } from './local-copy.ts';
 /** A decimal with at most 15 digits prints the same as the nearest double. */
 const MAX_EXACT_DECIMAL = 10n ** 15n;
 
+/** To DuckDB the copy's tables are views, so it has several ways to refuse a write. */
+const REFUSED_WRITE = /read-only mode|Can only .* base table|is not an? table/;
+
 export class CopyClient implements SqlClient {
   isAutocommit = true;
   /** The copy's tables when it was last attached. */
@@ -49,6 +52,7 @@ export class CopyClient implements SqlClient {
     this.#session = session;
     this.#scratch = scratch;
     this.#isInteractive = isInteractive;
+    process.once('exit', this.#removeScratch);
   }
 
   async run(statements: readonly SqlStatement[], onEvent: OnEvent): Promise<void> {
@@ -74,8 +78,11 @@ export class CopyClient implements SqlClient {
 
   close(): void {
     this.#session.close();
-    rmSync(this.#scratch, { recursive: true, force: true });
+    process.off('exit', this.#removeScratch);
+    this.#removeScratch();
   }
+
+  readonly #removeScratch = (): void => rmSync(this.#scratch, { recursive: true, force: true });
 
   async #attach(signal: AbortSignal): Promise<void> {
     if (this.#isAttached) return;
@@ -98,7 +105,7 @@ export class CopyClient implements SqlClient {
       try {
         const type = statement.statementType;
         if (type === ATTACH || type === DETACH)
-          throw new Error('ATTACH and DETACH could make the copy writable');
+          throw new Error('ATTACH and DETACH could end the read-only mode');
         await this.#stream(statement, step, onEvent, signal);
         if (type === TRANSACTION) this.isAutocommit = !/^(?:BEGIN|START)$/.test(firstWords(sql, 1)[0] ?? '');
       } finally {
@@ -171,8 +178,11 @@ function sqlValueOf(value: DuckDBValue, type: DuckDBType | undefined): SqlValue 
 
 function sqlErrorOf(error: unknown): SqlError {
   const { message, offset } = failureOf(error);
-  const nextStep = /read-only mode|copy writable/.test(message)
-    ? 'The copy cannot be changed. Keep a result with CREATE TEMP TABLE or COPY … TO, and change the volume with `tidemark sql`.'
-    : undefined;
-  return { code: 'DuckDB', extendedCode: null, message, offset, nextStep };
+  const common = { code: 'DuckDB', extendedCode: null, offset };
+  if (!REFUSED_WRITE.test(message)) return { ...common, message };
+  return {
+    ...common,
+    message: 'this statement could change the copy, which is read-only',
+    nextStep: 'Keep a result with CREATE TEMP TABLE or COPY … TO. Change the volume with `tidemark sql`.',
+  };
 }

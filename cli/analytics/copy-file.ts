@@ -3,7 +3,7 @@
  * process write a file or any number read it, so a process attaches the file only while it works on it.
  */
 import { createHash } from 'node:crypto';
-import { link, mkdir, open, rename, rm, stat } from 'node:fs/promises';
+import { access, constants, link, mkdir, open, rename, rm, stat } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -53,10 +53,13 @@ export function defaultCopyPath(
 
 export class CopyFile {
   readonly path: string;
+  readonly #isDefault: boolean;
   readonly #say: (text: string) => void;
 
-  constructor(path: string, say: (text: string) => void) {
+  /** Only the folder of a default path is created, because a missing one in another path may be a typing error. */
+  constructor(path: string, isDefault: boolean, say: (text: string) => void) {
     this.path = path;
+    this.#isDefault = isDefault;
     this.#say = say;
   }
 
@@ -80,7 +83,7 @@ export class CopyFile {
   ): Promise<T> {
     return privately(async () => {
       // DuckDB's memory use grows with its threads, and the stream could not keep more of them busy.
-      const settings = { memory_limit: '512MiB', threads: '2', temp_directory: `${this.path}.tmp` };
+      const settings = { memory_limit: '384MiB', threads: '2', temp_directory: `${this.path}.tmp` };
       const session = await DuckSession.open(settings);
       try {
         return await work(session, await this.attach(session, 'READ_WRITE', signal));
@@ -145,10 +148,9 @@ export class CopyFile {
   #create(replacesEmpty: boolean): Promise<void> {
     const partial = `${this.path}.${process.pid}.partial`;
     return privately(async () => {
-      await mkdir(dirname(this.path), { recursive: true });
-      // A failure to write here is reported better by Node.js than by DuckDB.
-      await open(partial, 'w').then((file) => file.close());
-      await rm(partial);
+      if (this.#isDefault) await mkdir(dirname(this.path), { recursive: true });
+      await access(dirname(this.path), constants.W_OK);
+      await rm(partial, { force: true });
       const session = await DuckSession.open({});
       await session
         .run(`ATTACH ${textLiteral(partial)} AS copy; CREATE SCHEMA copy.${OWN_SCHEMA};

@@ -25,10 +25,10 @@ import type { CopyState } from './copy-file.ts';
 import type { DuckSession } from './duckdb.ts';
 
 /** Rows are collected until their lines have this length. Each batch of deletes scans the table's key. */
-const FLUSH_CHARS = 4 * MIB;
+const FLUSH_CHARS = 8 * MIB;
 /** A transaction ends at the first cursor after this much. It is the work that an interruption can lose. */
-const COMMIT_CHARS = 64 * MIB;
-const COMMIT_MS = 5_000;
+const COMMIT_CHARS = 256 * MIB;
+const COMMIT_MS = 10_000;
 
 export function isLoaded({ cursor }: Pick<CopyState, 'cursor'>): boolean {
   return cursor !== null && parseCursor(cursor)?.snapshot === null;

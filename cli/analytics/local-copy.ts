@@ -1,4 +1,5 @@
 /** Keeps a copy in step with its volume (docs/analytics.md). */
+import { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type ChangeCursor, formatCursor, parseCursor } from '../../compute-node/changes/format/cursor.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -17,6 +18,8 @@ import { LoadProgress } from './load-progress.ts';
 /** An update gives up once it has been interrupted at the same cursor for this long. */
 const RETRY_TIMEOUT_MS = 30_000;
 const RETRY_PAUSE_MS = 500;
+/** A chunk has up to 64 KiB. */
+const READ_AHEAD_CHUNKS = 256;
 
 /** The errors after which only a new load helps. */
 const RELOAD_REASONS: Readonly<Record<string, string>> = {
@@ -32,6 +35,7 @@ export interface CopyOptions {
   readonly when: string | null;
   readonly selection: readonly string[];
   readonly path: string;
+  readonly isDefaultPath: boolean;
   readonly stderr: OutputStream;
 }
 
@@ -46,7 +50,7 @@ export class LocalCopy {
 
   constructor(options: CopyOptions) {
     this.#options = options;
-    this.#file = new CopyFile(options.path, this.say);
+    this.#file = new CopyFile(options.path, options.isDefaultPath, this.say);
     this.#progress = new LoadProgress(options.stderr, options.target);
   }
 
@@ -153,7 +157,11 @@ export class LocalCopy {
       this.say(`Loading ${target.volume} into ${path}, because ${reason}.`);
       await writer.clear(selection);
     } else if (!isLoaded(writer)) this.say(`Resuming the load of ${target.volume} into ${path}.`);
-    for await (const { text } of this.#stream({ from, net: true }, signal)) {
+    // The compute node keeps decoding while DuckDB writes.
+    const lines = Readable.from(this.#stream({ from, net: true }, signal), {
+      highWaterMark: READ_AHEAD_CHUNKS,
+    });
+    for await (const { text } of lines as AsyncIterable<ReceivedLines>) {
       if (await writer.apply(text, wanted.lsn)) break;
       if (!isLoaded(writer)) this.#progress.update(writer.layouts);
     }

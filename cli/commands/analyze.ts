@@ -56,7 +56,14 @@ async function analyze(place: string | undefined, flags: AnalyzeFlags, context: 
   const selection = [...new Set(flags.table.map((name) => name.toLowerCase()))].sort();
   const name = { origin: named.httpOrigin, volume, isPast: when !== null, selection };
   const path = resolve(flags.copy ?? defaultCopyPath(name, context.env));
-  const copy = new LocalCopy({ target: { ...named, volume }, when, selection, path, stderr: context.stderr });
+  const copy = new LocalCopy({
+    target: { ...named, volume },
+    when,
+    selection,
+    path,
+    isDefaultPath: flags.copy === undefined,
+    stderr: context.stderr,
+  });
   const isInteractive = flags.execute.length === 0 && context.stdin.isTTY === true;
   try {
     if (flags.follow !== true) {
