@@ -3,7 +3,7 @@
  *
  * Invariant: every value, with its SQLite storage class, can be recovered from the stored value and the column's kinds.
  */
-import type { DuckDBAppender } from '@duckdb/node-api';
+import type { DuckDBAppender, DuckDBValue } from '@duckdb/node-api';
 import type { ChangeValue } from '../../compute-node/changes/format/events.ts';
 import { affinityOf } from '../../compute-node/engine/worker/sqlite/table-layout.ts';
 import { duckdb } from './duckdb.ts';
@@ -27,29 +27,32 @@ const TEXT = 16;
 const BLOB = 32;
 const RAW_TEXT = 64;
 const MAX_SMALL = BigInt(Number.MAX_SAFE_INTEGER);
+const NUMBERS = SMALL_INTEGER | LARGE_INTEGER | WHOLE_REAL | OTHER_REAL;
 
-const MEMBERS = {
-  integer: 'BIGINT',
-  real: 'DOUBLE',
-  text: 'VARCHAR',
-  blob: 'BLOB',
-  raw_text: 'BLOB',
-} as const;
-type Member = keyof typeof MEMBERS;
-const MEMBER_NAMES = Object.keys(MEMBERS) as Member[];
+type StorageClass = 'integer' | 'real' | 'text' | 'blob' | 'raw_text';
 /** For each storage class, an SQL expression that is the value if it has that class, and otherwise NULL. */
-export type ValueSql = Partial<Record<Member, string>>;
+export type ValueSql = Partial<Record<StorageClass, string>>;
 
+/**
+ * A union has one member for all numbers, because DuckDB compares members before values. This struct holds numbers
+ * that fit neither plain type. It sorts by value, and DuckDB refuses to compare it with a plain number.
+ */
+const ANY_NUMBER = 'STRUCT(approximate DOUBLE, "integer" BIGINT)';
+type NumberType = 'BIGINT' | 'DOUBLE' | typeof ANY_NUMBER;
 export type ColumnType = 'BIGINT' | 'DOUBLE' | 'VARCHAR' | 'BLOB' | 'UNION';
-const UNION_SQL = `UNION(${MEMBER_NAMES.map((member) => `"${member}" ${MEMBERS[member]}`).join(', ')})`;
+
+function numberTypeOf(kinds: number): NumberType {
+  const holdsOnly = (allowed: number): boolean => (kinds & NUMBERS & ~allowed) === 0;
+  if (holdsOnly(SMALL_INTEGER | LARGE_INTEGER)) return 'BIGINT';
+  return holdsOnly(WHOLE_REAL | OTHER_REAL) || holdsOnly(SMALL_INTEGER | OTHER_REAL) ? 'DOUBLE' : ANY_NUMBER;
+}
 
 export function typeOf({ kinds, declaredType }: ColumnLayout): ColumnType {
-  const holdsOnly = (allowed: number): boolean => (kinds & ~allowed) === 0;
   if (kinds === 0) return typeOfNulls(declaredType);
-  if (holdsOnly(SMALL_INTEGER | LARGE_INTEGER)) return 'BIGINT';
-  if (holdsOnly(WHOLE_REAL | OTHER_REAL) || holdsOnly(SMALL_INTEGER | OTHER_REAL)) return 'DOUBLE';
   if (kinds === TEXT) return 'VARCHAR';
-  return kinds === BLOB ? 'BLOB' : 'UNION';
+  if (kinds === BLOB) return 'BLOB';
+  const numberType = numberTypeOf(kinds);
+  return (kinds & ~NUMBERS) !== 0 || numberType === ANY_NUMBER ? 'UNION' : numberType;
 }
 
 function typeOfNulls(declaredType: string): ColumnType {
@@ -60,7 +63,9 @@ function typeOfNulls(declaredType: string): ColumnType {
 
 export function typeSql(column: ColumnLayout): string {
   const type = typeOf(column);
-  return type === 'UNION' ? UNION_SQL : type;
+  return type === 'UNION'
+    ? `UNION(number ${numberTypeOf(column.kinds)}, text VARCHAR, blob BLOB, raw_text BLOB)`
+    : type;
 }
 
 /** Returns true if the column's type is wider than one storage class needs. */
@@ -105,7 +110,9 @@ export function kindOf(value: Value): number {
   return value instanceof Uint8Array ? BLOB : RAW_TEXT;
 }
 
-function memberOf(value: Exclude<Value, null>): readonly [Member, bigint | number | string | Uint8Array] {
+function classOf(
+  value: Exclude<Value, null>,
+): readonly [StorageClass, bigint | number | string | Uint8Array] {
   if (typeof value === 'bigint') return ['integer', value];
   if (typeof value === 'number') return ['real', value];
   if (typeof value === 'string') return ['text', value];
@@ -115,25 +122,38 @@ function memberOf(value: Exclude<Value, null>): readonly [Member, bigint | numbe
 /** Returns a text that only equal keys share. */
 export function textOfKey(key: readonly Value[]): string {
   const parts = key.map((value) => {
-    const [member, plain] = value === null ? [] : memberOf(value);
-    return `${member} ${plain instanceof Uint8Array ? Buffer.from(plain).toString('hex') : plain}`;
+    const [name, plain] = value === null ? [] : classOf(value);
+    return `${name} ${plain instanceof Uint8Array ? Buffer.from(plain).toString('hex') : plain}`;
   });
   return JSON.stringify(parts);
 }
 
-/** Appends a value that fits the type. */
-export function append(appender: DuckDBAppender, index: number, type: ColumnType, value: Value): void {
+/** Appends a value that fits the column, whose type is `type`. */
+export function append(
+  appender: DuckDBAppender,
+  index: number,
+  type: ColumnType,
+  kinds: number,
+  value: Value,
+): void {
   if (value === null) appender.appendNull();
   else if (type === 'BIGINT') appender.appendBigInt(value as bigint);
   else if (type === 'VARCHAR') appender.appendVarchar(value as string);
   else if (type === 'DOUBLE') appender.appendDouble(Number(value));
   else if (type === 'BLOB') appender.appendBlob(value as Uint8Array);
-  else {
-    const { blobValue, unionValue } = duckdb();
-    const [member, plain] = memberOf(value);
-    const tagged = unionValue(member, plain instanceof Uint8Array ? blobValue(plain) : plain);
-    appender.appendValue(tagged, appender.columnType(index));
-  }
+  else appender.appendValue(unionOf(value, numberTypeOf(kinds)), appender.columnType(index));
+}
+
+function unionOf(value: Exclude<Value, null>, numberType: NumberType): DuckDBValue {
+  const { blobValue, structValue, unionValue } = duckdb();
+  const [name, plain] = classOf(value);
+  if (typeof plain === 'string') return unionValue(name, plain);
+  if (plain instanceof Uint8Array) return unionValue(name, blobValue(plain));
+  if (numberType !== ANY_NUMBER) return unionValue('number', numberType === 'DOUBLE' ? Number(plain) : plain);
+  return unionValue(
+    'number',
+    structValue({ approximate: Number(plain), integer: name === 'integer' ? plain : null }),
+  );
 }
 
 const isSmall = (number: string): string => `${number} BETWEEN -${MAX_SMALL} AND ${MAX_SMALL}`;
@@ -141,36 +161,59 @@ const isWhole = (real: string): string => `(${real} = trunc(${real}) AND ${isSma
 
 /** Reads the stored column `name`. */
 export function storedSql(name: string, column: ColumnLayout): ValueSql {
-  const type = typeOf(column);
-  if (column.kinds === 0) return {};
-  if (type === 'UNION')
-    return Object.fromEntries(MEMBER_NAMES.map((member) => [member, `${name}."${member}"`]));
-  if (!isWide(column)) return { [MEMBER_NAMES.find((member) => MEMBERS[member] === type) as Member]: name };
+  const { kinds } = column;
+  if (kinds === 0) return {};
+  if (kinds === TEXT) return { text: name };
+  if (kinds === BLOB) return { blob: name };
+  if (typeOf(column) !== 'UNION') return storedNumberSql(name, kinds);
+  const others = { text: `${name}.text`, blob: `${name}.blob`, raw_text: `${name}.raw_text` };
+  return { ...storedNumberSql(`${name}.number`, kinds), ...others };
+}
+
+function storedNumberSql(name: string, kinds: number): ValueSql {
+  const type = numberTypeOf(kinds);
+  if (type === 'BIGINT') return { integer: name };
+  if (type === ANY_NUMBER)
+    return { integer: `${name}.integer`, real: `if(${name}.integer IS NULL, ${name}.approximate, NULL)` };
+  if ((kinds & SMALL_INTEGER) === 0) return { real: name };
   return {
-    integer: `CASE WHEN ${isWhole(name)} THEN ${name}::BIGINT END`,
-    real: `CASE WHEN NOT ${isWhole(name)} THEN ${name} END`,
+    integer: `if(${isWhole(name)}, ${name}, NULL)::BIGINT`,
+    real: `if(${isWhole(name)}, NULL, ${name})`,
   };
 }
 
 export function constantSql(value: Value): ValueSql {
   if (value === null) return {};
-  const [member, plain] = memberOf(value);
-  if (typeof plain === 'bigint' || typeof plain === 'number')
-    return { [member]: `'${Object.is(plain, -0) ? '-0' : plain}'::${MEMBERS[member]}` };
+  const [name, plain] = classOf(value);
+  if (typeof plain === 'bigint') return { integer: `'${plain}'::BIGINT` };
+  if (typeof plain === 'number') return { real: `'${Object.is(plain, -0) ? '-0' : plain}'::DOUBLE` };
   const bytes = `unhex('${Buffer.from(plain).toString('hex')}')`;
-  return { [member]: member === 'text' ? `decode(${bytes})` : bytes };
+  return { [name]: name === 'text' ? `decode(${bytes})` : bytes };
 }
 
 /** Returns an expression of the column's type for values that fit it. */
 export function convertedSql(value: ValueSql, column: ColumnLayout): string {
-  const [type, sql] = [typeOf(column), typeSql(column)];
-  const fits = (member: Member): boolean =>
-    type === 'UNION' || type === MEMBERS[member] || (type === 'DOUBLE' && member === 'integer');
-  const cases = MEMBER_NAMES.filter((member) => value[member] !== undefined && fits(member)).map((member) => {
-    const result = type === 'UNION' ? `union_value("${member}" := ${value[member]})` : `(${value[member]})`;
-    return `WHEN (${value[member]}) IS NOT NULL THEN ${result}::${sql}`;
-  });
-  return cases.length === 0 ? `NULL::${sql}` : `CASE ${cases.join(' ')} END`;
+  const {
+    integer = 'NULL::BIGINT',
+    real = 'NULL::DOUBLE',
+    text = 'NULL::VARCHAR',
+    blob = 'NULL::BLOB',
+  } = value;
+  const double = `coalesce(${real}, (${integer})::DOUBLE)`;
+  const anyNumber = `if(${double} IS NULL, NULL, {approximate: ${double}, "integer": ${integer}})`;
+  const byType = { BIGINT: integer, DOUBLE: double, VARCHAR: text, BLOB: blob, [ANY_NUMBER]: anyNumber };
+  const type = typeOf(column);
+  if (type !== 'UNION') return byType[type];
+  const members = {
+    number: byType[numberTypeOf(column.kinds)],
+    text,
+    blob,
+    raw_text: value.raw_text ?? 'NULL::BLOB',
+  };
+  const cases = Object.entries(members).map(
+    ([name, sql]) => `WHEN (${sql}) IS NOT NULL THEN union_value(${name} := ${sql})::${typeSql(column)}`,
+  );
+  return `CASE ${cases.join(' ')} END`;
 }
 
 /** Returns an aggregate that finds the kinds of the values. */

@@ -29,6 +29,9 @@ import type { DuckSession } from './duckdb.ts';
 
 export const OWN_SCHEMA = '_tidemark';
 
+/** The keys to delete. A temporary table hides a view of its name, but SQLite lets no table have this one. */
+const REMOVED = 'sqlite_removed';
+
 export interface TableLayout {
   readonly id: number;
   readonly name: string;
@@ -145,7 +148,7 @@ export class CopiedTable {
     const columns = next.columns.map((column, index) => ({ ...column, kinds: sources[index]!.kinds }));
     this.layout = { ...next, columns };
     const isKept = (column: ColumnLayout, index: number): boolean =>
-      sources[index]!.from === index && typeOf(column) === typeOf(old.columns[index]!);
+      sources[index]!.from === index && typeSql(column) === typeSql(old.columns[index]!);
     if (columns.every(isKept)) return;
     const list = columns.map((column, index) => `${convertedSql(sources[index]!.sql, column)} AS c${index}`);
     await this.#session.run(
@@ -191,7 +194,7 @@ export class CopiedTable {
       const column = { ...old, kinds: kinds[index] ?? 0 };
       columns[index] = column;
       this.#mayNarrow ||= column.kinds !== old.kinds;
-      if (typeOf(column) === typeOf(old)) continue;
+      if (typeSql(column) === typeSql(old)) continue;
       const converted = convertedSql(storedSql(`c${index}`, old), column);
       await this.#session.run(
         `ALTER TABLE ${this.#stored} ALTER c${index} TYPE ${typeSql(column)} USING ${converted}`,
@@ -207,14 +210,14 @@ export class CopiedTable {
     const fits = (values: readonly Value[]): boolean =>
       keyColumns.every(({ kinds }, place) => (kindOf(values[place] ?? null) & ~kinds) === 0);
     await this.#session.run(
-      `CREATE OR REPLACE TEMP TABLE removed AS SELECT ${names.join()} FROM ${this.#stored} LIMIT 0`,
+      `CREATE OR REPLACE TEMP TABLE ${REMOVED} AS SELECT ${names.join()} FROM ${this.#stored} LIMIT 0`,
     );
-    await this.#append(['removed', 'main', 'temp'], keyColumns, this.#removed.filter(fits));
+    await this.#append([REMOVED, 'main', 'temp'], keyColumns, this.#removed.filter(fits));
     const isSame = names
       .map((column) => `stored.${column} IS NOT DISTINCT FROM removed.${column}`)
       .join(' AND ');
     const deleted = await this.#session.run(
-      `DELETE FROM ${this.#stored} AS stored USING temp.removed WHERE ${isSame}`,
+      `DELETE FROM ${this.#stored} AS stored USING ${REMOVED} AS removed WHERE ${isSame}`,
     );
     if (deleted !== this.#removed.length)
       throw new OutOfStep(`the copy of ${quoted(name)} does not match the volume`);
@@ -232,7 +235,7 @@ export class CopiedTable {
     try {
       for (const values of rows) {
         for (let index = 0; index < types.length; index += 1)
-          append(appender, index, types[index]!, values[index] ?? null);
+          append(appender, index, types[index]!, columns[index]?.kinds ?? 0, values[index] ?? null);
         appender.endRow();
       }
     } finally {

@@ -1,8 +1,8 @@
 /** Runs the shell's statements in DuckDB, on a copy that is attached for reading only. */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { DuckDBPreparedStatement, DuckDBType, DuckDBValue } from '@duckdb/node-api';
+import type { DuckDBPreparedStatement, DuckDBType, DuckDBValue, StatementType } from '@duckdb/node-api';
 import type { OnEvent, SqlClient, SqlStatement } from '../../compute-node/dump/sql-client.ts';
 import type { SqlError, SqlValue } from '../../compute-node/engine/api.ts';
 import { firstWords } from '../../compute-node/engine/sql/words.ts';
@@ -14,8 +14,20 @@ import type { LocalCopy } from './local-copy.ts';
 /** A decimal with at most 15 digits prints the same as the nearest double. */
 const MAX_EXACT_DECIMAL = 10n ** 15n;
 
+const READ_ONLY = 'Keep a result with CREATE TEMP TABLE or COPY … TO. Change the volume with `tidemark sql`.';
 /** To DuckDB the copy's tables are views, so it has several ways to refuse a write. */
 const REFUSED_WRITE = /read-only mode|Can only .* base table|is not an? table/;
+const NEXT_STEPS: readonly (readonly [RegExp, string])[] = [
+  [
+    /UNION\(/,
+    'The column holds mixed types (see .schema). Select one of them, as in price.number or price.text.',
+  ],
+  [
+    /^Table with name/,
+    'The copy has no views or virtual tables of the volume. Enter .tables to list what it has.',
+  ],
+  [/^Corrupt database/, 'Delete the copy, and the next run loads a new one. The volume is not affected.'],
+];
 
 export class CopyClient implements SqlClient {
   isAutocommit = true;
@@ -61,7 +73,10 @@ export class CopyClient implements SqlClient {
     await this.#attach(signal);
     try {
       for (const [step, { sql }] of statements.entries()) {
-        const error = await this.#runStep(sql, step, onEvent, signal).then(() => null, sqlErrorOf);
+        const error = await this.#runStep(sql, step, onEvent, signal).then(
+          () => null,
+          (thrown: unknown) => sqlErrorOf(thrown, this.#copy.path),
+        );
         signal.throwIfAborted();
         if (error !== null) return await onEvent({ kind: 'step-error', step, error });
       }
@@ -97,17 +112,19 @@ export class CopyClient implements SqlClient {
   }
 
   async #runStep(sql: string, step: number, onEvent: OnEvent, signal: AbortSignal): Promise<void> {
-    const { ATTACH, DETACH, TRANSACTION } = duckdb().StatementType;
+    const { TRANSACTION } = duckdb().StatementType;
     // DuckDB may find several statements where the shell's splitter, which knows SQLite's syntax, saw one.
     const parts = await this.#session.connection.extractStatements(sql);
     for (let index = 0; index < parts.count; index += 1) {
       const statement = await parts.prepare(index);
       try {
         const type = statement.statementType;
-        if (type === ATTACH || type === DETACH)
-          throw new Error('ATTACH and DETACH could end the read-only mode');
+        requireHarmless(type, sql, this.#copy.path);
+        // A COMMIT ends the transaction even if it fails.
+        const begins = /^(?:BEGIN|START)$/.test(firstWords(sql, 1)[0] ?? '');
+        if (type === TRANSACTION && !begins) this.isAutocommit = true;
         await this.#stream(statement, step, onEvent, signal);
-        if (type === TRANSACTION) this.isAutocommit = !/^(?:BEGIN|START)$/.test(firstWords(sql, 1)[0] ?? '');
+        if (begins) this.isAutocommit = false;
       } finally {
         statement.destroySync();
       }
@@ -159,14 +176,28 @@ export class CopyClient implements SqlClient {
 function sqlValueOf(value: DuckDBValue, type: DuckDBType | undefined): SqlValue {
   if (value === null || typeof value === 'string' || typeof value === 'bigint') return value;
   if (typeof value === 'boolean') return BigInt(value);
-  const { DuckDBBlobValue, DuckDBDecimalValue, DuckDBTypeId, DuckDBUnionValue, DuckDBVariantValue } =
-    duckdb();
+  const {
+    DuckDBBlobValue,
+    DuckDBDecimalValue,
+    DuckDBStructValue,
+    DuckDBTypeId,
+    DuckDBUnionValue,
+    DuckDBVariantValue,
+  } = duckdb();
   if (typeof value === 'number') {
     if (type?.typeId !== DuckDBTypeId.DOUBLE && type?.typeId !== DuckDBTypeId.FLOAT) return BigInt(value);
     return Number.isNaN(value) ? 'NaN' : value;
   }
   if (value instanceof DuckDBBlobValue) return value.bytes;
   if (value instanceof DuckDBVariantValue) return sqlValueOf(value.value, value.type);
+  if (
+    value instanceof DuckDBUnionValue &&
+    value.tag === 'number' &&
+    value.value instanceof DuckDBStructValue
+  ) {
+    const { integer, approximate } = value.value.entries;
+    if (typeof approximate === 'number') return typeof integer === 'bigint' ? integer : approximate;
+  }
   if (value instanceof DuckDBUnionValue && type?.typeId === DuckDBTypeId.UNION)
     return sqlValueOf(value.value, type.memberTypeForTag(value.tag));
   const isShortDecimal =
@@ -176,13 +207,29 @@ function sqlValueOf(value: DuckDBValue, type: DuckDBType | undefined): SqlValue 
   return isShortDecimal ? Number(String(value)) : String(value);
 }
 
-function sqlErrorOf(error: unknown): SqlError {
+function sqlErrorOf(error: unknown, path: string): SqlError {
   const { message, offset } = failureOf(error);
   const common = { code: 'DuckDB', extendedCode: null, offset };
-  if (!REFUSED_WRITE.test(message)) return { ...common, message };
-  return {
-    ...common,
-    message: 'this statement could change the copy, which is read-only',
-    nextStep: 'Keep a result with CREATE TEMP TABLE or COPY … TO. Change the volume with `tidemark sql`.',
-  };
+  if (error instanceof TidemarkError)
+    return { ...common, code: error.code, message, nextStep: error.nextStep };
+  if (REFUSED_WRITE.test(message))
+    return { ...common, message: `the copy ${path} is read-only`, nextStep: READ_ONLY };
+  const nextStep = NEXT_STEPS.find(([pattern]) => pattern.test(message))?.[1];
+  return { ...common, message, nextStep: nextStep?.replace('Delete the copy', () => `Delete ${path}`) };
+}
+
+/** Throws if a statement could change the copy although it is attached for reading. */
+function requireHarmless(type: StatementType, sql: string, path: string): void {
+  const { ATTACH, DETACH, COPY } = duckdb().StatementType;
+  if (type === ATTACH || type === DETACH)
+    throw new TidemarkError(
+      'UNSUPPORTED',
+      'ATTACH and DETACH are not supported, because the copy is read-only',
+    );
+  const target =
+    type === COPY ? /.*\bTO\s*'((?:[^']|'')*)'/is.exec(sql)?.[1]?.replaceAll("''", "'") : undefined;
+  if (target !== undefined && existsSync(target) && realpathSync(target) === realpathSync(path))
+    throw new TidemarkError('BAD_REQUEST', `${target} is the copy, which is read-only`, {
+      nextStep: 'Choose another file.',
+    });
 }

@@ -68,7 +68,10 @@ export class CopyFile {
     const existing = await stat(this.path).catch(() => null);
     if (existing === null || (existing.isFile() && existing.size === 0))
       return this.#create(existing !== null);
-    if (!existing.isFile()) throw this.#notACopy();
+    if (!existing.isFile())
+      throw new TidemarkError('BAD_REQUEST', `${this.path} is not a regular file`, {
+        nextStep: 'Name a file after --copy.',
+      });
     const file = await open(this.path);
     const { buffer } = await file
       .read(Buffer.alloc(MAGIC.text.length), { position: MAGIC.at })

@@ -11,7 +11,7 @@ import type { ChangeEvent, SchemaEvent } from '../../compute-node/changes/format
 import { quoted } from '../../compute-node/engine/sql/names.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { MIB } from '../../src/base/limits.ts';
-import { isWide, kindsText, typeOf } from './column-types.ts';
+import { isWide, kindsText, typeSql } from './column-types.ts';
 import {
   CopiedTable,
   OWN_SCHEMA,
@@ -192,13 +192,12 @@ function typeNotices(before: readonly TableLayout[], after: readonly TableLayout
   return after.flatMap((table) =>
     table.columns.flatMap((column) => {
       const was = old.get(table.name)?.find(({ name }) => name === column.name);
-      const type = typeOf(column);
-      if (was === undefined ? !isWide(column) : typeOf(was) === type) return [];
-      const name = quoted(column.name);
-      const change = was === undefined ? `is ${type}` : `changed from ${typeOf(was)} to ${type}`;
-      const advice =
-        type === 'UNION' ? ` Select one type with ${name}.integer, .real, .text, .blob or .raw_text.` : '';
-      return [`${quoted(table.name)}.${name} holds ${kindsText(column)}, so its type ${change}.${advice}`];
+      const type = typeSql(column);
+      if (was === undefined ? !isWide(column) : typeSql(was) === type) return [];
+      const change = was === undefined ? `is ${type}` : `changed from ${typeSql(was)} to ${type}`;
+      return [
+        `${quoted(table.name)}.${quoted(column.name)} holds ${kindsText(column)}, so its type ${change}.`,
+      ];
     }),
   );
 }

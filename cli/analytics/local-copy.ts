@@ -2,7 +2,7 @@
 import { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type ChangeCursor, formatCursor, parseCursor } from '../../compute-node/changes/format/cursor.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { CHANGE_STREAM_RECONNECTS, hasCodeIn } from '../../src/base/retry-codes.ts';
 import { type ChangesQuery, followChanges, type ReceivedLines } from '../client/changes.ts';
 import type { Target } from '../client/target.ts';
@@ -54,6 +54,10 @@ export class LocalCopy {
     this.#progress = new LoadProgress(options.stderr, options.target);
   }
 
+  get path(): string {
+    return this.#file.path;
+  }
+
   readonly say = (text: string): void => {
     this.#progress.clear();
     this.#options.stderr.write(`${printableLine(text)}\n`);
@@ -89,25 +93,18 @@ export class LocalCopy {
     }
   }
 
-  /** A stream's first line names its starting point. */
   async #wanted(signal: AbortSignal): Promise<ChangeCursor> {
-    const { when } = this.#options;
-    if (this.#past !== null) return this.#past;
-    const lines = followChanges(
-      this.#options.target,
-      this.#options.target.volume,
-      { from: when ?? undefined },
-      () => {},
-      signal,
-    );
-    for await (const { text } of lines) {
-      if (text === '') continue;
-      const cursor = parseCursor(JSON.parse(text.slice(0, text.indexOf('\n'))).cursor);
-      if (when !== null) this.#past = cursor;
-      if (cursor !== null) return cursor;
-      break;
-    }
-    throw new TidemarkError('INTERNAL', 'the change stream did not begin with a cursor');
+    const { target, when } = this.#options;
+    if (when === null) return startOfStream(target, undefined, signal);
+    this.#past ??= await startOfStream(target, when, signal).catch((error: unknown) => {
+      if (!isTidemarkError(error, 'GONE')) throw error;
+      throw new TidemarkError('GONE', `${target.volume}@${when} is older than the history window`, {
+        cause: error,
+        nextStep:
+          'If it is a snapshot, analyze a clone of it (`tidemark clone`). Otherwise choose a later point in time.',
+      });
+    });
+    return this.#past;
   }
 
   /** Brings the copy to `wanted` or, unless that lies in the past, beyond it. Returns the copy's cursor. */
@@ -146,22 +143,20 @@ export class LocalCopy {
   async #feed(
     writer: CopyWriter,
     reason: string | null,
-    wanted: ChangeCursor,
+    first: ChangeCursor,
     signal: AbortSignal,
   ): Promise<string> {
     const { target, path, selection } = this.#options;
+    // During the wait for the file, `first` may have expired, or its name may have passed to a volume with other LSNs.
+    const isSameLog = reason === null && parseCursor(writer.cursor ?? '')?.volume === first.volume;
+    const wanted = isSameLog ? first : await this.#wanted(signal);
     let from = writer.cursor ?? '';
     if (reason !== null) {
-      // The wait for the file may have been long.
-      from = formatCursor({ ...(await this.#wanted(signal)), snapshot: [] });
+      from = formatCursor({ ...wanted, snapshot: [] });
       this.say(`Loading ${target.volume} into ${path}, because ${reason}.`);
       await writer.clear(selection);
     } else if (!isLoaded(writer)) this.say(`Resuming the load of ${target.volume} into ${path}.`);
-    // The compute node keeps decoding while DuckDB writes.
-    const lines = Readable.from(this.#stream({ from, net: true }, signal), {
-      highWaterMark: READ_AHEAD_CHUNKS,
-    });
-    for await (const { text } of lines as AsyncIterable<ReceivedLines>) {
+    for await (const { text } of readAhead((stop) => this.#stream({ from, net: true }, stop), signal)) {
       if (await writer.apply(text, wanted.lsn)) break;
       if (!isLoaded(writer)) this.#progress.update(writer.layouts);
     }
@@ -191,6 +186,34 @@ export class LocalCopy {
     if (cursor !== this.#named)
       this.say(`The copy shows ${this.#options.target.volume}@${pointInTimeText(lsn, micros)}.`);
     this.#named = cursor;
+  }
+}
+
+/** The first line of a stream is a heartbeat that names its starting point. */
+async function startOfStream(
+  target: Target,
+  from: string | undefined,
+  signal: AbortSignal,
+): Promise<ChangeCursor> {
+  for await (const { text } of followChanges(target, target.volume, { from }, () => {}, signal))
+    if (text !== '') return parseCursor(JSON.parse(text.slice(0, text.indexOf('\n'))).cursor) as ChangeCursor;
+  throw new TidemarkError('INTERNAL', 'the change stream ended without an error');
+}
+
+/** Lets the compute node decode while DuckDB writes. Leaving the loop ends the stream at once. */
+async function* readAhead<T>(
+  open: (signal: AbortSignal) => AsyncIterable<T>,
+  signal: AbortSignal,
+): AsyncGenerator<T> {
+  const stop = new AbortController();
+  const abort = (): void => stop.abort(signal.reason);
+  signal.throwIfAborted();
+  signal.addEventListener('abort', abort);
+  try {
+    yield* Readable.from(open(stop.signal), { highWaterMark: READ_AHEAD_CHUNKS });
+  } finally {
+    signal.removeEventListener('abort', abort);
+    stop.abort();
   }
 }
 

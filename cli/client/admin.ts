@@ -36,9 +36,12 @@ const RESPONSE_TIMEOUT_MS = 15_000;
 
 export class AdminClient {
   readonly #target: Target;
+  readonly #signal: AbortSignal | undefined;
 
-  constructor(target: Target) {
+  /** `signal` breaks off all requests and responses. */
+  constructor(target: Target, signal?: AbortSignal) {
     this.#target = target;
+    this.#signal = signal;
   }
 
   /** Calls a route and returns its JSON response. A `timeoutMs` of 0 disables the timeout. */
@@ -297,6 +300,7 @@ export class AdminClient {
     const send = httpOrigin.startsWith('https:') ? httpsRequest : httpRequest;
     return send(`${httpOrigin}${path}`, {
       agent: agentOf(this.#target),
+      signal: this.#signal,
       method,
       headers: { ...headers, ...(authToken === null ? {} : { authorization: `Bearer ${authToken}` }) },
     });

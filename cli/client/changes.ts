@@ -1,6 +1,5 @@
 /** Reads a change stream from a compute node, and reconnects where that cannot repeat a line. */
 import type { IncomingMessage } from 'node:http';
-import { addAbortSignal } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { CHANGE_STREAM_RECONNECTS, hasCodeIn } from '../../src/base/retry-codes.ts';
@@ -42,7 +41,7 @@ export async function* followChanges(
   onReconnect: (error: TidemarkError) => void,
   signal?: AbortSignal,
 ): AsyncGenerator<ReceivedLines> {
-  const admin = new AdminClient(target);
+  const admin = new AdminClient(target, signal);
   // Debezium's format has no lines for cursors. They are requested nevertheless, and left out of the output.
   const cursors = query.format === 'debezium' || undefined;
   let cursor: string | undefined;
@@ -52,7 +51,6 @@ export async function* followChanges(
     try {
       const request = { names: [volume], query: { ...query, from: cursor ?? query.from, cursors } };
       const response = await admin.open('GET /-/volumes/NAME/changes', request, SILENCE_TIMEOUT_MS);
-      if (signal !== undefined) addAbortSignal(signal, response);
       for await (const lines of batchesOf(response)) {
         lostAtMs = null;
         const failure = lines.at(-1)?.startsWith(ERROR_LINE) ? lines.pop() : undefined;

@@ -10,9 +10,9 @@ import { defaultCopyPath } from '../analytics/copy-file.ts';
 import { copyDialect } from '../analytics/copy-shell.ts';
 import { duckdb } from '../analytics/duckdb.ts';
 import { LocalCopy } from '../analytics/local-copy.ts';
-import { parsePlace } from '../client/target.ts';
+import { parsePlace, type Target } from '../client/target.ts';
 import type { CliContext } from '../terminal/context.ts';
-import { EXIT_INTERRUPTED } from '../terminal/exit.ts';
+import { EXIT_INTERRUPTED, EXIT_OK } from '../terminal/exit.ts';
 import { collect } from './repeated-option.ts';
 import { addShellOptions } from './shell-options.ts';
 import { runShell, type SqlFlags } from './sql.ts';
@@ -26,6 +26,7 @@ interface AnalyzeFlags extends SqlFlags {
 
 /** `--follow` leaves the file to other processes for this long between updates. */
 const FOLLOW_PAUSE_MS = 1_000;
+const RUN_AGAIN = 'Run the command again to continue from the last saved point.';
 
 export function addAnalyzeCommand(program: Command, context: CliContext): void {
   const command = program
@@ -71,30 +72,57 @@ async function analyze(place: string | undefined, flags: AnalyzeFlags, context: 
         untilSignal((signal) => CopyClient.open(copy, isInteractive, signal));
       return await runShell(context, named, flags, copyDialect(open));
     }
-    await untilSignal((signal) => {
-      const open = (): Promise<CopyClient> => CopyClient.open(copy, false, signal);
-      const round = async (): Promise<void> =>
-        flags.execute.length > 0
-          ? runShell(context, named, flags, copyDialect(open))
-          : (await open()).close();
-      return follow(copy, round, signal);
-    });
+    await untilSignal((signal) => follow(copy, () => runRound(copy, named, flags, context, signal), signal));
   } catch (error) {
+    // The stream's advice is for consumers that keep a cursor themselves.
+    if (error instanceof TidemarkError && error.nextStep?.includes('cursor') === true)
+      throw new TidemarkError(error.code, error.message, { cause: error, nextStep: RUN_AGAIN });
     if (!isTidemarkError(error, 'INTERRUPTED')) throw error;
-    if (flags.follow !== true) copy.say('Interrupted. The next run continues from the last saved point.');
+    if (flags.follow !== true) copy.say(`Interrupted. ${RUN_AGAIN}`);
     // SIGTERM is the ordinary end of a service.
-    if (flags.follow !== true || error.message === 'SIGINT') context.setExitCode(EXIT_INTERRUPTED);
+    context.setExitCode(flags.follow === true && error.message === 'SIGTERM' ? EXIT_OK : EXIT_INTERRUPTED);
   }
 }
 
-/** After its first round, the command outlasts any outage. */
-async function follow(copy: LocalCopy, round: () => Promise<void>, signal: AbortSignal): Promise<never> {
-  await round();
-  for (let isDown = false; ; ) {
+/** Updates the copy and runs the statements of `-e`. Returns false if one of them failed. */
+async function runRound(
+  copy: LocalCopy,
+  target: Target,
+  flags: SqlFlags,
+  context: CliContext,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const client = await CopyClient.open(copy, false, signal);
+  if (flags.execute.length === 0) {
+    client.close();
+    return true;
+  }
+  const interrupt = (): void => void client.interrupt();
+  signal.addEventListener('abort', interrupt);
+  let hasFailed = false;
+  const setExitCode = (code: number): void => {
+    hasFailed = true;
+    context.setExitCode(code);
+  };
+  await runShell(
+    { ...context, setExitCode },
+    target,
+    flags,
+    copyDialect(async () => client),
+  );
+  signal.removeEventListener('abort', interrupt);
+  signal.throwIfAborted();
+  return !hasFailed;
+}
+
+/** Runs rounds until one returns false. After the first, it outlasts any outage. */
+async function follow(copy: LocalCopy, round: () => Promise<boolean>, signal: AbortSignal): Promise<void> {
+  let isDown = false;
+  for (let goesOn = await round(); goesOn; ) {
     await sleep(FOLLOW_PAUSE_MS, undefined, { signal }).catch(() => signal.throwIfAborted());
     try {
       await copy.untilChanged(signal);
-      await round();
+      goesOn = await round();
       isDown = false;
     } catch (error) {
       if (!hasCodeIn(error, CHANGE_STREAM_RETRIES)) throw error;

@@ -23,6 +23,7 @@ import { eventually } from '../support/until.ts';
 const TOKEN = 'administrator';
 const SEEDS = Array.from({ length: Number(process.env.TIDEMARK_COPY_SEEDS ?? 2) }, (_, index) => index + 1);
 const COUNT = ['--csv', '--no-headers', '-e', 'select count(*) from t'];
+const ENDLESS = 'select count(*) from range(1000000000000) where range % 2 = 3';
 const fill = (count: number) =>
   `with recursive n(i) as (select 1 union all select i + 1 from n limit ${count}) insert into t (v) select printf('%0100d', i) from n`;
 
@@ -214,8 +215,9 @@ it('prints exact values, keeps its default copy private, and refuses to change i
     'drop view t',
     'delete from _tidemark.t1',
     'create table u (a int)',
-    'use memory; detach copy',
     "attach ':memory:' as x",
+    `copy t to ${textLiteral(path)}`,
+    'use memory; detach copy',
   ];
   const refused = await analyze(
     'main-like',
@@ -223,7 +225,7 @@ it('prints exact values, keeps its default copy private, and refuses to change i
     '.bail off',
     ...writes.flatMap((statement) => ['-e', statement]),
   );
-  expect([refused.code, refused.err.match(/which is read-only/g)?.length]).toEqual([1, writes.length]);
+  expect([refused.code, refused.err.match(/ is read-only/g)?.length]).toEqual([1, writes.length]);
   const exported = ["copy t to 'all.parquet'", "select count(*) from 'all.parquet'"].flatMap((statement) => [
     '-e',
     statement,
@@ -261,6 +263,21 @@ it('loads again when the copy cannot be continued, and says why', async () => {
     { interval: 500 },
   );
   await expectLoad('older than the history window', 4, 'two', '--table', 't');
+});
+
+it('does not wait for the LSN of a volume that was replaced while the file was busy', async () => {
+  await createVolume('replaced', 1);
+  const path = copyOf('replaced');
+  await analyze('replaced', '--copy', path);
+  await sql('replaced', fill(2_000));
+  const reader = await DuckSession.open({});
+  await reader.run(`ATTACH ${textLiteral(path)} AS busy (READ_ONLY)`);
+  const waiting = start(['replaced', '--copy', path, ...COUNT]);
+  await expect.poll(() => waiting.seen.err).toContain('Waiting');
+  await admin('DELETE', 'volumes/replaced?force=true');
+  await createVolume('replaced', 2);
+  reader.close();
+  expect(await waiting.ended).toMatchObject({ code: 0, out: '2\n' });
 });
 
 it('leaves alone a file that is not a copy', async () => {
@@ -302,6 +319,15 @@ it('follows a deployment through its switch and rollback, while other commands u
   expect((await inspect(copyOf('shop'))).contents).toEqual(await contentsOfSqlite(rowsOf('shop')));
 });
 
+it('stops following at a failed statement, and at SIGTERM during a long one', async () => {
+  await createVolume('stopped', 1);
+  expect(await analyze('stopped', '--follow', '-e', 'selec')).toMatchObject({ code: 1 });
+  const follower = start(['stopped', '--follow', ...COUNT, '-e', '.print next', '-e', ENDLESS]);
+  await expect.poll(() => follower.seen.out).toContain('next');
+  follower.child.kill('SIGTERM');
+  expect((await follower.ended).code).toBe(0);
+});
+
 it('updates the copy of an interactive shell between transactions, and frees the file meanwhile', async () => {
   await createVolume('typed', 1);
   const target = parseTarget(`${cluster.url()}/typed`, readToken);
@@ -329,7 +355,7 @@ it('updates the copy of an interactive shell between transactions, and frees the
   await query(client, 'commit');
   expect((await waiting.ended).out).toBe('4\n');
 
-  const endless = query(client, 'select count(*) from range(1000000000000) where range % 2 = 3');
+  const endless = query(client, ENDLESS);
   const interrupting = setInterval(() => client.interrupt(), 200);
   await expect(endless.finally(() => clearInterval(interrupting))).rejects.toMatchObject({
     code: 'INTERRUPTED',

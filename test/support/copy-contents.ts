@@ -1,5 +1,11 @@
 /** Reads a SQLite database and a copy of it into the same form, without the copy's own code. */
-import { DuckDBBlobValue, type DuckDBConnection, DuckDBUnionValue, type DuckDBValue } from '@duckdb/node-api';
+import {
+  DuckDBBlobValue,
+  type DuckDBConnection,
+  DuckDBStructValue,
+  DuckDBUnionValue,
+  type DuckDBValue,
+} from '@duckdb/node-api';
 import { quoted } from '../../compute-node/engine/sql/names.ts';
 import { literal, type TextRows } from './changing-schemas.ts';
 
@@ -22,9 +28,8 @@ export async function contentsOfSqlite(rows: TextRows): Promise<Contents> {
       .map((c) => `typeof(${c}) || ':' || iif(typeof(${c}) IN ('integer', 'real'), quote(${c}), hex(${c}))`);
     const found = await rows(`SELECT ${list.join()} FROM ${quoted(table)}`);
     const isDouble = columns.map((_, index) => {
-      const cells = found.map((row) => row[index]!.split(':')).filter(([type]) => type !== 'null');
-      const fits = ([type, text]: string[]) =>
-        /integer|real/.test(type!) && (type === 'integer') === Number.isSafeInteger(Number(text));
+      const cells = found.map((row) => row[index]!.split(':')).filter(([type]) => /integer|real/.test(type!));
+      const fits = ([type, text]: string[]) => (type === 'integer') === Number.isSafeInteger(Number(text));
       return cells.every(fits) && cells.some(([type]) => type === 'real');
     });
     const normal = (cell: string, index: number): string =>
@@ -55,6 +60,8 @@ export async function contentsOfCopy(connection: DuckDBConnection): Promise<Cont
 function cellOf(value: DuckDBValue): string {
   if (value instanceof DuckDBUnionValue)
     return value.tag === 'raw_text' ? cellOf(value.value).replace('blob', 'text') : cellOf(value.value);
+  if (value instanceof DuckDBStructValue)
+    return cellOf(value.entries.integer ?? value.entries.approximate ?? null);
   if (value instanceof DuckDBBlobValue) return `blob:${hex(value.bytes)}`;
   if (typeof value === 'string') return `text:${hex(Buffer.from(value))}`;
   return value === null ? 'null:' : `${typeof value === 'bigint' ? 'integer' : 'real'}:${value}`;
