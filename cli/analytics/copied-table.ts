@@ -81,12 +81,20 @@ class RowReader {
 
 const readRowid = decoderOf('INTEGER');
 
+/** What a table was before the commit that alters it. */
+interface Alteration {
+  readonly event: TableEvent;
+  /** Reads the old rows of that commit. */
+  readonly reader: RowReader;
+  /** The table that stores the old rows. It is null if they are gone, because all rows follow. */
+  readonly holder: CopiedTable | null;
+}
+
 export class CopiedTable {
   layout: TableLayout;
   readonly #session: DuckSession;
-  #after: RowReader;
-  /** In a commit that alters the table, old rows have the old columns. It is null if those rows are gone already. */
-  #before: RowReader | null;
+  #reader: RowReader;
+  #alteration: Alteration | null = null;
   /** The keys of stored rows that must go, and the rows that must be added after that. */
   #removed: Value[][] = [];
   #added = new Map<string | number, Value[]>();
@@ -95,15 +103,15 @@ export class CopiedTable {
 
   static async create(session: DuckSession, id: number, event: TableEvent): Promise<CopiedTable> {
     const table = new CopiedTable(session, layoutOf(id, event));
-    await table.#createEmpty();
+    const list = table.layout.columns.map((column, index) => `c${index} ${typeSql(column)}`);
+    await session.run(`CREATE TABLE ${table.#stored} (${list.join()}, r BIGINT)`);
     return table;
   }
 
   constructor(session: DuckSession, layout: TableLayout) {
     this.#session = session;
     this.layout = layout;
-    this.#after = new RowReader(layout);
-    this.#before = this.#after;
+    this.#reader = new RowReader(layout);
   }
 
   get #stored(): string {
@@ -112,49 +120,59 @@ export class CopiedTable {
 
   /** Collects a change until the next `flush`. */
   take({ kind, key, before, after }: RowEvent): void {
-    if (before !== null && this.#before !== null) {
-      const old = this.#before.keyOf(this.#before.read(before, key));
-      if (!this.#added.delete(textOfKey(old))) this.#removed.push(old);
+    const holder = this.#alteration === null ? this : this.#alteration.holder;
+    if (before !== null && holder !== null) {
+      const reader = this.#alteration?.reader ?? this.#reader;
+      const old = reader.keyOf(reader.read(before, key));
+      if (!holder.#added.delete(textOfKey(old))) holder.#removed.push(old);
     }
     if (after === null) return;
-    const values = this.#after.read(after, key);
-    this.#added.set(kind === 'read' ? this.#readRows++ : textOfKey(this.#after.keyOf(values)), values);
+    const values = this.#reader.read(after, key);
+    this.#added.set(kind === 'read' ? this.#readRows++ : textOfKey(this.#reader.keyOf(values)), values);
   }
 
-  /** Ends the commit that altered the table. */
-  endAlteration(): void {
-    this.#before = this.#after;
-  }
-
-  async alter(event: TableEvent): Promise<void> {
+  /**
+   * Returns the table that takes the rows from now on, which has the id `nextId` unless only names have changed. The
+   * old rows stay apart until the commit ends, because their key may be in other columns than that of the new ones.
+   */
+  async alter(event: TableEvent, nextId: number): Promise<CopiedTable> {
     await this.flush();
-    const old = this.layout;
-    const next = layoutOf(old.id, event);
-    this.#after = new RowReader(next);
-    if (next.columns.length < old.columns.length) {
-      // All rows follow when a column has been dropped.
-      this.layout = next;
-      this.#before = null;
-      return this.#createEmpty();
+    const [old, reader] = [this.layout, this.#reader];
+    const renamed = layoutOf(old.id, event, old);
+    const shapeOf = ({ key, columns }: TableLayout): string => `${key} ${columns.map(typeSql)}`;
+    if (shapeOf(renamed) === shapeOf(old)) {
+      this.layout = renamed;
+      this.#reader = new RowReader(renamed);
+      this.#alteration = { event, reader, holder: this };
+      return this;
     }
-    // A stored row must be found by its key even if that has moved. The other columns of such a row follow.
-    const sources = next.columns.map(({ declaredType }, index) => {
-      const from = old.key[next.key.indexOf(index)] ?? index;
-      const column = old.columns[from];
-      if (column !== undefined) return { from, kinds: column.kinds, sql: storedSql(`c${from}`, column) };
-      const initial = decoderOf(declaredType)(event.columns[index]?.default ?? null);
-      return { from: -1, kinds: kindOf(initial), sql: constantSql(initial) };
-    });
-    const columns = next.columns.map((column, index) => ({ ...column, kinds: sources[index]!.kinds }));
-    this.layout = { ...next, columns };
-    const isKept = (column: ColumnLayout, index: number): boolean =>
-      sources[index]!.from === index && typeSql(column) === typeSql(old.columns[index]!);
-    if (columns.every(isKept)) return;
-    const list = columns.map((column, index) => `${convertedSql(sources[index]!.sql, column)} AS c${index}`);
-    await this.#session.run(
-      `CREATE OR REPLACE TABLE ${this.#stored} AS SELECT ${list.join()}, r FROM ${this.#stored}`,
-    );
-    this.#mayNarrow = true;
+    const hasLostColumn = renamed.columns.length < old.columns.length;
+    if (hasLostColumn) await this.drop();
+    const next = await CopiedTable.create(this.#session, nextId, event);
+    next.#alteration = { event, reader, holder: hasLostColumn ? null : this };
+    return next;
+  }
+
+  /** Takes over the rows that the altering commit left as they were. Added columns get their defaults. */
+  async endAlteration(): Promise<void> {
+    const { event, holder } = this.#alteration as Alteration;
+    if (holder !== null && holder !== this) {
+      await this.flush();
+      const values = event.columns.map((column, index) => {
+        const old = holder.layout.columns[index];
+        return old === undefined
+          ? constantSql(decoderOf(column.type)(column.default))
+          : storedSql(`c${index}`, old);
+      });
+      const kinds = await this.#session.firstRow(
+        `SELECT ${values.map(kindsSql).join()} FROM ${holder.#stored}`,
+      );
+      await this.#setKinds(this.layout.columns.map((column, index) => column.kinds | Number(kinds[index])));
+      const list = this.layout.columns.map((column, index) => convertedSql(values[index]!, column));
+      await this.#session.run(`INSERT INTO ${this.#stored} SELECT ${list.join()}, r FROM ${holder.#stored}`);
+      await holder.drop();
+    }
+    this.#alteration = null;
   }
 
   async drop(): Promise<void> {
@@ -163,7 +181,8 @@ export class CopiedTable {
 
   /** Writes the collected changes. It first widens the columns that they do not fit. */
   async flush(): Promise<void> {
-    if (this.#removed.length > 0) await this.#deleteRemoved();
+    const holder = this.#alteration?.holder ?? this;
+    if (holder.#removed.length > 0) await holder.#deleteRemoved();
     if (this.#added.size === 0) return;
     const kinds = this.layout.columns.map((column) => column.kinds);
     for (const values of this.#added.values())
@@ -242,18 +261,17 @@ export class CopiedTable {
       appender.closeSync();
     }
   }
-
-  async #createEmpty(): Promise<void> {
-    const list = this.layout.columns.map((column, index) => `c${index} ${typeSql(column)}`);
-    await this.#session.run(`CREATE OR REPLACE TABLE ${this.#stored} (${list.join()}, r BIGINT)`);
-  }
 }
 
-function layoutOf(id: number, { name, columns, keyColumns }: TableEvent): TableLayout {
+function layoutOf(id: number, { name, columns, keyColumns }: TableEvent, old?: TableLayout): TableLayout {
   return {
     id,
     name,
-    columns: columns.map((column) => ({ name: column.name, declaredType: column.type, kinds: 0 })),
+    columns: columns.map((column, index) => ({
+      name: column.name,
+      declaredType: column.type,
+      kinds: old?.columns[index]?.kinds ?? 0,
+    })),
     loadedRows: 0,
     key: keyColumns.map((keyName) => columns.findIndex((column) => column.name === keyName)),
   };

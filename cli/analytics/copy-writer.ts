@@ -96,7 +96,7 @@ export class CopyWriter {
   }
 
   async #reach(event: Extract<ChangeEvent, { cursor: string }>, lsn: number): Promise<boolean> {
-    for (const table of this.#altered.splice(0)) table.endAlteration();
+    for (const table of this.#altered.splice(0)) await table.endAlteration();
     // A new snapshot has not sent its schema yet.
     if (this.#isNew && event.kind === 'heartbeat') return false;
     if (this.#isNew) this.#requireSelection();
@@ -117,12 +117,13 @@ export class CopyWriter {
       return;
     }
     await this.#begin();
+    const id = 1 + Math.max(0, ...this.layouts.map((layout) => layout.id));
     if (change === 'created') {
-      const id = 1 + Math.max(0, ...this.layouts.map((layout) => layout.id));
       this.#tables.set(name, await CopiedTable.create(this.#session, id, event as TableEvent));
     } else if (change === 'altered') {
-      this.#altered.push(this.#tableNamed(name));
-      await this.#tableNamed(name).alter(event as TableEvent);
+      const table = await this.#tableNamed(name).alter(event as TableEvent, id);
+      this.#tables.set(name, table);
+      this.#altered.push(table);
     } else {
       await this.#tableNamed(name).drop();
       this.#tables.delete(name);

@@ -110,6 +110,20 @@ it('finds a row by its key when a rebuild swaps the columns', async () => {
   await expectEqual();
 });
 
+it('keeps a row that has the same bytes but another key after a rebuild', async () => {
+  const { volume, copy, expectEqual } = await loaded(
+    'CREATE TABLE t (k INT PRIMARY KEY, v INT); INSERT INTO t VALUES (1, 2)',
+  );
+  await copy.take(
+    volume.commit(
+      'CREATE TABLE u (v INT, k INT PRIMARY KEY); INSERT INTO u SELECT * FROM t; DROP TABLE t; ALTER TABLE u RENAME TO t',
+    ),
+  );
+  await expectEqual();
+  await copy.take(volume.commit('UPDATE t SET v = 3'));
+  await expectEqual();
+});
+
 it('keeps apart the keys that JSON would confuse', async () => {
   const { volume, copy, expectEqual } = await loaded('CREATE TABLE t (k PRIMARY KEY, _rowid_)');
   await copy.take(
