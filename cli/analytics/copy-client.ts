@@ -13,6 +13,7 @@ import type { LocalCopy } from './local-copy.ts';
 
 /** A decimal with at most 15 digits prints the same as the nearest double. */
 const MAX_EXACT_DECIMAL = 10n ** 15n;
+const INTERRUPT_POLL_MS = 100;
 
 const READ_ONLY = 'Keep a result with CREATE TEMP TABLE or COPY … TO. Change the volume with `tidemark sql`.';
 /** To DuckDB the copy's tables are views, so it has several ways to refuse a write. */
@@ -37,17 +38,18 @@ export class CopyClient implements SqlClient {
   readonly #session: DuckSession;
   readonly #scratch: string;
   readonly #isInteractive: boolean;
+  readonly #lifetime: AbortSignal;
   #isAttached = false;
   #stop = new AbortController();
 
   /**
    * Brings the copy up to date. A script then sees one commit throughout. An interactive shell frees the file between
-   * transactions, and updates it before each.
+   * transactions, and updates it before each. `signal` also ends all later runs.
    */
   static async open(copy: LocalCopy, isInteractive: boolean, signal: AbortSignal): Promise<CopyClient> {
     const scratch = mkdtempSync(join(tmpdir(), 'tidemark-analyze-'));
     const session = await DuckSession.open({ temp_directory: scratch });
-    const client = new CopyClient(copy, session, scratch, isInteractive);
+    const client = new CopyClient(copy, session, scratch, isInteractive, signal);
     try {
       await client.#attach(signal);
       await session.run('SET errors_as_json = true');
@@ -59,7 +61,14 @@ export class CopyClient implements SqlClient {
     }
   }
 
-  private constructor(copy: LocalCopy, session: DuckSession, scratch: string, isInteractive: boolean) {
+  private constructor(
+    copy: LocalCopy,
+    session: DuckSession,
+    scratch: string,
+    isInteractive: boolean,
+    signal: AbortSignal,
+  ) {
+    this.#lifetime = signal;
     this.#copy = copy;
     this.#session = session;
     this.#scratch = scratch;
@@ -70,8 +79,13 @@ export class CopyClient implements SqlClient {
   async run(statements: readonly SqlStatement[], onEvent: OnEvent): Promise<void> {
     this.#stop = new AbortController();
     const { signal } = this.#stop;
-    await this.#attach(signal);
+    this.#lifetime.throwIfAborted();
+    // DuckDB forgets an interrupt that arrives just before a statement starts, so it is repeated.
+    const watching = setInterval(() => {
+      if (signal.aborted || this.#lifetime.aborted) this.interrupt();
+    }, INTERRUPT_POLL_MS);
     try {
+      await this.#attach(signal);
       for (const [step, { sql }] of statements.entries()) {
         const error = await this.#runStep(sql, step, onEvent, signal).then(
           () => null,
@@ -81,13 +95,15 @@ export class CopyClient implements SqlClient {
         if (error !== null) return await onEvent({ kind: 'step-error', step, error });
       }
     } finally {
+      clearInterval(watching);
       await this.#release();
     }
   }
 
   interrupt(): boolean {
     this.#stop.abort(new TidemarkError('INTERRUPTED', 'interrupted'));
-    this.#session.connection.interrupt();
+    // The statements that attach and detach the copy must complete.
+    if (this.#isAttached) this.#session.connection.interrupt();
     return false;
   }
 
@@ -106,9 +122,9 @@ export class CopyClient implements SqlClient {
   }
 
   async #release(): Promise<void> {
-    if (!this.#isInteractive || !this.isAutocommit) return;
-    await this.#copy.detach(this.#session);
+    if (!this.#isAttached || !this.#isInteractive || !this.isAutocommit) return;
     this.#isAttached = false;
+    await this.#copy.detach(this.#session);
   }
 
   async #runStep(sql: string, step: number, onEvent: OnEvent, signal: AbortSignal): Promise<void> {

@@ -97,8 +97,6 @@ async function runRound(
     client.close();
     return true;
   }
-  const interrupt = (): void => void client.interrupt();
-  signal.addEventListener('abort', interrupt);
   let hasFailed = false;
   const setExitCode = (code: number): void => {
     hasFailed = true;
@@ -110,7 +108,6 @@ async function runRound(
     flags,
     copyDialect(async () => client),
   );
-  signal.removeEventListener('abort', interrupt);
   signal.throwIfAborted();
   return !hasFailed;
 }

@@ -356,8 +356,8 @@ it('updates the copy of an interactive shell between transactions, and frees the
   expect((await waiting.ended).out).toBe('4\n');
 
   const endless = query(client, ENDLESS);
-  const interrupting = setInterval(() => client.interrupt(), 200);
-  await expect(endless.finally(() => clearInterval(interrupting))).rejects.toMatchObject({
+  setTimeout(() => client.interrupt(), 500);
+  await expect(endless).rejects.toMatchObject({
     code: 'INTERRUPTED',
   });
   expect([await count(), await query(client, 'select count(*) from kept')]).toEqual([4n, [[1n]]]);
