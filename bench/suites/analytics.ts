@@ -39,6 +39,10 @@ interface Run {
   readonly peakBytes: number | null;
 }
 
+interface Comparison extends Run {
+  readonly plainMs: number;
+}
+
 export const analytics: Suite = {
   name: 'analytics',
   about:
@@ -57,7 +61,7 @@ export const analytics: Suite = {
     const copy = join(context.scratch, 'copy.duckdb');
     const command = [own.commandPath, 'analyze', VOLUME, '--url', target.httpOrigin, '--copy', copy];
     const pids = [...own.storagePids, own.pid('compute')];
-    const compare = async (sql: string): Promise<Run & { readonly plainMs: number }> => {
+    const compare = async (sql: string): Promise<Comparison> => {
       await untilAtRest(pids);
       const run = await analyze(command, sql);
       return { ...run, plainMs: timeInPlain(plain, sql, run.result) };
@@ -65,19 +69,18 @@ export const analytics: Suite = {
 
     await untilAtRest(pids);
     context.say('Loading the copy…');
-    const cpuBefore = [pids.slice(0, -1), pids.slice(-1)].map(cpuTimeMs);
+    const cpuMs = (): number[] => [own.storagePids, [own.pid('compute')]].map((some) => cpuTimeMs(some) ?? 0);
+    const cpuBeforeMs = cpuMs();
     const load = await analyze(
       command,
       'SELECT (SELECT count(*) FROM event) + (SELECT count(*) FROM customer)',
     );
-    const [storageMs, computeMs] = [pids.slice(0, -1), pids.slice(-1)].map(
-      (some, index) => (cpuTimeMs(some) ?? 0) - (cpuBefore[index] ?? 0),
-    );
+    const [storageMs, computeMs] = cpuMs().map((ms, index) => ms - (cpuBeforeMs[index] ?? 0));
     if (load.result !== String(rows)) throw new Error(`the copy has ${load.result} rows, not ${rows}`);
     const copyBytes = statSync(copy).size;
 
-    const reports = QUERIES.map((query) => ({ ...query, runs: [] as Awaited<ReturnType<typeof compare>>[] }));
-    const updates: Awaited<ReturnType<typeof compare>>[] = [];
+    const reports = QUERIES.map((query) => ({ ...query, runs: [] as Comparison[] }));
+    const updates: Comparison[] = [];
     const writer = await WsConnection.open({ ...target, volume: VOLUME });
     context.closeLater(() => writer.close());
     for (let round = 0; round < context.load.rounds; round += 1) {

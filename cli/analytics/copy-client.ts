@@ -18,17 +18,6 @@ const INTERRUPT_POLL_MS = 100;
 const READ_ONLY = 'Keep a result with CREATE TEMP TABLE or COPY … TO. Change the volume with `tidemark sql`.';
 /** To DuckDB the copy's tables are views, so it has several ways to refuse a write. */
 const REFUSED_WRITE = /read-only mode|Can only .* base table|is not an? table/;
-const NEXT_STEPS: readonly (readonly [RegExp, string])[] = [
-  [
-    /UNION\(/,
-    'The column holds mixed types (see .schema). Select one of them, as in price.number or price.text.',
-  ],
-  [
-    /^Table with name/,
-    'The copy has no views or virtual tables of the volume. Enter .tables to list what it has.',
-  ],
-  [/^Corrupt database/, 'Delete the copy, and the next run loads a new one. The volume is not affected.'],
-];
 
 export class CopyClient implements SqlClient {
   isAutocommit = true;
@@ -230,8 +219,17 @@ function sqlErrorOf(error: unknown, path: string): SqlError {
     return { ...common, code: error.code, message, nextStep: error.nextStep };
   if (REFUSED_WRITE.test(message))
     return { ...common, message: `the copy ${path} is read-only`, nextStep: READ_ONLY };
-  const nextStep = NEXT_STEPS.find(([pattern]) => pattern.test(message))?.[1];
-  return { ...common, message, nextStep: nextStep?.replace('Delete the copy', () => `Delete ${path}`) };
+  return { ...common, message, nextStep: nextStepAfter(message, path) };
+}
+
+function nextStepAfter(message: string, path: string): string | undefined {
+  if (message.includes('UNION('))
+    return 'The column holds mixed types (see .schema). Select one of them, as in price.number or price.text.';
+  if (message.startsWith('Table with name'))
+    return 'The copy has no views or virtual tables of the volume. Enter .tables to list what it has.';
+  if (message.startsWith('Corrupt database'))
+    return `Delete ${path}, and the next run loads a new one. The volume is not affected.`;
+  return undefined;
 }
 
 /** Throws if a statement could change the copy although it is attached for reading. */

@@ -139,7 +139,7 @@ export class LocalCopy {
     }
   }
 
-  /** With a `reason`, the copy is loaded anew. */
+  /** Applies the stream to the copy and returns its cursor. If `reason` is not null, a new load replaces the copy. */
   async #feed(
     writer: CopyWriter,
     reason: string | null,

@@ -12,6 +12,7 @@ import { EXIT_INTERRUPTED, EXIT_OK } from '../terminal/exit.ts';
 import { PipedCommand } from '../terminal/piped-command.ts';
 import { printable, printableJsonText } from '../terminal/width.ts';
 import { writeWhole } from '../text/write-file.ts';
+import { collect } from './repeated-option.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 
 interface ChangesFlags extends TargetFlags {
@@ -39,10 +40,7 @@ export function addChangesCommand(program: Command, context: CliContext): void {
     .argument('[VOLUME]', 'the volume (default: the one in the URL, or main)')
     .option('--snapshot', 'begin with all rows')
     .option('--from <CURSOR|WHEN>', 'start after a cursor or a point in time, such as -15m (default: now)')
-    .option('--table <NAME>', 'stream only this table; may be repeated', (name, names: string[] = []) => [
-      ...names,
-      name,
-    ])
+    .option('--table <NAME>', 'stream only this table; may be repeated', collect)
     .option('--cursor-file <FILE>', 'keep the cursor in this file, and resume from it if it exists')
     .option(
       '--pipe-to <COMMAND>',

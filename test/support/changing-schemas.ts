@@ -1,4 +1,5 @@
 /** Random tables with awkward names, every kind of key and values of mixed types, and migrations of them. */
+import { textLiteral } from '../../cli/analytics/duckdb.ts';
 import { quoted } from '../../compute-node/engine/sql/names.ts';
 import type { SeededRandom } from './seeded-random.ts';
 
@@ -51,8 +52,6 @@ const ODD_VALUES = [
   "CAST(x'ff61' AS TEXT)",
 ];
 
-export const literal = (text: string): string => `'${text.replaceAll("'", "''")}'`;
-
 export class ChangingSchemas {
   readonly #random: SeededRandom;
   readonly #rows: TextRows;
@@ -72,7 +71,7 @@ export class ChangingSchemas {
     if (tables.length < 2 || (tables.length < 4 && random.chance(0.05))) return this.#create();
     const name = random.pick(tables)[0]!;
     const table = quoted(name);
-    const info = await this.#rows(`SELECT name, pk || '' FROM pragma_table_info(${literal(name)})`);
+    const info = await this.#rows(`SELECT name, pk || '' FROM pragma_table_info(${textLiteral(name)})`);
     const columns = info.map(([column]) => quoted(column!));
     const key = info
       .filter(([, pk]) => pk !== '0')

@@ -6,8 +6,9 @@ import {
   DuckDBUnionValue,
   type DuckDBValue,
 } from '@duckdb/node-api';
+import { textLiteral } from '../../cli/analytics/duckdb.ts';
 import { quoted } from '../../compute-node/engine/sql/names.ts';
-import { literal, type TextRows } from './changing-schemas.ts';
+import type { TextRows } from './changing-schemas.ts';
 
 /** For each table, its column names, and its rows as sorted text. */
 export type Contents = Record<string, { columns: string[]; rows: string[] }>;
@@ -20,7 +21,7 @@ export async function contentsOfSqlite(rows: TextRows): Promise<Contents> {
   const tables =
     "SELECT name FROM pragma_table_list WHERE schema = 'main' AND type = 'table' AND name NOT LIKE 'sqlite%'";
   for (const [table = ''] of await rows(tables)) {
-    const columns = (await rows(`SELECT name FROM pragma_table_info(${literal(table)})`)).map(
+    const columns = (await rows(`SELECT name FROM pragma_table_info(${textLiteral(table)})`)).map(
       ([name]) => name!,
     );
     const list = columns
