@@ -61,7 +61,6 @@ import type { MovedVolume } from './volumes/routing/planned-failovers.ts';
 import type { OpenedVolume } from './volumes/registry.ts';
 import { type RoutingOptions, localLocator, RoutedConnection } from './volumes/routing/routed-connection.ts';
 import { httpPrimaryAccess } from './timelines/primary-access.ts';
-import { CloneExpiry } from './timelines/clone-expiry.ts';
 import { PageEraser } from './timelines/page-eraser.ts';
 import type { TimelinesOnNode } from './timelines/timelines.ts';
 import { DEFAULT_DEADLINES, type Deadlines } from '../src/base/deadlines.ts';
@@ -91,7 +90,6 @@ export class ComputeNode {
   /** The long-running operations that were started on this node. */
   readonly runningOperations: RunningOperations;
   readonly timelines: TimelinesOnNode;
-  readonly cloneExpiry: CloneExpiry;
   readonly balancer: Balancer;
   readonly modes: VolumeModes;
   /** Bulk-loads new volumes from pages, for imports and restores. */
@@ -247,9 +245,6 @@ export class ComputeNode {
       globalVolumes: () => this.global.held,
     });
     this.#eraser = new PageEraser(context);
-    this.cloneExpiry = new CloneExpiry(context, (named, nowMicros) =>
-      this.timelines.expire(named, nowMicros),
-    );
     this.replicaSource = new ReplicaSourceOnNode(context, this.timelines);
     this.differences = new Differences(context, this.timelines);
   }
@@ -415,7 +410,6 @@ export class ComputeNode {
   /** Waits a bounded time for submitted commits to become durable, releases the leases, and disconnects. */
   async close(): Promise<void> {
     this.#eraser.stop();
-    this.cloneExpiry.stop();
     this.balancer.stop();
     this.global.stop();
     await this.deployments.close();

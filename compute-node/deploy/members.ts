@@ -81,7 +81,7 @@ export async function holdStandby(context: DeployContext, live: OpenedVolume): P
   const member = liveOf(live) as LiveMember;
   const name = standbyNameOf(member);
   await live.log.confirmReadable();
-  let standby = await volumes.peek(name)?.catch(() => null);
+  let standby = await volumes.current(name);
   if (standby?.log.volume !== member.standby) {
     const record = await recordOf(context, member.standby, name);
     // That read takes seconds on a node that is cut off. The takeover is forced, and would depose a successor.

@@ -63,9 +63,9 @@ export class Supervisor implements VolumeWatcher {
   async settle(name: string): Promise<void> {
     const context = this.#context;
     for (;;) {
-      const live = this.#isStopped ? null : await context.volumes.peek(name)?.catch(() => null);
-      const member = live == null || this.#ended.has(live) ? null : liveOf(live);
-      if (live == null || member === null || member.phase === 'migrating') return this.stopFollowing(name);
+      const live = this.#isStopped ? null : await context.volumes.current(name);
+      const member = live === null || this.#ended.has(live) ? null : liveOf(live);
+      if (live === null || member === null || member.phase === 'migrating') return this.stopFollowing(name);
       if (member.phase === 'following') return this.#follow(live, member);
       if (member.phase === 'switching') {
         // The switch ran on the volume's previous primary, or has failed here.

@@ -36,7 +36,7 @@ export async function settleReplaced(context: GlobalContext, frozen: OpenedVolum
     return false;
   }
   await context.directory.takeName(namedOf(log));
-  const current = await context.volumes.peek(name)?.catch(() => null);
+  const current = await context.volumes.current(name);
   if (current?.log.volume === log.volume) await context.volumes.end(name, volumeDropped(name));
   await context.clearAway(namedOf(log));
   await context.backups?.discardEmpty?.(name, log.volume);

@@ -27,6 +27,7 @@ import type { Backtracked, BacktrackOptions } from './api.ts';
 import type { ComputeContext } from './context.ts';
 import type { PointInTimeResolver } from './point-in-time-resolver.ts';
 import { backtrackPin, replaceBacktrackPin, unpin } from './pins.ts';
+import { rewind } from './rewind.ts';
 
 const ATTEMPT_CHARS = 16;
 /** This size allows a few thousand backtracks within the window. */
@@ -35,12 +36,14 @@ const MAX_MANIFEST_BYTES = 512 * KIB;
 export class Backtracks {
   readonly #context: ComputeContext;
   readonly #resolver: PointInTimeResolver;
+  readonly #rewind: typeof rewind;
   /** A volume has one pin for backtracks, so they run one at a time from the pin to the unpin. */
   readonly #mutex = new KeyedMutex();
   /** The unpins of finished backtracks, by volume. They run without delaying the response. */
   readonly #unpinning = new Map<string, Promise<void>>();
 
-  constructor(context: ComputeContext, resolver: PointInTimeResolver) {
+  constructor(context: ComputeContext, resolver: PointInTimeResolver, rewindVolume: typeof rewind = rewind) {
+    this.#rewind = rewindVolume;
     this.#context = context;
     this.#resolver = resolver;
   }
@@ -76,7 +79,7 @@ export class Backtracks {
     let leftAtLsn: Lsn;
     try {
       const reason = backtracked(name, to);
-      ({ leftAtLsn } = await this.#context.volumes.rewind(named, point, reason));
+      ({ leftAtLsn } = await this.#rewind(this.#context, named, point, reason));
     } catch (error) {
       // Another node took the volume while it was closed here. That node backtracks to the same LSN.
       if (!(error instanceof VolumeHeld)) throw error;

@@ -1,13 +1,13 @@
 /**
- * Drops the clones whose expiry has passed. Every compute node looks for them, so any one that runs will do.
+ * Sets the expiry of clones, and finds those that have expired. Every compute node's sweep looks for them, so any
+ * one that runs will do.
  *
  * Invariants
  * 1. The expiry is in the retention register, next to the pins. One change of that register checks both and marks
  *    the volume as dropped (drops.ts), so an acknowledged snapshot, clone or extension always keeps the volume.
  * 2. The storage nodes' clocks set and judge an expiry, so no single wrong clock ends a clone early.
  */
-import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
-import type { Timer } from '../../src/env/env.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
 import { LEVELS } from '../../src/level/levels.ts';
 import { WRITE_QUORUM } from '../../src/quorum/quorum.ts';
 import { decodeRetention } from '../../src/register/codec.ts';
@@ -16,63 +16,25 @@ import type { ComputeContext } from './context.ts';
 import { changeRetention, droppedMeanwhile } from './pins.ts';
 import { readAll } from './volume-tree.ts';
 
-const SWEEP_INTERVAL_MS = 30_000;
 const CLOCK_TIMEOUT_MS = 2_000;
 
-/** Drops the volume if it has expired by `nowMicros` and nothing keeps it. */
-type Expire = (named: NamedVolume, nowMicros: number) => Promise<void>;
-
-export class CloneExpiry {
-  readonly #context: ComputeContext;
-  readonly #expire: Expire;
-  readonly #timer: Timer;
-  #sweeping: Promise<void> | null = null;
-  #isStopped = false;
-
-  constructor(context: ComputeContext, expire: Expire) {
-    this.#context = context;
-    this.#expire = expire;
-    this.#timer = context.timers.every(SWEEP_INTERVAL_MS, () => void this.sweep());
+/** Returns those of `names` whose expiry has passed, each with the time by which that was judged. */
+export async function findExpired(
+  context: ComputeContext,
+  names: readonly NamedVolume[],
+): Promise<{ readonly named: NamedVolume; readonly nowMicros: number }[]> {
+  if (context.directory.level.inForce < LEVELS.expiry) return [];
+  const retentions = await readAll(context, 'retention', names);
+  const expired = [];
+  let nowMicros: number | null = null;
+  for (const named of names) {
+    const bytes = retentions.get(named.volume);
+    const expiresAtMicros = bytes && decodeRetention(bytes).expiresAtMicros;
+    if (expiresAtMicros === undefined) continue;
+    nowMicros ??= await clusterTime(context, named);
+    if (expiresAtMicros <= nowMicros) expired.push({ named, nowMicros });
   }
-
-  /** It logs cluster errors instead of rejecting. */
-  sweep(): Promise<void> {
-    this.#sweeping ??= this.#logged(() => this.#sweep()).finally(() => {
-      this.#sweeping = null;
-    });
-    return this.#sweeping;
-  }
-
-  stop(): void {
-    this.#isStopped = true;
-    this.#timer.cancel();
-  }
-
-  async #sweep(): Promise<void> {
-    const { directory } = this.#context;
-    if (directory.level.inForce < LEVELS.expiry) return;
-    const names = await directory.list();
-    const retentions = await readAll(this.#context, 'retention', names);
-    let nowMicros: number | null = null;
-    for (const named of names) {
-      const bytes = retentions.get(named.volume);
-      const expiresAtMicros = bytes && decodeRetention(bytes).expiresAtMicros;
-      if (expiresAtMicros === undefined || this.#isStopped) continue;
-      nowMicros ??= await clusterTime(this.#context, named);
-      const atMicros = nowMicros;
-      if (expiresAtMicros <= atMicros) await this.#logged(() => this.#expire(named, atMicros));
-    }
-  }
-
-  async #logged(work: () => Promise<void>): Promise<void> {
-    try {
-      await work();
-    } catch (error) {
-      if (!isTidemarkError(error)) throw error;
-      if (!this.#isStopped)
-        this.#context.logger.log('warn', 'could not drop expired clones; will retry', { error });
-    }
-  }
+  return expired;
 }
 
 /** Returns the time that lies `afterMs` ahead. Rejects with UNSUPPORTED or NO_QUORUM. */

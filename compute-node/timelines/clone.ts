@@ -122,7 +122,7 @@ export async function cloneVolume(options: CloneOptions, source: CloneSource, na
  * announced it in PointInTimeResolver.resolveHeld.)
  */
 async function announce(context: ComputeContext, { named }: ResolvedPoint): Promise<void> {
-  const opened = await context.volumes.peek(named.name)?.catch(() => null);
+  const opened = await context.volumes.current(named.name);
   await opened?.log.past.announce();
 }
 

@@ -4,7 +4,7 @@
  * the last pin is gone, the data, the volume's pin in its parent and finally its record are removed.
  *
  * Each step is committed before the next, and depends only on the registers. Every compute node looks for
- * volumes with a record but no name every SWEEP_INTERVAL_MS, so any node can resume a drop after a crash. The
+ * volumes with a record but no name in a periodic sweep, so any node can resume a drop after a crash. The
  * same sweep cleans up half-made volumes and clones.
  *
  * Invariants
@@ -19,7 +19,6 @@
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { MOVED_OR_UNAVAILABLE } from '../../src/base/retry-codes.ts';
-import type { Timer } from '../../src/env/env.ts';
 import type { Lsn, NodeId, VolumeId } from '../../src/log/lsn.ts';
 import { decodeManifest, decodeRetention, encodeRetention } from '../../src/register/codec.ts';
 import { modeRefusal } from '../../src/register/mode.ts';
@@ -37,7 +36,6 @@ import { isKeptByDeployment } from './name-history.ts';
 import { keyPrefix } from './open-points-in-time.ts';
 import { changeRetention, childOf, clonePin, isClonePin, isSnapshotPin, type Pin, unpin } from './pins.ts';
 
-const SWEEP_INTERVAL_MS = 30_000;
 const ORPHAN_AGE_MS = 120_000;
 const CALL_TIMEOUT_MS = 2_000;
 /** A connection closes shortly after its client got the last response. A drop waits this long for that. */
@@ -64,8 +62,6 @@ export class Drops {
   readonly #nameless = new Map<VolumeId, Nameless>();
   /** The volumes known to be dropped and unpinned, with their final retention values. */
   readonly #over = new Map<VolumeId, Uint8Array>();
-  #timer: Timer | null = null;
-  #sweeping: Promise<void> | null = null;
 
   /** `onUnpinned` is called with a parent volume after a clone's pin was removed from it. */
   constructor(
@@ -76,15 +72,6 @@ export class Drops {
     this.#onUnpinned = onUnpinned;
     this.#context = context;
     this.#orphanAgeMs = orphanAgeMs;
-  }
-
-  start(): void {
-    this.#timer = this.#context.timers.every(SWEEP_INTERVAL_MS, () => void this.sweep());
-  }
-
-  async stop(): Promise<void> {
-    this.#timer?.cancel();
-    await this.#sweeping;
   }
 
   async drop(name: string, { force = false }: { readonly force?: boolean } = {}): Promise<{ name: string }> {
@@ -145,8 +132,7 @@ export class Drops {
         });
     }
     if (!retention.dropped || !(await directory.names.drop(named))) return;
-    if ((await volumes.peek(name)?.catch(() => null))?.log.volume === volume)
-      await volumes.end(name, volumeDropped(name));
+    if ((await volumes.current(name))?.log.volume === volume) await volumes.end(name, volumeDropped(name));
     await volumes.endPointsInTime(keyPrefix(volume), volumeDropped(name));
     await this.clearAway(named);
     await backups?.afterDrop(name);
@@ -196,22 +182,8 @@ export class Drops {
     this.#nameless.delete(volume);
   }
 
-  /** Resumes unfinished drops and cleans up orphans. It logs cluster errors instead of rejecting. */
-  sweep(): Promise<void> {
-    this.#sweeping ??= this.#sweep()
-      .catch((error: unknown) => {
-        if (!isTidemarkError(error)) throw error;
-        this.#context.logger.log('warn', 'could not scan for dropped volumes; will retry', {
-          error,
-        });
-      })
-      .finally(() => {
-        this.#sweeping = null;
-      });
-    return this.#sweeping;
-  }
-
-  async #sweep(): Promise<void> {
+  /** Resumes unfinished drops and cleans up orphans. Returns the named volumes that it listed. */
+  async sweep(): Promise<readonly NamedVolume[]> {
     const { directory, clock } = this.#context;
     // Records are listed before names, so a volume that is named in between does not appear nameless.
     const records = await directory.records.list();
@@ -241,6 +213,7 @@ export class Drops {
         }
       });
     }
+    return named;
   }
 
   /** Logs a failure, so that one volume cannot block the cleanup of the others. */
@@ -277,8 +250,8 @@ export class Drops {
       return await retryWhileMoving(this.#context, MOVED_OR_UNAVAILABLE, async () => {
         // The request may have succeeded although its response was lost.
         if (requested !== null && !(await this.#isNamed(named))) return true;
-        const opened = await volumes.peek(name)?.catch(() => null);
-        if (opened != null) {
+        const opened = await volumes.current(name);
+        if (opened !== null) {
           await this.#refuseIfConnected(opened);
           return false;
         }

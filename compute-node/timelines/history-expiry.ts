@@ -10,8 +10,6 @@
  *    A node that missed a backtrack would otherwise collect the pages that the volume went back to.
  * 4. The horizon never enters a span. A takeover may have to continue from the state before it.
  */
-import { isTidemarkError } from '../../src/base/errors.ts';
-import type { Timer } from '../../src/env/env.ts';
 import { compareEpochs, NO_EPOCH } from '../../src/log/epoch.ts';
 import { type Lsn, NO_LSN, type NodeId, type VolumeId } from '../../src/log/lsn.ts';
 import type { SegmentStatus } from '../../src/messages/status.ts';
@@ -24,6 +22,7 @@ import type { RequestOptions } from '../log/read/io/segment-request.ts';
 import { WindowClock } from '../log/write/io/window-clock.ts';
 import { FloorWindow } from '../log/write/writer-floor.ts';
 import type { ComputeContext } from './context.ts';
+import { PeriodicTask } from './periodic-task.ts';
 import { changeRetention } from './pins.ts';
 import { readManifest, readRetention } from '../cluster/io/volume-registers.ts';
 
@@ -49,15 +48,17 @@ type Reports = ReadonlyMap<NodeId, readonly SegmentStatus[]>;
 export class HistoryExpiry {
   readonly #context: ComputeContext;
   readonly #watched = new Map<VolumeId, Watched>();
-  readonly #timer: Timer;
+  readonly #task: PeriodicTask;
   #listAtMs: number;
-  #isRunning = false;
-  #isStopped = false;
 
   constructor(context: ComputeContext) {
     this.#context = context;
     this.#listAtMs = this.#nowMs() + LIST_INTERVAL_MS / 4;
-    this.#timer = context.timers.every(TICK_MS, () => void this.#tick());
+    this.#task = new PeriodicTask(context, {
+      intervalMs: TICK_MS,
+      failure: 'could not expire old history',
+      work: () => this.#tick(),
+    });
   }
 
   /** Schedules an immediate check, because the volume's window or pins have changed. */
@@ -66,8 +67,7 @@ export class HistoryExpiry {
   }
 
   stop(): void {
-    this.#isStopped = true;
-    this.#timer.cancel();
+    void this.#task.stop();
   }
 
   #watch(named: NamedVolume): Watched {
@@ -84,29 +84,16 @@ export class HistoryExpiry {
   }
 
   async #tick(): Promise<void> {
-    if (this.#isRunning) return;
-    this.#isRunning = true;
-    if (this.#nowMs() >= this.#listAtMs) await this.#logged(() => this.#list());
+    if (this.#nowMs() >= this.#listAtMs) await this.#task.attempt(() => this.#list());
     for (const watched of this.#watched.values()) {
-      if (this.#isStopped || this.#nowMs() < watched.dueAtMs) continue;
+      if (this.#task.isStopped || this.#nowMs() < watched.dueAtMs) continue;
       const retryAtMs = this.#nowMs() + LIST_INTERVAL_MS;
       watched.dueAtMs = retryAtMs;
-      await this.#logged(async () => {
+      await this.#task.attempt(async () => {
         const pauseMs = await this.#check(watched);
         // `checkSoon` may have been called meanwhile.
         if (watched.dueAtMs === retryAtMs) watched.dueAtMs = this.#nowMs() + pauseMs;
       });
-    }
-    this.#isRunning = false;
-  }
-
-  async #logged(work: () => Promise<void>): Promise<void> {
-    try {
-      await work();
-    } catch (error) {
-      if (!isTidemarkError(error)) throw error;
-      if (this.#isStopped) return;
-      this.#context.logger.log('warn', 'could not expire old history; will retry', { error });
     }
   }
 

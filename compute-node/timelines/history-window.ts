@@ -62,15 +62,15 @@ export class HistoryWindows {
       );
       return [found, changed] as const;
     });
-    const opened = await this.#context.volumes.peek(name)?.catch(() => null);
+    const opened = await this.#context.volumes.current(name);
     if (opened?.log.volume === named.volume) opened.log.past.noteRetention(committed);
     this.#onReleased(named);
     return this.read(name);
   }
 
   async #durableLsn(name: string, manifest: ManifestValue): Promise<Lsn> {
-    const opened = await this.#context.volumes.peek(name)?.catch(() => null);
-    if (opened != null) return opened.log.vdl;
+    const opened = await this.#context.volumes.current(name);
+    if (opened !== null) return opened.log.vdl;
     const { clients, directory } = this.#context;
     const { clusterId } = directory.cluster;
     const first = manifest.pgs[toPgIndex(0)];

@@ -95,7 +95,7 @@ export class OpenPointsInTime {
     const reader = this.#readers.get(key);
     if (reader === undefined) return;
     const { name, lsn, untilMs } = reader;
-    const opened = await this.#context.volumes.peek(name)?.catch(() => null);
+    const opened = await this.#context.volumes.current(name);
     opened?.log.past.holdReadPoint(key, lsn, untilMs - this.#nowMs());
   }
 

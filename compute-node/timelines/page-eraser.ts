@@ -8,7 +8,6 @@
  * proposes them.
  */
 import { isTidemarkError } from '../../src/base/errors.ts';
-import type { Timer } from '../../src/env/env.ts';
 import { type PageNumber, toPageNumber } from '../../src/log/lsn.ts';
 import { isAllZeros } from '../../src/log/page-diff.ts';
 import type { PageVersion } from '../../src/messages/pages.ts';
@@ -16,6 +15,7 @@ import { databasePages } from '../engine/database-file/sqlite-header.ts';
 import type { AdministeredLog } from '../log/volume-log.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
 import type { ComputeContext } from './context.ts';
+import { PeriodicTask } from './periodic-task.ts';
 
 const INTERVAL_MS = 5_000;
 /** Fewer pages are not worth a commit. */
@@ -36,21 +36,22 @@ interface Extent {
 export class PageEraser {
   readonly #context: ComputeContext;
   readonly #extents = new WeakMap<OpenedVolume, Extent>();
-  readonly #timer: Timer;
-  #isRunning = false;
+  readonly #task: PeriodicTask;
 
   constructor(context: ComputeContext) {
     this.#context = context;
-    this.#timer = context.timers.every(INTERVAL_MS, () => void this.#tick());
+    this.#task = new PeriodicTask(context, {
+      intervalMs: INTERVAL_MS,
+      failure: 'could not erase freed pages',
+      work: () => this.#tick(),
+    });
   }
 
   stop(): void {
-    this.#timer.cancel();
+    void this.#task.stop();
   }
 
   async #tick(): Promise<void> {
-    if (this.#isRunning) return;
-    this.#isRunning = true;
     for (const opened of this.#context.volumes.opened()) {
       if (opened.unrestricted !== undefined) continue;
       const extent = this.#extentOf(opened);
@@ -70,7 +71,6 @@ export class PageEraser {
       extent.highestPage = Math.max(extent.highestPage, left ?? highestPage);
       if (left === null) extent.isDue = true;
     }
-    this.#isRunning = false;
   }
 
   #extentOf(opened: OpenedVolume): Extent {

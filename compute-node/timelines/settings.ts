@@ -54,8 +54,8 @@ export class SettingsOfVolumes {
 
   /** Reloads the settings after a change. Returns false if the volume is not open here. */
   async followHere(name: string): Promise<boolean> {
-    const opened = await this.#context.volumes.peek(name)?.catch(() => null);
-    if (opened == null) return false;
+    const opened = await this.#context.volumes.current(name);
+    if (opened === null) return false;
     const stored = await this.#context.directory.settings.read(opened.log.volume);
     opened.engine.applySettings(sqlSettingsOf(stored));
     return true;

@@ -17,12 +17,13 @@ import type { NamedVolume } from '../cluster/io/directory.ts';
 import { Backtracks } from './backtrack.ts';
 import { ClockWatch } from './clock-watch.ts';
 import { type CloneChoices, type CloneSource, cloneVolume } from './clone.ts';
-import { changeExpiry } from './clone-expiry.ts';
+import { changeExpiry, findExpired } from './clone-expiry.ts';
 import type { ComputeContext } from './context.ts';
 import { Drops } from './drops.ts';
 import { type Commits, type CommitsOptions, Histories, type Timeline } from './history.ts';
 import { HistoryExpiry } from './history-expiry.ts';
 import { HistoryWindows } from './history-window.ts';
+import { PeriodicTask } from './periodic-task.ts';
 import type { PointInTimeJson } from './primary-access.ts';
 import { PointInTimeResolver, type ResolvedPoint } from './point-in-time-resolver.ts';
 import { type OpenedPoint, OpenPointsInTime } from './open-points-in-time.ts';
@@ -30,6 +31,8 @@ import { RecentPointsInTime } from './recent-points-in-time.ts';
 import { SettingsOfVolumes } from './settings.ts';
 import { Snapshots } from './snapshots.ts';
 import { volumeTree } from './volume-tree.ts';
+
+const SWEEP_INTERVAL_MS = 30_000;
 
 export class TimelinesOnNode implements Timelines {
   readonly #context: ComputeContext;
@@ -42,6 +45,7 @@ export class TimelinesOnNode implements Timelines {
   readonly #settings: SettingsOfVolumes;
   readonly #backtracks: Backtracks;
   readonly #drops: Drops;
+  readonly #sweeps: PeriodicTask;
   readonly #clockWatch: ClockWatch;
   readonly #expiry: HistoryExpiry;
 
@@ -60,7 +64,11 @@ export class TimelinesOnNode implements Timelines {
     this.#settings = new SettingsOfVolumes(context);
     this.#backtracks = new Backtracks(context, this.#resolver);
     this.#drops = new Drops(context, orphanAgeMs, onReleased);
-    this.#drops.start();
+    this.#sweeps = new PeriodicTask(context, {
+      intervalMs: SWEEP_INTERVAL_MS,
+      failure: 'could not clean up dropped or expired volumes',
+      work: () => this.#sweep(),
+    });
   }
 
   resolve(name: string, pointInTime: PointInTime | null): Promise<ResolvedPoint> {
@@ -94,11 +102,6 @@ export class TimelinesOnNode implements Timelines {
     return this.#drops.drop(name, options).finally(() => this.#recent.forget(name));
   }
 
-  /** Drops the volume if it has expired by `nowMicros` and nothing keeps it. */
-  expire(named: NamedVolume, nowMicros: number): Promise<void> {
-    return this.#drops.expire(named, nowMicros).finally(() => this.#recent.forget(named.name));
-  }
-
   /** Moves a clone's expiry to `afterMs` from now, or removes it for null. Returns the new expiry. */
   changeExpiry(name: string, afterMs: number | null): Promise<number | null> {
     return changeExpiry(this.#context, name, afterMs);
@@ -114,9 +117,9 @@ export class TimelinesOnNode implements Timelines {
     return this.#drops.clearAway(named);
   }
 
-  /** Finds dropped and half-made volumes, and cleans up their remains. */
+  /** Cleans up the remains of dropped and half-made volumes, and drops the clones that have expired. */
   sweep(): Promise<void> {
-    return this.#drops.sweep();
+    return this.#sweeps.run();
   }
 
   backtrack(name: string, to: PointInTime, options?: BacktrackOptions): Promise<Backtracked> {
@@ -172,13 +175,23 @@ export class TimelinesOnNode implements Timelines {
   async close(): Promise<void> {
     this.#expiry.stop();
     this.#clockWatch.stop();
-    await Promise.all([this.#drops.stop(), this.#backtracks.stop()]);
+    await Promise.all([this.#sweeps.stop(), this.#backtracks.stop()]);
     this.#pointsInTime.close();
   }
 
   /** Resolves a point for another compute node. The volume must be open here. */
   resolveHeld(name: string, pointInTime: PointInTime | null, agoFrom: AgoFrom): Promise<PointInTimeJson> {
     return this.#resolver.resolveHeld(name, pointInTime, agoFrom);
+  }
+
+  async #sweep(): Promise<void> {
+    const names = await this.#drops.sweep();
+    if (this.#sweeps.isStopped) return;
+    for (const { named, nowMicros } of await findExpired(this.#context, names)) {
+      if (this.#sweeps.isStopped) return;
+      await this.#sweeps.attempt(() => this.#drops.expire(named, nowMicros));
+      this.#recent.forget(named.name);
+    }
   }
 
   async #backedUp<T>(name: string, changing: Promise<T>): Promise<T> {

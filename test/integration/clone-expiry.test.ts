@@ -43,14 +43,14 @@ async function sweepLater(count = 6) {
     const isAhead = 'nowMicros' in reply && ahead.includes(this.nodeId);
     return isAhead ? { ...reply, nowMicros: reply.nowMicros + 2 * HOUR_MS * 1_000 } : reply;
   });
-  await node.cloneExpiry.sweep();
+  await node.timelines.sweep();
   spy.mockRestore();
 }
 
 it('drops a clone in use once most clocks say so, and leaves its parent whole', async () => {
   await clone('parent', 'plain', HOUR_MS);
   const connection = await node.connect('plain');
-  await node.cloneExpiry.sweep();
+  await node.timelines.sweep();
   await sweepLater(3);
   expect(await exists('plain')).toBe(true);
   await sweepLater(4);

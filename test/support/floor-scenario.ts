@@ -16,7 +16,6 @@ import type { Lsn, NodeId, RunId, VolumeId } from '../../src/log/lsn.ts';
 import { decodeRetention, encodeRetention } from '../../src/register/codec.ts';
 import { REGISTER_FORMAT, type RetentionValue } from '../../src/register/values.ts';
 import { isRetained } from '../../src/timeline/retained.ts';
-import type { ReadPoint } from '../../src/log/run.ts';
 import { SeededRandom } from './seeded-random.ts';
 import { run } from './takeover-fixtures.ts';
 
@@ -193,19 +192,7 @@ export class FloorScenario {
       directory: { registers: { changeVolume } },
       random: this.#random,
       logger: silentLogger,
-      volumes: {
-        get: async () => ({}),
-        rewind: async (_named: unknown, { lsn }: ReadPoint) => {
-          await new Promise<void>((resolve) => {
-            this.#install = resolve;
-          });
-          this.#install = null;
-          const { floor, pins } = decodeRetention(this.#register);
-          if (!isRetained(RUNS, { floor, pins }, { volume: VOLUME, run: 0 as RunId, lsn }))
-            this.faults.push(`went back to ${lsn}, and the GC horizon is ${floor}`);
-          return { leftAtLsn: this.#vdl };
-        },
-      },
+      volumes: { get: async () => ({}) },
     } as unknown as ComputeContext;
     const resolver = {
       resolve: async (_name: string, { lsn }: { readonly lsn: Lsn }) => ({
@@ -223,7 +210,16 @@ export class FloorScenario {
         committedAtMicros: 0,
       }),
     } as unknown as PointInTimeResolver;
-    return new Backtracks(context, resolver);
+    return new Backtracks(context, resolver, async (_context, _named, { lsn }) => {
+      await new Promise<void>((resolve) => {
+        this.#install = resolve;
+      });
+      this.#install = null;
+      const { floor, pins } = decodeRetention(this.#register);
+      if (!isRetained(RUNS, { floor, pins }, { volume: VOLUME, run: 0 as RunId, lsn }))
+        this.faults.push(`went back to ${lsn}, and the GC horizon is ${floor}`);
+      return { leftAtLsn: this.#vdl };
+    });
   }
 
   #heartbeat(): void {

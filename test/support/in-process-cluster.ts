@@ -137,6 +137,7 @@ export class InProcessCluster {
         const opened = node.opened().find((volume) => volume.name === name);
         return opened === undefined ? null : Promise.resolve(opened);
       },
+      current: async (name: string) => volumes.peek(name),
       lookup: (name: string) => directory.lookup(name),
       findPrimary: async () => null,
       primaryElsewhere: async () => null,
@@ -157,7 +158,7 @@ export class InProcessCluster {
       clone: (source, name) =>
         cloneVolume({ context, resolver, giveUp: (child) => drops.clearAway(child) }, source, name),
       drop: (name) => drops.drop(name),
-      sweep: () => drops.sweep(),
+      sweep: async () => void (await drops.sweep()),
       directory,
       dieAfter: (writes) => {
         mortal.left = writes;

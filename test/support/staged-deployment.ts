@@ -95,7 +95,7 @@ export class StagedDeployment {
         names: { reserve: async () => true },
       },
       volumes: {
-        ...{ get, peek: get, watch: () => {}, whenReady: async () => {} },
+        ...{ get, peek: get, current: get, watch: () => {}, whenReady: async () => {} },
         keepOpen: (_: string, work: () => unknown) => work(),
       },
       modes: { change: commit, update: commit },

@@ -165,11 +165,16 @@ export function oneDeploymentSuite(): void {
     await makeLive('green');
     const { lsn } = (await node.timelines.resolve('app', null)).point;
     await run('app', 'INSERT INTO users (id) VALUES (1)');
-    beforeNext(OpenVolumes.prototype, 'rewind', async () => {
+    const { transition } = OpenVolumes.prototype;
+    const spy = vi.spyOn(OpenVolumes.prototype, 'transition');
+    spy.mockImplementation(async function (this: OpenVolumes, name, by, work) {
+      if (by !== 'backtrack') return transition.call(this, name, by, work);
+      spy.mockRestore();
       // This also caches the point in time under the name.
       (await node.timelines.open('app', { kind: 'lsn', lsn })).release();
       await makeLive('blue');
       await expect(node.timelines.open('app', { kind: 'lsn', lsn })).rejects.toMatchObject({ code: 'GONE' });
+      return transition.call(this, name, by, work);
     });
     await expect(node.timelines.backtrack('app', { kind: 'lsn', lsn })).rejects.toMatchObject({
       code: 'GONE',

@@ -8,7 +8,7 @@ const SWITCH = 'compute-node/deploy/switch.ts';
 const SUPERVISOR = 'compute-node/deploy/supervisor.ts';
 const NAMES = 'compute-node/cluster/io/name-moves.ts';
 const HISTORY = 'compute-node/timelines/name-history.ts';
-const OPEN = 'compute-node/volumes/open.ts';
+const REWIND = 'compute-node/timelines/rewind.ts';
 
 const CALM: Bias = { actions: [], finishes: 0, pauseMs: 60, aim: 0, stalls: 0 };
 const BUSY: Bias = { ...CALM, pauseMs: 15 };
@@ -123,9 +123,9 @@ export const DEPLOYMENT_SWITCH_MUTANTS: readonly Mutant[] = [
     'backtrack-rewinds-the-old-side',
     'A backtrack that began before a switch rewinds neither side after it. The mutant removes all three checks.',
     SLOW_BACKTRACKS,
-    edit(OPEN, "requireWritable(named.name, mode, 'be backtracked');", ''),
-    edit(OPEN, 'if (log.volume !== named.volume)', 'if (false)'),
-    edit(OPEN, 'rewindTo: { ...rewindTo, ifHeadIs },', 'rewindTo,'),
+    edit(REWIND, "requireWritable(named.name, mode, 'be backtracked');", ''),
+    edit(REWIND, 'if (log.volume !== named.volume)', 'if (false)'),
+    edit(REWIND, 'rewindTo: { ...rewindTo, ifHeadIs },', 'rewindTo,'),
   ),
   mutant(
     'setting-not-repeated-on-the-successor',

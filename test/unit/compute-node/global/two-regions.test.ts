@@ -12,6 +12,7 @@ import { modeOf, VolumeModes } from '../../../../compute-node/volumes/modes.ts';
 import { Drops } from '../../../../compute-node/timelines/drops.ts';
 import { pinPoint } from '../../../../compute-node/timelines/pins.ts';
 import { pointOf, RetainedState } from '../../../../compute-node/timelines/retained-state.ts';
+import { rewind } from '../../../../compute-node/timelines/rewind.ts';
 import { DEFAULT_DEADLINES } from '../../../../src/base/deadlines.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { decodeHistoryRecords } from '../../../../src/log/history-records.ts';
@@ -348,7 +349,8 @@ describe('a pair of regions', () => {
           return work(guard);
         });
     });
-    await us.volumes.rewind(
+    await rewind(
+      us.context,
       await us.volumes.lookup('main'),
       target,
       new TidemarkError('DEPOSED', 'backtracked'),

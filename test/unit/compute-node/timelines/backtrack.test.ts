@@ -65,24 +65,21 @@ function setUp(fields: Partial<RetentionValue> = {}) {
         return { name, undo: 'lsn:1000' };
       },
     },
-    volumes: {
-      get: async () => ({}),
-      rewind: (_named: unknown, target: { lsn: Lsn }) => {
-        expect(target.lsn).toBe(POINT.lsn);
-        pinsInRewind.push(
-          retention.pins
-            .filter(({ point }) => point.lsn === POINT.lsn)
-            .map(({ name }) => name.split(':')[0] ?? ''),
-        );
-        return rewind();
-      },
-    },
+    volumes: { get: async () => ({}) },
   } as unknown as ComputeContext;
   const named = { name: 'main', volume: VOLUME, registerMembers: [], registerGeneration: 0 };
   const resolver = {
     resolve: async () => ({ named, manifest: manifestOf([RUN]), point: POINT, committedAtMicros: 5 }),
   } as unknown as PointInTimeResolver;
-  const backtracks = new Backtracks(context, resolver);
+  const backtracks = new Backtracks(context, resolver, (_context, _named, target) => {
+    expect(target.lsn).toBe(POINT.lsn);
+    pinsInRewind.push(
+      retention.pins
+        .filter(({ point }) => point.lsn === POINT.lsn)
+        .map(({ name }) => name.split(':')[0] ?? ''),
+    );
+    return rewind();
+  });
   return {
     backtrack: () => backtracks.backtrack('main', { kind: 'lsn', lsn: POINT.lsn }),
     pinsInRewind,

@@ -10,6 +10,7 @@ import { cloneVolume } from '../../../../compute-node/timelines/clone.ts';
 import type { ComputeContext } from '../../../../compute-node/timelines/context.ts';
 import { Drops } from '../../../../compute-node/timelines/drops.ts';
 import { PointInTimeResolver } from '../../../../compute-node/timelines/point-in-time-resolver.ts';
+import { rewind } from '../../../../compute-node/timelines/rewind.ts';
 import { nodeClock } from '../../../../src/adapters/clock.ts';
 import { nodeCrc32 } from '../../../../src/adapters/crc32.ts';
 import { silentLogger } from '../../../../src/adapters/logger.ts';
@@ -118,7 +119,13 @@ describe('the mode of a volume', () => {
       () => engine.connectToMerge(),
       () => engine.connect({ readonly: false, isInternal: true }),
       () => engine.importDatabase(null as never),
-      async () => volumes.rewind(await volumes.lookup('main'), start, new TidemarkError('BACKTRACKED', '')),
+      async () =>
+        rewind(
+          { directory, volumes },
+          await volumes.lookup('main'),
+          start,
+          new TidemarkError('BACKTRACKED', ''),
+        ),
       () => new Drops(context).drop('main', { force: true }),
     ])
       await expect(attempt()).rejects.toMatchObject({ code: 'WRONG_MODE', nextStep: 'End the test.' });
@@ -232,7 +239,7 @@ describe('the mode of a volume', () => {
     it('because the volume is closed there', async () => {
       const { volumes } = computeNode('c1');
       await freezeElsewhere();
-      const backtrack = volumes.rewind(await volumes.lookup('main'), START, REASON);
+      const backtrack = rewind({ directory, volumes }, await volumes.lookup('main'), START, REASON);
       await expect(backtrack).rejects.toMatchObject({ code: 'WRONG_MODE' });
       await expectNotBacktracked(volumes);
     });
@@ -241,7 +248,7 @@ describe('the mode of a volume', () => {
       const { volumes } = computeNode('c1');
       const { engine } = await volumes.get('main');
       engine.close = freezeElsewhere;
-      const backtrack = volumes.rewind(await volumes.lookup('main'), START, REASON);
+      const backtrack = rewind({ directory, volumes }, await volumes.lookup('main'), START, REASON);
       await expect(backtrack).rejects.toMatchObject({ code: 'DEPOSED' });
       await expectNotBacktracked(volumes);
     });
@@ -258,7 +265,9 @@ describe('the mode of a volume', () => {
     await submit(log);
     isBacktracking = true;
     const start = { run: toRunId(0), lsn: toLsn(0) };
-    expect(await volumes.rewind(await volumes.lookup('main'), start, reason)).toEqual({ leftAtLsn: log.vdl });
+    expect(await rewind({ directory, volumes }, await volumes.lookup('main'), start, reason)).toEqual({
+      leftAtLsn: log.vdl,
+    });
   });
 
   it('is reported to every watcher', async () => {

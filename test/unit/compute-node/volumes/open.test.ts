@@ -6,6 +6,7 @@ import { StorageLinks } from '../../../../compute-node/cluster/io/storage-links.
 import type { Engine } from '../../../../compute-node/engine/api.ts';
 import { takeOverVolume } from '../../../../compute-node/log/take-over/io/run.ts';
 import type { VolumeLog } from '../../../../compute-node/log/volume-log.ts';
+import { rewind } from '../../../../compute-node/timelines/rewind.ts';
 import type { Engines } from '../../../../compute-node/volumes/engines.ts';
 import { OpenVolumes, type OpenVolumesOptions } from '../../../../compute-node/volumes/open.ts';
 import { nodeClock } from '../../../../src/adapters/clock.ts';
@@ -145,9 +146,10 @@ describe('open volumes', () => {
     const undone = await commit(log);
     const { id: run } = headRun(log.past.manifest.runs);
     const reason = new TidemarkError('BACKTRACKED', 'it went back');
-    const { leftAtLsn } = await volumes.rewind(
+    const { leftAtLsn } = await rewind(
+      { directory, volumes },
       await volumes.lookup('main'),
-      { run, lsn: log.vdl - 1 } as Parameters<OpenVolumes['rewind']>[1],
+      { run, lsn: log.vdl - 1 } as Parameters<typeof rewind>[2],
       reason,
     );
     expect(leftAtLsn).toBe(undone);
@@ -172,7 +174,9 @@ describe('open volumes', () => {
     const { log } = await volumes.get('main');
     const target = { run: headRun(log.past.manifest.runs).id, lsn: await commit(log) };
     const undone = await commit(log);
-    const outcome = await volumes.rewind(named, target as never, reason).catch(({ code }) => code);
+    const outcome = await rewind({ directory, volumes }, named, target as never, reason).catch(
+      ({ code }) => code,
+    );
     expect(outcome).toEqual(isCommitted ? { leftAtLsn: undone } : 'VOLUME_HELD');
   });
 });

@@ -9,6 +9,7 @@ import { StorageLinks } from '../../../../compute-node/cluster/io/storage-links.
 import type { Engine } from '../../../../compute-node/engine/api.ts';
 import { volumeDropped } from '../../../../compute-node/log/write/writer-errors.ts';
 import { pointOf } from '../../../../compute-node/timelines/retained-state.ts';
+import { rewind } from '../../../../compute-node/timelines/rewind.ts';
 import type { SlotGuard } from '../../../../compute-node/volumes/guard.ts';
 import { VolumeModes } from '../../../../compute-node/volumes/modes.ts';
 import { OpenVolumes } from '../../../../compute-node/volumes/open.ts';
@@ -157,7 +158,7 @@ async function newVolume() {
   const transitions: Record<Transition, () => Promise<unknown>> = {
     failover: () => failovers.move(name, null),
     mode: () => modes.change(opened, WRITABLE),
-    backtrack: () => a.rewind(named, pointOf(log, log.vdl), REASON),
+    backtrack: () => rewind({ directory, volumes: a }, named, pointOf(log, log.vdl), REASON),
     adopt: () => a.adopt(named, REASON),
     update: () => modes.update(opened, { features: { a: 1 } }),
     close: () => a.end(name, REASON),
