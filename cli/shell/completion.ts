@@ -1,6 +1,7 @@
 /** Computes tab completions for the text before the cursor. It is pure: the caller supplies the schema. */
+import { KEYWORDS } from '../../compute-node/engine/sql/keywords.ts';
 import type { SchemaNames } from './import/schema.ts';
-import { KEYWORDS, quoteName } from '../../compute-node/dump/literals.ts';
+import { quoteName } from '../../compute-node/dump/literals.ts';
 
 export interface DotWords {
   readonly names: readonly string[];

@@ -7,7 +7,7 @@
  */
 import type { BatchEvent } from '../../compute-node/engine/api.ts';
 import { withLoadOrderAdvice } from '../../compute-node/engine/sql/load-order.ts';
-import { firstWords } from '../../compute-node/engine/sql/words.ts';
+import { verbOf } from '../../compute-node/engine/sql/words.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { SqlClient } from '../../compute-node/dump/sql-client.ts';
 import { AdminClient } from '../client/admin.ts';
@@ -30,6 +30,8 @@ import {
 import { type SplitStatement, SqlSplitter } from './splitter.ts';
 import { splitWords } from '../text/words.ts';
 
+const MAY_CHANGE_SCHEMA = /^(?:CREATE|DROP|ALTER|BEGIN|COMMIT|END|ROLLBACK|BACKTRACK)$/;
+const CHANGES_ROWS = /^(?:INSERT|UPDATE|DELETE|REPLACE)$/;
 /** The most statements and characters in one batch. */
 const BATCH_STATEMENTS = 64;
 const BATCH_CHARS = 256 * 1024;
@@ -101,13 +103,7 @@ export class Shell implements ShellState {
   /** Runs a batch and returns true to continue. `where` names the script in errors, or is null if typed. */
   async run(statements: readonly SplitStatement[], where: string | null): Promise<boolean> {
     if (statements.length === 0) return true;
-    if (
-      statements.some(({ text }) =>
-        /^\s*(?:create|drop|alter|begin|commit|end|rollback|backtrack)\b/i.test(text),
-      )
-    ) {
-      this.isSchemaStale = true;
-    }
+    if (statements.some(({ text }) => MAY_CHANGE_SCHEMA.test(verbOf(text)))) this.isSchemaStale = true;
     let failed = -1;
     const startedMs = performance.now();
     const view = new ResultView(this);
@@ -123,7 +119,7 @@ export class Shell implements ShellState {
           failed = event.step;
           const { text, line } = statements[event.step]!;
           const place = where === null ? null : placeText(where, line);
-          const isLoading = where !== null && firstWords(text, 1)[0] === 'INSERT';
+          const isLoading = where !== null && verbOf(text) === 'INSERT';
           const error = isLoading ? withLoadOrderAdvice(event.error) : event.error;
           await this.#fail(describeError(error, text, place, this.options.errorStyle));
         },
@@ -377,10 +373,7 @@ class ResultView {
         await this.#renderer?.end(true);
         this.#renderer = null;
         if (hadRows || !options.isInteractive) return;
-        const isChange = /^\s*(?:insert|update|delete|replace|with)\b/i.test(
-          statements[event.step]?.text ?? '',
-        );
-        if (!isChange) return;
+        if (!CHANGES_ROWS.test(verbOf(statements[event.step]?.text ?? ''))) return;
         const changed = event.affectedRows === 1 ? '1 row changed' : `${event.affectedRows} rows changed`;
         return options.write(`${options.style.dim(changed)}\n`);
       }

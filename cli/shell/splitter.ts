@@ -1,9 +1,13 @@
-/**
- * Splits SQL text into statements, line by line, without parsing it. A statement ends at a `;` outside of
- * strings, quoted names and comments; CREATE TRIGGER ends only at the `;` after END. This is the state
- * machine of sqlite3_complete(), but incremental: each line is scanned once, however long the statement
- * grows.
- */
+/** Splits SQL text into statements, line by line. Each line is scanned once, however long the statement grows. */
+import { KEYWORDS } from '../../compute-node/engine/sql/keywords.ts';
+import { StatementEnd } from '../../compute-node/engine/sql/script.ts';
+import {
+  CLOSING_QUOTES,
+  commentCloser,
+  quoteEnd,
+  type Token,
+  tokenAt,
+} from '../../compute-node/engine/sql/tokens.ts';
 
 export interface SplitStatement {
   /** The statement's text, including its closing `;`. */
@@ -12,65 +16,57 @@ export interface SplitStatement {
   readonly line: number;
 }
 
-/** The lexical context that the scanner carries from one line to the next. */
-type Inside = 'code' | 'single-quoted' | 'double-quoted' | 'backquoted' | 'bracketed' | 'block-comment';
-
-/** The state that decides whether a `;` ends the statement. See `#onWord` and `#onSemicolon`. */
-type Progress = 'start' | 'normal' | 'explain' | 'create' | 'trigger' | 'trigger-semicolon' | 'trigger-end';
-
-type Word = 'explain' | 'create' | 'temp' | 'trigger' | 'end' | 'other';
-
-const CLOSING: Readonly<Record<Exclude<Inside, 'code' | 'block-comment'>, string>> = {
-  'single-quoted': "'",
-  'double-quoted': '"',
-  backquoted: '`',
-  bracketed: ']',
-};
-
 /**
- * Unicode spaces from web pages and word processors, and the byte-order marks of concatenated files. SQLite
- * would read them as part of a name, so the splitter replaces them with spaces.
+ * Spaces from web pages and word processors, and the byte-order marks of concatenated files. SQLite reads them as
+ * part of a name, so the splitter replaces those that separate words with plain spaces.
  */
-const UNICODE_SPACES = '\u00a0\u2007\u202f\u3000\ufeff';
-
-const WORD = /[\p{L}\p{N}_$]+/uy;
+export const UNICODE_SPACES = /[\u00a0\u2007\u202f\u3000\ufeff]/g;
+const COMMON_TYPE = /^(?:INT|INTEGER|TEXT|REAL|BLOB|NUMERIC|VARCHAR)$/;
+/** A dump begins with this statement. SQLite has accepted its text, so nothing in it is replaced. */
+const DUMP_START = 'PRAGMA foreign_keys=OFF;';
 
 export class SqlSplitter {
-  #inside: Inside = 'code';
-  #progress: Progress = 'start';
+  /** The delimiter that closes the quote or comment which the last line left open. */
+  #closing: string | null = null;
+  #end = new StatementEnd();
   #parts: string[] = [];
   #line = 0;
   #startLine = 0;
   #hasToken = false;
+  /** True once a Unicode space has separated words of the pending statement. */
+  #hasUnicodeSpaces = false;
+  #isDump = false;
 
   /** Feeds one line (without its newline); returns the statements that it completes. */
   pushLine(line: string): SplitStatement[] {
-    let text = line;
+    let text = `${line}\n`;
     this.#line++;
     const complete: SplitStatement[] = [];
     let from = 0;
-    let at = 0;
-    while (at < text.length) {
-      if (this.#inside !== 'code') {
-        at = this.#leave(text, at);
+    for (let at = this.#leaveDelimiters(text); at < text.length; ) {
+      const token = tokenAt(text, at);
+      if (token.kind === 'end') {
+        if (commentCloser(text.slice(at)) === '*/') this.#closing = '*/';
+        break;
+      }
+      if (this.#separatesWords(token)) {
+        this.#hasUnicodeSpaces = true;
+        const plain = token.text.replace(UNICODE_SPACES, ' ');
+        text = `${text.slice(0, token.at)}${plain}${text.slice(token.end)}`;
         continue;
       }
-      const char = text[at]!;
-      if (UNICODE_SPACES.includes(char)) {
-        text = `${text.slice(0, at)} ${text.slice(at + 1)}`;
-        at++;
+      at = token.end;
+      if (!this.#end.isAt(token)) {
+        if (!this.#hasToken) this.#startLine = this.#line;
+        this.#hasToken = true;
+        if (token.kind === 'illegal' && at === text.length) this.#closing = closingQuoteOf(token);
         continue;
       }
-      if (char === ';') {
-        at++;
-        if (!this.#onSemicolon()) continue;
-        this.#parts.push(text.slice(from, at));
-        from = at;
-        if (this.#hasToken) complete.push({ text: this.#parts.join('\n').trim(), line: this.#startLine });
-        this.#clear();
-        continue;
-      }
-      at = this.#onCode(text, at, char);
+      this.#parts.push(text.slice(from, at));
+      from = at;
+      if (this.#hasToken) complete.push(this.#statement());
+      this.#isDump ||= complete.at(-1)?.text === DUMP_START;
+      this.reset();
     }
     this.#parts.push(text.slice(from));
     if (!this.isPending) this.#parts = [];
@@ -79,152 +75,59 @@ export class SqlSplitter {
 
   /** True while a statement (or an open comment) has begun and not ended. */
   get isPending(): boolean {
-    return this.#hasToken || this.#inside !== 'code';
+    return this.#hasToken || this.#closing !== null;
   }
 
   /** The delimiter that closes the open quote or comment, or null. The continuation prompt shows it. */
   get openDelimiter(): string | null {
-    if (this.#inside === 'code') return null;
-    return this.#inside === 'block-comment' ? '*/' : CLOSING[this.#inside];
+    return this.#closing;
   }
 
   /** Ends the input and resets the splitter. Returns any trailing statement that lacks a `;`, or null. */
   finish(): { readonly statement: SplitStatement; readonly isUnterminated: boolean } | null {
-    const statement = { text: this.#parts.join('\n').trim(), line: this.#startLine };
-    const isUnterminated = this.#inside !== 'code';
-    const hadToken = this.#hasToken;
+    const rest = this.isPending
+      ? { statement: this.#statement(), isUnterminated: this.#closing !== null }
+      : null;
     this.reset();
-    return hadToken || isUnterminated ? { statement, isUnterminated } : null;
+    return rest;
   }
 
   /** Discards the pending statement. */
   reset(): void {
-    this.#inside = 'code';
-    this.#clear();
-  }
-
-  #clear(): void {
-    this.#progress = 'start';
+    this.#closing = null;
+    this.#end = new StatementEnd();
     this.#parts = [];
     this.#hasToken = false;
+    this.#hasUnicodeSpaces = false;
   }
 
-  #token(): void {
-    if (this.#hasToken) return;
-    this.#hasToken = true;
-    this.#startLine = this.#line;
+  #statement(): SplitStatement {
+    return { text: this.#parts.join('').trim(), line: this.#startLine };
   }
 
-  #leave(text: string, at: number): number {
-    if (this.#inside === 'block-comment') {
-      const end = text.indexOf('*/', at);
-      if (end < 0) return text.length;
-      this.#inside = 'code';
-      return end + 2;
-    }
-    const closing = CLOSING[this.#inside as keyof typeof CLOSING];
-    const end = text.indexOf(closing, at);
+  /** Returns the offset after the quote or comment that is open at the start of the line. */
+  #leaveDelimiters(text: string): number {
+    const closing = this.#closing;
+    if (closing === null) return 0;
+    if (!text.includes(closing)) return text.length;
+    const end = closing === '*/' ? text.indexOf(closing) + closing.length : quoteEnd(text, 0, closing);
     if (end < 0) return text.length;
-    // A doubled closing quote is one character of the content (not for brackets).
-    if (this.#inside !== 'bracketed' && text[end + 1] === closing) return end + 2;
-    this.#inside = 'code';
-    return end + 1;
+    this.#closing = null;
+    return end;
   }
 
-  #onCode(text: string, at: number, char: string): number {
-    switch (char) {
-      case ' ':
-      case '\t':
-      case '\r':
-      case '\n':
-      case '\f':
-        return at + 1;
-      case '-':
-        if (text[at + 1] === '-') return text.length;
-        break;
-      case '/':
-        if (text[at + 1] === '*') {
-          this.#inside = 'block-comment';
-          return at + 2;
-        }
-        break;
-      case "'":
-        return this.#enter('single-quoted', at);
-      case '"':
-        return this.#enter('double-quoted', at);
-      case '`':
-        return this.#enter('backquoted', at);
-      case '[':
-        return this.#enter('bracketed', at);
-    }
-    this.#token();
-    WORD.lastIndex = at;
-    const word = WORD.exec(text)?.[0];
-    if (word === undefined) {
-      this.#onWord('other');
-      return at + 1;
-    }
-    this.#onWord(classify(word));
-    return at + word.length;
-  }
-
-  #enter(inside: Inside, at: number): number {
-    this.#token();
-    this.#onWord('other');
-    this.#inside = inside;
-    return at + 1;
-  }
-
-  /** Handles a `;` and returns true if it ends the statement. */
-  #onSemicolon(): boolean {
-    if (this.#progress === 'trigger' || this.#progress === 'trigger-semicolon') {
-      this.#progress = 'trigger-semicolon';
+  /** Returns true if the token has Unicode spaces, unless it reads as one name, such as a family and a given name. */
+  #separatesWords(token: Token): boolean {
+    const isBare = token.kind === 'word' || token.kind === 'parameter' || token.kind === 'illegal';
+    if (!isBare || this.#isDump || token.text.search(UNICODE_SPACES) < 0 || closingQuoteOf(token) !== null)
       return false;
-    }
-    return true;
-  }
-
-  #onWord(word: Word): void {
-    switch (this.#progress) {
-      case 'start':
-        this.#progress = word === 'explain' || word === 'create' ? word : 'normal';
-        return;
-      case 'normal':
-        return;
-      case 'explain': // EXPLAIN QUERY PLAN CREATE …
-        if (word === 'create') this.#progress = 'create';
-        else if (word !== 'other') this.#progress = 'normal';
-        return;
-      case 'create': // CREATE [TEMP] TRIGGER
-        if (word === 'trigger') this.#progress = 'trigger';
-        else if (word !== 'temp') this.#progress = 'normal';
-        return;
-      case 'trigger':
-        return;
-      case 'trigger-semicolon':
-        this.#progress = word === 'end' ? 'trigger-end' : 'trigger';
-        return;
-      case 'trigger-end': // END was a word of the body after all
-        this.#progress = 'trigger';
-        return;
-    }
+    const parts = token.text.toUpperCase().split(UNICODE_SPACES);
+    const isName = parts.every((part) => part !== '' && !KEYWORDS.has(part) && !COMMON_TYPE.test(part));
+    return this.#hasUnicodeSpaces || token.kind !== 'word' || !isName;
   }
 }
 
-function classify(word: string): Word {
-  switch (word.toLowerCase()) {
-    case 'explain':
-      return 'explain';
-    case 'create':
-      return 'create';
-    case 'temp':
-    case 'temporary':
-      return 'temp';
-    case 'trigger':
-      return 'trigger';
-    case 'end':
-      return 'end';
-    default:
-      return 'other';
-  }
+/** Returns the quote that closes a string, a name or a blob which begins with this illegal token. */
+function closingQuoteOf({ text }: Token): string | null {
+  return CLOSING_QUOTES[text.charAt(/^x'/i.test(text) ? 1 : 0)] ?? null;
 }

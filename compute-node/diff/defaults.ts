@@ -1,22 +1,14 @@
 /** Computes the values that SQLite stores in a column: its default, and conversions by its affinity. */
 import type { SqlValue } from '../engine/api.ts';
+import { isName, keywordOf } from '../engine/sql/syntax.ts';
+import { defaultText } from '../engine/sql/table-definition.ts';
 import { tokensOf } from '../engine/sql/tokens.ts';
 import { type Affinity, affinityOf } from '../engine/worker/sqlite/table-layout.ts';
 import type { TableColumn, TableShape } from './schema.ts';
 import { type DiffSide, queryOne } from './side.ts';
 
-/** SQLite reads a bare word, as in `DEFAULT active`, as a string. */
-const BARE_WORD = /^[\p{L}_][\p{L}\p{N}_$]*$/u;
 /** In a TEXT column, existing rows get such a default as it is written: 1.50 is '1.50'. */
-const REAL_LITERAL = /^-?(?=\d*[.e])[\d.]+(?:e[+-]?\d+)?$/i;
-const CONSTANT_WORDS: ReadonlySet<string> = new Set([
-  'TRUE',
-  'FALSE',
-  'NULL',
-  'CURRENT_DATE',
-  'CURRENT_TIME',
-  'CURRENT_TIMESTAMP',
-]);
+const REAL_LITERAL = /^\+?(-?(?=\d*[.e])[\d.]+(?:e[+-]?\d+)?)$/i;
 
 /** Returns the value that existing rows get when the column is added to the table. */
 export async function defaultOf(
@@ -37,17 +29,19 @@ export async function defaultOf(
 /** Returns true if the default may differ from row to row, as `CURRENT_TIMESTAMP` and `random()` do. */
 export function hasVolatileDefault({ defaultSql }: TableColumn): boolean {
   return tokensOf(defaultSql ?? '').some(
-    ({ kind, text }, at, tokens) =>
-      kind === 'word' && (/^current_(?:date|time|timestamp)$/i.test(text) || tokens[at + 1]?.text === '('),
+    (token, at, tokens) =>
+      /^CURRENT_(?:DATE|TIME|TIMESTAMP)$/.test(keywordOf(token)) ||
+      (isName(token) && keywordOf(tokens[at + 1]) === '('),
   );
 }
 
 /** Returns the text that existing rows get from a default, or null if the default must be evaluated. */
 function textOfDefault(defaultSql: string, affinity: Affinity): string | null {
-  if (BARE_WORD.test(defaultSql)) return CONSTANT_WORDS.has(defaultSql.toUpperCase()) ? null : defaultSql;
-  if (affinity === 'text' && REAL_LITERAL.test(defaultSql)) return defaultSql;
-  const [first, second] = tokensOf(defaultSql);
-  return first?.kind === 'quoted' && second?.kind === 'end' ? first.text : null;
+  const number = tokensOf(defaultSql)
+    .map(({ kind, text }) => (kind === 'number' ? text.replaceAll('_', '') : kind === 'symbol' ? text : '?'))
+    .join('');
+  const real = affinity === 'text' ? REAL_LITERAL.exec(number)?.[1] : undefined;
+  return real ?? defaultText(defaultSql);
 }
 
 /** Returns SQL that converts a value as a column's affinity does (sqlite.org/datatype3.html, section 3). */

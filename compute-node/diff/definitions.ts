@@ -1,45 +1,8 @@
-/** Reads and compares the CREATE statements in sqlite_schema. */
+/** Compares and extends the CREATE statements in sqlite_schema. */
 import { isSameName } from '../engine/sql/names.ts';
-import { type Token, tokensOf } from '../engine/sql/tokens.ts';
-
-export interface ColumnDefinition {
-  readonly name: string;
-  /** The name as it is written, with its quotes. */
-  readonly spelling: string;
-  readonly sql: string;
-}
-
-export interface TableDefinition {
-  /** All columns, including generated ones. */
-  readonly columns: readonly ColumnDefinition[];
-  /** The table constraints and options, such as STRICT. */
-  readonly rest: string;
-}
-
-const TABLE_CONSTRAINT = /^(?:constraint|primary|unique|check|foreign)$/i;
-
-export function definitionOf(createTable: string): TableDefinition {
-  const columns: ColumnDefinition[] = [];
-  let depth = 0;
-  let own: Token[] = [];
-  for (const token of tokensOf(createTable)) {
-    const sign = token.kind === 'other' ? token.text : '';
-    const [first] = own;
-    if (depth === 1 && first === undefined && token.kind === 'word' && TABLE_CONSTRAINT.test(token.text))
-      return { columns, rest: createTable.slice(token.at) };
-    if (depth === 1 && first !== undefined && (sign === ',' || sign === ')')) {
-      const spelling = createTable.slice(first.at, first.end);
-      columns.push({ name: first.text, spelling, sql: createTable.slice(first.at, own.at(-1)?.end) });
-      own = [];
-      if (sign === ')') return { columns, rest: createTable.slice(token.at) };
-      continue;
-    }
-    if (depth > 0) own.push(token);
-    if (sign === '(') depth += 1;
-    if (sign === ')') depth -= 1;
-  }
-  return { columns, rest: '' };
-}
+import { namesIn } from '../engine/sql/syntax.ts';
+import { type ColumnDefinition, definitionOf } from '../engine/sql/table-definition.ts';
+import { tokensOf } from '../engine/sql/tokens.ts';
 
 /** Returns true if the texts differ only in spacing, comments, the case of words and the quoting of names. */
 export function isSameSql(a: string, b: string): boolean {
@@ -49,7 +12,8 @@ export function isSameSql(a: string, b: string): boolean {
     left.length === right.length &&
     left.every((token, index) => {
       const other = right[index] ?? token;
-      if (token.kind === 'word' && other.kind === 'word') return isSameName(token.text, other.text);
+      if (token.kind === other.kind && token.kind !== 'quoted' && token.kind !== 'string')
+        return isSameName(token.text, other.text);
       // ALTER TABLE turns double-quoted strings into single-quoted ones, but no name ever becomes a string.
       const quotes = [a[token.at], b[other.at]];
       const isNameAndString = quotes.includes("'") && quotes.some((quote) => quote !== "'" && quote !== '"');
@@ -77,9 +41,6 @@ export function withColumns(createTable: string, added: readonly ColumnDefinitio
 
 /** Returns true if `sql` contains the name. With `quote`, only a name in those quotes counts. */
 export function mentions(sql: string, name: string, quote?: string): boolean {
-  return tokensOf(sql).some(({ kind, text, at }) => {
-    if (quote === undefined ? sql[at] === "'" : sql[at] !== quote) return false;
-    // The tokenizer reads `a-b` as one word, for the names of volumes.
-    return (kind === 'word' ? text.split('-') : [text]).some((word) => isSameName(word, name));
-  });
+  const tokens = tokensOf(sql).filter(({ at }) => quote === undefined || sql[at] === quote);
+  return namesIn(tokens).some((other) => isSameName(other, name));
 }

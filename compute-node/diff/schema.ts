@@ -1,7 +1,8 @@
 /** Reads one side's schema: its tables, their keys and their root pages. It also compares two schemas. */
 import { TidemarkError } from '../../src/base/errors.ts';
 import { hasEscapedBytes } from '../engine/exact-text.ts';
-import { quoted } from '../engine/sql/names.ts';
+import { foldName, quoted } from '../engine/sql/names.ts';
+import { verifyColumnNames } from '../engine/sql/table-definition.ts';
 import { type DiffSide, type Query, type Row, queryOne } from './side.ts';
 import type { KeyColumn } from '../engine/database-file/record.ts';
 
@@ -80,7 +81,7 @@ export async function readSchema(side: DiffSide): Promise<Schema> {
   const tables = new Map<string, TableShape>();
   const shapes = await readShapes(
     side,
-    stored.map((row) => text(row[1])),
+    stored.map((row) => ({ name: text(row[1]), sql: text(row[3]) })),
     (name) => kinds.get(name)?.wr ?? false,
   );
   for (const row of stored) {
@@ -108,12 +109,12 @@ type Shape = Pick<TableShape, 'columns' | 'tree' | 'keyColumns'>;
 
 async function readShapes(
   side: DiffSide,
-  names: readonly string[],
+  tables: readonly Pick<TableShape, 'name' | 'sql'>[],
   isWithoutRowid: (name: string) => boolean,
 ): Promise<ReadonlyMap<string, Shape>> {
   const shapes = new Map<string, Shape>();
   const responses = await side.query(
-    names.flatMap((name): Query[] => [
+    tables.flatMap(({ name }): Query[] => [
       { sql: `PRAGMA table_xinfo(${quoted(name)})`, args: [] },
       {
         sql: `SELECT x.name, x.coll, x."desc" FROM pragma_index_list(?1) AS l, pragma_index_xinfo(l.name) AS x WHERE l.origin = 'pk' AND x.key ORDER BY x.seqno`,
@@ -121,7 +122,7 @@ async function readShapes(
       },
     ]),
   );
-  for (const [index, name] of names.entries()) {
+  for (const [index, { name, sql }] of tables.entries()) {
     const info = responses[2 * index] ?? [];
     const key = responses[2 * index + 1] ?? [];
     const columns = info
@@ -135,11 +136,13 @@ async function readShapes(
         isNotNull: row[3] === 1n,
       }));
     refuseUnwritableNames([name, ...columns.map((column) => column.name)]);
+    const declared = info.map((row) => text(row[1]));
+    verifyColumnNames(name, sql, declared);
     const keyColumns = columns
       .filter(({ keyPlace }) => keyPlace > 0)
       .sort((a, b) => a.keyPlace - b.keyPlace)
       .map((column) => column.name);
-    const allNames = new Set(info.map((row) => text(row[1]).toLowerCase()));
+    const allNames = new Set(declared.map(foldName));
     // An INTEGER PRIMARY KEY is the one key that needs no index.
     const isKey = keyColumns.length === 1 && key.length === 0;
     const tree: RowTree = isWithoutRowid(name)
@@ -197,7 +200,7 @@ export async function readIndexes(side: DiffSide): Promise<readonly IndexShape[]
 }
 
 export function schemaChanges(before: Schema, after: Schema): readonly SchemaChange[] {
-  const keyOf = ({ type, name }: SchemaObject) => `${type} ${name.toLowerCase()}`;
+  const keyOf = ({ type, name }: SchemaObject) => `${type} ${foldName(name)}`;
   const old = new Map(before.objects.map((object) => [keyOf(object), object]));
   const now = new Map(after.objects.map((object) => [keyOf(object), object]));
   const changes: SchemaChange[] = [];

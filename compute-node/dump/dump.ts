@@ -10,7 +10,8 @@
 import { TidemarkError } from '../../src/base/errors.ts';
 import { markInternal } from '../../src/base/internal-sql.ts';
 import { MAX_SQL_BYTES } from '../../src/base/limits.ts';
-import { tokensOf, withSemicolon } from '../engine/sql/tokens.ts';
+import { withSemicolon } from '../engine/sql/tokens.ts';
+import { virtualTableOf } from '../engine/sql/virtual-table-definition.ts';
 import { eachExactRow } from './exact-rows.ts';
 import { quoteName, sqlLiteral } from './literals.ts';
 import { mayReferToRowids, rowidName, wouldRenumber } from './rowids.ts';
@@ -190,7 +191,7 @@ class Dumper {
 
   async #virtualTable(name: string, sql: string): Promise<void> {
     await this.#write(`${withSemicolon(sql)}\n`);
-    const { module } = usingOf(sql);
+    const { module } = virtualTableOf(sql);
     if (module === 'fts5') {
       await this.#ftsConfig(name);
       await this.#ftsRows(name);
@@ -236,17 +237,9 @@ class Dumper {
 
 /** Returns true if a query returns all of the virtual table's content, or if it stores nothing itself. */
 function canBeQueried(sql: string): boolean {
-  const { module, options } = usingOf(sql);
-  if (module === 'fts5') return !options.includes('content') && !options.includes('locale');
+  const { module, options } = virtualTableOf(sql);
+  if (module === 'fts5') return options.content === undefined && options.locale === undefined;
   return ['rtree', 'rtree_i32', 'fts5vocab', 'dbstat'].includes(module);
-}
-
-/** Returns a virtual table's module and the names of its `name = value` options, in lower case. */
-function usingOf(sql: string): { readonly module: string; readonly options: readonly string[] } {
-  const tokens = tokensOf(sql);
-  const using = tokens.findIndex(({ kind, text }) => kind === 'word' && text.toUpperCase() === 'USING');
-  const [module = '', ...rest] = tokens.slice(using + 1).map(({ text }) => text.toLowerCase());
-  return { module, options: rest.filter((_, i) => rest[i + 1] === '=') };
 }
 
 /** Returns the virtual table that owns a shadow table. SQLite names shadow tables `OWNER_SUFFIX`. */

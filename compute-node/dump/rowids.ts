@@ -2,6 +2,7 @@
  * Decides which rowids a dump writes. Loading a dump numbers the rows of a table without an INTEGER PRIMARY
  * KEY from 1, so whatever has stored their rowids would refer to other rows afterwards.
  */
+import { foldName } from '../engine/sql/names.ts';
 import { tokensOf } from '../engine/sql/tokens.ts';
 import { quoteName } from './literals.ts';
 import { type DumpSource, query } from './sql-client.ts';
@@ -18,9 +19,7 @@ export async function mayReferToRowids(source: DumpSource): Promise<boolean> {
     "SELECT type, sql FROM sqlite_schema WHERE type IN ('trigger', 'view') OR (type = 'table' AND rootpage = 0)",
   );
   const namesRowid = (sql: string): boolean =>
-    tokensOf(sql).some(({ text }) =>
-      text.split('-').some((word) => [...ROWID_NAMES, 'last_insert_rowid'].includes(word.toLowerCase())),
-    );
+    tokensOf(sql).some(({ text }) => [...ROWID_NAMES, 'last_insert_rowid'].includes(foldName(text)));
   return objects.some(([type, sql]) => type === 'table' || namesRowid(String(sql)));
 }
 

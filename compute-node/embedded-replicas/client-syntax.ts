@@ -4,6 +4,7 @@
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import { foldName, quoted } from '../engine/sql/names.ts';
+import { isName } from '../engine/sql/syntax.ts';
 import { type Token, tokensOf } from '../engine/sql/tokens.ts';
 
 const MAX_ARGUMENTS = 127;
@@ -50,23 +51,18 @@ export function refusalOf(schema: readonly Definition[]): TidemarkError | null {
 function newerSyntaxIn({ type, sql }: Definition): string | null {
   const tokens = tokensOf(sql);
   /** Keywords, names without quotes and symbols, in lower case. */
-  const words = tokens.map(({ kind, text }) => (kind === 'quoted' ? '' : foldName(text)));
+  const words = tokens.map(({ kind, text }) => (kind === 'word' || kind === 'symbol' ? foldName(text) : ''));
   for (const [i, token] of tokens.entries()) {
-    if (hasDigitSeparator(sql, token)) return 'an underscore in a number';
+    if (token.kind === 'number' && token.text.includes('_')) return 'an underscore in a number';
     if (words[i] === 'raise' && words[i + 1] === '(' && words[i + 3] === ',') {
-      const isName = tokens[i + 4]?.kind === 'quoted' || /^(?!null$|\d)[^-]+$/.test(words[i + 4] ?? '');
-      if (!isName || words[i + 5] !== ')') return 'an expression in RAISE';
+      if (!isName(tokens[i + 4]) || words[i + 4] === 'null' || words[i + 5] !== ')')
+        return 'an expression in RAISE';
     }
     if (type === 'trigger' && words[i] === 'as' && followsTarget(words, i))
       return 'an alias for the table that a trigger changes';
   }
   // The arguments of a virtual table are not parsed.
   return words[1] === 'virtual' ? null : newerCallIn(type, tokens, words);
-}
-
-/** The tokenizer reads `a-1_000` as one word, and may split a name after a character outside ASCII. */
-function hasDigitSeparator(sql: string, { kind, text, at }: Token): boolean {
-  return kind === 'word' && sql.charCodeAt(at - 1) < 0x80 && /(?:^|-)\d[\da-fx]*_/i.test(text);
 }
 
 /** Returns true if the token before `at` names the table of an INSERT, UPDATE or DELETE. */
@@ -105,8 +101,7 @@ function newerCallIn(type: string, tokens: readonly Token[], words: readonly str
 
 /** Returns the name at `at` if the parenthesis after it certainly holds a function's arguments. */
 function calleeAt(tokens: readonly Token[], words: readonly string[], at: number): string | null {
-  const { kind, text } = tokens[at] as Token;
-  const name = foldName(text).split('-').at(-1) ?? '';
-  if (kind !== 'word' && kind !== 'quoted') return null;
+  const token = tokens[at];
+  const name = isName(token) ? foldName(token.text) : '';
   return VARIADIC.test(name) && !BEFORE_NAMES.has(words[at - 1] ?? '') ? name : null;
 }

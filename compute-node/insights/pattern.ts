@@ -5,7 +5,8 @@
  * Invariant: a pattern contains no literal. SQLite treats an unknown double-quoted name as a string, so such
  * a token is kept only if the syntax requires a name there or it is a known name.
  */
-import { type Token, tokensOf } from '../engine/sql/tokens.ts';
+import { keywordOf, nestingOf } from '../engine/sql/syntax.ts';
+import { CLOSING_QUOTES, type Token, tokensOf } from '../engine/sql/tokens.ts';
 
 interface Pattern {
   readonly sql: string;
@@ -34,24 +35,23 @@ export function patternOf(sql: string, names: KnownNames): Pattern {
   const isCut = sql.length > MAX_READ_CHARACTERS;
   const tokens = tokensOf(isCut ? sql.slice(0, MAX_READ_CHARACTERS) : sql);
   // Truncation may have cut the last token, a name or a literal, in half.
-  const whole = isCut ? tokens.slice(0, -2) : tokens;
+  const whole = isCut ? tokens.slice(0, -1) : tokens;
   let text = '';
   let isWhole = !isCut && !/--|\/\*/.test(sql);
   const places = new NamePlaces();
   for (let i = 0; i < whole.length; i += 1) {
     const token = whole[i] as Token;
-    if (token.kind === 'end') break;
     // The text after an unclosed quote may be a literal.
-    if (token.kind === 'other' && /^['"`[]/.test(token.text)) {
+    if (token.kind === 'illegal' && token.text.charAt(0) in CLOSING_QUOTES) {
       text += ' …';
       isWhole = false;
       break;
     }
     const before = whole[i - 1];
     const isApart = before !== undefined && token.at > before.end;
-    let shown = shownOf(sql, token, whole[i + 1]);
+    let shown = shownOf(sql, token);
     if (shown === null) {
-      const name = unquoted(sql, token);
+      const name = token.text;
       const isPlace = places.isName(token, before, whole[i + 1]);
       if (isPlace) names.add(name);
       const isCertain = isPlace || names.has(name);
@@ -65,33 +65,27 @@ export function patternOf(sql: string, names: KnownNames): Pattern {
 }
 
 function isZeroOrOne({ kind, text }: Token): boolean {
-  return kind === 'word' && (text === '0' || text === '1');
+  return kind === 'number' && (text === '0' || text === '1');
 }
 
 /** Returns a token's text in the pattern, or null if it is double-quoted and could be a name or a literal. */
-function shownOf(sql: string, token: Token, next: Token | undefined): string | null {
+function shownOf(sql: string, token: Token): string | null {
   switch (token.kind) {
     case 'parameter':
+    case 'string':
+    case 'number':
+    case 'blob':
       return '?';
-    case 'quoted': {
-      const quote = sql[token.at];
-      if (quote === '"') return null;
-      return quote === "'" ? '?' : sql.slice(token.at, token.end);
-    }
-    case 'word': {
-      // x'ff' is one literal.
-      if (/^x$/i.test(token.text) && next?.at === token.end && sql[next.at] === "'") return '';
-      if (/^(?:true|false)$/i.test(token.text)) return '?';
-      // The tokenizer reads `a-1` as one word, but it is a subtraction with a literal.
-      return token.text.replace(/(^|-)\d[\p{L}\p{N}_]*/gu, '$1?');
-    }
+    case 'illegal':
+      // A longer token is a malformed number or blob.
+      return token.text.length > 1 ? '?' : token.text;
+    case 'quoted':
+      return sql[token.at] === '"' ? null : sql.slice(token.at, token.end);
+    case 'word':
+      return /^(?:true|false)$/i.test(token.text) ? '?' : token.text;
     default:
       return token.text;
   }
-}
-
-function unquoted(sql: string, { at, end }: Token): string {
-  return sql.slice(at + 1, end - 1).replaceAll('""', '"');
 }
 
 /** Recognizes the positions where the syntax allows only a name. */
@@ -105,24 +99,20 @@ class NamePlaces {
   #beforeLast = '';
 
   isName(token: Token, before: Token | undefined, next: Token | undefined): boolean {
-    if (next?.text === '.' || before?.text === '.') return true;
+    if (keywordOf(next) === '.' || keywordOf(before) === '.') return true;
     if (this.#columns === 'list') return true;
     // In `x IS DISTINCT FROM "text"`, FROM is followed by an expression.
     if (BEFORE_NAMES.has(this.#last) && this.#beforeLast !== 'DISTINCT') return true;
-    const isAssigned = this.#setDepth === this.#depth && this.#last === ',' && next?.text === '=';
+    const isAssigned = this.#setDepth === this.#depth && this.#last === ',' && keywordOf(next) === '=';
     return isAssigned && token.kind === 'quoted';
   }
 
-  pass({ kind, text }: Token): void {
-    const word = kind === 'word' ? text.toUpperCase() : kind === 'other' ? text : '';
-    if (word === '(') {
-      this.#depth += 1;
-      if (this.#columns === 'table') this.#columns = 'list';
-    } else if (word === ')') {
-      this.#depth -= 1;
-      this.#columns = 'none';
-    } else if (word === 'INTO') this.#columns = 'table';
-    else if (kind === 'word' && /^(?:VALUES|SELECT|DEFAULT|WITH)$/.test(word)) this.#columns = 'none';
+  pass(token: Token): void {
+    const word = keywordOf(token);
+    this.#depth += nestingOf(token);
+    if (word === '(' && this.#columns === 'table') this.#columns = 'list';
+    else if (word === 'INTO') this.#columns = 'table';
+    else if (/^(?:\)|VALUES|SELECT|DEFAULT|WITH)$/.test(word)) this.#columns = 'none';
     if (word === 'SET') this.#setDepth = this.#depth;
     else if (this.#setDepth === this.#depth && AFTER_SET.has(word)) this.#setDepth = null;
     this.#beforeLast = this.#last;
@@ -133,7 +123,6 @@ class NamePlaces {
 /** Collapses lists and repeated VALUES rows, so that their length does not affect the pattern. */
 function shortened(text: string): string {
   const listed = text
-    .replace(/\?(?:\.\?)+|\.\?/g, '?')
     .replace(/\?(?:\s*,\s*\?)+/g, '?, …')
     .replace(/(\([^()]*\))(?:\s*,\s*\1)+/g, '$1, …')
     .replace(/[\s;]+$/, '');

@@ -3,8 +3,7 @@
  * it may commit something. In case of doubt, it may commit.
  */
 import type { Condition, Step } from '../engine/api.ts';
-import { firstWords } from '../engine/sql/words.ts';
-import { kindOf, looksLikeRead } from '../engine/sql/text.ts';
+import { isQuery, kindOf } from '../engine/sql/text.ts';
 import {
   mayEndTransaction,
   transactionEffect,
@@ -13,7 +12,6 @@ import {
 
 /** The results of these functions and tables depend on the connection's history or settings. */
 const OWN_STATE = /\b(?:last_insert_rowid|changes|total_changes)\s*\(|\bpragma_|\bsqlite_(?:temp|stmt)/i;
-const WRITES = /\b(?:INSERT|UPDATE|DELETE|REPLACE)\b/i;
 
 type BatchText =
   | { readonly kind: 'steps'; readonly steps: readonly Step[] }
@@ -22,8 +20,7 @@ type BatchText =
 
 /** Returns true if the statement only reads and gives the same result on every connection. */
 export function isPlainRead(sql: string): boolean {
-  if (!looksLikeRead(sql) || OWN_STATE.test(sql)) return false;
-  return firstWords(sql, 1)[0] !== 'WITH' || !WRITES.test(sql);
+  return isQuery(sql) && !OWN_STATE.test(sql);
 }
 
 /**

@@ -3,24 +3,19 @@
  * answer, because the transaction or the engine is gone. If unclear, the transaction counts as open.
  */
 import type { Step } from '../engine/api.ts';
-import { tokensOf } from '../engine/sql/tokens.ts';
+import { statementsIn } from '../engine/sql/script.ts';
 import { transactionEffect } from '../engine/sql/transaction-statement.ts';
-import { firstWords } from '../engine/sql/words.ts';
-import { looksLikeRead } from '../engine/sql/text.ts';
+import { isQuery } from '../engine/sql/text.ts';
 
 /** The steps of a batch, or a script. */
 export type RequestText = readonly Step[] | string;
-
-const WRITES = /\b(?:INSERT|UPDATE|DELETE|REPLACE)\b/i;
 
 export function isOneStatement(request: RequestText): boolean {
   return statementsOf(request).length === 1;
 }
 
 export function onlyReads(request: RequestText): boolean {
-  return statementsOf(request).every(
-    (sql) => looksLikeRead(sql) && (firstWords(sql, 1)[0] !== 'WITH' || !WRITES.test(sql)),
-  );
+  return statementsOf(request).every(isQuery);
 }
 
 /** True if the client expects an open transaction after the request. */
@@ -39,22 +34,5 @@ export function leavesTransactionOpen(request: RequestText, wasOpen: boolean): b
 /** The text of each statement. A CREATE TRIGGER is one statement, including the semicolons in its body. */
 export function statementsOf(request: RequestText): readonly string[] {
   if (typeof request !== 'string') return request.map(({ statement }) => statement.sql);
-  const statements: string[] = [];
-  let from: number | null = null;
-  let isInTrigger = false;
-  const tokens = tokensOf(request);
-  for (const [i, { kind, at }] of tokens.entries()) {
-    if (kind !== 'semicolon' && kind !== 'end') {
-      if (from !== null) continue;
-      from = at;
-      const head = tokens.slice(i, i + 3).map(({ text }) => text);
-      isInTrigger = /^CREATE (?:TEMP |TEMPORARY )?TRIGGER\b/i.test(head.join(' '));
-    } else if (from !== null) {
-      const endsBody = tokens[i - 2]?.kind === 'semicolon' && tokens[i - 1]?.text.toUpperCase() === 'END';
-      if (isInTrigger && kind !== 'end' && !endsBody) continue;
-      statements.push(request.slice(from, at));
-      from = null;
-    }
-  }
-  return statements;
+  return Array.from(statementsIn(request), ({ sql }) => sql);
 }

@@ -4,7 +4,10 @@
  * request that calls one of them is refused until the stream's own writes have made its value right again.
  */
 import type { BatchEvent } from '../engine/api.ts';
+import { foldName } from '../engine/sql/names.ts';
+import { keywordOf } from '../engine/sql/syntax.ts';
 import { tokensOf } from '../engine/sql/tokens.ts';
+import { firstWords, verbOf } from '../engine/sql/words.ts';
 import { SessionError } from './errors.ts';
 import { type RequestText, statementsOf } from './transaction-effect.ts';
 
@@ -65,15 +68,14 @@ export class WriteCounts {
 /** The functions that a statement calls, and those whose value it sets when it succeeds. */
 function countsIn(sql: string): { readonly calls: readonly Count[]; readonly sets: readonly Count[] } {
   const tokens = tokensOf(sql);
-  const words = tokens.filter(({ kind }) => kind === 'word').map(({ text }) => text.toUpperCase());
-  const head = words.slice(0, 3).join(' ');
+  const words = tokens.map(keywordOf);
+  const head = firstWords(sql, 3).join(' ');
   if (/^CREATE (?:TEMP |TEMPORARY )?(?:TRIGGER|VIEW)\b/.test(head)) return { calls: [], sets: [] };
-  // The tokenizer reads `1-changes` as one word.
   const called = tokens
-    .filter((_, i) => tokens[i + 1]?.text === '(' && tokens[i + 2]?.text === ')')
-    .map(({ text }) => text.toLowerCase().split('-').at(-1));
+    .filter((_, i) => words[i + 1] === '(' && words[i + 2] === ')')
+    .map(({ text }) => foldName(text));
   const calls = COUNTS.filter((count) => called.includes(count));
-  const verb = words[0] === 'WITH' ? words.find((word) => /^(?:INSERT|UPDATE|DELETE)$/.test(word)) : words[0];
+  const verb = verbOf(sql);
   if (verb === 'UPDATE' || verb === 'DELETE') return { calls, sets: ['changes'] };
   if (verb !== 'INSERT' && verb !== 'REPLACE') return { calls, sets: [] };
   const mayInsertNothing = words.includes('IGNORE') || words.includes('CONFLICT');

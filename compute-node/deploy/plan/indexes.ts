@@ -7,9 +7,11 @@
  */
 import type { Schema, SchemaObject } from '../../diff/schema.ts';
 import { foldName, isSameName, quoted } from '../../engine/sql/names.ts';
+import { isName, keywordOf, listAt, namesIn } from '../../engine/sql/syntax.ts';
 import { type Token, tokensOf } from '../../engine/sql/tokens.ts';
+import { virtualTableOf } from '../../engine/sql/virtual-table-definition.ts';
 import { columnNames, findTable, virtualTables } from './inspect.ts';
-import { cannotFollow, hasName, isName, keywordOf, namesIn, splitAtCommas, ownOption } from './sql.ts';
+import { cannotFollow, hasName, ownOption } from './sql.ts';
 import { copiedColumn, type FollowedTable } from './table-plan.ts';
 import { type Trigger, tempTrigger, triggersOf, writes } from './trigger-syntax.ts';
 
@@ -65,8 +67,9 @@ function wayOf(
   request: IndexRequest,
   index: SchemaObject,
   module: string,
-  { columns, content }: IndexDefinition,
+  definition: IndexDefinition,
 ): PlannedIndex['follows'] {
+  const { columns, content } = definition;
   const { source, target, declaredOwn, diverged } = request;
   const { name } = index;
   if (module === 'fts5vocab' || module === 'dbstat') return 'nothing';
@@ -75,7 +78,7 @@ function wayOf(
     : virtualTables(source).find((table) => isSameName(table.name, name));
   const fillers = fillersOf(target, name).filter(({ table }) => findTable(target, table) !== undefined);
   if (other !== undefined && textOf(tokensOf(other.sql)) === textOf(tokensOf(index.sql))) {
-    const isAlike = hasSameInputs(request, index, content);
+    const isAlike = hasSameInputs(request, index, definition);
     const stored = findTable(source, `${name}_content`);
     const storesRows = module === 'fts5' && content === null && stored?.columns.length === columns.length + 1;
     // If one side has no triggers for the index, that side can follow only by copying the shadow tables. The other
@@ -108,7 +111,7 @@ function fillersOf(schema: Schema, index: string): readonly Trigger[] {
 function hasSameInputs(
   { source, target, tables }: IndexRequest,
   index: SchemaObject,
-  content: string | null,
+  { columns, content, contentRowid }: IndexDefinition,
 ): boolean {
   const tokensIn = ({ condition, statements }: Trigger): readonly Token[] => [
     ...condition,
@@ -124,7 +127,7 @@ function hasSameInputs(
   const mentioned = new Set(
     [
       ...fillers.flatMap((trigger) => [trigger.table, ...namesIn(tokensIn(trigger))]),
-      ...(content ? namesIn(tokensOf(index.sql)) : []),
+      ...(content ? [content, contentRowid, ...columns] : []),
     ].map(foldName),
   );
   // The loop also visits the names that it adds to the set, so it follows nested views.
@@ -159,8 +162,8 @@ function indexesRowAsItIs({ event, condition, statements }: Trigger, index: stri
   if (event !== 'INSERT') return true;
   const isPlain = (tokens: readonly Token[]): boolean => {
     const words = tokens.map(keywordOf);
-    const [names = [], values = []] = [words.indexOf('('), words.indexOf('VALUES') + 1].map((at) =>
-      splitAtCommas(tokens.slice(at + 1)),
+    const [names = [], values = []] = [words.indexOf('('), words.indexOf('VALUES') + 1].map(
+      (at) => listAt(tokens, at).items,
     );
     return (
       words.includes('VALUES') &&
@@ -217,21 +220,9 @@ export function storedRows({ name, definition }: PlannedIndex, schema: Schema): 
 }
 
 function parseIndex({ sql }: SchemaObject): Pick<PlannedIndex, 'module' | 'definition'> {
-  const tokens = tokensOf(sql);
-  const using = tokens.findIndex((token) => keywordOf(token) === 'USING');
-  const module = foldName(tokens[using + 1]?.text ?? '');
-  const items = module === 'fts5' ? splitAtCommas(tokens.slice(using + 3)) : [];
-  const isOption = (item: readonly Token[]): boolean => keywordOf(item[1]) === '=';
-  const option = (name: string): string | undefined => {
-    const item = items.find((one) => isOption(one) && isSameName(one[0]?.text ?? '', name));
-    return item === undefined ? undefined : (item[2]?.text ?? '');
-  };
-  const definition = {
-    columns: items.flatMap((item) => (isOption(item) ? [] : (item[0]?.text ?? []))),
-    content: option('content') ?? null,
-    contentRowid: option('content_rowid') ?? 'rowid',
-  };
-  return { module, definition };
+  const { module, columns, options } = virtualTableOf(sql);
+  const { content = null, content_rowid: contentRowid = 'rowid' } = options;
+  return { module, definition: { columns, content, contentRowid } };
 }
 
 /** Returns text that ignores spacing, comments, the quotes of names, and the case of keywords. */

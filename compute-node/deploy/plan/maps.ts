@@ -3,8 +3,9 @@
  * that every result row depends on exactly one source row, and on nothing else.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
+import { foldName } from '../../engine/sql/names.ts';
+import { isName, keywordOf, listAt, namesIn, splitAtCommas, textOf } from '../../engine/sql/syntax.ts';
 import { type Token, tokensOf } from '../../engine/sql/tokens.ts';
-import { isName, keywordOf, namesIn, splitAtCommas } from './sql.ts';
 
 export interface ParsedMap {
   /** The name of the table that the map reads. */
@@ -66,7 +67,7 @@ export function parseMap(table: string, sql: string): ParsedMap {
   const refuse = (reason: string): never => {
     throw new InvalidMap(table, reason);
   };
-  const tokens = tokensOf(sql).slice(0, -1);
+  const tokens = [...tokensOf(sql)];
   while (tokens.at(-1)?.kind === 'semicolon') tokens.pop();
   const [first, ...rest] = tokens;
   if (first === undefined || keywordOf(first) !== 'SELECT') return refuse('does not begin with SELECT');
@@ -74,16 +75,15 @@ export function parseMap(table: string, sql: string): ParsedMap {
   const functions: string[] = [];
   for (const [index, token] of rest.entries()) {
     const [word, next] = [keywordOf(token), keywordOf(rest[index + 1])];
-    // The tokenizer reads `a-b` as one word, but here it is a subtraction.
-    for (const part of word.split('-')) if (Object.hasOwn(FORBIDDEN, part)) refuse(FORBIDDEN[part] as string);
+    if (Object.hasOwn(FORBIDDEN, word)) refuse(FORBIDDEN[word] as string);
     if (token.kind === 'semicolon') refuse('has several statements');
     if (token.kind === 'parameter') refuse('has a parameter');
     if (word === 'IN' && next !== '(') refuse('reads another table');
     if (word === ')' && next === 'OVER') refuse('has a window function');
     if (next !== '(' || !isName(token)) continue;
-    const name = token.text.toLowerCase().split('-').at(-1) ?? '';
+    const name = foldName(token.text);
     functions.push(name);
-    if (readsClock(name, rest.slice(index + 2)))
+    if (readsClock(name, listAt(rest, index + 1).items))
       refuse('is not deterministic: it reads the clock or the time zone');
   }
   const from = rest.findIndex(
@@ -91,7 +91,7 @@ export function parseMap(table: string, sql: string): ParsedMap {
   );
   const where = rest.findIndex((token, at) => at > from && keywordOf(token) === 'WHERE');
   const [source, ...alias] = rest.slice(from + 1, where < 0 ? undefined : where);
-  if (from < 0 || source === undefined || !isName(source)) return refuse('reads no table');
+  if (from < 0 || !isName(source)) return refuse('reads no table');
   if (alias.some((token) => keywordOf(token) === ',')) refuse('joins tables');
   if (alias.length > 2 || !alias.every(isName)) refuse('must name one table after FROM, without a schema');
   const columns = rest.slice(keywordOf(rest[0]) === 'ALL' ? 1 : 0, from);
@@ -105,12 +105,11 @@ export function parseMap(table: string, sql: string): ParsedMap {
   };
 }
 
-/** `tokens` begins after the call's opening parenthesis. */
-function readsClock(name: string, tokens: readonly Token[]): boolean {
+function readsClock(name: string, list: readonly (readonly Token[])[]): boolean {
   const needed = TIME_ARGUMENTS.get(name);
   if (needed === undefined) return false;
-  const args = splitAtCommas(tokens).filter((arg) => arg.length > 0);
-  const isClockWord = (token: Token): boolean => token.kind === 'quoted' && CLOCK_WORDS.test(token.text);
+  const args = list.filter((arg) => arg.length > 0);
+  const isClockWord = (token: Token): boolean => token.kind !== 'word' && CLOCK_WORDS.test(token.text);
   return (
     args.length < needed ||
     args.flat().some(isClockWord) ||
@@ -119,11 +118,11 @@ function readsClock(name: string, tokens: readonly Token[]): boolean {
 }
 
 function resultOf(sql: string, item: readonly Token[]): MapResult {
-  const text = sql.slice(item[0]?.at, item.at(-1)?.end);
+  const text = textOf(sql, item);
   const last = item.at(-1);
   if (keywordOf(last) === '*') return { sql: text, name: '*', copyOf: null, mentions: [] };
   const isColumn = (token: Token | undefined): token is Token =>
-    token !== undefined && isName(token) && !/^['\d]/.test(sql.charAt(token.at)) && !isSubtraction(token);
+    token?.kind === 'word' || token?.kind === 'quoted';
   const columnOf = (tokens: readonly Token[]): string | null => {
     const column = tokens.at(-1);
     const isAlone = tokens.length === 1 || (tokens.length === 3 && keywordOf(tokens[1]) === '.');
@@ -131,12 +130,10 @@ function resultOf(sql: string, item: readonly Token[]): MapResult {
   };
   const plain = columnOf(item);
   if (plain !== null) return { sql: text, name: plain, copyOf: plain, mentions: [plain] };
-  const name = item.length > 1 && last !== undefined && isName(last) ? last.text : null;
+  // In `a - b`, the last name is not an alias.
+  const isOperand = item.at(-2)?.kind === 'symbol' && keywordOf(item.at(-2)) !== ')';
+  const name = item.length > 1 && isName(last) && !isOperand ? last.text : null;
   const expression = name === null ? item : item.slice(0, keywordOf(item.at(-2)) === 'AS' ? -2 : -1);
-  const mentions = namesIn(expression.filter(({ at }) => sql[at] !== "'"));
+  const mentions = namesIn(expression);
   return { sql: text, name, copyOf: columnOf(expression), mentions };
-}
-
-function isSubtraction({ kind, text }: Token): boolean {
-  return kind === 'word' && text.includes('-');
 }

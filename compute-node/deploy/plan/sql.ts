@@ -4,7 +4,6 @@ import { runQueries } from '../../diff/engine-side.ts';
 import type { Row } from '../../diff/side.ts';
 import type { Engine, EngineConnection, SqlValue } from '../../engine/api.ts';
 import { isSameName, quoted } from '../../engine/sql/names.ts';
-import type { Token } from '../../engine/sql/tokens.ts';
 
 export type Connectable = Pick<Engine, 'connect'>;
 
@@ -16,36 +15,8 @@ export function placeholders(count: number): string {
   return Array.from({ length: count }, () => '?').join();
 }
 
-/** Returns a token's text in upper case if it can be a keyword or punctuation, otherwise an empty string. */
-export function keywordOf(token: Token | undefined): string {
-  return token?.kind === 'word' || token?.kind === 'other' ? token.text.toUpperCase() : '';
-}
-
-export function isName({ kind }: Token): boolean {
-  return kind === 'word' || kind === 'quoted';
-}
-
-/** Returns every word that may be a name. The tokenizer reads the subtraction `a-b` as one word, so it is split. */
-export function namesIn(tokens: readonly Token[]): readonly string[] {
-  return tokens.filter(isName).flatMap(({ kind, text }) => (kind === 'word' ? text.split('-') : text));
-}
-
 export function hasName(names: readonly string[], name: string): boolean {
   return names.some((other) => isSameName(other, name));
-}
-
-/** Splits a list at the commas outside parentheses. The list ends at an unmatched closing parenthesis. */
-export function splitAtCommas(tokens: readonly Token[]): readonly (readonly Token[])[] {
-  const items: Token[][] = [[]];
-  let depth = 0;
-  for (const token of tokens) {
-    const word = keywordOf(token);
-    depth += Number(word === '(') - Number(word === ')');
-    if (depth < 0) break;
-    if (word === ',' && depth === 0) items.push([]);
-    else items.at(-1)?.push(token);
-  }
-  return items;
 }
 
 /** Returns the rows of the last statement. */

@@ -3,11 +3,11 @@ import type { Side } from '../../../src/register/deployment.ts';
 import type { TableShape } from '../../diff/schema.ts';
 import type { Row } from '../../diff/side.ts';
 import { isSameName, quoted } from '../../engine/sql/names.ts';
-import { tokensOf } from '../../engine/sql/tokens.ts';
+import { hasKeyword } from '../../engine/sql/syntax.ts';
 import { columnNames } from './inspect.ts';
 import { hiddenRowid, type Mapper } from './mapper.ts';
 import { InvalidMap, type ParsedMap } from './maps.ts';
-import { cannotFollow, hasName, keyText, keywordOf, pick, mapOption, shownName } from './sql.ts';
+import { cannotFollow, hasName, keyText, pick, mapOption, shownName } from './sql.ts';
 
 /** Where a column of the target gets its value. */
 export interface Origin {
@@ -109,7 +109,7 @@ export async function planTable(request: TableRequest): Promise<FollowedTable> {
           ? []
           : [mapped.length],
     ownRowid: copiedRowid === null ? targetRowid : null,
-    hasCounter: tokensOf(target.sql).some((token) => keywordOf(token) === 'AUTOINCREMENT'),
+    hasCounter: hasKeyword(target.sql, 'AUTOINCREMENT'),
   };
 }
 

@@ -6,11 +6,13 @@
  */
 import type { Schema } from '../../diff/schema.ts';
 import { isSameName } from '../../engine/sql/names.ts';
+import { keywordOf, namesIn } from '../../engine/sql/syntax.ts';
+import type { TriggerStatement } from '../../engine/sql/trigger-definition.ts';
 import { contentTriggers, type PlannedIndex } from './indexes.ts';
 import { findTable } from './inspect.ts';
-import { cannotFollow, hasName, keywordOf, namesIn, ownOption } from './sql.ts';
+import { cannotFollow, hasName, ownOption } from './sql.ts';
 import type { FollowedTable } from './table-plan.ts';
-import { type Trigger, type TriggerStatement, tempTrigger, triggersOf, writes } from './trigger-syntax.ts';
+import { type Trigger, tempTrigger, triggersOf, writes } from './trigger-syntax.ts';
 
 export interface TriggerRequest {
   readonly source: Schema;

@@ -1,7 +1,7 @@
 /** Finds the shortest sequences of ALTER TABLE statements that turn one list of columns into another. It is pure. */
 import { foldName } from '../../engine/sql/names.ts';
-import { tokensOf } from '../../engine/sql/tokens.ts';
-import { definitionOf } from '../definitions.ts';
+import { keywordOf } from '../../engine/sql/syntax.ts';
+import { definitionOf } from '../../engine/sql/table-definition.ts';
 
 export interface DefinedColumn {
   readonly name: string;
@@ -20,25 +20,15 @@ export interface Alterations {
 }
 
 /** A rename can change the names in these constraints. */
-const WITH_NAMES = /^(?:check|references)$/i;
-/** The tokenizer ends a word at characters that SQLite allows in a name. */
-const BARE_NAME = /^[\w$\u{80}-\u{10ffff}]+/u;
+const WITH_NAMES = /^(?:CHECK|REFERENCES)$/;
 
 /** Returns the columns of a CREATE TABLE statement, without the generated ones. */
 export function columnsOf(createTable: string): readonly DefinedColumn[] {
-  return definitionOf(createTable).columns.flatMap(({ name, spelling, sql }) => {
-    const bare = BARE_NAME.exec(sql)?.[0];
-    const tokens = tokensOf(sql.slice((bare ?? spelling).length));
-    let depth = 0;
-    for (const { kind, text } of tokens) {
-      if (kind === 'other') depth += Number(text === '(') - Number(text === ')');
-      if (kind === 'word' && depth === 0 && foldName(text) === 'as') return [];
-    }
-    const end = tokens.findIndex(
-      ({ kind, text }) => kind === 'end' || (kind === 'word' && WITH_NAMES.test(text)),
-    );
-    const type = tokens.slice(0, end).map(({ text }) => foldName(text));
-    return [{ name: bare ?? name, type: type.join(' ') }];
+  return definitionOf(createTable).columns.flatMap(({ name, tokens, isGenerated }) => {
+    if (isGenerated) return [];
+    const end = tokens.findIndex((token) => WITH_NAMES.test(keywordOf(token)));
+    const type = tokens.slice(1, end < 0 ? undefined : end).map(({ text }) => foldName(text));
+    return [{ name, type: type.join(' ') }];
   });
 }
 

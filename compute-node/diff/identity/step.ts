@@ -8,8 +8,8 @@
  * Without a proof, a column that has its old name is taken to be the same, and all other readings stay open.
  */
 import { foldName } from '../../engine/sql/names.ts';
+import { clusteredKeyLength } from '../../engine/sql/table-definition.ts';
 import { tokensOf } from '../../engine/sql/tokens.ts';
-import { definitionOf } from '../definitions.ts';
 import { isSameValue } from '../rows.ts';
 import { ownerNameOf } from '../schema.ts';
 import type { Row } from '../side.ts';
@@ -221,9 +221,6 @@ function unmovedColumns(records: readonly Row[], createTable: string): number {
     );
   });
   // Stored generated columns take up fields, and so does the key of a WITHOUT ROWID table, which comes first.
-  const { rest } = definitionOf(createTable);
-  const keyFields = /\bwithout\b/i.test(rest)
-    ? (/\bprimary\b[^)]*/i.exec(rest)?.[0].split(',').length ?? 1)
-    : 0;
+  const keyFields = clusteredKeyLength(createTable);
   return Math.max(0, (last ?? -1) + 1 - keyFields - words.filter((word) => word === 'stored').length);
 }

@@ -7,17 +7,13 @@
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { ConflictPolicy } from '../../engine/api.ts';
 import { quoted } from '../../engine/sql/names.ts';
-import { tokensOf } from '../../engine/sql/tokens.ts';
+import { hasKeyword } from '../../engine/sql/syntax.ts';
+import { triggerOf } from '../../engine/sql/trigger-definition.ts';
+import { isVirtual } from '../../engine/sql/virtual-table-definition.ts';
 import { isSameSql } from '../definitions.ts';
 import { type TargetChanges, hasRowChanges } from '../migration/lost-writes.ts';
 import { type MergeInputs, type MigrationPlan, findObject } from '../migration/plan.ts';
-import {
-  externalContentOf,
-  indexedTablesOf,
-  isVirtual,
-  shadowsOf,
-  triggersOf,
-} from '../migration/virtual-tables.ts';
+import { externalContentOf, indexedTablesOf, shadowsOf, triggersOf } from '../migration/virtual-tables.ts';
 import type { Schema, SchemaObject } from '../schema.ts';
 import { type DiffSide, queryOne } from '../side.ts';
 import type { MergeChanges } from './changes.ts';
@@ -203,9 +199,7 @@ export class VirtualTables {
 }
 
 function isConditionalInsert({ sql }: SchemaObject): boolean {
-  const words = tokensOf(sql).flatMap(({ kind, text }) => (kind === 'word' ? [text.toUpperCase()] : []));
-  const event = words.find((word) => ['INSERT', 'UPDATE', 'DELETE'].includes(word));
-  return event === 'INSERT' && (words.includes('WHEN') || words.includes('WHERE'));
+  return triggerOf(sql).event === 'INSERT' && (hasKeyword(sql, 'WHEN') || hasKeyword(sql, 'WHERE'));
 }
 
 function conflict({ name }: SchemaObject, problem: string): TidemarkError {

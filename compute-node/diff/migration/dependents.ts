@@ -5,7 +5,8 @@
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { SqlFailure } from '../../engine/api.ts';
 import { isSameName, quoted } from '../../engine/sql/names.ts';
-import { tokensOf } from '../../engine/sql/tokens.ts';
+import { referencesOf } from '../../engine/sql/table-definition.ts';
+import { triggerOf } from '../../engine/sql/trigger-definition.ts';
 import { textOfRow } from '../rows.ts';
 import { type SchemaObject, schemaChanges } from '../schema.ts';
 import { type DiffSide, queryOne } from '../side.ts';
@@ -122,25 +123,17 @@ export async function refuseUnindexedForeignKeys(
 
 async function statementUsing(side: DiffSide, { type, table, sql }: SchemaObject): Promise<string> {
   if (type === 'view') return `SELECT * FROM ${quoted(table)}`;
-  const event = tokensOf(sql).find(
-    ({ kind, text }) => kind === 'word' && /^(?:insert|update|delete)$/i.test(text),
-  );
-  if (/insert/i.test(event?.text ?? '')) return `INSERT INTO ${quoted(table)} DEFAULT VALUES`;
-  if (/delete/i.test(event?.text ?? '')) return `DELETE FROM ${quoted(table)}`;
+  const { event } = triggerOf(sql);
+  if (event === 'INSERT') return `INSERT INTO ${quoted(table)} DEFAULT VALUES`;
+  if (event === 'DELETE') return `DELETE FROM ${quoted(table)}`;
   const columns = await queryOne(side, 'SELECT name FROM pragma_table_info(?1)', [table]);
   return `UPDATE ${quoted(table)} SET ${columns.map(([name]) => `${quoted(String(name))} = NULL`).join(', ')}`;
 }
 
 /** Returns the columns of `parent` that a table's foreign keys name, or null if none refers to it. */
 function referencedColumns(createTable: string, parent: string): readonly string[] | null {
-  const tokens = tokensOf(createTable);
-  const lists = tokens.flatMap(({ kind, text }, at) => {
-    if (kind !== 'word' || !isSameName(text, 'references') || !isSameName(tokens[at + 1]?.text ?? '', parent))
-      return [];
-    const rest = tokens.slice(at + 2).map((token) => token.text);
-    return [rest[0] === '(' ? rest.slice(1, rest.indexOf(')')) : []];
-  });
-  return lists.length === 0 ? null : lists.flat();
+  const keys = referencesOf(createTable).filter(({ table }) => isSameName(table, parent));
+  return keys.length === 0 ? null : keys.flatMap(({ columns }) => columns);
 }
 
 function brokenDependent({ type, name }: SchemaObject, reason: string): TidemarkError {

@@ -2,6 +2,7 @@
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { ConflictPolicy, SqlValue } from '../../engine/api.ts';
 import { quoted } from '../../engine/sql/names.ts';
+import { isVirtual } from '../../engine/sql/virtual-table-definition.ts';
 import { defaultOf, hasVolatileDefault } from '../defaults.ts';
 import type { DiffEvent } from '../diff.ts';
 import { type Fate, openQuestion } from '../identity/identify.ts';
@@ -11,7 +12,7 @@ import { rowKeyOf } from '../schema.ts';
 import { type DiffSide, queryOne } from '../side.ts';
 import { type MergeInputs, type MigrationPlan, droppedTables } from './plan.ts';
 import type { TablePlan } from './table-plan.ts';
-import { indexedTablesOf, isVirtual, shadowsOf } from './virtual-tables.ts';
+import { indexedTablesOf, shadowsOf } from './virtual-tables.ts';
 
 /** Compares one table of the base or the source with the target as it is now. */
 export type TargetChanges = (since: 'base' | 'source', table: string) => AsyncIterable<DiffEvent>;

@@ -5,13 +5,14 @@
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { SqlFailure } from '../../engine/api.ts';
 import { isSameName, quoted } from '../../engine/sql/names.ts';
-import { tokensOf } from '../../engine/sql/tokens.ts';
+import { hasKeyword } from '../../engine/sql/syntax.ts';
+import { definitionOf } from '../../engine/sql/table-definition.ts';
 import { mayCreateVectorIndex, parseVectorIndex } from '../../engine/worker/vectors/index-definition.ts';
 import { Conflicts } from './conflicts.ts';
 import { type NumberChange, raiseCounter } from '../numbers.ts';
 import type { SchemaObject } from '../schema.ts';
 import { type DiffSide, type Row, queryOne } from '../side.ts';
-import { definitionOf, isSameSql } from '../definitions.ts';
+import { isSameSql } from '../definitions.ts';
 import { type MigrationPlan, droppedTables, findObject, isReplaced } from './plan.ts';
 import { isConstraintFailure, loosen, tighten } from './rebuild.ts';
 import type { TablePlan } from './table-plan.ts';
@@ -132,7 +133,7 @@ export class Migrator {
       const sql = findObject({ objects: this.#wanted }, object)?.sql ?? '';
       if (object.type === 'index' ? isSameSql(sql, object.sql) : sql === object.sql) continue;
       await this.#run(`DROP ${object.type} IF EXISTS ${quoted(object.name)}`);
-      if (object.type === 'index' && /^create\s+unique/i.test(object.sql)) this.changed.add(object.table);
+      if (object.type === 'index' && hasKeyword(object.sql, 'UNIQUE')) this.changed.add(object.table);
     }
   }
 
@@ -174,13 +175,12 @@ export class Migrator {
     }
     if (!isDone) await this.#run('ROLLBACK TO alter_in_place');
     await this.#run('RELEASE alter_in_place');
-    if (additions.some(({ sql }) => /\breferences\b/i.test(sql))) this.changed.add(name);
+    if (additions.some(({ sql }) => hasKeyword(sql, 'REFERENCES'))) this.changed.add(name);
     return isDone;
   }
 
   async #restoreCounter({ name, merged }: TablePlan, numbers: readonly NumberChange[]): Promise<void> {
-    if (!tokensOf(merged.sql).some(({ kind, text }) => kind === 'word' && isSameName(text, 'autoincrement')))
-      return;
+    if (!hasKeyword(merged.sql, 'AUTOINCREMENT')) return;
     const own = this.#counters.find(([table]) => table === name)?.[1];
     // A rebuild counts the highest key too, even if an UPDATE assigned it.
     const [[highest] = []] = await queryOne(

@@ -8,6 +8,7 @@
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { hasEscapedBytes } from '../../engine/exact-text.ts';
 import { isSameName } from '../../engine/sql/names.ts';
+import { isVirtual } from '../../engine/sql/virtual-table-definition.ts';
 import {
   type Declarations,
   type DeclaredColumn,
@@ -20,7 +21,6 @@ import { type Schema, type SchemaChange, type SchemaObject, readSchema, schemaCh
 import type { DiffSide } from '../side.ts';
 import { isSameSql } from '../definitions.ts';
 import { type ByBranch, type BySide, type TablePlan, planTable } from './table-plan.ts';
-import { isVirtual } from './virtual-tables.ts';
 
 export type MergeInputs = BySide<DiffSide>;
 

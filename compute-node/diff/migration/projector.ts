@@ -7,6 +7,7 @@
 import { MIB } from '../../../src/base/limits.ts';
 import type { ConflictPolicy } from '../../engine/api.ts';
 import { quoted } from '../../engine/sql/names.ts';
+import { isVirtual } from '../../engine/sql/virtual-table-definition.ts';
 import { defaultOf } from '../defaults.ts';
 import type { DiffEvent, Projections } from '../diff.ts';
 import { Conflicts } from './conflicts.ts';
@@ -29,7 +30,7 @@ import {
   isConverted,
   projectionOf,
 } from './table-plan.ts';
-import { isVirtual, shadowsOf } from './virtual-tables.ts';
+import { shadowsOf } from './virtual-tables.ts';
 
 /** A `skipped` change counts as one of the source's, but leaves nothing to apply. */
 export type ProjectedEvent =

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { SqlValue } from '../../engine/api.ts';
 import { foldName, isSameName, quoted } from '../../engine/sql/names.ts';
+import { definitionOf } from '../../engine/sql/table-definition.ts';
 import { type Affinity, affinityOf } from '../../engine/worker/sqlite/table-layout.ts';
 import { defaultOf, hasVolatileDefault, stored } from '../defaults.ts';
 import type { DeclaredColumn } from '../identity/declarations.ts';
@@ -16,7 +17,7 @@ import {
 import type { ComparedTable } from '../rows.ts';
 import type { TableColumn, TableShape } from '../schema.ts';
 import { type DiffSide, queryOne } from '../side.ts';
-import { addedColumns, definitionOf, isSameSql, withColumns } from '../definitions.ts';
+import { addedColumns, isSameSql, withColumns } from '../definitions.ts';
 
 export type SideName = 'base' | 'source' | 'target';
 export type BySide<T> = Readonly<Record<SideName, T>>;

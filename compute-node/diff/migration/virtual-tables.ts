@@ -1,12 +1,8 @@
 /** Finds a virtual table's shadow tables, and the ordinary tables whose rows it indexes. */
 import { isSameName } from '../../engine/sql/names.ts';
-import { tokensOf } from '../../engine/sql/tokens.ts';
+import { virtualTableOf } from '../../engine/sql/virtual-table-definition.ts';
 import { type Schema, type SchemaObject, type TableShape, ownerNameOf } from '../schema.ts';
 import { mentions } from '../definitions.ts';
-
-export function isVirtual({ sql }: SchemaObject): boolean {
-  return /^create\s+virtual\b/i.test(sql);
-}
 
 export function shadowsOf({ tables }: Schema, owner: string): readonly TableShape[] {
   return [...tables.values()].filter(
@@ -16,11 +12,7 @@ export function shadowsOf({ tables }: Schema, owner: string): readonly TableShap
 
 /** Returns the table or view from which a full-text index reads its text, or null if there is none. */
 export function externalContentOf({ sql }: SchemaObject): string | null {
-  const tokens = tokensOf(sql);
-  const at = tokens.findIndex(
-    ({ text }, index) => isSameName(text, 'content') && tokens[index + 1]?.text === '=',
-  );
-  return (at >= 0 && tokens[at + 2]?.text) || null;
+  return virtualTableOf(sql).options.content || null;
 }
 
 /** Returns the triggers that use the virtual table. */

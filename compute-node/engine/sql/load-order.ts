@@ -1,5 +1,6 @@
 /** Explains the errors of a script that fills a table before the table that its foreign key refers to. */
 import type { SqlError } from '../api.ts';
+import { firstWords } from './words.ts';
 
 /** SQLite names the schema of a missing parent table, but not that of a table which a statement names. */
 const MISSING_PARENT = /^no such table: main\./;
@@ -14,5 +15,5 @@ export function withLoadOrderAdvice(error: SqlError): SqlError {
 
 /** Returns true if the script begins like a dump that expects to be run in one transaction. */
 export function defersForeignKeys(script: string): boolean {
-  return /^\s*PRAGMA\s+defer_foreign_keys\b/i.test(script);
+  return firstWords(script, 2).join(' ') === 'PRAGMA DEFER_FOREIGN_KEYS';
 }

@@ -1,6 +1,6 @@
 /** Classifies statements by their first words. */
 import { transactionStatementOf } from './transaction-statement.ts';
-import { firstWords } from './words.ts';
+import { firstWords, verbOf } from './words.ts';
 
 /** Returns true if `sql` looks like a read. A WITH may still end in a write, which SQLite detects later. */
 export function looksLikeRead(sql: string): boolean {
@@ -8,10 +8,16 @@ export function looksLikeRead(sql: string): boolean {
   return first === 'SELECT' || first === 'VALUES' || first === 'WITH';
 }
 
+/** Returns true for a SELECT or VALUES, also after a WITH clause, which this function reads to its end. */
+export function isQuery(sql: string): boolean {
+  const verb = verbOf(sql);
+  return verb === 'SELECT' || verb === 'VALUES';
+}
+
 /** Returns true for an UPDATE or a DELETE, which reads each row that it changes. */
 export function changesExistingRows(sql: string): boolean {
-  const [first] = firstWords(sql, 1);
-  return first === 'UPDATE' || first === 'DELETE';
+  const verb = verbOf(sql);
+  return verb === 'UPDATE' || verb === 'DELETE';
 }
 
 /** Returns true if `sql` only begins or ends a transaction, without reading anything. */

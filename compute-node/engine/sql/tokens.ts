@@ -1,50 +1,101 @@
 /**
- * Splits SQL into tokens, following SQLite's rules for quotes and comments. An unquoted word may contain
- * hyphens, for volume names such as `my-dev`.
+ * Splits SQL into tokens by SQLite's rules. All code that reads SQL text starts here.
+ *
+ * Only ASCII has a meaning of its own: every other character, even a space, is part of a name. The one exception
+ * is a byte-order mark between tokens.
  */
 
-export type Token = {
-  /** The token's start and end offsets in the text, including its quotes. */
+export type TokenKind =
+  /** A keyword, or a name without quotes. */
+  | 'word'
+  /** A name in double quotes, backticks or brackets. */
+  | 'quoted'
+  /** Text in single quotes. SQLite also accepts it where the grammar requires a name. */
+  | 'string'
+  | 'number'
+  | 'blob'
+  /** `?`, `?3`, `:name`, `@name`, `$name`. */
+  | 'parameter'
+  /** An operator, a parenthesis, a comma or a dot. */
+  | 'symbol'
+  | 'semicolon'
+  /** Text that SQLite rejects. A quote that is never closed takes the rest of the text. */
+  | 'illegal'
+  | 'end';
+
+export interface Token {
+  readonly kind: TokenKind;
+  /** The token's text, without the quotes of a name or a string. */
+  readonly text: string;
+  /** The token's start and end offsets in the SQL, including its quotes. */
   readonly at: number;
   readonly end: number;
-} & (
-  | { readonly kind: 'word'; readonly text: string }
-  /** A token in any kind of quotes, which is never a keyword. */
-  | { readonly kind: 'quoted'; readonly text: string }
-  /** `?`, `?3`, `:name`, `@name`, `$name`. */
-  | { readonly kind: 'parameter'; readonly text: string }
-  | { readonly kind: 'semicolon'; readonly text: string }
-  | { readonly kind: 'other'; readonly text: string }
-  | { readonly kind: 'end'; readonly text: '' }
-);
+}
 
-/**
- * An unclosed `[` forms one token with the rest of the text. Searching for `]` again from every `[` would
- * take quadratic time.
- */
-const TOKEN =
-  /(?<blank>(?:\s+|--[^\n]*|\/\*[\s\S]*?(?:\*\/|$))+)|(?<word>[\p{L}\p{N}_]+(?:-[\p{L}\p{N}_]+)*)|(?<quoted>'[^']*(?:''[^']*)*'|"[^"]*(?:""[^"]*)*"|`[^`]*(?:``[^`]*)*`|\[[^\]]*\])|(?<parameter>\?\d*|[:@$][\p{L}\p{N}_]+)|(?<semicolon>;)|(?<other>\[[^\]]*|[\s\S])/uy;
+const NAME_CHARACTER = String.raw`[\w$\u0080-\uffff]`;
+const DECIMAL = String.raw`(?:\d[\d_]*(?:\.[\d_]*)?|\.\d[\d_]*)(?:[eE][+-]?\d[\d_]*)?`;
+/** A vertical tab can continue whitespace, but not begin it. A NUL ends a comment. */
+const BLANK = /[ \t\n\f\r][ \t-\r]*|\ufeff|--[^\n\0]*|\/\*(?=[^\0])[^\0]*?(?:\*\/|(?=\0)|$)/y;
+const NAME_REST = new RegExp(`${NAME_CHARACTER}*`, 'y');
+/** The first pattern that matches decides. */
+const PATTERNS: readonly (readonly [TokenKind, RegExp])[] = [
+  ['word', new RegExp(String.raw`(?![xX]')[A-Za-z_\u0080-\uffff]${NAME_CHARACTER}*`, 'y')],
+  ['number', new RegExp(String.raw`0[xX][\da-fA-F][\da-fA-F_]*|${DECIMAL}`, 'y')],
+  ['symbol', /->>?|[<>!=]=|<[<>]|>>|\|\||[-+*/%(),.&|~<>=]/y],
+  ['semicolon', /;/y],
+  [
+    'parameter',
+    new RegExp(
+      String.raw`\?\d*|[:@$#](?:::)*${NAME_CHARACTER}+(?:::${NAME_CHARACTER}*)*(?:\([^ \t-\r)]*\)?)?`,
+      'y',
+    ),
+  ],
+  ['blob', /[xX]'[^']*'?/y],
+  ['illegal', /[:@$#](?:::)*|[\s\S]/y],
+];
 
-/** Tokenizes `sql`. With `isFirstOnly`, it stops after the first statement's semicolon. */
-export function tokensOf(sql: string, isFirstOnly = false): readonly Token[] {
-  const tokens: Token[] = [];
-  let at = 0;
-  while (at < sql.length) {
-    if (isFirstOnly && tokens.at(-1)?.kind === 'semicolon') break;
-    TOKEN.lastIndex = at;
-    const match = TOKEN.exec(sql);
-    const text = match?.[0] ?? sql.slice(at, at + 1);
-    const end = at + text.length;
-    const { blank, word, quoted, parameter, semicolon } = match?.groups ?? {};
-    if (word !== undefined) tokens.push({ kind: 'word', text, at, end });
-    else if (quoted !== undefined) tokens.push({ kind: 'quoted', text: unquote(text), at, end });
-    else if (parameter !== undefined) tokens.push({ kind: 'parameter', text, at, end });
-    else if (semicolon !== undefined) tokens.push({ kind: 'semicolon', text, at, end });
-    else if (blank === undefined) tokens.push({ kind: 'other', text, at, end });
-    at = end;
+/** The character that closes each kind of quote. */
+export const CLOSING_QUOTES: Readonly<Record<string, string>> = { "'": "'", '"': '"', '`': '`', '[': ']' };
+
+/** Returns the first token at or after the offset `from`. The text after that token is not read. */
+export function tokenAt(sql: string, from: number): Token {
+  let at = from;
+  for (let end = endOf(BLANK, sql, at); end > at; end = endOf(BLANK, sql, at)) at = end;
+  const closing = CLOSING_QUOTES[sql.charAt(at)];
+  if (closing !== undefined) return quotedAt(sql, at, closing);
+  for (const [kind, pattern] of PATTERNS) {
+    const matchEnd = endOf(pattern, sql, at);
+    if (matchEnd === at) continue;
+    const end = kind === 'number' ? endOf(NAME_REST, sql, matchEnd) : matchEnd;
+    const text = sql.slice(at, end);
+    const isIllegal = end > matchEnd || isMalformed(kind, text);
+    return { kind: isIllegal ? 'illegal' : kind, text, at, end };
   }
-  tokens.push({ kind: 'end', text: '', at, end: at });
+  return { kind: 'end', text: '', at, end: at };
+}
+
+/** Returns all tokens of `sql`, without the one of kind `end`. */
+export function tokensOf(sql: string): readonly Token[] {
+  const tokens: Token[] = [];
+  for (let token = tokenAt(sql, 0); token.kind !== 'end'; token = tokenAt(sql, token.end)) tokens.push(token);
   return tokens;
+}
+
+/** Returns the offset after the quote that closes text which is open at `from`, or -1 if there is none. */
+export function quoteEnd(sql: string, from: number, closing: string): number {
+  let at = sql.indexOf(closing, from);
+  // A doubled quote is one character of the text. Brackets have no such escape.
+  while (at >= 0 && closing !== ']' && sql[at + 1] === closing) at = sql.indexOf(closing, at + 2);
+  return at < 0 ? -1 : at + 1;
+}
+
+/** Returns the text that would close a comment which is open at the end of `blank`, a text without tokens. */
+export function commentCloser(blank: string): '\n' | '*/' | null {
+  let last = '';
+  for (let at = 0, end = endOf(BLANK, blank, 0); end > at; at = end, end = endOf(BLANK, blank, at))
+    last = blank.slice(at, end);
+  if (last.startsWith('--')) return '\n';
+  return last.startsWith('/*') && !last.slice(2).endsWith('*/') ? '*/' : null;
 }
 
 /**
@@ -52,15 +103,23 @@ export function tokensOf(sql: string, isFirstOnly = false): readonly Token[] {
  * an unterminated comment is closed first.
  */
 export function withSemicolon(sql: string): string {
-  const afterLastToken = sql.slice(tokensOf(sql).at(-2)?.end ?? 0);
-  const comment = afterLastToken.match(/--[^\n]*\n?|\/\*[\s\S]*?(?:\*\/|$)/g)?.at(-1) ?? '';
-  if (comment.startsWith('--') && !comment.endsWith('\n')) return `${sql}\n;`;
-  if (comment.startsWith('/*') && !comment.slice(2).endsWith('*/')) return `${sql}*/;`;
-  return `${sql};`;
+  return `${sql}${commentCloser(sql.slice(tokensOf(sql).at(-1)?.end ?? 0)) ?? ''};`;
 }
 
-function unquote(text: string): string {
-  const quote = text[0]!;
-  const inside = text.slice(1, -1);
-  return quote === '[' ? inside : inside.replaceAll(quote + quote, quote);
+function isMalformed(kind: TokenKind, text: string): boolean {
+  if (kind === 'blob') return text.length % 2 === 0 || !/^.'[\da-fA-F]*'$/.test(text);
+  return kind === 'parameter' && text.includes('(') && !text.endsWith(')');
+}
+
+function quotedAt(sql: string, at: number, closing: string): Token {
+  const end = quoteEnd(sql, at + 1, closing);
+  if (end < 0) return { kind: 'illegal', text: sql.slice(at), at, end: sql.length };
+  const text = sql.slice(at + 1, end - 1).replaceAll(closing + closing, closing);
+  return { kind: closing === "'" ? 'string' : 'quoted', text, at, end };
+}
+
+/** Returns the offset at which a match that starts at `at` ends, or `at` if there is no match. */
+function endOf(pattern: RegExp, sql: string, at: number): number {
+  pattern.lastIndex = at;
+  return pattern.test(sql) ? pattern.lastIndex : at;
 }

@@ -1,8 +1,11 @@
 /**
- * Recognizes the statements that begin or end a transaction or a savepoint. It follows SQLite's grammar and
- * tokenizer, because a statement that SQLite rejects leaves the transaction as it is.
+ * Recognizes the statements that begin or end a transaction or a savepoint. It follows SQLite's grammar,
+ * because a statement that SQLite rejects leaves the transaction as it is.
  */
 import { foldName } from './names.ts';
+import { isName } from './syntax.ts';
+import { type Token, tokenAt } from './tokens.ts';
+import { firstToken } from './words.ts';
 
 export type TransactionEffect =
   | 'begin'
@@ -25,18 +28,15 @@ export interface TransactionStatement {
 }
 
 const OTHER: TransactionStatement = { effect: 'other', name: null, mode: null, isAlone: false };
-const VERBS = /begin|commit|end|rollback|savepoint|release/iy;
+const VERB = /^(?:begin|commit|end|rollback|savepoint|release)$/i;
 const MODES = ['deferred', 'immediate', 'exclusive', 'concurrent'];
-const BLANK = /[ \t\n\f\r][ \t-\r]*|\ufeff|--[^\n]*|\/\*[\s\S]*?(?:\*\/|$)/y;
-const WORD = /[A-Za-z_\u0080-\uffff][\w$\u0080-\uffff]*/y;
-const QUOTED = /(?:'[^']*')+|(?:"[^"]*")+|(?:`[^`]*`)+|\[[^\]]*\]/y;
 const ENDING_WORD = /\b(?:COMMIT|END|RELEASE|ROLLBACK)\b/i;
 
 /** Classifies the first statement of `sql`. */
 export function transactionStatementOf(sql: string): TransactionStatement {
-  const reader = new Reader(sql);
-  reader.skipSemicolons();
-  if (reader.peek(VERBS) === null) return OTHER;
+  const first = firstToken(sql);
+  if (!VERB.test(first.text)) return OTHER;
+  const reader = new Reader(sql, first);
   const statement = readStatement(reader);
   if (statement === null || !(reader.skipSemicolons() || reader.isAtEnd)) return OTHER;
   return { name: null, mode: null, ...statement, isAlone: reader.isAtEnd };
@@ -95,49 +95,40 @@ function readStatement(
 /** Reads tokens on demand, so that the length of the text does not matter. */
 class Reader {
   readonly #sql: string;
-  #at = 0;
+  #next: Token;
 
-  constructor(sql: string) {
+  constructor(sql: string, first: Token) {
     this.#sql = sql;
-    this.#advance(0);
+    this.#next = first;
   }
 
   /** SQLite stops at a NUL. */
   get isAtEnd(): boolean {
-    return (this.#sql[this.#at] ?? '\0') === '\0';
-  }
-
-  peek(pattern: RegExp): string | null {
-    pattern.lastIndex = this.#at;
-    return pattern.exec(this.#sql)?.[0] ?? null;
+    return (this.#sql[this.#next.at] ?? '\0') === '\0';
   }
 
   /** Returns true if there was a semicolon. */
   skipSemicolons(): boolean {
-    const start = this.#at;
-    while (this.#sql[this.#at] === ';') this.#advance(1);
-    return this.#at > start;
+    if (this.#next.kind !== 'semicolon') return false;
+    this.#next = firstToken(this.#sql, this.#next.end);
+    return true;
   }
 
   take(keyword: string): boolean {
-    const word = this.peek(WORD);
-    if (word?.length !== keyword.length || foldName(word) !== keyword) return false;
-    this.#advance(word.length);
+    if (!this.#isAt(keyword)) return false;
+    this.#next = tokenAt(this.#sql, this.#next.end);
     return true;
   }
 
   name(): string | null {
-    const word = this.peek(WORD);
-    const text = word ?? this.peek(QUOTED);
-    if (text === null || foldName(text) === 'to') return null;
-    this.#advance(text.length);
-    const quote = text.charAt(0);
-    const inside = text.slice(1, -1);
-    return foldName(word ?? (quote === '[' ? inside : inside.replaceAll(quote + quote, quote)));
+    const token = this.#next;
+    if (!isName(token) || this.#isAt('to')) return null;
+    this.#next = tokenAt(this.#sql, token.end);
+    return foldName(token.text);
   }
 
-  #advance(length: number): void {
-    this.#at += length;
-    for (let blank = this.peek(BLANK); blank !== null; blank = this.peek(BLANK)) this.#at += blank.length;
+  #isAt(keyword: string): boolean {
+    const { kind, text } = this.#next;
+    return kind === 'word' && text.length === keyword.length && foldName(text) === keyword;
   }
 }

@@ -1,32 +1,52 @@
-/** Minimal inspection of SQL text before SQLite parses it. */
+/** Reads the beginning of a statement, at a cost that does not depend on the rest of the text. */
+import { keywordOf, nestingOf } from './syntax.ts';
+import { type Token, tokenAt } from './tokens.ts';
 
-const SPACE_OR_COMMENT = /(?:[\s;]+|--[^\n]*(?:\n|$)|\/\*[\s\S]*?(?:\*\/|$))*/y;
-const WORD = /[A-Za-z]+/y;
+const VERBS_AFTER_WITH: ReadonlySet<string> = new Set([
+  'SELECT',
+  'VALUES',
+  'INSERT',
+  'REPLACE',
+  'UPDATE',
+  'DELETE',
+]);
 
-/** Returns up to `count` leading words of a statement in upper case, stopping at any other token. */
+/** Returns the first token at or after the offset `from` that is not a semicolon. */
+export function firstToken(sql: string, from = 0): Token {
+  let token = tokenAt(sql, from);
+  while (token.kind === 'semicolon') token = tokenAt(sql, token.end);
+  return token;
+}
+
+/** Returns up to `count` leading words of a statement in upper case, stopping at one that cannot be a keyword. */
 export function firstWords(sql: string, count: number): readonly string[] {
   const words: string[] = [];
-  let at = 0;
-  while (words.length < count && !(words.length > 0 && /^\s*;/.test(sql.slice(at, at + 16)))) {
-    SPACE_OR_COMMENT.lastIndex = at;
-    SPACE_OR_COMMENT.exec(sql);
-    WORD.lastIndex = SPACE_OR_COMMENT.lastIndex;
-    const word = WORD.exec(sql);
-    if (word === null) break;
-    words.push(word[0].toUpperCase());
-    at = WORD.lastIndex;
+  for (let token = firstToken(sql); token.kind === 'word'; token = tokenAt(sql, token.end)) {
+    const word = keywordOf(token);
+    if (word === '' || words.push(word) === count) break;
   }
   return words;
 }
 
-/** Returns true if `sql` has only whitespace, comments and semicolons. */
+/** Returns the keyword that says what a statement does: `WITH old AS (…) DELETE …` is a DELETE. */
+export function verbOf(sql: string): string {
+  let token = firstToken(sql);
+  if (keywordOf(token) !== 'WITH') return token.kind === 'word' ? keywordOf(token) : '';
+  for (let depth = 0; token.kind !== 'end' && token.kind !== 'semicolon'; ) {
+    const nesting = nestingOf(token);
+    depth += nesting;
+    token = tokenAt(sql, token.end);
+    if (nesting < 0 && depth === 0 && VERBS_AFTER_WITH.has(keywordOf(token))) return keywordOf(token);
+  }
+  return 'WITH';
+}
+
+/** Returns true if `sql` has only whitespace, comments and semicolons. Any Unicode space may end it. */
 export function isBlank(sql: string): boolean {
-  return skipBlank(sql) === sql.length;
+  return sql.slice(skipBlank(sql)).trim() === '';
 }
 
 /** Returns the length of the whitespace, comments and semicolons that `sql` starts with. */
 export function skipBlank(sql: string): number {
-  SPACE_OR_COMMENT.lastIndex = 0;
-  SPACE_OR_COMMENT.exec(sql);
-  return SPACE_OR_COMMENT.lastIndex;
+  return firstToken(sql).at;
 }

@@ -7,8 +7,8 @@ import type {
   StatementDescription,
   Step,
 } from '../../engine/api.ts';
-import { firstWords } from '../../engine/sql/words.ts';
-import { tokensOf } from '../../engine/sql/tokens.ts';
+import { statementsIn } from '../../engine/sql/script.ts';
+import { firstWords, verbOf } from '../../engine/sql/words.ts';
 import { reportError } from '../../session/errors.ts';
 import type { ResolveVolume } from '../../session/volume-sessions.ts';
 import type { Act, AuditLog } from './audit-log.ts';
@@ -17,7 +17,6 @@ import type { Act, AuditLog } from './audit-log.ts';
 const WITH_OBJECT = new Set(['CREATE', 'DROP', 'ALTER', 'SHOW']);
 /** These keywords are skipped before the type of object. */
 const MODIFIERS = new Set(['TEMP', 'TEMPORARY', 'UNIQUE', 'VIRTUAL']);
-const BEHIND_WITH = /^(?:SELECT|VALUES|INSERT|REPLACE|UPDATE|DELETE)$/i;
 /** Longer scripts are not split into statements. */
 const MAX_SCRIPT_LENGTH = 256 * 1024;
 const MAX_TEXT_LENGTH = 4_096;
@@ -128,37 +127,16 @@ class AuditedConnection implements EngineConnection {
 /** Returns the kind of statement, such as `CREATE TABLE` or `INSERT`, without names or values. */
 function actOf(sql: string): string {
   const [first = '?', ...more] = firstWords(sql, 4);
-  if (first === 'WITH') return actBehindWith(sql);
+  if (first === 'WITH') return verbOf(sql.slice(0, MAX_SCRIPT_LENGTH));
   if (!WITH_OBJECT.has(first)) return first;
   const object = more.find((word) => !MODIFIERS.has(word));
   return object === undefined ? first : `${first} ${object}`;
-}
-
-/** `WITH old AS (…) DELETE …` is a DELETE. */
-function actBehindWith(sql: string): string {
-  let depth = 0;
-  let isBehindBracket = false;
-  for (const { kind, text } of tokensOf(sql.slice(0, MAX_SCRIPT_LENGTH))) {
-    if (isBehindBracket && kind === 'word' && BEHIND_WITH.test(text)) return text.toUpperCase();
-    const step = kind !== 'other' ? 0 : text === '(' ? 1 : text === ')' ? -1 : 0;
-    depth += step;
-    isBehindBracket = step < 0 && depth === 0;
-  }
-  return 'WITH';
 }
 
 /** Lists the distinct kinds of statement in a script. */
 function scriptActs(sql: string): string {
   if (sql.length > MAX_SCRIPT_LENGTH) return 'a script';
   const acts = new Set<string>();
-  let from = 0;
-  for (const token of tokensOf(sql)) {
-    if (token.kind !== 'semicolon' && token.kind !== 'end') continue;
-    const statement = sql.slice(from, token.at);
-    if (firstWords(statement, 1).length > 0) acts.add(actOf(statement));
-    from = token.end;
-  }
-  // END closes a trigger's body and is not a statement of its own.
-  acts.delete('END');
+  for (const statement of statementsIn(sql)) acts.add(actOf(statement.sql));
   return [...acts].join(', ') || '?';
 }

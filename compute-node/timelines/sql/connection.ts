@@ -22,6 +22,7 @@ import type {
   StatementDescription,
   Step,
 } from '../../engine/api.ts';
+import { verbOf } from '../../engine/sql/words.ts';
 import { holds, type StepOutcome } from '../../engine/worker/conditions.ts';
 import { SqlFailure } from '../../engine/api.ts';
 import { outcomeUnknown } from '../../engine/outcome.ts';
@@ -37,8 +38,8 @@ interface ResultTable {
   readonly rows: readonly (readonly SqlValue[])[];
 }
 
-/** Statements that match this pattern commit nothing by themselves. */
-const READING = /^\s*(?:select|values|explain|show)\b/i;
+/** Statements with these verbs commit nothing by themselves. */
+const READING: ReadonlySet<string> = new Set(['SELECT', 'VALUES', 'EXPLAIN', 'SHOW']);
 
 export class TimelineConnection implements EngineConnection {
   readonly #connect: () => Promise<EngineConnection>;
@@ -139,7 +140,7 @@ export class TimelineConnection implements EngineConnection {
       return await this.#runPieces(steps, outcomes, options);
     } catch (error) {
       const hasWritten = outcomes.some(
-        (outcome, i) => outcome === 'ok' && !READING.test(steps[i]!.statement.sql),
+        (outcome, i) => outcome === 'ok' && !READING.has(verbOf(steps[i]!.statement.sql)),
       );
       throw hasWritten ? outcomeUnknown(error) : error;
     }

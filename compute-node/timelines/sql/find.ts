@@ -1,23 +1,15 @@
 /**
  * Detects timeline statements. This runs for every statement that a client sends, so it examines only the
- * first letters where it can.
+ * first words.
  */
+import { statementsIn } from '../../engine/sql/script.ts';
 import { firstWords } from '../../engine/sql/words.ts';
 import type { TimelineStatement } from './statement.ts';
 
-const MAY_BEGIN = /\s*(?:create|alter|drop|backtrack|show|--|\/\*|;)/iy;
 /** A script without any of these words has no timeline statement, so most scripts need no splitting. */
 const SECOND_WORD = /\b(?:clone|snapshots?|volumes?|backtrack)\b/i;
-/**
- * A doubled quote is matched as the end of one string and the start of another. That is harmless, because
- * quoted text is only skipped.
- */
-const QUOTED_OR_COMMENT_OR_END =
-  /'[^']*(?:'|$)|"[^"]*(?:"|$)|`[^`]*(?:`|$)|\[[^\]]*(?:\]|$)|--[^\n]*|\/\*[\s\S]*?(?:\*\/|$)|;/g;
 
 export function timelineStatementKind(sql: string): TimelineStatement['kind'] | null {
-  MAY_BEGIN.lastIndex = 0;
-  if (!MAY_BEGIN.test(sql)) return null;
   const [first, second] = firstWords(sql, 2);
   switch (first) {
     case 'ALTER':
@@ -44,8 +36,7 @@ export interface ScriptPart {
 
 /**
  * Splits a script before and after each timeline statement, keeping the SQL in between together. Returns null
- * if there is none. Semicolons in a trigger body are harmless, because no statement that is allowed there
- * looks like a timeline statement.
+ * if there is none.
  */
 export function splitScript(script: string): readonly ScriptPart[] | null {
   if (!SECOND_WORD.test(script)) return null;
@@ -58,24 +49,13 @@ export function splitScript(script: string): readonly ScriptPart[] | null {
     if (text.trim() !== '') parts.push({ kind, text, offset });
     offset += Buffer.byteLength(text);
   };
-  for (const [from, to] of pieces(script)) {
-    if (timelineStatementKind(script.slice(from, to)) === null) continue;
-    add('sql', sqlFrom, from);
-    add('timeline', from, to);
-    sqlFrom = to;
+  for (const { sql, at, end } of statementsIn(script)) {
+    if (timelineStatementKind(sql) === null) continue;
+    add('sql', sqlFrom, at);
+    add('timeline', at, end);
+    sqlFrom = end;
   }
   if (parts.length === 0) return null;
   add('sql', sqlFrom, script.length);
   return parts;
-}
-
-/** Yields the ranges between semicolons, ignoring those in quotes and comments. */
-function* pieces(script: string): Generator<readonly [number, number]> {
-  let from = 0;
-  for (const match of script.matchAll(QUOTED_OR_COMMENT_OR_END)) {
-    if (match[0] !== ';') continue;
-    yield [from, match.index + 1];
-    from = match.index + 1;
-  }
-  if (from < script.length) yield [from, script.length];
 }

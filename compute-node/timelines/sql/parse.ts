@@ -4,13 +4,17 @@
  */
 import { assertNever } from '../../../src/base/assert.ts';
 import type { Statement } from '../../engine/api.ts';
-import { type Token, tokensOf } from '../../engine/sql/tokens.ts';
+import { isName, keywordOf } from '../../engine/sql/syntax.ts';
+import { type Token, tokenAt } from '../../engine/sql/tokens.ts';
+import { firstToken } from '../../engine/sql/words.ts';
 import { timelineStatementKind } from './find.ts';
 import { STATEMENT_FORMS, type TimelineStatement } from './statement.ts';
 import { sqlFailure, syntaxError } from './errors.ts';
 
 /** No timeline statement needs to be longer, because names and points in time are short. */
 const MAX_STATEMENT_CHARS = 4_096;
+/** Unlike a name in SQL, that of a volume or a snapshot may have hyphens and begin with a digit: `2-my-dev`. */
+const BARE_NAME = /[\p{L}\p{N}_]+(?:-[\p{L}\p{N}_]+)*/uy;
 
 /** Returns the value of a parameter. */
 type Bind = (parameter: string) => string;
@@ -49,16 +53,15 @@ class Parser {
   readonly #sql: string;
   readonly #form: string;
   readonly #bind: Bind;
-  readonly #tokens: readonly Token[];
-  #next = 0;
+  /** The offset at which the next token is read. */
+  #offset: number;
 
   constructor(sql: string, kind: TimelineStatement['kind'], bind: Bind) {
     this.#sql = sql;
     this.#form = STATEMENT_FORMS[kind];
     this.#bind = bind;
-    this.#tokens = tokensOf(sql);
-    while (this.#peek().kind === 'semicolon') this.#next++;
-    // find.ts matches only leading letters, so `SHOW volumes_of_mine` gets here and must be rejected.
+    this.#offset = firstToken(sql).at;
+    // `DROP VOLUME-x` gets here, and must be rejected.
     for (const word of kind.toUpperCase().split('-')) if (!this.#word(word)) throw this.#expected(word);
   }
 
@@ -80,8 +83,7 @@ class Parser {
         const isForeignKeys = this.#word('FOREIGN_KEYS');
         if (!isForeignKeys && !this.#word('CONCURRENT_TRANSACTIONS'))
           throw this.#expected('foreign_keys or concurrent_transactions');
-        if (this.#peek().text !== '=') throw this.#expected('=');
-        this.#next++;
+        if (!this.#word('=')) throw this.#expected('=');
         const isOn = this.#switch();
         return isForeignKeys
           ? { kind, volume, foreignKeys: isOn }
@@ -106,7 +108,7 @@ class Parser {
   }
 
   end(): void {
-    while (this.#peek().kind === 'semicolon') this.#next++;
+    this.#offset = firstToken(this.#sql, this.#offset).at;
     if (this.#peek().kind !== 'end') throw this.#expected('the end of the statement');
   }
 
@@ -120,10 +122,10 @@ class Parser {
 
   #name(what: string): string {
     const token = this.#peek();
-    if (token.kind !== 'word' && token.kind !== 'quoted' && token.kind !== 'parameter') {
+    if (token.kind !== 'parameter' && !isName(token)) {
       throw this.#expected(what);
     }
-    this.#next++;
+    this.#offset = token.end;
     if (this.#peek().text.startsWith('@')) {
       throw this.#expected("AT 'when' instead of @");
     }
@@ -132,10 +134,10 @@ class Parser {
 
   #pointInTime(): string {
     const token = this.#peek();
-    if (token.kind !== 'word' && token.kind !== 'quoted' && token.kind !== 'parameter') {
+    if (token.kind !== 'parameter' && !isName(token)) {
       throw this.#expected("a quoted point in time, like '-15m', '2026-11-21T10:00:00Z' or 'lsn:123456',");
     }
-    this.#next++;
+    this.#offset = token.end;
     return token.kind === 'parameter' ? this.#bind(token.text) : token.text;
   }
 
@@ -143,24 +145,26 @@ class Parser {
     const token = this.#peek();
     const word = (token.kind === 'parameter' ? this.#bind(token.text) : token.text).toUpperCase();
     if (word !== 'ON' && word !== 'OFF') throw this.#expected('ON or OFF');
-    this.#next++;
+    this.#offset = token.end;
     return word === 'ON';
   }
 
   /** Consumes the keyword and returns true if it is the next token. */
   #word(word: string): boolean {
     if (!this.#isWord(word)) return false;
-    this.#next++;
+    this.#offset = this.#peek().end;
     return true;
   }
 
   #isWord(word: string): boolean {
-    const token = this.#peek();
-    return token.kind === 'word' && token.text.toUpperCase() === word;
+    return keywordOf(this.#peek()) === word;
   }
 
   #peek(): Token {
-    return this.#tokens[Math.min(this.#next, this.#tokens.length - 1)]!;
+    const token = tokenAt(this.#sql, this.#offset);
+    BARE_NAME.lastIndex = token.at;
+    const text = BARE_NAME.exec(this.#sql)?.[0];
+    return text === undefined ? token : { kind: 'word', text, at: token.at, end: token.at + text.length };
   }
 
   #expected(what: string): Error {

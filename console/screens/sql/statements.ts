@@ -1,5 +1,5 @@
 /** Finds the boundaries of the statements in a text, and the statement at the cursor. */
-import { SqlSplitter } from '../../../cli/shell/splitter.ts';
+import { SqlSplitter, UNICODE_SPACES } from '../../../cli/shell/splitter.ts';
 import { isOpenAfter } from '../../../compute-node/engine/sql/transaction-statement.ts';
 
 export interface Piece {
@@ -7,9 +7,6 @@ export interface Piece {
   readonly from: number;
   readonly to: number;
 }
-
-/** The splitter replaces these whitespace characters with plain spaces. */
-const UNICODE_SPACES = /[\u00a0\u2007\u202f\u3000\ufeff]/g;
 
 export function statementsIn(text: string): readonly Piece[] {
   const splitter = new SqlSplitter();
@@ -19,7 +16,7 @@ export function statementsIn(text: string): readonly Piece[] {
   const plain = text.replace(UNICODE_SPACES, ' ');
   let at = 0;
   return sqls.map((sql) => {
-    const from = Math.max(at, plain.indexOf(sql, at));
+    const from = Math.max(at, plain.indexOf(sql.replace(UNICODE_SPACES, ' '), at));
     at = from + sql.length;
     return { sql, from, to: at };
   });

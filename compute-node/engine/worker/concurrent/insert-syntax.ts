@@ -4,9 +4,10 @@
  * The rewritten statement has the same parameters in the same order.
  */
 import { foldName, quoted } from '../../sql/names.ts';
+import { keywordOf, listAt } from '../../sql/syntax.ts';
 import { type Token, tokensOf } from '../../sql/tokens.ts';
 import { ROWID_FUNCTION } from './statement-inputs.ts';
-import { assignsTo, isKeyword, type TableKey } from './table-key.ts';
+import { assignsTo, type TableKey } from './table-key.ts';
 
 /** The tokens of one expression. */
 type Expression = readonly Token[];
@@ -39,35 +40,35 @@ interface Edit {
 /** Returns null for any other statement, and for a table outside the main database. */
 export function parseInsert(sql: string): Insert | null {
   const tokens = tokensOf(sql).filter(({ kind }) => kind !== 'semicolon');
-  if (!isKeyword(tokens[0], 'insert') && !isKeyword(tokens[0], 'replace')) return null;
-  let at = isKeyword(tokens[1], 'or') ? 4 : 2;
-  if (isSymbol(tokens[at + 1], '.')) {
+  if (keywordOf(tokens[0]) !== 'INSERT' && keywordOf(tokens[0]) !== 'REPLACE') return null;
+  let at = keywordOf(tokens[1]) === 'OR' ? 4 : 2;
+  if (keywordOf(tokens[at + 1]) === '.') {
     if (foldName(tokens[at]?.text ?? '') !== 'main') return null;
     at += 2;
   }
   const table = tokens[at]?.text ?? '';
-  at += isKeyword(tokens[at + 1], 'as') ? 3 : 1;
+  at += keywordOf(tokens[at + 1]) === 'AS' ? 3 : 1;
 
   let columns: string[] | null = null;
-  if (isSymbol(tokens[at], '(')) {
-    const list = parseList(tokens, at);
+  if (keywordOf(tokens[at]) === '(') {
+    const list = listAt(tokens, at);
     if (list.items.some((name) => name.length !== 1)) return null;
     columns = list.items.map(([name]) => foldName(name?.text ?? ''));
     at = list.next;
   }
   const source = at;
-  if (isKeyword(tokens[at], 'default')) return { sql, tokens, table, columns, source, rows: null };
-  if (!isKeyword(tokens[at], 'values')) return null;
+  if (keywordOf(tokens[at]) === 'DEFAULT') return { sql, tokens, table, columns, source, rows: null };
+  if (keywordOf(tokens[at]) !== 'VALUES') return null;
 
-  const rows: Expression[][] = [];
+  const rows: (readonly Expression[])[] = [];
   do {
-    const list = parseList(tokens, at + 1);
+    const list = listAt(tokens, at + 1);
     rows.push(list.items);
     at = list.next;
-  } while (isSymbol(tokens[at], ','));
+  } while (keywordOf(tokens[at]) === ',');
   // Anything else makes the VALUES part of a compound SELECT.
   const isComplete =
-    tokens[at]?.kind === 'end' || isKeyword(tokens[at], 'on') || isKeyword(tokens[at], 'returning');
+    at >= tokens.length || keywordOf(tokens[at]) === 'ON' || keywordOf(tokens[at]) === 'RETURNING';
   return isComplete ? { sql, tokens, table, columns, source, rows } : null;
 }
 
@@ -104,7 +105,7 @@ export function rewriteInsert(insert: Insert, key: TableKey, parameterCount: num
     if (value === undefined || more !== undefined) return null;
     const parameter = parameters.get(value);
     if (parameter !== undefined) keyParameters.push(parameter);
-    else if (!isKeyword(value, 'null')) return null;
+    else if (keywordOf(value) !== 'NULL') return null;
     edits.push({ at: value.at, end: value.end, text: `coalesce(${value.text}, ${rowidOf(i)})` });
   }
   return { sql: edited(sql, edits), rowCount: rows.length, keyParameters };
@@ -112,22 +113,6 @@ export function rewriteInsert(insert: Insert, key: TableKey, parameterCount: num
 
 function rowidOf(row: number): string {
   return `${ROWID_FUNCTION}() + ${row}`;
-}
-
-/** Splits the parenthesized list that opens at token `open`. `next` is the index of the token after it. */
-function parseList(tokens: readonly Token[], open: number): { items: Expression[]; next: number } {
-  const items: Expression[] = [];
-  let depth = 0;
-  let from = open + 1;
-  for (let at = open; at < tokens.length; at += 1) {
-    if (isSymbol(tokens[at], '(')) depth += 1;
-    else if (isSymbol(tokens[at], ')')) depth -= 1;
-    if (depth > 1 || (depth === 1 && !isSymbol(tokens[at], ','))) continue;
-    items.push(tokens.slice(from, at));
-    from = at + 1;
-    if (depth < 1) break;
-  }
-  return { items, next: from };
 }
 
 /** Numbers the parameters as SQLite does, but from 0. Returns null if SQLite found other parameters. */
@@ -144,10 +129,6 @@ function numberParameters(tokens: readonly Token[], expectedCount: number): Map<
     count = Math.max(count, index + 1);
   }
   return count === expectedCount ? indexes : null;
-}
-
-function isSymbol(token: Token | undefined, symbol: string): boolean {
-  return token?.kind === 'other' && token.text === symbol;
 }
 
 function insertion(at: number, text: string): Edit {

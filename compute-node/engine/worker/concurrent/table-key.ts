@@ -1,6 +1,8 @@
 /** Reads from the schema how a table's rowid is named and assigned, and whether rowids can be reserved. */
 import { foldName } from '../../sql/names.ts';
+import { hasKeyword, keywordOf } from '../../sql/syntax.ts';
 import { type Token, tokensOf } from '../../sql/tokens.ts';
+import { triggerOf } from '../../sql/trigger-definition.ts';
 import type { SqlHandle } from '../handle/sql-handle.ts';
 
 const ROWID_NAMES = ['rowid', '_rowid_', 'oid'];
@@ -48,7 +50,7 @@ export function readTableKey(handle: SqlHandle, name: string): TableKey | null {
     name: keyName,
     names: [...aliases.map(foldName), ...unshadowed],
     columns: columns.filter(({ isGenerated }) => !isGenerated).map((column) => column.name),
-    isAutoincrement: tokensOf(String(sql)).some((token) => isKeyword(token, 'autoincrement')),
+    isAutoincrement: hasKeyword(String(sql), 'AUTOINCREMENT'),
   };
   const generated = columns.filter(({ isGenerated }) => isGenerated).map((column) => foldName(column.name));
   const isVisible = isReadBeforeInsert(handle, table, [...key.names, ...generated]);
@@ -62,16 +64,11 @@ function isReadBeforeInsert(handle: SqlHandle, table: string, columns: readonly 
     [table],
   );
   return triggers.some(([sql]) => {
-    // SQLite stores the text as CREATE TRIGGER, the name and the rest. BEFORE is the default.
-    const tokens = tokensOf(String(sql)).slice(3);
-    const event = tokens.findIndex((token) => isKeyword(token, 'on')) - 1;
-    if (!isKeyword(tokens[event], 'insert') || isKeyword(tokens[event - 1], 'after')) return false;
-    const names = tokens.map(({ text }) => foldName(text));
-    // The tokenizer reads `id-1` as one word.
-    const isColumn = (name = ''): boolean =>
-      columns.includes(name) || columns.includes(name.split('-')[0] ?? '');
+    const { event, timing } = triggerOf(String(sql));
+    if (event !== 'INSERT' || timing === 'AFTER') return false;
+    const names = tokensOf(String(sql)).map(({ text }) => foldName(text));
     return names.some(
-      (name, i) => name.split('-').at(-1) === 'new' && names[i + 1] === '.' && isColumn(names[i + 2]),
+      (name, i) => name === 'new' && names[i + 1] === '.' && columns.includes(names[i + 2] ?? ''),
     );
   });
 }
@@ -89,8 +86,8 @@ function canTriggerTakeRowid(handle: SqlHandle, key: TableKey): boolean {
       for (const [i, name] of names.entries()) {
         reached.add(name);
         if (name !== own) continue;
-        if (isKeyword(tokens[i - 1], 'into')) return true;
-        if (isKeyword(tokens[i + 1], 'set') && assignsTo(tokens.slice(i), key.names)) return true;
+        if (keywordOf(tokens[i - 1]) === 'INTO') return true;
+        if (keywordOf(tokens[i + 1]) === 'SET' && assignsTo(tokens.slice(i), key.names)) return true;
       }
     }
   }
@@ -99,15 +96,10 @@ function canTriggerTakeRowid(handle: SqlHandle, key: TableKey): boolean {
 
 /** Returns true if the tokens may contain a SET clause that assigns to one of `columns`. */
 export function assignsTo(tokens: readonly Token[], columns: readonly string[]): boolean {
-  const set = tokens.findIndex((token) => isKeyword(token, 'set'));
+  const set = tokens.findIndex((token) => keywordOf(token) === 'SET');
   if (set < 0) return false;
   return tokens.some((token, i) => {
     if (i <= set || !columns.includes(foldName(token.text))) return false;
     return i === set + 1 || tokens[i - 1]?.text === ',' || tokens[i - 1]?.text === '(';
   });
-}
-
-/** `keyword` is in lower case. */
-export function isKeyword(token: Token | undefined, keyword: string): boolean {
-  return token?.kind === 'word' && token.text.length === keyword.length && foldName(token.text) === keyword;
 }

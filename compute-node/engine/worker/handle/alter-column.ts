@@ -8,7 +8,8 @@
  */
 import { SqlFailure } from '../../api.ts';
 import { isSameName, quoted } from '../../sql/names.ts';
-import { type ColumnChange, replaceColumn } from './column-change.ts';
+import { replaceColumn, verifyColumnNames } from '../../sql/table-definition.ts';
+import type { ColumnChange } from './column-change.ts';
 import { ColumnRows } from './column-rows.ts';
 import { setSchemaWritable } from './open-connection.ts';
 import { inSavepoint, type SchemaEditor } from './schema-editor.ts';
@@ -41,6 +42,11 @@ export function alterColumn(lib: SqliteLibrary, editor: SchemaEditor, change: Co
       `UPDATE cannot also rename column: "${change.column}" to "${change.declared}". Use ALTER TABLE RENAME instead`,
     );
   }
+  verifyColumnNames(
+    entry.name,
+    entry.sql,
+    columns.map(([name]) => String(name)),
+  );
   const sql = replaceColumn(entry.sql, index, change.declaration);
   const { before, after } = tryOut(lib, entry, sql, index, change);
   const rows = new ColumnRows((query, args) => editor.queryRows(query, args), {

@@ -9,8 +9,8 @@
  * 3. NULLs are found by typeof(): SQLite answers `IS NULL` from a NOT NULL declaration, without reading rows.
  */
 import { SqlFailure, type SqlValue } from '../../api.ts';
-import { isSameName, quoted } from '../../sql/names.ts';
-import { checksOf } from './column-change.ts';
+import { foldName, isSameName, quoted } from '../../sql/names.ts';
+import { checksOf } from '../../sql/table-definition.ts';
 import { failure } from '../sqlite/sql-errors.ts';
 import type { Affinity, TableLayout } from '../sqlite/table-layout.ts';
 
@@ -80,10 +80,10 @@ export class ColumnRows {
   /** Verifies the column's own CHECK constraints, and those of the table that the change may affect. */
   verifyChecks(): void {
     const { table, column, sql, declaration, after } = this.#altered;
-    const affected = new Set([column, ...after.generatedColumns].map((name) => name.toLowerCase()));
+    const affected = new Set([column, ...after.generatedColumns].map(foldName));
     const checks = [
       ...checksOf(declaration),
-      ...checksOf(sql).filter(({ names }) => names.some((name) => affected.has(name))),
+      ...checksOf(sql).filter(({ names }) => names.some((name) => affected.has(foldName(name)))),
     ];
     for (const expression of new Set(checks.map((check) => check.expression))) {
       const row = this.#findRow(table, `WHERE NOT (${expression})`);

@@ -8,7 +8,7 @@
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { formatBytes } from '../../../../src/base/format-bytes.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
-import { firstWords } from '../../sql/words.ts';
+import { verbOf } from '../../sql/words.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
 
 const DELETION_FACTOR = 2;
@@ -29,7 +29,7 @@ export class SizeLimit {
     if (this.#maxBytes() === null) this.#writes = 'anything';
     else if (!isWriting) this.#writes = 'nothing';
     if (this.#writes === 'anything' || !statement.mayWrite || statement.kind === 'begin') return;
-    const [verb] = firstWords(statement.sql, 1);
+    const verb = verbOf(statement.sql);
     this.#writes = verb === 'DELETE' || verb === 'DROP' ? 'deletions' : 'anything';
   }
 

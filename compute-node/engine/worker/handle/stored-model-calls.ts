@@ -3,10 +3,11 @@
  * statement that uses it.
  */
 import { mentionsModel } from '../../model-calls.ts';
+import { keywordOf } from '../../sql/syntax.ts';
 import { type Token, tokensOf } from '../../sql/tokens.ts';
 import { failure } from '../sqlite/sql-errors.ts';
 
-const FUNCTION = /(?:^|-)(model_(?:embed|complete))$/i;
+const FUNCTION = /^model_(?:embed|complete)$/i;
 /** After these tokens, a name with a parenthesis is a table with its columns. */
 const BEFORE_TABLE = /^(?:TABLE|VIEW|EXISTS|INTO|REFERENCES|WITH|RECURSIVE|\.)$/i;
 
@@ -14,11 +15,14 @@ const BEFORE_TABLE = /^(?:TABLE|VIEW|EXISTS|INTO|REFERENCES|WITH|RECURSIVE|\.)$/
 export function refuseStoredModelCall(sql: string): void {
   if (!mentionsModel(sql)) return;
   const tokens = tokensOf(sql).filter(({ kind }) => kind !== 'semicolon');
-  const kind = tokens[1]?.text.toLowerCase() ?? '';
+  const kind = keywordOf(tokens[1]).toLowerCase();
   if (!['trigger', 'view', 'table'].includes(kind) || (kind === 'table' && isFromQuery(tokens))) return;
-  for (const [at, { text }] of tokens.entries()) {
-    const name = FUNCTION.exec(text)?.[1];
-    if (name === undefined || tokens[at + 1]?.text !== '(' || BEFORE_TABLE.test(tokens[at - 1]?.text ?? ''))
+  for (const [at, { text: name }] of tokens.entries()) {
+    if (
+      !FUNCTION.test(name) ||
+      keywordOf(tokens[at + 1]) !== '(' ||
+      BEFORE_TABLE.test(keywordOf(tokens[at - 1]))
+    )
       continue;
     throw failure(
       'SQLITE_ERROR',
@@ -32,6 +36,6 @@ export function refuseStoredModelCall(sql: string): void {
 
 /** `CREATE TABLE … AS SELECT` stores only the query's results. */
 function isFromQuery(tokens: readonly Token[]): boolean {
-  const next = tokens.find(({ kind, text }) => kind !== 'quoted' && /^(?:AS|\()$/i.test(text));
-  return tokens[0]?.text.toUpperCase() === 'CREATE' && next?.text !== '(';
+  const words = tokens.map(keywordOf);
+  return words[0] === 'CREATE' && words.find((word) => word === 'AS' || word === '(') !== '(';
 }

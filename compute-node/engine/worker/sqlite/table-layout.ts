@@ -1,6 +1,8 @@
 /** Derives from a CREATE TABLE statement the layout of rows and indexes, and the properties of one column. */
 import type { SqlValue } from '../../api.ts';
 import { quoted } from '../../sql/names.ts';
+import { textOf } from '../../sql/syntax.ts';
+import { defaultText } from '../../sql/table-definition.ts';
 import { tokensOf } from '../../sql/tokens.ts';
 import { PlainDatabase } from './plain-database.ts';
 import type { SqliteLibrary } from './sqlite-library.ts';
@@ -105,15 +107,14 @@ export function layoutOf(lib: SqliteLibrary, table: string, sql: string, index: 
  * and anything longer needs.
  */
 export function asDefault(expression: string): string {
-  return tokensOf(expression).length === 2 ? expression : `(${expression}\n)`;
+  const tokens = tokensOf(expression);
+  return tokens.length === 1 ? textOf(expression, tokens) : `(${expression}\n)`;
 }
 
 /** After DEFAULT, a bare word or a quoted name is a string; in a statement it would name a column. */
 function asExpression(initial: string): string {
-  const [token, next] = tokensOf(initial);
-  const isKeywordOrNumber = /^(?:null$|true$|false$|current_(?:time|date|timestamp)$|\d)/i.test(initial);
-  const isString = next?.kind === 'end' && token !== undefined && !isKeywordOrNumber;
-  return isString ? `'${token.text.replaceAll("'", "''")}'` : `(${initial}\n)`;
+  const text = defaultText(initial);
+  return text === null ? `(${initial}\n)` : `'${text.replaceAll("'", "''")}'`;
 }
 
 /** See sqlite.org/datatype3.html, "Determination Of Column Affinity". */

@@ -3,6 +3,8 @@
  * expression index. Its function cannot see the column's declared type, so Tidemark adds the options `dims`
  * and, unless the type is float32, `elements`. An index without `dims` was written by libSQL and is empty.
  */
+import { isSameName } from '../../sql/names.ts';
+import { closingOf, keywordOf } from '../../sql/syntax.ts';
 import { type Token, tokensOf } from '../../sql/tokens.ts';
 import { firstWords } from '../../sql/words.ts';
 import { TYPE_NUMBERS, type Vector, VECTOR_TYPES, vectorError, type VectorType } from './formats.ts';
@@ -48,12 +50,12 @@ export function mayCreateVectorIndex(sql: string): boolean {
  * and throws if it uses the function in another way than libSQL allows.
  */
 export function parseVectorIndex(sql: string): IndexDefinition | null {
-  const tokens = tokensOf(sql).filter(({ kind }) => kind !== 'semicolon' && kind !== 'end');
-  const open = tokens.findIndex((token) => isSign(token, '('));
+  const tokens = tokensOf(sql).filter(({ kind }) => kind !== 'semicolon');
+  const open = tokens.findIndex((token) => keywordOf(token) === '(');
   const close = closingOf(tokens, open);
   const key = tokens.slice(open + 1, close);
   const isCall = (at: number): boolean =>
-    key[at]?.text.toLowerCase() === INDEX_FUNCTION && isSign(key[at + 1], '(');
+    isSameName(key[at]?.text ?? '', INDEX_FUNCTION) && keywordOf(key[at + 1]) === '(';
   if (!key.some((_, at) => isCall(at))) return null;
   const callEnd = closingOf(key, 1);
   const after = key.slice(callEnd + 1).map(({ text }) => text.toUpperCase());
@@ -62,22 +64,22 @@ export function parseVectorIndex(sql: string): IndexDefinition | null {
     throw vectorError(
       `vector index: must contain exactly one column wrapped into the ${INDEX_FUNCTION} function`,
     );
-  const isString = (token: Token): boolean => sql[token.at] === "'";
+  const isString = (token: Token): boolean => token.kind === 'string';
   const [column, ...rest] = key.slice(2, callEnd);
-  if (column === undefined || isString(column) || (rest.length > 0 && !isSign(rest[0], ',')))
+  if (column === undefined || isString(column) || (rest.length > 0 && keywordOf(rest[0]) !== ','))
     throw vectorError(`vector index: ${INDEX_FUNCTION} first argument must be a column token`);
-  if (!rest.every((token, at) => (at % 2 === 0 ? isSign(token, ',') : isString(token))))
+  if (!rest.every((token, at) => (at % 2 === 0 ? keywordOf(token) === ',' : isString(token))))
     throw vectorError('vector index: all arguments after first must be strings');
   const options = rest.filter(isString).map(({ text }) => text);
   const textAt = (at: number): string => tokens[at]?.text ?? '';
   const optionsEnd = (key[callEnd] as Token).at;
   const condition = tokens[close + 2];
   return {
-    schema: isSign(tokens[open - 4], '.') ? textAt(open - 5) : null,
+    schema: keywordOf(tokens[open - 4]) === '.' ? textAt(open - 5) : null,
     name: textAt(open - 3),
     table: textAt(open - 1),
     column: column.text,
-    isUnique: textAt(1).toUpperCase() === 'UNIQUE',
+    isUnique: keywordOf(tokens[1]) === 'UNIQUE',
     options,
     metric: optionValue(options, 'metric') === 'l2' ? 'l2' : 'cosine',
     shape: shapeInOptions(options),
@@ -121,19 +123,4 @@ export function requireShape(
 function optionValue(options: readonly string[], name: string): string | undefined {
   const option = options.findLast((text) => text.toLowerCase().startsWith(`${name}=`));
   return option?.slice(name.length + 1).toLowerCase();
-}
-
-function isSign(token: Token | undefined, sign: string): boolean {
-  return token?.kind === 'other' && token.text === sign;
-}
-
-/** Returns the position of the parenthesis that closes the one at `open`. */
-function closingOf(tokens: readonly Token[], open: number): number {
-  let depth = 0;
-  for (let at = open; at < tokens.length; at += 1) {
-    if (isSign(tokens[at], '(')) depth += 1;
-    if (isSign(tokens[at], ')')) depth -= 1;
-    if (depth === 0) return at;
-  }
-  return tokens.length;
 }

@@ -89,7 +89,8 @@ describe('statements of a script', () => {
           splitter.pushLine(line);
           sawSemicolon ||= line.includes(';');
         }
-        if (!sawSemicolon) return;
+        // Unlike SQLite's tokenizer, sqlite3_complete does not know parameters such as `$a(;)`.
+        if (!sawSemicolon || /\$[\w$é]+\(/.test(text)) return;
         // Without a preceding token, sqlite3_complete returns "complete" only after a semicolon. The splitter
         // does not count that as a statement.
         const complete = capi.sqlite3_complete(text) === 1;
@@ -109,4 +110,17 @@ describe('statements of a script', () => {
 it('treats whitespace from web pages as whitespace, except within quotes', () => {
   const [statement] = new SqlSplitter().pushLine("\ufeffselect\u00a0'a\u00a0b';");
   expect(statement?.text).toBe("select 'a\u00a0b';");
+});
+
+it.each([
+  ['CREATE TABLE t (family\u3000name TEXT);', 'CREATE TABLE t (family\u3000name TEXT);'],
+  ['CREATE TABLE t (\u00a0name\u00a0DATETIME);', 'CREATE TABLE t ( name DATETIME);'],
+  ['CREATE TABLE t (name\u00a0TEXT);', 'CREATE TABLE t (name TEXT);'],
+  ['SELECT\u00a0a, b\u00a0c, 1\u00a0d;', 'SELECT a, b c, 1 d;'],
+  [
+    'PRAGMA foreign_keys=OFF; CREATE TABLE t (\u00a0name\u00a0TEXT);',
+    'CREATE TABLE t (\u00a0name\u00a0TEXT);',
+  ],
+])('keeps a Unicode space inside a name, and all of them in a dump: %s', (line, last) => {
+  expect(new SqlSplitter().pushLine(line).at(-1)?.text).toBe(last);
 });

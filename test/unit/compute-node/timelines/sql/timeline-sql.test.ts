@@ -108,10 +108,10 @@ describe('statements about timelines', () => {
     ['alter volume set window = on', 17, 'near "window": foreign_keys or concurrent_transactions expected'],
     ['alter volume set foreign_keys on', 30, 'near "on": = expected'],
     ['alter volume set foreign_keys = 1', 32, 'near "1": ON or OFF expected'],
-    ['show volumes2', 5, 'near "volumes2": VOLUMES expected'],
+    ['show volumes-2', 5, 'near "volumes-2": VOLUMES expected'],
     ['/* ü */ show snapshots for x', 24, 'near "for"'],
     [`create clone dev; select 1`, 18, 'near "select"'],
-    [`create clone 'dev`, 13, `near "'"`],
+    [`create clone 'dev`, 13, `near "'dev"`],
   ])('report what is wrong in %s, and where', (sql, offset, message) => {
     let failure: unknown;
     try {
@@ -152,7 +152,7 @@ describe('statements about timelines', () => {
     const script = `${'['.repeat(2_000_000)} show volumes ${"'".repeat(1_000_001)}`;
     expect(splitScript(script)).toBeNull();
     expect(splitScript('SHOW VOLUMES;'.repeat(150_000))).toHaveLength(150_000);
-    expect(tokensOf('['.repeat(1_000_000))).toHaveLength(2);
+    expect(tokensOf('['.repeat(1_000_000))).toHaveLength(1);
   });
 
   it('are short, also when only their parameters are asked for', () => {

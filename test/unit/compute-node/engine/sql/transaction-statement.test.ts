@@ -4,11 +4,11 @@ import {
   isOpenAfter,
   mayEndTransaction,
   transactionEffect,
-} from '../../../../compute-node/engine/sql/transaction-statement.ts';
-import { PlainDatabase } from '../../../../compute-node/engine/worker/sqlite/plain-database.ts';
-import { SqliteLibrary } from '../../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
-import { LostTransaction } from '../../../../compute-node/session/lost-transaction.ts';
-import { SeededRandom } from '../../../support/seeded-random.ts';
+} from '../../../../../compute-node/engine/sql/transaction-statement.ts';
+import { PlainDatabase } from '../../../../../compute-node/engine/worker/sqlite/plain-database.ts';
+import { SqliteLibrary } from '../../../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
+import { LostTransaction } from '../../../../../compute-node/session/lost-transaction.ts';
+import { SeededRandom } from '../../../../support/seeded-random.ts';
 
 const lib = await SqliteLibrary.load();
 const NAMES = [
