@@ -54,8 +54,11 @@ export interface Random {
 export interface KvStore {
   get(key: Uint8Array): Promise<Uint8Array | undefined>;
   getMany(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]>;
-  /** Returns at most `limit` entries with gte ≤ key < lt, ascending, or descending if `reverse` is set. */
-  range(query: KvRange): Promise<KvEntry[]>;
+  /**
+   * Returns the entries with gte ≤ key < lt, ascending, or descending if `reverse` is set. It skips none, and
+   * stops before the end only at `limit` or `enoughBytes`.
+   */
+  range(query: KvRange): Promise<KvEntries>;
   /** Applies all operations atomically. They are durable on return only if `sync` is set. */
   batch(ops: readonly KvOp[], options: { readonly sync: boolean }): Promise<void>;
   close(): Promise<void>;
@@ -68,13 +71,27 @@ export interface KvRange {
   readonly isKeysOnly?: boolean;
   readonly reverse?: boolean;
   readonly limit?: number;
-  /** A soft limit on value bytes: the store may stop after the entry that reaches it. */
+  /** A soft limit on the bytes of the returned values: the store may stop after the entry that reaches it. */
   readonly enoughBytes?: number;
 }
 
 export interface KvEntry {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
+}
+
+/** The result of a range query. */
+export interface KvEntries extends ReadonlyArray<KvEntry> {
+  /**
+   * True if the range has no further entries. If it is false, the query stopped at one of its limits, and more may
+   * follow. Only the store knows this: never infer it from the number or the size of the entries.
+   */
+  readonly hasEnded: boolean;
+}
+
+/** Turns `entries` into the result of a range query, without copying them. */
+export function kvEntries(entries: KvEntry[], hasEnded: boolean): KvEntries {
+  return Object.assign(entries, { hasEnded });
 }
 
 export type KvOp =

@@ -6,10 +6,11 @@
  * damaged.
  */
 import type { Encryptor } from '../../src/adapters/encryption/vault.ts';
-import type { KvEntry, KvOp, KvRange } from '../../src/env/env.ts';
+import { type KvEntries, type KvEntry, type KvOp, type KvRange, kvEntries } from '../../src/env/env.ts';
+import { restOf } from '../core/api/keys.ts';
 import type { LevelStore } from './level-store.ts';
 
-export type FileStore = Pick<LevelStore, keyof LevelStore>;
+export type FileStore = Omit<LevelStore, 'rangeWithReach'>;
 
 const DAMAGED = new Uint8Array(0);
 
@@ -31,10 +32,27 @@ export class EncryptedStore implements FileStore {
     return values.map((value, i) => this.#opened(value, keys[i]!));
   }
 
-  async range(query: KvRange): Promise<KvEntry[]> {
-    const entries = await this.#store.range(query);
-    if (query.isKeysOnly === true) return entries;
-    return entries.map(({ key, value }) => ({ key, value: this.#encryptor.decrypt(value, key) ?? DAMAGED }));
+  /** `enoughBytes` counts plaintext. The store below counts ciphertext, so reaching it may take another query. */
+  async range(query: KvRange): Promise<KvEntries> {
+    if (query.isKeysOnly === true) return this.#store.range(query);
+    const { limit = Number.POSITIVE_INFINITY, enoughBytes = Number.POSITIVE_INFINITY } = query;
+    const entries: KvEntry[] = [];
+    let bytes = 0;
+    let rest: KvRange | null = query;
+    while (rest !== null && entries.length < limit && bytes < enoughBytes) {
+      const some = await this.#store.range({
+        ...rest,
+        limit: limit - entries.length,
+        enoughBytes: enoughBytes - bytes,
+      });
+      for (const { key, value: stored } of some) {
+        const value = this.#encryptor.decrypt(stored, key) ?? DAMAGED;
+        entries.push({ key, value });
+        bytes += value.length;
+      }
+      rest = restOf(rest, some);
+    }
+    return kvEntries(entries, rest === null);
   }
 
   batch(ops: readonly KvOp[], options: { readonly sync: boolean }): Promise<void> {

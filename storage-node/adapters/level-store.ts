@@ -12,8 +12,16 @@ import { type Iterator, Level } from 'level';
 import { fileError } from '../../src/adapters/file-errors.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { KIB, MIB } from '../../src/base/limits.ts';
-import type { KvEntry, KvOp, KvRange, KvStore } from '../../src/env/env.ts';
+import {
+  type KvEntries,
+  type KvEntry,
+  type KvOp,
+  type KvRange,
+  type KvStore,
+  kvEntries,
+} from '../../src/env/env.ts';
 import { makeDirectory, sync } from '../../src/adapters/durable-files.ts';
+import { compareKeys } from '../core/api/keys.ts';
 import { finishSyncs } from './system-syncs.ts';
 
 export interface LevelStoreOptions {
@@ -23,6 +31,12 @@ export interface LevelStoreOptions {
   readonly writeBufferBytes?: number;
   /** True to compress table blocks where that makes them smaller. */
   readonly isCompressed?: boolean;
+}
+
+/** The keys from `first` through `last`. Null stands for that end of the store. */
+export interface Reach {
+  readonly first: Uint8Array | null;
+  readonly last: Uint8Array | null;
 }
 
 const DEFAULTS = { cacheBytes: 4 * MIB, writeBufferBytes: 4 * MIB, isCompressed: true };
@@ -92,40 +106,32 @@ export class LevelStore implements KvStore {
     return this.#run('reading', () => this.#db.getMany([...keys]));
   }
 
-  range({
-    gte,
-    lt,
-    isKeysOnly = false,
-    reverse = false,
-    limit = Number.POSITIVE_INFINITY,
-    enoughBytes = Number.POSITIVE_INFINITY,
-  }: KvRange): Promise<KvEntry[]> {
+  range(query: KvRange): Promise<KvEntries> {
+    return this.#run('reading', () => readRange(this.#db, query));
+  }
+
+  /** Reads a range, and also returns the keys that LevelDB had to pass for it. */
+  rangeWithReach(query: KvRange): Promise<{ readonly entries: KvEntries; readonly reach: Reach }> {
     return this.#run('reading', async () => {
-      if (isKeysOnly) {
-        const keys = await this.#db
-          .keys({ gte, lt, reverse, limit: Number.isFinite(limit) ? limit : -1 })
-          .all();
-        return keys.map((key) => ({ key, value: NO_VALUE }));
-      }
-      const iterator = this.#db.iterator({ gte, lt, reverse, highWaterMarkBytes: RANGE_CHUNK_BYTES });
-      const entries: KvEntry[] = [];
-      let bytes = 0;
-      let lastFetch: readonly Pair[] = [];
+      const snapshot = this.#db.snapshot();
       try {
-        while (entries.length < limit && bytes < enoughBytes) {
-          const some = await iterator.nextv(Math.min(ENTRIES_PER_FETCH, limit - entries.length));
-          if (some.length === 0) break;
-          lastFetch = some;
-          for (const [key, value] of some) {
-            entries.push({ key, value });
-            bytes += value.length;
-          }
-        }
-        await releaseFetch(iterator, lastFetch);
+        const entries = await readRange(this.#db, query, snapshot);
+        // A query that stops early says nothing about the keys after its last one, which may fill the whole store.
+        const keys = entries.hasEnded ? [] : entries.map(({ key }) => key);
+        if (query.reverse !== true)
+          return { entries, reach: { first: query.gte, last: keys.at(-1) ?? query.lt } };
+        // A damaged key may be out of order.
+        const [lowest = query.gte] = keys.sort(compareKeys);
+        // A reverse query begins at the first key above its range and ends at the first key below what it returns.
+        // Whole tables of deleted keys may lie on the way to either.
+        const [[below], [above]] = await Promise.all([
+          this.#db.keys({ lt: lowest, reverse: true, limit: 1, snapshot }).all(),
+          this.#db.keys({ gte: query.lt, limit: 1, snapshot }).all(),
+        ]);
+        return { entries, reach: { first: below ?? null, last: above ?? null } };
       } finally {
-        await iterator.close();
+        await snapshot.close();
       }
-      return entries;
     });
   }
 
@@ -182,6 +188,41 @@ export class LevelStore implements KvStore {
       throw storeError(`${what} the store failed`, this.#directory, cause);
     }
   }
+}
+
+async function readRange(db: Db, query: KvRange, snapshot?: ReturnType<Db['snapshot']>): Promise<KvEntries> {
+  const { gte, lt, reverse = false } = query;
+  const { limit = Number.POSITIVE_INFINITY, enoughBytes = Number.POSITIVE_INFINITY } = query;
+  if (query.isKeysOnly === true) {
+    const keys = await db
+      .keys({ gte, lt, reverse, snapshot, limit: Number.isFinite(limit) ? limit : -1 })
+      .all();
+    return kvEntries(
+      keys.map((key) => ({ key, value: NO_VALUE })),
+      keys.length < limit,
+    );
+  }
+  const iterator = db.iterator({ gte, lt, reverse, snapshot, highWaterMarkBytes: RANGE_CHUNK_BYTES });
+  const entries: KvEntry[] = [];
+  let bytes = 0;
+  let hasEnded = false;
+  let lastFetch: readonly Pair[] = [];
+  try {
+    while (entries.length < limit && bytes < enoughBytes) {
+      const some = await iterator.nextv(Math.min(ENTRIES_PER_FETCH, limit - entries.length));
+      hasEnded = some.length === 0;
+      if (hasEnded) break;
+      lastFetch = some;
+      for (const [key, value] of some) {
+        entries.push({ key, value });
+        bytes += value.length;
+      }
+    }
+    await releaseFetch(iterator, lastFetch);
+  } finally {
+    await iterator.close();
+  }
+  return kvEntries(entries, hasEnded);
 }
 
 /**

@@ -15,9 +15,10 @@
  * 3. No writes run while a store is being divided. Until DIVIDED is in a table, the log store holds only
  *    copies, and each start repeats the division.
  */
+import { assert } from '../../src/base/assert.ts';
 import { MIB } from '../../src/base/limits.ts';
-import type { KvEntry, KvOp, KvRange, KvStore } from '../../src/env/env.ts';
-import { LOG_KINDS, after, allOfKind, compareKeys, isOfLog } from '../core/api/keys.ts';
+import type { KvEntries, KvEntry, KvOp, KvRange, KvStore } from '../../src/env/env.ts';
+import { LOG_KINDS, after, allOfKind, compareKeys, isOfLog, restOf } from '../core/api/keys.ts';
 import type { FlushableStore, NodeStore } from './assemble.ts';
 import { MARKER_KEY } from './journal-marker.ts';
 
@@ -28,6 +29,10 @@ const DIVIDED = Uint8Array.of(0xff, 0x6b);
  * keys, so among sequentially written pages it would make all tables overlap and force them to be merged.
  */
 const isWithLog = (key: Uint8Array): boolean => isOfLog(key) || compareKeys(key, MARKER_KEY) === 0;
+/** The keys at which the key space passes from one store to the other. */
+const BORDERS = [...LOG_KINDS.map(allOfKind), { gte: MARKER_KEY, lt: after(MARKER_KEY) }].flatMap(
+  ({ gte, lt }) => [gte, lt],
+);
 const COPIED_AT_A_TIME = { limit: 1_000, enoughBytes: 1 * MIB };
 
 /** Returns whether the store is divided, so that the log store has data that the page store lacks. */
@@ -83,9 +88,17 @@ export class DividedStore implements NodeStore {
     return Promise.all(keys.map((key) => this.get(key)));
   }
 
-  /** Reads a range from one of the two stores. Each key kind is one range, so no query spans both. */
-  range(query: KvRange): Promise<KvEntry[]> {
-    return this.#partOf(query.gte).range(query);
+  /** Reads a range from one of the two stores. Each key kind is one range, so no query needs both. */
+  async range(query: KvRange): Promise<KvEntries> {
+    const { gte, lt } = query;
+    assert(
+      this.#log === null || !BORDERS.some((key) => compareKeys(gte, key) < 0 && compareKeys(key, lt) < 0),
+      'a range must lie within one of the two stores',
+    );
+    const part = this.#partOf(gte);
+    const entries = await part.range(query);
+    // A read may take several steps, between which a division may have deleted the entries that it had copied.
+    return this.#partOf(gte) === part ? entries : this.range(query);
   }
 
   async batch(ops: readonly KvOp[], options: { readonly sync: boolean }): Promise<void> {
@@ -122,13 +135,11 @@ export class DividedStore implements NodeStore {
 
   async #forEachPortionOfLog(visit: (entries: readonly KvEntry[]) => Promise<void>): Promise<void> {
     for (const kind of LOG_KINDS) {
-      let range: KvRange = { ...allOfKind(kind), ...COPIED_AT_A_TIME };
-      for (;;) {
+      let range: KvRange | null = { ...allOfKind(kind), ...COPIED_AT_A_TIME };
+      while (range !== null) {
         const entries = await this.#pages.range(range);
-        const last = entries.at(-1);
-        if (last === undefined) break;
-        await visit(entries);
-        range = { ...range, gte: after(last.key) };
+        if (entries.length > 0) await visit(entries);
+        range = restOf(range, entries);
       }
     }
   }

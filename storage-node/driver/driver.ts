@@ -35,8 +35,6 @@ import type {
   NodeReply,
   NodeRequest,
   PeerReply,
-  StoreQuery,
-  StoreResult,
 } from '../core/api/effects.ts';
 import { FairIntake } from './fair-intake.ts';
 import type { Gauges } from './gauges.ts';
@@ -301,19 +299,13 @@ export class StorageNodeDriver implements ServerHandlers {
     }
   }
 
-  async #query(token: number, queries: readonly StoreQuery[]): Promise<void> {
+  async #query(token: number, queries: readonly KvRange[]): Promise<void> {
     try {
-      const results = await Promise.all(queries.map((query) => this.#read(query)));
+      const results = await Promise.all(queries.map((query) => this.#options.store.range(query)));
       this.#post({ kind: 'query-result', token, results });
     } catch (error) {
       this.failStore(error as Error);
     }
-  }
-
-  async #read(query: StoreQuery): Promise<StoreResult> {
-    const { store } = this.#options;
-    if (query.kind === 'getMany') return { kind: 'getMany', values: await store.getMany(query.keys) };
-    return { kind: 'range', entries: await store.range(query) };
   }
 
   #reply(id: RequestId, reply: NodeReply): void {

@@ -2,7 +2,35 @@
  * An in-memory KvStore for tests, cores and the simulator. It is a sorted array, and copies all keys and
  * values.
  */
-import type { KvEntry, KvOp, KvRange, KvStore } from '../../src/env/env.ts';
+import {
+  type KvEntries,
+  type KvEntry,
+  type KvOp,
+  type KvRange,
+  type KvStore,
+  kvEntries,
+} from '../../src/env/env.ts';
+
+/** Returns what a query takes of `keys`, which are all those of its range in ascending order. */
+export function takeRange<Key>(
+  query: KvRange,
+  keys: readonly Key[],
+  entryOf: (key: Key) => KvEntry,
+): KvEntries {
+  const { limit = Number.POSITIVE_INFINITY, enoughBytes = Number.POSITIVE_INFINITY } = query;
+  const entries: KvEntry[] = [];
+  let bytes = 0;
+  while (entries.length < limit && bytes < enoughBytes) {
+    // Like LevelDB, this notices the end only when it looks for another entry.
+    if (entries.length === keys.length) return kvEntries(entries, true);
+    const { key, value } = entryOf(
+      keys.at(query.reverse === true ? -1 - entries.length : entries.length) as Key,
+    );
+    entries.push({ key, value: query.isKeysOnly === true ? new Uint8Array(0) : value });
+    if (query.isKeysOnly !== true) bytes += value.length;
+  }
+  return kvEntries(entries, false);
+}
 
 export class MemoryKv implements KvStore {
   #entries: KvEntry[] = [];
@@ -16,7 +44,7 @@ export class MemoryKv implements KvStore {
     return keys.map((key) => this.getNow(key));
   }
 
-  async range(query: KvRange): Promise<KvEntry[]> {
+  async range(query: KvRange): Promise<KvEntries> {
     return this.rangeNow(query);
   }
 
@@ -35,28 +63,10 @@ export class MemoryKv implements KvStore {
     return isHit ? this.#entries[index]?.value.slice() : undefined;
   }
 
-  rangeNow({
-    gte,
-    lt,
-    isKeysOnly = false,
-    reverse = false,
-    limit = Number.POSITIVE_INFINITY,
-    enoughBytes = Number.POSITIVE_INFINITY,
-  }: KvRange): KvEntry[] {
+  rangeNow(query: KvRange): KvEntries {
     this.#check();
-    const slice = this.#entries.slice(
-      this.#find(gte).index,
-      Math.max(this.#find(gte).index, this.#find(lt).index),
-    );
-    if (reverse) slice.reverse();
-    const entries: KvEntry[] = [];
-    let bytes = 0;
-    for (const { key, value } of slice) {
-      if (entries.length >= limit || bytes >= enoughBytes) break;
-      bytes += value.length;
-      entries.push({ key: key.slice(), value: isKeysOnly ? new Uint8Array(0) : value.slice() });
-    }
-    return entries;
+    const within = this.#entries.slice(this.#find(query.gte).index, this.#find(query.lt).index);
+    return takeRange(query, within, ({ key, value }) => ({ key: key.slice(), value: value.slice() }));
   }
 
   batchNow(ops: readonly KvOp[]): void {

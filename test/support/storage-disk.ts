@@ -4,16 +4,15 @@
  * and possibly some of what was in flight. With `loseWrite`, the store loses a write batch from the middle,
  * as LevelDB's write-ahead log does after a flipped bit.
  */
-import type { KvEntry, KvOp, KvRange } from '../../src/env/env.ts';
+import type { KvEntries, KvEntry, KvOp, KvRange } from '../../src/env/env.ts';
 import type {
   CoreEffect,
   DurableOp,
   JournalRecovery,
   KeyRange,
-  StoreQuery,
-  StoreResult,
 } from '../../storage-node/core/api/effects.ts';
 import { after, isOfLog } from '../../storage-node/core/api/keys.ts';
+import { takeRange } from './memory-kv.ts';
 
 type HomeOp = Extract<DurableOp, { kind: 'home' }>;
 type Persist = Extract<CoreEffect, { kind: 'persist' }>;
@@ -99,12 +98,8 @@ export class TestDisk {
     this.apply(ops, true);
   }
 
-  query(queries: readonly StoreQuery[]): StoreResult[] {
-    return queries.map((query) =>
-      query.kind === 'range'
-        ? { kind: 'range', entries: this.range(query) }
-        : { kind: 'getMany', values: query.keys.map((key) => this.current.get(text(key))) },
-    );
+  query(queries: readonly KvRange[]): KvEntries[] {
+    return queries.map((query) => this.range(query));
   }
 
   /** Resets the store to what survives a crash, and returns the journal's recovery. */
@@ -196,14 +191,16 @@ export class TestDisk {
     this.sortedKeys = null;
   }
 
-  private range({ gte, lt, reverse = false, limit = Number.POSITIVE_INFINITY }: KvRange) {
+  private range(query: KvRange): KvEntries {
     this.sortedKeys ??= [...this.current.keys()].sort();
-    const [from, to] = [lowerBound(this.sortedKeys, text(gte)), lowerBound(this.sortedKeys, text(lt))];
-    const count = Math.min(limit, Math.max(0, to - from));
-    const keys = reverse
-      ? this.sortedKeys.slice(to - count, to).reverse()
-      : this.sortedKeys.slice(from, from + count);
-    return keys.map((key) => ({ key: bytes(key), value: this.current.get(key) as Uint8Array }));
+    const [from, to] = [
+      lowerBound(this.sortedKeys, text(query.gte)),
+      lowerBound(this.sortedKeys, text(query.lt)),
+    ];
+    return takeRange(query, this.sortedKeys.slice(from, to), (key) => ({
+      key: bytes(key),
+      value: this.current.get(key) as Uint8Array,
+    }));
   }
 }
 

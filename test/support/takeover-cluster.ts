@@ -12,7 +12,6 @@ import type {
   NodeReply,
   NodeRequest,
   PeerReply,
-  StoreResult,
 } from '../../storage-node/core/api/effects.ts';
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import type { KvOp, Now } from '../../src/env/env.ts';
@@ -310,12 +309,7 @@ export class SimCluster {
         return;
       }
       case 'query': {
-        const results = effect.queries.map(
-          (query): StoreResult =>
-            query.kind === 'range'
-              ? { kind: 'range', entries: incarnation.view.rangeNow(query) }
-              : { kind: 'getMany', values: query.keys.map((key) => incarnation.view.getNow(key)) },
-        );
+        const results = effect.queries.map((query) => incarnation.view.rangeNow(query));
         this.later(0.2, () =>
           this.#step(node, incarnation, { kind: 'query-result', token: effect.token, results }),
         );

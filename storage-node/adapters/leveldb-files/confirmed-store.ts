@@ -1,13 +1,14 @@
 /** A store that returns the result of a read only after the tables behind it are checked (unchecked-tables.ts). */
-import type { KvEntry, KvOp, KvRange } from '../../../src/env/env.ts';
+import type { KvEntries, KvOp, KvRange } from '../../../src/env/env.ts';
 import type { FileStore } from '../encrypted-store.ts';
+import type { LevelStore } from '../level-store.ts';
 import type { UncheckedTables } from './unchecked-tables.ts';
 
 export class ConfirmedStore implements FileStore {
-  readonly #store: FileStore;
+  readonly #store: LevelStore;
   readonly #tables: UncheckedTables;
 
-  constructor(store: FileStore, tables: UncheckedTables) {
+  constructor(store: LevelStore, tables: UncheckedTables) {
     this.#store = store;
     this.#tables = tables;
   }
@@ -24,13 +25,10 @@ export class ConfirmedStore implements FileStore {
     return values;
   }
 
-  async range(query: KvRange): Promise<KvEntry[]> {
-    const entries = await this.#store.range(query);
-    if (this.#tables.isDone) return entries;
-    // A query that stops early says nothing about the keys after its last one, which may fill the whole store.
-    const stoppedAt = hasStoppedEarly(query, entries) ? entries.at(-1)?.key : undefined;
-    if (query.reverse === true) await this.#tables.confirmRange(stoppedAt ?? query.gte, query.lt);
-    else await this.#tables.confirmRange(query.gte, stoppedAt ?? query.lt);
+  async range(query: KvRange): Promise<KvEntries> {
+    if (this.#tables.isDone) return this.#store.range(query);
+    const { entries, reach } = await this.#store.rangeWithReach(query);
+    await this.#tables.confirmRange(reach);
     return entries;
   }
 
@@ -54,11 +52,4 @@ export class ConfirmedStore implements FileStore {
     await this.#store.close();
     await this.#tables.close();
   }
-}
-
-function hasStoppedEarly(
-  { limit = Number.POSITIVE_INFINITY, enoughBytes = Number.POSITIVE_INFINITY }: KvRange,
-  entries: readonly KvEntry[],
-): boolean {
-  return entries.length >= limit || entries.reduce((sum, { value }) => sum + value.length, 0) >= enoughBytes;
 }

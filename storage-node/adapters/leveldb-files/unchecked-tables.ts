@@ -3,16 +3,20 @@
  * depends on it, and a background pass checks the rest.
  *
  * Invariants
- * 1. A read depends on the tables that cover its keys. A range also depends on their neighbours, because LevelDB
- *    merges the first entry of those.
- * 2. Every read depends on the tables that a compaction has consumed, because a damaged key can disorder its
- *    output anywhere. LevelDB appends to its MANIFEST before it reads from that output.
- * 3. After one fault, no read is confirmed.
+ * 1. A read depends on the tables that cover its keys. A range depends on those that cover its reach
+ *    (level-store.ts), and on their neighbours, because LevelDB merges the first entry of those.
+ * 2. Every read depends on the tables that have left their level. A damaged key can disorder the output of a
+ *    compaction anywhere, and a table that was only moved has other neighbours now. LevelDB appends to its
+ *    MANIFEST before it reads from the new arrangement.
+ * 3. Neighbours are chosen among the tables that are still where they were at the start. That includes every
+ *    unchecked neighbour that a read had, even if a compaction has ended since the read.
+ * 4. After one fault, no read is confirmed.
  */
 import { readFileSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { compareKeys } from '../../core/api/keys.ts';
+import type { Reach } from '../level-store.ts';
 import { readLog } from './log-format.ts';
 import type { TableLinks } from './table-links.ts';
 import { replayVersionEdits, type TableRef } from './version-edits.ts';
@@ -25,11 +29,12 @@ export interface DeferredTable {
 export class UncheckedTables {
   readonly #directory: string;
   readonly #links: TableLinks;
-  /** Each of these lists is in key order and without overlaps. */
-  readonly #levels: readonly (readonly DeferredTable[])[];
+  /** The tables that have not left their levels. Each list is in key order and without overlaps. */
+  #levels: readonly (readonly DeferredTable[])[];
   /** The tables that are not yet known to be intact, with their running checks. */
   readonly #pending: Map<DeferredTable, Promise<void> | null>;
-  #consumed: Promise<void> = Promise.resolve();
+  /** The check of the tables that have left their levels. */
+  #departed: Promise<void> = Promise.resolve();
   #manifest: { readonly path: string; readonly sizeBytes: number } | null = null;
   #fault: TidemarkError | null = null;
 
@@ -50,12 +55,12 @@ export class UncheckedTables {
 
   /** Confirms a read of single keys that has just returned. Rejects with CORRUPT if it may be wrong. */
   confirmKeys(keys: readonly Uint8Array[]): Promise<void> {
-    return this.#confirm(keys.flatMap((key) => this.#covering(key, key, 0)));
+    return this.#confirm(() => keys.flatMap((key) => this.#covering({ first: key, last: key }, 0)));
   }
 
-  /** The same for a read of all keys from `first` through `last`. */
-  confirmRange(first: Uint8Array, last: Uint8Array): Promise<void> {
-    return this.#confirm(this.#covering(first, last, 1));
+  /** The same for a range query. */
+  confirmRange(reach: Reach): Promise<void> {
+    return this.#confirm(() => this.#covering(reach, 1));
   }
 
   /** Checks one more table, and returns its size. Rejects with CORRUPT if it is damaged. */
@@ -72,24 +77,29 @@ export class UncheckedTables {
     else if (!this.hasFault) await this.#links.noteCleanEnd();
   }
 
-  async #confirm(tables: readonly DeferredTable[]): Promise<void> {
-    await this.#checkConsumed();
+  async #confirm(findTables: () => readonly DeferredTable[]): Promise<void> {
+    if (this.isDone) return;
+    this.#followManifest();
+    const tables = findTables();
+    await this.#departed;
     await this.#checkAll(tables);
     if (this.#fault !== null) throw this.#fault;
   }
 
-  #checkConsumed(): Promise<void> {
+  #followManifest(): void {
     const path =
       this.#manifest?.path ??
       join(this.#directory, readFileSync(join(this.#directory, 'CURRENT'), 'latin1').trim());
     const sizeBytes = statSync(path).size;
-    if (sizeBytes !== this.#manifest?.sizeBytes) {
-      const { tables } = replayVersionEdits(readLog(readFileSync(path)).records.map(({ data }) => data));
-      const live = new Set(tables.map(({ number }) => number));
-      this.#manifest = { path, sizeBytes };
-      this.#consumed = this.#checkAll([...this.#pending.keys()].filter(({ ref }) => !live.has(ref.number)));
-    }
-    return this.#consumed;
+    if (sizeBytes === this.#manifest?.sizeBytes) return;
+    const { records, damage } = readLog(readFileSync(path));
+    // A damaged MANIFEST does not show that any table has stayed.
+    const tables = damage === null ? replayVersionEdits(records.map(({ data }) => data)).tables : [];
+    const levelOf = new Map(tables.map(({ number, level }) => [number, level]));
+    const hasStayed = ({ ref }: DeferredTable): boolean => levelOf.get(ref.number) === ref.level;
+    this.#manifest = { path, sizeBytes };
+    this.#levels = this.#levels.map((level) => level.filter(hasStayed));
+    this.#departed = this.#checkAll([...this.#pending.keys()].filter((table) => !hasStayed(table)));
   }
 
   /** Checks one table at a time, because each is read into memory. */
@@ -115,10 +125,10 @@ export class UncheckedTables {
     if (this.isDone) await this.#links.noteCleanEnd();
   }
 
-  #covering(first: Uint8Array, last: Uint8Array, neighbours: number): DeferredTable[] {
+  #covering({ first, last }: Reach, neighbours: number): DeferredTable[] {
     return this.#levels.flatMap((level) => {
-      const from = countWhile(level, ({ ref }) => compareKeys(ref.largest, first) < 0);
-      const to = countWhile(level, ({ ref }) => compareKeys(ref.smallest, last) <= 0);
+      const from = countWhile(level, ({ ref }) => first !== null && compareKeys(ref.largest, first) < 0);
+      const to = countWhile(level, ({ ref }) => last === null || compareKeys(ref.smallest, last) <= 0);
       return level.slice(Math.max(0, from - neighbours), to + neighbours);
     });
   }

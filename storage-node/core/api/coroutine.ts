@@ -8,13 +8,13 @@
  */
 import { assert } from '../../../src/base/assert.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import type { KvOp, KvRange } from '../../../src/env/env.ts';
+import type { KvEntries, KvEntry, KvOp, KvRange } from '../../../src/env/env.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
-import { after } from './keys.ts';
-import type { CoreEffect, PeerReply, PeerRequest, StoreQuery, StoreResult, Token } from './effects.ts';
+import { restOf } from './keys.ts';
+import type { CoreEffect, PeerReply, PeerRequest, Token } from './effects.ts';
 
 export type Wait =
-  | { readonly kind: 'query'; readonly queries: readonly StoreQuery[]; readonly isOfWritten: boolean }
+  | { readonly kind: 'query'; readonly queries: readonly KvRange[]; readonly isOfWritten: boolean }
   /** With `isBehindDisk`, the pause lasts until all earlier persists are durable. */
   | { readonly kind: 'pause'; readonly isBehindDisk: boolean }
   | { readonly kind: 'write'; readonly ops: readonly KvOp[]; readonly isDurable: boolean }
@@ -26,7 +26,7 @@ export type Wait =
       readonly isBehindDisk: boolean;
     };
 export type Reply =
-  | { readonly kind: 'results'; readonly results: readonly StoreResult[] }
+  | { readonly kind: 'results'; readonly results: readonly KvEntries[] }
   | { readonly kind: 'written' }
   | { readonly kind: 'resumed' }
   | { readonly kind: 'reply'; readonly reply: PeerReply }
@@ -34,7 +34,7 @@ export type Reply =
 
 export type Coroutine<Result> = Generator<Wait, Result, Reply>;
 
-export type Entries = readonly { readonly key: Uint8Array; readonly value: Uint8Array }[];
+export type Entries = readonly KvEntry[];
 
 interface ReadOptions {
   /** True if the read needs only completed `writeStore` calls, and so does not wait for writes in flight. */
@@ -45,23 +45,18 @@ interface ReadOptions {
 export function* readRanges(
   ranges: readonly KvRange[],
   { isOfWritten = false }: ReadOptions = {},
-): Coroutine<readonly Entries[]> {
+): Coroutine<readonly KvEntries[]> {
   if (ranges.length === 0) return [];
-  const queries = ranges.map((range): StoreQuery => ({ kind: 'range', ...range }));
-  const reply = yield { kind: 'query', queries, isOfWritten };
+  const reply = yield { kind: 'query', queries: ranges, isOfWritten };
   assert(
     reply.kind === 'results' && reply.results.length === ranges.length,
     'every query must have a result',
   );
-  return reply.results.map((result) => {
-    assert(result.kind === 'range', 'a range query must return entries');
-    return result.entries;
-  });
+  return reply.results;
 }
 
-export function* readRange(range: KvRange, options?: ReadOptions): Coroutine<Entries> {
-  const [entries] = yield* readRanges([range], options);
-  return entries ?? [];
+export function* readRange(range: KvRange, options?: ReadOptions): Coroutine<KvEntries> {
+  return (yield* readRanges([range], options))[0] as KvEntries;
 }
 
 /** Runs read-only coroutines in lockstep, combining their next reads into one store query. */
@@ -107,10 +102,8 @@ export function* readPortion(
   enoughBytes = Number.POSITIVE_INFINITY,
 ): Coroutine<Portion> {
   const entries = yield* readRange({ ...range, limit, enoughBytes });
-  const last = entries[entries.length - 1];
   const bytes = entries.reduce((sum, { value }) => sum + value.length, 0);
-  const isAll = last === undefined || (entries.length < limit && bytes < enoughBytes);
-  return { entries, bytes, rest: isAll ? null : { ...range, gte: after(last.key) } };
+  return { entries, bytes, rest: restOf(range, entries) };
 }
 
 /** Writes an atomic, unjournaled background batch. It is in the store when the coroutine resumes. */

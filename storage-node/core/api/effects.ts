@@ -6,7 +6,7 @@
  * All durability rests on one rule: a reply that promises something is listed in `whenDurable` of the
  * `persist` that makes it true, so it cannot overtake the write (as in etcd-io/raft's async storage writes).
  */
-import type { KvEntry, KvOp, KvRange } from '../../../src/env/env.ts';
+import type { KvEntries, KvOp, KvRange } from '../../../src/env/env.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { ClusterNode } from '../../../src/register/values.ts';
 import type { StorageNodeMethods, StorageNodeMethod, UnaryMethod } from '../../../src/messages/methods.ts';
@@ -43,13 +43,6 @@ export interface KeyRange {
   readonly lt: Uint8Array;
 }
 
-export type StoreQuery =
-  | { readonly kind: 'getMany'; readonly keys: readonly Uint8Array[] }
-  | ({ readonly kind: 'range' } & KvRange);
-export type StoreResult =
-  | { readonly kind: 'getMany'; readonly values: readonly (Uint8Array | undefined)[] }
-  | { readonly kind: 'range'; readonly entries: readonly KvEntry[] };
-
 export type CoreEffect =
   | {
       readonly kind: 'persist';
@@ -74,7 +67,7 @@ export type CoreEffect =
   | {
       readonly kind: 'query';
       readonly token: Token;
-      readonly queries: readonly StoreQuery[];
+      readonly queries: readonly KvRange[];
       readonly isOfWritten: boolean;
     }
   /** Yields between slices of long work. `resumed` follows once pending events have been handled. */
@@ -126,7 +119,7 @@ export interface NodeRecovery extends JournalRecovery {
 export type CoreEvent =
   | { readonly kind: 'start'; readonly recovery: NodeRecovery; readonly incarnationSeed: string }
   | { readonly kind: 'request'; readonly replyTo: ReplyTo; readonly request: NodeRequest }
-  | { readonly kind: 'query-result'; readonly token: Token; readonly results: readonly StoreResult[] }
+  | { readonly kind: 'query-result'; readonly token: Token; readonly results: readonly KvEntries[] }
   | { readonly kind: 'written'; readonly token: Token }
   | { readonly kind: 'resumed'; readonly token: Token }
   | { readonly kind: 'peer-reply'; readonly token: Token; readonly reply: PeerReply }

@@ -16,7 +16,7 @@
  * A segment's keys of one kind form a contiguous range. So do a page's versions and records, in LSN order.
  */
 import { assert } from '../../../src/base/assert.ts';
-import type { KvRange } from '../../../src/env/env.ts';
+import type { KvEntries, KvRange } from '../../../src/env/env.ts';
 import type { KeyRange } from './effects.ts';
 import type { Lsn, PageNumber, PgIndex, VolumeId } from '../../../src/log/lsn.ts';
 import { extend, getLsn, getUint32, setLsn, setUint32 } from './key-bytes.ts';
@@ -241,6 +241,14 @@ export function parseGarbageKey(key: Uint8Array): { readonly lsn: Lsn; readonly 
  */
 export function after(key: Uint8Array): Uint8Array {
   return extend(key, 1);
+}
+
+/** Returns the part of `range` that follows the `entries` read from it, or null if the range has ended. */
+export function restOf(range: KvRange, entries: KvEntries): KvRange | null {
+  if (entries.hasEnded) return null;
+  const last = entries.at(-1);
+  if (last === undefined) return range;
+  return range.reverse === true ? { ...range, lt: last.key } : { ...range, gte: after(last.key) };
 }
 
 /** Returns an upper bound for every store key that starts with `prefix`. */

@@ -38,7 +38,7 @@ import { type VisibleStretch, runById, isVisible, visiblePath } from '../../../s
 import { collectChanges } from './change-index.ts';
 import { collectCommits } from './commit-index.ts';
 import { readNeighbours } from './neighbours.ts';
-import { BUNDLE, LAST_PAGE, after, parseGarbageKey, parsePageKey } from '../api/keys.ts';
+import { BUNDLE, LAST_PAGE, parseGarbageKey, parsePageKey } from '../api/keys.ts';
 import type { CoreLimits } from '../api/limits.ts';
 import { peersOf } from '../segment/manifests.ts';
 import {
@@ -218,8 +218,9 @@ function* sweep(env: CollectEnv, segment: Segment, needs: Needs, floor: Lsn): Co
   const headPath = needs.oldestOfRuns.at(-1)?.path ?? [];
   for (let batch = 0; batch < SWEEP_BATCHES && collection.sweepFrom !== null; batch += 1) {
     const range = { ...keys.pagesBetween(collection.sweepFrom, LAST_PAGE), isKeysOnly: true, limit };
-    const entries = (yield* readRange(range)).map(({ key }) => parsePageKey(key));
-    const last = entries.length < limit ? undefined : entries.at(-1);
+    const stored = yield* readRange(range);
+    const entries = stored.map(({ key }) => parsePageKey(key));
+    const last = stored.hasEnded ? undefined : entries.at(-1);
     const candidates = entries.filter(({ page, lsn, kind }, index) => {
       if (lsn >= floor) return false;
       const replacesOlder = kind !== BUNDLE && entries[index - 1]?.page === page;
@@ -356,14 +357,11 @@ function* collectChunks(env: CollectEnv, segment: Segment, throughLsn: Lsn): Cor
   const { log, held } = segment;
   if (throughLsn <= log.collected) return;
   log.beginCollecting(throughLsn);
-  const all = segment.keys.chunksAfter(NO_LSN, throughLsn);
-  let range: KvRange = { ...all, isKeysOnly: true, limit: CHUNKS_PER_STEP };
-  for (;;) {
-    const chunks = yield* readRange(range);
-    const last = chunks[chunks.length - 1];
-    if (last === undefined) break;
-    yield* writeStore(chunks.map(({ key }) => ({ type: 'del', key })));
-    range = { ...range, gte: after(last.key) };
+  let range: KvRange | null = { ...segment.keys.chunksAfter(NO_LSN, throughLsn), isKeysOnly: true };
+  while (range !== null) {
+    const { entries, rest }: Portion = yield* readPortion(range, CHUNKS_PER_STEP);
+    yield* writeStore(entries.map(({ key }) => ({ type: 'del', key })));
+    range = rest;
   }
   log.endCollecting(held.bytes + held.beyondBytes);
   const deleted = log.takeDeleted(segment.isDropped ? DROPPED_RECLAIM_BYTES : RECLAIM_BYTES);

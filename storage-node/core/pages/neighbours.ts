@@ -38,7 +38,7 @@ export function* readNeighbours(
         lastRead = page;
         if (lsn <= upToLsn) byPage.get(page)?.push(entry);
       }
-      const whole = entries.length < limit ? group : group.filter((page) => page < lastRead);
+      const whole = entries.hasEnded ? group : group.filter((page) => page < lastRead);
       for (const page of whole) take(page, byPage.get(page) ?? []);
       group = group.slice(whole.length);
       if (whole.length < byPage.size * CONTINUE_FROM_SHARE) break;

@@ -14,7 +14,7 @@ import type { PageCursor, PageEntry } from '../../../src/messages/pages.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
 import { runOf } from '../../../src/timeline/visibility.ts';
 import { COMMIT_INDEX, after, compareKeys } from '../api/keys.ts';
-import { type Coroutine, readRange } from '../api/coroutine.ts';
+import { type Coroutine, type Portion, readPortion } from '../api/coroutine.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { ValueCodec } from '../api/values.ts';
 
@@ -126,13 +126,11 @@ export class PageBatch {
   }
 
   *#others(range: KvRange, ops: KvOp[]): Coroutine<void> {
-    let rest = range;
-    while (compareKeys(rest.gte, rest.lt) < 0) {
-      const some = yield* readRange({ ...rest, limit: ENTRIES_PER_QUERY });
-      for (const { key } of some) if (!this.#keys.has(textOf(key))) ops.push({ type: 'del', key });
-      const last = some[some.length - 1];
-      if (last === undefined || some.length < ENTRIES_PER_QUERY) return;
-      rest = { ...rest, gte: after(last.key) };
+    let unread: KvRange | null = range;
+    while (unread !== null && compareKeys(unread.gte, unread.lt) < 0) {
+      const { entries, rest }: Portion = yield* readPortion(unread, ENTRIES_PER_QUERY);
+      for (const { key } of entries) if (!this.#keys.has(textOf(key))) ops.push({ type: 'del', key });
+      unread = rest;
     }
   }
 

@@ -172,7 +172,7 @@ class Copy {
         else if (this.#take(entry)) position = this.#end();
         else return this.entries.length > count ? this.#end() : position;
       }
-      if (some.length < ENTRIES_PER_QUERY) return null;
+      if (some.hasEnded) return null;
     }
     return position;
   }
@@ -194,7 +194,7 @@ class Copy {
         if (!isIn) return { page: COMMIT_INDEX, lsn: position, image: false };
         position = last.lsn;
       }
-      if (some.length < ENTRIES_PER_QUERY) return null;
+      if (some.hasEnded) return null;
     }
   }
 

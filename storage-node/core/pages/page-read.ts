@@ -27,7 +27,7 @@ import {
   isVisible,
   visiblePathAcross,
 } from '../../../src/timeline/visibility.ts';
-import { BUNDLE, parsePageKey } from '../api/keys.ts';
+import { BUNDLE, parsePageKey, restOf } from '../api/keys.ts';
 import type { CoreLimits } from '../api/limits.ts';
 import { type CachedPage, type PageCache, pageOf } from '../segment/page-memory.ts';
 import { type Entries, type Coroutine, readRange, readRanges, together } from '../api/coroutine.ts';
@@ -272,8 +272,10 @@ function* searchStore(env: PageReadEnv, level: Level, searches: Search[], fromLs
   for (let limit = FIRST_ENTRIES; open.length > 0; limit = MORE_ENTRIES) {
     const ranges = open.flatMap(({ rest }) => (rest === null ? [] : [{ ...rest, reverse: true, limit }]));
     const replies = yield* readRanges(ranges, { isOfWritten: true });
-    for (const [index, search] of open.entries()) {
-      takeEntries(env, level, search, replies[index] ?? [], fromLsn, limit);
+    for (const [index, entries] of replies.entries()) {
+      const search = open[index] as Search;
+      takeEntries(env, level, search, entries, fromLsn);
+      search.rest = restOf(ranges[index] as KvRange, entries);
     }
     open = open.filter((search) => search.base === null && search.rest !== null);
   }
@@ -309,7 +311,7 @@ function* searchNeighbours(
     if (lsn <= fromLsn) list.push(entry);
   }
   const lastEntry = entries[entries.length - 1];
-  const isCutOff = entries.length === limit && lastEntry !== undefined;
+  const isCutOff = !entries.hasEnded && lastEntry !== undefined;
   const cutOffPage = isCutOff ? parsePageKey(lastEntry.key).page : null;
   const unread: Search[] = [];
   for (const search of searches) {
@@ -317,31 +319,16 @@ function* searchNeighbours(
       unread.push(search);
       continue;
     }
-    takeEntries(
-      env,
-      level,
-      search,
-      (byPage.get(search.page) ?? []).reverse(),
-      fromLsn,
-      Number.POSITIVE_INFINITY,
-    );
+    takeEntries(env, level, search, (byPage.get(search.page) ?? []).reverse(), fromLsn);
   }
   return unread;
 }
 
-/** Consumes `entries`, newest first. Fewer than `limit` entries mean that the page has no older ones. */
-function takeEntries(
-  env: PageReadEnv,
-  level: Level,
-  search: Search,
-  entries: Entries,
-  fromLsn: Lsn,
-  limit: number,
-): void {
+/** Consumes `entries`, newest first, until it finds a visible image. */
+function takeEntries(env: PageReadEnv, level: Level, search: Search, entries: Entries, fromLsn: Lsn): void {
   const { segment } = level;
   for (const { key, value } of entries) {
     const { lsn, kind } = parsePageKey(key);
-    if (search.rest !== null) search.rest = { ...search.rest, lt: key };
     if (kind === BUNDLE) {
       const bundle = decodedFor(segment, search.page, () => env.values.decodeBundle(key, value));
       for (let i = bundle.records.length - 1; i >= 0; i -= 1) {
@@ -359,7 +346,6 @@ function takeEntries(
     }
     if (image.isRecord) search.history.push({ lsn, prevLsn: image.prevLsn, kind: 'image', body: image.data });
   }
-  if (entries.length < limit) search.rest = null;
 }
 
 /** Runs `decode` on a stored value of the page and converts a failure into PageDamage. */

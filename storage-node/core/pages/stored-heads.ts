@@ -64,7 +64,7 @@ export function* findHeads(
   for (let at = 0; at < ranges.length; at += limit) {
     const replies = yield* readRanges(ranges.slice(at, at + limit));
     for (const [index, entries] of replies.entries()) {
-      takeHead(alone[at + index] as PageNumber, entries, entries.length === limit);
+      takeHead(alone[at + index] as PageNumber, entries, !entries.hasEnded);
     }
   }
   return heads;

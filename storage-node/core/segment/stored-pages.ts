@@ -114,7 +114,7 @@ export function* learnStoredPages({
     });
     for (const { key } of entries) storedPages.add(parsePageKey(key).page);
     const last = entries[entries.length - 1];
-    if (last === undefined || entries.length < ENTRIES_PER_QUERY) break;
+    if (entries.hasEnded || last === undefined) break;
     next = (parsePageKey(last.key).page + 1) as PageNumber;
   }
   storedPages.complete();

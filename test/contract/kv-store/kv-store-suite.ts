@@ -141,6 +141,7 @@ export function kvStoreSuite(name: string, open: () => Promise<KvStore>): void {
       const enough = await kv.range({ gte: bytes(0), lt: bytes(0xff), enoughBytes: 3 * 4096 });
       expect(enough.length).toBeGreaterThanOrEqual(3);
       expect(enough.length).toBeLessThan(100);
+      expect([all.hasEnded, enough.hasEnded]).toEqual([true, false]);
     });
   });
 }

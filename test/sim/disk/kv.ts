@@ -4,10 +4,11 @@
  * Operations take time and may stall or fail, and a write batch may be lost from the middle of the log (a
  * flipped bit in LevelDB's write-ahead log).
  */
-import type { KvEntry, KvOp, KvRange } from '../../../src/env/env.ts';
+import type { KvEntries, KvEntry, KvOp, KvRange } from '../../../src/env/env.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { KeyRange } from '../../../storage-node/core/api/effects.ts';
 import type { FlushableStore } from '../../../storage-node/driver/assemble.ts';
+import { takeRange } from '../../support/memory-kv.ts';
 import type { Chance } from '../world/random.ts';
 import type { SimProcess } from '../world/process.ts';
 import type { DiskState } from './disk-state.ts';
@@ -244,16 +245,13 @@ export class SimKv implements FlushableStore {
     );
   }
 
-  range({ gte, lt, reverse = false, limit = Number.POSITIVE_INFINITY }: KvRange): Promise<KvEntry[]> {
+  range(query: KvRange): Promise<KvEntries> {
     return this.#later('kv-range', 0.08, () => {
-      const from = this.#files.find(textOf(gte));
-      const to = Math.max(from, this.#files.find(textOf(lt)));
-      const count = Math.min(to - from, limit);
-      const found = reverse ? [to - count, to - 1] : [from, from + count - 1];
-      const [low, high] = found.map((index) => this.#files.entries[index]?.text);
-      if (low !== undefined && high !== undefined && count > 0) this.#refuseIfUnreadable(low, high);
-      if (!reverse) return this.#files.entries.slice(from, from + count);
-      return this.#files.entries.slice(to - count, to).reverse();
+      const [from, to] = [query.gte, query.lt].map((key) => this.#files.find(textOf(key)));
+      const entries = takeRange(query, this.#files.entries.slice(from, to), (entry) => entry);
+      const [low, high] = [entries[0], entries.at(-1)].map((entry) => entry && textOf(entry.key)).sort();
+      if (low !== undefined && high !== undefined) this.#refuseIfUnreadable(low, high);
+      return entries;
     });
   }
 

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import type { KvOp } from '../../../../src/env/env.ts';
 import type { PgIndex, VolumeId } from '../../../../src/log/lsn.ts';
 import { SegmentKeys, allOfKind } from '../../../../storage-node/core/api/keys.ts';
@@ -41,7 +41,7 @@ test('a store is one database until it is divided, and then the log is separate 
   await store.batch([put(keys.manifest, 2), put(keys.progress, 2)], { sync: false });
   const values = await store.getMany([keys.chunk(7 as never), keys.manifest, keys.progress]);
   expect(values.map((value) => value?.[0])).toEqual([1, 2, 2]);
-  expect(await store.range(allOfKind('manifest'))).toMatchObject([{ value: Uint8Array.of(2) }]);
+  expect([...(await store.range(allOfKind('manifest')))]).toMatchObject([{ value: Uint8Array.of(2) }]);
   expect(await found(log, [keys.manifest])).toEqual([2]);
 });
 
@@ -62,4 +62,21 @@ test('an interrupted division is redone, and a completed one leaves both parts a
   await new DividedStore(pages).divide(log);
   expect(log.flushes).toBe(flushes);
   expect(await found(log, ofLog)).toEqual([1, 1, 1]);
+});
+
+test('a range that needs both parts is refused', async () => {
+  const { log, store } = await written();
+  const range = { gte: keys.round(7 as never), lt: keys.progress };
+  expect(await store.range(range)).toHaveLength(5);
+  await store.divide(log);
+  await expect(store.range(range)).rejects.toThrow('within one of the two stores');
+});
+
+test('a range that a division overtakes still has its entries', async () => {
+  const { pages, log, store } = await written();
+  vi.spyOn(pages, 'range').mockImplementationOnce(async (query) => {
+    await store.divide(log);
+    return pages.rangeNow(query);
+  });
+  expect(await store.range(allOfKind('chunk'))).toHaveLength(1);
 });

@@ -259,8 +259,8 @@ describe('storage node driver', () => {
               kind: 'query',
               token: 6,
               queries: [
-                { kind: 'getMany', keys: [key(1), key(2)] },
-                { kind: 'range', gte: key(0), lt: key(9) },
+                { gte: key(2), lt: key(3) },
+                { gte: key(0), lt: key(9) },
               ],
               isOfWritten: false,
             },
@@ -273,10 +273,9 @@ describe('storage node driver', () => {
     store.release();
     await sleep(30);
     const result = core.events.find((event) => event.kind === 'query-result');
-    if (result?.kind !== 'query-result' || result.results[0]?.kind !== 'getMany')
-      throw new Error('no result');
+    if (result?.kind !== 'query-result') throw new Error('no result');
     expect(result.token).toBe(6);
-    expect(Buffer.from(result.results[0].values[1]!).toString()).toBe('written');
+    expect(Buffer.from(result.results[0]![0]!.value).toString()).toBe('written');
     expect(
       core.events
         .filter((event) => event.kind === 'written')
@@ -298,7 +297,7 @@ describe('storage node driver', () => {
               token: 5,
               isDurable: false,
             },
-            { kind: 'query', token: 6, queries: [{ kind: 'getMany', keys: [key(1)] }], isOfWritten: true },
+            { kind: 'query', token: 6, queries: [{ gte: key(1), lt: key(2) }], isOfWritten: true },
           ]
         : [];
     list(1, driver);
@@ -412,7 +411,7 @@ describe('storage node driver', () => {
 
     const unreadable = await rig();
     unreadable.core.script = () => [
-      { kind: 'query', token: 1, queries: [{ kind: 'range', gte: key(0), lt: key(9) }], isOfWritten: false },
+      { kind: 'query', token: 1, queries: [{ gte: key(0), lt: key(9) }], isOfWritten: false },
     ];
     unreadable.store.range = () => Promise.reject(new Error('a block cannot be read'));
     list(1, unreadable.driver);

@@ -3,12 +3,12 @@ import { existsSync } from 'node:fs';
 import { cp, mkdtemp, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { nodeClock } from '../../../../../src/adapters/clock.ts';
 import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import { LevelStore } from '../../../../../storage-node/adapters/level-store.ts';
 import { EVERYTHING, surveyStore } from '../../../../../storage-node/adapters/leveldb-files/store-survey.ts';
-import { KIND } from '../../../../../storage-node/core/api/keys.ts';
+import { after, KIND } from '../../../../../storage-node/core/api/keys.ts';
 import { StoreFiles } from '../../../../../storage-node/store-files.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
 
@@ -143,6 +143,48 @@ test('a compaction of a damaged table fails every read after it', async () => {
   await compactAway(opened, path);
   await expect(opened.store.get(keyOf(0))).rejects.toMatchObject(CORRUPT);
   expect((await open()).faults.suspectRanges).toEqual([EVERYTHING]);
+});
+
+describe('a reverse range, with a damaged key two tables above it,', () => {
+  const RANGE = { gte: keyOf(35), lt: keyOf(39), reverse: true };
+  const BETWEEN = { gte: keyOf(41), lt: keyOf(48) };
+
+  /** Builds two levels of tables, and makes the keys from 50 to 59 of the upper one sort before all others. */
+  async function build(isBetweenDeleted: boolean): Promise<StoreFiles> {
+    await rm(storePath, { recursive: true });
+    const store = await LevelStore.open(storePath);
+    for (const isUpper of [false, true]) {
+      for (const [index, value] of values.entries()) {
+        const isDeleted = isUpper && isBetweenDeleted && index >= 40 && index < 50;
+        const op = isDeleted ? ({ type: 'del' } as const) : ({ type: 'put', value } as const);
+        if (isUpper || index % KEYS_PER_TABLE === 5)
+          await store.batch([{ ...op, key: keyOf(index) }], { sync: false });
+        if ((index + 1) % KEYS_PER_TABLE === 0) await store.reclaim({ gte: keyOf(998), lt: keyOf(999) });
+      }
+    }
+    await store.close();
+    const { tables } = await surveyStore(storePath);
+    const { path } = tables.find(({ ref }) => keyOf(50).equals(ref!.smallest))!;
+    const bytes = await readFile(path);
+    bytes[bytes.indexOf('~key')]! ^= 0x40;
+    await writeFile(path, bytes);
+    return open();
+  }
+
+  test('is confirmed while an intact table lies between', async () => {
+    expect(await (await build(false)).store.range(RANGE)).toHaveLength(4);
+  });
+
+  test('fails once a compaction has removed the table between', async () => {
+    const { store } = await build(false);
+    await store.reclaim(BETWEEN);
+    await expect(store.range(RANGE)).rejects.toMatchObject(CORRUPT);
+  });
+
+  test('fails if the table between holds only deletions', async () => {
+    const { store } = await build(true);
+    await expect(store.range({ ...RANGE, lt: after(keyOf(39)) })).rejects.toMatchObject(CORRUPT);
+  });
 });
 
 test('a compaction cannot hide damage across a clean restart', async () => {

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import type { Lsn, PageNumber, PgIndex, VolumeId } from '../../../../../src/log/lsn.ts';
 import { compareKeys, parsePageKey, SegmentKeys } from '../../../../../storage-node/core/api/keys.ts';
 import { readNeighbours } from '../../../../../storage-node/core/pages/neighbours.ts';
+import { takeRange } from '../../../../support/memory-kv.ts';
 
 const keys = new SegmentKeys('vol00000' as VolumeId, 0 as PgIndex);
 const upTo = (count: number): number[] => Array.from({ length: count }, (_, i) => i + 1);
@@ -22,11 +23,11 @@ function read(versions: readonly number[], pages: readonly number[], upToLsn: nu
   for (let step = reading.next(), queries = 0; ; queries += 1) {
     if (step.done) return { taken, alone: step.value, queries };
     const query = step.value.kind === 'query' ? step.value.queries[0] : undefined;
-    if (query?.kind !== 'range') return expect.unreachable();
-    const entries = stored
-      .filter(({ key }) => compareKeys(key, query.gte) >= 0 && compareKeys(key, query.lt) < 0)
-      .slice(0, query.limit);
-    step = reading.next({ kind: 'results', results: [{ kind: 'range', entries }] });
+    if (query === undefined) return expect.unreachable();
+    const entries = stored.filter(
+      ({ key }) => compareKeys(key, query.gte) >= 0 && compareKeys(key, query.lt) < 0,
+    );
+    step = reading.next({ kind: 'results', results: [takeRange(query, entries, (entry) => entry)] });
   }
 }
 

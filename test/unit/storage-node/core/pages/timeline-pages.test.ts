@@ -44,7 +44,7 @@ function world(limits: Partial<CoreLimits> = {}) {
     let count = 0;
     disk.query = (queries) => {
       const results = query(queries);
-      for (const result of results) if (result.kind === 'range') count += result.entries.length;
+      for (const result of results) count += result.length;
       return results;
     };
     work();

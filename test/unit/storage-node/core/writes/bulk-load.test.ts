@@ -194,7 +194,7 @@ describe('a bulk-loaded segment', () => {
     expect(cluster.ask(node, 'tellRetention', reported)).toMatchObject({ segments: 0 });
     cluster.advance(2_000);
     const all = { gte: new Uint8Array([0]), lt: new Uint8Array([255]) };
-    expect(cluster.disk(node).query([{ kind: 'range', ...all }])).toEqual([{ kind: 'range', entries: [] }]);
+    expect(cluster.disk(node).query([all])[0]).toHaveLength(0);
     expect(send(node, PAGES + 1, 1)?.code).toBe('VOLUME_DROPPED');
     expect(cluster.ask(node, 'beginFilling', of).refusal?.code).toBe('VOLUME_DROPPED');
   });
