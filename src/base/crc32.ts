@@ -1,7 +1,7 @@
 /**
  * Implements CRC-32 (ISO-HDLC, as in zlib) in plain JavaScript, for tests and for small checksummed values
  * (register values) where no checksum port is available. The write path uses the port (src/env/env.ts), which
- * is backed by zlib's much faster implementation.
+ * is backed by much faster native code.
  */
 
 /** Returns the CRC-32 (ISO-HDLC, as in zlib) of `bytes`, continuing from `seed`. */
