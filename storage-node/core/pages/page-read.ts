@@ -15,7 +15,7 @@
  *    and the read never waits for writes in flight.
  */
 import { TidemarkError, isTidemarkError } from '../../../src/base/errors.ts';
-import type { KvRange } from '../../../src/env/env.ts';
+import type { KvEntries, KvRange } from '../../../src/env/env.ts';
 import { type Lsn, NO_LSN, type PageNumber, type VolumeId } from '../../../src/log/lsn.ts';
 import { applyChanges } from '../../../src/log/page-diff.ts';
 import type { RecordKind } from '../../../src/log/record.ts';
@@ -36,8 +36,8 @@ import type { StoredPages } from '../segment/stored-pages.ts';
 import type { ValueCodec } from '../api/values.ts';
 
 /**
- * The number of entries per page in the first query and in later ones. The head of a page is usually an image
- * and one or two bundles.
+ * The number of entries per page in the first query, if the chain's length is unknown, and in later ones. The
+ * head of a page is usually an image and one or two bundles.
  */
 const FIRST_ENTRIES = 4;
 const MORE_ENTRIES = 32;
@@ -108,11 +108,6 @@ interface Search {
   base: PageBase | null;
   /** True if the read sees the page's newest state, which makes the result worth caching. */
   isOfHead: boolean;
-  /**
-   * The unread part of the store at this level, or null. It is a key range because a bundle and an image may
-   * share an LSN.
-   */
-  rest: KvRange | null;
 }
 
 /**
@@ -177,7 +172,6 @@ export function* readPages(
       deltas: [],
       base: null,
       isOfHead: false,
-      rest: null,
     }),
   );
   for (let open = searches; open.length > 0; ) {
@@ -265,20 +259,35 @@ function searchMemory(
  */
 function* searchStore(env: PageReadEnv, level: Level, searches: Search[], fromLsn: Lsn): Coroutine<void> {
   const { keys, storedPages } = level.segment;
-  let open = areNeighbours(storedPages, searches)
+  const alone = areNeighbours(storedPages, searches)
     ? yield* searchNeighbours(env, level, searches, fromLsn)
     : searches;
-  for (const search of open) search.rest = keys.pageEntries(search.page, NO_LSN, fromLsn);
-  for (let limit = FIRST_ENTRIES; open.length > 0; limit = MORE_ENTRIES) {
-    const ranges = open.flatMap(({ rest }) => (rest === null ? [] : [{ ...rest, reverse: true, limit }]));
-    const replies = yield* readRanges(ranges, { isOfWritten: true });
-    for (const [index, entries] of replies.entries()) {
-      const search = open[index] as Search;
+  let open = alone.map((search): { readonly search: Search; readonly range: KvRange } => {
+    const { gte, lt } = keys.pageEntries(search.page, NO_LSN, fromLsn);
+    return {
+      search,
+      range: { gte, lt, reverse: true, limit: firstEntries(env, level, search.page, fromLsn) },
+    };
+  });
+  while (open.length > 0) {
+    const replies = yield* readRanges(
+      open.map(({ range }) => range),
+      { isOfWritten: true },
+    );
+    open = open.flatMap(({ search, range }, index) => {
+      const entries = replies[index] as KvEntries;
       takeEntries(env, level, search, entries, fromLsn);
-      search.rest = restOf(ranges[index] as KvRange, entries);
-    }
-    open = open.filter((search) => search.base === null && search.rest !== null);
+      const rest = search.base === null ? restOf(range, entries) : null;
+      return rest === null ? [] : [{ search, range: { ...rest, limit: MORE_ENTRIES } }];
+    });
   }
+}
+
+/** Returns the size of a page's first query. A chain whose head is known takes one query, which ends at its image. */
+function firstEntries({ limits }: PageReadEnv, { segment }: Level, page: PageNumber, fromLsn: Lsn): number {
+  const head = segment.chains.heads.get(page);
+  if (head === null || head.newestLsn > fromLsn) return FIRST_ENTRIES;
+  return Math.min(head.chainEntries, limits.storedChainRecords) + 1;
 }
 
 /** Returns whether the pages are ascending, with few unwanted stored pages between them. */

@@ -185,7 +185,7 @@ export class RoundPages {
     const { keys } = segment;
     const head = this.#heads.get(page) ?? NO_HEAD;
     let prevLsn = head.newestLsn;
-    let { chainRecords, sinceKeptBytes, thinnableImageLsn } = head;
+    let { chainRecords, chainEntries, sinceKeptBytes, thinnableImageLsn } = head;
     let bundle: PageRecord[] = [];
     const flush = () => {
       const [first, last] = [bundle[0], bundle[bundle.length - 1]];
@@ -193,6 +193,7 @@ export class RoundPages {
       const key = keys.bundle(page, first.lsn);
       ops.push({ type: 'put', key, value: env.values.encodeBundle(key, { prevLsn, records: bundle }) });
       prevLsn = last.lsn;
+      chainEntries += 1;
       bundle = [];
     };
     for (const record of records.recordsAfter(NO_LSN)) {
@@ -212,6 +213,7 @@ export class RoundPages {
       );
       prevLsn = record.lsn;
       chainRecords = 0;
+      chainEntries = 0;
       sinceKeptBytes = 0;
       thinnableImageLsn = null;
     }
@@ -224,9 +226,16 @@ export class RoundPages {
       if (isKept) sinceKeptBytes = 0;
       this.#putImage(page, lsn, { isRecord: false, isKept, prevLsn: NO_LSN, sinceKeptBytes, data }, ops);
       chainRecords = 0;
+      chainEntries = 0;
       thinnableImageLsn = isKept ? null : lsn;
     }
-    this.#nextHeads.set(page, { newestLsn: prevLsn, chainRecords, sinceKeptBytes, thinnableImageLsn });
+    this.#nextHeads.set(page, {
+      newestLsn: prevLsn,
+      chainRecords,
+      chainEntries,
+      sinceKeptBytes,
+      thinnableImageLsn,
+    });
   }
 
   #putImage(

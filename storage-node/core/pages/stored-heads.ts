@@ -16,6 +16,7 @@ import { readNeighbours } from './neighbours.ts';
 export const NO_HEAD: PageHead = {
   newestLsn: NO_LSN,
   chainRecords: 0,
+  chainEntries: 0,
   sinceKeptBytes: 0,
   thinnableImageLsn: null,
 };
@@ -82,7 +83,7 @@ function headFrom(
   let newestLsn = NO_LSN;
   let chainRecords = 0;
   let sinceKeptBytes = 0;
-  for (const { key, value } of entries) {
+  for (const [index, { key, value }] of entries.entries()) {
     const { lsn, kind } = parsePageKey(key);
     if (kind === BUNDLE) {
       for (const record of env.values.decodeBundle(key, value).records.toReversed()) {
@@ -101,16 +102,19 @@ function headFrom(
     return {
       newestLsn,
       chainRecords,
+      chainEntries: index,
       sinceKeptBytes: sinceKeptBytes + image.sinceKeptBytes,
       thinnableImageLsn: isThinnable ? lsn : null,
     };
   }
-  if (!isCutOff) return { newestLsn, chainRecords, sinceKeptBytes, thinnableImageLsn: null };
+  const chainEntries = entries.length;
+  if (!isCutOff) return { newestLsn, chainRecords, chainEntries, sinceKeptBytes, thinnableImageLsn: null };
   // The chain length and the distance to the last kept image are unknown, so force an image, whether or not
   // the page is cached. If the count restarted each time, the page might never get one.
   return {
     newestLsn,
     chainRecords: Number.POSITIVE_INFINITY,
+    chainEntries,
     sinceKeptBytes: env.limits.keptImageDeltaBytes,
     thinnableImageLsn: null,
   };

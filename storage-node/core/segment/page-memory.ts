@@ -140,6 +140,8 @@ export interface PageHead {
   readonly newestLsn: Lsn;
   /** The number of visible delta records above the newest visible image. */
   readonly chainRecords: number;
+  /** The number of stored entries above that image. It only sizes queries, so it may be too low. */
+  readonly chainEntries: number;
   /** The delta bytes since the last kept image. */
   readonly sinceKeptBytes: number;
   /** The LSN of the newest visible image, if it may be deleted once a newer one exists. */

@@ -2,7 +2,7 @@
  * Tests the cost of pages of clones, and of pages after backtracks and lost rounds, and what may be cached of
  * them.
  */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import type { Lsn, NodeId, PageNumber, RunId } from '../../../../../src/log/lsn.ts';
 import { after, parseKey, parsePageKey, SegmentKeys } from '../../../../../storage-node/core/api/keys.ts';
 import type { CoreLimits } from '../../../../../storage-node/core/api/limits.ts';
@@ -53,6 +53,25 @@ function world(limits: Partial<CoreLimits> = {}) {
   };
   return { cluster, open, write, rewind, read, entriesOf };
 }
+
+test.each([0, 1, 9])('a chain of %i bundles takes one query, which ends at its image', (bundles) => {
+  const { cluster, open, write, read, entriesOf } = world();
+  const volume = open('vol00000');
+  for (let i = 0; i < 40; i += 1) {
+    const image = volume.write(1, i, { image: true });
+    cluster.ask(NODE, 'append', volume.append([image], { vdl: volume.lastLsn }));
+  }
+  cluster.advance(500);
+  for (let i = 0; i < bundles; i += 1) {
+    write(volume, 1, 1 + (i % 2));
+    cluster.advance(500);
+  }
+  const core = cluster.core(NODE)!;
+  for (const { name } of core.segments.all()) core.cache.dropSegment(name);
+  const query = vi.spyOn(cluster.disk(NODE), 'query');
+  expect(entriesOf(() => expect(read(volume, 1).refusal).toBeNull())).toBe(bundles + 1);
+  expect(query).toHaveBeenCalledOnce();
+});
 
 test('a clone rewound to its start does not read through what was rewound', () => {
   const { open, write, rewind, read, entriesOf } = world();
