@@ -2,6 +2,7 @@
 import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
+import { foldName } from '../../compute-node/engine/sql/names.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { CHANGE_STREAM_RETRIES, hasCodeIn } from '../../src/base/retry-codes.ts';
 import { parsePointInTime } from '../../src/timeline/point-in-time.ts';
@@ -54,7 +55,7 @@ async function analyze(place: string | undefined, flags: AnalyzeFlags, context: 
       'a point in time never changes, so --follow has nothing to follow',
     );
   duckdb();
-  const selection = [...new Set(flags.table.map((name) => name.toLowerCase()))].sort();
+  const selection = [...new Set(flags.table.map(foldName))].sort();
   const name = { origin: named.httpOrigin, volume, isPast: when !== null, selection };
   const path = resolve(flags.copy ?? defaultCopyPath(name, context.env));
   const copy = new LocalCopy({

@@ -1,5 +1,8 @@
 /** Computes tab completions for the text before the cursor. It is pure: the caller supplies the schema. */
 import { KEYWORDS } from '../../compute-node/engine/sql/keywords.ts';
+import { foldName } from '../../compute-node/engine/sql/names.ts';
+import { namesIn } from '../../compute-node/engine/sql/syntax.ts';
+import { tokensOf } from '../../compute-node/engine/sql/tokens.ts';
 import type { SchemaNames } from './import/schema.ts';
 import { quoteName } from '../../compute-node/dump/literals.ts';
 
@@ -42,7 +45,7 @@ export function complete(line: string, earlier: string, names: SchemaNames, dots
   }
   if (fragment === '') return { candidates: [], fragment };
   const mentioned = mentionedTables(`${earlier}\n${line}`, names);
-  const near = mentioned.flatMap((table) => names.columns.get(table.toLowerCase()) ?? []);
+  const near = mentioned.flatMap((table) => names.columns.get(foldName(table)) ?? []);
   const columns = near.length > 0 ? near : [...names.columns.values()].flat();
   const words = startingWith([...new Set([...columns, ...names.tables].map(quoteName))], fragment);
   // Keywords are offered in lower case if the user types in lower case.
@@ -80,19 +83,19 @@ function startingWith(words: readonly string[], fragment: string): string[] {
 }
 
 function columnsOf(owner: string, text: string, names: SchemaNames): readonly string[] {
-  const direct = names.columns.get(owner.toLowerCase());
+  const direct = names.columns.get(foldName(owner));
   if (direct !== undefined) return direct;
   for (const table of names.tables) {
     const escaped = table.replace(/[.*+?^${}()|[\]\\]/g, '\\$&');
     const alias = new RegExp(`(?:\\b|")${escaped}"?\\s+(?:as\\s+)?${owner}\\b`, 'iu');
-    if (alias.test(text)) return names.columns.get(table.toLowerCase()) ?? [];
+    if (alias.test(text)) return names.columns.get(foldName(table)) ?? [];
   }
   return [];
 }
 
 function mentionedTables(text: string, names: SchemaNames): readonly string[] {
-  const words = new Set(text.toLowerCase().match(/[\p{L}\p{N}_$]+/gu) ?? []);
-  return names.tables.filter((table) => words.has(table.toLowerCase()));
+  const words = new Set(namesIn(tokensOf(text)).map(foldName));
+  return names.tables.filter((table) => words.has(foldName(table)));
 }
 
 function unquote(name: string): string {

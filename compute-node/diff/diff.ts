@@ -3,6 +3,7 @@
  * the size of the difference, because the search starts from the pages that changed (changed-keys.ts).
  */
 import type { SqlValue } from '../engine/api.ts';
+import { foldName, isSameName } from '../engine/sql/names.ts';
 import {
   type ChangedKeys,
   type FindOptions,
@@ -70,7 +71,7 @@ export async function* diff({
   if (changedPages.size > 0 || only !== null) {
     const [left, right] = await Promise.all([readSchema(sides[0]), readSchema(sides[1])]);
     if (only !== null) refuseUnknown(only, left, right);
-    const wanted = (name: string) => only === null || name.toLowerCase() === only.toLowerCase();
+    const wanted = (name: string) => only === null || isSameName(name, only);
     for (const change of schemaChanges(left, right)) {
       if (only === null || wanted(change.object.table)) yield { kind: 'schema', change };
     }
@@ -105,7 +106,7 @@ function refuseUnknown(name: string, ...schemas: readonly Schema[]): void {
   const names = new Set(
     schemas.flatMap(({ tables, objects }) => [...tables.keys(), ...objects.map(({ table }) => table)]),
   );
-  if ([...names].some((known) => known.toLowerCase() === name.toLowerCase())) return;
+  if ([...names].some((known) => isSameName(known, name))) return;
   throw noSuchTable(name, names, 'either side');
 }
 
@@ -183,7 +184,7 @@ async function comparedTables(
 }
 
 function isInternal(name: string): boolean {
-  return name.toLowerCase().startsWith('sqlite_');
+  return foldName(name).startsWith('sqlite_');
 }
 
 function areAlike(before: TableShape, after: TableShape): boolean {

@@ -232,6 +232,8 @@ async function restore(
     const missing = isForeignKeyError(error) ? await missingParents(connection, plan.table.name) : [];
     if (!isOver || missing.length > 0) await connection.runScript('ROLLBACK', STRONG).catch(() => {});
     if (!(error instanceof SqlFailure)) throw error;
+    if (error.error.code === 'SQLITE_FULL')
+      throw new TidemarkError('SQLITE_FULL', `no rows were restored: ${error.message}`, { cause: error });
     const parents = missing.map((name) => `'${name}'`).join(', ');
     throw new TidemarkError(
       'MERGE_CONFLICT',

@@ -3,6 +3,7 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import { hasEscapedBytes } from '../engine/exact-text.ts';
 import { foldName, quoted } from '../engine/sql/names.ts';
 import { verifyColumnNames } from '../engine/sql/table-definition.ts';
+import { shadowOwners } from '../engine/sql/virtual-table-definition.ts';
 import { type DiffSide, type Query, type Row, queryOne } from './side.ts';
 import type { KeyColumn } from '../engine/database-file/record.ts';
 
@@ -75,9 +76,10 @@ export async function readSchema(side: DiffSide): Promise<Schema> {
   const kinds = new Map(
     list
       .filter((row) => row[0] === 'main')
-      .map((row) => [text(row[1]), { type: text(row[2]), wr: row[4] === 1n, strict: row[5] === 1n }]),
+      .map((row) => [text(row[1]), { wr: row[4] === 1n, strict: row[5] === 1n }]),
   );
   const stored = objects.filter((row) => text(row[0]) === 'table' && row[4] !== 0n && row[4] !== null);
+  const ownerOf = shadowOwners(objects.map((row) => ({ name: text(row[1]), sql: text(row[3]) })));
   const tables = new Map<string, TableShape>();
   const shapes = await readShapes(
     side,
@@ -92,7 +94,7 @@ export async function readSchema(side: DiffSide): Promise<Schema> {
       name,
       sql: text(row[3]),
       rootPage: Number(row[4]),
-      isShadow: kinds.get(name)?.type === 'shadow',
+      isShadow: ownerOf(name) !== null,
       isStrict: kinds.get(name)?.strict ?? false,
       ...shape,
     });
@@ -175,11 +177,6 @@ export function rowKeyOf({ keyColumns, tree }: TableShape): readonly string[] {
   return keyColumns.length > 0 || tree.kind === 'key' || tree.rowidName === null
     ? keyColumns
     : [tree.rowidName];
-}
-
-/** Returns the name of the virtual table that a shadow table of this name belongs to. */
-export function ownerNameOf(shadowName: string): string {
-  return shadowName.replace(/_[^_]*$/, '');
 }
 
 /** Returns every index that has its own b-tree. */

@@ -10,8 +10,9 @@
 import { TidemarkError } from '../../src/base/errors.ts';
 import { markInternal } from '../../src/base/internal-sql.ts';
 import { MAX_SQL_BYTES } from '../../src/base/limits.ts';
+import { STATEMENT_TIMEOUT } from '../engine/api.ts';
 import { withSemicolon } from '../engine/sql/tokens.ts';
-import { virtualTableOf } from '../engine/sql/virtual-table-definition.ts';
+import { shadowOwners, virtualTableOf } from '../engine/sql/virtual-table-definition.ts';
 import { eachExactRow } from './exact-rows.ts';
 import { quoteName, sqlLiteral } from './literals.ts';
 import { mayReferToRowids, rowidName, wouldRenumber } from './rowids.ts';
@@ -72,8 +73,8 @@ const EXPORT = 'Use `tidemark export` and `tidemark import`, which handle databa
 
 function isOutOfTime(error: unknown): error is StatementError {
   if (!(error instanceof StatementError)) return false;
-  const { code, message } = error.error;
-  return code === 'TRANSACTION_TIMEOUT' || (code === 'SQLITE_INTERRUPT' && message.includes('time limit'));
+  const { code, extendedCode } = error.error;
+  return code === 'TRANSACTION_TIMEOUT' || extendedCode === STATEMENT_TIMEOUT;
 }
 
 /**
@@ -132,6 +133,7 @@ class Dumper {
       kind: kinds.get(String(name)) ?? 'table',
       isWanted: isWanted === 1n,
     }));
+    const ownerOf = shadowOwners(tables);
     /** The virtual tables that are dumped with their shadow tables. */
     const copied = new Set(
       tables.flatMap(({ name, sql, kind, isWanted }) =>
@@ -139,7 +141,7 @@ class Dumper {
       ),
     );
     for (const { name, sql, kind, isWanted } of tables) {
-      const isNeeded = kind === 'shadow' ? copied.has(ownerOf(name)) : isWanted;
+      const isNeeded = kind === 'shadow' ? copied.has(ownerOf(name) ?? '') : isWanted;
       if (!isNeeded) continue;
       if (kind !== 'virtual') await this.#table(name, sql);
       else if (copied.has(name)) await this.#schemaEntry(name, sql);
@@ -240,11 +242,6 @@ function canBeQueried(sql: string): boolean {
   const { module, options } = virtualTableOf(sql);
   if (module === 'fts5') return options.content === undefined && options.locale === undefined;
   return ['rtree', 'rtree_i32', 'fts5vocab', 'dbstat'].includes(module);
-}
-
-/** Returns the virtual table that owns a shadow table. SQLite names shadow tables `OWNER_SUFFIX`. */
-function ownerOf(shadow: string): string {
-  return shadow.slice(0, shadow.lastIndexOf('_'));
 }
 
 /** A UTF-16 code unit takes at most three bytes in UTF-8, so most statements need no exact count. */

@@ -1,4 +1,5 @@
 /** Lists a volume's tables and their columns. */
+import { shadowTest, VIRTUAL_TABLES } from '../engine/sql/virtual-table-definition.ts';
 import { type DumpSource, query } from './sql-client.ts';
 
 type TableKind = 'table' | 'view' | 'virtual' | 'shadow';
@@ -14,7 +15,11 @@ export async function listTables(client: DumpSource): Promise<readonly TableInfo
     client,
     "SELECT name, type FROM pragma_table_list WHERE schema = 'main' AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\' ORDER BY name",
   );
-  return rows.map(([name, kind]) => ({ name: String(name), kind: kind as TableKind }));
+  const isShadow = shadowTest(await query(client, VIRTUAL_TABLES));
+  return rows.map(([name, kind]) => ({
+    name: String(name),
+    kind: kind === 'shadow' && !isShadow(String(name)) ? 'table' : (kind as TableKind),
+  }));
 }
 
 export interface InsertableColumn {

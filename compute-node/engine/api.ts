@@ -60,6 +60,9 @@ export interface SqlError {
   readonly nextStep?: string | undefined;
 }
 
+/** The extended code of a statement that was interrupted because it reached its time limit. */
+export const STATEMENT_TIMEOUT = 'SQLITE_INTERRUPT_TIMEOUT';
+
 /** One event of a batch's ordered output. `rows` chunks have a byte limit, so a large result streams. */
 export type BatchEvent =
   | { readonly kind: 'step-begin'; readonly step: number; readonly columns: readonly Column[] }

@@ -1,5 +1,6 @@
 /** Loads the current schema for the table list, the editor's completion and Ctrl+K. */
 import { useLayoutEffect } from 'preact/hooks';
+import { shadowTest } from '../../compute-node/engine/sql/virtual-table-definition.ts';
 import { execute } from '../api/sql.ts';
 import type { Value } from '../api/value.ts';
 import { revision } from './revision.ts';
@@ -36,9 +37,10 @@ const schema = new Store<Schema | null>(null);
 
 /** A view of a dropped table has no columns, and asking for them would fail the whole statement. */
 const TABLES = `
-SELECT l.name, l.type, l.wr, c.name, c.type, c.pk, c."notnull", c.hidden, c.dflt_value
+SELECT l.name, l.type, l.wr, c.name, c.type, c.pk, c."notnull", c.hidden, c.dflt_value,
+  CASE WHEN l.type = 'virtual' AND c.cid = 0 THEN (SELECT sql FROM sqlite_schema WHERE type = 'table' AND name = l.name) END
 FROM pragma_table_list l JOIN pragma_table_xinfo(l.name) c
-WHERE l.schema = 'main' AND l.type <> 'shadow' AND l.ncol > 0 AND l.name NOT LIKE 'sqlite\\_%' ESCAPE '\\'
+WHERE l.schema = 'main' AND l.ncol > 0 AND l.name NOT LIKE 'sqlite\\_%' ESCAPE '\\'
 ORDER BY l.name COLLATE NOCASE, c.cid`;
 
 /** The `hidden` value of a virtual table's hidden columns. Generated columns have 2 or 3. */
@@ -65,12 +67,13 @@ export function useSchema(source: string): Schema | null {
 
 function tablesOf(rows: readonly (readonly Value[])[]): readonly Table[] {
   const tables = new Map<string, Table & { columns: TableColumn[] }>();
-  for (const row of rows) {
-    const [table, kind, wr, name, type, pk, notNull, hidden, defaultSql] = row.map(plain);
-    if (hidden === HIDDEN) continue;
+  const texts = rows.map((row) => row.map(plain));
+  const isShadow = shadowTest(texts.map((row) => [row[0], row[9] ?? '']));
+  for (const [table, kind, wr, name, type, pk, notNull, hidden, defaultSql] of texts) {
+    if (hidden === HIDDEN || isShadow(table!)) continue;
     const known = tables.get(table!) ?? {
       name: table!,
-      kind: kind as Table['kind'],
+      kind: kind === 'shadow' ? 'table' : (kind as Table['kind']),
       isWithoutRowid: wr === '1',
       columns: [],
     };

@@ -3,6 +3,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import type { ImportOptions } from '../../cli/shell/import/options.ts';
 import { type Choice, ImportQuestion } from '../../cli/shell/import/question.ts';
 import { UnknownEncodingError } from '../../cli/text/text-reader.ts';
+import { isSameName } from '../../compute-node/engine/sql/names.ts';
 import { notifyCommit } from '../actions/committed.ts';
 import { Dialog } from '../design/dialog.tsx';
 import { ErrorNotice } from '../design/error-notice.tsx';
@@ -34,7 +35,7 @@ export function ImportDialog({ volume }: { readonly volume: string }) {
 
   const name = typedName.trim();
   const isDatabase = chosen !== null && chosen.kind !== 'text';
-  const existing = tables.find((table) => table.name.toLowerCase() === name.toLowerCase());
+  const existing = tables.find((table) => isSameName(table.name, name));
   const obstacle = ((): string | null => {
     if (!isDatabase) {
       const reason = readOnlyReasonOf(volume);

@@ -1,5 +1,6 @@
 /** Balancing, maximum sizes and expiries, as users meet them: real processes, the command and a real client. */
 import { execFile } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
@@ -97,6 +98,25 @@ it('refuses writes beyond the maximum size, through any node and after a failove
   expect(await tidemark('volumes', 'set', 'tenant', '--max-size', 'none')).toContain('has no maximum size');
   await db.execute(blobs(100));
   expect((await db.execute('SELECT count(*) AS n FROM t')).rows).toEqual([{ n: 300 }]);
+});
+
+it('reports the maximum size with one code, whichever command reaches it', async () => {
+  await tidemark('volumes', 'create', 'small');
+  const db = clientOf('small');
+  await db.batch(['CREATE TABLE t(b)', blobs(50), 'CREATE TABLE u(b)'], 'write');
+  await db.executeMultiple('CREATE SNAPSHOT filled; DELETE FROM t; VACUUM; CREATE CLONE small-dev');
+  await clientOf('small-dev').execute(blobs(50));
+  await tidemark('volumes', 'set', 'small', '--max-size', '64KiB');
+  const file = join(cluster.directory, 'rows.csv');
+  writeFileSync(file, `b\n${`${'x'.repeat(3_000)}\n`.repeat(50)}`);
+  for (const args of [
+    ['merge', 'small-dev', 'small'],
+    ['restore-rows', 'small@filled', 'SELECT * FROM t'],
+    ['sql', 'small', '-e', `.import ${file} u`],
+  ]) {
+    const errors = await tidemark(...args).catch(({ stderr }) => String(stderr));
+    expect(errors.match(/\b[A-Z]+_[A-Z_]+\b/g), errors).toEqual(['SQLITE_FULL']);
+  }
 });
 
 it('lists an expiry, changes it, and drops the clone when it has passed', async () => {

@@ -109,6 +109,11 @@ export class Loader {
     if (error instanceof RowError) {
       const { code, extendedCode, message } = error.error;
       const where = error.line === null ? `rows of ${path}` : `${path}:${error.line}: the row`;
+      if (code === 'SQLITE_FULL')
+        return new TidemarkError(code, `rows of ${path} could not be inserted: ${message}`, {
+          cause: error,
+          nextStep: this.#state(false),
+        });
       return new TidemarkError(
         code === 'OUTCOME_UNKNOWN' ? code : 'BAD_REQUEST',
         `${where} could not be inserted: ${message} (${extendedCode ?? code})`,

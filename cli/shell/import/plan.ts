@@ -3,6 +3,7 @@
  * a new table whose types preserve the values. It also chooses how each value is converted.
  */
 import type { SqlValue } from '../../../compute-node/engine/api.ts';
+import { isSameName } from '../../../compute-node/engine/sql/names.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { quoteName, realText } from '../../../compute-node/dump/literals.ts';
 import { type BlobEncoding, decodeBlob, isBlobType, isVectorType } from './blobs.ts';
@@ -159,7 +160,7 @@ function blobColumn(from: FileColumn, name: string, layout: Layout): PlannedColu
 function namedBlobs(names: readonly string[], columns: readonly string[]): ReadonlySet<string> {
   return new Set(
     names.map((name) => {
-      const column = columns.find((known) => known.toLowerCase() === name.toLowerCase());
+      const column = columns[indexOfName(columns, name, names)];
       if (column !== undefined) return column;
       throw new TidemarkError('BAD_REQUEST', `--blobs names "${name}", which is not an imported column`, {
         nextStep: `The columns are ${columns.join(', ')}.`,
@@ -193,16 +194,33 @@ function declaredBlobs(matched: readonly Match[], layout: Layout): ReadonlySet<s
   return new Set(names);
 }
 
+/**
+ * Finds the column that SQLite would take for `name`. Failing that, the case of other letters than ASCII's is
+ * ignored too, if no other column and no other of the `wanted` names would then match.
+ */
+function indexOfName(columns: readonly string[], name: string, wanted: readonly string[]): number {
+  const exact = columns.findIndex((column) => isSameName(column, name));
+  if (exact >= 0) return exact;
+  const isAlike = (other: string): boolean => other.toLowerCase() === name.toLowerCase();
+  return [columns, wanted].every((list) => list.filter(isAlike).length === 1)
+    ? columns.findIndex(isAlike)
+    : -1;
+}
+
 function byName({ survey, existing, table, options }: PlanRequest): Match[] {
-  const known = new Map(existing.map((column) => [column.name.toLowerCase(), column]));
+  const [own, wanted] = [existing, survey.columns].map((list) => list.map(({ name }) => name ?? '')) as [
+    string[],
+    string[],
+  ];
+  const columnFor = (name: string | null) => existing[indexOfName(own, name ?? '', wanted)];
   const filled = survey.columns.filter(({ name, seen }) => name !== null || seen.size > 0);
   const matched = filled.flatMap((from) => {
-    const to = known.get(from.name?.toLowerCase() ?? '');
+    const to = columnFor(from.name);
     return to === undefined ? [] : [{ from, to }];
   });
   if (matched.length > 0 && (matched.length === filled.length || options.skipUnknown)) return matched;
   const names = filled
-    .filter(({ name }) => !known.has(name?.toLowerCase() ?? ''))
+    .filter(({ name }) => columnFor(name) === undefined)
     .map(({ name, index }) => (name === null ? `for field ${index + 1}, which has no name` : `"${name}"`));
   throw new TidemarkError('BAD_REQUEST', `table ${table} has no column ${names.join(', ')}`, {
     nextStep: `Its columns are ${existing.map(({ name }) => name).join(', ')}. Add --skip-unknown to ignore other fields.`,

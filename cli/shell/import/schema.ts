@@ -1,9 +1,11 @@
 /** The names in a volume's schema, for the shell's completion. */
 import { query, type SqlClient } from '../../../compute-node/dump/sql-client.ts';
+import { foldName } from '../../../compute-node/engine/sql/names.ts';
+import { shadowTest, VIRTUAL_TABLES } from '../../../compute-node/engine/sql/virtual-table-definition.ts';
 
 export interface SchemaNames {
   readonly tables: readonly string[];
-  /** The columns of each table, keyed by its name in lower case. */
+  /** The columns of each table, keyed by its folded name. */
   readonly columns: ReadonlyMap<string, readonly string[]>;
   /** The names of all volumes in the cluster. */
   readonly volumes: readonly string[];
@@ -16,16 +18,18 @@ export async function loadNames(client: SqlClient): Promise<Omit<SchemaNames, 'v
   const rows = await query(
     client,
     `SELECT l.name, c.name FROM pragma_table_list AS l JOIN pragma_table_xinfo(l.name) AS c
-     WHERE l.schema = 'main' AND l.type <> 'shadow' AND c.hidden <> 1`,
+     WHERE l.schema = 'main' AND c.hidden <> 1`,
   );
+  const isShadow = shadowTest(await query(client, VIRTUAL_TABLES));
   const columns = new Map<string, string[]>();
   const tables = new Set<string>();
   for (const [table, column] of rows) {
     const name = String(table);
+    if (isShadow(name)) continue;
     if (!name.startsWith('sqlite_')) tables.add(name);
-    const known = columns.get(name.toLowerCase()) ?? [];
+    const known = columns.get(foldName(name)) ?? [];
     known.push(String(column));
-    columns.set(name.toLowerCase(), known);
+    columns.set(foldName(name), known);
   }
   return { tables: [...tables].sort(), columns };
 }

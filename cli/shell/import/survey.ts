@@ -3,6 +3,7 @@
  * column's affinity would silently rewrite a value that a sample had missed ('007' in an INTEGER column).
  */
 import type { SqlValue } from '../../../compute-node/engine/api.ts';
+import { foldName } from '../../../compute-node/engine/sql/names.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { ReadText } from '../../text/text-reader.ts';
 import { isEncodedBlob } from './blobs.ts';
@@ -124,12 +125,12 @@ class ColumnList {
     const taken = new Set<string>();
     for (const value of values) {
       const name = hasNames && value !== null ? String(value).trim() : null;
-      if (name !== null && name !== '' && taken.has(name.toLowerCase())) {
+      if (name !== null && name !== '' && taken.has(foldName(name))) {
         throw new TidemarkError('BAD_REQUEST', `line ${line}: the header names "${name}" twice`, {
           nextStep: 'Rename one of them, or use --no-header.',
         });
       }
-      taken.add(name?.toLowerCase() ?? '');
+      taken.add(foldName(name ?? ''));
       this.#new(name);
     }
   }

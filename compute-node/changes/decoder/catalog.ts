@@ -1,12 +1,14 @@
 /**
  * Reads the schema of one state: its objects, and how each table's records are laid out. SQLite opens the
- * state's pages for this, so the decoder never parses SQL itself.
+ * state's pages for this, and reports the columns.
  */
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { KeyColumn } from '../../engine/database-file/record.ts';
 import type { SchemaObject } from '../../diff/schema.ts';
 import type { Tree } from '../../diff/trees.ts';
 import { SqlFailure, type SqlValue } from '../../engine/api.ts';
+import { foldName } from '../../engine/sql/names.ts';
+import { shadowOwners } from '../../engine/sql/virtual-table-definition.ts';
 import { PlainDatabase } from '../../engine/worker/sqlite/plain-database.ts';
 import type { SqliteLibrary } from '../../engine/worker/sqlite/sqlite-library.ts';
 import { type Affinity, affinityOf, asDefault } from '../../engine/worker/sqlite/table-layout.ts';
@@ -57,7 +59,7 @@ const VIRTUAL = 2n;
 /** Text is selected as bytes, because a schema need not be valid UTF-8. */
 const OBJECTS = `
   SELECT rowid, type, CAST(name AS BLOB), CAST(tbl_name AS BLOB), CAST(sql AS BLOB), rootpage FROM sqlite_schema`;
-const TABLE_KINDS = `SELECT CAST(name AS BLOB), type, wr, strict FROM pragma_table_list WHERE schema = 'main'`;
+const TABLE_KINDS = `SELECT CAST(name AS BLOB), wr, strict FROM pragma_table_list WHERE schema = 'main'`;
 const COLUMNS = `
   SELECT CAST(c.name AS BLOB), CAST(c.type AS BLOB), CAST(c.dflt_value AS BLOB), c.pk, c.hidden
     FROM sqlite_schema AS s, pragma_table_xinfo(s.name) AS c WHERE s.rowid = ?1 ORDER BY c.cid`;
@@ -102,7 +104,9 @@ export class CatalogReader {
     const objects: SchemaObject[] = [];
     const tables = new Map<string, StoredTable>();
     const trees: Tree[] = [{ kind: 'rowid', rootPage: 1 }];
-    for (const [id = null, type, nameBytes, table, sqlBytes, root] of db.query(OBJECTS)) {
+    const entries = db.query(OBJECTS);
+    const ownerOf = shadowOwners(entries.map(([, , name, , sql]) => ({ name: text(name), sql: text(sql) })));
+    for (const [id = null, type, nameBytes, table, sqlBytes, root] of entries) {
       const [name, sql, rootPage] = [text(nameBytes), text(sqlBytes), Number(root)];
       if (sql !== '' && !isInternalTable(name))
         objects.push({ type: String(type), name, table: text(table), sql });
@@ -111,7 +115,7 @@ export class CatalogReader {
         trees.push({ kind: 'key', rootPage, columns: db.query(INDEX_COLUMNS, [id]).map(keyColumn) });
         continue;
       }
-      const [kind, withoutRowid, strict] = kinds.get(name) ?? [];
+      const [withoutRowid, strict] = kinds.get(name) ?? [];
       const known = previous.tables.get(name);
       const layout = known?.sql === sql ? known : this.#layoutOf(db, id, withoutRowid === 1n, strict === 1n);
       const tree = { ...layout.tree, rootPage };
@@ -121,7 +125,7 @@ export class CatalogReader {
         columns: layout.columns,
         key: layout.key,
         tree,
-        isShadow: kind === 'shadow',
+        isShadow: ownerOf(name) !== null,
       });
       trees.push(tree);
     }
@@ -210,7 +214,7 @@ export class CatalogReader {
 }
 
 export function isInternalTable(name: string): boolean {
-  return name.toLowerCase().startsWith('sqlite_');
+  return foldName(name).startsWith('sqlite_');
 }
 
 function keyColumn([cid, collation, isDescending]: readonly SqlValue[]): KeyColumn {

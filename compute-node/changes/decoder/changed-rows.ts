@@ -169,9 +169,10 @@ function isKeyedByTree({ tree, key, columns }: StoredTable): boolean {
   return tree.kind === 'key' || key.every((index) => columns[index]?.slot === ROWID_SLOT);
 }
 
-/** Returns true if equal records are equal rows under both definitions, apart from added columns. */
+/** Returns true if equal records are equal rows with equal keys under both definitions, apart from added columns. */
 function readAlike(before: StoredTable, after: StoredTable): boolean {
   if (before.columns === after.columns) return true;
+  if (before.key.join() !== after.key.join()) return false;
   return before.columns.every(({ slot, isReal, initial }, index) => {
     const column = after.columns[index];
     return column?.slot === slot && column.isReal === isReal && isSameValue(column.initial, initial);

@@ -11,6 +11,7 @@ import { applyChange } from '../../../src/log/page-diff.ts';
 import { CURSOR_TABLE } from '../../../src/register/deployment.ts';
 import { noSuchTable } from '../../diff/missing-table.ts';
 import { HEADER_BYTES, SCHEMA_COOKIE_AT, u32 } from '../../engine/database-file/sqlite-header.ts';
+import { foldName, isSameName } from '../../engine/sql/names.ts';
 import type { SnapshotPath } from '../format/cursor.ts';
 import type { ScratchSpace } from '../../engine/scratch/scratch-space.ts';
 import type { DecodedChange } from '../format/encoder.ts';
@@ -66,7 +67,7 @@ export class ChangeDecoder {
   requireTables(volumeName: string): void {
     const { catalog, tables } = this.#schema;
     for (const name of this.#options.tables ?? []) {
-      const isNamed = (other: string): boolean => other.toLowerCase() === name.toLowerCase();
+      const isNamed = (other: string): boolean => isSameName(other, name);
       if ([...tables.keys()].some(isNamed)) continue;
       if (!catalog.objects.some((object) => isNamed(object.name) && isNamed(object.table)))
         throw noSuchTable(name, catalog.tables.keys(), `volume '${volumeName}'`);
@@ -182,12 +183,12 @@ export class ChangeDecoder {
   }
 
   #streamed(catalog: Catalog): StreamedSchema {
-    const named = this.#options.tables?.map((name) => name.toLowerCase()) ?? null;
+    const named = this.#options.tables?.map(foldName) ?? null;
     const { isPhysical = false } = this.#options;
     const isStreamed = (name: string): boolean =>
       !isInternalTable(name) &&
       name !== CURSOR_TABLE &&
-      (named?.includes(name.toLowerCase()) ?? (isPhysical || catalog.tables.get(name)?.isShadow !== true));
+      (named?.includes(foldName(name)) ?? (isPhysical || catalog.tables.get(name)?.isShadow !== true));
     const tables = [...catalog.tables]
       .filter(([name]) => isStreamed(name))
       .sort(([a], [b]) => (a < b ? -1 : 1))

@@ -1,15 +1,10 @@
 /** Reads what a deployment needs to know about one side's schema. */
 import { CURSOR_TABLE } from '../../../src/register/deployment.ts';
 import { sqlSide } from '../../diff/engine-side.ts';
-import {
-  readSchema,
-  type Schema,
-  type SchemaObject,
-  type TableShape,
-  ownerNameOf,
-} from '../../diff/schema.ts';
+import { readSchema, type Schema, type SchemaObject, type TableShape } from '../../diff/schema.ts';
 import { type DiffSide, queryOne } from '../../diff/side.ts';
 import { isSameName } from '../../engine/sql/names.ts';
+import { shadowOwners } from '../../engine/sql/virtual-table-definition.ts';
 import { type Connectable, withConnection } from './sql.ts';
 
 export interface ForeignKey {
@@ -70,7 +65,5 @@ export function virtualTables({ objects, tables }: Schema): readonly SchemaObjec
 
 /** Returns the name of a shadow table's virtual table, or the name of any other table. */
 export function ownerOf(schema: Schema, { name, isShadow }: TableShape): string {
-  if (!isShadow) return name;
-  const owner = ownerNameOf(name);
-  return virtualTables(schema).find((table) => isSameName(table.name, owner))?.name ?? name;
+  return (isShadow ? shadowOwners(schema.objects)(name) : null) ?? name;
 }

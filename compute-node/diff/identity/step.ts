@@ -10,8 +10,8 @@
 import { foldName } from '../../engine/sql/names.ts';
 import { clusteredKeyLength } from '../../engine/sql/table-definition.ts';
 import { tokensOf } from '../../engine/sql/tokens.ts';
+import { shadowOwners } from '../../engine/sql/virtual-table-definition.ts';
 import { isSameValue } from '../rows.ts';
-import { ownerNameOf } from '../schema.ts';
 import type { Row } from '../side.ts';
 import { type ColumnPair, alterations, columnsOf, pairsByName, replacements } from './alterations.ts';
 import type { SchemaStep } from './history.ts';
@@ -147,8 +147,8 @@ export class StepEvidence {
   /** Returns a lower bound on the statements that make the visible changes. Too high a bound would prove too much. */
   #fewestStatements(): number {
     const only = (entries: Entries, others: Entries): SchemaEntry[] =>
-      [...entries]
-        .filter(([key, entry]) => !others.has(key) && !isShadow(entry, entries))
+      withoutShadows(entries)
+        .filter(([key]) => !others.has(key))
         .map(([, entry]) => entry);
     const [dropped, created] = [only(this.#before, this.#after), only(this.#after, this.#before)];
     const tables = (entries: readonly SchemaEntry[]): number =>
@@ -179,9 +179,9 @@ export class StepEvidence {
   }
 
   #survivors(): readonly (readonly [SchemaEntry, SchemaEntry])[] {
-    return [...this.#before].flatMap(([key, old]) => {
+    return withoutShadows(this.#before).flatMap(([key, old]) => {
       const now = this.#after.get(key);
-      return now === undefined || isShadow(old, this.#before) ? [] : [[old, now] as const];
+      return now === undefined ? [] : [[old, now] as const];
     });
   }
 }
@@ -194,10 +194,10 @@ function isSamePlace(a: SchemaEntry, b: SchemaEntry): boolean {
   return a.rowid === b.rowid && a.rootPage === b.rootPage;
 }
 
-/** Returns true if a virtual table may have created the table. */
-function isShadow({ type, name }: SchemaEntry, entries: Entries): boolean {
-  const owner = entries.get(keyOf({ type: 'table', name: ownerNameOf(name) }));
-  return type === 'table' && owner !== undefined && owner.name !== name && owner.rootPage === 0;
+/** Leaves out the shadow tables, which no statement of their own creates or drops. */
+function withoutShadows(entries: Entries): readonly (readonly [string, SchemaEntry])[] {
+  const ownerOf = shadowOwners(entries.values());
+  return [...entries].filter(([, { type, name }]) => type !== 'table' || ownerOf(name) === null);
 }
 
 /** Returns a lower bound on the statements that changed an object. A rename elsewhere may change its text for free. */

@@ -29,7 +29,7 @@ import { collectChanges } from './changes.ts';
 import type { MergeOutcome } from './outcome.ts';
 import { mergeInTransaction, schemaVersionOf } from './transaction.ts';
 import { refuseOrphanedDependents } from '../migration/dependents.ts';
-import { type TargetChanges, hasRowChanges } from '../migration/lost-writes.ts';
+import { type TargetChanges, hasRowChanges, UndecidedColumn } from '../migration/lost-writes.ts';
 import { type MergeInputs, type MigrationPlan, planMigration } from '../migration/plan.ts';
 import { Projector } from '../migration/projector.ts';
 
@@ -172,11 +172,7 @@ function withOpenColumn(error: unknown, plan: MigrationPlan | null): unknown {
   const [question] = (plan?.tables ?? []).flatMap(({ name, openColumns }) =>
     [...openColumns].map(([column, fates]) => openQuestion(name, column, fates)),
   );
-  if (
-    question === undefined ||
-    !isTidemarkError(error, 'MERGE_CONFLICT') ||
-    error.nextStep?.startsWith('Pass --')
-  )
+  if (question === undefined || !isTidemarkError(error, 'MERGE_CONFLICT') || error instanceof UndecidedColumn)
     return error;
   return new TidemarkError('MERGE_CONFLICT', `${error.message}; ${question.message}`, {
     nextStep: `${question.nextStep} If the problem remains: ${error.nextStep}`,
@@ -210,6 +206,8 @@ export async function baseOf(
 }
 
 function asRefusal({ error }: SqlFailure, into: string): TidemarkError {
+  if (error.code === 'SQLITE_FULL')
+    return new TidemarkError(error.code, `nothing was merged into '${into}': ${error.message}`);
   return new TidemarkError(
     'MERGE_CONFLICT',
     `nothing was merged into '${into}': ${error.message} (${error.code})`,

@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { MergeConnection, SqlValue } from '../../engine/api.ts';
+import { foldName } from '../../engine/sql/names.ts';
 import { sqlSide } from '../engine-side.ts';
 import { Conflicts, type MergeConflict } from '../migration/conflicts.ts';
 import { refuseBrokenDependents, refuseUnindexedForeignKeys } from '../migration/dependents.ts';
@@ -180,15 +181,13 @@ async function findReassigned(
 
 /** The search for reassigned rows uses the same keys and column names on both sides. */
 function refuseUntraceable({ child, parent, columns }: ContestedReference, { tables }: MigrationPlan): void {
-  const used = new Set(
-    [...columns, ...child.keyColumns, ...parent.keyColumns].map((name) => name.toLowerCase()),
-  );
+  const used = new Set([...columns, ...child.keyColumns, ...parent.keyColumns].map(foldName));
   const isMigrated = tables.some(
     (table) =>
       (table.name === child.name || table.name === parent.name) &&
       (table.isRekeyed ||
         table.columns.some(
-          ({ name, base }) => base !== null && base.name !== name && used.has(name.toLowerCase()),
+          ({ name, base }) => base !== null && base.name !== name && used.has(foldName(name)),
         )),
   );
   if (!isMigrated) return;

@@ -72,6 +72,9 @@ export class DroppedColumns {
   }
 }
 
+/** A refusal that already asks what happened to a column. */
+export class UndecidedColumn extends TidemarkError {}
+
 function undecidedColumn(
   { name, migratedIn }: TablePlan,
   column: string,
@@ -82,7 +85,7 @@ function undecidedColumn(
     migratedIn === 'both'
       ? 'on both sides, and its values differ'
       : `in the ${migratedIn}, and the ${migratedIn === 'source' ? 'target' : 'source'} has written to it`;
-  return new TidemarkError('MERGE_CONFLICT', `${message} ${where}`, { nextStep });
+  return new UndecidedColumn('MERGE_CONFLICT', `${message} ${where}`, { nextStep });
 }
 
 /** Returns true if the user has agreed to lose the conflict's value. */

@@ -1,13 +1,12 @@
 /** Finds a virtual table's shadow tables, and the ordinary tables whose rows it indexes. */
 import { isSameName } from '../../engine/sql/names.ts';
-import { virtualTableOf } from '../../engine/sql/virtual-table-definition.ts';
-import { type Schema, type SchemaObject, type TableShape, ownerNameOf } from '../schema.ts';
+import { shadowOwners, virtualTableOf } from '../../engine/sql/virtual-table-definition.ts';
+import type { Schema, SchemaObject, TableShape } from '../schema.ts';
 import { mentions } from '../definitions.ts';
 
-export function shadowsOf({ tables }: Schema, owner: string): readonly TableShape[] {
-  return [...tables.values()].filter(
-    ({ name, isShadow }) => isShadow && isSameName(ownerNameOf(name), owner),
-  );
+export function shadowsOf({ tables, objects }: Schema, owner: string): readonly TableShape[] {
+  const ownerOf = shadowOwners(objects.filter(({ name }) => isSameName(name, owner)));
+  return [...tables.values()].filter(({ name }) => ownerOf(name) !== null);
 }
 
 /** Returns the table or view from which a full-text index reads its text, or null if there is none. */

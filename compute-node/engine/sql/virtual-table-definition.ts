@@ -68,6 +68,16 @@ export function virtualTableOf(sql: string): VirtualTableDefinition {
   return { module, columns, options, shadowSuffixes };
 }
 
+/** Selects the name and the text of each virtual table of the main schema. */
+export const VIRTUAL_TABLES =
+  "SELECT name, sql FROM main.sqlite_schema WHERE type = 'table' AND rootpage = 0";
+
+/** Returns a test for shadow tables from the rows of `VIRTUAL_TABLES`. */
+export function shadowTest(rows: readonly (readonly unknown[])[]): (table: string) => boolean {
+  const ownerOf = shadowOwners(rows.map(([name, sql]) => ({ name: String(name), sql: String(sql) })));
+  return (table) => ownerOf(table) !== null;
+}
+
 /** Returns a function that gives the virtual table which owns a table, or null for a table that is no shadow table. */
 export function shadowOwners(schema: Iterable<Definition>): (table: string) => string | null {
   // `pragma_table_list` judges by the name alone, and so takes an external content table `pages_content` for a

@@ -3,7 +3,7 @@
  * queue of batches, which run sequentially.
  */
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
-import type { SqlFailure, SqlRole } from '../api.ts';
+import { type SqlFailure, type SqlRole, STATEMENT_TIMEOUT } from '../api.ts';
 import type { ClientMemory } from '../client-memory.ts';
 import type { ModelAccess, ModelResponse } from '../model-calls.ts';
 import type { ScratchSpace } from '../scratch/scratch-space.ts';
@@ -234,7 +234,9 @@ export class Connection implements HandleUser, TransactionOwner {
       return failure('TRANSACTION_TIMEOUT', 'the transaction was open for too long');
     }
     if (this.statementDeadlineMs !== null && nowMs >= this.statementDeadlineMs) {
-      return failure('SQLITE_INTERRUPT', 'interrupted: the statement ran longer than its time limit');
+      return failure('SQLITE_INTERRUPT', 'interrupted: the statement ran longer than its time limit', {
+        extendedCode: STATEMENT_TIMEOUT,
+      });
     }
     if (this.transcript?.mustStop === true) return TIME_SLICE_EXCEEDED;
     return this.readClock !== null && this.readClock.ms >= TIMEOUT_MS ? TIME_SLICE_EXCEEDED : null;

@@ -25,6 +25,7 @@ import { CONCURRENT_IDLE_MS, Concurrency } from './concurrent/concurrency.ts';
 import { Connection, type ConnectionEnvironment } from './connection.ts';
 import { erasePages } from './erase-pages.ts';
 import { HandlePool } from './handle-pool.ts';
+import { MaxSize } from './handle/size-limit.ts';
 import type { Host } from './vfs/host.ts';
 import { beginImport } from './import-lock.ts';
 import type { LongReads } from './long-reads.ts';
@@ -105,7 +106,7 @@ export class EngineCore {
   readonly #batchEnvironment: BatchEnvironment;
   readonly #connectionEnvironment: ConnectionEnvironment;
   #enforcesForeignKeys: boolean;
-  #maxBytes: number | null = null;
+  readonly #maxSize = new MaxSize();
   #level: number;
   #obstacle: WriteObstacle | null = null;
   #mtrBytes = 0;
@@ -153,7 +154,6 @@ export class EngineCore {
       isWritable: () => this.#isWritable(),
       obstacle: () => this.#obstacle,
       largeCommitLsn: () => this.#volume.largeCommitLsn,
-      maxTransactionPages: () => this.#overlayLimits.maxPages(),
       post: (message) => this.#post(message),
       countStatement: () => {
         this.#statements += 1;
@@ -208,7 +208,7 @@ export class EngineCore {
       changesets: new ChangesetApplier(lib),
       changeCounts: new ChangeCounts(lib),
       enforcesForeignKeys: () => this.#enforcesForeignKeys,
-      maxBytes: () => this.#maxBytes,
+      maxSize: this.#maxSize,
       overlay: this.#overlayLimits,
     });
   }
@@ -330,7 +330,7 @@ export class EngineCore {
         this.#enforcesForeignKeys = message.enforcesForeignKeys;
         return;
       case 'max-size':
-        this.#maxBytes = message.bytes;
+        this.#maxSize.set(message.bytes);
         return;
       case 'level':
         this.#level = message.level;

@@ -243,7 +243,7 @@ export class StatementExecution {
     }
     if (connection.overtakenTables !== null)
       refuseOvertakenScan(concurrency, connection, handle, prepared.sql);
-    if (mayWrite) yield* this.#permission().obtain(handle, prepared);
+    if (mayWrite) yield* this.#permission().obtain(handle);
     // A deferred transaction cannot be replayed after a PRAGMA, which may have changed the connection.
     if (kind === 'pragma') connection.endTranscript();
     if (kind === 'schema') connection.hasChangedSchema = true;

@@ -2,7 +2,6 @@
  * Obtains what a statement that may write needs before SQLite starts it: a writable volume and the writer
  * lock. SQLite's own locks never wait.
  */
-import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import { obstacleError, type WriteObstacle } from '../../log/write-obstacle.ts';
 import type { EngineLimits } from '../api.ts';
@@ -12,7 +11,6 @@ import type { Connection } from './connection.ts';
 import type { Work } from './scheduler.ts';
 import { asSqlFailure, failure } from './sqlite/sql-errors.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
-import type { PreparedStatement } from './sqlite/statement.ts';
 import type { TimeSlice } from './time-slice.ts';
 import type { UseMeter } from './vfs/use-meter.ts';
 import { LOCK } from './vfs/volume-file.ts';
@@ -31,7 +29,6 @@ export interface WriteEnvironment {
   obstacle(): WriteObstacle | null;
   /** Returns the CPL of a large commit that is not durable yet, or null. No write starts during one. */
   largeCommitLsn(): Lsn | null;
-  maxTransactionPages(): number;
 }
 
 export class WritePermission {
@@ -48,14 +45,13 @@ export class WritePermission {
   }
 
   /** Waits until the statement may write. Throws if it is not allowed to, or on a timeout. */
-  *obtain(handle: SqlHandle, statement: PreparedStatement): Work {
+  *obtain(handle: SqlHandle): Work {
     const connection = this.#connection;
     if (connection.isReadonlyTransaction) {
       throw failure('SQLITE_READONLY', 'attempt to write in a read-only transaction');
     }
     // SQLite refuses the write itself, without taking a lock.
     if (connection.readonly) return;
-    this.#refuseLargeVacuum(handle, statement);
     if (connection.holdsWriterLock() || handle.file.isPrivate) return;
     const { concurrency } = this.#env;
     if (!canReplayDeferred(concurrency, connection, handle)) this.#refuseStale(handle);
@@ -88,18 +84,6 @@ export class WritePermission {
       'SQLITE_BUSY',
       'database is locked: another connection has written since this transaction began to read (SQLITE_BUSY_SNAPSHOT)',
       { extendedCode: 'SQLITE_BUSY_SNAPSHOT' },
-    );
-  }
-
-  /** Refuses an oversized VACUUM early. It rewrites everything in one transaction and would fail late. */
-  #refuseLargeVacuum(handle: SqlHandle, statement: PreparedStatement): void {
-    if (statement.kind !== 'vacuum') return;
-    const bytes = handle.file.knownSizePages * PAGE_SIZE_BYTES;
-    const limit = this.#env.maxTransactionPages() * PAGE_SIZE_BYTES;
-    if (bytes <= limit) return;
-    throw failure(
-      'SQLITE_FULL',
-      `VACUUM rewrites the whole database in one transaction: ${bytes} bytes exceeds the transaction limit of ${limit}`,
     );
   }
 

@@ -386,6 +386,12 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
     meaning: 'An operation exceeded its time limit.',
     advice: 'Retry. Read large results in parts.',
   },
+  SQLITE_FULL: {
+    status: 400,
+    meaning:
+      "A write exceeds the volume's maximum size, the limit of one transaction, or the quota of scratch files.",
+    advice: 'Delete rows, write less at a time, or raise the limit that the message names.',
+  },
   DISK_FULL: {
     status: 507,
     meaning: 'A disk has too little free space.',

@@ -4,6 +4,7 @@
  * additions give the same sum in any order.
  */
 import { crc32 } from 'node:zlib';
+import { shadowTest, VIRTUAL_TABLES } from '../../sql/virtual-table-definition.ts';
 import type { SqlHandle } from '../handle/sql-handle.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 
@@ -121,7 +122,7 @@ export function isSameChanges(handle: SqlHandle, first: RowChanges, second: RowC
 
 /** The layout of a virtual table's storage depends on the order of commits, but its content does not. */
 function isShadowTable(handle: SqlHandle, table: string): boolean {
-  return handle.queryCached("SELECT 1 FROM pragma_table_list(?) WHERE type = 'shadow'", [table]) !== null;
+  return shadowTest(handle.queryRows(VIRTUAL_TABLES))(table);
 }
 
 /** Returns true for the alias of the rowid, and for a generated column. */

@@ -9,6 +9,7 @@
 import { SqlFailure } from '../../api.ts';
 import { isSameName, quoted } from '../../sql/names.ts';
 import { replaceColumn, verifyColumnNames } from '../../sql/table-definition.ts';
+import { shadowTest, VIRTUAL_TABLES } from '../../sql/virtual-table-definition.ts';
 import type { ColumnChange } from './column-change.ts';
 import { ColumnRows } from './column-rows.ts';
 import { setSchemaWritable } from './open-connection.ts';
@@ -88,7 +89,9 @@ function findTable(editor: SchemaEditor, { schema, table }: ColumnChange): Entry
     if (kind === 'view' || kind === 'virtual') {
       throw refusal(`cannot alter columns of ${kind === 'view' ? kind : 'virtual table'} "${name}"`);
     }
-    if (kind === 'shadow' || /^sqlite_/i.test(name)) throw refusal(`table ${name} may not be altered`);
+    const isShadow =
+      kind === 'shadow' && (place === 'temp' || shadowTest(editor.queryRows(VIRTUAL_TABLES))(name));
+    if (isShadow || /^sqlite_/i.test(name)) throw refusal(`table ${name} may not be altered`);
     return { schema: place, name, sql };
   }
   throw refusal(`no such table: ${schema === null ? '' : `${schema}.`}${table}`);

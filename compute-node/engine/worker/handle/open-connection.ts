@@ -74,9 +74,9 @@ export function openConnection(
  */
 export const CONNECTION_SETTINGS = `PRAGMA hard_heap_limit=${MAX_HEAP_BYTES}; PRAGMA page_size=${PAGE_SIZE_BYTES}; PRAGMA journal_mode=TRUNCATE; PRAGMA synchronous=OFF; PRAGMA temp_store=FILE; PRAGMA cache_size=-${SQLITE_CACHE_KIB}`;
 
-/** Enables defensive mode. Call it after the settings, or SQLite would ignore their journal_mode. */
-export function protectDatabase(lib: SqliteLibrary, database: Pointer): void {
-  lib.sqlite3.capi.sqlite3_db_config(database, DBCONFIG_DEFENSIVE as never, 1, 0);
+/** Switches defensive mode. Enable it only after the settings, or SQLite would ignore their journal_mode. */
+export function setDefensive(lib: SqliteLibrary, database: Pointer, on: boolean): void {
+  lib.sqlite3.capi.sqlite3_db_config(database, DBCONFIG_DEFENSIVE as never, Number(on), 0);
 }
 
 /** Disables all but TEMP triggers, and makes the shadow tables of virtual tables writable. */

@@ -3,52 +3,104 @@
  * reuse of free pages work in a full volume.
  *
  * A deletion can need new pages too: a full-text index records it, and so may a trigger. A transaction that only
- * deletes may therefore grow the database to twice the limit.
+ * deletes may therefore grow the database to twice the limit, or to twice its size if it was already above the limit.
  */
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { formatBytes } from '../../../../src/base/format-bytes.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
+import { isSameName } from '../../sql/names.ts';
+import { keywordOf, listAt } from '../../sql/syntax.ts';
+import { tokensOf } from '../../sql/tokens.ts';
 import { verbOf } from '../../sql/words.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
 
 const DELETION_FACTOR = 2;
+/** The commands of FTS5 that remove entries from an index, or release the space of removed ones. */
+const SHRINKING_COMMAND = /^(?:delete|delete-all|optimize|merge)$/i;
+/** The start of a statement that is read to recognize such a command. */
+const MAX_COMMAND_CHARS = 4_096;
+
+/** A volume's maximum size, which all its handles share. */
+export class MaxSize {
+  #bytes: number | null = null;
+  /**
+   * The smallest size from which the database has tried to grow under this limit. Deletions are measured against
+   * it and not against the current size, or a trigger could grow the database without end.
+   */
+  #smallestBytes = Number.POSITIVE_INFINITY;
+
+  /** Null if the volume has no maximum size. */
+  get bytes(): number | null {
+    return this.#bytes;
+  }
+
+  set(bytes: number | null): void {
+    if (bytes !== this.#bytes) this.#smallestBytes = Number.POSITIVE_INFINITY;
+    this.#bytes = bytes;
+  }
+
+  /** Returns the size to which a transaction may grow a database of `sizeBytes`. */
+  allowedBytes(sizeBytes: number, isDeletion: boolean): number {
+    if (this.#bytes === null) return Number.POSITIVE_INFINITY;
+    this.#smallestBytes = Math.min(this.#smallestBytes, sizeBytes);
+    return isDeletion ? DELETION_FACTOR * Math.max(this.#bytes, this.#smallestBytes) : this.#bytes;
+  }
+}
 
 export class SizeLimit {
-  readonly #maxBytes: () => number | null;
+  readonly #maxSize: MaxSize;
   /** What the current transaction has written. */
   #writes: 'nothing' | 'deletions' | 'anything' = 'anything';
   /** True for a deployment's applier, which only repeats writes that the live volume has accepted. */
   isExempt = false;
 
-  constructor(maxBytes: () => number | null) {
-    this.#maxBytes = maxBytes;
+  constructor(maxSize: MaxSize) {
+    this.#maxSize = maxSize;
   }
 
   /** Call it before each step. `isWriting` is true if a write transaction is open. */
   noteStep(statement: PreparedStatement, isWriting: boolean): void {
-    if (this.#maxBytes() === null) this.#writes = 'anything';
+    if (!statement.mayWrite) return;
+    if (this.#maxSize.bytes === null) this.#writes = 'anything';
     else if (!isWriting) this.#writes = 'nothing';
-    if (this.#writes === 'anything' || !statement.mayWrite || statement.kind === 'begin') return;
-    const verb = verbOf(statement.sql);
-    this.#writes = verb === 'DELETE' || verb === 'DROP' ? 'deletions' : 'anything';
+    if (this.#writes === 'anything' || statement.kind === 'begin') return;
+    this.#writes = isDeletion(statement.sql) ? 'deletions' : 'anything';
   }
 
   noteOtherWrite(): void {
     this.#writes = 'anything';
   }
 
-  /** Throws TOO_LARGE if the database must not grow to this many pages. */
-  checkGrowth(pages: number): void {
-    const maxBytes = this.#maxBytes();
+  /** Throws TOO_LARGE if the database must not grow from `basePages` to `pages`. */
+  checkGrowth(pages: number, basePages: number): void {
+    const maxBytes = this.#maxSize.bytes;
     if (maxBytes === null || this.isExempt) return;
-    if (pages * PAGE_SIZE_BYTES <= maxBytes * (this.#writes === 'deletions' ? DELETION_FACTOR : 1)) return;
+    const allowedBytes = this.#maxSize.allowedBytes(
+      basePages * PAGE_SIZE_BYTES,
+      this.#writes === 'deletions',
+    );
+    if (pages * PAGE_SIZE_BYTES <= allowedBytes) return;
     const remedy =
       this.#writes === 'deletions'
-        ? 'this deletion adds data, so delete fewer rows at a time'
+        ? 'this deletion adds data, so drop the triggers or full-text indexes that record it'
         : 'delete rows';
     throw new TidemarkError(
       'TOO_LARGE',
       `the volume has reached its maximum size of ${formatBytes(maxBytes)}; ${remedy}, or raise the limit with \`tidemark volumes set --max-size\``,
     );
   }
+}
+
+function isDeletion(sql: string): boolean {
+  const verb = verbOf(sql);
+  return verb === 'DELETE' || verb === 'DROP' || (verb === 'INSERT' && isShrinkingCommand(sql));
+}
+
+/** Recognizes `INSERT INTO search (search, …) VALUES ('delete', …)`, also with a SELECT. */
+function isShrinkingCommand(sql: string): boolean {
+  const tokens = tokensOf(sql.slice(0, MAX_COMMAND_CHARS));
+  const open = tokens.findIndex((token) => keywordOf(token) === '(');
+  if (open < 0 || !isSameName(tokens[open - 1]?.text ?? '', tokens[open + 1]?.text ?? '')) return false;
+  const { next } = listAt(tokens, open);
+  return SHRINKING_COMMAND.test(tokens[next + (keywordOf(tokens[next]) === 'VALUES' ? 2 : 1)]?.text ?? '');
 }

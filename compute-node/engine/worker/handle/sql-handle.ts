@@ -25,17 +25,18 @@ import type { ChangesetApplier } from './apply-changeset.ts';
 import { Authorizer } from './authorizer.ts';
 import { type ChangeCounts, NO_CHANGES } from './change-counts.ts';
 import { FailureReasons } from './failure-reasons.ts';
+import { FalseShadowTables } from './false-shadow-tables.ts';
 import { ForeignKeys } from './foreign-keys.ts';
 import {
   type ConnectionSetup,
   CONNECTION_SETTINGS,
   configureForApplier,
   openConnection,
-  protectDatabase,
+  setDefensive,
 } from './open-connection.ts';
 import { PreparedStatements } from './prepared-statements.ts';
 import { CachedSchema, type KnownSchemas, type SchemaVersion } from './schema-versions.ts';
-import { SizeLimit } from './size-limit.ts';
+import { type MaxSize, SizeLimit } from './size-limit.ts';
 import { type ScriptStep, StatementPreparer } from './statement-preparer.ts';
 
 const ROW = 100;
@@ -52,8 +53,7 @@ export interface HandleEnvironment extends ConnectionSetup {
   readonly changeCounts: ChangeCounts;
   /** Returns the volume's default, for clients that have not set `PRAGMA foreign_keys`. */
   enforcesForeignKeys(): boolean;
-  /** Returns the volume's maximum size, or null if it has none. */
-  maxBytes(): number | null;
+  readonly maxSize: MaxSize;
   readonly overlay: OverlayLimits;
 }
 
@@ -88,6 +88,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   readonly #statements = new PreparedStatements();
   readonly #foreignKeys: ForeignKeys;
   readonly #sizeLimit: SizeLimit;
+  readonly #falseShadows: FalseShadowTables;
   readonly #authorizer: Authorizer;
   readonly #preparer: StatementPreparer;
   #db: Pointer = 0;
@@ -106,19 +107,21 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     this.#reasons = new FailureReasons(env, env.readonlyReason, env.limits.maxRowBytes, role);
     this.#schema = new CachedSchema(env.schemas);
     this.#foreignKeys = new ForeignKeys(env.lib, () => env.enforcesForeignKeys());
-    this.#sizeLimit = new SizeLimit(() => env.maxBytes());
+    this.#sizeLimit = new SizeLimit(env.maxSize);
     this.id = id;
     this.readonly = readonly;
     this.role = role;
     this.settings = { busyTimeoutMs: env.limits.busyTimeoutMs, maxBusyTimeoutMs: env.limits.busyTimeoutMs };
     this.file = new VolumeFile(env.view, this, env.overlay);
     this.#authorizer = new Authorizer(env.lib, role, this.#reasons);
+    this.#falseShadows = new FalseShadowTables(env.lib, this);
     this.#preparer = new StatementPreparer(env, this, {
       authorizer: this.#authorizer,
       reasons: this.#reasons,
       schema: this.#schema,
       statements: this.#statements,
       foreignKeys: this.#foreignKeys,
+      falseShadows: this.#falseShadows,
     });
   }
 
@@ -163,6 +166,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   serveApplier(): void {
     this.#authorizer.leavesTrace = true;
     this.#sizeLimit.isExempt = true;
+    this.#falseShadows.isNeeded = false;
     configureForApplier(this.#env.lib, this.#db);
   }
 
@@ -328,9 +332,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     this.#reasons.clear();
     this.#sizeLimit.noteStep(statement, this.isWriting);
     if (statement.kind === 'schema' && this.#preparer.runEmulated(statement)) return false;
-    this.#isStepping = true;
-    const rc = this.#env.lib.c.sqlite3_step(statement.pointer);
-    this.#isStepping = false;
+    const rc = this.#falseShadows.step(statement, this.#stepOnce);
     if (rc !== ROW && rc !== DONE) throw this.lastError();
     // SQLite's integrity check continues after a failed read, and would report the page as damaged.
     const { storage } = this.#reasons;
@@ -345,6 +347,13 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
       this.#authorizer.leavesTrace = this.queryNumber('SELECT count(*) FROM sqlite_temp_schema') > 0;
     return false;
   }
+
+  readonly #stepOnce = (statement: PreparedStatement): number => {
+    this.#isStepping = true;
+    const rc = this.#env.lib.c.sqlite3_step(statement.pointer);
+    this.#isStepping = false;
+    return rc;
+  };
 
   /**
    * Aborts a writing statement between two rows and undoes its writes. Inside a transaction, this rolls back
@@ -487,7 +496,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   }
 
   checkGrowth(pages: number): void {
-    this.#sizeLimit.checkGrowth(pages);
+    this.#sizeLimit.checkGrowth(pages, this.file.knownSizePages);
   }
 
   committed(cpl: Lsn, records: number): void {
@@ -516,7 +525,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     if (!RegexpFunctions.of(this.#env.lib).addTo(this.#db, () => this.onProgress() !== 0))
       throw noMemory(this.#env.lib);
     this.execute(CONNECTION_SETTINGS);
-    protectDatabase(this.#env.lib, this.#db);
+    setDefensive(this.#env.lib, this.#db, true);
     this.#authorizer.isBypassed = false;
   }
 

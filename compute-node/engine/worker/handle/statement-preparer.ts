@@ -34,6 +34,7 @@ import { type ColumnChange, parseColumnChange } from './column-change.ts';
 import { createVectorIndex } from './create-vector-index.ts';
 import { DumpedTables } from './dumped-tables.ts';
 import { type FailureReasons, tooBig } from './failure-reasons.ts';
+import type { FalseShadowTables } from './false-shadow-tables.ts';
 import type { ForeignKeys } from './foreign-keys.ts';
 import type { ConnectionSetup } from './open-connection.ts';
 import { roleFailure } from './policy.ts';
@@ -78,6 +79,7 @@ interface SharedParts {
   readonly schema: CachedSchema;
   readonly statements: PreparedStatements;
   readonly foreignKeys: ForeignKeys;
+  readonly falseShadows: FalseShadowTables;
 }
 
 /**
@@ -96,6 +98,7 @@ export class StatementPreparer {
   readonly #schema: CachedSchema;
   readonly #statements: PreparedStatements;
   readonly #foreignKeys: ForeignKeys;
+  readonly #falseShadows: FalseShadowTables;
   readonly #dumpedTables: DumpedTables;
   /** The current statement, if it writes a dump's entry for a virtual table. */
   #dumpedEntry: PreparedStatement | null = null;
@@ -118,6 +121,7 @@ export class StatementPreparer {
     this.#schema = parts.schema;
     this.#statements = parts.statements;
     this.#foreignKeys = parts.foreignKeys;
+    this.#falseShadows = parts.falseShadows;
     this.#dumpedTables = new DumpedTables(env.lib, handle);
   }
 
@@ -269,7 +273,7 @@ export class StatementPreparer {
         lib.out + 4,
       );
     let isEntry = false;
-    let code = prepare();
+    let code = this.#falseShadows.prepare(prepare);
     const isConcurrentBegin = code !== 0 && replaceConcurrentKeyword(lib, this.#handle.database, at);
     if (isConcurrentBegin) code = prepare();
     if (code !== 0) {

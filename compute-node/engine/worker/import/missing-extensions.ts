@@ -6,7 +6,9 @@
  * A missing part is detected by preparing a statement that needs it.
  */
 import { SqlFailure } from '../../api.ts';
-import { quoted } from '../../sql/names.ts';
+import { foldName, quoted } from '../../sql/names.ts';
+import { namesIn } from '../../sql/syntax.ts';
+import { tokensOf } from '../../sql/tokens.ts';
 import type { PlainDatabase } from '../sqlite/plain-database.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { INDEX_FUNCTION } from '../vectors/index-definition.ts';
@@ -74,17 +76,13 @@ export function omitVirtualTables(db: PlainDatabase, modules: readonly MissingMo
     const hasText = db.query('SELECT 1 FROM sqlite_schema WHERE name = ?1', [text]).length > 0;
     if (hasText) notes.push(`the text of ${table} is in table ${text}`);
   }
-  const gone = modules.map(({ table }) => table.toLowerCase());
+  const gone = modules.map(({ table }) => foldName(table));
   const triggers = db.query(
     "SELECT name, tbl_name, sql FROM sqlite_schema WHERE type = 'trigger' ORDER BY rowid",
   );
   for (const [name, table, sql] of triggers) {
     // A trigger that writes to the removed table would make every write to its own table fail.
-    const words = new Set(
-      String(sql)
-        .toLowerCase()
-        .match(/[\p{L}\p{N}_$]+/gu),
-    );
+    const words = new Set(namesIn(tokensOf(String(sql))).map(foldName));
     if (!gone.some((lost) => words.has(lost))) continue;
     db.execute(`DROP TRIGGER ${quoted(String(name))}`);
     notes.push(`trigger ${name} of table ${table} was skipped with it`);

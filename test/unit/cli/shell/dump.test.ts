@@ -26,13 +26,11 @@ async function dumpOf(h: CoreHarness, c: ReturnType<CoreHarness['connect']>): Pr
   return text.join('');
 }
 
-it('suggests an export when a dump times out', async () => {
-  const error = {
-    code: 'TRANSACTION_TIMEOUT',
-    extendedCode: null,
-    message: 'the transaction was open for too long',
-    offset: null,
-  };
+it.each([
+  ['TRANSACTION_TIMEOUT', null],
+  ['SQLITE_INTERRUPT', 'SQLITE_INTERRUPT_TIMEOUT'],
+])('suggests an export when a dump ends with %s', async (code, extendedCode) => {
+  const error = { code, extendedCode, message: 'too late', offset: null };
   const client: SqlClient = {
     isAutocommit: true,
     run: async ([statement], onEvent) => {
@@ -152,4 +150,31 @@ it.each([
     const rows = `SELECT oid, * FROM ${table} ORDER BY oid`;
     expect(copy.rows(d, rows)).toEqual(h.rows(c, rows));
   }
+});
+
+it('dumps the content tables of full-text indexes, whatever they and their options are called', async () => {
+  const h = await CoreHarness.create();
+  const c = h.connect();
+  h.ok(
+    c,
+    'CREATE VIRTUAL TABLE a USING fts5(body, columnsize=0)',
+    'CREATE TABLE a_docsize (\u00a0size)',
+    'CREATE VIRTUAL TABLE b USING fts5(body, cont=b_content)',
+    'CREATE TABLE b_content (body)',
+    'INSERT INTO a_docsize VALUES (7)',
+    "INSERT INTO b_content VALUES ('indexed')",
+    "INSERT INTO b (b) VALUES ('rebuild')",
+    "INSERT INTO b_content VALUES ('left out')",
+  );
+  const copy = await CoreHarness.create();
+  const d = copy.connect();
+  const splitter = new SqlSplitter();
+  const statements = (await dumpOf(h, c)).split('\n').flatMap((line) => splitter.pushLine(line));
+  copy.ok(d, ...statements.map(({ text }) => text));
+  for (const sql of [
+    'SELECT \u00a0size FROM a_docsize',
+    'SELECT * FROM b_content',
+    "SELECT rowid FROM b('indexed OR left')",
+  ])
+    expect(copy.rows(d, sql)).toEqual(h.rows(c, sql));
 });

@@ -97,3 +97,11 @@ describe('a dump that fills a child table first', () => {
     expect(await ok('SELECT id FROM a JOIN b ON a.b = b.id;')).toBe('id\n7\n');
   });
 });
+
+it('imports columns whose names differ in the case of a letter outside ASCII', async () => {
+  const path = fileOf('cases.csv', 'É,é,Öl\n1,2,3\n');
+  await ok(`CREATE TABLE a (é, É, öl);\n.import ${path} a\n.import ${path} b\n`);
+  expect(
+    (await ok('SELECT É || é || öl AS n FROM a; SELECT É || é || Öl AS n FROM b;')).match(/\d+/g),
+  ).toEqual(['123', '123']);
+});

@@ -64,6 +64,35 @@ describe('a commit', () => {
     expect(kinds(changesOf("REPLACE INTO t VALUES ('A', 5), ('b', 2)"))).toEqual(['update']);
   });
 
+  test('shows the new keys after a rebuild that moves the key to another column of the same bytes', () => {
+    volume.commit(
+      "CREATE TABLE t (code TEXT PRIMARY KEY, label TEXT); INSERT INTO t VALUES ('pt', 'Portugal')",
+    );
+    const rebuild = `CREATE TABLE n (label TEXT, code TEXT PRIMARY KEY); INSERT INTO n SELECT * FROM t;
+      DROP TABLE t; ALTER TABLE n RENAME TO t`;
+    expect(changesOf(rebuild)).toMatchObject([
+      { kind: 'schema', change: 'altered' },
+      { kind: 'delete', key: { code: 'pt' } },
+      { kind: 'insert', key: { code: 'Portugal' } },
+    ]);
+  });
+
+  test('includes an external content table with the name of a shadow table', () => {
+    volume.commit(
+      'CREATE TABLE p_content (body); CREATE VIRTUAL TABLE p USING fts5(body, content=p_content)',
+    );
+    expect(
+      changesOf("INSERT INTO p_content VALUES ('a'); INSERT INTO p (p) VALUES ('rebuild')"),
+    ).toMatchObject([{ kind: 'insert', table: 'p_content' }]);
+  });
+
+  test('tells tables apart whose names differ in the case of a letter outside ASCII', () => {
+    volume.commit('CREATE TABLE Éa (v); CREATE TABLE éa (v)');
+    expect(changesOf('INSERT INTO Éa VALUES (1); INSERT INTO éa VALUES (2)', ['ÉA'])).toMatchObject([
+      { table: 'Éa' },
+    ]);
+  });
+
   test('sends nothing if it changed no streamed table', () => {
     volume.commit('CREATE TABLE a (v); CREATE TABLE b (v)');
     const [output] = volume

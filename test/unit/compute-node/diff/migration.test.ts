@@ -548,3 +548,30 @@ describe('schema changes on both sides', () => {
     expect(lines(branches, 'SELECT a, b FROM t')).toEqual(['one|1', 'two|2', '|4']);
   });
 });
+
+it.each(['price$usd', 'ราคาต่อชิ้น', 'a\u00a0b', '"\ufeffid"'])(
+  'keeps the values of an added column %s',
+  async (name) => {
+    const branches = await branch(
+      `ALTER TABLE t ADD ${name} INT; UPDATE t SET ${name} = id`,
+      'ALTER TABLE t ADD note',
+    );
+    await branches.merge();
+    expect(branches.target.rows(`SELECT ${name} FROM t`)).toEqual([[1n], [2n], [4n]]);
+  },
+);
+
+it.each(['1.50', '-1_0.50', '+1.50', '1e-5', '0x1F', '1_000', 'open$', 'ชื่อ', "x'61'", '(1.50 /* a */)'])(
+  "gives the target's rows DEFAULT %s as ADD COLUMN does",
+  async (initial) => {
+    const migration = `ALTER TABLE t ADD extra TEXT DEFAULT ${initial}`;
+    const [merged, plain] = [
+      await branch(`${migration}; UPDATE t SET name = 'Al' WHERE id = 1`, WRITES),
+      await branch('', `${WRITES}; ${migration}`),
+    ];
+    await merged.merge();
+    expect(merged.target.rows('SELECT id, extra FROM t')).toEqual(
+      plain.target.rows('SELECT id, extra FROM t'),
+    );
+  },
+);

@@ -41,6 +41,15 @@ describe('ALTER COLUMN', () => {
     h.ok(c, 'INSERT INTO t VALUES (4, NULL)');
   });
 
+  it.each(['(24-1)', '(23 -- hours\n)', '0x17', '2_3', '230e-1'])('replaces DEFAULT %s', async (initial) => {
+    const { h, c } = await withTable(
+      `CREATE TABLE t (id, hours$ INT DEFAULT ${initial})`,
+      'INSERT INTO t (id) VALUES (1)',
+    );
+    h.ok(c, 'ALTER TABLE t ALTER COLUMN hours$ TO hours$ INT DEFAULT 8', 'INSERT INTO t (id) VALUES (2)');
+    expect(h.rows(c, 'SELECT hours$ FROM t')).toEqual([[23n], [8n]]);
+  });
+
   it.each([
     ['DEFAULT 5', 5n],
     ['TEXT DEFAULT 5', '5'],

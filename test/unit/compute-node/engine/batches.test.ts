@@ -459,7 +459,11 @@ describe('interrupts and limits', () => {
     h.tickMs = 1;
     const error = h.errorOf(c, ENDLESS);
     h.tickMs = 0;
-    expect(error).toMatchObject({ code: 'SQLITE_INTERRUPT', message: expect.stringContaining('time limit') });
+    expect(error).toMatchObject({
+      code: 'SQLITE_INTERRUPT',
+      extendedCode: 'SQLITE_INTERRUPT_TIMEOUT',
+      message: expect.stringContaining('time limit'),
+    });
   });
 
   it('waiting for the writer lock does not count as running', async () => {

@@ -90,3 +90,46 @@ it('shrinks a volume that is above a lowered limit', async () => {
   expect(pages()).toBeLessThan(MAX_PAGES * 0.6);
   expect(h.errorOf(c, rows(20))?.code).toBe('SQLITE_FULL');
 });
+
+const WORDS = `(SELECT group_concat('w' || ((id * 7919 + value * 104729) % 50021), ' ') FROM json_each('[${[...Array(40).keys()]}]'))`;
+const NOTES = `WITH RECURSIVE n(id) AS (SELECT 1 UNION ALL SELECT id + 1 FROM n LIMIT 1000) SELECT id, ${WORDS} AS body FROM n`;
+
+it.each([
+  [1, '', 'WITH old AS (SELECT rowid FROM search WHERE rowid % 5 = 0) DELETE FROM search WHERE rowid IN old'],
+  [0.2, '', 'DELETE FROM search WHERE rowid % 5 = 0'],
+  [0.2, '', 'BEGIN CONCURRENT; SAVEPOINT a; DELETE FROM search WHERE rowid % 5 = 0; RELEASE a; COMMIT'],
+  [
+    1,
+    "content=''",
+    `INSERT INTO search (search, rowid, body) SELECT 'delete', * FROM (${NOTES}) WHERE id % 5 = 0`,
+  ],
+])(
+  'deletes from a full-text index at a limit of %d times its size (case %#)',
+  async (share, option, deletion) => {
+    const h = await CoreHarness.create();
+    const c = h.connect();
+    const pages = () => Number(h.rows(c, 'PRAGMA page_count')[0]?.[0]);
+    h.ok(
+      c,
+      `CREATE VIRTUAL TABLE search USING fts5(body, ${option})`,
+      `INSERT INTO search (rowid, body) ${NOTES}`,
+      'VACUUM',
+    );
+    const before = pages();
+    h.core.accept({ kind: 'max-size', bytes: Math.floor(before * share) * 4 * KIB });
+    expect(h.script(c, deletion)).toBe(null);
+    expect(pages()).toBeGreaterThan(before);
+    expect(h.rows(c, 'SELECT count(*) FROM search')).toEqual([[800n]]);
+    expect(h.errorOf(c, `INSERT INTO search (body) SELECT body FROM (${NOTES})`)?.code).toBe('SQLITE_FULL');
+  },
+);
+
+it('does not let the trigger of many deletions grow a volume without end', async () => {
+  const { h, c, pages } = await fullVolume(`CREATE TABLE gone (body);
+    CREATE TRIGGER removed AFTER DELETE ON note BEGIN INSERT INTO gone VALUES (zeroblob(40000)); END`);
+  h.core.accept({ kind: 'max-size', bytes: 64 * KIB });
+  for (let id = 1; id <= 40; id += 1) h.errorOf(h.connect(), `DELETE FROM note WHERE id = ${id}`);
+  expect(pages()).toBeGreaterThan(1.8 * MAX_PAGES);
+  expect(pages()).toBeLessThanOrEqual(2 * MAX_PAGES);
+  h.ok(c, 'DROP TRIGGER removed', 'DELETE FROM note');
+});

@@ -157,13 +157,17 @@ describe('the MTR boundary', () => {
     expect(h.rows(c, 'SELECT count(*) FROM t')).toEqual([[0n]]);
   });
 
-  it('refuses VACUUM of a database that is too large for one transaction', async () => {
+  it('refuses a VACUUM only if its result is too large for one transaction', async () => {
     const { h, c } = await withTable({ maxTransactionBytes: 100 * 4096 });
     for (let i = 0; i < 20; i += 1) h.ok(c, [FILL, 30n]);
     expect(h.errorOf(c, 'VACUUM')).toMatchObject({
       code: 'SQLITE_FULL',
-      message: expect.stringContaining('VACUUM'),
+      message: expect.stringContaining('the limit of one transaction'),
     });
+    for (let part = 1; part < 10; part += 1)
+      h.ok(c, `DELETE FROM t WHERE rowid % 10 > 0 AND rowid <= ${part * 70}`);
+    h.ok(c, 'VACUUM');
+    expect(h.rows(c, 'SELECT count(*) FROM t')).toEqual([[60n]]);
   });
 
   it('keeps temporary tables out of the log', async () => {
