@@ -10,13 +10,30 @@ import {
   type Table,
 } from './schema.ts';
 
-const TABLE_NAMES = ['users', 'posts', 'orders', 'tags', 'events', 'teams', 'files', 'Invoice', 'line items'];
+/** SQLite takes a table of this name for a shadow table, once it is the content of the full-text index `wiki`. */
+export const CONTENT_TABLE = 'wiki_content';
+const TABLE_NAMES = [
+  ...['users', 'posts', 'orders', 'tags', 'events', 'teams', 'files', 'Invoice', 'line items'],
+  ...['Étapes', 'étapes', 'ผู้ใช้', 'log$2024', CONTENT_TABLE],
+];
 const COLUMN_NAMES = {
-  text: ['name', 'title', 'body', 'note', 'bio', 'mail', 'email', 'group', 'display name', 'createdBy'],
-  status: ['status', 'role', 'tier', 'state'],
-  flag: ['newsletter', 'is_admin', 'is_active', 'verified', 'archived'],
-  integer: ['score', 'quantity', 'order', 'views'],
-  real: ['price', 'rating'],
+  text: [
+    'name',
+    'title',
+    'body',
+    'note',
+    'bio',
+    'mail',
+    'email',
+    'group',
+    'display name',
+    'createdBy',
+    ...['ชื่อ', 'Émail', 'émail', 'family\u3000name', 'a-b', "it's (a, b)"],
+  ],
+  status: ['status', 'role', 'tier', 'state', 'check', 'conſtraint'],
+  flag: ['newsletter', 'is_admin', 'is_active', 'verified', 'archived', 'begin', 've\u0301rifie\u0301'],
+  integer: ['score', 'quantity', 'order', 'views', 'मूल्य', 'n\u00a0items'],
+  real: ['price', 'rating', 'price$usd', 'price$eur'],
   blob: ['avatar', 'digest'],
   vector: ['embedding'],
 } as const;
@@ -24,8 +41,8 @@ const DEFAULTS: Partial<Record<ColumnKind, readonly string[]>> = {
   text: ["''", "'none'", "'it''s new'"],
   status: ["'new'", "'open'"],
   flag: ['0', '0', '1'],
-  integer: ['0', '10', '-1'],
-  real: ['0.5', '1.0'],
+  integer: ['0', '10', '-1', '0x1F', '1_000'],
+  real: ['0.5', '1.0', '1e-5'],
 };
 
 export type DataKind = keyof typeof COLUMN_NAMES;
@@ -143,7 +160,8 @@ export function randomFeature(
   table: Table,
   kind: Feature['kind'],
 ): Feature | null {
-  const name = `${table.name.replace(' ', '_')}_${kind.replace('-', '_')}_${random.id(3)}`;
+  const isWiki = table.name === CONTENT_TABLE && kind === 'external-search';
+  const name = isWiki ? 'wiki' : `${table.name.replace(' ', '_')}_${kind.replace('-', '_')}_${random.id(3)}`;
   const feature = { kind, name, table: table.name, columns: [] };
   const siblings = schema.features.filter((other) => other.table === table.name);
   if (table.module !== undefined || (hasVirtualTable(feature) && siblings.some(hasVirtualTable))) return null;

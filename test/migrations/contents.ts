@@ -1,6 +1,7 @@
 /** Reads everything that an application can observe in a database, and compares two such readings. */
 import type { SqlValue } from '../../compute-node/engine/api.ts';
 import type { PlainDatabase } from '../support/diff-database.ts';
+import { CONTENT_TABLE } from './applications.ts';
 import { WORDS } from './writes.ts';
 
 export interface Contents {
@@ -14,7 +15,7 @@ export interface Contents {
 
 const OBJECTS = `SELECT s.type, s.name, s.tbl_name, s.sql FROM sqlite_schema AS s
   WHERE s.name NOT GLOB 'sqlite_*' AND s.name NOT GLOB '_tidemark_*'
-    AND s.name NOT IN (SELECT name FROM pragma_table_list WHERE type = 'shadow')`;
+    AND s.name NOT IN (SELECT name FROM pragma_table_list WHERE type = 'shadow' AND name <> '${CONTENT_TABLE}')`;
 const MAX_SHOWN_LINES = 4;
 
 /** Rowids that are not a key are left out, because SQLite does not promise to keep them. */
@@ -98,7 +99,7 @@ function without(lines: readonly string[], removed: readonly string[]): string[]
 /** Removes the quotes and spaces in which equal definitions may differ. */
 function normalized(sql: string): string {
   return sql
-    .replace(/["`]/g, '')
+    .replace(/["`[\]]/g, '')
     .replace(/\s+/g, ' ')
     .replace(/ ?([(),]) ?/g, '$1');
 }

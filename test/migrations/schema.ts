@@ -72,11 +72,14 @@ export interface Schema {
   features: Feature[];
 }
 
-const KEYWORDS = ['group', 'order'];
+const KEYWORDS = ['group', 'order', 'check'];
+const BARE_NAME = /^[\w$\u0080-\uffff]+$/;
 
 export function quote({ tool }: Schema, name: string): string {
   if (tool === 'drizzle') return `\`${name}\``;
-  return tool === 'none' && /^\w+$/.test(name) && !KEYWORDS.includes(name) ? name : `"${name}"`;
+  if (tool === 'prisma') return `"${name}"`;
+  if (BARE_NAME.test(name) && !KEYWORDS.includes(name)) return name;
+  return name.length % 2 === 0 ? `[${name}]` : `"${name}"`;
 }
 
 export function tableOf(schema: Schema, name: string): Table | undefined {
@@ -106,7 +109,8 @@ export function typeAndConstraints({ kind, isRequired, defaultValue }: Column): 
 }
 
 export function columnSql(schema: Schema, column: Column): string {
-  const definition = `${quote(schema, column.name)} ${typeAndConstraints(column)}`;
+  const comment = schema.tool === 'none' && column.kind === 'flag' ? " /* it's 0, or 1) */" : '';
+  const definition = `${quote(schema, column.name)}${comment} ${typeAndConstraints(column)}`;
   return column.parent === undefined ? definition : `${definition} ${referenceSql(schema, column.parent)}`;
 }
 

@@ -13,6 +13,7 @@ import {
   type Step,
 } from '../../compute-node/engine/api.ts';
 import { ChangesetApplier } from '../../compute-node/engine/worker/handle/apply-changeset.ts';
+import { setDefensive } from '../../compute-node/engine/worker/handle/open-connection.ts';
 import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import { enableVectors } from '../../compute-node/engine/worker/vectors/extension.ts';
 import { MemoryFile } from '../../compute-node/engine/worker/vfs/memory-file.ts';
@@ -112,6 +113,8 @@ export class Branches {
       },
       applyChangeset: async ({ bytes }: ChangesetPart, conflictPolicy: ConflictPolicy) => {
         const applied = applier.apply(target.db, new MemoryFile(bytes), conflictPolicy);
+        // The applier ends in defensive mode, which only the engine's handles are prepared for.
+        setDefensive(lib, target.db, false);
         if (applied.code !== 0) throw new Error(`the changeset failed with code ${applied.code}`);
         return applied;
       },
