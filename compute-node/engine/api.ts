@@ -1,7 +1,7 @@
 /**
- * The SQL engine's interface to the session layer: connections that run batches of statements ("programs" in
- * identifiers). SQLite runs in a worker thread below this interface, and the client protocol (Hrana or
- * another) sits above the session layer. These types depend on neither.
+ * The SQL engine's interface to the session layer: connections that run batches of statements. SQLite runs in a
+ * worker thread below this interface, and the client protocol (Hrana or another) sits above the session layer.
+ * These types depend on neither.
  */
 import type { ScratchKey } from '../../src/adapters/encryption/scratch-file.ts';
 import type { Role } from '../../src/access/roles.ts';

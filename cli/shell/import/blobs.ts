@@ -8,7 +8,7 @@ export type BlobEncoding = 'hexadecimal' | 'base64';
 
 const BINARY_TYPE = /blob|binary|bytea/i;
 const VECTOR_TYPE = /^(?:F(?:1BIT|8|B?16|32|64)_BLOB|FLOAT(?:1BIT|8|B?16|32|64))\s*\(\s*\d+\s*\)$/i;
-/** The console's exports wrap the digits. */
+/** The console exports a blob as `x'00ff'` in CSV and as `{"base64":"AP8="}` in JSON. These match both forms. */
 const WRAPPED = { hexadecimal: /^x'([^']*)'$/i, base64: /^\{"base64":"([^"]*)"\}$/ } as const;
 const NOT_HEX = /[^\da-f]/i;
 const NOT_BASE64 = /[^\da-z+/]/i;
