@@ -13,7 +13,7 @@
 import { isTidemarkError } from '../../src/base/errors.ts';
 import type { Now, Timer } from '../../src/env/env.ts';
 import type { VolumeId } from '../../src/log/lsn.ts';
-import type { SkewedSpan } from '../../src/register/values.ts';
+import type { SkewedPeriod } from '../../src/register/values.ts';
 import { CLOCK_TOLERANCE_MICROS, stampLeadMicros } from '../../src/timeline/clock-skew.ts';
 import { headRun } from '../../src/timeline/visibility.ts';
 import type { AdministeredLog, StampsAhead } from '../log/volume-log.ts';
@@ -45,13 +45,13 @@ export class ClockWatch {
   }
 
   /** Returns the volume's invalid periods, including those that this process has only just noticed. */
-  async spansOf(volume: VolumeId): Promise<readonly SkewedSpan[]> {
+  async skewedPeriodsOf(volume: VolumeId): Promise<readonly SkewedPeriod[]> {
     this.#notice();
     if (this.#episodes.has(volume)) {
       await this.#looking;
       await this.#look();
     }
-    return this.#context.directory.skewedSpans.read(volume);
+    return this.#context.directory.skewedPeriods.read(volume);
   }
 
   stop(): void {
@@ -107,7 +107,7 @@ export class ClockWatch {
     const { log, at, stampMicros } = episode;
     const { backups, clock, directory } = this.#context;
     const record = async (afterMicros: number, beforeMicros: number): Promise<void> => {
-      await directory.skewedSpans.add(log.volume, { afterMicros, beforeMicros });
+      await directory.skewedPeriods.add(log.volume, { afterMicros, beforeMicros });
       backups?.onChanged(log.name);
     };
     // If the lookup fails, all times before the clock's time are assumed to be correct.

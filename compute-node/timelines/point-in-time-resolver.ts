@@ -16,7 +16,7 @@ import {
   type ManifestValue,
   REGISTER_FORMAT,
   type RetentionValue,
-  type SkewedSpan,
+  type SkewedPeriod,
 } from '../../src/register/values.ts';
 import { clockBehindError, skewedTimeError, stampLeadMicros } from '../../src/timeline/clock-skew.ts';
 import { isRetained } from '../../src/timeline/retained.ts';
@@ -70,13 +70,13 @@ type Find = Extract<PointInTimePlan, { kind: 'find' }>;
 
 export class PointInTimeResolver {
   readonly #context: ComputeContext;
-  readonly #spansOf: (volume: VolumeId) => Promise<readonly SkewedSpan[]>;
+  readonly #skewedPeriodsOf: (volume: VolumeId) => Promise<readonly SkewedPeriod[]>;
 
   constructor(
     context: ComputeContext,
-    spansOf = (volume: VolumeId) => context.directory.skewedSpans.read(volume),
+    skewedPeriodsOf = (volume: VolumeId) => context.directory.skewedPeriods.read(volume),
   ) {
-    this.#spansOf = spansOf;
+    this.#skewedPeriodsOf = skewedPeriodsOf;
     this.#context = context;
   }
 
@@ -254,7 +254,7 @@ export class PointInTimeResolver {
     }
     const micros =
       pointInTime.kind === 'ago' ? timeAgo(nowMicros, pointInTime.micros, agoFrom) : pointInTime.micros;
-    const error = skewedTimeError(what, await this.#spansOf(volume), micros);
+    const error = skewedTimeError(what, await this.#skewedPeriodsOf(volume), micros);
     if (error !== null) throw error;
   }
 

@@ -53,7 +53,7 @@ export class TimelinesOnNode implements Timelines {
   constructor(context: ComputeContext, { orphanAgeMs }: { readonly orphanAgeMs?: number } = {}) {
     this.#context = context;
     this.#clockWatch = new ClockWatch(context);
-    this.#resolver = new PointInTimeResolver(context, (volume) => this.#clockWatch.spansOf(volume));
+    this.#resolver = new PointInTimeResolver(context, (volume) => this.#clockWatch.skewedPeriodsOf(volume));
     this.#pointsInTime = new OpenPointsInTime(context);
     this.#recent = new RecentPointsInTime(context.clock);
     this.#expiry = new HistoryExpiry(context);

@@ -10,7 +10,7 @@
 import type { Piece, State } from './piece.ts';
 
 /** An inclusive range of states. */
-export interface Span {
+export interface StateRange {
   readonly from: State;
   readonly to: State;
 }
@@ -22,7 +22,7 @@ export interface Bound {
 }
 
 /** The states that a piece makes restorable when it is applied after `before`. */
-interface Link extends Span {
+interface Link extends StateRange {
   /** The piece, or null if the chain starts at a state that the caller already has. */
   readonly piece: Piece | null;
   readonly before: Link | null;
@@ -34,7 +34,7 @@ export class Catalogue {
   /** The base copies, oldest first. */
   readonly bases: readonly Piece[];
   /** The restorable ranges, oldest first. A gap separates each from the next. */
-  readonly spans: readonly Span[];
+  readonly ranges: readonly StateRange[];
   readonly #links: readonly Link[];
 
   constructor(pieces: Iterable<Piece>) {
@@ -43,16 +43,16 @@ export class Catalogue {
     );
     this.bases = this.pieces.filter(({ kind }) => kind === 'base');
     this.#links = linksFrom(this.bases.map(beginning), this.pieces);
-    this.spans = spansOf(this.#links);
+    this.ranges = rangesOf(this.#links);
   }
 
   /** The newest restorable state, or null if nothing can be restored. */
   get newest(): State | null {
-    return this.spans.at(-1)?.to ?? null;
+    return this.ranges.at(-1)?.to ?? null;
   }
 
   covers(bound: Bound): boolean {
-    return this.spans.some((span) => isWithin(span, bound)) || this.#snapshotAt(bound) !== undefined;
+    return this.ranges.some((range) => isWithin(range, bound)) || this.#snapshotAt(bound) !== undefined;
   }
 
   /** Returns the pieces to apply in order, from the newest usable base, or null if no chain leads there. */
@@ -103,12 +103,12 @@ export class Catalogue {
   }
 }
 
-/** Returns the gaps between spans. Both ends of a gap are restorable, but nothing in between is. */
-export function gapsOf(spans: readonly Span[]): readonly Span[] {
-  return spans.slice(1).map(({ from }, before) => ({ from: (spans[before] as Span).to, to: from }));
+/** Returns the gaps between ranges. Both ends of a gap are restorable, but nothing in between is. */
+export function gapsOf(ranges: readonly StateRange[]): readonly StateRange[] {
+  return ranges.slice(1).map(({ from }, before) => ({ from: (ranges[before] as StateRange).to, to: from }));
 }
 
-export function isWithin({ from, to }: Span, { by, value }: Bound): boolean {
+export function isWithin({ from, to }: StateRange, { by, value }: Bound): boolean {
   return from[by] <= value && value <= to[by];
 }
 
@@ -148,16 +148,16 @@ function enter(piece: Piece, open: readonly Link[]): Link | null {
 }
 
 /** Returns the range that a link covers. Until a backtrack happened, the volume showed the earlier state. */
-function reachOf(link: Link): Span {
+function reachOf(link: Link): StateRange {
   return link.piece?.kind === 'rewind' ? link.piece : link;
 }
 
-function spansOf(links: readonly Link[]): readonly Span[] {
-  const spans: Span[] = [];
+function rangesOf(links: readonly Link[]): readonly StateRange[] {
+  const ranges: StateRange[] = [];
   for (const { from, to } of links.map(reachOf).sort((a, b) => a.from.lsn - b.from.lsn)) {
-    const last = spans.at(-1);
-    if (last === undefined || from.lsn > last.to.lsn) spans.push({ from, to });
-    else if (to.lsn > last.to.lsn) spans[spans.length - 1] = { from: last.from, to };
+    const last = ranges.at(-1);
+    if (last === undefined || from.lsn > last.to.lsn) ranges.push({ from, to });
+    else if (to.lsn > last.to.lsn) ranges[ranges.length - 1] = { from: last.from, to };
   }
-  return spans;
+  return ranges;
 }

@@ -29,7 +29,7 @@ import {
   REGISTER_FORMAT,
   type RetentionValue,
   type SettingsValue,
-  type SkewedSpan,
+  type SkewedPeriod,
 } from './values.ts';
 
 const CLUSTER: Format = { what: 'cluster value', tag: 0x10, version: REGISTER_FORMAT };
@@ -50,7 +50,7 @@ const SETTINGS_V3: Format = { ...SETTINGS, version: 3 };
 /** From level 6 on. It is written only for a volume that has a maximum size. */
 const SETTINGS_V4: Format = { ...SETTINGS, version: 4 };
 const SECRET: Format = { what: 'cluster secret', tag: 0x17, version: REGISTER_FORMAT };
-const SKEWED_SPANS: Format = { what: 'skewed spans', tag: 0x19, version: REGISTER_FORMAT };
+const SKEWED_PERIODS: Format = { what: 'skewed periods', tag: 0x19, version: REGISTER_FORMAT };
 const COMPUTE_NODES: Format = { what: 'compute nodes', tag: 0x18, version: REGISTER_FORMAT };
 /** This format's version must never change: every release reads it to detect that it is too old. */
 const LEVEL: Format = { what: 'level', tag: 0x15, version: 1 };
@@ -280,21 +280,21 @@ function readMode(fields: FieldReader): VolumeMode {
   return { id, kind, manager, features: features as VolumeMode['features'] };
 }
 
-export function encodeSkewedSpans(spans: readonly SkewedSpan[]): Uint8Array {
-  const entries = spans.map(({ afterMicros, beforeMicros }) => [afterMicros, beforeMicros]);
-  return encodeEnvelope(SKEWED_SPANS, [entries], softCrc32);
+export function encodeSkewedPeriods(periods: readonly SkewedPeriod[]): Uint8Array {
+  const entries = periods.map(({ afterMicros, beforeMicros }) => [afterMicros, beforeMicros]);
+  return encodeEnvelope(SKEWED_PERIODS, [entries], softCrc32);
 }
 
-export function decodeSkewedSpans(bytes: Uint8Array): readonly SkewedSpan[] {
-  const fields = new FieldReader(SKEWED_SPANS.what, openEnvelope(SKEWED_SPANS, bytes, softCrc32));
-  const spans = fields.list('span', (element, what) => {
+export function decodeSkewedPeriods(bytes: Uint8Array): readonly SkewedPeriod[] {
+  const fields = new FieldReader(SKEWED_PERIODS.what, openEnvelope(SKEWED_PERIODS, bytes, softCrc32));
+  const periods = fields.list('period', (element, what) => {
     const ends = new FieldReader(what, element);
-    const span = { afterMicros: ends.int('start', 0), beforeMicros: ends.int('end', 0) };
+    const period = { afterMicros: ends.int('start', 0), beforeMicros: ends.int('end', 0) };
     ends.end();
-    return span;
+    return period;
   });
   fields.end();
-  return spans;
+  return periods;
 }
 
 /** Encodes the secret that the cluster's compute nodes share. */

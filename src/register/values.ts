@@ -112,7 +112,7 @@ export interface RetentionValue {
 }
 
 /** A period stamped by a wrong clock. Times strictly between the bounds may resolve to the wrong state. */
-export interface SkewedSpan {
+export interface SkewedPeriod {
   readonly afterMicros: number;
   readonly beforeMicros: number;
 }

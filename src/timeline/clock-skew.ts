@@ -4,7 +4,7 @@
  * that clients saw then. Such lookups are rejected. LSNs and snapshots are not affected.
  */
 import { TidemarkError } from '../base/errors.ts';
-import type { SkewedSpan } from '../register/values.ts';
+import type { SkewedPeriod } from '../register/values.ts';
 import { formatTime } from './point-in-time.ts';
 
 /** Healthy clocks differ by less than this. A lookup by time can be off by this much. */
@@ -24,18 +24,20 @@ export function clockBehindError(what: string, newestMicros: number, wallMicros:
   );
 }
 
-/** Returns a CLOCK_SKEW error if `micros` falls within one of the spans, and null otherwise. */
+/** Returns a CLOCK_SKEW error if `micros` falls within one of the periods, and null otherwise. */
 export function skewedTimeError(
   what: string,
-  spans: readonly SkewedSpan[],
+  periods: readonly SkewedPeriod[],
   micros: number,
 ): TidemarkError | null {
-  const span = spans.find(({ afterMicros, beforeMicros }) => afterMicros < micros && micros < beforeMicros);
-  if (span === undefined) return null;
-  const since = span.afterMicros === 0 ? '' : ` from ${formatTime(span.afterMicros)}`;
+  const period = periods.find(
+    ({ afterMicros, beforeMicros }) => afterMicros < micros && micros < beforeMicros,
+  );
+  if (period === undefined) return null;
+  const since = period.afterMicros === 0 ? '' : ` from ${formatTime(period.afterMicros)}`;
   return new TidemarkError(
     'CLOCK_SKEW',
-    `${what} has timestamps from an incorrect clock${since} until ${formatTime(span.beforeMicros)}, so ${formatTime(micros)} may resolve to the wrong state`,
+    `${what} has timestamps from an incorrect clock${since} until ${formatTime(period.beforeMicros)}, so ${formatTime(micros)} may resolve to the wrong state`,
     { nextStep: 'Specify an LSN, a snapshot, or a time outside that period.' },
   );
 }

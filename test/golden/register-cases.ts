@@ -12,8 +12,8 @@ import {
   decodeRetention,
   decodeSecret,
   decodeSettings,
-  decodeSkewedSpans,
-  encodeSkewedSpans,
+  decodeSkewedPeriods,
+  encodeSkewedPeriods,
   encodeCluster,
   encodeComputeNodes,
   encodeLevel,
@@ -115,7 +115,7 @@ const COMPUTE_NODES = [
     seenAtMicros: STAMP + 1,
   },
 ];
-const SKEWED_SPANS = [{ afterMicros: 1_790_000_000_000_000, beforeMicros: 1_790_007_200_000_000 }];
+const SKEWED_PERIODS = [{ afterMicros: 1_790_000_000_000_000, beforeMicros: 1_790_007_200_000_000 }];
 const SETTINGS: SettingsValue = { format: REGISTER_FORMAT, volume: VOLUME, foreignKeys: true };
 const WITH_MODE: SettingsValue = {
   ...SETTINGS,
@@ -273,9 +273,9 @@ export function registerCases(): GoldenCase[] {
 export const LEVEL_5_CASES: readonly GoldenCase[] = [
   {
     name: 'register-skewed-spans',
-    encode: () => encodeSkewedSpans(SKEWED_SPANS),
-    decode: decodeSkewedSpans,
-    value: SKEWED_SPANS,
+    encode: () => encodeSkewedPeriods(SKEWED_PERIODS),
+    decode: decodeSkewedPeriods,
+    value: SKEWED_PERIODS,
   },
   {
     name: 'register-settings-concurrent',

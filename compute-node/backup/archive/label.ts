@@ -1,13 +1,13 @@
 /** A label holds a backup's metadata. Each change writes a new label object, and the newest one is valid. */
 import type { Lsn } from '../../../src/log/lsn.ts';
 import type { StoredSettings } from '../../../src/register/settings.ts';
-import type { SkewedSpan } from '../../../src/register/values.ts';
+import type { SkewedPeriod } from '../../../src/register/values.ts';
 
 /** The metadata that is copied from the volume's registers. */
 export interface VolumeFacts extends StoredSettings {
   readonly snapshots: readonly { readonly name: string; readonly lsn: Lsn }[];
-  /** The periods in which the clock was wrong. Absent if none was detected. */
-  readonly skewedSpans?: readonly SkewedSpan[];
+  /** The periods in which the clock was wrong. Absent if none was detected. Stored labels fix the field's name. */
+  readonly skewedSpans?: readonly SkewedPeriod[];
   /**
    * When the volume had the backup's name, if a deployment made it share the name with another. `toMicros` is
    * null while it still has it.

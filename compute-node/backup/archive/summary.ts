@@ -1,5 +1,5 @@
 /** Summarizes a backup for status reports and listings. */
-import { gapsOf, type Span } from '../../../src/backup/catalogue.ts';
+import { gapsOf, type StateRange } from '../../../src/backup/catalogue.ts';
 import { totalBytes } from '../../../src/backup/piece.ts';
 import type { Verification } from './label.ts';
 import type { ArchiveSurvey } from './volume-archive.ts';
@@ -8,8 +8,8 @@ export interface BackupSummary {
   readonly name: string;
   readonly id: string;
   /** The restorable ranges, oldest first. */
-  readonly restorable: readonly Span[];
-  readonly gaps: readonly Span[];
+  readonly restorable: readonly StateRange[];
+  readonly gaps: readonly StateRange[];
   readonly snapshots: readonly string[];
   /** The size before compression. */
   readonly sizeBytes: number;
@@ -22,8 +22,8 @@ export function summaryOf({ archive, catalogue, label }: ArchiveSurvey): BackupS
   return {
     name: archive.place.name,
     id: archive.id,
-    restorable: catalogue.spans,
-    gaps: gapsOf(catalogue.spans),
+    restorable: catalogue.ranges,
+    gaps: gapsOf(catalogue.ranges),
     snapshots: snapshots.map(({ name }) => name),
     sizeBytes: totalBytes(catalogue.pieces),
     droppedAtMicros: label?.droppedAtMicros ?? null,

@@ -95,7 +95,7 @@ function existedAt({ catalogue, label }: ArchiveSurvey, micros: number): boolean
   );
   if (hadName === false) return false;
   // The label records when the backup began, even after its first pieces are gone.
-  const starts = [catalogue.spans[0]?.from.micros, label?.begunAtMicros].flatMap((start) => start ?? []);
+  const starts = [catalogue.ranges[0]?.from.micros, label?.begunAtMicros].flatMap((start) => start ?? []);
   const sinceMicros = starts.length === 0 ? 0 : Math.min(...starts);
   return sinceMicros <= micros && micros <= (label?.droppedAtMicros ?? micros);
 }
@@ -166,8 +166,8 @@ function stateIn(
     });
   }
   if (catalogue.covers(bound)) return { survey, bound, isPastEnd: false };
-  const gap = gapsOf(catalogue.spans).find((span) => isWithin(span, bound));
-  const oldest = catalogue.spans[0]?.from ?? newest;
+  const gap = gapsOf(catalogue.ranges).find((range) => isWithin(range, bound));
+  const oldest = catalogue.ranges[0]?.from ?? newest;
   return gap === undefined
     ? new TidemarkError('NO_BACKUP', `${what} does not cover ${formatPointInTime(pointInTime)}`, {
         nextStep: `Specify a point in time from ${stateText(oldest)} to ${stateText(newest)}.`,
@@ -210,12 +210,12 @@ async function noBackup(archive: Archive, { name, id }: RestoreSelection): Promi
 }
 
 function described({ archive, catalogue, label }: ArchiveSurvey): string {
-  const [from, to] = [catalogue.spans[0]?.from, catalogue.newest];
-  const span =
+  const [from, to] = [catalogue.ranges[0]?.from, catalogue.newest];
+  const range =
     from === undefined || to === null
       ? 'incomplete'
       : `${formatTime(from.micros)} to ${formatTime(to.micros)}`;
-  return `${archive.id} (${span}${label?.droppedAtMicros == null ? '' : ', dropped'})`;
+  return `${archive.id} (${range}${label?.droppedAtMicros == null ? '' : ', dropped'})`;
 }
 
 export function stateText({ lsn, micros }: State): string {

@@ -136,10 +136,10 @@ class Replay {
     this.#watch.onProgress({ ...this.#progress });
   }
 
-  #damaged({ spans }: Catalogue, why: string): TidemarkError {
+  #damaged({ ranges }: Catalogue, why: string): TidemarkError {
     const { by, value } = this.#bound;
-    const before = spans.findLast(({ to }) => to[by] < value)?.to;
-    const after = spans.find(({ from }) => from[by] > value)?.from;
+    const before = ranges.findLast(({ to }) => to[by] < value)?.to;
+    const after = ranges.find(({ from }) => from[by] > value)?.from;
     const near = [before, after].flatMap((state) => (state === undefined ? [] : stateText(state)));
     return new TidemarkError(
       'CORRUPT',

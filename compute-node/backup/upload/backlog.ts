@@ -7,13 +7,13 @@
  * 2. No commit waits for the backlog. Above its size limit it drops the oldest commits, which leaves a hole
  *    (repair.ts). So does a large commit, whose records it never gets.
  */
-import type { Span } from '../../../src/backup/catalogue.ts';
+import type { StateRange } from '../../../src/backup/catalogue.ts';
 import type { BackupLimits } from '../../../src/backup/limits.ts';
 import type { State } from '../../../src/backup/piece.ts';
 import { type Step, StepWriter } from '../../../src/backup/steps.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 
-interface LogBatch extends Span {
+interface LogBatch extends StateRange {
   readonly steps: Uint8Array;
 }
 

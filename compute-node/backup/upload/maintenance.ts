@@ -21,17 +21,17 @@ export function missingSnapshots({ inventory, backlog }: BackupTenure): readonly
 
 /** Lists the pieces again and logs any loss. Returns the damaged pieces that the store still has. */
 export async function relist({ inventory, context, log }: BackupTenure): Promise<readonly Piece[]> {
-  const before = inventory.catalogue.spans;
+  const before = inventory.catalogue.ranges;
   const damaged = await inventory.relist();
-  const { spans } = inventory.catalogue;
+  const { ranges } = inventory.catalogue;
   const lost = before.filter(
-    ({ from, to }) => !spans.some((span) => span.from.lsn <= from.lsn && to.lsn <= span.to.lsn),
+    ({ from, to }) => !ranges.some((range) => range.from.lsn <= from.lsn && to.lsn <= range.to.lsn),
   );
   if (lost.length > 0)
     context.logger.log('error', 'part of the backup is missing from the store', {
       name: log.name,
       had: lost,
-      has: spans,
+      has: ranges,
     });
   return damaged;
 }

@@ -11,10 +11,10 @@ import type { VolumeFacts } from '../archive/label.ts';
 
 /** Rejects with VOLUME_DROPPED after a drop, which removes snapshots that the backup must keep. */
 export async function readFacts(directory: VolumeDirectory, named: NamedVolume): Promise<VolumeFacts> {
-  const [{ pins, dropped }, settings, skewedSpans] = await Promise.all([
+  const [{ pins, dropped }, settings, skewedPeriods] = await Promise.all([
     readRetention(directory.registers, named),
     directory.settings.read(named.volume),
-    directory.skewedSpans.read(named.volume),
+    directory.skewedPeriods.read(named.volume),
   ]);
   if (dropped) throw volumeDropped(named.name);
   const snapshots = pins
@@ -29,7 +29,7 @@ export async function readFacts(directory: VolumeDirectory, named: NamedVolume):
   return {
     ...sqlSettingsOf(settings),
     snapshots,
-    ...(skewedSpans.length === 0 ? {} : { skewedSpans }),
+    ...(skewedPeriods.length === 0 ? {} : { skewedSpans: skewedPeriods }),
     ...(isShared ? { namePeriods } : {}),
   };
 }

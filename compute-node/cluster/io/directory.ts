@@ -43,7 +43,7 @@ import { NAME_PREFIX, NameMoves } from './name-moves.ts';
 import { scanRegisters } from './register-scan.ts';
 import { Registers, type StorageNodeClients } from './registers.ts';
 import { creationTimedOut, type NamedVolume, VolumeRecords } from './volume-records.ts';
-import { SkewedSpanRegisters } from './skewed-spans.ts';
+import { SkewedPeriodRegisters } from './skewed-periods.ts';
 import { VolumeSettingsRegisters } from './volume-settings.ts';
 
 const CALL_TIMEOUT_MS = 1_000;
@@ -65,7 +65,7 @@ export interface VolumeDirectory {
   readonly names: NameMoves;
   readonly records: VolumeRecords;
   readonly settings: VolumeSettingsRegisters;
-  readonly skewedSpans: SkewedSpanRegisters;
+  readonly skewedPeriods: SkewedPeriodRegisters;
   /** Creates an empty volume. Rejects with BAD_NAME, VOLUME_EXISTS or NO_QUORUM. */
   createVolume(name: string, settings?: NewVolume): Promise<NamedVolume>;
   /**
@@ -159,7 +159,7 @@ class RegisterDirectory implements VolumeDirectory {
   readonly names: NameMoves;
   readonly records: VolumeRecords;
   readonly settings: VolumeSettingsRegisters;
-  readonly skewedSpans: SkewedSpanRegisters;
+  readonly skewedPeriods: SkewedPeriodRegisters;
 
   constructor(
     options: DirectoryOptions,
@@ -180,7 +180,7 @@ class RegisterDirectory implements VolumeDirectory {
     this.names = new NameMoves(kept);
     this.records = new VolumeRecords(kept);
     this.settings = new VolumeSettingsRegisters(kept, level);
-    this.skewedSpans = new SkewedSpanRegisters(kept);
+    this.skewedPeriods = new SkewedPeriodRegisters(kept);
   }
 
   get cluster(): ClusterValue {

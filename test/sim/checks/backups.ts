@@ -140,10 +140,10 @@ export class BackupChecks {
       const place = { name, volume, generation: 1 };
       while (!(await this.#restores(place, this.#cluster.oracle.vdlOf(volume))))
         await this.#pause(LOOK_EVERY_MS);
-      const { spans } = (await this.#still.at(place).survey()).catalogue;
+      const { ranges } = (await this.#still.at(place).survey()).catalogue;
       // An operator may have shortened the history window.
-      if (this.#isUntroubled && this.#cluster.chosen.retentionOf(volume)?.floor === 0 && spans.length > 1)
-        this.#world.violate('backup', `${name} has a gap in a run without faults: ${JSON.stringify(spans)}`);
+      if (this.#isUntroubled && this.#cluster.chosen.retentionOf(volume)?.floor === 0 && ranges.length > 1)
+        this.#world.violate('backup', `${name} has a gap in a run without faults: ${JSON.stringify(ranges)}`);
     }
   }
 
@@ -208,7 +208,7 @@ export class BackupChecks {
     const { archive, catalogue, label } = this.#chance.pick(surveys);
     if (archive.place.generation > 1)
       this.#world.violate('backup', `${archive.id} started a new generation for no reason`);
-    const { from, to } = this.#chance.pick(catalogue.spans);
+    const { from, to } = this.#chance.pick(catalogue.ranges);
     const bounds: Bound[] = [
       { by: 'micros', value: Math.floor(this.#chance.between(from.micros, to.micros)) },
       { by: 'lsn', value: this.#chance.pick(catalogue.pieces).to.lsn - this.#chance.below(3) },

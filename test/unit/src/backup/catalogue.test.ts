@@ -73,7 +73,7 @@ it('lets all else expire', () => {
 it('has a gap where a jump replaces commits, and none at a backtrack', () => {
   const pieces = [piece('base', 0), piece('log', 0, 2), piece('rewind', 2, 10), piece('jump', 10, 20)];
   const catalogue = new Catalogue(pieces);
-  expect(gapsOf(catalogue.spans)).toEqual([{ from: state(10), to: state(20) }]);
+  expect(gapsOf(catalogue.ranges)).toEqual([{ from: state(10), to: state(20) }]);
   expect(catalogue.route({ by: 'micros', value: 99 })).toEqual(pieces.slice(0, 2));
   expect(catalogue.route({ by: 'micros', value: 101 })).toBeNull();
 });

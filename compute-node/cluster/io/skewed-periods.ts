@@ -4,40 +4,40 @@
  * it.
  */
 import type { VolumeId } from '../../../src/log/lsn.ts';
-import { decodeSkewedSpans, encodeSkewedSpans } from '../../../src/register/codec.ts';
-import type { SkewedSpan } from '../../../src/register/values.ts';
+import { decodeSkewedPeriods, encodeSkewedPeriods } from '../../../src/register/codec.ts';
+import type { SkewedPeriod } from '../../../src/register/values.ts';
 import type { VolumeRecordsOptions } from './volume-records.ts';
 
 const PREFIX = 'retention/clock-';
-/** Beyond this number, the two oldest spans are merged. */
-const MAX_SPANS = 64;
+/** Beyond this number, the two oldest periods are merged. */
+const MAX_PERIODS = 64;
 
-export class SkewedSpanRegisters {
+export class SkewedPeriodRegisters {
   readonly #options: VolumeRecordsOptions;
 
   constructor(options: VolumeRecordsOptions) {
     this.#options = options;
   }
 
-  async read(volume: VolumeId): Promise<readonly SkewedSpan[]> {
+  async read(volume: VolumeId): Promise<readonly SkewedPeriod[]> {
     const { registers, members } = this.#options;
     const { value } = await registers.read(PREFIX + volume, members);
-    return value === null ? [] : decodeSkewedSpans(value);
+    return value === null ? [] : decodeSkewedPeriods(value);
   }
 
-  /** Adds a span, and merges any spans that overlap. */
-  async add(volume: VolumeId, span: SkewedSpan): Promise<void> {
+  /** Adds a period, and merges any periods that overlap. */
+  async add(volume: VolumeId, period: SkewedPeriod): Promise<void> {
     const { registers, members } = this.#options;
     await registers.change(PREFIX + volume, members, (bytes) => {
-      const all = [...(bytes === null ? [] : decodeSkewedSpans(bytes)), span];
-      const merged: SkewedSpan[] = [];
+      const all = [...(bytes === null ? [] : decodeSkewedPeriods(bytes)), period];
+      const merged: SkewedPeriod[] = [];
       for (const [index, next] of all.sort((a, b) => a.afterMicros - b.afterMicros).entries()) {
         const last = merged.at(-1);
-        const isTooMany = index === 1 && all.length > MAX_SPANS;
+        const isTooMany = index === 1 && all.length > MAX_PERIODS;
         if (last === undefined || (last.beforeMicros <= next.afterMicros && !isTooMany)) merged.push(next);
         else merged.splice(-1, 1, { ...last, beforeMicros: Math.max(last.beforeMicros, next.beforeMicros) });
       }
-      return encodeSkewedSpans(merged);
+      return encodeSkewedPeriods(merged);
     });
   }
 }
