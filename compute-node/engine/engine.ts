@@ -213,28 +213,20 @@ class VolumeEngine implements Engine {
     return this.#connect(options);
   }
 
-  applySettings({ foreignKeys, concurrentTransactions, maxBytes }: SqlSettings): void {
-    this.#maxBytes = maxBytes;
-    this.#enforcesForeignKeys = foreignKeys;
+  applySettings(settings: SqlSettings): void {
+    this.#maxBytes = settings.maxBytes;
+    this.#enforcesForeignKeys = settings.foreignKeys;
     if (this.#ended !== null) return;
-    for (const thread of [this.#writer, ...this.#readers.threads]) {
-      thread.send({ kind: 'settings', enforcesForeignKeys: foreignKeys });
-    }
-    this.#send({ kind: 'concurrency', isDefault: concurrentTransactions });
-    this.#send({ kind: 'max-size', bytes: maxBytes });
+    for (const thread of [this.#writer, ...this.#readers.threads])
+      thread.send({ kind: 'settings', settings });
   }
 
   connectToMerge(): Promise<MergeConnection> {
     return this.#connect({ readonly: false, isInternal: true });
   }
 
-  async #connect({
-    readonly,
-    role = 'admin',
-    isInternal,
-    isApplier,
-    isProbe,
-  }: ConnectOptions): Promise<ClientConnection> {
+  async #connect(options: ConnectOptions): Promise<ClientConnection> {
+    const { role = 'admin', isInternal } = options;
     this.#refuseEnded();
     if (this.#connections.size >= this.#options.limits.maxConnections) {
       throw new TidemarkError(
@@ -257,16 +249,9 @@ class VolumeEngine implements Engine {
     const connection = new ClientConnection(link, this.#lastConnection, slot);
     this.#connections.set(connection.id, connection);
     const models = isInternal ? undefined : this.#options.models?.accessFor(this.#volume.name, role);
-    this.#send({
-      kind: 'connect',
-      connection: connection.id,
-      slot,
-      readonly: readonly || role === 'read' || this.#options.readonlyReason !== undefined,
-      role: sqlRoleOf(role),
-      ...(models === undefined ? null : { models }),
-      ...(isApplier === true ? { isApplier } : null),
-      ...(isProbe === true ? { isProbe } : null),
-    });
+    const readonly = options.readonly || role === 'read' || this.#options.readonlyReason !== undefined;
+    const own = { ...options, readonly, role: sqlRoleOf(role), models };
+    this.#send({ kind: 'connect', connection: connection.id, slot, options: own });
     return connection;
   }
 

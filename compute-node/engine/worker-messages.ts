@@ -8,11 +8,13 @@ import type { ScratchKey } from '../../src/adapters/encryption/scratch-file.ts';
 import type { ErrorCode } from '../../src/base/errors.ts';
 import { KIB } from '../../src/base/limits.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
+import type { SqlSettings } from '../../src/register/settings.ts';
 import type { WriteObstacle } from '../log/write-obstacle.ts';
 import type {
   ChangesetOutcome,
   ChangesetPart,
   ConflictPolicy,
+  ConnectOptions,
   EngineLimits,
   BatchEvent,
   SqlError,
@@ -113,6 +115,13 @@ export type CheckResult =
       readonly nextStep: string;
     };
 
+/** A connection's options (api.ts), with the role that matters to SQL and the models that it may call. */
+export interface ConnectionOptions extends ConnectOptions {
+  readonly role: SqlRole;
+  /** Absent if no model is declared or the connection is not a client's. */
+  readonly models?: readonly ModelAccess[] | undefined;
+}
+
 export type BatchSource =
   | { readonly kind: 'steps'; readonly steps: readonly Step[] }
   | { readonly kind: 'script'; readonly sql: string }
@@ -166,12 +175,7 @@ export type ToWorker =
       readonly kind: 'connect';
       readonly connection: number;
       readonly slot: number;
-      readonly readonly: boolean;
-      readonly role: SqlRole;
-      /** Absent if no model is declared or the connection is not a client's. */
-      readonly models?: readonly ModelAccess[];
-      readonly isApplier?: boolean;
-      readonly isProbe?: boolean;
+      readonly options: ConnectionOptions;
     }
   | {
       readonly kind: 'run';
@@ -205,11 +209,7 @@ export type ToWorker =
   /** Requests a `large-part` of the oldest large commit that has records left. */
   | { readonly kind: 'large-part-wanted' }
   /** The volume's settings have changed. */
-  | { readonly kind: 'settings'; readonly enforcesForeignKeys: boolean }
-  /** Sets whether an interactive BEGIN IMMEDIATE is concurrent. */
-  | { readonly kind: 'concurrency'; readonly isDefault: boolean }
-  /** Sets the volume's maximum size, or removes it. */
-  | { readonly kind: 'max-size'; readonly bytes: number | null }
+  | { readonly kind: 'settings'; readonly settings: SqlSettings }
   /** The cluster's level has risen. */
   | { readonly kind: 'level'; readonly level: number }
   /** Reports why the volume accepts no writes. The value is null if that is unknown or no longer so. */

@@ -32,6 +32,7 @@ import { KIB, MIB } from '../../src/base/limits.ts';
 import { HIGHEST_LEVEL } from '../../src/level/levels.ts';
 import { toPageNumber } from '../../src/log/lsn.ts';
 import type { PageChange } from '../../src/log/record.ts';
+import type { SqlSettings } from '../../src/register/settings.ts';
 import { MemoryVolume } from './memory-volume.ts';
 
 export const testLimits: EngineLimits = {
@@ -101,6 +102,7 @@ export class CoreHarness {
   #responsesAtMs = 0;
   #mtrBytes = 0;
   readonly #runConnections = new Map<number, number>();
+  #settings: SqlSettings = { foreignKeys: true, concurrentTransactions: false, maxBytes: null };
   #lastRun = 0;
   #lastConnection = 0;
 
@@ -175,10 +177,15 @@ export class CoreHarness {
       kind: 'connect',
       connection: this.#lastConnection,
       slot: this.#lastConnection,
-      readonly: readonly || role === 'read',
-      role,
+      options: { readonly: readonly || role === 'read', role },
     });
     return this.#lastConnection;
+  }
+
+  /** Changes some of the volume's settings. */
+  configure(changed: Partial<SqlSettings>): void {
+    this.#settings = { ...this.#settings, ...changed };
+    this.core.accept({ kind: 'settings', settings: this.#settings });
   }
 
   /** Queues a batch without running it. */

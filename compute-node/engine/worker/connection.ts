@@ -7,7 +7,7 @@ import { type SqlFailure, type SqlRole, STATEMENT_TIMEOUT } from '../api.ts';
 import type { ClientMemory } from '../client-memory.ts';
 import type { ModelAccess, ModelResponse } from '../model-calls.ts';
 import type { ScratchSpace } from '../scratch/scratch-space.ts';
-import type { OffloadedRead, BatchSource, ReadEnded } from '../worker-messages.ts';
+import type { OffloadedRead, BatchSource, ConnectionOptions, ReadEnded } from '../worker-messages.ts';
 import type { Output } from './output.ts';
 import { CONCURRENT_IDLE_MS, type Concurrency } from './concurrent/concurrency.ts';
 import type { TransactionOwner, Transcript } from './concurrent/transcript.ts';
@@ -63,14 +63,6 @@ export interface ConnectionEnvironment {
   duringStep(): void;
 }
 
-interface ConnectionKind {
-  readonly readonly: boolean;
-  readonly role: SqlRole;
-  readonly models?: readonly ModelAccess[] | undefined;
-  readonly isApplier?: boolean;
-  readonly isProbe?: boolean;
-}
-
 export class Connection implements HandleUser, TransactionOwner {
   readonly id: number;
   readonly slot: number;
@@ -78,11 +70,10 @@ export class Connection implements HandleUser, TransactionOwner {
   readonly role: SqlRole;
   /** The declared models, or null if there are none or the connection is not a client's. */
   readonly models: readonly ModelAccess[] | null;
-  readonly isProbe: boolean;
+  readonly options: ConnectionOptions;
   readonly queue: QueuedBatch[] = [];
   readonly changesets: StagedChangesets;
   readonly #env: ConnectionEnvironment;
-  readonly #isApplier: boolean;
   #handle: SqlHandle | null = null;
   #memory: ClientMemory | null = null;
   /** True if the connection's previous handle had session state. */
@@ -118,20 +109,14 @@ export class Connection implements HandleUser, TransactionOwner {
   /** The read point of the offloaded read that this connection runs for another thread. */
   givenReadPoint: Lsn | null = null;
 
-  constructor(
-    env: ConnectionEnvironment,
-    id: number,
-    slot: number,
-    { readonly, role, models, isApplier = false, isProbe = false }: ConnectionKind,
-  ) {
+  constructor(env: ConnectionEnvironment, id: number, slot: number, options: ConnectionOptions) {
     this.#env = env;
     this.id = id;
     this.slot = slot;
-    this.readonly = readonly;
-    this.role = role;
-    this.models = models ?? null;
-    this.#isApplier = isApplier;
-    this.isProbe = isProbe;
+    this.options = options;
+    this.readonly = options.readonly;
+    this.role = options.role;
+    this.models = options.models ?? null;
     this.changesets = new StagedChangesets(env.scratch);
   }
 
@@ -140,7 +125,6 @@ export class Connection implements HandleUser, TransactionOwner {
     if (this.#handle === null) {
       this.#handle = this.#env.leaseHandle(this);
       this.#handle.lendTo(this, this.#memory);
-      if (this.#isApplier) this.#handle.serveApplier();
     }
     this.#handle.followSettings();
     return this.#handle;
@@ -298,7 +282,7 @@ export class Connection implements HandleUser, TransactionOwner {
     } else if (this.transactionSinceMs === null) {
       this.transactionSinceMs = nowMs;
       // The applier prepares its rows between statements, which takes longer the larger the commit is.
-      this.transactionDeadlineMs = this.#isApplier ? null : nowMs + transactionTimeoutMs;
+      this.transactionDeadlineMs = this.options.isApplier ? null : nowMs + transactionTimeoutMs;
       this.#env.openTransactions.add(this);
     }
     if (handle === null || !handle.isWriting || handle.file.isPrivate)

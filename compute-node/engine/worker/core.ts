@@ -270,8 +270,8 @@ export class EngineCore {
   accept(message: ToWorker): void {
     switch (message.kind) {
       case 'connect': {
-        const { connection: id, slot } = message;
-        this.#connections.set(id, new Connection(this.#connectionEnvironment, id, slot, message));
+        const { connection: id, slot, options } = message;
+        this.#connections.set(id, new Connection(this.#connectionEnvironment, id, slot, options));
         return;
       }
       case 'run': {
@@ -327,17 +327,13 @@ export class EngineCore {
         );
         return;
       case 'settings':
-        this.#enforcesForeignKeys = message.enforcesForeignKeys;
-        return;
-      case 'max-size':
-        this.#maxSize.set(message.bytes);
+        this.#enforcesForeignKeys = message.settings.foreignKeys;
+        this.#concurrency.isDefault = message.settings.concurrentTransactions;
+        this.#maxSize.set(message.settings.maxBytes);
         return;
       case 'level':
         this.#level = message.level;
         enableVectors(this.#lib, message.level);
-        return;
-      case 'concurrency':
-        this.#concurrency.isDefault = message.isDefault;
         return;
       case 'obstacle':
         this.#obstacle = message.obstacle;

@@ -255,7 +255,11 @@ export class StatementExecution {
     const statement = run?.statement ?? prepared;
     const wantRows = options.request?.wantRows === true;
     const isOffloadable =
-      options.mayOffload && !connection.isProbe && !mayWrite && statement.isQuery && !handle.hasOwnView;
+      options.mayOffload &&
+      !connection.options.isProbe &&
+      !mayWrite &&
+      statement.isQuery &&
+      !handle.hasOwnView;
     const isConcurrent = handle.file.isPrivate;
     this.#timeSlice.startClock(isOffloadable);
     const heldBack = this.#output.bytes;

@@ -23,7 +23,7 @@ const ENTRY = new RegExp(
 const UPDATES = '"tidemark: the schema has changed"';
 
 /** The operations needed from the handle that loads the dump. */
-interface DumpReader {
+export interface DumpReader {
   readonly database: Pointer;
   execute(sql: string): void;
   queryNumber(sql: string, args?: readonly SqlValue[]): number;

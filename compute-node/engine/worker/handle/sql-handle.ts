@@ -12,6 +12,7 @@ import type { TidemarkError } from '../../../../src/base/errors.ts';
 import { type Lsn, NO_LSN, toLsn } from '../../../../src/log/lsn.ts';
 import type { ChangesetOutcome, ConflictPolicy, SqlFailure, SqlRole, SqlValue } from '../../api.ts';
 import type { ClientMemory } from '../../client-memory.ts';
+import type { ConnectionOptions } from '../../worker-messages.ts';
 import type { PragmaResult, PragmaSettings } from '../sqlite/pragmas.ts';
 import { RegexpFunctions } from '../sqlite/regexp-functions.ts';
 import { explainChangesetFailure, CODE_NO_MEMORY, failure, noMemory } from '../sqlite/sql-errors.ts';
@@ -24,6 +25,7 @@ import { LOCK, VolumeFile, type VolumeFileOwner, type VolumeView } from '../vfs/
 import type { ChangesetApplier } from './apply-changeset.ts';
 import { Authorizer } from './authorizer.ts';
 import { type ChangeCounts, NO_CHANGES } from './change-counts.ts';
+import { Dialect } from './dialect.ts';
 import { FailureReasons } from './failure-reasons.ts';
 import { FalseShadowTables } from './false-shadow-tables.ts';
 import { ForeignKeys } from './foreign-keys.ts';
@@ -67,7 +69,7 @@ export interface HandleKind {
 export interface HandleUser {
   /** The read point of an offloaded read, or null if the handle chooses its own. */
   readonly givenReadPoint: Lsn | null;
-  readonly isProbe?: boolean;
+  readonly options: ConnectionOptions;
   holdsWriterLock(): boolean;
   /** Returns the reason to stop the statement, or null to continue. It is polled while SQLite runs. */
   stopReason(): SqlFailure | null;
@@ -90,6 +92,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   readonly #sizeLimit: SizeLimit;
   readonly #falseShadows: FalseShadowTables;
   readonly #authorizer: Authorizer;
+  readonly #dialect: Dialect;
   readonly #preparer: StatementPreparer;
   #db: Pointer = 0;
   #user: HandleUser | null = null;
@@ -115,6 +118,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     this.file = new VolumeFile(env.view, this, env.overlay);
     this.#authorizer = new Authorizer(env.lib, role, this.#reasons);
     this.#falseShadows = new FalseShadowTables(env.lib, this);
+    this.#dialect = new Dialect(env, this, this.#authorizer);
     this.#preparer = new StatementPreparer(env, this, {
       authorizer: this.#authorizer,
       reasons: this.#reasons,
@@ -122,6 +126,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
       statements: this.#statements,
       foreignKeys: this.#foreignKeys,
       falseShadows: this.#falseShadows,
+      dialect: this.#dialect,
     });
   }
 
@@ -156,14 +161,12 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     this.#foreignKeys.lend(memory?.foreignKeys ?? null);
     this.#statements.changeClient();
     this.restoreCounts(memory);
-  }
-
-  get isProbe(): boolean {
-    return this.#user?.isProbe === true;
+    this.file.isProbe = user.options.isProbe === true;
+    if (user.options.isApplier === true) this.#serveApplier();
   }
 
   /** Configures the handle for a deployment's applier. No other client can use it afterwards. */
-  serveApplier(): void {
+  #serveApplier(): void {
     this.#authorizer.leavesTrace = true;
     this.#sizeLimit.isExempt = true;
     this.#falseShadows.isNeeded = false;
@@ -331,7 +334,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   step(statement: PreparedStatement): boolean {
     this.#reasons.clear();
     this.#sizeLimit.noteStep(statement, this.isWriting);
-    if (statement.kind === 'schema' && this.#preparer.runEmulated(statement)) return false;
+    if (statement.kind === 'schema' && this.#dialect.runEmulated(statement)) return false;
     const rc = this.#falseShadows.step(statement, this.#stepOnce);
     if (rc !== ROW && rc !== DONE) throw this.lastError();
     // SQLite's integrity check continues after a failed read, and would report the page as damaged.
@@ -341,7 +344,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
       throw stop ?? failure(storage.code, storage.message);
     }
     if (rc === ROW) return true;
-    this.#preparer.noteDone(statement);
+    this.#dialect.noteDone(statement);
     // SQL has many ways to create a temporary table, view or trigger, but all of them show up here.
     if (statement.kind === 'schema' && !this.#authorizer.leavesTrace)
       this.#authorizer.leavesTrace = this.queryNumber('SELECT count(*) FROM sqlite_temp_schema') > 0;

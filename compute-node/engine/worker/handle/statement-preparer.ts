@@ -1,7 +1,6 @@
 /**
  * Turns a handle's SQL text into prepared statements, against the schema at the statement's read point. It
- * also covers what SQLite cannot prepare or run as written: BEGIN CONCURRENT, ALTER COLUMN, vector indexes, a
- * dump's entries for virtual tables, and the PRAGMAs that the engine emulates.
+ * also answers the PRAGMAs that the engine emulates, and passes what SQLite refuses to the dialect (dialect.ts).
  */
 import { assert } from '../../../../src/base/assert.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
@@ -18,30 +17,16 @@ import {
 import { failure, noMemory } from '../sqlite/sql-errors.ts';
 import type { Pointer } from '../sqlite/sqlite-library.ts';
 import { PreparedStatement } from '../sqlite/statement.ts';
-import { mayCreateVectorIndex } from '../vectors/index-definition.ts';
-import {
-  createsGraphTable,
-  fillsGraphTable,
-  mayCreateGraphTable,
-  missingGraphTable,
-} from '../vectors/libsql-graph.ts';
 import { LOCK, type VolumeFile } from '../vfs/volume-file.ts';
-import { alterColumn } from './alter-column.ts';
 import type { Authorizer } from './authorizer.ts';
-import { replaceConcurrentKeyword } from './begin-concurrent.ts';
-import type { ChangeCounts } from './change-counts.ts';
-import { type ColumnChange, parseColumnChange } from './column-change.ts';
-import { createVectorIndex } from './create-vector-index.ts';
-import { DumpedTables } from './dumped-tables.ts';
+import type { Dialect, Prepared } from './dialect.ts';
 import { type FailureReasons, tooBig } from './failure-reasons.ts';
 import type { FalseShadowTables } from './false-shadow-tables.ts';
 import type { ForeignKeys } from './foreign-keys.ts';
 import type { ConnectionSetup } from './open-connection.ts';
-import { roleFailure } from './policy.ts';
 import type { PreparedStatements } from './prepared-statements.ts';
 import type { SchemaEditor } from './schema-editor.ts';
 import type { CachedSchema } from './schema-versions.ts';
-import { refuseStoredModelCall } from './stored-model-calls.ts';
 
 const PREPARE_PERSISTENT = 1;
 const CODE_TOO_BIG = 18;
@@ -55,10 +40,6 @@ export type ScriptStep<Wait, Wake> = (
   isLast: () => boolean,
   offset: number,
 ) => Generator<Wait, void, Wake>;
-
-interface PreparerEnvironment extends ConnectionSetup {
-  readonly changeCounts: ChangeCounts;
-}
 
 /** The part of the handle (sql-handle.ts) that the preparer uses. */
 interface OwningHandle extends SchemaEditor {
@@ -80,6 +61,7 @@ interface SharedParts {
   readonly statements: PreparedStatements;
   readonly foreignKeys: ForeignKeys;
   readonly falseShadows: FalseShadowTables;
+  readonly dialect: Dialect;
 }
 
 /**
@@ -91,7 +73,7 @@ function isWorthCaching(kind: StatementKind): boolean {
 }
 
 export class StatementPreparer {
-  readonly #env: PreparerEnvironment;
+  readonly #env: ConnectionSetup;
   readonly #handle: OwningHandle;
   readonly #authorizer: Authorizer;
   readonly #reasons: FailureReasons;
@@ -99,21 +81,13 @@ export class StatementPreparer {
   readonly #statements: PreparedStatements;
   readonly #foreignKeys: ForeignKeys;
   readonly #falseShadows: FalseShadowTables;
-  readonly #dumpedTables: DumpedTables;
-  /** The current statement, if it writes a dump's entry for a virtual table. */
-  #dumpedEntry: PreparedStatement | null = null;
-  /** Maps each placeholder statement to its ALTER COLUMN, which SQLite cannot parse. */
-  readonly #columnChanges = new WeakMap<PreparedStatement, ColumnChange>();
-  /** The text of each schema change. */
-  readonly #schemaChanges = new WeakMap<PreparedStatement, string>();
+  readonly #dialect: Dialect;
   /** The engine's result for the PRAGMA that was prepared most recently. */
   #pragmaResult: PragmaResult | null = null;
   #isForeignKeysSet = false;
   #hasExtension = false;
-  readonly #query = (sql: string, args?: readonly SqlValue[]): SqlValue[][] =>
-    this.#handle.queryRows(sql, args);
 
-  constructor(env: PreparerEnvironment, handle: OwningHandle, parts: SharedParts) {
+  constructor(env: ConnectionSetup, handle: OwningHandle, parts: SharedParts) {
     this.#env = env;
     this.#handle = handle;
     this.#authorizer = parts.authorizer;
@@ -122,7 +96,7 @@ export class StatementPreparer {
     this.#statements = parts.statements;
     this.#foreignKeys = parts.foreignKeys;
     this.#falseShadows = parts.falseShadows;
-    this.#dumpedTables = new DumpedTables(env.lib, handle);
+    this.#dialect = parts.dialect;
   }
 
   /** Prepares the single statement in `sql`, or takes it from the cache. Release it with `finish`. */
@@ -133,7 +107,7 @@ export class StatementPreparer {
     const statement = this.prepareAgain(sql);
     if (
       isWorthCaching(statement.kind) &&
-      statement !== this.#dumpedEntry &&
+      this.#dialect.mayCache(statement) &&
       !this.#authorizer.showsStatements
     )
       this.#statements.keep(sql, statement);
@@ -168,9 +142,7 @@ export class StatementPreparer {
     if (this.#authorizer.queriesPragma) this.#handle.file.noteVersion(this.#handle.seenLsn);
     this.#authorizer.queriesPragma = false;
     this.#authorizer.showsStatements = false;
-    if (statement !== this.#dumpedEntry) return;
-    this.#dumpedEntry = null;
-    this.#dumpedTables.endEntry();
+    this.#dialect.finish(statement);
   }
 
   /**
@@ -205,27 +177,6 @@ export class StatementPreparer {
     }
   }
 
-  /** Runs a schema change that SQLite cannot run as written. Returns false for any other statement. */
-  runEmulated(statement: PreparedStatement): boolean {
-    const columnChange = this.#columnChanges.get(statement);
-    if (columnChange !== undefined) {
-      this.#keepingCounts(() =>
-        this.#authorizer.bypass(() => alterColumn(this.#env.lib, this.#handle, columnChange)),
-      );
-      return true;
-    }
-    const sql = this.#schemaChanges.get(statement);
-    if (sql === undefined || statement.isExplain) return false;
-    if (!this.#authorizer.isBypassed) refuseStoredModelCall(sql);
-    if (mayCreateVectorIndex(sql)) return this.#keepingCounts(() => createVectorIndex(this.#handle, sql));
-    return mayCreateGraphTable(sql) && createsGraphTable(this.#query, sql);
-  }
-
-  /** Records that the statement has run to its end. */
-  noteDone(statement: PreparedStatement): void {
-    if (statement === this.#dumpedEntry) this.#dumpedTables.entryIsWritten();
-  }
-
   /** Returns the engine's result for the PRAGMA that SQLite is preparing, or null to leave it to SQLite. */
   pragma(name: string, argument: string | null): PragmaResult | null {
     if (this.#authorizer.isBypassed) return null;
@@ -235,32 +186,17 @@ export class StatementPreparer {
     this.#isForeignKeysSet ||= name === 'foreign_keys' && argument !== null;
     this.#pragmaResult =
       name === 'writable_schema'
-        ? this.#dumpedTables.pragma(argument)
+        ? this.#dialect.dumpedTables.pragma(argument)
         : evaluatePragma(name, argument, this.#handle.settings);
     return this.#pragmaResult;
   }
 
-  /** In SQLite, a schema change does not affect the change counts. */
-  #keepingCounts<T>(change: () => T): T {
-    const { changeCounts } = this.#env;
-    const changes = changeCounts.get(this.#handle.database);
-    try {
-      return change();
-    } finally {
-      changeCounts.set(this.#handle.database, changes);
-    }
-  }
-
   /** Prepares the first statement at `at`, a NUL-terminated string of `length` bytes. */
-  #prepareAt(
-    at: Pointer,
-    length: number,
-    sql: string | null,
-  ): { readonly statement: PreparedStatement | null; readonly tail: Pointer } {
+  #prepareAt(at: Pointer, length: number, sql: string | null): Prepared {
     this.#reasons.clear();
     this.#pragmaResult = null;
     this.#authorizer.showsStatements = false;
-    const { lib } = this.#env;
+    const { lib, limits } = this.#env;
     // Include the NUL. Otherwise SQLite copies the rest of a script for each statement, and applies its
     // length limit to all of it.
     const prepare = (): number =>
@@ -272,84 +208,44 @@ export class StatementPreparer {
         lib.out,
         lib.out + 4,
       );
-    let isEntry = false;
-    let code = this.#falseShadows.prepare(prepare);
-    const isConcurrentBegin = code !== 0 && replaceConcurrentKeyword(lib, this.#handle.database, at);
-    if (isConcurrentBegin) code = prepare();
-    if (code !== 0) {
-      const refusal =
+    const code = this.#falseShadows.prepare(prepare);
+    if (code === 0) return this.#takePrepared(at, sql);
+    return this.#dialect.prepareRefused({
+      at,
+      length,
+      sql,
+      error:
         code === CODE_TOO_BIG
-          ? tooBig('the SQL text of a statement', this.#env.limits.maxSqlBytes)
-          : this.#handle.lastError();
-      const graphTable = this.#handle.role === 'schema' ? missingGraphTable(refusal.message) : null;
-      if (graphTable !== null) {
-        const skipped = this.#skipFillingOfGraph(graphTable, at, length, sql);
-        if (skipped === null) throw refusal;
-        return skipped;
-      }
-      const text = sql ?? lib.text(at, length);
-      const columnChange = parseColumnChange(text);
-      if (columnChange !== null) {
-        if (this.#handle.role !== 'schema') throw roleFailure('schema', this.#handle.role);
-        const statement = this.#preparePlaceholder(text, at, length);
-        this.#columnChanges.set(statement, columnChange);
-        return { statement, tail: at + Buffer.byteLength(text.slice(0, columnChange.end)) };
-      }
-      isEntry = this.#dumpedTables.beginEntry(text);
-      if (!isEntry) throw refusal;
-      // The queries in `beginEntry` may have overwritten the scratch memory.
-      lib.heap.write(text, at, length, 'utf8');
-      lib.heap[at + length] = 0;
-      if (prepare() !== 0) {
-        this.#dumpedTables.endEntry();
-        throw this.#handle.lastError();
-      }
-    }
+          ? tooBig('the SQL text of a statement', limits.maxSqlBytes)
+          : this.#handle.lastError(),
+      prepareAgain: () => {
+        if (prepare() !== 0) throw this.#handle.lastError();
+        return this.#takePrepared(at, sql);
+      },
+      preparePlaceholder: () => {
+        const { statement } = lib.withString(UNKNOWN_PRAGMA, (pragma, bytes) =>
+          this.#prepareAt(pragma, bytes, 'ALTER'),
+        );
+        assert(statement !== null, 'could not prepare a placeholder statement');
+        return statement;
+      },
+    });
+  }
+
+  /** Wraps the statement that SQLite has just prepared from the text at `at`. */
+  #takePrepared(at: Pointer, sql: string | null): Prepared {
+    const { lib } = this.#env;
     const pointer = lib.pointer(lib.out);
     const tail = lib.pointer(lib.out + 4);
     if (pointer === 0) return { statement: null, tail: Math.max(tail, at + 1) };
     const text = sql ?? lib.text(at, tail - at);
     const statement = new PreparedStatement(lib, pointer, kindOf(text));
-    statement.isConcurrentBegin = isConcurrentBegin;
-    if (isEntry) this.#dumpedEntry = statement;
-    if (statement.kind === 'schema') this.#schemaChanges.set(statement, text);
+    if (statement.kind === 'schema') this.#dialect.noteSchemaChange(statement, text);
     if (this.#authorizer.showsStatements) this.#statements.forgetOthers();
     if (this.#isForeignKeysSet) {
       this.#isForeignKeysSet = false;
       if (this.#handle.isAutocommit) this.#foreignKeys.noteSet(this.#handle.database);
     }
-    return { statement, tail };
-  }
-
-  /** Prepares a statement that does nothing, in place of `text`. That is stored at `at`, in `length` bytes. */
-  #preparePlaceholder(text: string, at: Pointer, length: number): PreparedStatement {
-    const { lib } = this.#env;
-    const { statement } = lib.withString(UNKNOWN_PRAGMA, (pragma, bytes) =>
-      this.#prepareAt(pragma, bytes, 'ALTER'),
-    );
-    assert(statement !== null, 'could not prepare a placeholder statement');
-    // Preparing the placeholder may have overwritten the scratch memory.
-    lib.heap.write(text, at, length, 'utf8');
-    return statement;
-  }
-
-  /** Returns a placeholder if the statement that has just failed fills a dropped table of libSQL's graph. */
-  #skipFillingOfGraph(
-    table: string,
-    at: Pointer,
-    length: number,
-    sql: string | null,
-  ): { readonly statement: PreparedStatement; readonly tail: Pointer } | null {
-    const { lib } = this.#env;
-    // SQLite looks for the table only when it has read the whole statement.
-    const tail = lib.pointer(lib.out + 4);
-    const text = lib.text(at, tail - at);
-    if (!fillsGraphTable(this.#query, text, table)) return null;
-    // A script has memory of its own, so the rest of it need not be restored.
-    const statement =
-      sql === null
-        ? this.#preparePlaceholder(text, at, tail - at)
-        : this.#preparePlaceholder(sql, at, length);
     return { statement, tail };
   }
 
@@ -371,7 +267,7 @@ export class StatementPreparer {
     if (!this.#hasExtension) this.#addExtension();
     const isReading = this.#handle.file.lock !== LOCK.none;
     const isStale = this.#schema.isStale(isReading, () => this.#handle.nextReadPoint());
-    if (!this.#dumpedTables.takeUpdates() && !isStale) return;
+    if (!this.#dialect.dumpedTables.takeUpdates() && !isStale) return;
     this.#statements.forgetAll();
     // This takes no lock, even in a transaction, so it does not fix the transaction's read point.
     this.#authorizer.bypass(() => this.#handle.execute('PRAGMA writable_schema=RESET'));

@@ -61,7 +61,6 @@ export interface VolumeView {
 
 /** The callbacks of the connection that owns the file. */
 export interface VolumeFileOwner {
-  readonly isProbe?: boolean;
   /** Returns the read point for the next xLock(SHARED). */
   nextReadPoint(): Lsn;
   holdsWriterLock(): boolean;
@@ -92,6 +91,7 @@ export class VolumeFile implements Reader {
   #isDoomed = false;
   /** True in a concurrent transaction, which writes to the overlay without the lock and never commits it. */
   isPrivate = false;
+  isProbe = false;
   knownSizePages = 0;
   readonly taken = { pages: 0, fetched: 0, waitedMs: 0 };
   /**
@@ -136,10 +136,6 @@ export class VolumeFile implements Reader {
 
   get changedPages(): number {
     return this.#overlay.size;
-  }
-
-  get isProbe(): boolean {
-    return this.#owner.isProbe === true;
   }
 
   isInterrupted(): boolean {

@@ -14,7 +14,7 @@ async function invoices() {
     'INSERT INTO invoice VALUES (1)',
     'INSERT INTO line VALUES (1, 1)',
   );
-  const set = (on: boolean) => h.core.accept({ kind: 'settings', enforcesForeignKeys: on });
+  const set = (on: boolean) => h.configure({ foreignKeys: on });
   const isOn = (client: number) => h.rows(client, 'PRAGMA foreign_keys')[0]?.[0];
   return { h, c, set, isOn };
 }

@@ -13,7 +13,7 @@ async function fullVolume(schema = '') {
     limits: { transactionMemoryBytes: 64 * KIB, maxTransactionBytes: null },
   });
   const c = h.connect();
-  h.core.accept({ kind: 'max-size', bytes: MAX_PAGES * 4 * KIB });
+  h.configure({ maxBytes: MAX_PAGES * 4 * KIB });
   expect(h.script(c, `CREATE TABLE note (id INTEGER PRIMARY KEY, body); ${schema}`)).toBe(null);
   let count = 0;
   while (h.errorOf(c, rows(1)) === null) count += 1;
@@ -84,7 +84,7 @@ it('lets a deletion grow a full-text index or a log, up to twice the limit', asy
 
 it('shrinks a volume that is above a lowered limit', async () => {
   const { h, c, pages, isWhole } = await fullVolume();
-  h.core.accept({ kind: 'max-size', bytes: 64 * KIB });
+  h.configure({ maxBytes: 64 * KIB });
   isWhole();
   h.ok(c, 'DELETE FROM note WHERE id % 2', 'VACUUM');
   expect(pages()).toBeLessThan(MAX_PAGES * 0.6);
@@ -116,7 +116,7 @@ it.each([
       'VACUUM',
     );
     const before = pages();
-    h.core.accept({ kind: 'max-size', bytes: Math.floor(before * share) * 4 * KIB });
+    h.configure({ maxBytes: Math.floor(before * share) * 4 * KIB });
     expect(h.script(c, deletion)).toBe(null);
     expect(pages()).toBeGreaterThan(before);
     expect(h.rows(c, 'SELECT count(*) FROM search')).toEqual([[800n]]);
@@ -127,7 +127,7 @@ it.each([
 it('does not let the trigger of many deletions grow a volume without end', async () => {
   const { h, c, pages } = await fullVolume(`CREATE TABLE gone (body);
     CREATE TRIGGER removed AFTER DELETE ON note BEGIN INSERT INTO gone VALUES (zeroblob(40000)); END`);
-  h.core.accept({ kind: 'max-size', bytes: 64 * KIB });
+  h.configure({ maxBytes: 64 * KIB });
   for (let id = 1; id <= 40; id += 1) h.errorOf(h.connect(), `DELETE FROM note WHERE id = ${id}`);
   expect(pages()).toBeGreaterThan(1.8 * MAX_PAGES);
   expect(pages()).toBeLessThanOrEqual(2 * MAX_PAGES);

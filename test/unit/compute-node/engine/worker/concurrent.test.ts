@@ -240,7 +240,7 @@ describe('a concurrent transaction', () => {
 
   it('replaces only an interactive BEGIN IMMEDIATE under the volume setting', async () => {
     const { h, a, b } = await withTable();
-    h.core.accept({ kind: 'concurrency', isDefault: true });
+    h.configure({ concurrentTransactions: true });
     h.ok(b, 'BEGIN EXCLUSIVE');
     expect(h.script(a, 'BEGIN IMMEDIATE')).toMatchObject({ code: 'SQLITE_BUSY' });
     expect(h.run(a, 'BEGIN IMMEDIATE', 'COMMIT')[0]?.error).toMatchObject({ code: 'SQLITE_BUSY' });
