@@ -43,7 +43,11 @@ const LEVELS: readonly Level[] = [
     cases: [...level5Cases(), ...LEVEL_5_CASES],
     frozen: '74861307bc9e17942e397b852d313fe059970a337e16b6733d8013c08d8ade04',
   },
-  { folder: 'v6', cases: LEVEL_6_CASES, frozen: null },
+  {
+    folder: 'v6',
+    cases: LEVEL_6_CASES,
+    frozen: 'eae46c98992dc749f282f367302a1536c4e3ed44a32bd88b7ff68cea691d2aa9',
+  },
 ];
 const BYTES_PER_LINE = 32;
 const isUpdating = process.env.UPDATE_GOLDEN === '1';

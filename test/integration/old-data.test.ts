@@ -4,15 +4,14 @@
  * query results. The clock is days ahead, so the data is always older than any window. Snapshots and clones
  * must keep their content. Other history may be gone, but must never give a different result.
  */
-import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { brotliDecompressSync } from 'node:zlib';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import type { Client } from '../../client/types.ts';
 import { buildChanged, clockAhead } from '../support/changed-build.ts';
 import { builtPackage } from '../support/client-target.ts';
+import { unpack } from '../support/old-release.ts';
 
 interface Reply {
   /** A volume, or a point in time of one. */
@@ -114,9 +113,3 @@ describe.each(readdirSync(RELEASES))('data of %s', (release) => {
     ]);
   }, 600_000);
 });
-
-function unpack(archive: string, folder: string): void {
-  const input = brotliDecompressSync(readFileSync(archive));
-  const { status, stderr } = spawnSync('tar', ['-x', '-f', '-', '-C', folder], { input });
-  if (status !== 0) throw new Error(`tar: ${stderr}`);
-}

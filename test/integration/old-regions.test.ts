@@ -2,15 +2,15 @@
  * Continues the work that two regions of a released build were interrupted in. test/fixtures/make-regions.mjs
  * describes their state. The clock is days ahead, so the data is always older than any window.
  */
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { brotliDecompressSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { buildChanged, clockAhead } from '../support/changed-build.ts';
 import { freePort } from '../support/free-port.ts';
+import { unpack } from '../support/old-release.ts';
 import { TEST_DEADLINE_FACTOR } from '../support/real-cluster.ts';
 import { otherOf, type RegionName } from '../support/two-regions.ts';
 import { until, untilTruthy } from '../support/until.ts';
@@ -83,8 +83,7 @@ describe.each(readdirSync(RELEASES))('regions of %s', (release) => {
   }
 
   beforeAll(async () => {
-    const input = brotliDecompressSync(readFileSync(join(RELEASES, release, 'data.tar.br')));
-    expect(spawnSync('tar', ['-x', '-f', '-', '-C', folder], { input }).status).toBe(0);
+    unpack(join(RELEASES, release, 'data.tar.br'), folder);
     mkdirSync(join(folder, 'build'));
     command = join(await buildChanged(join(folder, 'build'), clockAhead(DAYS_AHEAD)), 'cli/main.js');
     [ports.us, ports.eu] = [await freePort(), await freePort()];

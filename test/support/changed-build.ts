@@ -22,7 +22,7 @@ export const NEXT_RELEASE: Change = {
 
 export function clockAhead(days: number): Change {
   const find = 'Date.now()';
-  return { file: 'src/adapters/clock.js', find, replace: `(${find} + ${days * 86_400_000})` };
+  return { file: 'src/adapters/clock.js', find, replace: `(${find} + ${Math.round(days * 86_400_000)})` };
 }
 
 /** Builds into `folder`, which must exist and be empty. Returns the path of its `dist`. */

@@ -235,6 +235,11 @@ const REQUESTS = [
   ['POST', '/-/deployments/other/switch', {}],
   ['POST', '/-/deployments/other/rollback', {}],
   ['POST', '/-/deployments/other/finish', {}],
+  ['POST', '/-/volumes', { name: 'tenant', maxBytes: 1_048_576 }],
+  ['PUT', '/-/volumes/tenant/settings', { maxBytes: 2_097_152 }],
+  ['POST', '/-/clones', { source: 'tenant', name: 'preview', expiresInMs: 3_600_000 }],
+  ['PUT', '/-/volumes/preview/expiry', { expiresInMs: 7_200_000 }],
+  ['GET', '/-/load'],
 ];
 
 const STATEMENTS = [

@@ -4,6 +4,7 @@
  */
 import type * as today from '../../client/open.ts';
 import type * as first from './first-release.d.ts';
+import type * as fourth from './fourth-release.d.ts';
 import type * as second from './second-release.d.ts';
 import type * as third from './third-release.d.ts';
 
@@ -108,4 +109,44 @@ export type GivenByThird = [
   Fits<typeof today.open, typeof third.open>,
   Fits<typeof today.LibsqlError, typeof third.LibsqlError>,
   Fits<typeof today.LibsqlBatchError, typeof third.LibsqlBatchError>,
+];
+
+/** The same for the fourth release. */
+export type TakenByFourth = [
+  Fits<fourth.OpenConfig, today.OpenConfig>,
+  Fits<fourth.StorageNodeAddress, today.StorageNodeAddress>,
+  Fits<fourth.VolumeOptions, today.VolumeOptions>,
+  Fits<keyof fourth.OpenTls, keyof today.OpenTls>,
+  Fits<keyof fourth.OpenBackup, keyof NonNullable<today.OpenConfig['backup']>>,
+  Fits<keyof fourth.OpenConfig, keyof today.OpenConfig>,
+  Fits<keyof fourth.StorageNodeAddress, keyof today.StorageNodeAddress>,
+  Fits<keyof fourth.VolumeOptions, keyof today.VolumeOptions>,
+  Fits<fourth.OpenModel, today.OpenModel>,
+  Fits<fourth.ChangesOptions, today.ChangesOptions>,
+  Fits<fourth.ConcurrentOptions, today.ConcurrentOptions>,
+  Fits<keyof fourth.OpenModel, keyof today.OpenModel>,
+  Fits<keyof fourth.ChangesOptions, keyof today.ChangesOptions>,
+  Fits<keyof fourth.ConcurrentOptions, keyof today.ConcurrentOptions>,
+  Fits<fourth.InStatement, today.InStatement>,
+  Fits<fourth.InArgs, today.InArgs>,
+  Fits<fourth.InValue, today.InValue>,
+  Fits<fourth.IntMode, today.IntMode>,
+  Fits<fourth.TransactionMode, today.TransactionMode>,
+];
+
+export type GivenByFourth = [
+  Fits<today.Client, fourth.Client>,
+  Fits<today.Transaction, fourth.Transaction>,
+  Fits<today.ResultSet, fourth.ResultSet>,
+  Fits<today.Row, fourth.Row>,
+  Fits<today.Value, fourth.Value>,
+  Fits<today.LibsqlError, fourth.LibsqlError>,
+  Fits<today.LibsqlBatchError, fourth.LibsqlBatchError>,
+  Fits<today.ChangeEvent, fourth.ChangeEvent>,
+  Fits<typeof today.isConflict, typeof fourth.isConflict>,
+  Fits<typeof today.retryOnConflict, typeof fourth.retryOnConflict>,
+  Fits<typeof today.concurrentTransaction, typeof fourth.concurrentTransaction>,
+  Fits<typeof today.open, typeof fourth.open>,
+  Fits<typeof today.LibsqlError, typeof fourth.LibsqlError>,
+  Fits<typeof today.LibsqlBatchError, typeof fourth.LibsqlBatchError>,
 ];
