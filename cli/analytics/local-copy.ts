@@ -1,10 +1,10 @@
 /** Keeps a copy in step with its volume (docs/analytics.md). */
 import { Readable } from 'node:stream';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { type ChangeCursor, formatCursor, parseCursor } from '../../compute-node/changes/format/cursor.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { CHANGE_STREAM_RECONNECTS, hasCodeIn } from '../../src/base/retry-codes.ts';
-import { type ChangesQuery, followChanges, type ReceivedLines } from '../client/changes.ts';
+import { BrokenStream, type ChangesQuery, followChanges, type ReceivedLines } from '../client/changes.ts';
+import { Reconnects } from '../client/reconnect.ts';
 import type { Target } from '../client/target.ts';
 import type { OutputStream } from '../terminal/context.ts';
 import { pointInTimeText } from '../terminal/points-in-time.ts';
@@ -15,9 +15,7 @@ import { CopyWriter, isLoaded } from './copy-writer.ts';
 import type { DuckSession } from './duckdb.ts';
 import { LoadProgress } from './load-progress.ts';
 
-/** An update gives up once it has been interrupted at the same cursor for this long. */
-const RETRY_TIMEOUT_MS = 30_000;
-const RETRY_PAUSE_MS = 500;
+export const RUN_AGAIN = 'Run the command again to continue from the last saved point.';
 /** A chunk has up to 64 KiB. */
 const READ_AHEAD_CHUNKS = 256;
 
@@ -62,6 +60,8 @@ export class LocalCopy {
     this.#progress.clear();
     this.#options.stderr.write(`${printableLine(text)}\n`);
   };
+
+  readonly sayOutage = ({ message }: TidemarkError): void => this.say(`${message}; reconnecting`);
 
   /** Attaches the copy for reading, with everything that was acknowledged before this call. */
   async attach(reader: DuckSession, signal: AbortSignal): Promise<CopyState> {
@@ -110,7 +110,8 @@ export class LocalCopy {
   /** Brings the copy to `wanted` or, unless that lies in the past, beyond it. Returns the copy's cursor. */
   async #update(wanted: ChangeCursor, signal: AbortSignal): Promise<string> {
     let refused: { readonly cursor: string | null; readonly reason: string } | null = null;
-    let broken = null as { readonly cursor: string | null; readonly atMs: number } | null;
+    const reconnects = new Reconnects('command', this.sayOutage);
+    let reached: string | null = null;
     for (;;) {
       let writer = null as CopyWriter | null;
       try {
@@ -123,16 +124,13 @@ export class LocalCopy {
       } catch (error) {
         signal.throwIfAborted();
         const cursor = writer?.cursor ?? null;
+        if (cursor !== reached) reconnects.noteProgress();
+        reached = cursor;
         const reason = reloadReason(error);
         if (reason !== undefined && refused === null) refused = { cursor, reason };
-        else if (hasCodeIn(error, CHANGE_STREAM_RECONNECTS)) {
-          if (broken === null || broken.cursor !== cursor) {
-            broken = { cursor, atMs: performance.now() };
-            this.say(`${error.message}; reconnecting`);
-          }
-          if (performance.now() - broken.atMs > RETRY_TIMEOUT_MS) throw error;
-          await sleep(RETRY_PAUSE_MS);
-        } else throw error instanceof TidemarkError ? error : this.#file.failure(error);
+        else if (!(error instanceof TidemarkError)) throw this.#file.failure(error);
+        else if (reason === undefined && !hasCodeIn(error, CHANGE_STREAM_RECONNECTS)) throw error;
+        else await reconnects.pauseAfter(withOwnAdvice(error), signal);
       } finally {
         this.#progress.clear();
       }
@@ -177,8 +175,7 @@ export class LocalCopy {
 
   #stream(query: ChangesQuery, signal: AbortSignal): AsyncGenerator<ReceivedLines> {
     const { target, selection } = this.#options;
-    const onReconnect = ({ message }: TidemarkError): void => this.say(`${message}; reconnecting`);
-    return followChanges(target, target.volume, { ...query, table: selection }, onReconnect, signal);
+    return followChanges(target, target.volume, { ...query, table: selection }, this.sayOutage, signal);
   }
 
   #name(cursor: string): void {
@@ -195,8 +192,13 @@ async function startOfStream(
   from: string | undefined,
   signal: AbortSignal,
 ): Promise<ChangeCursor> {
-  for await (const { text } of followChanges(target, target.volume, { from }, () => {}, signal))
-    if (text !== '') return parseCursor(JSON.parse(text.slice(0, text.indexOf('\n'))).cursor) as ChangeCursor;
+  try {
+    for await (const { text } of followChanges(target, target.volume, { from }, () => {}, signal))
+      if (text !== '')
+        return parseCursor(JSON.parse(text.slice(0, text.indexOf('\n'))).cursor) as ChangeCursor;
+  } catch (error) {
+    throw error instanceof BrokenStream ? withOwnAdvice(error) : error;
+  }
   throw new TidemarkError('INTERNAL', 'the change stream ended without an error');
 }
 
@@ -215,6 +217,11 @@ async function* readAhead<T>(
     signal.removeEventListener('abort', abort);
     stop.abort();
   }
+}
+
+/** The stream's own advice is for consumers that keep a cursor themselves. */
+function withOwnAdvice(error: TidemarkError): TidemarkError {
+  return new TidemarkError(error.code, error.message, { cause: error, nextStep: RUN_AGAIN });
 }
 
 function reloadReason(error: unknown): string | undefined {

@@ -1,17 +1,13 @@
 /** Reads a change stream from a compute node, and reconnects where that cannot repeat a line. */
 import type { IncomingMessage } from 'node:http';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { CHANGE_STREAM_RECONNECTS, hasCodeIn } from '../../src/base/retry-codes.ts';
 import { AdminClient } from './admin.ts';
 import { refusalFromHttp } from './hrana-socket.ts';
+import { Reconnects } from './reconnect.ts';
 import type { Target } from './target.ts';
 
 /** The compute node sends something at least every five seconds. */
 const SILENCE_TIMEOUT_MS = 30_000;
-/** How long a stream that has begun keeps trying to reconnect. */
-const RECONNECT_TIMEOUT_MS = 30_000;
-const RECONNECT_PAUSE_MS = 500;
 const CURSOR_LINE = /^\{"kind":"(?:commit|heartbeat)","cursor":"([^"]+)"/;
 const ERROR_LINE = '{"kind":"error","error":{';
 
@@ -33,6 +29,15 @@ export interface ReceivedLines {
   readonly cursor: string | undefined;
 }
 
+/** The connection ended without an error from the compute node. */
+export class BrokenStream extends TidemarkError {
+  constructor(why: string) {
+    super('UNAVAILABLE', `the change stream was interrupted: ${why}`, {
+      nextStep: 'Discard the lines after the last cursor, and resume from it with --from or --cursor-file.',
+    });
+  }
+}
+
 /** Yields lines until an error or `signal` ends the stream. `onReconnect` receives the error before a new connection. */
 export async function* followChanges(
   target: Target,
@@ -46,13 +51,13 @@ export async function* followChanges(
   const cursors = query.format === 'debezium' || undefined;
   let cursor: string | undefined;
   let isInCommit = false;
-  let lostAtMs: number | null = null;
+  const reconnects = new Reconnects('command', onReconnect);
   for (;;) {
     try {
       const request = { names: [volume], query: { ...query, from: cursor ?? query.from, cursors } };
       const response = await admin.open('GET /-/volumes/NAME/changes', request, SILENCE_TIMEOUT_MS);
       for await (const lines of batchesOf(response)) {
-        lostAtMs = null;
+        reconnects.noteProgress();
         const failure = lines.at(-1)?.startsWith(ERROR_LINE) ? lines.pop() : undefined;
         let text = '';
         for (const line of lines) {
@@ -66,14 +71,11 @@ export async function* followChanges(
         if (failure !== undefined)
           throw refusalFromHttp(0, JSON.stringify(JSON.parse(failure).error), target.httpOrigin);
       }
-      throw brokenStream('the compute node ended it');
+      throw new BrokenStream('the compute node ended it');
     } catch (error) {
       signal?.throwIfAborted();
-      if (!hasCodeIn(error, CHANGE_STREAM_RECONNECTS) || cursor === undefined || isInCommit) throw error;
-      if (lostAtMs === null) onReconnect(error);
-      lostAtMs ??= performance.now();
-      if (performance.now() - lostAtMs > RECONNECT_TIMEOUT_MS) throw error;
-      await sleep(RECONNECT_PAUSE_MS);
+      if (cursor === undefined || isInCommit) throw error;
+      await reconnects.pauseAfter(error, signal);
     }
   }
 }
@@ -95,14 +97,8 @@ async function* batchesOf(response: IncomingMessage): AsyncGenerator<string[]> {
       timer = watch();
     }
   } catch (error) {
-    throw brokenStream(error instanceof Error ? error.message : String(error));
+    throw new BrokenStream(error instanceof Error ? error.message : String(error));
   } finally {
     clearTimeout(timer);
   }
-}
-
-function brokenStream(why: string): TidemarkError {
-  return new TidemarkError('UNAVAILABLE', `the change stream was interrupted: ${why}`, {
-    nextStep: 'Discard the lines after the last cursor, and resume from it with --from or --cursor-file.',
-  });
 }

@@ -4,13 +4,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { foldName } from '../../compute-node/engine/sql/names.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
-import { CHANGE_STREAM_RETRIES, hasCodeIn } from '../../src/base/retry-codes.ts';
 import { parsePointInTime } from '../../src/timeline/point-in-time.ts';
 import { CopyClient } from '../analytics/copy-client.ts';
 import { defaultCopyPath } from '../analytics/copy-file.ts';
 import { copyDialect } from '../analytics/copy-shell.ts';
 import { duckdb } from '../analytics/duckdb.ts';
-import { LocalCopy } from '../analytics/local-copy.ts';
+import { LocalCopy, RUN_AGAIN } from '../analytics/local-copy.ts';
+import { Reconnects } from '../client/reconnect.ts';
 import { parsePlace, type Target } from '../client/target.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { EXIT_INTERRUPTED, EXIT_OK } from '../terminal/exit.ts';
@@ -27,7 +27,16 @@ interface AnalyzeFlags extends SqlFlags {
 
 /** `--follow` leaves the file to other processes for this long between updates. */
 const FOLLOW_PAUSE_MS = 1_000;
-const RUN_AGAIN = 'Run the command again to continue from the last saved point.';
+
+/** A signal has ended the command. */
+class Signalled extends TidemarkError {
+  readonly signal: NodeJS.Signals;
+
+  constructor(signal: NodeJS.Signals) {
+    super('INTERRUPTED', `interrupted by ${signal}`);
+    this.signal = signal;
+  }
+}
 
 export function addAnalyzeCommand(program: Command, context: CliContext): void {
   const command = program
@@ -75,13 +84,11 @@ async function analyze(place: string | undefined, flags: AnalyzeFlags, context: 
     }
     await untilSignal((signal) => follow(copy, () => runRound(copy, named, flags, context, signal), signal));
   } catch (error) {
-    // The stream's advice is for consumers that keep a cursor themselves.
-    if (error instanceof TidemarkError && error.nextStep?.includes('cursor') === true)
-      throw new TidemarkError(error.code, error.message, { cause: error, nextStep: RUN_AGAIN });
     if (!isTidemarkError(error, 'INTERRUPTED')) throw error;
     if (flags.follow !== true) copy.say(`Interrupted. ${RUN_AGAIN}`);
     // SIGTERM is the ordinary end of a service.
-    context.setExitCode(flags.follow === true && error.message === 'SIGTERM' ? EXIT_OK : EXIT_INTERRUPTED);
+    const isTerminated = error instanceof Signalled && error.signal === 'SIGTERM';
+    context.setExitCode(flags.follow === true && isTerminated ? EXIT_OK : EXIT_INTERRUPTED);
   }
 }
 
@@ -115,17 +122,15 @@ async function runRound(
 
 /** Runs rounds until one returns false. After the first, it outlasts any outage. */
 async function follow(copy: LocalCopy, round: () => Promise<boolean>, signal: AbortSignal): Promise<void> {
-  let isDown = false;
+  const reconnects = new Reconnects('service', copy.sayOutage);
   for (let goesOn = await round(); goesOn; ) {
     await sleep(FOLLOW_PAUSE_MS, undefined, { signal }).catch(() => signal.throwIfAborted());
     try {
       await copy.untilChanged(signal);
       goesOn = await round();
-      isDown = false;
+      reconnects.noteProgress();
     } catch (error) {
-      if (!hasCodeIn(error, CHANGE_STREAM_RETRIES)) throw error;
-      if (!isDown) copy.say(`${error.message}; trying again every second`);
-      isDown = true;
+      await reconnects.pauseAfter(error, signal);
     }
   }
 }
@@ -133,7 +138,7 @@ async function follow(copy: LocalCopy, round: () => Promise<boolean>, signal: Ab
 /** The first SIGINT or SIGTERM aborts `work` with INTERRUPTED. A second one ends the process. */
 async function untilSignal<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
   const stop = new AbortController();
-  const abort = (name: NodeJS.Signals): void => stop.abort(new TidemarkError('INTERRUPTED', name));
+  const abort = (name: NodeJS.Signals): void => stop.abort(new Signalled(name));
   process.once('SIGINT', abort).once('SIGTERM', abort);
   return work(stop.signal).finally(() => process.off('SIGINT', abort).off('SIGTERM', abort));
 }
