@@ -3,33 +3,44 @@
  *
  * Invariant: every value, with its SQLite storage class, can be recovered from the stored value and the column's kinds.
  */
-import type { DuckDBAppender, DuckDBValue } from '@duckdb/node-api';
 import type { ChangeValue } from '../../compute-node/changes/format/events.ts';
 import { affinityOf } from '../../compute-node/engine/worker/sqlite/table-layout.ts';
-import { duckdb } from './duckdb.ts';
+import type { ColumnRules } from './column-rules.ts';
 
 /** `rawText` is text that is not UTF-8, which DuckDB's VARCHAR cannot hold. */
 export type Value = null | bigint | number | string | Uint8Array | { readonly rawText: Uint8Array };
 
-export interface ColumnLayout {
-  readonly name: string;
+interface ColumnContents {
   readonly declaredType: string;
   /** The kinds of values in the column, as a set of bits. It may include kinds that have been deleted since. */
   readonly kinds: number;
 }
 
-/** A DOUBLE holds a SMALL_INTEGER exactly, but could not tell it from a WHOLE_REAL. */
-const SMALL_INTEGER = 1;
-const LARGE_INTEGER = 2;
-const WHOLE_REAL = 4;
-const OTHER_REAL = 8;
-const TEXT = 16;
-const BLOB = 32;
-const RAW_TEXT = 64;
-const MAX_SMALL = BigInt(Number.MAX_SAFE_INTEGER);
-const NUMBERS = SMALL_INTEGER | LARGE_INTEGER | WHOLE_REAL | OTHER_REAL;
+export interface ColumnLayout extends ColumnContents, ColumnRules {
+  readonly name: string;
+}
 
-type StorageClass = 'integer' | 'real' | 'text' | 'blob' | 'raw_text';
+/** A DOUBLE holds a SMALL_INTEGER exactly, but could not tell it from a WHOLE_REAL. */
+export const SMALL_INTEGER = 1;
+export const LARGE_INTEGER = 2;
+export const WHOLE_REAL = 4;
+export const OTHER_REAL = 8;
+export const TEXT = 16;
+export const BLOB = 32;
+export const RAW_TEXT = 64;
+const MAX_SMALL = BigInt(Number.MAX_SAFE_INTEGER);
+export const NUMBERS = SMALL_INTEGER | LARGE_INTEGER | WHOLE_REAL | OTHER_REAL;
+
+/** The plain type that holds each storage class. */
+export const CLASS_TYPES = {
+  integer: 'BIGINT',
+  real: 'DOUBLE',
+  text: 'VARCHAR',
+  blob: 'BLOB',
+  raw_text: 'BLOB',
+} as const;
+export type StorageClass = keyof typeof CLASS_TYPES;
+
 /** For each storage class, an SQL expression that is the value if it has that class, and otherwise NULL. */
 export type ValueSql = Partial<Record<StorageClass, string>>;
 
@@ -47,7 +58,7 @@ function numberTypeOf(kinds: number): NumberType {
   return holdsOnly(WHOLE_REAL | OTHER_REAL) || holdsOnly(SMALL_INTEGER | OTHER_REAL) ? 'DOUBLE' : ANY_NUMBER;
 }
 
-export function typeOf({ kinds, declaredType }: ColumnLayout): ColumnType {
+export function typeOf({ kinds, declaredType }: ColumnContents): ColumnType {
   if (kinds === 0) return typeOfNulls(declaredType);
   if (kinds === TEXT) return 'VARCHAR';
   if (kinds === BLOB) return 'BLOB';
@@ -61,7 +72,7 @@ function typeOfNulls(declaredType: string): ColumnType {
   return /REAL|FLOA|DOUB|NUM|DEC/i.test(declaredType) ? 'DOUBLE' : 'VARCHAR';
 }
 
-export function typeSql(column: ColumnLayout): string {
+export function typeSql(column: ColumnContents): string {
   const type = typeOf(column);
   return type === 'UNION'
     ? `UNION(number ${numberTypeOf(column.kinds)}, text VARCHAR, blob BLOB, raw_text BLOB)`
@@ -69,20 +80,26 @@ export function typeSql(column: ColumnLayout): string {
 }
 
 /** Returns true if the column's type is wider than one storage class needs. */
-export function isWide(column: ColumnLayout): boolean {
+export function isWide(column: ColumnContents): boolean {
   const type = typeOf(column);
   return type === 'UNION' || (type === 'DOUBLE' && (column.kinds & SMALL_INTEGER) !== 0);
 }
 
+const CLASSES = [
+  { name: 'integer', kinds: SMALL_INTEGER | LARGE_INTEGER, plural: 'integers' },
+  { name: 'real', kinds: WHOLE_REAL | OTHER_REAL, plural: 'reals' },
+  { name: 'text', kinds: TEXT, plural: 'text' },
+  { name: 'blob', kinds: BLOB, plural: 'blobs' },
+  { name: 'raw_text', kinds: RAW_TEXT, plural: 'text that is not UTF-8' },
+] as const;
+
+export function classesOf(column: ColumnContents): StorageClass[] {
+  return CLASSES.filter(({ kinds }) => kinds & column.kinds).map(({ name }) => name);
+}
+
 /** Names the storage classes in a column, such as "integers and text". */
-export function kindsText({ kinds }: ColumnLayout): string {
-  const names = [
-    kinds & (SMALL_INTEGER | LARGE_INTEGER) && 'integers',
-    kinds & (WHOLE_REAL | OTHER_REAL) && 'reals',
-    kinds & TEXT && 'text',
-    kinds & BLOB && 'blobs',
-    kinds & RAW_TEXT && 'text that is not UTF-8',
-  ].filter((name) => name !== 0);
+export function kindsText(column: ColumnContents): string {
+  const names = CLASSES.filter(({ kinds }) => kinds & column.kinds).map(({ plural }) => plural);
   return names.length === 0 ? 'only NULL' : new Intl.ListFormat('en-GB').format(names);
 }
 
@@ -110,7 +127,7 @@ export function kindOf(value: Value): number {
   return value instanceof Uint8Array ? BLOB : RAW_TEXT;
 }
 
-function classOf(
+export function classOf(
   value: Exclude<Value, null>,
 ): readonly [StorageClass, bigint | number | string | Uint8Array] {
   if (typeof value === 'bigint') return ['integer', value];
@@ -128,39 +145,11 @@ export function textOfKey(key: readonly Value[]): string {
   return JSON.stringify(parts);
 }
 
-/** Appends a value that fits the column, whose type is `type`. */
-export function append(
-  appender: DuckDBAppender,
-  index: number,
-  type: ColumnType,
-  kinds: number,
-  value: Value,
-): void {
-  if (value === null) appender.appendNull();
-  else if (type === 'BIGINT') appender.appendBigInt(value as bigint);
-  else if (type === 'VARCHAR') appender.appendVarchar(value as string);
-  else if (type === 'DOUBLE') appender.appendDouble(Number(value));
-  else if (type === 'BLOB') appender.appendBlob(value as Uint8Array);
-  else appender.appendValue(unionOf(value, numberTypeOf(kinds)), appender.columnType(index));
-}
-
-function unionOf(value: Exclude<Value, null>, numberType: NumberType): DuckDBValue {
-  const { blobValue, structValue, unionValue } = duckdb();
-  const [name, plain] = classOf(value);
-  if (typeof plain === 'string') return unionValue(name, plain);
-  if (plain instanceof Uint8Array) return unionValue(name, blobValue(plain));
-  if (numberType !== ANY_NUMBER) return unionValue('number', numberType === 'DOUBLE' ? Number(plain) : plain);
-  return unionValue(
-    'number',
-    structValue({ approximate: Number(plain), integer: name === 'integer' ? plain : null }),
-  );
-}
-
 const isSmall = (number: string): string => `${number} BETWEEN -${MAX_SMALL} AND ${MAX_SMALL}`;
 const isWhole = (real: string): string => `(${real} = trunc(${real}) AND ${isSmall(real)})`;
 
 /** Reads the stored column `name`. */
-export function storedSql(name: string, column: ColumnLayout): ValueSql {
+export function storedSql(name: string, column: ColumnContents): ValueSql {
   const { kinds } = column;
   if (kinds === 0) return {};
   if (kinds === TEXT) return { text: name };
@@ -192,7 +181,7 @@ export function constantSql(value: Value): ValueSql {
 }
 
 /** Returns an expression of the column's type for values that fit it. */
-export function convertedSql(value: ValueSql, column: ColumnLayout): string {
+export function convertedSql(value: ValueSql, column: ColumnContents): string {
   const {
     integer = 'NULL::BIGINT',
     real = 'NULL::DOUBLE',

@@ -9,10 +9,10 @@ import type {
   SchemaEvent,
 } from '../../compute-node/changes/format/events.ts';
 import { quoted } from '../../compute-node/engine/sql/names.ts';
+import { appendRows } from './append-rows.ts';
+import { rulesReader } from './column-rules.ts';
 import {
-  append,
   type ColumnLayout,
-  type ColumnType,
   constantSql,
   convertedSql,
   decoderOf,
@@ -21,7 +21,6 @@ import {
   kindsSql,
   storedSql,
   textOfKey,
-  typeOf,
   typeSql,
   type Value,
 } from './column-types.ts';
@@ -188,7 +187,12 @@ export class CopiedTable {
     for (const values of this.#added.values())
       for (let index = 0; index < kinds.length; index += 1) kinds[index]! |= kindOf(values[index] ?? null);
     await this.#setKinds(kinds);
-    await this.#append([`t${this.layout.id}`, OWN_SCHEMA], this.layout.columns, this.#added.values());
+    await appendRows(
+      this.#session,
+      [`t${this.layout.id}`, OWN_SCHEMA],
+      this.layout.columns,
+      this.#added.values(),
+    );
     this.layout = { ...this.layout, loadedRows: this.layout.loadedRows + this.#readRows };
     this.#readRows = 0;
     this.#added.clear();
@@ -231,7 +235,7 @@ export class CopiedTable {
     await this.#session.run(
       `CREATE OR REPLACE TEMP TABLE ${REMOVED} AS SELECT ${names.join()} FROM ${this.#stored} LIMIT 0`,
     );
-    await this.#append([REMOVED, 'main', 'temp'], keyColumns, this.#removed.filter(fits));
+    await appendRows(this.#session, [REMOVED, 'main', 'temp'], keyColumns, this.#removed.filter(fits));
     const isSame = names
       .map((column) => `stored.${column} IS NOT DISTINCT FROM removed.${column}`)
       .join(' AND ');
@@ -243,33 +247,21 @@ export class CopiedTable {
     this.#removed = [];
     this.#mayNarrow = true;
   }
-
-  async #append(
-    place: readonly [table: string, schema: string, catalog?: string],
-    columns: readonly ColumnLayout[],
-    rows: Iterable<readonly Value[]>,
-  ): Promise<void> {
-    const types: readonly ColumnType[] = [...columns.map(typeOf), 'BIGINT'];
-    const appender = await this.#session.connection.createAppender(...place);
-    try {
-      for (const values of rows) {
-        for (let index = 0; index < types.length; index += 1)
-          append(appender, index, types[index]!, columns[index]?.kinds ?? 0, values[index] ?? null);
-        appender.endRow();
-      }
-    } finally {
-      appender.closeSync();
-    }
-  }
 }
 
-function layoutOf(id: number, { name, columns, keyColumns }: TableEvent, old?: TableLayout): TableLayout {
+function layoutOf(
+  id: number,
+  { name, sql, columns, keyColumns }: TableEvent,
+  old?: TableLayout,
+): TableLayout {
+  const rulesOf = rulesReader(sql);
   return {
     id,
     name,
     columns: columns.map((column, index) => ({
       name: column.name,
       declaredType: column.type,
+      ...rulesOf(column.name, column.type),
       kinds: old?.columns[index]?.kinds ?? 0,
     })),
     loadedRows: 0,

@@ -7,6 +7,7 @@ import type { OnEvent, SqlClient, SqlStatement } from '../../compute-node/dump/s
 import type { SqlError, SqlValue } from '../../compute-node/engine/api.ts';
 import { firstWords } from '../../compute-node/engine/sql/words.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
+import { checkStatement } from './check-statement.ts';
 import type { TableLayout } from './copied-table.ts';
 import { DuckSession, duckdb, failureOf } from './duckdb.ts';
 import type { LocalCopy } from './local-copy.ts';
@@ -15,9 +16,16 @@ import type { LocalCopy } from './local-copy.ts';
 const MAX_EXACT_DECIMAL = 10n ** 15n;
 const INTERRUPT_POLL_MS = 100;
 
+/** DuckDB would take the time zone and the calendar from this machine, but SQLite's are fixed. */
+const SETTINGS = "SET errors_as_json = true; SET TimeZone = 'UTC'; SET Calendar = 'gregorian'";
+/** These statements compute nothing that the volume could answer too. */
+const UNCHECKED = /^(?:BEGIN|START|COMMIT|END|ROLLBACK|ABORT|EXPLAIN|SUMMARIZE)$/;
+
 const READ_ONLY = 'Keep a result with CREATE TEMP TABLE or COPY … TO. Change the volume with `tidemark sql`.';
 /** To DuckDB the copy's tables are views, so it has several ways to refuse a write. */
 const REFUSED_WRITE = /read-only mode|Can only .* base table|is not an? table/;
+const TYPE_MISMATCH =
+  /Could not convert|Cannot (?:compare|mix) values|explicit (?:type )?casts?|Unimplemented type for cast|can't be cast|BLOB conversion/;
 
 export class CopyClient implements SqlClient {
   isAutocommit = true;
@@ -41,7 +49,7 @@ export class CopyClient implements SqlClient {
     const client = new CopyClient(copy, session, scratch, isInteractive, signal);
     try {
       await client.#attach(signal);
-      await session.run('SET errors_as_json = true');
+      await session.run(SETTINGS);
       await client.#release();
       return client;
     } catch (error) {
@@ -125,8 +133,11 @@ export class CopyClient implements SqlClient {
       try {
         const type = statement.statementType;
         requireHarmless(type, sql, this.#copy.path);
+        const [word = ''] = firstWords(sql, 1);
+        if (index === 0 && !UNCHECKED.test(word))
+          for (const notice of await checkStatement(this.#session, sql, this.tables)) this.#copy.say(notice);
         // A COMMIT ends the transaction even if it fails.
-        const begins = /^(?:BEGIN|START)$/.test(firstWords(sql, 1)[0] ?? '');
+        const begins = /^(?:BEGIN|START)$/.test(word);
         if (type === TRANSACTION && !begins) this.isAutocommit = true;
         await this.#stream(statement, step, onEvent, signal);
         if (begins) this.isAutocommit = false;
@@ -225,6 +236,8 @@ function sqlErrorOf(error: unknown, path: string): SqlError {
 function nextStepAfter(message: string, path: string): string | undefined {
   if (message.includes('UNION('))
     return 'The column holds mixed types (see .schema). Select one of them, as in price.number or price.text.';
+  if (TYPE_MISMATCH.test(message))
+    return 'DuckDB converts fewer values than SQLite. See the types with .schema, and convert with TRY_CAST(x AS DOUBLE) or x::VARCHAR.';
   if (message.startsWith('Table with name'))
     return 'The copy has no views or virtual tables of the volume. Enter .tables to list what it has.';
   if (message.startsWith('Corrupt database'))

@@ -12,7 +12,7 @@ import type { CliContext } from '../terminal/context.ts';
 import { OWN_SCHEMA, type TableLayout } from './copied-table.ts';
 import { DuckSession, failureOf, textLiteral } from './duckdb.ts';
 
-/** A copy is a cache, so a later format needs no migration. */
+/** A copy is a cache, so a release that needs more than the state has loads the volume again. */
 const FORMAT = 1;
 const MAGIC = { text: 'DUCK', at: 8 } as const;
 const LOCK_POLL_MS = 50;

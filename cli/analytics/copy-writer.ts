@@ -14,8 +14,8 @@ import { MIB } from '../../src/base/limits.ts';
 import { isWide, kindsText, typeSql } from './column-types.ts';
 import {
   CopiedTable,
-  OWN_SCHEMA,
   OutOfStep,
+  OWN_SCHEMA,
   type TableEvent,
   type TableLayout,
   viewSql,

@@ -26,6 +26,8 @@ export function duckdb(): typeof DuckDb {
   // The package's own decoder drops a byte-order mark from the start of every text in a result.
   const accessors = `${PACKAGE}/lib/vectors/dataAccessors.js`;
   if (isInstalled(accessors)) require(accessors).textDecoder = new TextDecoder('utf-8', { ignoreBOM: true });
+  // The package would print a time in this machine's zone.
+  api.DuckDBTimestampTZValue.timezoneOffsetInMinutes = 0;
   loaded = api;
   return api;
 }
@@ -54,8 +56,8 @@ export class DuckSession {
     return result.rowsChanged;
   }
 
-  async firstRow(sql: string): Promise<readonly DuckDb.DuckDBValue[]> {
-    const reader = await this.connection.runAndReadAll(sql);
+  async firstRow(sql: string, values?: DuckDb.DuckDBValue[]): Promise<readonly DuckDb.DuckDBValue[]> {
+    const reader = await this.connection.runAndReadAll(sql, values);
     reader.closeSync();
     return reader.getRows()[0] ?? [];
   }

@@ -70,7 +70,7 @@ export class LocalCopy {
     // Another process may change the copy between an update and the next attachment.
     for (let proven = formatCursor(wanted); ; proven = await this.#update(wanted, signal)) {
       const state = await this.#file.attach(reader, 'READ_ONLY', signal);
-      if (state.cursor === proven && this.#hasSelection(state)) {
+      if (state.cursor === proven && this.#hasSelection(state) && hasColumnRules(state)) {
         this.#name(proven);
         return state;
       }
@@ -165,6 +165,7 @@ export class LocalCopy {
     const cursor = parseCursor(state.cursor ?? '');
     if (cursor === null) return 'there is no copy yet';
     if (!this.#hasSelection(state)) return 'the copy has another selection of tables';
+    if (!hasColumnRules(state)) return 'an earlier release made the copy';
     const isAtPoint = formatCursor({ ...cursor, snapshot: null }) === formatCursor(wanted);
     return this.#options.when === null || isAtPoint ? null : 'the copy shows another point in time';
   }
@@ -222,6 +223,11 @@ async function* readAhead<T>(
 /** The stream's own advice is for consumers that keep a cursor themselves. */
 function withOwnAdvice(error: TidemarkError): TidemarkError {
   return new TidemarkError(error.code, error.message, { cause: error, nextStep: RUN_AGAIN });
+}
+
+/** Release 0.4.0 stored no collations, and a stream repeats a table's definition only in a snapshot. */
+function hasColumnRules({ tables }: CopyState): boolean {
+  return tables.every(({ columns }) => columns.every((column) => 'collation' in column));
 }
 
 function reloadReason(error: unknown): string | undefined {

@@ -77,9 +77,10 @@ async function createVolume(name: string, rows: number): Promise<void> {
 }
 
 /** Starts the command with a token that can only read, at the second compute node. */
-function start(args: readonly string[], input = '') {
+function start(args: readonly string[], input = '', variables = {}) {
   const env = {
     ...process.env,
+    ...variables,
     TIDEMARK_URL: cluster.url('compute-2'),
     TIDEMARK_AUTH_TOKEN: readToken,
     XDG_CACHE_HOME: cluster.directory,
@@ -236,6 +237,31 @@ it('prints exact values, keeps its default copy private, and refuses to change i
     code: 1,
     err: expect.stringContaining('late'),
   });
+});
+
+it("converts times in UTC, whatever the machine's zone and calendar", async () => {
+  const select =
+    'select to_timestamp(1772330400)::date, to_timestamp(1772330400), year(to_timestamp(1772330400));';
+  const far = { TZ: 'America/New_York', LC_ALL: 'th_TH.UTF-8' };
+  await createVolume('times', 1);
+  const { out } = await start(['times', '--csv', '--no-headers'], select, far).ended;
+  expect(out).toBe('2026-03-01,2026-03-01 02:00:00+00,2026\n');
+});
+
+it('loads mixed columns in bounded memory', async () => {
+  const names = Array.from({ length: 8 }, (_, index) => `c${index}`);
+  await admin('POST', 'volumes', { name: 'mixed' });
+  await sql(
+    'mixed',
+    `create table t (${names})`,
+    `insert into t values (${names.map(() => "''")})`,
+    `with recursive n(i) as (select 1 union all select i + 1 from n limit 20000) insert into t select ${names.map(() => 'i')} from n`,
+  );
+  const report = 'process.on("exit", () => console.error("peak KiB", process.resourceUsage().maxRSS))';
+  const NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(report)}`;
+  const { out, err } = await start(['mixed', ...COUNT], '', { NODE_OPTIONS }).ended;
+  expect(out).toBe('20001\n');
+  expect(Number(/peak KiB (\d+)/.exec(err)?.[1])).toBeLessThan(600 * 1024);
 });
 
 it('loads again when the copy cannot be continued, and says why', async () => {

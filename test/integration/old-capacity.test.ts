@@ -1,7 +1,7 @@
 /**
  * Opens an encrypted cluster with the formats of level 6, and a local copy, that a released build left.
  * test/fixtures/make-capacity.mjs describes them. The clock is set to an hour after they were made, so the clone has
- * not expired and the copy is within the history window, whatever today's date is.
+ * not expired, whatever today's date is.
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -79,12 +79,15 @@ describe.each(readdirSync(RELEASES))('limits and a local copy of %s', (release) 
     await expect(sql('preview', 'INSERT INTO file VALUES (zeroblob(100000))')).rejects.toThrow(/SQLITE_FULL/);
   });
 
-  it('continues the local copy, and prints the same reports', async () => {
+  it('opens the local copy, and prints the same reports', async () => {
     const copy = join(folder, 'copy.duckdb');
     writeFileSync(copy, brotliDecompressSync(readFileSync(join(RELEASES, release, 'copy.duckdb.br'))));
     const statements = answers.reports.flatMap((report) => ['-e', report.sql]);
     const { stdout, stderr } = await tidemark('analyze', 'shop', '--copy', copy, '--csv', ...statements);
     expect(stdout).toBe(answers.reports.map(({ csv }) => csv).join(''));
-    expect(stderr).not.toContain('Loading');
+    // The release's copy does not know that `item` ignores case.
+    expect(stderr).toContain('because an earlier release made the copy');
+    const second = tidemark('analyze', 'shop', '--copy', copy, '-e', "FROM sale WHERE item = 'tea'");
+    await expect(second).rejects.toMatchObject({ stderr: expect.stringMatching(/^The copy shows.*NOCASE/s) });
   });
 });

@@ -1,5 +1,5 @@
 /** A copy in memory that follows a `MemoryChanges` through the lines of its stream. */
-import { EMPTY_STATE } from '../../cli/analytics/copy-file.ts';
+import { type CopyState, EMPTY_STATE } from '../../cli/analytics/copy-file.ts';
 import { CopyWriter } from '../../cli/analytics/copy-writer.ts';
 import { DuckSession } from '../../cli/analytics/duckdb.ts';
 import type { DecoderTask } from '../../compute-node/changes/decoder/messages.ts';
@@ -24,8 +24,8 @@ export class MemoryCopy {
   #flushChars: number | undefined;
 
   /** The copy is empty until it takes the task `snapshot`. */
-  static async open(volume: MemoryChanges, flushChars?: number): Promise<MemoryCopy> {
-    const copy = new MemoryCopy(await DuckSession.open({ threads: '1' }), volume);
+  static async open(volume: MemoryChanges, flushChars?: number, session?: DuckSession): Promise<MemoryCopy> {
+    const copy = new MemoryCopy(session ?? (await DuckSession.open({ threads: '1' })), volume);
     copy.#flushChars = flushChars;
     await copy.session.run('CREATE SCHEMA _tidemark; CREATE TABLE _tidemark.state (state VARCHAR)');
     await copy.session.run('INSERT INTO _tidemark.state VALUES ($1)', [JSON.stringify(EMPTY_STATE)]);
@@ -49,6 +49,10 @@ export class MemoryCopy {
       (text) => this.notices.push(text),
       this.#flushChars,
     );
+  }
+
+  get state(): CopyState {
+    return { ...EMPTY_STATE, tables: this.#writer.layouts };
   }
 
   linesOf(task: DecoderTask | Step): string[] {

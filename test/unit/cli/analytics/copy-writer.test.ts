@@ -64,31 +64,6 @@ it('widens a column for a later value, narrows it again, and says so', async () 
   ]);
 });
 
-it.each([
-  "(5), (200), ('')",
-  "(5), (50), (200), (7.5), ('')",
-  '(5), (5.0), (200), (7.5)',
-  '(9007199254740993), (7.5), (5)',
-])('compares the mixed values %s as SQLite does, or refuses to', async (values) => {
-  const { volume, copy } = await loaded(`CREATE TABLE t (v); INSERT INTO t VALUES ${values}`);
-  const conditions = [
-    'v < 10.5',
-    'v > 100',
-    'v = 5.0',
-    'v = 5',
-    'v IN (5, 7.5)',
-    "v = ''",
-    'v < (SELECT max(v) FROM t)',
-  ];
-  for (const sql of conditions.map((condition) => `SELECT count(*) FROM t WHERE ${condition}`)) {
-    const [expected] = volume.database.rows(sql);
-    await copy.session.firstRow(sql).then(
-      (found) => expect(found, sql).toEqual(expected),
-      (error) => expect(String(error), sql).toContain('UNION('),
-    );
-  }
-});
-
 it('copies a table with the name that its deletes might use', async () => {
   const { volume, copy, expectEqual } = await loaded(
     'CREATE TABLE removed (v); INSERT INTO removed VALUES (1)',
