@@ -28,7 +28,7 @@ import {
   type PageKind,
   chainOf,
   kindOfPage,
-} from '../engine/database-file/btree-cells.ts';
+} from '../engine/database-file/btree-page.ts';
 import type { PagePair, SideIndex } from './pages.ts';
 import { SIDES } from './pages.ts';
 import type { RawValue } from '../engine/database-file/record.ts';

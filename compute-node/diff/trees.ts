@@ -5,15 +5,12 @@
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import {
+  BtreePage,
   OVERFLOW_CONTENT_BYTES,
   type OverflowChain,
   type Payload,
-  childFor,
-  kindOfPage,
-  parseIndexPage,
-  parseTableInterior,
-  parseTableLeaf,
-} from '../engine/database-file/btree-cells.ts';
+  type PageContents,
+} from '../engine/database-file/btree-page.ts';
 import { u32 } from '../engine/database-file/sqlite-header.ts';
 import type { PagePair, SideIndex } from './pages.ts';
 import {
@@ -57,12 +54,14 @@ export class TreeReader {
 
   /** Parses the page as a node of `tree`. Returns null if it cannot be one. */
   async parse(tree: Tree, page: number, data: Uint8Array): Promise<Node | null> {
-    if (tree.kind === 'rowid') return parseOfTable(page, data);
-    const parsed = parseIndexPage(page, data);
+    const node = BtreePage.parse(page, data);
+    if (node === null || node.hasRowids !== (tree.kind === 'rowid')) return null;
+    const parsed = node.contents();
     if (parsed === null) return null;
+    if (tree.kind === 'rowid') return nodeOfTable(node, parsed);
     const entries: TreeEntry[] = [];
     try {
-      for (const payload of parsed.entries) {
+      for (const payload of parsed.cells) {
         const key = await this.#keyOf(payload, tree.columns.length);
         entries.push({ ...payload, key });
       }
@@ -95,10 +94,8 @@ export class TreeReader {
       if (node === null) return null;
       const [first] = node.entries;
       if (first !== undefined) return first.key;
-      if (tree.kind === 'rowid' && kindOfPage(at, bytes) === 'table-interior') {
-        const key = parseTableInterior(at, bytes)?.keys[0];
-        if (key !== undefined) return key;
-      }
+      const separators = BtreePage.parse(at, bytes);
+      if (separators?.hasPayloads === false && separators.cellCount > 0) return separators.rowid(0);
       const [child] = node.children;
       if (child === undefined) return null;
       at = child;
@@ -180,16 +177,10 @@ export class TreeReader {
   }
 }
 
-function parseOfTable(page: number, data: Uint8Array): Node | null {
-  const interior = parseTableInterior(page, data);
-  if (interior !== null) {
-    return {
-      children: interior.children,
-      entries: [],
-      childOf: (key) => childFor(interior, key as bigint),
-    };
-  }
-  const rows = parseTableLeaf(page, data);
-  if (rows === null) return null;
-  return { children: [], entries: rows.map((row) => ({ ...row, key: row.rowid })), childOf: () => null };
+function nodeOfTable(node: BtreePage, { children, cells }: PageContents): Node {
+  return {
+    children,
+    entries: cells.map((cell) => ({ ...cell, key: cell.rowid as bigint })),
+    childOf: (key) => (node.isLeaf ? null : node.childHolding(key as bigint)),
+  };
 }

@@ -4,7 +4,7 @@
  * memory does not.
  */
 import type { Tree } from '../../diff/trees.ts';
-import type { Cell } from './cells.ts';
+import type { Cell } from '../../engine/database-file/btree-page.ts';
 import type { DirtyPages } from './dirty-pages.ts';
 import type { StepPages } from './pages.ts';
 import { compareTreeKeys, treeKeyOf } from './records.ts';

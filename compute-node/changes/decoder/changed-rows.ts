@@ -8,10 +8,10 @@
  */
 import { MIB } from '../../../src/base/limits.ts';
 import { isSameValue, textOfRow } from '../../diff/rows.ts';
+import type { Cell } from '../../engine/database-file/btree-page.ts';
 import type { ScratchSpace } from '../../engine/scratch/scratch-space.ts';
 import { type DecodedRow, type DecodedRowChange, needsRowid } from '../format/encoder.ts';
 import { ROWID_SLOT, type StoredTable } from './catalog.ts';
-import type { Cell } from './cells.ts';
 import { type CellPair, changedCells } from './changed-cells.ts';
 import type { DirtyPages } from './dirty-pages.ts';
 import type { StepPages } from './pages.ts';

@@ -10,13 +10,14 @@
  *    its cell. That cell's chain counts as rewritten, and its page and those above become dirty.
  */
 import type { Tree } from '../../diff/trees.ts';
+import { BtreePage } from '../../engine/database-file/btree-page.ts';
 import {
   FreePageRemover,
   hasPointerMaps,
   isPointerMap,
   mayBeOverflow,
 } from '../../engine/database-file/page-roles.ts';
-import { BtreePage, overflowPages } from './cells.ts';
+import { overflowPages, readNode } from './cells.ts';
 import { PageLocator } from './page-locator.ts';
 import { FETCH_PAGES, pageCount, type StatePages, type StepPages } from './pages.ts';
 
@@ -138,7 +139,7 @@ export class DirtyPageFinder {
       for (let level = levels.pop(); level !== undefined; level = levels.pop()) {
         for (const page of inBatches(after, level)) {
           if (unexplained.size === 0) return;
-          const node = BtreePage.read(after, page);
+          const node = readNode(after, page);
           if (node.hasPayloads) this.#followChains(step, node, unexplained, marks);
           if (!node.isLeaf)
             levels.push(Array.from({ length: node.cellCount + 1 }, (_, index) => node.child(index)));

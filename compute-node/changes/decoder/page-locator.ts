@@ -5,7 +5,8 @@
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Tree, TreeKey } from '../../diff/trees.ts';
-import { BtreePage, damaged } from './cells.ts';
+import { type BtreePage, damaged } from '../../engine/database-file/btree-page.ts';
+import { readNode } from './cells.ts';
 import type { StatePages } from './pages.ts';
 import { compareTreeKeys, treeKeyOf } from './records.ts';
 import { MAX_DEPTH } from './tree-cursor.ts';
@@ -70,8 +71,7 @@ export class PageLocator {
     });
     for (let depth = 1; searches.length > 0; depth += 1) {
       searches = searches.filter(({ tree }) => depth < this.#heightOf(pages, tree.rootPage));
-      for (const one of searches)
-        one.page = childFor(pages, one.tree, BtreePage.read(pages, one.page), one.key);
+      for (const one of searches) one.page = childFor(pages, one.tree, readNode(pages, one.page), one.key);
       pages.prefetch([...new Set(searches.map(({ page }) => page))]);
     }
   }
@@ -83,7 +83,7 @@ export class PageLocator {
     if (key === null) return null;
     const path = [tree.rootPage];
     for (let page = tree.rootPage; path.length <= height; ) {
-      page = childFor(pages, tree, BtreePage.read(pages, page), key);
+      page = childFor(pages, tree, readNode(pages, page), key);
       path.push(page);
       if (page === target.page) return { tree, path };
     }
@@ -94,11 +94,7 @@ export class PageLocator {
     let height = this.#heights.get(rootPage);
     if (height !== undefined) return height;
     height = 0;
-    for (
-      let node = BtreePage.read(pages, rootPage);
-      !node.isLeaf;
-      node = BtreePage.read(pages, node.child(0))
-    ) {
+    for (let node = readNode(pages, rootPage); !node.isLeaf; node = readNode(pages, node.child(0))) {
       height += 1;
       if (height > MAX_DEPTH) throw damaged(node.page);
     }

@@ -1,12 +1,13 @@
 /** Decodes cells into rows and keys (sqlite.org/fileformat2.html, section 2). */
 import { TidemarkError } from '../../../src/base/errors.ts';
+import { type Cell, skipVarint, smallVarint } from '../../engine/database-file/btree-page.ts';
 import { compareKeys, decodeRecord, prefixBytes, type RawValue } from '../../engine/database-file/record.ts';
 import type { Tree, TreeKey } from '../../diff/trees.ts';
 import type { SqlValue } from '../../engine/api.ts';
 import { decodeExactText } from '../../engine/exact-text.ts';
 import type { DecodedRow } from '../format/encoder.ts';
 import { ROWID_SLOT, type StoredTable } from './catalog.ts';
-import { type Cell, recordOf, skipVarint, smallVarint } from './cells.ts';
+import { recordOf } from './cells.ts';
 import type { StatePages } from './pages.ts';
 
 /** The sizes of the values with serial types 0 to 9. */

@@ -1,9 +1,9 @@
 /** Sorts cells into groups in a scratch file, so that each group can be paired in memory. */
 import { deserialize, serialize } from 'node:v8';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import type { Cell } from '../../engine/database-file/btree-page.ts';
 import { ByteFile } from '../../engine/scratch/byte-file.ts';
 import type { ScratchSpace } from '../../engine/scratch/scratch-space.ts';
-import type { Cell } from './cells.ts';
 
 /** A cell from before (0) or after (1) the step, with the text of its row's key. */
 export type KeyedCell = readonly [side: 0 | 1, key: string, cell: Cell];

@@ -2,7 +2,8 @@
  * Walks a b-tree in key order. The cursor stands either at a cell or in front of a child page, which the
  * caller may enter or skip.
  */
-import { BtreePage, type Cell, damaged } from './cells.ts';
+import { type BtreePage, type Cell, damaged } from '../../engine/database-file/btree-page.ts';
+import { readNode } from './cells.ts';
 import { FETCH_PAGES, type StatePages } from './pages.ts';
 
 /** SQLite's maximum b-tree depth. */
@@ -28,7 +29,7 @@ export class TreeCursor {
   constructor(pages: StatePages, rootPage: number, isLikelyNeeded: (page: number) => boolean) {
     this.#pages = pages;
     this.#isLikelyNeeded = isLikelyNeeded;
-    this.#frame = { node: BtreePage.read(pages, rootPage), position: 0, streak: 0 };
+    this.#frame = { node: readNode(pages, rootPage), position: 0, streak: 0 };
     this.#leaveFinishedPages();
   }
 
@@ -74,7 +75,7 @@ export class TreeCursor {
     frame.streak += 1;
     if (!this.#pages.has(page)) this.#readAhead(frame);
     this.#parents.push(frame);
-    this.#frame = { node: BtreePage.read(this.#pages, page), position: 0, streak: 0 };
+    this.#frame = { node: readNode(this.#pages, page), position: 0, streak: 0 };
     this.#leaveFinishedPages();
   }
 

@@ -1,13 +1,12 @@
 /** Reads the schema and the tables of a past state straight from its pages, which needs no SQL engine. */
 import { SCHEMA_COOKIE_AT, u32 } from '../../engine/database-file/sqlite-header.ts';
 import {
+  BtreePage,
+  type Cell,
   OVERFLOW_CONTENT_BYTES,
   type Payload,
-  parseIndexPage,
-  parseTableInterior,
-  parseTableLeaf,
   varint,
-} from '../../engine/database-file/btree-cells.ts';
+} from '../../engine/database-file/btree-page.ts';
 import { decodeRecord } from '../../engine/database-file/record.ts';
 import { toSqlValue } from '../raw-values.ts';
 import type { SchemaObject } from '../schema.ts';
@@ -35,12 +34,12 @@ export async function readEntries(source: PastPages): Promise<readonly SchemaEnt
   for (let level = [1]; level.length > 0; ) {
     const pages = await readAll(source, level);
     level = pages.flatMap(([page, data]) => childrenOf(page, data));
-    for (const row of pages.flatMap(([page, data]) => parseTableLeaf(page, data) ?? [])) {
+    for (const row of pages.flatMap(([page, data]) => cellsOf(page, data))) {
       const [type, name, table, rootPage, sql] = await valuesOf(source, row);
       if (sql === null || /^sqlite_/i.test(String(name))) continue;
       entries.push({
         ...{ type: String(type), name: String(name), table: String(table), sql: String(sql) },
-        ...{ rowid: row.rowid, rootPage: Number(rootPage) },
+        ...{ rowid: row.rowid ?? 0n, rootPage: Number(rootPage) },
       });
     }
   }
@@ -67,7 +66,7 @@ export async function firstRecords(source: PastPages, rootPage: number): Promise
   const [[page, data] = [0, new Uint8Array()]] = await readAll(source, [rootPage]);
   const [child] = childrenOf(page, data);
   if (child !== undefined) return firstRecords(source, child);
-  const payloads = parseTableLeaf(page, data) ?? parseIndexPage(page, data)?.entries ?? [];
+  const payloads = cellsOf(page, data);
   return Promise.all(payloads.filter(isSmall).map((payload) => valuesOf(source, payload)));
 }
 
@@ -76,7 +75,11 @@ function isSmall({ sizeBytes }: Payload): boolean {
 }
 
 function childrenOf(page: number, data: Uint8Array): readonly number[] {
-  return (parseTableInterior(page, data) ?? parseIndexPage(page, data))?.children ?? [];
+  return BtreePage.parse(page, data)?.contents()?.children ?? [];
+}
+
+function cellsOf(page: number, data: Uint8Array): readonly Cell[] {
+  return BtreePage.parse(page, data)?.contents()?.cells ?? [];
 }
 
 /** Leaves out pages that were never written. */

@@ -3,7 +3,7 @@
  * pages (sqlite.org/fileformat2.html, sections 1.5, 1.7 and 1.8). The module is pure.
  */
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
-import { kindOfPage } from './btree-cells.ts';
+import { kindOfPage } from './btree-page.ts';
 import { u32 } from './sqlite-header.ts';
 
 const FIRST_TRUNK_AT = 32;

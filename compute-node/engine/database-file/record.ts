@@ -5,7 +5,7 @@
  * Text stays in bytes, so that it compares as it does in SQLite. This build of SQLite writes only UTF-8.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { varint } from './btree-cells.ts';
+import { varint } from './btree-page.ts';
 
 export type RawValue =
   | { readonly kind: 'null' }

@@ -7,7 +7,7 @@
  * is only a hint.
  */
 import { isTidemarkError } from '../../../../src/base/errors.ts';
-import { kindOfPage, parseIndexPage, parseTableLeaf } from '../../database-file/btree-cells.ts';
+import { BtreePage, type Cell, kindOfPage } from '../../database-file/btree-page.ts';
 import { compareKeys, decodeRecord, type RawValue } from '../../database-file/record.ts';
 import { childHolding, childrenOf, type LookUp } from './btree-page.ts';
 
@@ -110,16 +110,18 @@ function rootsOf(lookUp: LookUp): readonly number[] {
   return roots;
 }
 
-function rowsOf(page: number, lookUp: LookUp): NonNullable<ReturnType<typeof parseTableLeaf>> {
+function rowsOf(page: number, lookUp: LookUp): readonly Cell[] {
   const data = lookUp(page);
-  return (data === null ? null : parseTableLeaf(page, data)) ?? [];
+  const node = data === null ? null : BtreePage.parse(page, data);
+  return (node?.hasRowids ? node.contents()?.cells : null) ?? [];
 }
 
 /** An entry ends with its rowid. An entry that continues in an overflow page is left out. */
 function entriesOf(page: number, lookUp: LookUp): readonly Entry[] {
   // The keys refer to the page's bytes, which the next look-up may overwrite.
   const data = lookUp(page)?.slice();
-  const payloads = data === undefined ? [] : (parseIndexPage(page, data)?.entries ?? []);
+  const node = data === undefined ? null : BtreePage.parse(page, data);
+  const payloads = (node?.hasRowids === false ? node.contents()?.cells : null) ?? [];
   return payloads.flatMap(({ local }) => {
     const values = valuesOf(local, columnsOf(local));
     const [key, rowid] = [values[0], values.at(-1)];

@@ -1,10 +1,10 @@
 /** What the change stream says about single commits. */
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { BtreePage } from '../../../../compute-node/changes/decoder/cells.ts';
 import { ChangeDecoder } from '../../../../compute-node/changes/decoder/decoder.ts';
 import { formatCursor, parseCursor } from '../../../../compute-node/changes/format/cursor.ts';
 import type { ChangeEvent, CommitSummary } from '../../../../compute-node/changes/format/events.ts';
 import { parseLines } from '../../../../compute-node/changes/format/parse-lines.ts';
+import { BtreePage } from '../../../../compute-node/engine/database-file/btree-page.ts';
 import { enableVectors } from '../../../../compute-node/engine/worker/vectors/extension.ts';
 import { KIB } from '../../../../src/base/limits.ts';
 import { LEVELS } from '../../../../src/level/levels.ts';
