@@ -23,6 +23,7 @@ import { interrupted } from './outcome.ts';
 import { type FinishedRun, type OutputMessage, BatchRun } from './batch-run.ts';
 import type { RunningBatches } from './running-batches.ts';
 import { EVERY_RUN } from './shared-state.ts';
+import { mayReadWriteCounts } from './sql/text.ts';
 import { BatchUse, type StatementMeter } from './statement-use.ts';
 import type { BatchSource, ToWorker } from './worker-messages.ts';
 
@@ -51,8 +52,6 @@ export interface ConnectionLink {
   /** Reports that the worker has released the connection. */
   closed(connection: ClientConnection): void;
 }
-
-const COUNT_CALL = /(?:last_insert_rowid|changes)\s*\(\s*\)/i;
 
 type Consistency = Pick<RunOptions, 'consistency' | 'minLsn' | 'signal'>;
 
@@ -312,9 +311,9 @@ export class ClientConnection implements MergeConnection {
 }
 
 function readsCounts(source: BatchSource): boolean {
-  if (source.kind === 'script') return COUNT_CALL.test(source.sql);
+  if (source.kind === 'script') return mayReadWriteCounts(source.sql);
   if (source.kind !== 'steps') return false;
-  for (const { statement } of source.steps) if (COUNT_CALL.test(statement.sql)) return true;
+  for (const { statement } of source.steps) if (mayReadWriteCounts(statement.sql)) return true;
   return false;
 }
 

@@ -8,6 +8,7 @@
  * 3. Tidemark's own statements have no totals per pattern. They count everywhere else.
  */
 import { isMarkedInternal } from '../../src/base/internal-sql.ts';
+import { foldName } from '../engine/sql/names.ts';
 import type { StatementMeter, StatementUse } from '../engine/statement-use.ts';
 import { patternOf } from './pattern.ts';
 import { cpuMsOf, Totals } from './totals.ts';
@@ -213,7 +214,7 @@ export class VolumeInsights {
     if (sql.includes('"'))
       for (const { name, declaredType } of columns) if (declaredType !== null) this.#learn(name);
     const { sql: pattern, isWhole } = patternOf(sql, {
-      has: (name) => this.#names.has(name.toLowerCase()),
+      has: (name) => this.#names.has(foldName(name)),
       add: (name) => this.#learn(name),
     });
     // Do not cache texts with literals, because they rarely repeat.
@@ -225,6 +226,6 @@ export class VolumeInsights {
   }
 
   #learn(name: string): void {
-    if (this.#names.size < MAX_NAMES) this.#names.add(name.toLowerCase());
+    if (this.#names.size < MAX_NAMES) this.#names.add(foldName(name));
   }
 }

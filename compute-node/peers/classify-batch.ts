@@ -3,15 +3,15 @@
  * it may commit something. In case of doubt, it may commit.
  */
 import type { Condition, Step } from '../engine/api.ts';
-import { isQuery, kindOf } from '../engine/sql/text.ts';
+import { isQuery, kindOf, mayReadWriteCounts } from '../engine/sql/text.ts';
 import {
   mayEndTransaction,
   transactionEffect,
   transactionStatementOf,
 } from '../engine/sql/transaction-statement.ts';
 
-/** The results of these functions and tables depend on the connection's history or settings. */
-const OWN_STATE = /\b(?:last_insert_rowid|changes|total_changes)\s*\(|\bpragma_|\bsqlite_(?:temp|stmt)/i;
+/** The results of these tables depend on the connection's history or settings. */
+const OWN_STATE = /\bpragma_|\bsqlite_(?:temp|stmt)/i;
 
 type BatchText =
   | { readonly kind: 'steps'; readonly steps: readonly Step[] }
@@ -20,7 +20,7 @@ type BatchText =
 
 /** Returns true if the statement only reads and gives the same result on every connection. */
 export function isPlainRead(sql: string): boolean {
-  return isQuery(sql) && !OWN_STATE.test(sql);
+  return isQuery(sql) && !OWN_STATE.test(sql) && !mayReadWriteCounts(sql);
 }
 
 /**

@@ -1,4 +1,7 @@
 /** Classifies statements by their first words. */
+import { isSameName } from './names.ts';
+import { keywordOf } from './syntax.ts';
+import { tokensOf } from './tokens.ts';
 import { transactionStatementOf } from './transaction-statement.ts';
 import { firstWords, verbOf } from './words.ts';
 
@@ -18,6 +21,25 @@ export function isQuery(sql: string): boolean {
 export function changesExistingRows(sql: string): boolean {
   const verb = verbOf(sql);
   return verb === 'UPDATE' || verb === 'DELETE';
+}
+
+/** The name of such a function may be quoted, and a comment may precede its parenthesis. */
+const COUNT_CALL = /\b(?:last_insert_rowid|changes|total_changes)["`\]]?\s*(?:\(|--|\/\*)/i;
+
+/** Returns false only if `sql` calls none of last_insert_rowid(), changes() and total_changes(). */
+export function mayReadWriteCounts(sql: string): boolean {
+  return COUNT_CALL.test(sql);
+}
+
+/** Returns true for `PRAGMA [schema.]name` without an argument. */
+export function isPragmaQuery(sql: string, name: string): boolean {
+  const tokens = tokensOf(sql).filter(({ kind }) => kind !== 'semicolon');
+  const length = keywordOf(tokens[2]) === '.' ? 4 : 2;
+  return (
+    tokens.length === length &&
+    keywordOf(tokens[0]) === 'PRAGMA' &&
+    isSameName(tokens.at(-1)?.text ?? '', name)
+  );
 }
 
 /** Returns true if `sql` only begins or ends a transaction, without reading anything. */

@@ -5,7 +5,7 @@
 import { assert } from '../../../../src/base/assert.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
 import type { SqlFailure, SqlRole, SqlValue } from '../../api.ts';
-import { kindOf, type StatementKind } from '../../sql/text.ts';
+import { isPragmaQuery, kindOf, type StatementKind } from '../../sql/text.ts';
 import { isBlank } from '../../sql/words.ts';
 import {
   evaluatePragma,
@@ -32,7 +32,6 @@ const PREPARE_PERSISTENT = 1;
 const CODE_TOO_BIG = 18;
 /** A statement counts as a script's last if at most this many bytes of blanks and comments follow it. */
 const MAX_TRAILING_BYTES = 1_024;
-const DATA_VERSION = /^[\s;]*PRAGMA\s+(?:\w+\s*\.\s*)?data_version[\s;]*$/i;
 
 /** Runs one statement of a script. `offset` is the statement's position in the script, in bytes. */
 export type ScriptStep<Wait, Wake> = (
@@ -251,7 +250,7 @@ export class StatementPreparer {
 
   /** Prepares the engine's answer to the PRAGMA just prepared, or returns null if SQLite handles it. */
   #prepareResult(sql: string): PreparedStatement | null {
-    const response: PragmaResult | null = DATA_VERSION.test(sql)
+    const response: PragmaResult | null = isPragmaQuery(sql, 'data_version')
       ? { kind: 'value', column: 'data_version', value: this.#handle.dataVersion() }
       : this.#pragmaResult;
     if (response?.kind !== 'value') return null;

@@ -8,6 +8,7 @@ import {
   referencesOf,
   verifyColumnNames,
 } from '../../../../../compute-node/engine/sql/table-definition.ts';
+import { isPragmaQuery, mayReadWriteCounts } from '../../../../../compute-node/engine/sql/text.ts';
 import { tokensOf } from '../../../../../compute-node/engine/sql/tokens.ts';
 import { triggerOf } from '../../../../../compute-node/engine/sql/trigger-definition.ts';
 import {
@@ -242,4 +243,20 @@ it.each([
   ['ſelect 1', ''],
 ])('finds the verb of %s', (sql, verb) => {
   expect(verbOf(sql)).toBe(verb);
+});
+
+it('recognizes calls and PRAGMAs that have quotes or comments', () => {
+  const calls = [
+    'SELECT "changes"()',
+    'SELECT 1-last_insert_rowid/**/()',
+    'SELECT total_changes( )',
+    'SELECT changes',
+  ];
+  expect(calls.map(mayReadWriteCounts)).toEqual([true, true, true, false]);
+  const pragmas = [
+    '/* poll */ PRAGMA "main".[DATA_version]; -- a',
+    'PRAGMA data_version = 1',
+    'SELECT data_version',
+  ];
+  expect(pragmas.map((sql) => isPragmaQuery(sql, 'data_version'))).toEqual([true, false, false]);
 });
