@@ -38,20 +38,20 @@ const DECIMAL = String.raw`(?:\d[\d_]*(?:\.[\d_]*)?|\.\d[\d_]*)(?:[eE][+-]?\d[\d
 const BLANK = /[ \t\n\f\r][ \t-\r]*|\ufeff|--[^\n\0]*|\/\*(?=[^\0])[^\0]*?(?:\*\/|(?=\0)|$)/y;
 const NAME_REST = new RegExp(`${NAME_CHARACTER}*`, 'y');
 /** The first pattern that matches decides. */
-const PATTERNS: readonly (readonly [TokenKind, RegExp])[] = [
-  ['word', new RegExp(String.raw`(?![xX]')[A-Za-z_\u0080-\uffff]${NAME_CHARACTER}*`, 'y')],
-  ['number', new RegExp(String.raw`0[xX][\da-fA-F][\da-fA-F_]*|${DECIMAL}`, 'y')],
-  ['symbol', /->>?|[<>!=]=|<[<>]|>>|\|\||[-+*/%(),.&|~<>=]/y],
-  ['semicolon', /;/y],
-  [
-    'parameter',
-    new RegExp(
+const PATTERNS: readonly { readonly kind: TokenKind; readonly pattern: RegExp }[] = [
+  { kind: 'word', pattern: new RegExp(String.raw`(?![xX]')[A-Za-z_\u0080-\uffff]${NAME_CHARACTER}*`, 'y') },
+  { kind: 'number', pattern: new RegExp(String.raw`0[xX][\da-fA-F][\da-fA-F_]*|${DECIMAL}`, 'y') },
+  { kind: 'symbol', pattern: /->>?|[<>!=]=|<[<>]|>>|\|\||[-+*/%(),.&|~<>=]/y },
+  { kind: 'semicolon', pattern: /;/y },
+  {
+    kind: 'parameter',
+    pattern: new RegExp(
       String.raw`\?\d*|[:@$#](?:::)*${NAME_CHARACTER}+(?:::${NAME_CHARACTER}*)*(?:\([^ \t-\r)]*\)?)?`,
       'y',
     ),
-  ],
-  ['blob', /[xX]'[^']*'?/y],
-  ['illegal', /[:@$#](?:::)*|[\s\S]/y],
+  },
+  { kind: 'blob', pattern: /[xX]'[^']*'?/y },
+  { kind: 'illegal', pattern: /[:@$#](?:::)*|[\s\S]/y },
 ];
 
 /** The character that closes each kind of quote. */
@@ -59,11 +59,14 @@ export const CLOSING_QUOTES: Readonly<Record<string, string>> = { "'": "'", '"':
 
 /** Returns the first token at or after the offset `from`. The text after that token is not read. */
 export function tokenAt(sql: string, from: number): Token {
-  let at = from;
-  for (let end = endOf(BLANK, sql, at); end > at; end = endOf(BLANK, sql, at)) at = end;
-  const closing = CLOSING_QUOTES[sql.charAt(at)];
-  if (closing !== undefined) return quotedAt(sql, at, closing);
-  for (const [kind, pattern] of PATTERNS) {
+  const at = blankEnd(sql, from);
+  const first = sql.charAt(at);
+  // These are half the tokens of a dump, and need no pattern.
+  if (first === ',' || first === '(' || first === ')')
+    return { kind: 'symbol', text: first, at, end: at + 1 };
+  if (first === "'" || first === '"' || first === '`') return quotedAt(sql, at, first);
+  if (first === '[') return quotedAt(sql, at, ']');
+  for (const { kind, pattern } of PATTERNS) {
     const matchEnd = endOf(pattern, sql, at);
     if (matchEnd === at) continue;
     const end = kind === 'number' ? endOf(NAME_REST, sql, matchEnd) : matchEnd;
@@ -106,6 +109,16 @@ export function withSemicolon(sql: string): string {
   return `${sql}${commentCloser(sql.slice(tokensOf(sql).at(-1)?.end ?? 0)) ?? ''};`;
 }
 
+function blankEnd(sql: string, from: number): number {
+  for (let at = from; ; ) {
+    const first = sql.charAt(at);
+    const end =
+      first <= ' ' || first === '-' || first === '/' || first === '\ufeff' ? endOf(BLANK, sql, at) : at;
+    if (end === at) return at;
+    at = end;
+  }
+}
+
 function isMalformed(kind: TokenKind, text: string): boolean {
   if (kind === 'blob') return text.length % 2 === 0 || !/^.'[\da-fA-F]*'$/.test(text);
   return kind === 'parameter' && text.includes('(') && !text.endsWith(')');
@@ -114,7 +127,8 @@ function isMalformed(kind: TokenKind, text: string): boolean {
 function quotedAt(sql: string, at: number, closing: string): Token {
   const end = quoteEnd(sql, at + 1, closing);
   if (end < 0) return { kind: 'illegal', text: sql.slice(at), at, end: sql.length };
-  const text = sql.slice(at + 1, end - 1).replaceAll(closing + closing, closing);
+  const inside = sql.slice(at + 1, end - 1);
+  const text = inside.includes(closing) ? inside.replaceAll(closing + closing, closing) : inside;
   return { kind: closing === "'" ? 'string' : 'quoted', text, at, end };
 }
 

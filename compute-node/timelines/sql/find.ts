@@ -6,10 +6,13 @@ import { statementsIn } from '../../engine/sql/script.ts';
 import { firstWords } from '../../engine/sql/words.ts';
 import type { TimelineStatement } from './statement.ts';
 
+/** Most statements begin with one of these words, and need no closer look. */
+const COMMON_START = /^(?:select|insert|update|delete)/i;
 /** A script without any of these words has no timeline statement, so most scripts need no splitting. */
 const SECOND_WORD = /\b(?:clone|snapshots?|volumes?|backtrack)\b/i;
 
 export function timelineStatementKind(sql: string): TimelineStatement['kind'] | null {
+  if (COMMON_START.test(sql)) return null;
   const [first, second] = firstWords(sql, 2);
   switch (first) {
     case 'ALTER':
