@@ -3,7 +3,7 @@
  * checksum of each sector, because the cipher detects no damage, and a damaged page would be committed under a
  * valid record checksum.
  */
-import { closeSync, readSync, writeSync } from 'node:fs';
+import { closeSync, ftruncateSync, readSync, writeSync } from 'node:fs';
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
 import {
   decryptSector,
@@ -24,7 +24,7 @@ export class SectorFile {
   readonly #checksums = new Map<number, Uint32Array>();
   #descriptor: number | null;
   #count = 0;
-  /** The sectors that count against the quota. Discarded ones keep their disk space until the file is closed. */
+  /** The sectors that count against the quota. They exceed `#count` only after a failed write or truncation. */
   #reserved = 0;
 
   /** Throws TOO_LARGE if the file cannot be created. */
@@ -85,14 +85,24 @@ export class SectorFile {
     if (isNew) this.#count += 1;
   }
 
-  /** Forgets the sectors from `first` on. It does no I/O, so it cannot fail. */
+  /** Forgets the sectors from `first` on, and returns their space. It cannot fail. */
   discardFrom(first: number): void {
     for (const [group, checksums] of this.#checksums) {
       for (let i = Math.max(0, first - group * GROUP_SECTORS); i < GROUP_SECTORS; i += 1) {
         if (checksums[i] !== ABSENT) this.#count -= 1;
         checksums[i] = ABSENT;
       }
+      if (group * GROUP_SECTORS >= first) this.#checksums.delete(group);
     }
+    if (this.#count === this.#reserved || this.#descriptor === null) return;
+    try {
+      ftruncateSync(this.#descriptor, first * PAGE_SIZE_BYTES);
+    } catch {
+      // The sectors still take disk space, so they count until the file is closed.
+      return;
+    }
+    this.#space.release(this.#reserved - this.#count);
+    this.#reserved = this.#count;
   }
 
   close(): void {

@@ -266,8 +266,8 @@ export class StatementExecution {
     const commitBefore = handle.lastCommit;
     let rows = 0;
     let isBetweenRows = false;
-    if (kind === 'vacuum') handle.setVacuuming(true);
     try {
+      if (kind === 'vacuum') handle.setVacuuming(true);
       let hasRow = run === null ? handle.step(statement) : run.step();
       options.begin(statement);
       while (hasRow) {

@@ -8,6 +8,9 @@ import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { FailureReasons } from './failure-reasons.ts';
 import { authorize, needsAuthorization, PRAGMA, READ, STATEMENTS_TABLE } from './policy.ts';
 
+const INSERT = 18;
+const TEMP_SCHEMA_TABLE = 'sqlite_temp_master';
+
 export class Authorizer {
   readonly #lib: SqliteLibrary;
   readonly #role: SqlRole;
@@ -21,6 +24,10 @@ export class Authorizer {
   queriesPragma = false;
   /** True if the statement being prepared or run reads `STATEMENTS_TABLE`. */
   showsStatements = false;
+  /** True once a statement that creates a temporary table, index, view or trigger has been prepared. */
+  createsTempObject = false;
+  /** The argument of the latest `PRAGMA auto_vacuum` that a client has set, or null. */
+  requestedAutoVacuum: string | null = null;
 
   constructor(lib: SqliteLibrary, role: SqlRole, reasons: FailureReasons) {
     this.#lib = lib;
@@ -31,16 +38,22 @@ export class Authorizer {
   /** Checks one action of the statement being prepared. A non-zero result makes the prepare fail. */
   check(action: number, first: Pointer, second: Pointer, isStepping: boolean): number {
     if (action === READ) return this.#checkRead(first, isStepping);
+    if (action === INSERT) this.createsTempObject ||= this.#lib.isText(first, TEMP_SCHEMA_TABLE);
     if (this.isBypassed || !needsAuthorization(action, this.#role)) return 0;
     this.queriesPragma ||= action === PRAGMA;
-    const verdict = authorize(action, this.#lib.string(first), this.#lib.string(second), {
+    const [name, argument] = [this.#lib.string(first), this.#lib.string(second)];
+    const verdict = authorize(action, name, argument, {
       isVacuuming: this.isVacuuming,
       role: this.#role,
     });
     if (verdict.kind === 'leaves-trace') this.leavesTrace = true;
-    if (verdict.kind !== 'denied') return 0;
-    this.#reasons.denial = verdict;
-    return 1;
+    if (verdict.kind === 'denied') {
+      this.#reasons.denial = verdict;
+      return 1;
+    }
+    if (action === PRAGMA && name?.toLowerCase() === 'auto_vacuum')
+      this.requestedAutoVacuum = argument ?? this.requestedAutoVacuum;
+    return 0;
   }
 
   /** Runs the engine's own SQL without authorization. */

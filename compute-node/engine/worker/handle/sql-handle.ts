@@ -39,6 +39,7 @@ import {
 import { PreparedStatements } from './prepared-statements.ts';
 import { CachedSchema, type KnownSchemas, type SchemaVersion } from './schema-versions.ts';
 import { type MaxSize, SizeLimit } from './size-limit.ts';
+import { TempDatabase } from './temp-database.ts';
 import { type ScriptStep, StatementPreparer } from './statement-preparer.ts';
 
 const ROW = 100;
@@ -58,6 +59,8 @@ export interface HandleEnvironment extends ConnectionSetup {
   readonly maxSize: MaxSize;
   readonly overlay: OverlayLimits;
 }
+
+const TRANSACTION_WRITES = 2;
 
 /** The properties that a client and a handle must share for the handle to be lent to it. */
 export interface HandleKind {
@@ -93,6 +96,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   readonly #falseShadows: FalseShadowTables;
   readonly #authorizer: Authorizer;
   readonly #dialect: Dialect;
+  readonly #tempDatabase: TempDatabase;
   readonly #preparer: StatementPreparer;
   #db: Pointer = 0;
   #user: HandleUser | null = null;
@@ -119,6 +123,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     this.#authorizer = new Authorizer(env.lib, role, this.#reasons);
     this.#falseShadows = new FalseShadowTables(env.lib, this);
     this.#dialect = new Dialect(env, this, this.#authorizer);
+    this.#tempDatabase = new TempDatabase(this, this.#authorizer);
     this.#preparer = new StatementPreparer(env, this, {
       authorizer: this.#authorizer,
       reasons: this.#reasons,
@@ -226,6 +231,10 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     return this.#env.lib.c.sqlite3_get_autocommit(this.#db) !== 0;
   }
 
+  get hasWriteTransaction(): boolean {
+    return this.#db === 0 || this.#env.lib.c.sqlite3_txn_state(this.#db, 0) === TRANSACTION_WRITES;
+  }
+
   get isWriting(): boolean {
     return this.file.lock >= LOCK.reserved;
   }
@@ -300,6 +309,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   }
 
   setVacuuming(on: boolean): void {
+    if (on) this.#tempDatabase.beforeVacuum();
     this.#authorizer.isVacuuming = on;
   }
 
@@ -332,6 +342,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
 
   /** Steps the statement. Returns true if a row is available, or false when it is done. */
   step(statement: PreparedStatement): boolean {
+    if (statement.kind === 'schema') this.#tempDatabase.beforeSchemaChange();
     this.#reasons.clear();
     this.#sizeLimit.noteStep(statement, this.isWriting);
     if (statement.kind === 'schema' && this.#dialect.runEmulated(statement)) return false;
@@ -345,6 +356,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     }
     if (rc === ROW) return true;
     this.#dialect.noteDone(statement);
+    this.#env.vfs.trimStatementJournals();
     // SQL has many ways to create a temporary table, view or trigger, but all of them show up here.
     if (statement.kind === 'schema' && !this.#authorizer.leavesTrace)
       this.#authorizer.leavesTrace = this.queryNumber('SELECT count(*) FROM sqlite_temp_schema') > 0;
@@ -428,6 +440,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     try {
       if (resetsStatements) this.#statements.resetUsed();
       if (!this.isAutocommit) this.execute('ROLLBACK');
+      this.#env.vfs.trimStatementJournals();
     } finally {
       this.#isRollingBack = false;
     }

@@ -59,6 +59,7 @@ export interface SqliteExports {
   sqlite3_last_insert_rowid(db: Pointer): bigint;
   sqlite3_set_last_insert_rowid(db: Pointer, rowid: bigint): void;
   sqlite3_get_autocommit(db: Pointer): number;
+  sqlite3_txn_state(db: Pointer, schema: Pointer): number;
   sqlite3_extended_errcode(db: Pointer): number;
   sqlite3_extended_result_codes(db: Pointer, on: number): number;
   sqlite3_errmsg(db: Pointer): Pointer;

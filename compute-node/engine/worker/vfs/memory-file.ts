@@ -11,6 +11,8 @@ import type { TempFile } from './plain-file.ts';
 const MAX_BYTES = 512 * MIB;
 /** This holds the journal of a transaction that changes three pages. */
 const FIRST_BYTES = 16 * 1024;
+/** A truncated file keeps up to this much memory for its next writes. */
+const KEPT_BYTES = 256 * 1024;
 
 export class MemoryFile implements TempFile {
   #bytes: Uint8Array;
@@ -51,6 +53,7 @@ export class MemoryFile implements TempFile {
   truncate(sizeBytes: number): void {
     if (sizeBytes < this.#sizeBytes) this.#bytes.fill(0, sizeBytes, this.#sizeBytes);
     this.#sizeBytes = Math.min(this.#sizeBytes, sizeBytes);
+    if (this.#countedBytes > KEPT_BYTES && this.#sizeBytes < this.#bytes.length / 4) this.#shrink();
   }
 
   /** Returns everything written so far, as a view of the file's memory. */
@@ -61,6 +64,13 @@ export class MemoryFile implements TempFile {
   close(): void {
     this.#lib?.share?.releaseFiles(this.#countedBytes);
     this.#countedBytes = 0;
+  }
+
+  #shrink(): void {
+    const freedBytes = Math.min(this.#countedBytes, this.#bytes.length - this.#sizeBytes);
+    this.#bytes = this.#bytes.slice(0, this.#sizeBytes);
+    this.#lib?.share?.releaseFiles(freedBytes);
+    this.#countedBytes -= freedBytes;
   }
 
   #grow(least: number): void {

@@ -28,6 +28,7 @@ const IOERR_WRITE = 10 | (3 << 8);
 const BUSY_SNAPSHOT = 5 | (2 << 8);
 const OPEN_MAIN_DB = 0x100;
 const OPEN_MAIN_JOURNAL = 0x800;
+const OPEN_SUBJOURNAL = 0x2000;
 const OPEN_WAL = 0x80000;
 const FCNTL_PRAGMA = 14;
 const FCNTL_COMMIT_PHASETWO = 22;
@@ -37,6 +38,8 @@ const IOCAP_POWERSAFE_OVERWRITE = 0x1000;
 /** What the VFS needs from the connection that has a volume file open. */
 export interface VfsClient {
   readonly file: VolumeFile;
+  /** True while a transaction has written to any of the connection's databases, including the temporary one. */
+  readonly hasWriteTransaction: boolean;
   /** Records the cause of the error code that SQLite is about to report. */
   noteFailure(error: TidemarkError): void;
   /** Called before each read and write of the volume file. It may call into SQLite on other connections. */
@@ -61,6 +64,11 @@ export interface Vfs {
   expect(client: VfsClient): void;
   /** Makes the next open of a main database use `file`. `companions` apply until the next call. */
   expectPlain(file: PlainFile, companions?: SidecarFiles): void;
+  /**
+   * Empties the statement journals if no connection is writing. SQLite keeps that of a temporary database at its
+   * largest size until the connection closes.
+   */
+  trimStatementJournals(): void;
   /** The error of the latest failed call on a file other than a volume. `FailureReasons` reports and clears it. */
   plainFailure: TidemarkError | null;
 }
@@ -125,6 +133,7 @@ export function installVfs(
   const volumes = new Map<Pointer, VfsClient>();
   const plain = new Map<Pointer, PlainFile>();
   const temporary = new Map<Pointer, TempFile>();
+  const statementJournals = new Map<Pointer, TempFile>();
   let expected: VfsClient | null = null;
   let expectedPlain: PlainFile | null = null;
   let beside = ALONE;
@@ -164,6 +173,7 @@ export function installVfs(
       volumes.delete(file);
       temporary.get(file)?.close();
       temporary.delete(file);
+      statementJournals.delete(file);
       plain.delete(file);
       return OK;
     },
@@ -238,6 +248,7 @@ export function installVfs(
         const found =
           (flags & OPEN_WAL) !== 0 ? beside.wal : (flags & OPEN_MAIN_JOURNAL) !== 0 ? beside.journal : null;
         if (found === null) temporary.set(file, openTemp());
+        if ((flags & OPEN_SUBJOURNAL) !== 0) statementJournals.set(file, temporary.get(file) as TempFile);
         plain.set(file, found ?? (temporary.get(file) as TempFile));
       }
       if (outFlags !== 0) lib.view.setInt32(outFlags, flags, true);
@@ -280,6 +291,13 @@ export function installVfs(
 
   const vfs: Vfs = {
     plainFailure: null,
+    trimStatementJournals: () => {
+      if (statementJournals.size === 0) return;
+      const used = [...statementJournals.values()].filter(({ sizeBytes }) => sizeBytes > 0);
+      if (used.length === 0) return;
+      for (const client of volumes.values()) if (client.hasWriteTransaction) return;
+      for (const journal of used) journal.truncate(0);
+    },
     expect: (client) => {
       expected = client;
     },
