@@ -6,6 +6,7 @@
  * This file gives the assembly (assembly.ts) the real clock, network and SQL engine, adds the parts that only a
  * real node has, and closes all of them in order. Its methods delegate to the parts.
  */
+import { prepareTempDirectory } from './engine/scratch/temp-directory.ts';
 import { nodeClock } from '../src/adapters/clock.ts';
 import { nodeCrc32 } from '../src/adapters/crc32.ts';
 import { GrpcStorageNodeClient } from '../src/adapters/grpc/client.ts';
@@ -109,6 +110,7 @@ export class ComputeNode {
    * or WRONG_CLUSTER.
    */
   static async open(options: ComputeNodeOptions): Promise<ComputeNode> {
+    await prepareTempDirectory(options.engineLimits.tempDirectory, options.logger);
     const destination =
       options.backup === undefined
         ? null

@@ -6,7 +6,7 @@
  * The worker holds the writer lock throughout, so no other MTR is interleaved. The pages bypass the worker's
  * cache, so they must all be durable before the worker continues.
  */
-import { open, rm } from 'node:fs/promises';
+import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { newScratchKey, readScratch } from '../../src/adapters/encryption/scratch-file.ts';
 import { readUpTo } from '../../src/adapters/read-file.ts';
@@ -70,11 +70,11 @@ export async function openImport(file: ImportFile, workerUrl: URL): Promise<Impo
   if (shape.sizeBytes === 0) return EMPTY;
   const folder = shape.isOurFormat ? null : await makeTempFolder('tidemark-convert-', file.tempDirectory);
   const leave = async (): Promise<void> => {
-    if (folder !== null) await rm(folder, { recursive: true, force: true });
+    await folder?.remove();
   };
   try {
     const convertTo =
-      folder === null ? null : { path: join(folder, 'converted.sqlite'), key: newScratchKey() };
+      folder === null ? null : { path: join(folder.path, 'converted.sqlite'), key: newScratchKey() };
     const { pages, patches, notes } = await check(file, shape, convertTo, workerUrl);
     const handle = await openPages(convertTo?.path ?? file.path, (convertTo ?? scratch)?.key ?? null);
     return {

@@ -1,5 +1,5 @@
 /** Restores a point in time to a checked database file. It needs the store and the key, but no cluster. */
-import { mkdtemp, rm } from 'node:fs/promises';
+import { access } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { nodeClock } from '../../../src/adapters/clock.ts';
@@ -10,7 +10,12 @@ import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { ImportSource } from '../../engine/api.ts';
 import { openPages } from '../../engine/import-database.ts';
-import { cannotWriteTo, makeTempFolder } from '../../engine/scratch/temp-folder.ts';
+import {
+  cannotWriteTo,
+  makeTempFolder,
+  removeAbandonedFolders,
+  type TempFolder,
+} from '../../engine/scratch/temp-folder.ts';
 import { avoidWasmInliningBug } from '../../engine/wasm/v8-flags.ts';
 import type { TrialOutcome } from '../upload/context.ts';
 import type { RestoreSelection } from './choose.ts';
@@ -33,14 +38,17 @@ export interface RebuildOptions {
 }
 
 const WORKER_URL = new URL('./worker.js', import.meta.url);
+const RESTORE_PREFIX = 'tidemark-restore-';
 
 /** Restores to `path`. The file appears only when it is complete, checked and flushed. */
 export async function rebuildFile(options: RebuildOptions, path: string): Promise<RebuiltState> {
   const parent = dirname(path);
-  const folder = await mkdtemp(join(parent, `.${basename(path)}.`)).catch((cause: Error) => {
+  await access(parent).catch((cause: Error) => {
     throw cannotWriteTo(parent, cause);
   });
-  return inFolder(folder, async (partial) => {
+  const prefix = `.${basename(path)}.`;
+  await removeAbandonedFolders(prefix, parent);
+  return inFolder(await makeTempFolder(prefix, parent), async (partial) => {
     const rebuilt = await run(options, partial, null);
     await installDatabaseFile(partial, path);
     return rebuilt;
@@ -52,7 +60,8 @@ export async function withRebuilt<T>(
   options: RebuildOptions,
   use: (rebuilt: RebuiltState, source: ImportSource) => Promise<T>,
 ): Promise<T> {
-  return inFolder(await makeTempFolder('tidemark-restore-', options.tempDirectory), async (path) => {
+  await removeAbandonedFolders(RESTORE_PREFIX, options.tempDirectory);
+  return inFolder(await makeTempFolder(RESTORE_PREFIX, options.tempDirectory), async (path) => {
     const key = newScratchKey();
     const rebuilt = await run(options, path, key);
     const file = await openPages(path, key);
@@ -86,11 +95,11 @@ export async function tryRebuild(options: RebuildOptions): Promise<TrialOutcome>
 }
 
 /** Removes `folder` when the work ends. */
-async function inFolder<T>(folder: string, work: (path: string) => Promise<T>): Promise<T> {
+async function inFolder<T>(folder: TempFolder, work: (path: string) => Promise<T>): Promise<T> {
   try {
-    return await work(join(folder, 'database'));
+    return await work(join(folder.path, 'database'));
   } finally {
-    await rm(folder, { recursive: true, force: true });
+    await folder.remove();
   }
 }
 

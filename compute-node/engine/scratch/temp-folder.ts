@@ -1,17 +1,86 @@
-/** Creates folders for the temporary files that other threads open by name, as those of imports and restores. */
-import { mkdir, mkdtemp } from 'node:fs/promises';
+/**
+ * Folders for the temporary files that are opened by name, as those of imports and restores. A killed process cannot
+ * remove its folders, so a later one does.
+ *
+ * Several processes, even of different containers, may share the parent directory. The owner of a folder therefore
+ * holds a file lock in it, which the system releases when the process ends. Node.js has no file locks, so the lock is
+ * that of an empty LevelDB.
+ *
+ * Invariant: a folder is removed only by its owner, or by a process that has found its marker and then taken its lock.
+ * The owner writes the marker after it has taken the lock.
+ */
+import { existsSync } from 'node:fs';
+import { lstat, mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { TidemarkError } from '../../../src/base/errors.ts';
+import { KIB } from '../../../src/base/limits.ts';
 
-/** Returns the path of a new folder, which the caller removes. Rejects with IO_ERROR. */
-export async function makeTempFolder(prefix: string, parent: string = tmpdir()): Promise<string> {
+const LOCK = '.tidemark-lock';
+const MARKER = '.tidemark-temporary';
+
+export interface TempFolder {
+  readonly path: string;
+  remove(): Promise<void>;
+}
+
+/** Creates a folder, which the caller removes. Rejects with IO_ERROR. */
+export async function makeTempFolder(prefix: string, parent: string = tmpdir()): Promise<TempFolder> {
+  let folder: TempFolder | null = null;
   try {
     await mkdir(parent, { recursive: true });
-    return await mkdtemp(join(parent, prefix));
+    const path = await mkdtemp(join(parent, prefix));
+    // A file system without locks still takes the files. The folder gets no marker, so only its owner removes it.
+    const owned = await own(path);
+    folder = owned ?? { path, remove: () => rm(path, { recursive: true, force: true }) };
+    if (owned !== null) await writeFile(join(path, MARKER), '');
+    return folder;
   } catch (cause) {
+    await folder?.remove();
     throw cannotWriteTo(parent, cause as Error);
   }
+}
+
+/** Removes this user's folders with the prefix whose owners have ended, and returns their paths. It never rejects. */
+export async function removeAbandonedFolders(prefix: string, parent: string = tmpdir()): Promise<string[]> {
+  const removed: string[] = [];
+  for (const name of await readdir(parent).catch(() => [])) {
+    const path = join(parent, name);
+    if (!name.startsWith(prefix) || !existsSync(join(path, MARKER))) continue;
+    try {
+      const stats = await lstat(path);
+      if (!stats.isDirectory() || stats.uid !== (process.getuid?.() ?? stats.uid)) continue;
+      const folder = await own(path);
+      await folder?.remove();
+      if (folder !== null) removed.push(path);
+    } catch {
+      // Another process is removing the folder, or the next start will.
+    }
+  }
+  return removed;
+}
+
+/** Takes the folder's lock. Returns null if another owner holds it, or if it cannot be taken. */
+async function own(path: string): Promise<TempFolder | null> {
+  const { Level } = await import('level');
+  const lock = new Level(join(path, LOCK), { writeBufferSize: 64 * KIB, cacheSize: 8 * KIB });
+  try {
+    await lock.open();
+  } catch {
+    return null;
+  }
+  const remove = async (): Promise<void> => {
+    try {
+      // The marker goes last, so that a kill during the removal leaves no file that stays for ever.
+      for (const name of await readdir(path).catch(() => []))
+        if (name !== LOCK && name !== MARKER) await rm(join(path, name), { recursive: true, force: true });
+      await rm(join(path, MARKER), { force: true });
+    } finally {
+      await lock.close();
+    }
+    await rm(path, { recursive: true, force: true, maxRetries: 3 });
+  };
+  return { path, remove };
 }
 
 export function cannotWriteTo(directory: string, cause: Error): TidemarkError {

@@ -2,7 +2,6 @@
  * Imports and exports whole database files. An upload is received and checked before anything is created or
  * written, so a file that is unusable or arrives damaged leaves no trace.
  */
-import { rm } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { receiveScratch } from '../../../src/adapters/encryption/scratch-file.ts';
@@ -113,7 +112,7 @@ async function importDatabase(
   const folder = await makeTempFolder('tidemark-import-', node.tempDirectory);
   let source: ImportSource | null = null;
   try {
-    const path = join(folder, 'upload.sqlite');
+    const path = join(folder.path, 'upload.sqlite');
     request.setTimeout(MAX_SILENCE_MS);
     const scratch = await receiveScratch(request, path);
     request.setTimeout(0);
@@ -133,7 +132,7 @@ async function importDatabase(
     });
   } finally {
     await source?.close();
-    await rm(folder, { recursive: true, force: true });
+    await folder.remove();
   }
 }
 
