@@ -2,6 +2,7 @@
  * Finds where a volume's batches can run: on this node if it is the primary, otherwise on the node that is. A
  * volume without a primary is taken over only on demand, by the node that received the request.
  */
+import { inTurn } from './in-turn.ts';
 import type { Role } from '../../../src/access/roles.ts';
 import { hasCodeIn, PRIMARY_GONE } from '../../../src/base/retry-codes.ts';
 import type { Clock, Timers } from '../../../src/env/env.ts';
@@ -46,6 +47,7 @@ export class VolumeLocator {
   /** The last known primary of each volume. */
   readonly #primaries = new Map<string, Peer>();
   #successors: readonly Peer[] = [];
+  #successorTurn = 0;
 
   constructor(options: VolumeLocatorOptions) {
     this.#options = options;
@@ -121,7 +123,8 @@ export class VolumeLocator {
       if (link !== null) return { connection: link.connect(name, role), isHere: false };
       this.#primaries.delete(name);
     }
-    if (!isHere && this.#successors.length > 0) return this.#connectAtAnother(name, role, this.#successors);
+    if (!isHere && this.#successors.length > 0)
+      return this.#connectAtAnother(name, role, inTurn(this.#successors, this.#successorTurn++));
     try {
       const { engine } = await volumes.get(name);
       this.#primaries.delete(name);

@@ -18,6 +18,7 @@ import type { PeerLinks } from '../../peers/links.ts';
 import type { FailoverCause, Peer } from '../../peers/messages.ts';
 import type { SlotGuard } from '../guard.ts';
 import type { OpenVolumes } from '../open.ts';
+import { inTurn } from './in-turn.ts';
 import type { VolumeLocator } from './locator.ts';
 
 /** A balancing move holds new batches back for at most this fraction of the usual drain time. */
@@ -81,8 +82,15 @@ export class PlannedFailovers {
     });
   }
 
-  async #move(guard: SlotGuard, name: string, to: string | null, cause: FailoverCause): Promise<MovedVolume> {
-    const others = await this.#options.computeNodes.others();
+  /** `turn` selects the node that is tried first. */
+  async #move(
+    guard: SlotGuard,
+    name: string,
+    to: string | null,
+    cause: FailoverCause,
+    turn = 0,
+  ): Promise<MovedVolume> {
+    const others = inTurn(await this.#options.computeNodes.others(), turn);
     const called = (id: string | null) =>
       others.filter(
         ({ incarnation }) => id === null || incarnation === id || nameOfIncarnation(incarnation) === id,
@@ -133,7 +141,7 @@ export class PlannedFailovers {
     }
   }
 
-  /** Moves every volume that is open here, also one that is just being opened or reopened. */
+  /** Moves every volume that is open here, also one that is just being opened or reopened. The other nodes take turns. */
   async leave(): Promise<void> {
     const { volumes, computeNodes, locator, logger } = this.#options;
     // If the departure cannot be recorded, no other node could take a volume over either.
@@ -141,9 +149,10 @@ export class PlannedFailovers {
     const next = await computeNodes.others().catch(() => []);
     if (next.length === 0) return;
     locator.leaveTo(next.map(({ incarnation, url }) => ({ computeId: incarnation, url })));
+    let turn = 0;
     const moves = volumes.names().map((name) =>
       volumes.transition(name, 'failover', async (guard) => {
-        if ((await guard.current()) !== null) await this.#move(guard, name, null, 'stop');
+        if ((await guard.current()) !== null) await this.#move(guard, name, null, 'stop', turn++);
       }),
     );
     const results = await Promise.allSettled(moves);
