@@ -34,7 +34,9 @@ export function renderVolumes(volumes: readonly VolumeNode[], style: Style): str
           ...(hasKeyless ? [node.foreignKeys ? '' : 'off'] : []),
           ...(hasConcurrent ? [node.concurrentTransactions ? 'on' : ''] : []),
           ...(hasLimit ? [node.maxBytes == null ? '' : formatBytes(node.maxBytes)] : []),
-          ...(hasExpiry ? [timeText(node.expiresAtMicros ?? null)] : []),
+          ...(hasExpiry
+            ? [`${timeText(node.expiresAtMicros ?? null)}${node.isOverdue ? ' (overdue)' : ''}`]
+            : []),
         ],
   );
   return tableText(head, rows, new Set([1, 2, 3, 4]), style);

@@ -1,7 +1,7 @@
 /**
  * Carries a volume's settings across a switch. Each setting that has changed since the deployment began, or since
  * the last switch, is copied to the successor. The successor keeps its own value of the others, so a migration can
- * change a setting too.
+ * change a setting too. An expiry is not copied, and the successor loses its own (timelines/clone-expiry.ts).
  *
  * Invariant: no acknowledged change of a setting is lost. The settings are read after the freeze, and a change that
  * finds its volume frozen afterwards is repeated on the successor (timelines/despite-switch.ts).
@@ -10,6 +10,7 @@ import type { CarriedSettings, LiveMember } from '../../src/register/deployment.
 import { mapSettings, sqlSettingsOf } from '../../src/register/settings.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
+import { removeExpiry } from '../timelines/clone-expiry.ts';
 import { changeRetention } from '../timelines/pins.ts';
 import { namedOf, readRetention } from '../cluster/io/volume-registers.ts';
 import type { DeployContext } from './context.ts';
@@ -27,8 +28,8 @@ export async function readSettings(
 }
 
 /**
- * Sets the successor's history window, and returns all settings with which it becomes live. The caller commits the
- * other settings together with the successor's mode.
+ * Sets the successor's history window and removes its expiry. Returns all settings with which it becomes live. The
+ * caller commits the other settings together with the successor's mode.
  */
 export async function carrySettings(
   context: DeployContext,
@@ -41,6 +42,7 @@ export async function carrySettings(
   const [now, own] = await Promise.all([
     readSettings(context, namedOf(frozen.log)),
     readSettings(context, successor),
+    removeExpiry(context, successor),
   ]);
   const carried = <Key extends keyof CarriedSettings>(key: Key): CarriedSettings[Key] =>
     now[key] === atStart[key] ? own[key] : now[key];

@@ -14,7 +14,7 @@ import { globalNames, requireRoom } from './capacity.ts';
 import { type GlobalContext, notReady, unknownRegion } from './link/context.ts';
 import { nameTaken, receiveCopy, sendCopy } from './first-copy.ts';
 import type { RegionLink } from './link/link.ts';
-import type { CopyFrame, RegionReply, RegionRequest } from './link/messages.ts';
+import { EMPTY_REPLY, type CopyFrame, type RegionReply, type RegionRequest } from './link/messages.ts';
 import { detachHere, requireAtRest, respond } from './responder.ts';
 import { ForwardingEngine } from './sql/forwarding-engine.ts';
 import { serveSql } from './sql/served-sql.ts';
@@ -184,8 +184,9 @@ export class GlobalDatabases {
       });
     if (!force) requireAtRest(link, number);
     let isOtherDetached = true;
+    let reply = EMPTY_REPLY;
     try {
-      await link.call({ kind: 'detach' }, force ? undefined : STEP_TIMEOUT_MS);
+      reply = await link.call({ kind: 'detach' }, force ? undefined : STEP_TIMEOUT_MS);
     } catch (error) {
       if (!isTidemarkError(error) || (!force && (link.hasEnded || error.code === 'GLOBAL_NOT_READY')))
         throw error;
@@ -195,7 +196,7 @@ export class GlobalDatabases {
         });
       isOtherDetached = false;
     }
-    await detachHere(link, null);
+    await detachHere(link, null, reply.view);
     return { name, otherRegion, isOtherDetached };
   }
 

@@ -10,6 +10,7 @@
 import { isTidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import { SNAPSHOT_PIN_PREFIX } from '../../src/timeline/resolve-point-in-time.ts';
+import { removeExpiry } from '../timelines/clone-expiry.ts';
 import { pinPoint } from '../timelines/pins.ts';
 import { pointOf } from '../timelines/retained-state.ts';
 import { namedOf, readRetention } from '../cluster/io/volume-registers.ts';
@@ -21,6 +22,7 @@ import type { View } from './link/messages.ts';
 import type { GlobalState, Promotion, Tail } from './link/state.ts';
 
 export async function demote(link: RegionLink, { number, promotion }: View): Promise<void> {
+  await removeExpiry(link.context, namedOf(link.log));
   await link.change((state) => {
     const demoted = { ...state, phase: 'demoted', number, promotion, isArmed: false, keyGap: 0 } as const;
     // A completed switchover leaves no tail. Skipping the phase `demoted` saves clients one reopening.

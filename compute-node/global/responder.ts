@@ -95,14 +95,25 @@ async function handle(
     await switchOver(supervisor, link);
     return { ...reply, view: (await (await supervisor.partsOf(link.name))?.link.view()) ?? null };
   } else if (question.kind === 'detach') {
-    await detachHere(link, sender.number);
-    return reply;
+    const view = await link.view({ isLast: true });
+    await detachHere(link, sender.number, sender);
+    return { ...reply, view };
   }
   return { ...reply, view: await link.view() };
 }
 
-/** Makes the volume an ordinary one, unless the regions are changing roles and clients could lose writes. */
-export async function detachHere(link: RegionLink, agreedNumber: number | null): Promise<void> {
+/**
+ * Makes the volume an ordinary one, unless the regions are changing roles and clients could lose writes. A secondary
+ * region first takes the settings from `lastView`, the other region's.
+ */
+export async function detachHere(
+  link: RegionLink,
+  agreedNumber: number | null,
+  lastView: View | null,
+): Promise<void> {
+  const { phase, number } = link.state;
+  if (phase === 'secondary' && lastView?.number === number && isSource(lastView.phase))
+    await link.storeSettings(lastView.settings);
   await link.change(() => {
     if (agreedNumber !== null) requireAtRest(link, agreedNumber);
     return null;

@@ -88,6 +88,8 @@ export interface VolumeNode extends StoredSettings {
   readonly snapshots: number;
   /** When the volume is dropped, unless it has clones or snapshots. Absent if it has no expiry. */
   readonly expiresAtMicros?: number;
+  /** Present if the expiry has passed, and a snapshot, a clone, a deployment or another region keeps the volume. */
+  readonly isOverdue?: true;
   /** Present if clients cannot write to the volume. It completes "the volume …". */
   readonly readOnlyReason?: string;
 }

@@ -6,12 +6,16 @@
  * 1. The expiry is in the retention register, next to the pins. One change of that register checks both and marks
  *    the volume as dropped (drops.ts), so an acknowledged snapshot, clone or extension always keeps the volume.
  * 2. The storage nodes' clocks set and judge an expiry, so no single wrong clock ends a clone early.
+ * 3. A name never regains an expiry by moving. Clients may have written to a volume that had none, so a deployment
+ *    removes the expiry of the side that gets the name, and a region loses its own with the primary role.
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import { LEVELS } from '../../src/level/levels.ts';
 import { WRITE_QUORUM } from '../../src/quorum/quorum.ts';
 import { decodeRetention } from '../../src/register/codec.ts';
+import { modeRefusal } from '../../src/register/mode.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
+import { readRetention } from '../cluster/io/volume-registers.ts';
 import type { ComputeContext } from './context.ts';
 import { changeRetention, droppedMeanwhile } from './pins.ts';
 import { readAll } from './volume-tree.ts';
@@ -54,9 +58,13 @@ export async function changeExpiry(
   afterMs: number | null,
 ): Promise<number | null> {
   const named = await context.volumes.lookup(name);
+  const mode = await context.readMode?.(named.volume);
   const wanted = afterMs === null ? null : await expiryAfter(context, named, afterMs);
   await changeRetention(context.directory.registers, named, ({ expiresAtMicros, ...others }) => {
     if (others.dropped) throw droppedMeanwhile(named);
+    // The primary region's volume may have an expiry, which this region cannot change.
+    if (expiresAtMicros === undefined && mode?.kind === 'secondary')
+      throw modeRefusal(name, mode, 'change its expiry');
     if (wanted === null) return expiresAtMicros === undefined ? null : others;
     if (expiresAtMicros !== undefined) return { ...others, expiresAtMicros: wanted };
     throw new TidemarkError('BAD_REQUEST', `volume '${name}' has no expiry to change`, {
@@ -65,6 +73,17 @@ export async function changeExpiry(
     });
   });
   return wanted;
+}
+
+/** Removes the volume's expiry, if it has one. A stalled process may repeat this, because no volume gains one later. */
+export async function removeExpiry(
+  { directory }: Pick<ComputeContext, 'directory'>,
+  named: NamedVolume,
+): Promise<void> {
+  if ((await readRetention(directory.registers, named)).expiresAtMicros === undefined) return;
+  await changeRetention(directory.registers, named, ({ expiresAtMicros, ...others }) =>
+    expiresAtMicros === undefined ? null : others,
+  );
 }
 
 /** Returns the median time of the storage nodes that keep the volume's registers. */

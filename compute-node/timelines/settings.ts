@@ -2,8 +2,9 @@
  * Reads and changes a volume's settings, which apply to all its clients. A change is committed first, and
  * then the primary is notified.
  */
-import { isTidemarkError } from '../../src/base/errors.ts';
-import { modeRefusal } from '../../src/register/mode.ts';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { deploymentOf } from '../../src/register/deployment.ts';
+import { modeRefusal, type VolumeMode } from '../../src/register/mode.ts';
 import { type SettingsChange, sqlSettingsOf } from '../../src/register/settings.ts';
 import type { VolumeSettings } from './api.ts';
 import type { ComputeContext } from './context.ts';
@@ -29,7 +30,7 @@ export class SettingsOfVolumes {
     const { directory, primaries, logger, volumes } = this.#context;
     const [named, changed] = await despiteSwitch(this.#context, name, async (found) => {
       const mode = await this.#context.readMode?.(found.volume);
-      if (mode?.kind === 'secondary') throw modeRefusal(name, mode, 'change its settings');
+      if (followsOtherRegion(mode)) throw modeRefusal(name, mode, 'change its settings');
       return [found, await directory.settings.change(found.volume, change)] as const;
     });
     if (!(await this.followHere(name))) {
@@ -49,6 +50,8 @@ export class SettingsOfVolumes {
         });
       }
     }
+    // The mode is in the same register, so a change that finds the volume writable precedes any switchover.
+    if (followsOtherRegion(changed.mode)) throw lostToOtherRegion(name);
     return { name, ...sqlSettingsOf(changed) };
   }
 
@@ -60,4 +63,19 @@ export class SettingsOfVolumes {
     opened.engine.applySettings(sqlSettingsOf(stored));
     return true;
   }
+}
+
+/** Returns true if the other region's settings replace this volume's, or may do so when a switchover ends. */
+function followsOtherRegion(mode: VolumeMode | undefined): mode is VolumeMode {
+  return mode?.kind === 'secondary' || (mode?.kind === 'frozen' && deploymentOf(mode) === null);
+}
+
+function lostToOtherRegion(name: string): TidemarkError {
+  return new TidemarkError(
+    'OUTCOME_UNKNOWN',
+    `the regions of volume '${name}' are changing their roles, and may lose the change`,
+    {
+      nextStep: 'Repeat the change in the primary region.',
+    },
+  );
 }

@@ -18,7 +18,7 @@ import type { NamedVolume } from '../cluster/io/directory.ts';
 import { scanRegisters } from '../cluster/io/register-scan.ts';
 import type { VolumeNode } from './api.ts';
 import type { ComputeContext } from './context.ts';
-import { isSnapshotPin } from './pins.ts';
+import { isClonePin, isSnapshotPin } from './pins.ts';
 
 const STATUS_TIMEOUT_MS = 1_500;
 const READ_CONCURRENCY = 16;
@@ -36,6 +36,7 @@ export async function volumeTree(context: ComputeContext): Promise<readonly Volu
   ]);
   const parents = new Map([...manifests].map(([volume, value]) => [volume, parentOf(value, volume)]));
   const nameOf = new Map(names.map(({ volume, name }) => [volume, name]));
+  const { wallMicros } = context.clock.now();
   return names.flatMap(({ name, volume }) => {
     const value = retentions.get(volume);
     // The volume was created or dropped during the listing.
@@ -45,6 +46,8 @@ export async function volumeTree(context: ComputeContext): Promise<readonly Volu
     const ancestors = ancestorsOf(volume, parents);
     const mode = settings.get(volume)?.mode;
     const isReadOnly = mode?.kind === 'following' || mode?.kind === 'secondary';
+    const isKept = mode?.manager != null || pins.some((pin) => isClonePin(pin) || isSnapshotPin(pin));
+    const isOverdue = isKept && expiresAtMicros !== undefined && expiresAtMicros <= wallMicros;
     return [
       {
         name,
@@ -56,6 +59,7 @@ export async function volumeTree(context: ComputeContext): Promise<readonly Volu
         snapshots: pins.filter(isSnapshotPin).length,
         ...sqlSettingsOf(settings.get(volume) ?? {}),
         ...(expiresAtMicros !== undefined && { expiresAtMicros }),
+        ...(isOverdue && { isOverdue }),
         ...(isReadOnly && { readOnlyReason: mode.manager?.role ?? `is ${mode.kind}` }),
       },
     ];

@@ -78,7 +78,7 @@ export function Side({ onChosen }: { readonly onChosen: () => void }) {
       )}
       <ul ref={box} class="volumes">
         <li style={{ height: `${from * LINE_PX}px` }} aria-hidden="true" />
-        {lines.slice(from, to).map(({ volume: { name, expiresAtMicros }, depth }, i) => (
+        {lines.slice(from, to).map(({ volume: { name, expiresAtMicros, isOverdue }, depth }, i) => (
           <li key={name}>
             <a
               class={`volume ${wanted !== '' && from + i === active ? 'active' : ''}`}
@@ -94,7 +94,8 @@ export function Side({ onChosen }: { readonly onChosen: () => void }) {
                   class="soft"
                   title={`Expires at ${new Date(expiresAtMicros / 1_000).toLocaleString()}, unless it has clones or snapshots`}
                 >
-                  until {new Date(expiresAtMicros / 1_000).toLocaleString(undefined, EXPIRY_FORMAT)}
+                  {isOverdue ? 'overdue since' : 'until'}{' '}
+                  {new Date(expiresAtMicros / 1_000).toLocaleString(undefined, EXPIRY_FORMAT)}
                 </small>
               )}
             </a>

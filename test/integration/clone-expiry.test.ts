@@ -2,6 +2,7 @@
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { NameMoves } from '../../compute-node/cluster/io/name-moves.ts';
 import { Registers } from '../../compute-node/cluster/io/registers.ts';
+import { VolumeSettingsRegisters } from '../../compute-node/cluster/io/volume-settings.ts';
 import type { ComputeNode } from '../../compute-node/node.ts';
 import { Drops } from '../../compute-node/timelines/drops.ts';
 import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
@@ -72,6 +73,16 @@ it('keeps a clone while it has a snapshot or a clone, which does not inherit the
   expect(await exists('kept')).toBe(false);
 });
 
+it('lists a clone as overdue while a snapshot keeps it beyond its expiry', async () => {
+  const isOverdue = async () =>
+    (await node.timelines.volumes()).find(({ name }) => name === 'late')?.isOverdue;
+  await clone('parent', 'late', HOUR_MS);
+  await node.timelines.createSnapshot('late', 'state', null);
+  expect(await isOverdue()).toBeUndefined();
+  await node.timelines.changeExpiry('late', 1);
+  await expect.poll(isOverdue).toBe(true);
+});
+
 it('keeps its expiry through writes, a backtrack and a new window', async () => {
   const { expiresAtMicros } = await clone('parent', 'used', HOUR_MS);
   const { point } = await node.timelines.resolve('used', null);
@@ -134,6 +145,22 @@ it('is refused below level 6', async () => {
   vi.spyOn(node.level, 'inForce', 'get').mockReturnValue(5);
   await expect(clone('parent', 'early', HOUR_MS)).rejects.toMatchObject({ code: 'UNSUPPORTED' });
   expect(await exists('early')).toBe(false);
+});
+
+it('refuses settings while a switchover has frozen the volume, also if that happens during the change', async () => {
+  await clone('parent', 'offered');
+  const manager = { role: 'is waiting for another region', nextStep: 'Wait.' };
+  const { change } = VolumeSettingsRegisters.prototype;
+  vi.spyOn(VolumeSettingsRegisters.prototype, 'change').mockImplementationOnce(async function (
+    this: VolumeSettingsRegisters,
+    ...args
+  ) {
+    await node.modes.change(await node.volume('offered'), { kind: 'frozen', manager, features: {} });
+    return change.apply(this, args);
+  });
+  const changing = () => node.timelines.changeSettings('offered', { foreignKeys: false });
+  await expect(changing()).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+  await expect(changing()).rejects.toMatchObject({ code: 'WRONG_MODE' });
 });
 
 it('leaves a clone that a feature manages', async () => {

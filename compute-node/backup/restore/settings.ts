@@ -1,12 +1,15 @@
 /** Restores the volume settings that loading a database does not carry. */
 import { isTidemarkError } from '../../../src/base/errors.ts';
-import { type SettingsChange, sqlSettingsOf } from '../../../src/register/settings.ts';
+import { type SettingsChange, type SqlSettings, sqlSettingsOf } from '../../../src/register/settings.ts';
 import type { RebuiltState } from './messages.ts';
 
-const LOSSES = [
-  ['concurrentTransactions', 'concurrent transactions were on in the original, but could not be turned on'],
-  ['maxBytes', 'the original had a maximum size, which could not be set'],
-] as const;
+/** The load itself sets `foreignKeys`. */
+type LaterSetting = Exclude<keyof SqlSettings, 'foreignKeys'>;
+
+const LOSSES: Readonly<Record<LaterSetting, string>> = {
+  concurrentTransactions: 'concurrent transactions were on in the original, but could not be turned on',
+  maxBytes: 'the original had a maximum size, which could not be set',
+};
 
 /**
  * Applies those of the original's settings that differ from the defaults. The data is complete by now, so a
@@ -18,7 +21,7 @@ export async function restoreSettings(
 ): Promise<RebuiltState> {
   const [original, defaults] = [sqlSettingsOf(rebuilt), sqlSettingsOf({})];
   const notes = [...rebuilt.notes];
-  for (const [name, loss] of LOSSES) {
+  for (const [name, loss] of Object.entries(LOSSES) as [LaterSetting, string][]) {
     if (original[name] === defaults[name]) continue;
     let why = 'this compute node has no such setting';
     try {

@@ -122,8 +122,9 @@ export class RegionLink {
     this.notify();
   }
 
-  async view(): Promise<View> {
-    const settings = await this.#recentSettings();
+  /** With `isLast`, no later view can bring a change of the settings, so they are not taken from the cache. */
+  async view({ isLast = false } = {}): Promise<View> {
+    const settings = await this.#recentSettings(isLast ? 0 : SETTINGS_AGE_MS);
     const { pair, phase, number, promotion, lastOffer, isArmed, stale } = this.state;
     const { position, stalled, log } = this;
     const view = {
@@ -155,7 +156,8 @@ export class RegionLink {
   }
 
   async call(question: Question, timeoutMs = CALL_TIMEOUT_MS): Promise<RegionReply> {
-    const request = { to: this.state.otherRegion, view: await this.view(), question };
+    const view = await this.view({ isLast: question.kind === 'detach' });
+    const request = { to: this.state.otherRegion, view, question };
     // A switchover or a detach can end this link before its response arrives, so the end must not abort it.
     const outlasts = question.kind === 'switchover' || question.kind === 'detach';
     const reply = await this.context.regions.call(
@@ -292,9 +294,9 @@ export class RegionLink {
       : { ...settings, maxBytes: null };
   }
 
-  async #recentSettings(): Promise<SqlSettings> {
+  async #recentSettings(maxAgeMs = SETTINGS_AGE_MS): Promise<SqlSettings> {
     const atMs = this.nowMs;
-    if (this.#settings === null || atMs - this.#settings.atMs >= SETTINGS_AGE_MS) {
+    if (this.#settings === null || atMs - this.#settings.atMs >= maxAgeMs) {
       const stored = await this.context.directory.settings.read(this.log.volume);
       this.#settings = { value: sqlSettingsOf(stored), atMs };
     }

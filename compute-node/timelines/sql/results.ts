@@ -56,6 +56,7 @@ const COLUMNS: Readonly<Record<TimelineStatement['kind'], readonly Column[]>> = 
     integer('concurrent_transactions'),
     integer('max_bytes'),
     text('expires_at'),
+    integer('overdue'),
   ],
   'show-snapshots': SNAPSHOT_COLUMNS,
 };
@@ -121,6 +122,7 @@ export async function runTimelineStatement(
         node.concurrentTransactions ? 1n : 0n,
         wholeNumber(node.maxBytes ?? null),
         timeText(node.expiresAtMicros ?? null),
+        node.isOverdue ? 1n : 0n,
       ]);
     case 'show-snapshots':
       return (await timelines.snapshots(statement.of ?? volume)).map(snapshotRow);

@@ -267,6 +267,7 @@ describe('a connection with timelines', () => {
       'concurrent_transactions',
       'max_bytes',
       'expires_at',
+      'overdue',
     ]);
   });
 
