@@ -29,12 +29,17 @@ export interface OpenConfig {
   readonly consistency?: VolumeOptions['consistency'];
   /** The compute node's name in `tidemark status`. The default derives from the host name and process id. */
   readonly computeId?: string;
+  /**
+   * The memory from which the compute node derives its budgets. The default is the container's or machine's, or
+   * about half of it below 8 GiB.
+   */
+  readonly memoryBytes?: number;
   /** The limit on one volume's page cache. The default is `cacheMemoryBytes` if that is given, or else 256 MiB. */
   readonly pageCacheBytes?: number;
-  /** The limit on all page caches of the process. The default is a quarter of the memory. */
+  /** The limit on all page caches of the process. The default is up to a quarter of `memoryBytes`. */
   readonly cacheMemoryBytes?: number;
   readonly maxTransactionBytes?: number;
-  /** A transaction's changed pages move to a scratch file beyond this size. The default is 32 MiB. */
+  /** A transaction's changed pages move to a scratch file beyond this size. The default is up to 32 MiB. */
   readonly transactionMemoryBytes?: number;
   /** The directory of scratch files. The default is the system's. */
   readonly tempDir?: string;

@@ -15,7 +15,13 @@ import { ComputeNode } from '../compute-node/node.ts';
 import { DEFAULT_SESSION_LIMITS } from '../compute-node/session/limits.ts';
 import { idleTimers } from '../compute-node/session/idle-timers.ts';
 import { Sessions } from '../compute-node/session/sessions.ts';
-import { DEFAULT_MAX_OPEN_VOLUMES, ENGINE_WORKER_URL, engineLimits } from '../compute-node/server/start.ts';
+import { type MemoryPlan, planMemory } from '../compute-node/memory-plan.ts';
+import { engineLimits } from '../compute-node/server/node-limits.ts';
+import { ENGINE_WORKER_URL } from '../compute-node/server/start.ts';
+import { containerMemoryBytes } from '../src/adapters/container-memory.ts';
+import { setMemoryAllowance } from '../src/adapters/process-memory.ts';
+import { shareMemory } from './local-cluster/memory-shares.ts';
+import { MIN_STORAGE_NODES } from './local-cluster/layout.ts';
 import { listenForPeers } from '../compute-node/server/peer-listener.ts';
 import { dialBy } from '../compute-node/server/peers/dial.ts';
 import { sessionsOf } from '../compute-node/timelines/sql/sessions.ts';
@@ -126,6 +132,8 @@ async function joinCluster(
   const warning = plainWarning(new URL(listener.url).hostname, tls);
   if (warning !== null) config.logger?.log('warn', warning);
   const computeId = config.computeId ?? freshComputeId();
+  const plan = planFor(config);
+  setMemoryAllowance(plan.allowance);
   const node = await ComputeNode.open({
     computeId,
     advertiseUrl: listener.url,
@@ -133,13 +141,10 @@ async function joinCluster(
     tls,
     dialBy,
     workerUrl: ENGINE_WORKER_URL,
-    engineLimits: engineLimits({
-      ...config,
-      pageCacheBytes: config.pageCacheBytes ?? config.cacheMemoryBytes ?? PAGE_CACHE_BYTES,
-    }),
+    engineLimits: engineLimits(config, plan),
     commitTimeoutMs: config.commitTimeoutMs ?? DEFAULT_COMMIT_TIMEOUT_MS,
     deadlines: deadlinesIn(config),
-    maxOpenVolumes: DEFAULT_MAX_OPEN_VOLUMES,
+    maxOpenVolumes: plan.maxOpenVolumes,
     pgPages: DEFAULT_PG_PAGES,
     windowMs: DEFAULT_WINDOW_MS,
     backup: config.backup && { ...config.backup, keySource: keySourceIn(process.env) },
@@ -196,4 +201,16 @@ function nodeList(nodes: string | readonly StorageNodeAddress[]): readonly Clust
 
 function freshComputeId(): string {
   return `${hostname().replace(/[^A-Za-z0-9.-]/g, '-')}-${process.pid}-${randomBytes(4).toString('hex')}`;
+}
+
+/** In a small container, the compute node leaves about half of the memory to the application and any storage nodes. */
+function planFor(config: OpenConfig): MemoryPlan {
+  const containerBytes = containerMemoryBytes();
+  const { memoryBytes = shareMemory(containerBytes, MIN_STORAGE_NODES, 1).computeNodeBytes } = config;
+  const plan = planMemory(memoryBytes, config);
+  const { pageCacheBytes = config.cacheMemoryBytes ?? Math.min(plan.cacheMemoryBytes, PAGE_CACHE_BYTES) } =
+    config;
+  // The resident size includes the application's memory, so the ceiling is that of the whole container.
+  const { ceilingBytes } = planMemory(Math.max(containerBytes, memoryBytes), config).allowance;
+  return { ...plan, pageCacheBytes, allowance: { ...plan.allowance, ceilingBytes } };
 }

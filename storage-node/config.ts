@@ -1,4 +1,5 @@
 /** The configuration of one storage node. The CLI fills it from flags, the environment and a file. */
+import { containerMemoryBytes } from '../src/adapters/container-memory.ts';
 import type { KeySource } from '../src/adapters/encryption/key-source.ts';
 import type { StartProgress } from '../src/adapters/grpc/starting-server.ts';
 import type { Logger } from '../src/adapters/logger.ts';
@@ -28,7 +29,9 @@ export interface StorageNodeConfig {
   /** The bootstrap nodes of the cluster, this one included. */
   readonly nodes: readonly ClusterNode[];
   readonly journalBytes?: number;
-  /** How many nodes share this process (default 1). Each reports an equal share of its memory. */
+  /** The memory of the whole process. The default is that of the container or the machine. */
+  readonly memoryBytes?: number;
+  /** How many nodes share this process (default 1). Each gets and reports an equal share of its memory. */
   readonly processNodes?: number;
   /** Whether journal writes may block the event loop while the disk is fast (default true). */
   readonly mayJournalBlock?: boolean;
@@ -102,6 +105,7 @@ export function checkConfig(config: StorageNodeConfig): CheckedConfig {
     nodes: config.nodes,
     journalBytes,
     deferChecksAboveBytes: config.deferChecksAboveBytes ?? DEFER_CHECKS_ABOVE_BYTES,
+    memoryBytes: config.memoryBytes ?? containerMemoryBytes(),
     processNodes: config.processNodes ?? 1,
     mayJournalBlock: config.mayJournalBlock ?? true,
     leaseTermMs,

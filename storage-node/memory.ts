@@ -1,12 +1,49 @@
+/** Divides the memory of a storage process among its nodes and their budgets, and keeps its heap small. */
+import { setFlagsFromString } from 'node:v8';
+import { governHeapGrowth } from '../src/adapters/heap-growth.ts';
+import { MIB } from '../src/base/limits.ts';
+import { type CoreLimits, DEFAULT_CORE_LIMITS } from './core/api/limits.ts';
+
+export interface StorageMemoryPlan {
+  readonly coreLimits: Pick<CoreLimits, 'nodeHeldBytes' | 'pageCacheBytes' | 'nodePageHeads'>;
+  /** True if the log store can have its large write buffers (store-files.ts). */
+  readonly hasLargeBuffers: boolean;
+}
+
+/** Node.js, its heap and its garbage, which the nodes of a process share. */
+const BASE_BYTES = 96 * MIB;
+/** A node's queues, LevelDB's buffers and caches, and the least backlog with which the node makes progress. */
+const MIN_NODE_BYTES = 64 * MIB;
+/** With this much, a node has the full size of every buffer and cache. */
+const FULL_NODE_BYTES = 256 * MIB;
+/** The share for records that are not coalesced yet. With their index and garbage, they take about twice that. */
+const HELD_SHARE = 1 / 4;
+
+/** Returns the smallest memory in which a process with this many storage nodes works. */
+export function minStorageMemoryBytes(nodes: number): number {
+  return BASE_BYTES + nodes * MIN_NODE_BYTES;
+}
+
+/** Returns the budgets of each of the `nodes` that share `memoryBytes`. */
+export function planStorageMemory(memoryBytes: number, nodes: number): StorageMemoryPlan {
+  const nodeBytes = Math.max(MIN_NODE_BYTES, (memoryBytes - BASE_BYTES) / nodes);
+  const scale = Math.min(1, nodeBytes / FULL_NODE_BYTES);
+  return {
+    coreLimits: {
+      nodeHeldBytes: Math.floor(nodeBytes * HELD_SHARE),
+      pageCacheBytes: Math.floor(DEFAULT_CORE_LIMITS.pageCacheBytes * scale),
+      nodePageHeads: Math.floor(DEFAULT_CORE_LIMITS.nodePageHeads * scale),
+    },
+    hasLargeBuffers: scale === 1,
+  };
+}
+
 /**
  * Limits heap growth, so that six storage nodes on one machine do not need a gigabyte. By default V8 lets a
  * small heap grow to several times its live size before it collects, and a node's live heap is only 20 to 30
  * MiB. The growth limit trades memory against CPU time; docs/internals/performance.md has the measurements.
  * (MALLOC_ARENA_MAX=2, which only the parent process can set in the environment, saves the rest.)
  */
-import { setFlagsFromString } from 'node:v8';
-import { governHeapGrowth } from '../src/adapters/heap-growth.ts';
-
 export function keepHeapSmall(): void {
   // Run a full collection when the heap has grown by 150% since the last one.
   governHeapGrowth(150);

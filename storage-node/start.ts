@@ -15,6 +15,7 @@ import { listenWhileStarting, type StartProgress } from '../src/adapters/grpc/st
 import { nodeRandom } from '../src/adapters/random.ts';
 import { nodeTimers } from '../src/adapters/timers.ts';
 import { isTidemarkError, TidemarkError } from '../src/base/errors.ts';
+import { MIB } from '../src/base/limits.ts';
 import { LEVELS } from '../src/level/levels.ts';
 import { ProcessLevel, storageNodeName } from '../src/level/process-level.ts';
 import type { NodeId } from '../src/log/lsn.ts';
@@ -28,7 +29,7 @@ import { assembleNode } from './driver/assemble.ts';
 import { Gauges } from './driver/gauges.ts';
 import { TableScrub } from './driver/table-scrub.ts';
 import { KeyManager } from './key-manager.ts';
-import { keepHeapSmall } from './memory.ts';
+import { keepHeapSmall, minStorageMemoryBytes, planStorageMemory } from './memory.ts';
 import { StoreFiles } from './store-files.ts';
 import { plainWarning } from '../src/adapters/tls/options.ts';
 import { parseHostPort } from '../src/register/node-list.ts';
@@ -65,6 +66,7 @@ export async function startStorageNode(config: StorageNodeConfig): Promise<Runni
   const checked = checkConfig(config);
   checkSystem(checked.logger);
   warnIfPlain(checked);
+  warnIfMemoryIsShort(checked);
   if (config.onFatal === undefined) keepHeapSmall();
   const { keySource } = checked;
   const keys = keySource === null ? null : await readMasterKeys(keySource);
@@ -102,6 +104,15 @@ function warnIfPlain({ listen, tls, logger }: CheckedConfig): void {
   if (tls?.allowPlain === 'clients') return;
   const warning = plainWarning(parseHostPort(listen, { allowPortZero: true }).host, tls);
   if (warning !== null) logger.log('warn', warning);
+}
+
+function warnIfMemoryIsShort({ memoryBytes, processNodes, logger }: CheckedConfig): void {
+  const neededBytes = minStorageMemoryBytes(processNodes);
+  if (memoryBytes >= neededBytes) return;
+  logger.log(
+    'warn',
+    `this process has ${Math.ceil(memoryBytes / MIB)} MiB of memory, and may be killed under load: give it at least ${neededBytes / MIB} MiB`,
+  );
 }
 
 /** The data directory and its keys, which persist across in-place restarts. */
@@ -229,6 +240,7 @@ async function start(
   ends: Ends,
 ): Promise<Running> {
   const { nodeId, logger } = config;
+  const plan = planStorageMemory(config.memoryBytes, config.processNodes);
   let hasFailed = false;
   const ending = (report: (error: Error) => void) => (error: Error) => {
     hasFailed = true;
@@ -249,6 +261,7 @@ async function start(
     isExpected: !disk.isNew,
     deferAboveBytes: config.deferChecksAboveBytes,
     journalBytes: disk.ringBytes,
+    hasLargeBuffers: plan.hasLargeBuffers,
     logger,
     clock: nodeClock,
     onProgress: (doneBytes, totalBytes) => {
@@ -291,7 +304,7 @@ async function start(
       leaseTermMs: config.leaseTermMs,
       crc32: nodeCrc32,
       buildVersion: BUILD_VERSION,
-      limits: config.coreLimits,
+      limits: { ...plan.coreLimits, ...config.coreLimits },
       level: level.inForce,
     },
     store,

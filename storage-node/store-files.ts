@@ -38,6 +38,8 @@ interface StoreFilesOptions {
   readonly deferAboveBytes?: number | undefined;
   /** The size of the node's journal. By default, it counts as small. */
   readonly journalBytes?: number;
+  /** False if the node has too little memory for large write buffers. */
+  readonly hasLargeBuffers?: boolean;
   readonly logger: Logger;
   readonly clock: Clock;
   /** Reads the disk's free space. */
@@ -90,8 +92,8 @@ export class StoreFiles {
     }
     const checked = await checkedStore(logStorePath, { ...this.#options, isExpected });
     this.#checked.push(checked);
-    const { encryptor, journalBytes = 0 } = this.#options;
-    const tuning = journalBytes >= TUNED_FROM_JOURNAL_BYTES ? LOG_STORE : {};
+    const { encryptor, journalBytes = 0, hasLargeBuffers = true } = this.#options;
+    const tuning = hasLargeBuffers && journalBytes >= TUNED_FROM_JOURNAL_BYTES ? LOG_STORE : {};
     this.#log = await openStore(logStorePath, encryptor, checked.unchecked, tuning);
     await this.store.divide(this.#log);
   }

@@ -2,13 +2,12 @@
  * Runs a compute node with one volume in the benchmark's process, for suites that measure internals that
  * clients cannot see.
  */
+import { DEFAULT_MAX_OPEN_VOLUMES, planMemory } from '../../compute-node/memory-plan.ts';
+import { engineLimits } from '../../compute-node/server/node-limits.ts';
+import { containerMemoryBytes } from '../../src/adapters/container-memory.ts';
 import type { Engine, EngineConnection, BatchEvent, Step } from '../../compute-node/engine/api.ts';
 import { ComputeNode } from '../../compute-node/node.ts';
-import {
-  DEFAULT_MAX_OPEN_VOLUMES,
-  ENGINE_WORKER_URL,
-  engineLimits,
-} from '../../compute-node/server/start.ts';
+import { ENGINE_WORKER_URL } from '../../compute-node/server/start.ts';
 import type { VolumeLog } from '../../compute-node/log/volume-log.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
 import { DEFAULT_COMMIT_TIMEOUT_MS, DEFAULT_PG_PAGES, DEFAULT_WINDOW_MS } from '../../src/base/limits.ts';
@@ -48,7 +47,7 @@ export async function openEmbedded(
     nodes,
     ...(connect === undefined ? {} : { connect }),
     workerUrl: ENGINE_WORKER_URL,
-    engineLimits: engineLimits({}),
+    engineLimits: engineLimits({}, planMemory(containerMemoryBytes())),
     commitTimeoutMs: DEFAULT_COMMIT_TIMEOUT_MS,
     maxOpenVolumes: DEFAULT_MAX_OPEN_VOLUMES,
     pgPages: DEFAULT_PG_PAGES,

@@ -1,5 +1,6 @@
 /** `tidemark compute-node` runs one compute node in this process. */
 import { hostname } from 'node:os';
+import { MEMORY_SETTINGS } from '../process/memory-settings.ts';
 import type { Command } from 'commander';
 import { parseOrigins } from '../../compute-node/server/access/origins.ts';
 import { parseDefaultConsistencies } from '../../compute-node/server/http/consistency.ts';
@@ -104,6 +105,7 @@ const SETTINGS = {
     help: 'allow transactions of embedded replicas through an HTTP proxy, where a network failure can lose a write or commit part of a transaction; default no',
     parse: yesOrNo(),
   },
+  ...MEMORY_SETTINGS,
   pageCacheBytes: {
     key: 'pageCacheBytes',
     placeholder: 'BYTES',
@@ -113,13 +115,13 @@ const SETTINGS = {
   cacheMemoryBytes: {
     key: 'cacheMemoryBytes',
     placeholder: 'BYTES',
-    help: "memory for the page caches, shared by all volumes; default a quarter of the container's or machine's memory, and at least --page-cache-bytes",
+    help: 'memory for the page caches, shared by all volumes; default up to a quarter of --memory-bytes, and at least --page-cache-bytes',
     parse: byteCount(),
   },
   maxOpenVolumes: {
     key: 'maxOpenVolumes',
     placeholder: 'N',
-    help: 'maximum number of open volumes; default 64',
+    help: 'maximum number of open volumes; default 64, or fewer in a small container',
     parse: wholeNumber(1),
   },
   pgPages: {
@@ -168,7 +170,7 @@ const SETTINGS = {
   transactionMemoryBytes: {
     key: 'transactionMemoryBytes',
     placeholder: 'BYTES',
-    help: 'size beyond which the changes of a transaction move to a scratch file; default 32MiB',
+    help: 'size beyond which the changes of a transaction move to a scratch file; default 32MiB, or less in a small container',
     parse: byteCount(),
   },
   tempDir: {
@@ -186,7 +188,7 @@ const SETTINGS = {
   sqlMemoryBytes: {
     key: 'sqlMemoryBytes',
     placeholder: 'BYTES',
-    help: 'memory for SQL statements and temporary tables, shared by all volumes; default 1024MiB (twice --max-transaction-bytes, plus 512MiB)',
+    help: 'memory for SQL statements and temporary tables, shared by all volumes; default 1024MiB (twice --max-transaction-bytes, plus 512MiB), or less in a small container',
     parse: byteCount(),
   },
   maxConnections: {

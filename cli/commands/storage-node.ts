@@ -1,5 +1,6 @@
 /** `tidemark storage-node` runs one storage node, or several of one zone, in this process. */
 import { join } from 'node:path';
+import { MEMORY_SETTINGS } from '../process/memory-settings.ts';
 import type { Command } from 'commander';
 import type { Logger } from '../../src/adapters/logger.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -87,6 +88,7 @@ const SETTINGS = {
     help: 'address that serves /metrics for Prometheus; default: disabled',
     parse: checkedAddress({ allowPortZero: true }),
   },
+  ...MEMORY_SETTINGS,
   ...DEADLINE_SETTINGS,
   ...TLS_SETTINGS,
   ...ENCRYPTION_SETTINGS,
@@ -241,6 +243,7 @@ function configOf(
     logger,
     onProgress: reportProgress(nodeId),
     onShortage: (shortage) => notifyParent({ nodeId, notice: { kind: 'shortage', shortage } }),
+    ...(settings.memoryBytes === undefined ? {} : { memoryBytes: settings.memoryBytes }),
     ...(settings.journalBytes === undefined ? {} : { journalBytes: settings.journalBytes }),
   };
 }

@@ -1,7 +1,8 @@
 /** `tidemark up` runs a whole cluster on this machine in the foreground, optionally with a SQL shell. */
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { makeTempFolder, removeAbandonedFolders } from '../../compute-node/engine/scratch/temp-folder.ts';
+import { MEMORY_SETTINGS } from '../process/memory-settings.ts';
 import type { Command } from 'commander';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { parseTarget } from '../client/target.ts';
@@ -30,6 +31,7 @@ import { printable } from '../terminal/width.ts';
 import { DEADLINE_SETTINGS } from '../process/deadline-settings.ts';
 
 const DEFAULT_DATA = './tidemark-data';
+const EPHEMERAL_PREFIX = 'tidemark-';
 const DEFAULT_PORT = 8080;
 /** The limit allows one primary and fifteen read replicas. */
 const MAX_COMPUTE_NODES = 16;
@@ -60,7 +62,7 @@ export function addUpCommand(program: Command, context: CliContext): void {
     .option('--storage-nodes <N>', `number of storage nodes in a new cluster, at least ${MIN_STORAGE_NODES}`)
     .option(
       '--storage-processes <N>',
-      'number of processes for the storage nodes: 1, 3 (one per zone) or 6 (one per node); default 3',
+      'number of processes for the storage nodes: 1, 3 (one per zone) or 6 (one per node); default 3, or 1 with less than 1.5 GiB of memory',
     )
     .option(
       '--compute-nodes <N>',
@@ -77,6 +79,7 @@ export function addUpCommand(program: Command, context: CliContext): void {
     )
     .option('--backup <URL>', `${BACKUP_SETTINGS.backup.help} (TIDEMARK_BACKUP)`)
     .option('--sql', 'open the SQL shell');
+  addSharedFlags(command, MEMORY_SETTINGS);
   addSharedFlags(command, DEADLINE_SETTINGS);
   addSharedFlags(command, AUTH_SETTINGS);
   addSharedFlags(command, SHARED_SETTINGS);
@@ -106,6 +109,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
       nextStep: 'Omit one of them.',
     });
   }
+  const { memoryBytes } = resolveSharedSettings(MEMORY_SETTINGS, flags, context.env);
   const { deadlineFactor } = resolveSharedSettings(DEADLINE_SETTINGS, flags, context.env);
   const tlsSettings = resolveSharedSettings(SHARED_SETTINGS, flags, context.env);
   const tls = await openTls(tlsSettings, silentLogger);
@@ -122,21 +126,20 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
   // Report a wrong declaration before any node starts.
   if (models !== '')
     await (await import('../../compute-node/models/declarations.ts')).loadDeclarations(models);
+  if (flags.ephemeral === true) await removeAbandonedFolders(EPHEMERAL_PREFIX);
+  const ephemeral = flags.ephemeral === true ? await makeTempFolder(EPHEMERAL_PREFIX) : null;
   const directory =
-    flags.ephemeral === true
-      ? mkdtempSync(join(tmpdir(), 'tidemark-'))
+    ephemeral !== null
+      ? join(ephemeral.path, 'data')
       : (flags.data ?? (context.env.TIDEMARK_DATA || DEFAULT_DATA));
   const isScript = flags.sql === true && context.stdin.isTTY !== true;
   // When a script runs, only its results go to stdout.
   const reporter = new Reporter(isScript ? context.stderr : context.stdout, context);
-  const removeData = (): void => {
-    if (flags.ephemeral === true) rmSync(directory, { recursive: true, force: true });
-  };
 
   let cluster: LocalCluster | null = null;
   const stop = new StopSignal(() => {
     cluster?.kill();
-    removeData();
+    if (ephemeral !== null) rmSync(ephemeral.path, { recursive: true, force: true });
   });
   try {
     const started = await Promise.race([
@@ -148,6 +151,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
           storageNodes,
           storageProcesses: storageProcesses ?? undefined,
           computeNodes: computeNodes ?? undefined,
+          memoryBytes,
           commandPath: context.commandPath,
           env: {
             ...context.env,
@@ -199,7 +203,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
     if (cluster !== null) reporter.stopping();
     await (cluster as LocalCluster | null)?.stop();
     if (cluster !== null) reporter.stopped();
-    removeData();
+    await ephemeral?.remove();
     if (stop.exitCode !== null) context.setExitCode(stop.exitCode);
     stop.dispose();
   }

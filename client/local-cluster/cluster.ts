@@ -5,9 +5,10 @@
  */
 import { mkdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { containerMemoryBytes } from '../../src/adapters/container-memory.ts';
 import { fileError, isFileError } from '../../src/adapters/file-errors.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { CLOSE_PROCESS_TIMEOUT_MS } from '../../src/base/limits.ts';
+import { CLOSE_PROCESS_TIMEOUT_MS, GIB } from '../../src/base/limits.ts';
 import { formatNodeList } from '../../src/register/node-list.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
@@ -17,7 +18,8 @@ import { type DirectoryLock, lockDirectory } from './lock.ts';
 import type { NodeNotice, Notice } from './notices.ts';
 import { waitForFreePort } from './ports.ts';
 import type { ReadyLine } from './ready-line.ts';
-import { DEFAULT_STORAGE_PROCESSES, type StorageProcess, storageProcesses } from './storage-processes.ts';
+import { defaultStorageProcesses, type MemoryShares, shareMemory } from './memory-shares.ts';
+import { type StorageProcess, storageProcesses } from './storage-processes.ts';
 import { Supervisor, type SupervisorEvent } from './supervisor.ts';
 import { takeDirectory } from './take-directory.ts';
 import { storageTlsVariables } from './tls-variables.ts';
@@ -30,6 +32,8 @@ const PORT_WAIT_MS = 5_000 + CLOSE_PROCESS_TIMEOUT_MS;
  * collection and would be copied every time. A busy thread keeps twice the maximum resident.
  */
 const COMPUTE_NODE_ARGS = ['--max-semi-space-size=32', '--min-semi-space-size=16'];
+/** A compute node with less memory cannot spare that for each of its threads. */
+const LARGE_HEAP_FROM_BYTES = 2 * GIB;
 const COMPUTE_STOP_MS = 4_000;
 const STORAGE_STOP_MS = 4_000;
 
@@ -42,8 +46,10 @@ export interface LocalClusterOptions {
   readonly computeNodes?: number | undefined;
   /** The number of storage nodes. Null means as many as the directory has, or six for a new one. */
   readonly storageNodes: number | null;
-  /** The number of processes that the storage nodes share. The default is one per zone. */
+  /** The number of processes that the storage nodes share. The default is one per zone, if memory allows. */
   readonly storageProcesses?: number | undefined;
+  /** The memory of all processes together. The default is that of the container or the machine. */
+  readonly memoryBytes?: number | undefined;
   readonly commandPath: string;
   readonly env: Readonly<Record<string, string | undefined>>;
   /** Additional flags for the compute nodes. */
@@ -79,6 +85,7 @@ export class LocalCluster {
   readonly nodes: readonly ClusterNode[];
   readonly #options: LocalClusterOptions;
   readonly #lock: DirectoryLock;
+  readonly #memory: MemoryShares;
   readonly #storage: readonly Supervisor[];
   /** The storage nodes as the compute nodes reach them. */
   #routed: readonly ClusterNode[] | undefined;
@@ -145,7 +152,12 @@ export class LocalCluster {
       az,
       address: `${STORAGE_HOST}:${port}`,
     }));
-    const processes = storageProcesses(this.nodes, options.storageProcesses ?? DEFAULT_STORAGE_PROCESSES);
+    const { memoryBytes = containerMemoryBytes(), computeNodes = 1 } = options;
+    this.#memory = shareMemory(memoryBytes, this.nodes.length, computeNodes);
+    const processes = storageProcesses(
+      this.nodes,
+      options.storageProcesses ?? defaultStorageProcesses(memoryBytes),
+    );
     this.#storage = processes.map((each) => new Supervisor(this.#storageSpec(each), options.onEvent));
   }
 
@@ -253,12 +265,16 @@ export class LocalCluster {
   #storageSpec({ name, nodes }: StorageProcess): ChildSpec {
     const directory = join(this.layout.directory, 'nodes');
     const [only] = nodes.length === 1 ? nodes : [];
-    const spec = this.#spec(name, [
-      'storage-node',
-      `--node-id=${nodes.map(({ nodeId }) => nodeId).join(',')}`,
-      `--data=${only === undefined ? directory : join(directory, only.nodeId)}`,
-      `--nodes=${formatNodeList(this.nodes)}`,
-    ]);
+    const spec = this.#spec(
+      name,
+      [
+        'storage-node',
+        `--node-id=${nodes.map(({ nodeId }) => nodeId).join(',')}`,
+        `--data=${only === undefined ? directory : join(directory, only.nodeId)}`,
+        `--nodes=${formatNodeList(this.nodes)}`,
+      ],
+      nodes.length * this.#memory.storageNodeBytes,
+    );
     // Without a cluster CA, the certificate is only for the compute nodes' clients.
     return spec.env.TIDEMARK_CLUSTER_CA
       ? spec
@@ -277,16 +293,23 @@ export class LocalCluster {
       '--auto-upgrade=yes',
       ...(this.#options.computeArgs ?? []),
     ];
-    return this.#spec(`compute${suffix}`, args, COMPUTE_NODE_ARGS);
+    const { computeNodeBytes } = this.#memory;
+    const nodeArgs = computeNodeBytes >= LARGE_HEAP_FROM_BYTES ? COMPUTE_NODE_ARGS : [];
+    return this.#spec(`compute${suffix}`, args, computeNodeBytes, nodeArgs);
   }
 
-  #spec(name: string, args: readonly string[], nodeArgs: readonly string[] = []): ChildSpec {
+  #spec(
+    name: string,
+    args: readonly string[],
+    memoryBytes: number,
+    nodeArgs: readonly string[] = [],
+  ): ChildSpec {
     return {
       name,
       commandPath: this.#options.commandPath,
       args,
       nodeArgs,
-      env: this.#options.env,
+      env: { ...this.#options.env, TIDEMARK_MEMORY_BYTES: String(memoryBytes) },
       logPath: join(this.layout.directory, 'logs', `${name}.log`),
       onNotice: (notice) => this.#onNotice(notice),
     };

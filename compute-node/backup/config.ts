@@ -1,4 +1,5 @@
 /** Defines and validates a compute node's backup settings. */
+import { scaledToMemory } from '../../src/adapters/process-memory.ts';
 import { isVolumePattern } from '../../src/access/roles.ts';
 import type { KeySource } from '../../src/adapters/encryption/key-source.ts';
 import { type BackupLimits, DAY_MS, DEFAULT_BACKUP_LIMITS } from '../../src/backup/limits.ts';
@@ -29,7 +30,13 @@ export function limitsOf(config: BackupConfig): BackupLimits {
   const { intervalMs = defaults.intervalMs, verifyMs = defaults.verifyMs } = config;
   const hasVolumes = Array.isArray(volumes) && volumes.every(isVolumePattern);
   if (typeof url === 'string' && hasVolumes && days >= 1 && intervalMs >= 1 && verifyMs >= 0)
-    return { ...defaults, keepMs: days * DAY_MS, intervalMs, verifyMs };
+    return {
+      ...defaults,
+      keepMs: days * DAY_MS,
+      intervalMs,
+      verifyMs,
+      backlogBytes: scaledToMemory(defaults.backlogBytes),
+    };
   throw new TidemarkError(
     'BAD_REQUEST',
     'backup requires a url; days and intervalMs must be at least 1, and volumes must be a list',

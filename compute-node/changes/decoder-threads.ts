@@ -105,6 +105,7 @@ export class DecoderThreads {
   readonly #url: URL;
   readonly #scratchLimits: ScratchLimits;
   readonly #timers: Timers;
+  readonly #taken = new Set<DecoderThread>();
   #spare: { readonly thread: DecoderThread; readonly timer: Timer } | null = null;
   #isClosed = false;
 
@@ -114,11 +115,20 @@ export class DecoderThreads {
     this.#timers = timers;
   }
 
+  /** Throws OVERLOADED if the process has no memory for a thread. One decoder can always run. */
   take(): DecoderThread {
-    return this.#takeSpare() ?? new DecoderThread(this.#url, this.#scratchLimits);
+    if (this.#spare === null && this.#taken.size > 0 && !processMemoryBudget.hasRoomForThread) {
+      throw new TidemarkError('OVERLOADED', 'this compute node has no memory for another change stream', {
+        nextStep: 'Close a stream, use another compute node, or give this one more memory.',
+      });
+    }
+    const thread = this.#takeSpare() ?? new DecoderThread(this.#url, this.#scratchLimits);
+    this.#taken.add(thread);
+    return thread;
   }
 
   async release(thread: DecoderThread): Promise<void> {
+    this.#taken.delete(thread);
     if (!thread.isIdle || this.#spare !== null || this.#isClosed) return thread.end();
     this.#spare = { thread, timer: this.#timers.after(SPARE_MS, () => void this.#takeSpare()?.end()) };
   }

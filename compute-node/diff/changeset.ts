@@ -12,6 +12,7 @@
  * changed columns, and a new record with the changed columns. A table without a primary key is keyed by its
  * rowid, as a first column `_rowid_`, as in a session with SQLITE_SESSION_OBJCONFIG_ROWID.
  */
+import { scaledToMemory } from '../../src/adapters/process-memory.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { MIB } from '../../src/base/limits.ts';
 import type { SqlValue } from '../engine/api.ts';
@@ -118,7 +119,7 @@ export class ChangesetWriter {
 
   #put(bytes: Uint8Array): void {
     this.#bytes += bytes.length;
-    if (this.#bytes <= MAX_CHANGESET_BYTES) {
+    if (this.#bytes <= scaledToMemory(MAX_CHANGESET_BYTES)) {
       for (let at = 0; at < bytes.length; ) {
         if (this.#chunkBytes === CHUNK_BYTES) this.#nextChunk();
         const piece = bytes.subarray(at, at + CHUNK_BYTES - this.#chunkBytes);
@@ -128,9 +129,13 @@ export class ChangesetWriter {
       }
       return;
     }
-    throw new TidemarkError('TOO_LARGE', `the changeset exceeds ${MAX_CHANGESET_BYTES / MIB} MiB`, {
-      nextStep: 'Compare one table at a time, or points in time that are closer together.',
-    });
+    throw new TidemarkError(
+      'TOO_LARGE',
+      `the changeset exceeds ${scaledToMemory(MAX_CHANGESET_BYTES) / MIB} MiB`,
+      {
+        nextStep: 'Compare one table at a time, or points in time that are closer together.',
+      },
+    );
   }
 }
 

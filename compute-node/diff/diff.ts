@@ -2,6 +2,7 @@
  * Computes the row and schema changes that turn the left read point into the right one. The cost grows with
  * the size of the difference, because the search starts from the pages that changed (changed-keys.ts).
  */
+import { scaledToMemory } from '../../src/adapters/process-memory.ts';
 import type { SqlValue } from '../engine/api.ts';
 import { foldName, isSameName } from '../engine/sql/names.ts';
 import {
@@ -63,7 +64,7 @@ export async function* diff({
   changedPages,
   table: only,
   maxKeys = MAX_CHANGED_KEYS,
-  maxHeldBytes = MAX_HELD_BYTES,
+  maxHeldBytes = scaledToMemory(MAX_HELD_BYTES),
   projections,
 }: DiffRequest): AsyncGenerator<DiffEvent> {
   const pages = new PagePair(sides, changedPages);

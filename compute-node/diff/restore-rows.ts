@@ -3,6 +3,7 @@
  * by primary key or rowid. Missing rows are inserted, and rows that differ are overwritten only on request.
  * The restore is an ordinary transaction, so triggers fire and keep derived data up to date.
  */
+import { scaledToMemory } from '../../src/adapters/process-memory.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { MIB } from '../../src/base/limits.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
@@ -162,14 +163,15 @@ async function selectRows(
         },
       );
     }
-    if ((count ?? 0) <= MAX_ROWS && (totalBytes ?? 0) <= MAX_BYTES) return await queryOne(side, sql);
+    if ((count ?? 0) <= MAX_ROWS && (totalBytes ?? 0) <= scaledToMemory(MAX_BYTES))
+      return await queryOne(side, sql);
   } catch (error) {
     if (!(error instanceof SqlFailure)) throw error;
     throw new TidemarkError('BAD_REQUEST', `the SELECT failed: ${error.message}`, { cause: error });
   }
   throw new TidemarkError(
     'TOO_LARGE',
-    `the rows to restore exceed the limit of ${MAX_ROWS} rows or ${MAX_BYTES / MIB} MiB`,
+    `the rows to restore exceed the limit of ${MAX_ROWS} rows or ${scaledToMemory(MAX_BYTES) / MIB} MiB`,
     { nextStep: 'Restore them in parts, or rewind the whole volume with `tidemark backtrack`.' },
   );
 }

@@ -27,7 +27,7 @@ const MAX_VOLUMES = 32;
 const MAX_SPARES = 4;
 /** All spare threads but one are terminated when none has been added for this long. */
 const KEEP_MS = 30_000;
-/** The limit on reader threads across all volumes. A volume can always get its first one. */
+/** The limit on reader threads across all volumes. A volume can get its first one beyond it. */
 const MAX_READERS = 16;
 
 /** The SQLite module, as compiled by the first thread. */
@@ -93,6 +93,8 @@ export class EngineWorkers {
   /** Returns a reader thread, or null at the limit. `isFirst` means that the volume has none yet. */
   takeReader(isFirst: boolean): Worker | null {
     if (!isFirst && this.#readers.size >= MAX_READERS) return null;
+    const needsMemory = this.#spares.length === 0 && this.#readers.size > 0;
+    if (needsMemory && !processMemoryBudget.hasRoomForThread) return null;
     const worker = this.take();
     this.#readers.add(worker);
     return worker;
@@ -164,7 +166,7 @@ export class EngineWorkers {
     if (this.#isClosed || this.#timer !== null) return;
     this.#timer = setTimeout(() => {
       this.#timer = null;
-      this.#prepare(1);
+      if (processMemoryBudget.hasRoomForThread) this.#prepare(1);
     }, this.#prepareDelayMs);
     this.#timer.unref();
   }

@@ -37,7 +37,7 @@ import { RequestProxy, type Watch } from './peers/proxy-request.ts';
 import { claimsToBePeer, PEER_PATH } from '../peers/peer-key.ts';
 import type { GlobalDatabases } from '../global/global-databases.ts';
 import { acceptRegionSql, regionSqlVolume } from './region-server.ts';
-import { ResponseBudget } from './hrana/response-budget.ts';
+import { BufferBudget, REQUEST_COPIES_TO_COME } from './hrana/buffer-budget.ts';
 import { normalizeTarget } from './transport/request-target.ts';
 import { DEFAULT_VOLUME, isReplicaPath, parseRoute, type Route, type ServerPage } from './http/routes.ts';
 import { type FindLabelled, noteIfBug, type ServerContext } from './http/server-context.ts';
@@ -162,7 +162,8 @@ class RunningServer implements HttpServer {
       auth: new Auth(auth?.token ?? null, auth?.tokens ?? null),
       allowsUnsafeReplicaTransactions: options.unsafeReplicaTransactions ?? false,
       origins: new Origins({ hasToken: auth !== null, host, advertiseUrl, allowed: allowedOrigins }),
-      budget: new ResponseBudget(limits.maxBufferedResponseBytes),
+      budget: new BufferBudget(limits.maxBufferedResponseBytes),
+      requestBudget: new BufferBudget(limits.maxBufferedRequestBytes, REQUEST_COPIES_TO_COME),
     };
     this.#wsServer = new WsServer(this.#context);
     this.#replicas = new ReplicaEndpoints(this.#context, options.replicaSource);
@@ -177,6 +178,7 @@ class RunningServer implements HttpServer {
       },
       (request, response) => {
         this.#responses.set(request.socket, response);
+        request.chargeTo(this.#context.requestBudget, response);
         // A write after the end is reported as an event, which would end the process without a listener.
         response.on('error', (error) => noteIfBug(this.#context, error, `${request.method} ${request.url}`));
         if (!canSendTrailers(response)) {

@@ -1,6 +1,6 @@
 /** Starts a complete compute node from a configuration: volumes, sessions, client protocol and admin API. */
-import { tmpdir, totalmem } from 'node:os';
-import { resolve } from 'node:path';
+import { containerMemoryBytes } from '../../src/adapters/container-memory.ts';
+import { setMemoryAllowance } from '../../src/adapters/process-memory.ts';
 import { BUILD_VERSION } from '../../src/adapters/build-info.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -9,7 +9,6 @@ import {
   DEFAULT_COMMIT_TIMEOUT_MS,
   DEFAULT_PG_PAGES,
   DEFAULT_WINDOW_MS,
-  MAX_SQL_BYTES,
   MIB,
 } from '../../src/base/limits.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
@@ -19,17 +18,16 @@ import { KeySource } from './access/key-source.ts';
 import { Tokens } from './access/tokens.ts';
 import { adminHandler } from './admin/handler.ts';
 import type { BackupConfig } from '../backup/config.ts';
-import type { EngineLimits } from '../engine/api.ts';
+import { memoryWarning, planMemory } from '../memory-plan.ts';
 import type { DefaultConsistencies } from './http/consistency.ts';
 import { startHttpServer } from './http-server.ts';
-import { DEFAULT_HRANA_LIMITS } from './transport/limits.ts';
+import { type EngineSettings, engineLimits, hranaLimits, sessionLimits } from './node-limits.ts';
 import { DEFAULT_VOLUME } from './http/routes.ts';
 import { metricsText } from './metrics.ts';
 import { Ineligible } from '../volumes/eligibility.ts';
 import { ComputeNode } from '../node.ts';
 import type { StorageProbe } from '../monitoring/storage-probe.ts';
 import { awaitStorage } from './await-storage.ts';
-import { DEFAULT_SESSION_LIMITS } from '../session/limits.ts';
 import { idleTimers } from '../session/idle-timers.ts';
 import { openModels } from '../models/models.ts';
 import { Sessions } from '../session/sessions.ts';
@@ -45,7 +43,7 @@ import { parseHostPort } from '../../src/register/node-list.ts';
 import { scaledDeadlines } from '../../src/base/deadlines.ts';
 import { hasCodeIn, MOVED } from '../../src/base/retry-codes.ts';
 
-export interface ComputeNodeConfig extends ExpectedClaims, RegionsConfig {
+export interface ComputeNodeConfig extends EngineSettings, ExpectedClaims, RegionsConfig {
   readonly computeId: string;
   readonly host: string;
   /** 0 picks any free port. */
@@ -71,28 +69,12 @@ export interface ComputeNodeConfig extends ExpectedClaims, RegionsConfig {
   readonly allowOrigin?: readonly string[];
   /** Lets embedded replicas keep transactions open through an HTTP proxy. */
   readonly unsafeReplicaTransactions?: boolean;
-  /** Memory for pages, per open volume. The default is all of `cacheMemoryBytes`. */
-  readonly pageCacheBytes?: number;
-  /** Memory for pages, for all volumes together. */
-  readonly cacheMemoryBytes?: number;
-  readonly maxOpenVolumes?: number;
+  /** The memory from which the budgets are derived. The default is that of the container or the machine. */
+  readonly memoryBytes?: number;
   readonly pgPages?: number;
   readonly windowMs?: number;
-  readonly commitTimeoutMs?: number;
   /** Lengthens the deadlines for other processes. The default is 1. */
   readonly deadlineFactor?: number;
-  readonly statementTimeoutMs?: number;
-  readonly transactionTimeoutMs?: number;
-  readonly busyTimeoutMs?: number;
-  readonly maxTransactionBytes?: number;
-  /** A transaction's changed pages move to a scratch file beyond this size. */
-  readonly transactionMemoryBytes?: number;
-  /** The place and the quota of scratch files. */
-  readonly tempDir?: string;
-  readonly tempBytes?: number;
-  /** Memory for SQLite, for all volumes together. */
-  readonly sqlMemoryBytes?: number;
-  readonly maxConnections?: number;
   /** Statements that take at least this long are logged. If it is absent or 0, none are. */
   readonly slowStatementMs?: number;
   /** See ComputeNodeOptions. */
@@ -122,37 +104,10 @@ export interface RunningComputeNode {
 
 /** Where the build puts the engine's worker, beside this module. */
 export const ENGINE_WORKER_URL = new URL('../engine/worker/main.js', import.meta.url);
-export const DEFAULT_MAX_OPEN_VOLUMES = 64;
-/** The share of the memory that the page caches get by default. The rest is for SQL, threads and other processes. */
-const CACHE_SHARE = 1 / 4;
 const DEFAULT_AUDIT_LOG_BYTES = 64 * MIB;
 const DEFAULT_IDLE_CLOSE_MS = 5 * 60_000;
 /** The part of a shutdown in which clients can finish. The rest is for closing the volumes and the last uploads. */
 const CLIENTS_FINISH_MS = 0.7 * CLOSE_PROCESS_TIMEOUT_MS;
-
-export function engineLimits(
-  config: Partial<Omit<ComputeNodeConfig, 'nodes' | 'tls' | 'backup' | 'models'>>,
-): EngineLimits {
-  const { maxTransactionBytes = null } = config;
-  const cacheMemoryBytes =
-    config.cacheMemoryBytes ?? Math.max(Math.floor(memoryBytes() * CACHE_SHARE), config.pageCacheBytes ?? 0);
-  return {
-    pageCacheBytes: config.pageCacheBytes ?? cacheMemoryBytes,
-    cacheMemoryBytes,
-    maxTransactionBytes,
-    transactionMemoryBytes: config.transactionMemoryBytes ?? 32 * MIB,
-    tempDirectory: resolve(config.tempDir ?? tmpdir()),
-    tempBytes: config.tempBytes ?? null,
-    sqlMemoryBytes: config.sqlMemoryBytes ?? 512 * MIB + 2 * (maxTransactionBytes ?? 256 * MIB),
-    statementTimeoutMs: config.statementTimeoutMs ?? 0,
-    busyTimeoutMs: config.busyTimeoutMs ?? 5_000,
-    writableTimeoutMs: config.commitTimeoutMs ?? DEFAULT_COMMIT_TIMEOUT_MS,
-    transactionTimeoutMs: config.transactionTimeoutMs ?? 300_000,
-    maxRowBytes: 64 * MIB,
-    maxSqlBytes: MAX_SQL_BYTES,
-    maxConnections: config.maxConnections ?? 10_000,
-  };
-}
 
 /**
  * Resolves when the node is ready to serve: it has joined the cluster, and `main` exists and has a primary.
@@ -162,6 +117,10 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
   const { logger, tls = null } = config;
   warnIfPlain(config);
   requireKeysForClaims(config);
+  const plan = planMemory(config.memoryBytes ?? containerMemoryBytes(), config);
+  setMemoryAllowance(plan.allowance);
+  const shortage = memoryWarning(plan);
+  if (shortage !== null) logger.log('warn', shortage);
   const models = await openModels(config.models, logger);
   const regionWarning = checkRegions(config);
   if (regionWarning !== null) logger.log('warn', regionWarning);
@@ -179,7 +138,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
   const keySource = isSet(config.authKeys) ? await KeySource.open(config.authKeys, logger) : null;
   const tokens = keySource === null ? null : await Tokens.open(keySource, config);
   for (const warning of tokens?.warnings ?? []) logger.log('warn', warning);
-  const sessions = new Sessions(DEFAULT_SESSION_LIMITS, idleTimers);
+  const sessions = new Sessions(sessionLimits(plan), idleTimers);
   const audit = isSet(config.auditLog)
     ? await AuditLog.open({
         path: config.auditLog,
@@ -232,7 +191,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
     advertiseUrl: config.advertiseUrl ?? null,
     allowedOrigins: config.allowOrigin ?? [],
     unsafeReplicaTransactions: config.unsafeReplicaTransactions ?? false,
-    limits: DEFAULT_HRANA_LIMITS,
+    limits: hranaLimits(plan),
     logger,
   });
   const advertiseUrl = config.advertiseUrl ?? server.url;
@@ -244,10 +203,10 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       tls,
       dialBy,
       workerUrl: ENGINE_WORKER_URL,
-      engineLimits: engineLimits(config),
+      engineLimits: engineLimits(config, plan),
       commitTimeoutMs: config.commitTimeoutMs ?? DEFAULT_COMMIT_TIMEOUT_MS,
       deadlines: scaledDeadlines(config.deadlineFactor),
-      maxOpenVolumes: config.maxOpenVolumes ?? DEFAULT_MAX_OPEN_VOLUMES,
+      maxOpenVolumes: plan.maxOpenVolumes,
       pgPages: config.pgPages ?? DEFAULT_PG_PAGES,
       windowMs: config.windowMs ?? DEFAULT_WINDOW_MS,
       ...(config.label === undefined ? {} : { label: config.label }),
@@ -317,11 +276,6 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       await audit?.close();
     },
   };
-}
-
-/** Returns the container's memory limit, or else the machine's memory. Without a limit, Node.js reports 0 or 2^64. */
-function memoryBytes(): number {
-  return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
 }
 
 function warnIfPlain({ host, nodes, tls = null, logger }: ComputeNodeConfig): void {

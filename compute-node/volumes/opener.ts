@@ -2,6 +2,7 @@
  * Opens a volume on this compute node: it takes the volume over, opens its log, starts its engine, applies its
  * mode and tells the watchers. The volume's slot (slot.ts) decides when that happens.
  */
+import { scaledToMemory } from '../../src/adapters/process-memory.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
 import type { Crc32 } from '../../src/base/crc32.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -15,6 +16,7 @@ import { type TakeOverVolumeOptions, takeOverVolume } from '../log/take-over/io/
 import type { TakenOver } from '../log/take-over/taken-over.ts';
 import type { AdministeredLog } from '../log/volume-log.ts';
 import { finishRegisterMove } from '../log/write/io/register-mover.ts';
+import { DEFAULT_WRITER_LIMITS } from '../log/write/writer.ts';
 import { openWrittenLog } from '../log/write/io/written-log.ts';
 import type { Eligibility } from './eligibility.ts';
 import type { Engines } from './engines.ts';
@@ -172,6 +174,10 @@ export class VolumeOpener {
   #openLog(takenOver: TakenOver): AdministeredLog {
     const { directory, links, clock, timers, random, crc32, commitTimeoutMs, logger } = this.#options;
     const log = openWrittenLog({
+      writerLimits: {
+        maxHardeningBytes: scaledToMemory(DEFAULT_WRITER_LIMITS.maxHardeningBytes),
+        maxUnackedBytesPerNode: scaledToMemory(DEFAULT_WRITER_LIMITS.maxUnackedBytesPerNode),
+      },
       takenOver,
       cluster: () => directory.cluster,
       links,

@@ -7,6 +7,7 @@ spec:
   template:
     metadata: { labels: { app: tidemark-compute } }
     spec:
+      # The node ends within seconds of the signal. It does not wait for a large commit, which is then whole or absent.
       terminationGracePeriodSeconds: 35
       # Without this, Kubernetes sets TIDEMARK_PORT=tcp://… for the service named tidemark.
       enableServiceLinks: false
@@ -29,9 +30,10 @@ spec:
             - { name: TIDEMARK_BALANCE, value: "yes" }
             - { name: TIDEMARK_TEMP_DIR, value: /scratch }
             - { name: TIDEMARK_TEMP_BYTES, value: 16GiB }
-          # The page caches take a quarter of the memory limit. A CPU limit would stall the node and cause failovers.
+          # The node derives its budgets from the memory limit. A CPU limit would stall the node and cause failovers.
           resources:
-            requests: { cpu: "1", memory: 4Gi }
+            # The disk space is for the scratch files, the temporary copies of imports and restores, and the log.
+            requests: { cpu: "1", memory: 4Gi, ephemeral-storage: 20Gi }
             limits: { memory: 4Gi }
           ports: [{ containerPort: 8080 }]
           # The node responds with 503 while it starts, and as soon as it begins to stop.

@@ -13,9 +13,12 @@ import {
 } from 'node:perf_hooks';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { MIB } from '../base/limits.ts';
+import { memoryAllowance, scaledToMemory } from './process-memory.ts';
 
 /** The growth percentage that leaves the choice to V8. */
 export const V8_DECIDES = 0;
+/** V8 knows only the limit of the process's own cgroup, so with little memory the choice is not left to it. */
+const SMALL_GROWTH_PERCENT = 50;
 const TOO_SOON_MS = 1_500;
 const HEADROOM_BYTES = 96 * MIB;
 const HEADROOM_LASTS_MS = 10_000;
@@ -24,10 +27,14 @@ type Collection = PerformanceEntry & { readonly detail: NodeGCPerformanceDetail 
 
 let isGoverned = false;
 
-/** `usualPercent` is the normal growth over the live heap after a full GC. Only the first call has effect. */
-export function governHeapGrowth(usualPercent: number): void {
+/** `wantedPercent` is the normal growth over the live heap after a full GC. Only the first call has effect. */
+export function governHeapGrowth(wantedPercent: number): void {
   if (isGoverned) return;
   isGoverned = true;
+  const isSmall = memoryAllowance().scale < 1;
+  const usualPercent = isSmall ? SMALL_GROWTH_PERCENT : wantedPercent;
+  // Keep the young generation of every thread at its initial size.
+  if (isSmall) setFlagsFromString('--semi-space-growth-factor=1');
   growBy(usualPercent);
   collectBuffersEarly();
   // A minimum for the young generation is meant for the main thread. Every later thread would get it too.
@@ -38,7 +45,9 @@ export function governHeapGrowth(usualPercent: number): void {
     for (const { startTime, detail } of list.getEntries() as Collection[]) {
       if (detail.kind !== constants.NODE_PERFORMANCE_GC_MAJOR) continue;
       if (startTime - lastMs < TOO_SOON_MS) {
-        const percent = Math.round((100 * HEADROOM_BYTES) / getHeapStatistics().used_heap_size);
+        const percent = Math.round(
+          (100 * scaledToMemory(HEADROOM_BYTES)) / getHeapStatistics().used_heap_size,
+        );
         // A large heap already has that much headroom.
         growBy(percent > Math.max(100, usualPercent) ? percent : usualPercent);
         backToUsual.refresh();
@@ -53,7 +62,8 @@ export function governHeapGrowth(usualPercent: number): void {
  * (Node.js 24) the default capacity is 32 MiB, so the full collection always comes first. Later versions lack the flag.
  */
 function collectBuffersEarly(): void {
-  if (process.versions.v8.startsWith('13.')) setFlagsFromString('--scavenger-max-new-space-capacity-mb=8');
+  if (!process.versions.v8.startsWith('13.')) return;
+  setFlagsFromString(`--scavenger-max-new-space-capacity-mb=${scaledToMemory(8 * MIB) / MIB}`);
 }
 
 function growBy(percent: number): void {

@@ -6,6 +6,8 @@
 export const KIB = 1024;
 export const MIB = 1024 * KIB;
 export const GIB = 1024 * MIB;
+/** With this much memory, every budget of a node has its full value. */
+export const AMPLE_MEMORY_BYTES = 8 * GIB;
 
 /** Formats a limit for messages: `32 MiB`, `64 KiB`, `1000 bytes`. */
 export function sizeText(bytes: number): string {

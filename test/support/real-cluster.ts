@@ -5,7 +5,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createWriteStream, existsSync } from 'node:fs';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -40,6 +40,8 @@ export interface RealClusterOptions {
    * all six. The others share one process, which needs much less CPU time.
    */
   readonly separate?: readonly StorageNodeName[];
+  /** The folder in which the cluster's directory is created. The default is the system's temporary folder. */
+  readonly parent?: string;
   /** Places processes elsewhere than on loopback and in the cluster's own directory. */
   readonly placeOf?: (name: string) => Place;
   /**
@@ -78,7 +80,9 @@ export class RealCluster {
 
   /** Starts all six storage nodes and the compute node `compute-1`, and waits until they are ready. */
   static async start(options: RealClusterOptions = {}): Promise<RealCluster> {
-    const cluster = new RealCluster(await mkdtemp(join(tmpdir(), 'tidemark-test-')), options);
+    const { parent = tmpdir() } = options;
+    await mkdir(parent, { recursive: true });
+    const cluster = new RealCluster(await mkdtemp(join(parent, 'tidemark-test-')), options);
     for (const name of [...STORAGE_NODES, 'compute-1', 'compute-2'])
       cluster.#ports.set(name, await freePort());
     await cluster.startAll();

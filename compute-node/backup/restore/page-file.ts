@@ -1,5 +1,6 @@
 /** Assembles a database file from a backup. Its I/O is synchronous, so it needs a thread that may block. */
 import { closeSync, fsyncSync, ftruncateSync, openSync, readSync, writeSync } from 'node:fs';
+import { scaledToMemory } from '../../../src/adapters/process-memory.ts';
 import { ScratchFile } from '../../../src/adapters/encryption/scratch-file.ts';
 import { MIB, PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { applyInPlace } from '../../../src/log/page-diff.ts';
@@ -10,7 +11,7 @@ import type { PageSink } from './replay.ts';
 type Bytes = Pick<ScratchFile, 'read' | 'write' | 'truncate' | 'close'>;
 
 /** Pages changed by deltas are cached in memory, because most of them change again. */
-const MAX_DIRTY_PAGES = (64 * MIB) / PAGE_SIZE_BYTES;
+const MAX_DIRTY_BYTES = 64 * MIB;
 /** The maximum number of pages in one write. */
 const STRETCH_PAGES = 64;
 
@@ -41,7 +42,7 @@ export class PageFile implements PageSink {
         this.#dirty.delete(page);
         images.set(page, body);
       }
-      if (this.#dirty.size > MAX_DIRTY_PAGES) this.#flush();
+      if (this.#dirty.size * PAGE_SIZE_BYTES > scaledToMemory(MAX_DIRTY_BYTES)) this.#flush();
     }
     this.#write(images);
   }

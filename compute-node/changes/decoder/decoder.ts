@@ -4,6 +4,7 @@
  *
  * Each generator must be exhausted before the next call.
  */
+import { scaledToMemory } from '../../../src/adapters/process-memory.ts';
 import type { Step } from '../../../src/backup/steps.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
@@ -160,7 +161,7 @@ export class ChangeDecoder {
     const sequences = after.catalog.tables.get(SEQUENCES)?.tree;
     if (!isSameSchema || (sequences !== undefined && dirty.trees.has(sequences)))
       yield* counterEvents(readCounters(pages.before, before), readCounters(pages.after, after));
-    const { scratch, maxMovedBytes = MAX_MOVED_BYTES } = this.#options;
+    const { scratch, maxMovedBytes = scaledToMemory(MAX_MOVED_BYTES) } = this.#options;
     for (const table of after.tables.values()) {
       if (isSameSchema && !dirty.trees.has(table.tree)) continue;
       const old = before.tables.get(table.name);

@@ -8,11 +8,15 @@
  *    thread leaves nothing counted.
  * 2. A thread records its growth before it adds up the cells, so threads that grow at once cannot both pass.
  * 3. A thread's first `UNCOUNTED_BYTES` are always granted: ordinary statements run while the budget is spent.
+ * 4. Beyond `FIRST_HEAP_BYTES`, nothing is granted for which the process has no memory left.
  */
 import { Worker, type WorkerOptions } from 'node:worker_threads';
+import { hasMemoryFor, memoryAllowance } from '../../../src/adapters/process-memory.ts';
 import { KIB, MIB } from '../../../src/base/limits.ts';
 
 export const UNCOUNTED_BYTES = 32 * MIB;
+/** SQLite's heap has this size once it has loaded and run a few statements. */
+const FIRST_HEAP_BYTES = 16 * MIB;
 /** The number of cells, which exceeds the threads that a machine has memory for. */
 const MAX_THREADS = 16_384;
 const LIMIT_CELL = 0;
@@ -33,6 +37,7 @@ export class MemoryBudget {
   readonly #scratchCells = new Int32Array(new SharedArrayBuffer(4 * (MAX_THREADS + 1)));
   readonly #freeCells: number[] = [];
   #lastCell = LIMIT_CELL;
+  #threads = 0;
 
   setLimit(bytes: number): void {
     Atomics.store(this.#cells, LIMIT_CELL, Math.min(NO_LIMIT_KIB, Math.ceil(bytes / KIB)));
@@ -40,6 +45,11 @@ export class MemoryBudget {
 
   get countedBytes(): number {
     return countedBytes(this.#cells);
+  }
+
+  /** True if the process has memory for a thread that the node could do without, such as a further reader. */
+  get hasRoomForThread(): boolean {
+    return this.#threads < memoryAllowance().maxThreads && hasMemoryFor(UNCOUNTED_BYTES);
   }
 
   takeSlot(): BudgetSlot {
@@ -54,7 +64,9 @@ export class MemoryBudget {
   startWorker(url: URL, workerData: object, options: WorkerOptions = {}): Worker {
     const memory = this.takeSlot();
     const worker = new Worker(url, { ...options, workerData: { ...workerData, memory } });
+    this.#threads += 1;
     worker.once('exit', () => {
+      this.#threads -= 1;
       Atomics.store(this.#cells, memory.own, 0);
       Atomics.sub(this.#scratchCells, TOTAL_CELL, Atomics.exchange(this.#scratchCells, memory.own, 0));
       this.#freeCells.push(memory.own);
@@ -112,6 +124,8 @@ export class MemoryShare {
 
   #tryToSet(heapBytes: number, fileBytes: number): boolean {
     const before = [this.#heapBytes, this.#fileBytes] as const;
+    const addedBytes = heapBytes + fileBytes - this.#heapBytes - this.#fileBytes;
+    if (heapBytes + fileBytes > FIRST_HEAP_BYTES && !hasMemoryFor(addedBytes)) return false;
     this.#set(heapBytes, fileBytes);
     if (heapBytes + fileBytes <= UNCOUNTED_BYTES || countedBytes(this.#slot.cells) <= this.limitBytes)
       return true;

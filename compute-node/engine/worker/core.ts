@@ -7,6 +7,7 @@
  * 1. An MTR is posted before any output that depends on it.
  * 2. Any bug in the core ends the engine with a `failed` message, after which nothing is posted.
  */
+import { scaledToMemory } from '../../../src/adapters/process-memory.ts';
 import { assert } from '../../../src/base/assert.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
@@ -503,7 +504,7 @@ export class EngineCore {
     const check = (): boolean =>
       host.isWritable() &&
       this.#volume.largeCommitLsn === null &&
-      this.#mtrBytes - host.mtrBytesTaken() <= MAX_MTR_BYTES_IN_FLIGHT;
+      this.#mtrBytes - host.mtrBytesTaken() <= scaledToMemory(MAX_MTR_BYTES_IN_FLIGHT);
     if (check()) return true;
     host.wantUpdates();
     // The state may have changed just before the main thread saw the request.

@@ -1,4 +1,5 @@
 /** Decides how large a transaction may become, and when its pages leave memory. */
+import { hasMemoryFor, scaledToMemory } from '../../../src/adapters/process-memory.ts';
 import { MIB, PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { LEVELS } from '../../../src/level/levels.ts';
 import type { EngineLimits } from '../api.ts';
@@ -7,6 +8,9 @@ import type { OverlayLimits } from './vfs/overlay.ts';
 
 /** The default limit of a cluster whose level has no spans, where a transaction must fit in memory. */
 const MAX_UNSPILLED_BYTES = 256 * MIB;
+/** A transaction spills early if the process has no memory left for the copies that its commit makes. */
+const COMMIT_COPIES = 3;
+const CHECK_EVERY_BYTES = MIB;
 
 /** `level` returns the cluster's current level. */
 export function transactionLimits(
@@ -17,9 +21,14 @@ export function transactionLimits(
   const hasSpans = (): boolean => level() >= LEVELS.spans;
   return {
     maxPages: () => {
-      const bytes = maxTransactionBytes ?? (hasSpans() ? Number.POSITIVE_INFINITY : MAX_UNSPILLED_BYTES);
+      const bytes =
+        maxTransactionBytes ?? (hasSpans() ? Number.POSITIVE_INFINITY : scaledToMemory(MAX_UNSPILLED_BYTES));
       return Math.max(1, Math.floor(bytes / PAGE_SIZE_BYTES));
     },
-    spillsTo: (pages) => (pages * PAGE_SIZE_BYTES >= transactionMemoryBytes && hasSpans() ? space : null),
+    spillsTo: (pages) => {
+      const bytes = pages * PAGE_SIZE_BYTES;
+      const isShort = bytes % CHECK_EVERY_BYTES === 0 && !hasMemoryFor(COMMIT_COPIES * bytes);
+      return (bytes >= transactionMemoryBytes || isShort) && hasSpans() ? space : null;
+    },
   };
 }

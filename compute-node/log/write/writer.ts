@@ -55,7 +55,7 @@ import { Sending } from './writer-sending.ts';
 import { type WriterEpoch, type EpochEnd, EpochLifecycle } from './writer-epoch.ts';
 import type { WriterEffect, WriterEvent, WriterLimits, WriterOptions } from './writer-types.ts';
 
-const DEFAULT_LIMITS: WriterLimits = {
+export const DEFAULT_WRITER_LIMITS: WriterLimits = {
   maxBoxcarsInFlight: 4,
   maxBoxcarBytes: MAX_BOXCAR_BYTES,
   maxHardeningBytes: 32 * MIB,
@@ -104,7 +104,7 @@ export class VolumeWriter {
     this.epoch = takenOver.epoch;
     const { clusterId, constants } = cluster();
     const writerEpoch = { clusterId, volume: this.volume, epoch: this.epoch, crc32 };
-    const limits = { ...DEFAULT_LIMITS, ...options.limits };
+    const limits = { ...DEFAULT_WRITER_LIMITS, ...options.limits };
     const emit = (effect: WriterEffect): void => {
       this.#effects.push(effect);
     };

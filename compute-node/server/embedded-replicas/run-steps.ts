@@ -6,7 +6,7 @@ import { reportError } from '../../session/errors.ts';
 import type { SessionStream } from '../../session/session-stream.ts';
 import { endsTransaction } from '../../engine/sql/transaction-statement.ts';
 import { failureOf, ResultCollector } from '../hrana/collect-result.ts';
-import type { ResponseAccount } from '../hrana/response-budget.ts';
+import type { BufferAccount } from '../hrana/buffer-budget.ts';
 import { noteIfBug, type ServerContext } from '../http/server-context.ts';
 import type { ReplicaConnection } from './client-connections.ts';
 import { type Executed, PROXY_ENCODING, withoutResults } from './results.ts';
@@ -30,7 +30,7 @@ export async function runSteps(
   context: ServerContext,
   { stream, isInTransaction: wasInTransaction }: ReplicaConnection,
   steps: readonly Step[],
-  account: ResponseAccount,
+  account: BufferAccount,
 ): Promise<StepsOutcome> {
   const stopper = new AbortController();
   const maxBytes = context.limits.maxResponseBytes;

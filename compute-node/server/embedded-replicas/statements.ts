@@ -19,7 +19,7 @@ import { outcomeUnknown } from '../../engine/outcome.ts';
 import { reportError, SessionError } from '../../session/errors.ts';
 import { LostTransaction } from '../../session/lost-transaction.ts';
 import { endsTransaction, transactionEffect } from '../../engine/sql/transaction-statement.ts';
-import type { ResponseAccount } from '../hrana/response-budget.ts';
+import type { BufferAccount } from '../hrana/buffer-budget.ts';
 import { releaseWhenTaken } from '../http/account.ts';
 import { noteIfBug } from '../http/server-context.ts';
 import { checkTransaction, mayWrite, mustEndTransaction } from './behind-proxy.ts';
@@ -136,7 +136,7 @@ async function execute(
   connections: ClientConnections,
   client: LocalClient,
   steps: readonly Step[],
-  account: ResponseAccount,
+  account: BufferAccount,
 ): Promise<Executed> {
   const { context, source, caller, name, response } = call;
   const connection = client.connection ?? connections.open(client.key, name, caller);

@@ -7,7 +7,16 @@ import { SessionError } from '../../session/errors.ts';
 import { type JsonObject, parseJsonBytes } from './json-read.ts';
 import { HttpError, MalformedError } from './protocol-error.ts';
 
+/** A request whose body counts against a memory budget. */
+export interface ChargedRequest {
+  /** Reports how large the buffered body has become. Without memory for it, returns false and counts nothing. */
+  reserve(bodyBytes: number): boolean;
+}
+
 type Decompress = (body: Buffer, options: { readonly maxOutputLength: number }) => Promise<Buffer>;
+
+const FIRST_GUESS_RATIO = 16;
+const NEXT_GUESS_RATIO = 4;
 
 const gunzipped: Decompress = promisify(gunzip);
 const inflated: Decompress = promisify(inflate);
@@ -30,7 +39,7 @@ export async function readJsonBody(
   return parseJsonBytes(await readBody(request, maxBytes), parse);
 }
 
-/** Throws BAD_REQUEST, UNSUPPORTED, or TOO_LARGE. The last does not wait for the rest of the body. */
+/** Throws BAD_REQUEST, UNSUPPORTED, TOO_LARGE or OVERLOADED. TOO_LARGE does not wait for the rest of the body. */
 export async function readBody(request: IncomingMessage, maxBytes: number): Promise<Buffer> {
   const encoding = request.headers['content-encoding']?.trim().toLowerCase() ?? 'identity';
   if (encoding === 'identity' || encoding === '') return receive(request, maxBytes);
@@ -44,11 +53,17 @@ export async function readBody(request: IncomingMessage, maxBytes: number): Prom
     );
   }
   const body = await receive(request, maxBytes);
-  try {
-    return await decompress(body, { maxOutputLength: maxBytes });
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE') throw tooLarge(maxBytes);
-    throw new MalformedError(`the request body is not valid ${encoding}: ${(error as Error).message}`);
+  // The size of the result is unknown, so memory is reserved for a guess, which grows until the result fits.
+  for (let guessBytes = FIRST_GUESS_RATIO * (body.length + 1); ; guessBytes *= NEXT_GUESS_RATIO) {
+    const maxOutputLength = Math.min(guessBytes, maxBytes);
+    if (!reserve(request, maxOutputLength)) throw noMemoryForRequest();
+    try {
+      return await decompress(body, { maxOutputLength });
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ERR_BUFFER_TOO_LARGE')
+        throw new MalformedError(`the request body is not valid ${encoding}: ${(error as Error).message}`);
+      if (maxOutputLength === maxBytes) throw tooLarge(maxBytes);
+    }
   }
 }
 
@@ -56,22 +71,42 @@ function receive(request: IncomingMessage, maxBytes: number): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];
     let bytes = 0;
+    /** Once this is false, the rest is read and dropped, because a client that is still sending would miss the response. */
+    let hasMemory = true;
     const refuse = (error: Error): void => {
       request.off('data', take);
+      chunks.length = 0;
       reject(error);
     };
     const take = (chunk: Buffer): void => {
       bytes += chunk.length;
+      hasMemory &&= reserve(request, bytes);
       if (bytes > maxBytes) refuse(tooLarge(maxBytes));
-      else chunks.push(chunk);
+      else if (hasMemory) chunks.push(chunk);
+      else chunks.length = 0;
     };
     if (Number(request.headers['content-length'] ?? 0) > maxBytes) return refuse(tooLarge(maxBytes));
     request.on('data', take);
-    request.on('end', () => resolve(chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks)));
+    request.on('end', () => {
+      if (hasMemory) resolve(chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks.splice(0)));
+      else refuse(noMemoryForRequest());
+    });
     const onBroken = (): void => refuse(new MalformedError('the request body ended early'));
     request.on('error', onBroken);
     request.on('aborted', onBroken);
   });
+}
+
+function reserve(request: IncomingMessage & Partial<ChargedRequest>, bodyBytes: number): boolean {
+  return request.reserve?.(bodyBytes) ?? true;
+}
+
+function noMemoryForRequest(): SessionError {
+  return new SessionError(
+    'OVERLOADED',
+    'this compute node has reached its memory limit for requests',
+    'retry the request, which has not run, or send fewer large requests at a time',
+  );
 }
 
 function tooLarge(maxBytes: number): SessionError {

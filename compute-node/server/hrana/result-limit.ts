@@ -2,10 +2,10 @@
 import type { StepEnd } from '../../engine/api.ts';
 import { outcomeUnknown } from '../../engine/outcome.ts';
 import { SessionError } from '../../session/errors.ts';
-import type { ResponseAccount } from './response-budget.ts';
+import type { BufferAccount } from './buffer-budget.ts';
 
 export interface CollectOptions {
-  readonly account: ResponseAccount;
+  readonly account: BufferAccount;
   readonly maxBytes: number;
   /** Stops the batch when its result is too large. */
   readonly stop: () => void;

@@ -8,7 +8,7 @@ import { failureOf, ResultCollector } from './collect-result.ts';
 import { type DecodeContext, decodeBatch, decodeSql, decodeStmt } from './decode-stmt.ts';
 import type { Reply, Part, ResultEncoding } from './encoding.ts';
 import type { JsonObject } from './json-read.ts';
-import type { ResponseAccount } from './response-budget.ts';
+import type { BufferAccount } from './buffer-budget.ts';
 import { requireVersion } from './version.ts';
 
 export type StreamRequest =
@@ -46,7 +46,7 @@ export function decodeStreamRequest(
 interface PerformContext<T extends Part> {
   readonly encoding: ResultEncoding<T>;
   readonly consistency: Consistency;
-  readonly account: ResponseAccount;
+  readonly account: BufferAccount;
   readonly maxResponseBytes: number;
   readonly beforeStart?: BatchRequest['beforeStart'];
 }

@@ -3,14 +3,14 @@
  * takes too long is disconnected.
  */
 import type { ServerResponse } from 'node:http';
-import type { ResponseAccount } from '../hrana/response-budget.ts';
+import type { BufferAccount } from '../hrana/buffer-budget.ts';
 import type { ServerContext } from './server-context.ts';
 
 /** Call before the response is written. */
 export function releaseWhenTaken(
   context: ServerContext,
   response: ServerResponse,
-  account: ResponseAccount,
+  account: BufferAccount,
 ): void {
   if (!account.isCharged) return;
   // The client disconnected while its request ran, so no further `close` event will come.

@@ -12,7 +12,7 @@ import type { Logger } from '../../../src/adapters/logger.ts';
 import type { Origins } from '../access/origins.ts';
 import type { ClusterMember } from '../peers/member.ts';
 import type { RequestProxy } from '../peers/proxy-request.ts';
-import type { ResponseBudget } from '../hrana/response-budget.ts';
+import type { BufferBudget } from '../hrana/buffer-budget.ts';
 import type { HasVolume } from './volume-target.ts';
 import type { Tls } from '../../../src/adapters/tls/tls.ts';
 
@@ -38,7 +38,9 @@ export interface ServerContext {
   readonly defaultConsistency: DefaultConsistencies;
   readonly allowsUnsafeReplicaTransactions: boolean;
   readonly limits: HranaLimits;
-  readonly budget: ResponseBudget;
+  /** The budget for buffered results, and the one for requests. */
+  readonly budget: BufferBudget;
+  readonly requestBudget: BufferBudget;
   readonly logger: Logger;
 }
 

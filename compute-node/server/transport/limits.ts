@@ -4,6 +4,8 @@ import { CLOSE_PROCESS_TIMEOUT_MS, MIB } from '../../../src/base/limits.ts';
 export interface HranaLimits {
   /** The size limit of one HTTP request body or WebSocket message. */
   readonly maxRequestBytes: number;
+  /** The limit on all large requests in the process that are arriving or running. */
+  readonly maxBufferedRequestBytes: number;
   /**
    * How long a request may take to arrive. A large upload is exempt, because it sets its own socket timeout.
    */
@@ -40,6 +42,7 @@ export interface HranaLimits {
 
 export const DEFAULT_HRANA_LIMITS: HranaLimits = {
   maxRequestBytes: 32 * MIB,
+  maxBufferedRequestBytes: 256 * MIB,
   receiveRequestMs: 5 * 60_000,
   maxResponseBytes: 64 * MIB,
   maxBufferedResponseBytes: 256 * MIB,

@@ -27,12 +27,13 @@ import { type DecodeContext, decodeBatch } from '../hrana/decode-stmt.ts';
 import type { Body, Part, PlainResponse, WsEncoding } from '../hrana/encoding.ts';
 import { asInt32, asObject, asText, asUint32, type JsonObject } from '../hrana/json-read.ts';
 import { MalformedError, ProtocolError } from '../hrana/protocol-error.ts';
-import type { ResponseAccount } from '../hrana/response-budget.ts';
+import type { BufferAccount } from '../hrana/buffer-budget.ts';
 import { noteIfBug, type ServerContext } from '../http/server-context.ts';
 import { decodeStreamRequest, type Performed, performStreamRequest } from '../hrana/stream-request.ts';
 import { type HranaVersion, requireVersion } from '../hrana/version.ts';
 import { WsCursor } from './cursor.ts';
 import { WsFlow } from './flow.ts';
+import { WsIntake } from './intake.ts';
 
 /** How long a new connection may take to say hello. */
 const HELLO_TIMEOUT_MS = 60_000;
@@ -40,6 +41,8 @@ const HELLO_TIMEOUT_MS = 60_000;
 const MAX_TIMER_MS = 24 * 3_600_000;
 /** A larger message is sent as several frames instead of being concatenated. */
 const MAX_FRAME_BYTES = 1024 * 1024;
+/** The close code of a server that is overloaded. */
+const TRY_AGAIN_LATER = 1013;
 /** Longest close reason the protocol allows, in bytes. */
 const MAX_CLOSE_REASON_BYTES = 123;
 
@@ -116,7 +119,13 @@ export class WsConnection<T extends Part> {
     this.#helloTimer = context.sessions.timers.after(HELLO_TIMEOUT_MS, () => {
       if (this.#status === 'new') this.#break(new ProtocolError('no hello message was received'));
     });
-    webSocket.on('message', (data, isBinary) => this.#onMessage(data as Buffer, isBinary));
+    const intake = new WsIntake(options.socket, context.requestBudget, () => this.#refuseMessage());
+    webSocket.on('message', (data, isBinary) => {
+      const memory = intake.take();
+      if (!this.#onMessage(data as Buffer, isBinary, memory)) memory.release();
+    });
+    for (const frame of ['ping', 'pong'])
+      webSocket.on(frame, (data: Buffer) => intake.skipControlFrame(data));
     webSocket.on('close', () => this.#onClose());
     // The library closes the socket itself on a bad frame, bad UTF-8 or excess size. 'close' follows.
     webSocket.on('error', (error) => context.logger.log('info', 'a WebSocket failed', { error }));
@@ -144,11 +153,20 @@ export class WsConnection<T extends Part> {
     handshake.cancel();
   }
 
-  #onMessage(data: Buffer, isBinary: boolean): void {
-    if (this.#status === 'broken' || this.#status === 'closed') return;
+  /** Closes the socket without reading the rest of the message, which the library would buffer. */
+  #refuseMessage(): void {
+    const message =
+      'this compute node has reached its memory limit for requests; send fewer large ones at a time';
+    this.#break(new ProtocolError(message, TRY_AGAIN_LATER));
+    this.#flow.discardInput();
+  }
+
+  /** Returns true if the message has begun a request, which then releases `memory`. */
+  #onMessage(data: Buffer, isBinary: boolean, memory: BufferAccount | null = null): boolean {
+    if (this.#status === 'broken' || this.#status === 'closed') return false;
     if (this.#held !== null) {
       this.#held.push({ data, isBinary });
-      return;
+      return false;
     }
     try {
       if (isBinary !== this.#encoding.isBinary) {
@@ -162,8 +180,8 @@ export class WsConnection<T extends Part> {
       const message = this.#read(data);
       switch (message.type) {
         case 'request':
-          this.#onRequest(message, data.length);
-          break;
+          this.#onRequest(message, data.length, memory);
+          return true;
         case 'hello':
           this.#onHello(message);
           break;
@@ -176,6 +194,7 @@ export class WsConnection<T extends Part> {
     } catch (error) {
       this.#break(error);
     }
+    return false;
   }
 
   #read(data: Buffer): JsonObject {
@@ -268,7 +287,7 @@ export class WsConnection<T extends Part> {
     });
   }
 
-  #onRequest(message: JsonObject, bytes: number): void {
+  #onRequest(message: JsonObject, bytes: number, memory: BufferAccount | null): void {
     if (this.#status !== 'greeted') throw new ProtocolError('a request was received before hello');
     const requestId = message.request_id;
     if (typeof requestId !== 'number' || (requestId | 0) !== requestId) {
@@ -281,11 +300,15 @@ export class WsConnection<T extends Part> {
         if (lsn > this.#seenLsn) this.#seenLsn = lsn;
         this.#send(this.#encoding.responseOk(requestId, answer, lsn), account);
         this.#flow.requestEnds(bytes);
+        memory?.release();
       })
-      .catch((error: unknown) => this.#failRequest(requestId, bytes, account, error));
+      .catch((error: unknown) => {
+        memory?.release();
+        this.#failRequest(requestId, bytes, account, error);
+      });
   }
 
-  #failRequest(requestId: number, bytes: number, account: ResponseAccount, error: unknown): void {
+  #failRequest(requestId: number, bytes: number, account: BufferAccount, error: unknown): void {
     try {
       account.release();
       if (error instanceof ProtocolError) throw error;
@@ -298,7 +321,7 @@ export class WsConnection<T extends Part> {
   }
 
   /** Decodes the request and queues it on its stream before the first await, which preserves the order. */
-  async #perform(body: unknown, account: ResponseAccount): Promise<Performed<T>> {
+  async #perform(body: unknown, account: BufferAccount): Promise<Performed<T>> {
     const request = asObject(body, 'request');
     const { type } = request;
     switch (type) {
@@ -446,7 +469,7 @@ export class WsConnection<T extends Part> {
 
   // The socket.
 
-  #send(message: Body, account?: ResponseAccount): void {
+  #send(message: Body, account?: BufferAccount): void {
     if (this.#webSocket.readyState !== WebSocket.OPEN) {
       account?.release();
       return;

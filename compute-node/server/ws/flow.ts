@@ -15,7 +15,7 @@ const REQUEST_OVERHEAD_BYTES = 1024;
 
 interface WsFlowOptions {
   readonly webSocket: WebSocket;
-  /** The socket under the WebSocket. Only its 'drain' event and its byte count are used. */
+  /** The socket under the WebSocket. */
   readonly socket: Socket;
   readonly limits: HranaLimits;
   readonly timers: IdleTimers;
@@ -104,6 +104,11 @@ export class WsFlow {
       this.#bytesReadAtPing = bytesRead;
       this.#webSocket.ping();
     }
+  }
+
+  /** Drops all further input, and ends the socket once the output, with its close frame, has been sent. */
+  discardInput(): void {
+    this.#options.socket.removeAllListeners('data').resume().end();
   }
 
   /** Releases all waiters when the connection has ended. */

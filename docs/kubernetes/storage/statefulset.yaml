@@ -29,6 +29,8 @@ spec:
             - { name: TIDEMARK_NODE_ID, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: TIDEMARK_LISTEN, value: "0.0.0.0:7100" }
             - { name: TIDEMARK_DATA_DIR, value: /data }
+            # The pod has no memory limit, so that the kernel can cache its files. The node plans with the request.
+            - { name: TIDEMARK_MEMORY_BYTES, valueFrom: { resourceFieldRef: { resource: requests.memory } } }
           resources: { requests: { cpu: 500m, memory: 1Gi } }
           ports: [{ containerPort: 7100 }]
           # The port opens at once. This probe succeeds when the node has read its store, which may take up to a day.

@@ -16,6 +16,11 @@ export interface CoreLimits {
    * before that (throttle.ts).
    */
   readonly maxUncoalescedBytes: number;
+  /**
+   * The most record bytes that all segments hold together. Beyond this, appends are refused to the segments that
+   * have a backlog. The node's memory plan sets it.
+   */
+  readonly nodeHeldBytes: number;
   /** The most inventory entries in one reply (proto/tidemark.proto), at about 30 bytes each. */
   readonly maxInventoryEntries: number;
 
@@ -100,6 +105,7 @@ export const DEFAULT_CORE_LIMITS: CoreLimits = {
   maxQueuedAtStart: 10_000,
   maxBeyondGapBytes: 32 * MIB,
   maxUncoalescedBytes: 256 * MIB,
+  nodeHeldBytes: Number.POSITIVE_INFINITY,
   maxInventoryEntries: 20_000,
   roundRecords: 8_192,
   roundBytes: 2 * MIB,

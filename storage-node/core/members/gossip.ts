@@ -17,6 +17,7 @@
  *    value created it (drops.ts). Once the volume's record is gone, this is the only way to inform a node
  *    that was down at the time or has since been restored from an old disk.
  */
+import { overfillsNode } from '../segment/node-backlog.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { unpackBoxcar } from '../../../src/log/codec.ts';
 import type { KvRange } from '../../../src/env/env.ts';
@@ -80,7 +81,8 @@ function* exchange(ctx: NodeContext, segment: Segment, peer: NodeId, wantsRecord
       adopt(ctx, segment, peer, reply.body);
       if (!segment.isInForce) break;
       if (wantsRecords) noteReach(ctx, segment, peer, request, reply.body);
-      const isBacklogged = segment.held.bytes > ctx.limits.maxUncoalescedBytes / 2;
+      const isBacklogged =
+        segment.held.bytes > ctx.limits.maxUncoalescedBytes / 2 || overfillsNode(ctx, segment);
       if (segment.scl === sclBefore || segment.scl >= reply.body.scl || !wantsRecords || isBacklogged) break;
     }
   } catch (error) {

@@ -14,6 +14,7 @@ import type { NodeContext, Request } from '../segment/context.ts';
 import type { DurableOp, NodeReply } from '../api/effects.ts';
 import { configOf, isInstalledAt } from '../segment/manifests.ts';
 import { whyDropped } from '../members/drops.ts';
+import { overfillsNode } from '../segment/node-backlog.ts';
 import { refusal, refuse, stale } from '../api/refusals.ts';
 import type { Segment } from '../segment/segment.ts';
 
@@ -125,7 +126,10 @@ function whyCannotAppend(ctx: NodeContext, segment: Segment, body: AppendRequest
  * Counts only the backlog that can drain without further appends. Records above the VDL do not count: a large
  * transaction's records stay until its last one arrives, so refusing that one would block forever.
  */
-function isFull({ limits }: NodeContext, { held, settledLsn }: Segment): boolean {
+function isFull(ctx: NodeContext, segment: Segment): boolean {
+  const { limits } = ctx;
+  const { held, settledLsn } = segment;
+  if (overfillsNode(ctx, segment)) return true;
   if (held.beyondBytes > limits.maxBeyondGapBytes) return true;
   return (
     held.bytes > limits.maxUncoalescedBytes && held.bytesThrough(settledLsn) > limits.maxUncoalescedBytes

@@ -15,9 +15,11 @@ import { byteCount } from '../../../cli/process/settings.ts';
 import type { CliContext } from '../../../cli/terminal/context.ts';
 import { MAX_STORAGE_NODES, MIN_STORAGE_NODES } from '../../../client/local-cluster/layout.ts';
 import { DEFAULT_HRANA_LIMITS as HTTP } from '../../../compute-node/server/transport/limits.ts';
-import { DEFAULT_MAX_OPEN_VOLUMES, engineLimits } from '../../../compute-node/server/start.ts';
+import { DEFAULT_MAX_OPEN_VOLUMES, planMemory } from '../../../compute-node/memory-plan.ts';
+import { engineLimits } from '../../../compute-node/server/node-limits.ts';
 import { DEFAULT_SESSION_LIMITS as SESSIONS } from '../../../compute-node/session/limits.ts';
 import {
+  AMPLE_MEMORY_BYTES,
   DEFAULT_COMMIT_TIMEOUT_MS,
   DEFAULT_PG_PAGES,
   MAX_WINDOW_MS,
@@ -69,7 +71,7 @@ function duration(ms: number): string {
   return `${ms} ms`;
 }
 
-const ENGINE = engineLimits({});
+const ENGINE = engineLimits({}, planMemory(AMPLE_MEMORY_BYTES));
 const LIMITS: Readonly<Record<string, string>> = {
   'SQL text of a statement': sizeText(ENGINE.maxSqlBytes),
   'size of a text value, blob or row': sizeText(ENGINE.maxRowBytes),
@@ -86,6 +88,7 @@ const LIMITS: Readonly<Record<string, string>> = {
   'wait for the writer lock (`--busy-timeout-ms`)': duration(ENGINE.busyTimeoutMs),
   'wait for a commit quorum (`--commit-timeout-ms`)': duration(DEFAULT_COMMIT_TIMEOUT_MS),
   'size of a request body or WebSocket message': sizeText(HTTP.maxRequestBytes),
+  'total size of large requests in progress per compute node': 'about 6% of the memory',
   'time to receive a request': duration(HTTP.receiveRequestMs),
   'size of a buffered result': sizeText(HTTP.maxResponseBytes),
   'total size of buffered results per compute node': sizeText(HTTP.maxBufferedResponseBytes),

@@ -2,6 +2,7 @@
  * Converts libSQL's vector indexes. libSQL keeps a graph in shadow tables and leaves the index's own b-tree
  * empty, so a search here would find nothing in it.
  */
+import { scaledToMemory } from '../../../../src/adapters/process-memory.ts';
 import { MIB, PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import { SqlFailure } from '../../api.ts';
 import { quoted } from '../../sql/names.ts';
@@ -18,7 +19,7 @@ const ENTRY_OVERHEAD_BYTES = 32;
 /** Rebuilds the indexes that libSQL wrote, and returns notes on those that had to be skipped. */
 export function rebuildVectorIndexes(db: PlainDatabase): readonly string[] {
   const notes: string[] = [];
-  let spareBytes = MAX_REBUILT_BYTES;
+  let spareBytes = scaledToMemory(MAX_REBUILT_BYTES);
   const indexes = db.query(
     "SELECT name, tbl_name, sql FROM sqlite_schema WHERE type = 'index' AND sql NOT NULL ORDER BY rowid",
   );

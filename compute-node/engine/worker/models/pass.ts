@@ -6,6 +6,7 @@
  * indexes and JSON functions therefore accept them, and one pass finds all inputs.
  */
 import { randomInt } from 'node:crypto';
+import { scaledToMemory } from '../../../../src/adapters/process-memory.ts';
 import { MIB, sizeText } from '../../../../src/base/limits.ts';
 import { type SqlError, SqlFailure } from '../../api.ts';
 import {
@@ -122,8 +123,8 @@ export class ModelPass {
     this.#inputBytes += Buffer.byteLength(text);
     this.#vectorBytes += (dimensions ?? 0) * FLOAT_BYTES;
     if (count > maxInputs) return tooMuch(`more than ${maxInputs} distinct inputs for the model '${name}'`);
-    if (Math.max(this.#inputBytes, this.#vectorBytes) <= MAX_MODEL_BYTES) return null;
-    return tooMuch(`more than ${sizeText(MAX_MODEL_BYTES)} of model inputs or vectors`);
+    if (Math.max(this.#inputBytes, this.#vectorBytes) <= scaledToMemory(MAX_MODEL_BYTES)) return null;
+    return tooMuch(`more than ${sizeText(scaledToMemory(MAX_MODEL_BYTES))} of model inputs or vectors`);
   }
 }
 

@@ -9,6 +9,7 @@
  * 3. A failure, a timeout or an exceeded limit is raised by the SQL function in one more pass. The statement
  *    then fails like any other, and the rest of the batch follows its conditions.
  */
+import { scaledToMemory } from '../../../../src/adapters/process-memory.ts';
 import { type SqlError, SqlFailure, type Step } from '../../api.ts';
 import type { ClientMemory } from '../../client-memory.ts';
 import {
@@ -176,7 +177,7 @@ export class ModelPasses<Wait, Wake> {
   }
 
   #begin(start: number, isTransaction: boolean, handle: SqlHandle, setup = this.#setupOf([], null)): void {
-    if (this.#cachedBytes > MAX_MODEL_BYTES) {
+    if (this.#cachedBytes > scaledToMemory(MAX_MODEL_BYTES)) {
       this.#results.clear();
       this.#cachedBytes = 0;
     }

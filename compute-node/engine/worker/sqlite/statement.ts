@@ -2,9 +2,9 @@
  * Wraps one prepared statement to bind arguments and read rows. The handle that prepared it steps it and
  * throws its errors as SqlFailure.
  */
-import { MIB, sizeText } from '../../../../src/base/limits.ts';
 import type { Column, SqlValue, Statement } from '../../api.ts';
 import { decodeExactText, encodeExactText, hasEscapedBytes } from '../../exact-text.ts';
+import { RowSize } from './row-size.ts';
 import { CODE_NO_MEMORY, failure, noMemory } from './sql-errors.ts';
 import type { StatementKind } from '../../sql/text.ts';
 import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
@@ -22,9 +22,6 @@ const STATUS_FULLSCAN_STEP = 1;
 const STATUS_SORT = 2;
 const ROW_COUNTERS = [STATUS_OTHER_STEP, STATUS_FULLSCAN_STEP, STATUS_SORT];
 const STATUS_REPREPARE = 5;
-/** A row is copied several times on its way to the client, outside the memory budget; this bounds the copies. */
-const ROWS_PER_BUDGET = 8;
-const ALWAYS_ALLOWED_ROW_BYTES = 64 * MIB;
 const MIN_INTEGER = -(2n ** 63n);
 const MAX_INTEGER = 2n ** 63n - 1n;
 
@@ -46,12 +43,12 @@ export class PreparedStatement {
   readonly #lib: SqliteLibrary;
   #columns: readonly Column[] | null = null;
   #columnsPreparedAt = 0;
-  /** The total size of the texts and blobs read so far from the current row. */
-  #rowBytes = 0;
+  readonly #rowSize: RowSize;
   #hasExactText = false;
 
   constructor(lib: SqliteLibrary, pointer: Pointer, kind: StatementKind) {
     this.#lib = lib;
+    this.#rowSize = new RowSize(lib);
     this.pointer = pointer;
     this.kind = kind;
     this.isReadonly = lib.c.sqlite3_stmt_readonly(pointer) !== 0;
@@ -118,7 +115,7 @@ export class PreparedStatement {
     const { c } = this.#lib;
     const count = c.sqlite3_column_count(this.pointer);
     const row: SqlValue[] = [];
-    this.#rowBytes = 0;
+    this.#rowSize.beginRow();
     for (let i = 0; i < count; i += 1) row.push(this.#value(i));
     return row;
   }
@@ -186,18 +183,6 @@ export class PreparedStatement {
     });
   }
 
-  #countBytes(length: number): void {
-    this.#rowBytes += length;
-    if (this.#rowBytes <= ALWAYS_ALLOWED_ROW_BYTES) return;
-    const budgetBytes = this.#lib.share?.limitBytes ?? Number.POSITIVE_INFINITY;
-    const limitBytes = Math.max(ALWAYS_ALLOWED_ROW_BYTES, Math.floor(budgetBytes / ROWS_PER_BUDGET));
-    if (this.#rowBytes <= limitBytes) return;
-    throw failure('SQLITE_TOOBIG', `a row of the result is larger than ${sizeText(limitBytes)}`, {
-      nextStep:
-        'Select fewer large values at a time, or raise --sql-memory-bytes: a row may use one eighth of it.',
-    });
-  }
-
   #value(index: number): SqlValue {
     const lib = this.#lib;
     const { c } = lib;
@@ -210,7 +195,7 @@ export class PreparedStatement {
         const at = c.sqlite3_column_text(this.pointer, index);
         const length = c.sqlite3_column_bytes(this.pointer, index);
         if (at === 0) throw noMemory(lib);
-        this.#countBytes(length);
+        this.#rowSize.add('text', at, length);
         const text = lib.text(at, length);
         return text.includes(REPLACEMENT) ? this.#checkedText(index, lib.bytes(at, length)) : text;
       }
@@ -219,7 +204,7 @@ export class PreparedStatement {
         // An empty blob also has a null pointer, but only a failed allocation changes the type to NULL.
         if (at === 0 && c.sqlite3_column_type(this.pointer, index) !== TYPE_BLOB) throw noMemory(lib);
         const length = c.sqlite3_column_bytes(this.pointer, index);
-        this.#countBytes(length);
+        this.#rowSize.add('blob', at, length);
         return new Uint8Array(lib.bytes(at, length));
       }
       default:

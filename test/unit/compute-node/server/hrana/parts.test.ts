@@ -6,7 +6,7 @@ import { JSON_ENCODING } from '../../../../../compute-node/server/hrana/json-enc
 import { LegacyCollector } from '../../../../../compute-node/server/hrana/legacy.ts';
 import { HttpStreams } from '../../../../../compute-node/server/http/streams.ts';
 import { loneMember } from '../../../../../compute-node/server/peers/member.ts';
-import { ResponseBudget } from '../../../../../compute-node/server/hrana/response-budget.ts';
+import { BufferBudget } from '../../../../../compute-node/server/hrana/buffer-budget.ts';
 import { parseRoute } from '../../../../../compute-node/server/http/routes.ts';
 import { STRONG } from '../../../../../compute-node/session/consistency.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../../../compute-node/session/limits.ts';
@@ -283,7 +283,7 @@ describe('ResultCollector', () => {
 
   it('stops a batch whose result is too large, once, and frees its memory', () => {
     let stops = 0;
-    const budget = new ResponseBudget(1 << 30);
+    const budget = new BufferBudget(1 << 30);
     const account = budget.account();
     const collector = new ResultCollector(JSON_ENCODING, { account, maxBytes: 1000, stop: () => stops++ });
     collector.onEvent({ kind: 'step-begin', step: 0, columns: [] });
@@ -294,7 +294,7 @@ describe('ResultCollector', () => {
   });
 
   it('does not hide that what was stopped may have committed', () => {
-    const account = new ResponseBudget(1 << 30).account();
+    const account = new BufferBudget(1 << 30).account();
     const collector = new ResultCollector(JSON_ENCODING, { account, maxBytes: 1000, stop: () => {} });
     collector.onEvent({ kind: 'step-begin', step: 0, columns: [] });
     collector.onEvent(rows(1600));
@@ -311,7 +311,7 @@ describe('ResultCollector', () => {
   });
 
   it('does not hide a commit behind a result that is too large for `POST /`', () => {
-    const account = new ResponseBudget(1 << 30).account();
+    const account = new BufferBudget(1 << 30).account();
     const collector = new LegacyCollector({ account, maxBytes: 1000, stop: () => {} });
     collector.onEvent({ kind: 'step-begin', step: 0, columns: [] });
     collector.onEvent(rows(1600));
@@ -322,7 +322,7 @@ describe('ResultCollector', () => {
   });
 
   it('shares one budget with every other response', () => {
-    const budget = new ResponseBudget(1_000_000);
+    const budget = new BufferBudget(1_000_000);
     const collect = () => {
       const account = budget.account();
       const collector = new ResultCollector(JSON_ENCODING, { account, maxBytes: 1 << 30, stop: () => {} });
@@ -339,7 +339,7 @@ describe('ResultCollector', () => {
   });
 
   it('is charged for every result of its response', () => {
-    const budget = new ResponseBudget(1_000_000);
+    const budget = new BufferBudget(1_000_000);
     const account = budget.account();
     const collect = () => {
       const collector = new ResultCollector(JSON_ENCODING, { account, maxBytes: 1 << 30, stop: () => {} });

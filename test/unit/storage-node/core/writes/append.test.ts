@@ -100,6 +100,23 @@ describe('append', () => {
     expect(cluster.ask(NODE, 'append', volume.append([volume.write(3, 4)])).refusal?.code).toBe('OVERLOADED');
   });
 
+  test('refuses a segment with a backlog while the node holds too much, but not a quiet one', () => {
+    const limits = { nodeHeldBytes: 20_000, roundBytes: 9_000, roundRecords: 1_000, roundAgeMs: 10_000 };
+    const { cluster, volume } = opened({ limits });
+    const other = new TestVolume('vol00001');
+    for (const node of cluster.nodeIds) cluster.ask(node, 'install', other.install());
+    const append = (to: TestVolume, vdl: number) =>
+      cluster.ask(NODE, 'append', to.append([to.write(1, 1, { image: true })], { vdl: vdl as Lsn })).refusal;
+    // The node cannot coalesce the records of an unfinished transaction.
+    for (let lsn = 1; lsn <= 6; lsn += 1) expect(append(volume, 0)).toBeNull();
+    expect(append(other, 0)).toBeNull();
+    other.write(1, 1);
+    // The records above this gap are a backlog.
+    const refusals = [1, 2, 3, 4].map(() => append(other, 0)?.code);
+    expect([refusals[0], refusals[3]]).toEqual([undefined, 'OVERLOADED']);
+    expect(append(volume, 0)).toBeNull();
+  });
+
   // A transaction is coalesced only once its last record has arrived. If that record were refused because of
   // the earlier ones, it would be refused forever.
   test('refuses appends on top of a durable log that is not yet coalesced, but never the rest of a large transaction', () => {

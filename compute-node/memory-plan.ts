@@ -1,0 +1,132 @@
+/**
+ * Divides a compute node's memory among its budgets. Each budget gets its share, up to the value that suits a large
+ * machine, and the page caches get the rest, up to a quarter. A setting replaces the budget that it names.
+ */
+import type { MemoryAllowance } from '../src/adapters/process-memory.ts';
+import { AMPLE_MEMORY_BYTES, GIB, MIB } from '../src/base/limits.ts';
+
+export interface MemorySettings {
+  /** Memory for pages, per open volume. The default is all of `cacheMemoryBytes`. */
+  readonly pageCacheBytes?: number;
+  /** Memory for pages, for all volumes together. */
+  readonly cacheMemoryBytes?: number;
+  /** Memory for SQLite, for all volumes together. */
+  readonly sqlMemoryBytes?: number;
+  readonly maxTransactionBytes?: number;
+  /** A transaction's changed pages move to a scratch file beyond this size. */
+  readonly transactionMemoryBytes?: number;
+  readonly maxOpenVolumes?: number;
+}
+
+export interface MemoryPlan extends Required<Omit<MemorySettings, 'maxTransactionBytes'>> {
+  readonly memoryBytes: number;
+  /** The limits on all request bodies in progress, and on all results that clients have not received yet. */
+  readonly requestsBytes: number;
+  readonly resultsBytes: number;
+  /** The memory that the node needs when its budgets are spent. Only settings take it beyond `memoryBytes`. */
+  readonly plannedBytes: number;
+  readonly allowance: MemoryAllowance;
+}
+
+/** The smallest memory in which a compute node works. With less, it plans for this much. */
+export const MIN_COMPUTE_MEMORY_BYTES = 384 * MIB;
+export const DEFAULT_MAX_OPEN_VOLUMES = 64;
+
+/** Node.js, the main thread's heap and the network buffers. */
+const BASE_BYTES = 96 * MIB;
+/** A thread that has loaded SQLite and runs small statements. */
+const THREAD_BYTES = 20 * MIB;
+/** The threads' share of the memory beyond `BASE_BYTES`. */
+const THREADS_SHARE = 0.4;
+/** The shares of what the threads leave. The page caches get at least the last fifth. */
+const SHARES = { sql: 1 / 3, requests: 1 / 5, results: 2 / 15, commits: 2 / 15 };
+/** The caches keep this share even if settings have taken everything else. */
+const LEAST_CACHE_SHARE = 1 / 10;
+/** A request is in memory as it arrived and as it was parsed. */
+const REQUEST_COPIES = 2;
+/** The plan allows for four large commits at once, each in its transaction and in its writer's queues. */
+const COMMIT_COPIES = 8;
+/** A merge opens two volumes and three points in time, and must not close `main` for that. */
+const MIN_OPEN_VOLUMES = 6;
+/** A spare thread, and one for long reads or a change stream. */
+const MIN_OTHER_THREADS = 2;
+/** The spares, the readers and the decoders of change streams that a large node usually stays within. */
+const USUAL_OTHER_THREADS = 32;
+/** From this size on, the limits on one request, row, result or merge have their full values. */
+const FULL_SCALE_BYTES = 2 * GIB;
+/** The part of the memory that large allocations may fill. The rest absorbs small ones and garbage. */
+const CEILING_SHARE = 7 / 8;
+
+/** `memoryBytes` is the memory that the node may use. */
+export function planMemory(memoryBytes: number, settings: MemorySettings = {}): MemoryPlan {
+  const totalBytes = Math.max(memoryBytes, MIN_COMPUTE_MEMORY_BYTES);
+  const sharedBytes = totalBytes - BASE_BYTES;
+
+  const threads = Math.floor((sharedBytes * THREADS_SHARE) / THREAD_BYTES);
+  const volumes = Math.max(MIN_OPEN_VOLUMES, Math.min(DEFAULT_MAX_OPEN_VOLUMES, Math.floor(threads * 0.75)));
+  const otherThreads = Math.max(MIN_OTHER_THREADS, threads - volumes);
+  const restBytes = sharedBytes - (volumes + otherThreads) * THREAD_BYTES;
+  const share = (fraction: number): number => wholeMib(restBytes * fraction);
+
+  const fullSqlBytes = 512 * MIB + 2 * (settings.maxTransactionBytes ?? 256 * MIB);
+  const {
+    maxOpenVolumes = volumes,
+    sqlMemoryBytes = Math.min(fullSqlBytes, share(SHARES.sql)),
+    transactionMemoryBytes = Math.min(32 * MIB, share(SHARES.commits / COMMIT_COPIES)),
+  } = settings;
+  const requestsBytes = share(SHARES.requests / REQUEST_COPIES);
+  const resultsBytes = Math.min(256 * MIB, share(SHARES.results));
+
+  const withoutCacheBytes =
+    BASE_BYTES +
+    (maxOpenVolumes + Math.min(otherThreads, USUAL_OTHER_THREADS)) * THREAD_BYTES +
+    sqlMemoryBytes +
+    REQUEST_COPIES * requestsBytes +
+    resultsBytes +
+    COMMIT_COPIES * transactionMemoryBytes;
+  const isAmple = totalBytes >= AMPLE_MEMORY_BYTES;
+  const leftBytes = Math.max(wholeMib(totalBytes - withoutCacheBytes), share(LEAST_CACHE_SHARE));
+  const quarterBytes = Math.floor(totalBytes / 4);
+  const {
+    cacheMemoryBytes = Math.max(
+      isAmple ? quarterBytes : Math.min(quarterBytes, leftBytes),
+      settings.pageCacheBytes ?? 0,
+    ),
+    pageCacheBytes = cacheMemoryBytes,
+  } = settings;
+  const plannedBytes = withoutCacheBytes + cacheMemoryBytes;
+
+  return {
+    memoryBytes,
+    pageCacheBytes,
+    cacheMemoryBytes,
+    sqlMemoryBytes,
+    transactionMemoryBytes,
+    maxOpenVolumes,
+    requestsBytes,
+    resultsBytes,
+    plannedBytes,
+    allowance: {
+      ceilingBytes: CEILING_SHARE * Math.max(totalBytes, plannedBytes),
+      scale: Math.min(1, sharedBytes / (FULL_SCALE_BYTES - BASE_BYTES)),
+      maxThreads: isAmple ? Number.POSITIVE_INFINITY : maxOpenVolumes + otherThreads,
+    },
+  };
+}
+
+/** Returns a warning if the node may be killed for lack of memory, or null. */
+export function memoryWarning({ memoryBytes, plannedBytes }: MemoryPlan): string | null {
+  const has = `this compute node has ${inMib(memoryBytes)} of memory`;
+  if (memoryBytes < MIN_COMPUTE_MEMORY_BYTES)
+    return `${has}, and may be killed under load: give it at least ${inMib(MIN_COMPUTE_MEMORY_BYTES)}`;
+  if (plannedBytes <= memoryBytes) return null;
+  return `${has}, but its settings let it use ${inMib(plannedBytes)}: lower them, or give it more memory`;
+}
+
+function wholeMib(bytes: number): number {
+  return Math.floor(bytes / MIB) * MIB;
+}
+
+function inMib(bytes: number): string {
+  return `${Math.ceil(bytes / MIB)} MiB`;
+}

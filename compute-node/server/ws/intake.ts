@@ -1,0 +1,44 @@
+/**
+ * Counts a WebSocket's messages against the budget for requests. The library buffers a message until it is complete,
+ * so the bytes are counted as they arrive on the socket.
+ */
+import type { Socket } from 'node:net';
+import type { BufferAccount, BufferBudget } from '../hrana/buffer-budget.ts';
+
+/** The header and the mask of a client's control frame. */
+const CONTROL_HEADER_BYTES = 6;
+
+export class WsIntake {
+  readonly #budget: BufferBudget;
+  #account: BufferAccount;
+  #arrivedBytes = 0;
+
+  /** `onExhausted` is called when the node has no memory for the message that is arriving. */
+  constructor(socket: Socket, budget: BufferBudget, onExhausted: () => void) {
+    this.#budget = budget;
+    this.#account = budget.account();
+    const count = (chunk: Buffer): void => {
+      this.#arrivedBytes += chunk.length;
+      if (this.#account.grow(this.#arrivedBytes)) return;
+      socket.off('data', count);
+      this.#account.release();
+      onExhausted();
+    };
+    // This listener must run before the library's, which may complete the message.
+    socket.prependListener('data', count);
+    socket.once('close', () => this.#account.release());
+  }
+
+  /** Keeps the pings and pongs of an idle connection from adding up to a large message. */
+  skipControlFrame(payload: Buffer): void {
+    this.#arrivedBytes -= CONTROL_HEADER_BYTES + payload.length;
+  }
+
+  /** Call it for each complete message. Returns its account, which the caller releases. */
+  take(): BufferAccount {
+    const account = this.#account;
+    this.#account = this.#budget.account();
+    this.#arrivedBytes = 0;
+    return account;
+  }
+}

@@ -1,0 +1,76 @@
+/**
+ * The memory that a node's plan allows this process, for the code that holds large data outside the budgets. Threads
+ * that start later inherit it. Until a node sets it, nothing is reduced or refused.
+ *
+ * Budgets cannot count garbage or what the allocator keeps, so large allocations also check the resident size.
+ */
+import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads';
+import { KIB, MIB } from '../base/limits.ts';
+import { collectGarbage } from './garbage.ts';
+
+export interface MemoryAllowance {
+  /** Large allocations are refused if they would take the resident size of the process beyond this. */
+  readonly ceilingBytes: number;
+  /** The factor for the limits on what one operation holds in memory. It is 1 unless memory is small. */
+  readonly scale: number;
+  /** Threads that the node can do without are not started beyond this number. */
+  readonly maxThreads: number;
+}
+
+const KEY = 'tidemark-memory-allowance';
+const UNLIMITED: MemoryAllowance = {
+  ceilingBytes: Number.POSITIVE_INFINITY,
+  scale: 1,
+  maxThreads: Number.POSITIVE_INFINITY,
+};
+/** Smaller allocations are always granted, so that ordinary statements keep working and pay for no check. */
+const CHECKED_FROM_BYTES = 256 * KIB;
+/**
+ * Moderate allocations may pass the ceiling by this part of it. The allocator keeps memory that large ones have
+ * freed, which would otherwise have the moderate ones refused long afterwards.
+ */
+const MARGIN = 1 / 14;
+/** Memory is short if less than this is left below the ceiling, and less than half of it. */
+const SHORT_BYTES = 256 * MIB;
+const COLLECTION_INTERVAL_MS = 1_000;
+/** The data may still be in use at the first collection after its allocation. */
+const COLLECTIONS = 3;
+
+let allowance = (getEnvironmentData(KEY) as MemoryAllowance | undefined) ?? UNLIMITED;
+let collectionsLeft = 0;
+
+export function setMemoryAllowance(next: MemoryAllowance): void {
+  allowance = next;
+  setEnvironmentData(KEY, next);
+}
+
+export function memoryAllowance(): MemoryAllowance {
+  return allowance;
+}
+
+/** Reduces a limit that suits a large machine to the memory of this process. The result is in whole MiB. */
+export function scaledToMemory(bytes: number, scale: number = allowance.scale): number {
+  return Math.min(bytes, Math.ceil((bytes * scale) / MIB) * MIB);
+}
+
+/** Returns true if the process can take `bytes` more and stay below its ceiling. */
+export function hasMemoryFor(bytes: number): boolean {
+  const { ceilingBytes } = allowance;
+  if (bytes < CHECKED_FROM_BYTES || ceilingBytes === Number.POSITIVE_INFINITY) return true;
+  if (collectionsLeft === 0) setTimeout(collectIfShort, COLLECTION_INTERVAL_MS).unref();
+  collectionsLeft = COLLECTIONS;
+  const marginBytes = MARGIN * ceilingBytes;
+  return process.memoryUsage.rss() + bytes <= ceilingBytes + (bytes <= marginBytes / 4 ? marginBytes : 0);
+}
+
+/**
+ * Frees this thread's garbage after its large allocations, if memory is short. V8 would not, because it sees only
+ * the thread's own heap, and the other threads would be refused for as long as this one is idle.
+ */
+async function collectIfShort(): Promise<void> {
+  const { ceilingBytes } = allowance;
+  const freeBytes = ceilingBytes - process.memoryUsage.rss();
+  if (freeBytes < Math.min(SHORT_BYTES, ceilingBytes / 2)) await collectGarbage();
+  collectionsLeft -= 1;
+  if (collectionsLeft > 0) setTimeout(collectIfShort, COLLECTION_INTERVAL_MS).unref();
+}
