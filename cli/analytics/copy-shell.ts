@@ -1,5 +1,6 @@
 /** Adapts the SQL shell to a copy: it keeps the commands that do not depend on SQLite or on the cluster. */
 import type { SqlClient } from '../../compute-node/dump/sql-client.ts';
+import { foldName } from '../../compute-node/engine/sql/names.ts';
 import { commandsText, DOT_COMMANDS, inColumns, like } from '../shell/dot-commands.ts';
 import type { Dialect, DotCommand, ShellState } from '../shell/state.ts';
 import { printable } from '../terminal/width.ts';
@@ -60,10 +61,7 @@ export function copyDialect(connect: () => Promise<CopyClient>): Dialect {
     names: (client) => ({
       tables: tablesOf(client).map(({ name }) => name),
       columns: new Map(
-        tablesOf(client).map(({ name, columns }) => [
-          name.toLowerCase(),
-          columns.map((column) => column.name),
-        ]),
+        tablesOf(client).map(({ name, columns }) => [foldName(name), columns.map((column) => column.name)]),
       ),
     }),
   };

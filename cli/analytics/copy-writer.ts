@@ -8,7 +8,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { parseCursor } from '../../compute-node/changes/format/cursor.ts';
 import type { ChangeEvent, SchemaEvent } from '../../compute-node/changes/format/events.ts';
-import { quoted } from '../../compute-node/engine/sql/names.ts';
+import { foldName, quoted } from '../../compute-node/engine/sql/names.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { MIB } from '../../src/base/limits.ts';
 import { isWide, kindsText, typeSql } from './column-types.ts';
@@ -178,7 +178,7 @@ export class CopyWriter {
   }
 
   #requireSelection(): void {
-    const names = this.layouts.map(({ name }) => name.toLowerCase());
+    const names = this.layouts.map(({ name }) => foldName(name));
     const missing = this.#selection.find((name) => !names.includes(name));
     if (missing === undefined) return;
     throw new TidemarkError('BAD_REQUEST', `the volume has no table ${quoted(missing)} that stores rows`, {

@@ -291,6 +291,14 @@ it('loads again when the copy cannot be continued, and says why', async () => {
   await expectLoad('older than the history window', 4, 'two', '--table', 't');
 });
 
+it('folds the case of a selected table as SQLite does', async () => {
+  await createVolume('accents', 1);
+  await sql('accents', 'create table Über (a)', 'create table über (a)');
+  const path = copyOf('accents');
+  expect(await analyze('accents', '--copy', path, '--table', 'ÜBER')).toMatchObject({ code: 0 });
+  expect(Object.keys((await inspect(path)).contents)).toEqual(['Über']);
+});
+
 it('does not wait for the LSN of a volume that was replaced while the file was busy', async () => {
   await createVolume('replaced', 1);
   const path = copyOf('replaced');
