@@ -8,9 +8,6 @@ import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { FailureReasons } from './failure-reasons.ts';
 import { authorize, needsAuthorization, PRAGMA, READ, STATEMENTS_TABLE } from './policy.ts';
 
-const INSERT = 18;
-const TEMP_SCHEMA_TABLE = 'sqlite_temp_master';
-
 export class Authorizer {
   readonly #lib: SqliteLibrary;
   readonly #role: SqlRole;
@@ -24,8 +21,6 @@ export class Authorizer {
   queriesPragma = false;
   /** True if the statement being prepared or run reads `STATEMENTS_TABLE`. */
   showsStatements = false;
-  /** True once a statement that creates a temporary table, index, view or trigger has been prepared. */
-  createsTempObject = false;
   /** The argument of the latest `PRAGMA auto_vacuum` that a client has set, or null. */
   requestedAutoVacuum: string | null = null;
 
@@ -38,7 +33,6 @@ export class Authorizer {
   /** Checks one action of the statement being prepared. A non-zero result makes the prepare fail. */
   check(action: number, first: Pointer, second: Pointer, isStepping: boolean): number {
     if (action === READ) return this.#checkRead(first, isStepping);
-    if (action === INSERT) this.createsTempObject ||= this.#lib.isText(first, TEMP_SCHEMA_TABLE);
     if (this.isBypassed || !needsAuthorization(action, this.#role)) return 0;
     this.queriesPragma ||= action === PRAGMA;
     const [name, argument] = [this.#lib.string(first), this.#lib.string(second)];

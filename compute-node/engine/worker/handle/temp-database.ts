@@ -20,17 +20,21 @@ export class TempDatabase {
     this.#authorizer = authorizer;
   }
 
-  /** Call it before a schema statement runs. SQLite accepts the setting only until the first table exists. */
+  /**
+   * Call it before any schema statement runs. SQLite accepts the setting only until the temporary database has a page,
+   * and once that database is open, even BEGIN IMMEDIATE gives it one. EXPLAIN makes the setting without writing.
+   */
   beforeSchemaChange(): void {
-    if (!this.#authorizer.createsTempObject) return;
+    if (this.#hasSetAutoVacuum) return;
+    // The first PRAGMA opens the database, which EXPLAIN does not do.
+    const sql = 'PRAGMA temp.auto_vacuum; EXPLAIN PRAGMA temp.auto_vacuum = FULL';
+    this.#authorizer.bypass(() => this.#connection.execute(sql));
     this.#hasSetAutoVacuum = true;
-    this.#authorizer.bypass(() => this.#connection.execute('PRAGMA temp.auto_vacuum = FULL'));
-    this.#authorizer.createsTempObject = false;
   }
 
   /**
    * SQLite applies a connection's latest `auto_vacuum` at its next VACUUM, whichever database the PRAGMA named. This
-   * puts back the client's own choice, or else the volume's present mode. EXPLAIN does that without writing.
+   * puts back the client's own choice, or else the volume's present mode.
    */
   beforeVacuum(): void {
     if (!this.#hasSetAutoVacuum) return;

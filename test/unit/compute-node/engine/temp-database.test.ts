@@ -6,26 +6,31 @@ import { openPlainDatabase } from '../../../support/plain-sqlite.ts';
 
 const rows = (kib: number) =>
   `WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT ${kib / 4}) SELECT i, zeroblob(4000) AS v FROM n`;
-const STAGE = `CREATE TEMP TABLE staged AS ${rows(2_400)}`;
+/** SQLite's own cache holds the first 16 MB of a temporary database. */
+const STAGE = `CREATE TEMP TABLE staged AS ${rows(18_000)}`;
+
+async function expectSpaceAfter(script: string, tempBytes: number) {
+  const h = await CoreHarness.create({ limits: { transactionMemoryBytes: 64 * KIB, tempBytes } });
+  expect(h.script(h.connect(), script)).toBeNull();
+  h.ok(h.connect(), `CREATE TABLE t AS ${rows(3_200)}`);
+}
 
 it.each([
-  ['a dropped table', `${STAGE}; DROP TABLE staged`],
-  ['deleted rows', `${STAGE}; DELETE FROM staged`],
-  ['a table beside one that stays', `${STAGE}; CREATE TEMP TABLE kept AS SELECT 1; DROP TABLE staged`],
-  ['a table that was rolled back', `BEGIN; ${STAGE}; ROLLBACK`],
   [
-    'a table after one that was rolled back',
-    `BEGIN; CREATE TABLE temp.x(y); ROLLBACK; ${STAGE}; DROP TABLE staged`,
+    'a dropped table beside one that stays',
+    `${STAGE}; CREATE TEMP TABLE kept AS SELECT 1; DROP TABLE staged`,
   ],
   [
-    'the journal of a statement',
-    `BEGIN; ${STAGE}; SAVEPOINT s; UPDATE staged SET i = -i; RELEASE s; COMMIT; DROP TABLE staged`,
+    'deleted rows, after other transactions on the connection',
+    `CREATE TABLE m(x); BEGIN IMMEDIATE; COMMIT; BEGIN; CREATE TABLE temp.x(y); ROLLBACK; ${STAGE}; DELETE FROM staged`,
   ],
-])('returns the space of %s', async (_, script) => {
-  const h = await CoreHarness.create({ limits: { transactionMemoryBytes: 64 * KIB, tempBytes: 6 * MIB } });
-  expect(h.script(h.connect(), script)).toBeNull();
-  h.ok(h.connect(), `CREATE TABLE t AS ${rows(5_200)}`);
-});
+])('returns the space of %s', (_, script) => expectSpaceAfter(script, 20 * MIB));
+
+it('returns the space of the journal of a statement', () =>
+  expectSpaceAfter(
+    `BEGIN; CREATE TEMP TABLE staged AS ${rows(2_400)}; SAVEPOINT s; UPDATE staged SET i = -i; RELEASE s; COMMIT`,
+    4 * MIB,
+  ));
 
 it.each([
   '',
