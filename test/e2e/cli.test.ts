@@ -3,10 +3,18 @@
  * `up` to Ctrl-C, and data across restarts.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { freePort } from '../support/free-port.ts';
 import { hasStockSqlite, stockQuery } from '../support/stock-sqlite.ts';
 import { until } from '../support/until.ts';
@@ -171,14 +179,20 @@ describe('a script through up --sql', () => {
   it(
     'prints results alone on stdout, and leaves nothing behind',
     async () => {
-      const before = readdirSync(tmpdir()).filter((name) => /^tidemark-\w{6}$/.test(name)).length;
+      const TMPDIR = mkdtempSync(join(tmpdir(), 'tidemark-ephemeral-'));
+      onTestFinished(() => rmSync(TMPDIR, { recursive: true }));
+      // A cluster that was killed has left this folder.
+      mkdirSync(join(TMPDIR, 'tidemark-killed'));
+      writeFileSync(join(TMPDIR, 'tidemark-killed', '.tidemark-temporary'), '');
       const script =
         "create table t(a); insert into t values (1),('x'); select * from t order by rowid;\n.tables\n";
-      const { code, out, err } = await run(['up', '--ephemeral', '--port', '0', '--sql', '--csv'], script);
+      const { code, out, err } = await run(['up', '--ephemeral', '--port', '0', '--sql', '--csv'], script, {
+        TMPDIR,
+      });
       expect({ code, out }).toEqual({ code: 0, out: 'a\n1\nx\nt\n' });
       expect(err).toContain('Ready in');
       expect(err).toContain('Stopped.');
-      expect(readdirSync(tmpdir()).filter((name) => /^tidemark-\w{6}$/.test(name)).length).toBe(before);
+      expect(readdirSync(TMPDIR)).toEqual([]);
     },
     SLOW_MS,
   );

@@ -7,6 +7,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { sqlSettingsOf, type SqlSettings } from '../../src/register/settings.ts';
 import type { RetentionValue } from '../../src/register/values.ts';
 import { type RegionName, TwoRegions } from '../support/two-regions.ts';
+import { until } from '../support/until.ts';
 
 const HOUR_MS = 3_600_000;
 
@@ -148,7 +149,13 @@ async function deploy(name: string): Promise<void> {
   for (const step of ['', '/follow', '/verify']) await admin('us', 'POST', `deployments/${name}${step}`, {});
 }
 
-const replicate = (name: string) => admin('us', 'POST', `global/${name}`, { to: 'eu' });
+async function replicate(name: string): Promise<void> {
+  // On a busy machine, the request ends before the copy has caught up, and says so.
+  await admin('us', 'POST', `global/${name}`, { to: 'eu' }).catch((error: Error) =>
+    expect(error.message).toMatch(/has not caught up yet/),
+  );
+  await until(async () => (await admin('eu', 'GET', `global/${name}`)).state === 'replicating');
+}
 
 async function switchOver(name: string, from: RegionName, to: RegionName): Promise<void> {
   await admin(from, 'POST', `global/${name}/switchover`, { to });

@@ -194,3 +194,16 @@ it('refuses a backtrack with --max-lag unless the copy is known to have its targ
   cut(us);
   await expect(check(later)).rejects.toThrow(/has not confirmed/);
 });
+
+it.each(['us', 'eu'] as const)(
+  'gives the secondary region the latest settings when %s detaches',
+  async (at) => {
+    const regions = await twoRegions();
+    const { us, eu, add } = regions;
+    await add();
+    await us.directory.settings.change((await us.open()).log.volume, { concurrentTransactions: true });
+    await regions[at].global.detach('main', false);
+    const settings = await eu.directory.settings.read((await eu.open()).log.volume);
+    expect(settings.concurrentTransactions).toBe(true);
+  },
+);
