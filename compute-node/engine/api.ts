@@ -403,3 +403,11 @@ export interface ThreadUse {
   /** The time spent waiting for the volume to accept writes again. */
   readonly unwritableMs: number;
 }
+
+export const NO_USE: ThreadUse = { pagesRead: 0, pagesFetched: 0, storageMs: 0, lockMs: 0, unwritableMs: 0 };
+
+/** What the attempts at a statement have taken so far, if a miss has made it run again. */
+export interface Attempts {
+  readonly durationMs: number;
+  readonly use?: ThreadUse;
+}

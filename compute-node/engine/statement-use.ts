@@ -3,7 +3,7 @@
  * and for its client are attributed to its last statement, which is usually the one that commits. Its
  * wait for models is shared among the statements that call one.
  */
-import type { Column, SqlError, BatchEvent, ThreadUse } from './api.ts';
+import { type BatchEvent, type Column, NO_USE, type SqlError, type ThreadUse } from './api.ts';
 import { mentionsModel } from './model-calls.ts';
 import type { BatchDone, BatchSource } from './worker-messages.ts';
 
@@ -57,7 +57,6 @@ interface Step {
 }
 
 const NO_COLUMNS: readonly Column[] = [];
-const NO_USE: ThreadUse = { pagesRead: 0, pagesFetched: 0, storageMs: 0, lockMs: 0, unwritableMs: 0 };
 
 /** Collects the metrics of one batch. */
 export class BatchUse {

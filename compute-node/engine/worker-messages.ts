@@ -11,6 +11,7 @@ import type { Lsn } from '../../src/log/lsn.ts';
 import type { SqlSettings } from '../../src/register/settings.ts';
 import type { WriteObstacle } from '../log/write-obstacle.ts';
 import type {
+  Attempts,
   ChangesetOutcome,
   ChangesetPart,
   ConflictPolicy,
@@ -148,6 +149,8 @@ export interface OffloadedRead {
   readonly timeLeftMs: number | null;
   /** True if the read is known to be long; false if it moved only because the writer thread was busy. */
   readonly isLong: boolean;
+  /** Present if misses have made the statement run again in the writer thread. */
+  readonly earlier?: Attempts;
   /** Present if the statement may call a model. */
   readonly pass?: PassSetup;
 }

@@ -26,7 +26,7 @@ import {
 } from '../api.ts';
 import type { ModelResponse } from '../model-calls.ts';
 import type { OffloadedRead, BatchSource, ReadOutcome } from '../worker-messages.ts';
-import { type BatchStrategy, PLAIN_STRATEGY } from './batch-strategy.ts';
+import { type BatchStrategy, PlainStrategy } from './batch-strategy.ts';
 import { holds, type StepOutcome } from './conditions.ts';
 import type { Connection, ReadSource } from './connection.ts';
 import { beginsForLibrary, endsLater, isLoneBegin } from './library-transactions.ts';
@@ -36,13 +36,14 @@ import {
   loseTransaction,
   transactionLossOf,
 } from './lost-transactions.ts';
+import { MissReruns, type RerunEnvironment } from './miss-reruns.ts';
 import { modelPassesOf } from './model-host.ts';
 import { ModelFunctions } from './models/functions.ts';
 import { type OffloadEnvironment, type Offloading, offload } from './offloading.ts';
 import { Output } from './output.ts';
 import { ReadClock } from './read-clock.ts';
 import type { Wait, Wake, Work } from './scheduler.ts';
-import { asSqlFailure, failure, TIME_SLICE_EXCEEDED } from './sqlite/sql-errors.ts';
+import { asSqlFailure, failure, PAGE_WANTED, TIME_SLICE_EXCEEDED } from './sqlite/sql-errors.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
 import { defersForeignKeys, withLoadOrderAdvice } from '../sql/load-order.ts';
 import { isTransactionKeyword, kindOf, looksLikeRead } from '../sql/text.ts';
@@ -51,7 +52,11 @@ import { StatementExecution } from './statement-execution.ts';
 import { TimeSlice, type TimeSliceEnvironment } from './time-slice.ts';
 import type { WriteEnvironment } from './write-permission.ts';
 
-export interface BatchEnvironment extends TimeSliceEnvironment, WriteEnvironment, OffloadEnvironment {
+export interface BatchEnvironment
+  extends TimeSliceEnvironment,
+    WriteEnvironment,
+    OffloadEnvironment,
+    RerunEnvironment {
   readonly limits: EngineLimits;
   countStatement(): void;
   /** The state for offloading long reads, or null if there are no reader threads to offload to. */
@@ -78,8 +83,13 @@ export class BatchExecution {
     this.output = new Output(env.post, connection.id, run);
     this.#timeSlice = new TimeSlice(env, connection);
     const isEnded = (step: number): boolean => source.kind === 'steps' && endsLater(source.steps, step);
-    this.#statements = new StatementExecution(env, connection, this.#timeSlice, this.output, isEnded);
-    this.#strategy = modelPassesOf(env, connection, this, source, this.#timeSlice) ?? PLAIN_STRATEGY;
+    this.#strategy =
+      modelPassesOf(env, connection, this, source, this.#timeSlice) ??
+      (source.kind === 'steps' && !connection.options.isProbe
+        ? new MissReruns(env, connection, source.steps, this.output, this.#timeSlice)
+        : new PlainStrategy());
+    const batch = { timeSlice: this.#timeSlice, output: this.output, strategy: this.#strategy };
+    this.#statements = new StatementExecution(env, connection, batch, isEnded);
   }
 
   *work(): Work {
@@ -167,7 +177,9 @@ export class BatchExecution {
           if (beginsForLibrary(steps, i)) connection.openedBy = 'library';
           else if (isLoneBegin(steps)) connection.openedBy = 'lone-begin';
         }
-      } catch (thrown) {
+      } catch (caught) {
+        const thrown = caught === PAGE_WANTED ? this.#strategy.undoStep?.(this.#statements.attempts) : caught;
+        if (thrown === null) continue;
         this.#serializeError(i, thrown);
         outcomes.push('error');
         if (this.#statements.meter === null) this.#statements.noteSchemaSeen();
@@ -193,12 +205,8 @@ export class BatchExecution {
 
   #serializeError(step: number, thrown: unknown): void {
     const { error } = asSqlFailure(thrown);
-    this.output.event({
-      kind: 'step-error',
-      step,
-      error,
-      ...(this.#statements.meter === null ? null : { use: this.#statements.meter.use }),
-    });
+    const use = this.#statements.meter?.use ?? this.#statements.earlier?.use;
+    this.output.event({ kind: 'step-error', step, error, ...(use === undefined ? null : { use }) });
   }
 
   /** Posts a full piece between steps. If the batch must stop, the next step reports that. */
@@ -214,6 +222,7 @@ export class BatchExecution {
   *#step(index: number, statement: Statement): Generator<Wait, boolean, Wake> {
     const { sql } = statement;
     this.#statements.meter = null;
+    this.#statements.earlier = this.#strategy.earlierAttempts?.(index) ?? null;
     if (!this.#strategy.isRepeating) this.#env.countStatement();
     this.#refuseStopped(sql);
     if (handleLostTransaction(this.#connection, sql)) {
@@ -221,13 +230,13 @@ export class BatchExecution {
       this.output.event({ ...NOTHING_DONE, step: index });
       return true;
     }
+    this.#strategy.beforeStep(index, () => this.#handle());
     const { transcript } = this.#connection;
     if (transcript?.isConcurrent === true) {
       yield* this.#timeSlice.untilFree();
       yield* this.#statements.runConcurrently(index, statement, this.#handle(), transcript);
       return true;
     }
-    this.#strategy.beforeStep(index, () => this.#handle());
     const mustStay = this.#strategy.forbidsOffloading;
     if (mustStay) yield* this.#timeSlice.untilFree();
     const offloading = mustStay ? null : this.#env.offloading;
@@ -248,13 +257,13 @@ export class BatchExecution {
     } else if (handle.hasOwnView) {
       yield* this.#timeSlice.untilFree();
     }
-    this.output.mark();
+    const place = this.output.place();
     try {
       yield* this.#statements.run(index, statement, handle, true);
       return true;
     } catch (thrown) {
       if (thrown !== TIME_SLICE_EXCEEDED) throw thrown;
-      this.output.takeBack();
+      this.output.returnTo(place);
     }
     return (yield* this.#runElsewhere(index, statement, handle, offloading, true)) === 'ok';
   }
@@ -270,7 +279,9 @@ export class BatchExecution {
     // A deferred transaction cannot record the rows that another thread sends.
     this.#connection.endTranscript();
     if (!this.output.isEmpty) this.output.post(handle.shownLsn, null);
-    const read = { run: this.run, step, statement, isLong };
+    this.output.noteSentElsewhere();
+    const { earlier } = this.#statements;
+    const read = { run: this.run, step, statement, isLong, ...(earlier === null ? null : { earlier }) };
     const pass = this.#strategy.pass;
     const outcome = yield* offload(
       this.#env,
@@ -292,7 +303,8 @@ export class BatchExecution {
   }
 
   /** Runs, in a reader thread, a read that the writer thread has offloaded. */
-  *#read({ connection, run, step, statement, pass }: OffloadedRead): Work {
+  *#read({ connection, run, step, statement, pass, earlier }: OffloadedRead): Work {
+    this.#statements.earlier = earlier ?? null;
     const clock = new ReadClock(this.#env);
     let outcome: ReadOutcome = 'ok';
     try {

@@ -1,15 +1,17 @@
 /**
- * The points at which a feature can change how a batch runs. A batch has one strategy from start to end: the
- * plain one, which runs each statement once, or that of model calls, which repeats some (models/passes.ts).
+ * The points at which a feature can change how a batch runs. A batch has one strategy from start to end. The plain
+ * one runs each statement once. The others repeat statements: after a miss (miss-reruns.ts), or once the results of
+ * model calls are known (models/passes.ts).
  *
  * A concurrent transaction is not a strategy, because it can begin and end in the middle of a batch.
  * statement-execution.ts handles it for each statement.
  */
-import type { SqlError } from '../api.ts';
+import type { Attempts, SqlError, SqlFailure } from '../api.ts';
 import type { PassNeeds, PassSetup } from '../model-calls.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
 import type { ModelPass } from './models/pass.ts';
 import type { Wait, Wake, Work } from './scheduler.ts';
+import type { PreparedStatement } from './sqlite/statement.ts';
 
 export interface BatchStrategy {
   /** The running pass over statements that may have to run again, or null if there is none. */
@@ -19,7 +21,14 @@ export interface BatchStrategy {
   /** True if the current step must not move to a reader thread. */
   readonly forbidsOffloading: boolean;
 
+  /** Called first for each step. Returns what the step's discarded attempts have taken, if that is known. */
+  earlierAttempts?(index: number): Attempts | null;
   beforeStep(index: number, handle: () => SqlHandle): void;
+  /** These two are called around SQLite's steps of a client's statement. */
+  beforeRun?(handle: SqlHandle, statement: PreparedStatement, isOffloadable: boolean): void;
+  afterRun?(): void;
+  /** Called when a step has thrown PAGE_WANTED. Returns null if `afterStep` will repeat it, and else its error. */
+  undoStep?(attempts: Attempts): SqlFailure | null;
   /** Called when a step has failed. */
   noteError(error: SqlError): void;
   /**
@@ -38,16 +47,30 @@ export interface BatchStrategy {
   endOffloaded(): PassNeeds | null;
 }
 
-export const PLAIN_STRATEGY: BatchStrategy = {
-  pass: null,
-  isRepeating: false,
-  forbidsOffloading: false,
-  beforeStep: () => {},
-  noteError: () => {},
-  afterStep: () => null,
-  script: (sql, run) => run(sql),
-  beforeScriptStatement: () => {},
-  afterScriptStatement: () => {},
-  beginOffloaded: () => {},
-  endOffloaded: () => null,
-};
+export class PlainStrategy implements BatchStrategy {
+  readonly pass = null;
+  readonly isRepeating: boolean = false;
+  readonly forbidsOffloading = false;
+
+  beforeStep(_index: number): void {}
+
+  noteError(): void {}
+
+  afterStep(): Generator<Wait, number, Wake> | null {
+    return null;
+  }
+
+  script(sql: string, run: (sql: string) => Work): Work {
+    return run(sql);
+  }
+
+  beforeScriptStatement(): void {}
+
+  afterScriptStatement(): void {}
+
+  beginOffloaded(): void {}
+
+  endOffloaded(): null {
+    return null;
+  }
+}

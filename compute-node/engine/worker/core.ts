@@ -19,7 +19,7 @@ import type { EngineLimits } from '../api.ts';
 import { packChanges } from '../mtr-packing.ts';
 import { ScratchSpace } from '../scratch/scratch-space.ts';
 import type { SharedPages } from '../cache/shared-pages.ts';
-import type { FromWorker, OffloadedRead, ThreadRole, ToWorker } from '../worker-messages.ts';
+import type { FromWorker, OffloadedRead, PageResponse, ThreadRole, ToWorker } from '../worker-messages.ts';
 import { ChangesetApplier } from './handle/apply-changeset.ts';
 import { ChangeCounts } from './handle/change-counts.ts';
 import { CONCURRENT_IDLE_MS, Concurrency } from './concurrent/concurrency.ts';
@@ -160,6 +160,7 @@ export class EngineCore {
         this.#statements += 1;
       },
       isNested: () => this.#isNested,
+      isShared: () => this.#connections.size > 1,
       offloading:
         options.longReads === undefined
           ? null
@@ -368,6 +369,11 @@ export class EngineCore {
     this.#post({ kind: 'retired', isReusable });
   }
 
+  /** Takes a response that has arrived on the page port while the thread was idle. */
+  acceptPages(response: PageResponse): void {
+    this.#catching(undefined, () => this.#volume.source.take(response));
+  }
+
   /** Runs ready tasks for about `maxMs`. */
   turn(maxMs: number): void {
     if (this.#hasFailed) return;
@@ -381,6 +387,7 @@ export class EngineCore {
         this.#sliceStartMs = this.#host.nowMs();
         if (this.#hasFailed || this.#sliceStartMs - startMs >= maxMs) break;
       }
+      this.#volume.source.sendGroup();
       this.#volume.advance();
     } catch (error) {
       this.#fail(error);
@@ -537,6 +544,7 @@ export class EngineCore {
     const nowMs = this.#host.nowMs();
     if (nowMs - this.#lastFlushMs < FLUSH_DELAY_MS) return;
     this.#lastFlushMs = nowMs;
+    if (nowMs - this.#sliceStartMs >= FLUSH_DELAY_MS) this.#volume.source.sendGroup();
     this.#host.flush();
     const { owner } = this.#writerLock;
     if (owner?.execution != null) this.#host.showProgress?.(owner.execution.run, owner.changedPages);
@@ -552,6 +560,7 @@ export class EngineCore {
     this.#isNested = true;
     this.#wasBusy = true;
     this.#host.takeMessages();
+    this.#volume.source.takeResponses();
     this.#scheduler.runNested();
     this.#isNested = false;
     this.#host.flush();

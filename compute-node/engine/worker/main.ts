@@ -2,7 +2,7 @@
  * The SQL worker's entry point, which connects the core (core.ts) to two ports and the event loop.
  *
  * After each time slice, the worker posts the core's output as one array and takes new messages without
- * returning to the event loop. While a statement waits for pages, the thread sleeps. It is woken through
+ * returning to the event loop. While a statement is blocked on a page, the thread sleeps. It is woken through
  * shared memory and takes the response from the page port.
  */
 import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
@@ -238,6 +238,12 @@ function runEngine(
     host.lap();
     pump();
   };
+  setup.pagePort.on('message', (response: PageResponse) => {
+    if (isRetired) return;
+    host.lap();
+    core.acceptPages(response);
+    pump();
+  });
   heap.consider(core);
   host.post({ kind: 'ready' });
   host.flush();

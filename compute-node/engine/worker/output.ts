@@ -18,6 +18,15 @@ const VALUE_BYTES = 16;
 /** The limit on the output of a statement that calls a model, which is held until its final pass. */
 const MAX_HELD_BYTES = 32 * MIB;
 
+/** A state of the buffer, to which it can return until output is sent. */
+export interface OutputPlace {
+  readonly sendings: number;
+  readonly events: number;
+  readonly bytes: number;
+  readonly isUncovered: boolean;
+  readonly hasUnpackableValue: boolean;
+}
+
 export class Output {
   readonly #post: (message: FromWorker) => void;
   readonly #connection: number;
@@ -28,11 +37,8 @@ export class Output {
   #undeliveredBytes = 0;
   #isUncovered = false;
   #hasUnpackableValue = false;
-  // These fields save the state at `mark`.
-  #markedEvents = 0;
-  #markedBytes = 0;
-  #wasUncovered = false;
-  #hadUnpackableValue = false;
+  /** How often output has been sent, by this thread or by a reader thread. */
+  #sendings = 0;
   /** The size of the buffer at `hold`, or null if no output is held. */
   #held: { readonly events: number; readonly bytes: number } | null = null;
 
@@ -77,22 +83,35 @@ export class Output {
     return this.#events.length === 0 && this.#rows === null;
   }
 
-  /** Saves the state at the start of a step, so that `takeBack` can restore it. */
-  mark(): void {
+  /** Returns the present state, for `returnTo`. */
+  place(): OutputPlace {
     this.#closeRows();
-    this.#markedEvents = this.#events.length;
-    this.#markedBytes = this.#bytes;
-    this.#wasUncovered = this.#isUncovered;
-    this.#hadUnpackableValue = this.#hasUnpackableValue;
+    return {
+      sendings: this.#sendings,
+      events: this.#events.length,
+      bytes: this.#bytes,
+      isUncovered: this.#isUncovered,
+      hasUnpackableValue: this.#hasUnpackableValue,
+    };
   }
 
-  /** Discards the unposted output since `mark`, because a reader thread will produce it again. */
-  takeBack(): void {
+  /** Returns true if no output has been sent since `place`. */
+  canReturnTo(place: OutputPlace): boolean {
+    return place.sendings === this.#sendings;
+  }
+
+  /** Discards the output since `place`, because it will be produced again. Returns the discarded events. */
+  returnTo(place: OutputPlace): BatchEvent[] {
     this.#rows = null;
-    this.#events.length = this.#markedEvents;
-    this.#bytes = this.#markedBytes;
-    this.#isUncovered = this.#wasUncovered;
-    this.#hasUnpackableValue = this.#hadUnpackableValue;
+    this.#bytes = place.bytes;
+    this.#isUncovered = place.isUncovered;
+    this.#hasUnpackableValue = place.hasUnpackableValue;
+    return this.#events.splice(place.events);
+  }
+
+  /** Records that a reader thread sends output of this batch. */
+  noteSentElsewhere(): void {
+    this.#sendings += 1;
   }
 
   /** Keeps further output in the buffer until `release`, because its statements may run again. */
@@ -147,6 +166,7 @@ export class Output {
       done,
     });
     this.#undeliveredBytes += bytes;
+    this.#sendings += 1;
     // Before a read is offloaded, the output that precedes the hold is posted.
     if (this.#held !== null) this.#held = { events: 0, bytes: 0 };
     this.#events = [];

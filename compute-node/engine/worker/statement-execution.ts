@@ -10,8 +10,9 @@
  * 5. No statement of a concurrent transaction runs unrecorded, unless the transaction takes the lock first.
  */
 import { MIB } from '../../../src/base/limits.ts';
-import type { Statement } from '../api.ts';
+import { type Attempts, NO_USE, type Statement } from '../api.ts';
 import { changesExistingRows, kindOf } from '../sql/text.ts';
+import type { BatchStrategy } from './batch-strategy.ts';
 import { asksForConcurrent, needsLockFor, needsLockForScript } from './concurrent/lock-rules.ts';
 import {
   refreshConcurrent,
@@ -28,7 +29,7 @@ import type { Wait, Wake, Work } from './scheduler.ts';
 import { asSqlFailure, failure, TIME_SLICE_EXCEEDED } from './sqlite/sql-errors.ts';
 import type { PreparedStatement } from './sqlite/statement.ts';
 import type { TimeSlice } from './time-slice.ts';
-import { UseMeter } from './vfs/use-meter.ts';
+import { runningMsOf, UseMeter } from './vfs/use-meter.ts';
 import { isStale, type WriteEnvironment, WritePermission } from './write-permission.ts';
 
 /** The number of rows between checks of the clock. */
@@ -48,30 +49,46 @@ interface ExecuteOptions {
   readonly isInteractive: () => boolean;
 }
 
+interface BatchParts {
+  readonly timeSlice: TimeSlice;
+  readonly output: Output;
+  readonly strategy: BatchStrategy;
+}
+
 export class StatementExecution {
   /** Measures the current statement or script. It is null until SQLite has prepared the statement. */
   meter: UseMeter | null = null;
+  /** What the discarded attempts at the current statement have taken, or null if there were none. */
+  earlier: Attempts | null = null;
   /** True if the current statement has made an MTR. */
   hasCommitted = false;
   readonly #env: WriteEnvironment;
   readonly #connection: Connection;
   readonly #timeSlice: TimeSlice;
   readonly #output: Output;
+  readonly #strategy: BatchStrategy;
   readonly #endsLater: (step: number) => boolean;
+  /** The start of the current statement, moved back by the duration of its earlier attempts. */
+  #startMs = 0;
 
   /** `endsLater` returns true if a later step of the batch ends the transaction. */
   constructor(
     env: WriteEnvironment,
     connection: Connection,
-    timeSlice: TimeSlice,
-    output: Output,
+    { timeSlice, output, strategy }: BatchParts,
     endsLater: (step: number) => boolean,
   ) {
     this.#env = env;
     this.#connection = connection;
     this.#timeSlice = timeSlice;
     this.#output = output;
+    this.#strategy = strategy;
     this.#endsLater = endsLater;
+  }
+
+  /** What the current statement has taken so far, in all its attempts. */
+  get attempts(): Attempts {
+    return { durationMs: this.#env.nowMs() - this.#startMs, use: this.meter?.use ?? NO_USE };
   }
 
   /** Runs a step. With `mayOffload`, a long read may throw TIME_SLICE_EXCEEDED instead. */
@@ -82,7 +99,8 @@ export class StatementExecution {
     mayOffload: boolean,
     startMs = this.#env.nowMs(),
   ): Work {
-    const meter = this.meter ?? new UseMeter(handle.file.taken);
+    this.#startMs = startMs - (this.earlier?.durationMs ?? 0);
+    const meter = this.meter ?? this.#newMeter(handle);
     this.meter = null;
     const statement = handle.prepare(request.sql);
     this.meter = meter;
@@ -108,7 +126,7 @@ export class StatementExecution {
           affectedRows > 0 && changesExistingRows(request.sql) ? affectedRows : 0,
         ),
         rowsWritten: Number(handle.totalChanges - before),
-        durationMs: this.#env.nowMs() - startMs,
+        durationMs: this.#env.nowMs() - this.#startMs,
         ...(handle.lastCommit === commitBefore ? null : { commitLsn: handle.lastCommit }),
         ...(meter.isNothing ? null : { use: meter.use }),
       });
@@ -123,7 +141,7 @@ export class StatementExecution {
     if (this.#env.concurrency.contention.needsTurn(transcript, request))
       yield* this.#takeTurn(request, handle, transcript);
     if (!needsLockFor(request, transcript, handle)) {
-      this.#output.mark();
+      const place = this.#output.place();
       try {
         yield* this.run(index, request, handle, false, startMs);
         return;
@@ -133,7 +151,7 @@ export class StatementExecution {
           if (isRepeatableError(asSqlFailure(thrown).error)) handle.shareReadPoint();
           throw thrown;
         }
-        this.#output.takeBack();
+        this.#output.returnTo(place);
       }
     }
     yield* this.#takeLock(handle);
@@ -142,7 +160,7 @@ export class StatementExecution {
 
   /** Starts to measure a script. A concurrent transaction takes the writer lock if the script needs it. */
   *beforeScript(sql: string, handle: SqlHandle): Work {
-    this.meter ??= new UseMeter(handle.file.taken);
+    this.meter ??= this.#newMeter(handle);
     if (handle.file.isPrivate && needsLockForScript(sql, handle)) yield* this.#takeLock(handle);
   }
 
@@ -177,7 +195,7 @@ export class StatementExecution {
 
   /** Makes the connection's concurrent transaction an ordinary one. Throws on a conflict or a timeout. */
   *#takeLock(handle: SqlHandle): Work {
-    this.meter ??= new UseMeter(handle.file.taken);
+    this.meter ??= this.#newMeter(handle);
     yield* this.#permission().awaitLock(handle);
     this.#timeSlice.startClock(false);
     try {
@@ -191,9 +209,9 @@ export class StatementExecution {
   *#takeTurn(request: Statement, handle: SqlHandle, transcript: Transcript): Work {
     const { concurrency } = this.#env;
     const startMs = this.#env.nowMs();
-    this.meter ??= new UseMeter(handle.file.taken);
+    this.meter ??= this.#newMeter(handle);
     const { contention } = concurrency;
-    const deadlineMs = startMs + handle.settings.busyTimeoutMs;
+    const deadlineMs = startMs + handle.settings.busyTimeoutMs - this.meter.earlier.lockMs;
     contention.askForTurn(transcript, request, () => this.#env.wake(this.#connection));
     try {
       for (;;) {
@@ -216,7 +234,7 @@ export class StatementExecution {
 
   /** Continues the connection's suspended transaction on `handle`. Throws on a conflict. */
   resume(handle: SqlHandle): void {
-    this.meter = new UseMeter(handle.file.taken);
+    this.meter = this.#newMeter(handle);
     resumeConcurrent(this.#env.concurrency, this.#connection, handle);
   }
 
@@ -261,11 +279,12 @@ export class StatementExecution {
       statement.isQuery &&
       !handle.hasOwnView;
     const isConcurrent = handle.file.isPrivate;
-    this.#timeSlice.startClock(isOffloadable);
+    this.#timeSlice.startClock(isOffloadable, this.earlier === null ? 0 : runningMsOf(this.earlier));
     const heldBack = this.#output.bytes;
     const commitBefore = handle.lastCommit;
     let rows = 0;
     let isBetweenRows = false;
+    this.#strategy.beforeRun?.(handle, prepared, isOffloadable);
     try {
       if (kind === 'vacuum') handle.setVacuuming(true);
       let hasRow = run === null ? handle.step(statement) : run.step();
@@ -286,8 +305,11 @@ export class StatementExecution {
         isBetweenRows = false;
         hasRow = run === null ? handle.step(statement) : run.step();
       }
+      // The engine's own statements, which may follow, always block on a miss.
+      this.#strategy.afterRun?.();
       run?.succeed();
     } catch (thrown) {
+      this.#strategy.afterRun?.();
       // The statement wrote before its first row, and a mere reset would keep those writes.
       if (mayWrite && isBetweenRows) handle.abort(statement);
       run?.fail(thrown);
@@ -312,6 +334,10 @@ export class StatementExecution {
     if (!prepared.mayWrite || this.#connection.readonly) return false;
     const { concurrency } = this.#env;
     return asksForConcurrent(concurrency, prepared, request === null) && isInteractive();
+  }
+
+  #newMeter(handle: SqlHandle): UseMeter {
+    return new UseMeter(handle.file.taken, this.earlier?.use);
   }
 
   #permission(): WritePermission {

@@ -83,11 +83,14 @@ export class TimeSlice {
     this.#goOn();
   }
 
-  /** Starts a statement's timers. An offloadable statement throws TIME_SLICE_EXCEEDED if it takes too long. */
-  startClock(isOffloadable: boolean): void {
+  /**
+   * Starts the timers of a statement whose earlier attempts ran for `usedMs`. An offloadable statement throws
+   * TIME_SLICE_EXCEEDED if it takes too long.
+   */
+  startClock(isOffloadable: boolean, usedMs = 0): void {
     const { statementTimeoutMs } = this.#env.limits;
     this.#connection.statementDeadlineMs =
-      statementTimeoutMs === 0 ? null : this.#env.nowMs() + statementTimeoutMs;
+      statementTimeoutMs === 0 ? null : this.#env.nowMs() + statementTimeoutMs - usedMs;
     // The limit includes what the batch has already used of this time slice.
     this.#connection.readClock = isOffloadable ? this.#slice : null;
     this.#connection.beginWork();

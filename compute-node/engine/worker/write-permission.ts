@@ -136,7 +136,7 @@ export class WritePermission {
     const { writerLock } = this.#env;
     const connection = this.#connection;
     const startMs = this.#env.nowMs();
-    const { busyTimeoutMs } = handle.settings;
+    const busyTimeoutMs = Math.max(0, handle.settings.busyTimeoutMs - (this.#meter?.earlier.lockMs ?? 0));
     while (!writerLock.acquire(connection, this.#env.nowMs())) {
       const owner = writerLock.owner;
       const wake = busyTimeoutMs === 0 ? 'late' : yield* this.#timeSlice.wait(startMs + busyTimeoutMs);

@@ -7,6 +7,7 @@
  * A replay never yields. The volume releases old page versions only between time slices, so the old snapshot
  * is still readable when a replay fails.
  */
+import type { Lsn } from '../../../../src/log/lsn.ts';
 import type { Column, SqlError, SqlValue } from '../../api.ts';
 import type { SchemaVersion } from '../handle/schema-versions.ts';
 import type { SqlHandle } from '../handle/sql-handle.ts';
@@ -72,12 +73,33 @@ export function refreshConcurrent(
   handle: SqlHandle,
   transcript: Transcript,
 ): void {
-  const opening = transcript.opening.replace('BEGIN IMMEDIATE', 'BEGIN');
   if (
     !canMatch(concurrency, transcript, handle.schemaVersion) ||
-    !replayInOrder(concurrency, connection, handle, transcript, opening)
+    !replayInOrder(concurrency, connection, handle, transcript, openingWithoutLock(transcript))
   )
     loseToConflict(concurrency, connection, handle);
+}
+
+/**
+ * Rebuilds a concurrent transaction that SQLite has rolled back because a miss interrupted a write. It keeps its
+ * snapshot, unless only that write had taken one. If it throws, the transaction is gone.
+ */
+export function restoreConcurrent(
+  concurrency: Concurrency,
+  connection: TransactionOwner,
+  handle: SqlHandle,
+  hadSnapshot: boolean,
+): void {
+  const { transcript } = connection;
+  if (transcript === null) return;
+  const opening = openingWithoutLock(transcript);
+  if (hadSnapshot) replayAt(handle.file.readPoint, concurrency, connection, handle, transcript, opening);
+  else if (replay(concurrency, handle, transcript, opening) === null)
+    loseToConflict(concurrency, connection, handle);
+}
+
+function openingWithoutLock({ opening }: Transcript): string {
+  return opening.replace('BEGIN IMMEDIATE', 'BEGIN');
 }
 
 /** Throws a conflict if an overtaken transaction, which continues after its replay, must not run `sql`. */
@@ -146,9 +168,21 @@ export function replayDeferred(
   const { readPoint } = handle.file;
   if (replay(concurrency, handle, transcript) !== null) return;
   // Replaying on the old snapshot restores the savepoints.
-  connection.givenReadPoint = readPoint;
+  replayAt(readPoint, concurrency, connection, handle, transcript);
+}
+
+/** Puts the transaction back on its snapshot. If it throws, the transaction is gone. */
+function replayAt(
+  snapshot: Lsn,
+  concurrency: Concurrency,
+  connection: TransactionOwner,
+  handle: SqlHandle,
+  transcript: Transcript,
+  opening = transcript.opening,
+): void {
+  connection.givenReadPoint = snapshot;
   try {
-    if (replay(concurrency, handle, transcript) === null) {
+    if (replay(concurrency, handle, transcript, opening) === null) {
       loseToConflict(concurrency, connection, handle);
     }
     handle.shareReadPoint();

@@ -102,6 +102,12 @@ export class ReservedRowids {
     return isPrivate || first !== natural ? { plan, first } : null;
   }
 
+  /** Frees the rowids of a statement that is going to run again, unless later ones have been reserved. */
+  giveBack({ plan, first }: Reservation): void {
+    const counter = this.#counters.get(plan.key.table);
+    if (counter?.reserved === first + BigInt(plan.rowCount - 1)) counter.reserved = first - 1n;
+  }
+
   /** Returns true if a replay can use the reservation (rule 2). */
   claim(handle: SqlHandle, statement: PreparedStatement, sql: string, { plan, first }: Reservation): boolean {
     // The schema may have changed since the statement was rewritten.

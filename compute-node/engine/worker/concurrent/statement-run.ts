@@ -4,7 +4,7 @@
  */
 import type { SqlValue, Statement } from '../../api.ts';
 import type { SqlHandle } from '../handle/sql-handle.ts';
-import { asSqlFailure, TIME_SLICE_EXCEEDED } from '../sqlite/sql-errors.ts';
+import { asSqlFailure, PAGE_WANTED, TIME_SLICE_EXCEEDED } from '../sqlite/sql-errors.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
 import type { Concurrency } from './concurrency.ts';
 import { outcomeOf } from './replay.ts';
@@ -89,8 +89,10 @@ export class StatementRun {
 
   fail(thrown: unknown): void {
     const { transcript } = this.#connection;
-    if (thrown !== TIME_SLICE_EXCEEDED) this.#record({ kind: 'error', error: asSqlFailure(thrown).error });
-    else transcript?.discardStatement();
+    if (thrown === TIME_SLICE_EXCEEDED || thrown === PAGE_WANTED) transcript?.discardStatement();
+    else this.#record({ kind: 'error', error: asSqlFailure(thrown).error });
+    if (thrown === PAGE_WANTED && this.#reservation !== null)
+      this.#concurrency.rowids.giveBack(this.#reservation);
     if (transcript?.isConcurrent === false) this.#checkLimits();
   }
 

@@ -87,6 +87,8 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   readonly role: SqlRole;
   readonly file: VolumeFile;
   readonly settings: PragmaSettings;
+  /** Counts the calls of the progress handler, as a measure of the work done. */
+  progressCalls = 0;
   readonly #env: HandleEnvironment;
   readonly #reasons: FailureReasons;
   readonly #schema: CachedSchema;
@@ -347,6 +349,8 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     this.#sizeLimit.noteStep(statement, this.isWriting);
     if (statement.kind === 'schema' && this.#dialect.runEmulated(statement)) return false;
     const rc = this.#falseShadows.step(statement, this.#stepOnce);
+    const interruption = this.file.missPolicy?.interruption;
+    if (interruption != null) throw interruption;
     if (rc !== ROW && rc !== DONE) throw this.lastError();
     // SQLite's integrity check continues after a failed read, and would report the page as damaged.
     const { storage } = this.#reasons;
@@ -464,6 +468,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
 
   /** The progress handler. A non-zero result stops the statement. */
   onProgress(): number {
+    this.progressCalls += 1;
     const reason = this.#isRollingBack ? null : (this.#user?.stopReason() ?? null);
     if (reason !== null) {
       this.#reasons.stop = reason;

@@ -1,27 +1,24 @@
 /**
- * Supplies pages to SQLite from the cache, or else from storage through the main thread. A miss blocks this
- * thread until the response arrives.
+ * Supplies pages to SQLite from the cache, or else from storage through the main thread. A miss interrupts its
+ * statement if the reader's policy agrees, and otherwise blocks this thread until the response arrives.
  *
  * 1. A page is requested at min(read point, VDL), because storage serves nothing above VDL. That suffices:
  *    all of this engine's changes above VDL are in the cache (page-cache.ts, invariant 1).
  * 2. Buffered messages are flushed before the thread blocks, so that no response or MTR waits for a page.
  * 3. A failed fetch returns an error, never an older page.
  */
-import { type ErrorCode, TidemarkError } from '../../../../src/base/errors.ts';
+import { TidemarkError } from '../../../../src/base/errors.ts';
 import { type Lsn, toLsn } from '../../../../src/log/lsn.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
+import type { SqlFailure } from '../../api.ts';
 import type { PageResponse } from '../../worker-messages.ts';
 import { isInteriorPage } from './btree-page.ts';
 import type { Host } from './host.ts';
 import type { PageCache } from './page-cache.ts';
+import { PageRequest, RESPONSE_TIMEOUT_MS } from './page-request.ts';
 import { MAX_WINDOW_PAGES, type Plan, type ReadAhead } from './read-ahead.ts';
 import type { PageCounters } from './use-meter.ts';
 
-/**
- * Storage reads hedge and time out on their own, with a better error. This timeout only guards against a bug
- * or a stalled main thread.
- */
-const RESPONSE_TIMEOUT_MS = 60_000;
 /** How often a blocked statement checks for an interrupt or a timeout. */
 const INTERRUPT_CHECK_MS = 10;
 /** Prefetching pauses while more than this many pages (4 MiB) are in flight. */
@@ -30,11 +27,19 @@ const MAX_AHEAD_PAGES = 4 * MAX_WINDOW_PAGES;
 const MAX_MARKERS = 64;
 /** A fetched page can be evicted before it is read, but more than a few times in a row is a bug. */
 const MAX_ATTEMPTS = 8;
+/** The limit on the misses that share a request. */
+const MAX_GROUP_PAGES = 32;
+/** It is thrown often and never shown, so it is not worth a stack trace each time. */
+const REQUESTED = new TidemarkError('INTERRUPTED', 'the page was requested');
 
-interface Request {
-  readonly pages: readonly number[];
-  /** True if no statement is waiting for the response. */
-  isAhead: boolean;
+/** Decides whether a miss interrupts its statement instead of blocking the thread (miss-reruns.ts). */
+export interface MissPolicy {
+  /** What the statement must throw in place of its outcome, or null unless a miss has interrupted it. */
+  readonly interruption: SqlFailure | null;
+  /** True if the interrupted statement's transaction is going to be rolled back. */
+  readonly forbidsWrites: boolean;
+  /** Returns true after calling `request`, or false to block. Throws if an earlier request for the page has failed. */
+  interrupts(page: number, at: Lsn, request: (mayShare: boolean) => PageRequest): boolean;
 }
 
 export interface Reader {
@@ -43,6 +48,7 @@ export interface Reader {
   readonly knownSizePages: number;
   /** See ConnectOptions. */
   readonly isProbe?: boolean;
+  readonly missPolicy?: MissPolicy | null;
   isInterrupted(): boolean;
   /** Records that the reader received a page version with this LSN. */
   noteVersion(lsn: number): void;
@@ -52,13 +58,15 @@ export interface Reader {
 export class PageSource {
   readonly #host: Host;
   readonly #cache: PageCache;
-  readonly #requests = new Map<number, Request>();
+  readonly #requests = new Map<number, PageRequest>();
   /** Maps each page in flight to its request. */
-  readonly #pending = new Map<number, number>();
-  /** The errors of failed requests that a statement is waiting for. */
-  readonly #failures = new Map<number, TidemarkError>();
+  readonly #pending = new Map<number, PageRequest>();
   /** Maps a window's first page to a function that prefetches the next window, oldest first. */
   readonly #markers = new Map<number, () => void>();
+  /** The misses of this time slice, which have not been sent yet. */
+  #group: { readonly request: PageRequest; readonly at: Lsn } | null = null;
+  /** The latest request on which the thread has blocked. */
+  #awaited: PageRequest | null = null;
   #lastRequest = 0;
   #waitedMs = 0;
 
@@ -86,15 +94,16 @@ export class PageSource {
   preload(pages: readonly number[], at: Lsn): void {
     const wanted = pages.filter((page) => this.#isWanted(page, at));
     for (let from = 0; from < wanted.length; from += MAX_WINDOW_PAGES)
-      this.#request(wanted.slice(from, from + MAX_WINDOW_PAGES), at, true);
+      this.#request(wanted.slice(from, from + MAX_WINDOW_PAGES), at);
   }
 
   /** Blocks while any of the pages is in flight, until no response has arrived for `patienceMs`. */
   awaitPreloaded(pages: readonly number[], patienceMs: number): void {
+    this.sendGroup();
     while (pages.some((page) => this.#pending.has(page))) {
       const response = this.#host.nextPageResponse(patienceMs);
       if (response === null) return;
-      this.#take(response);
+      this.take(response);
     }
   }
 
@@ -109,8 +118,35 @@ export class PageSource {
     for (;;) {
       const response = this.#host.nextPageResponse(0);
       if (response === null) return;
-      this.#take(response);
+      this.take(response);
     }
+  }
+
+  /** Caches the pages of a response, and wakes the batches that wait for it. */
+  take(response: PageResponse): void {
+    const request = this.#requests.get(response.request);
+    if (request === undefined) return;
+    this.#requests.delete(request.id);
+    for (const page of request.pages) if (this.#pending.get(page) === request) this.#pending.delete(page);
+    if (response.error !== null) {
+      request.end(new TidemarkError(response.error.code, response.error.message));
+      return;
+    }
+    try {
+      this.#store(request, response);
+      request.end(null);
+    } catch (error) {
+      if (!(error instanceof TidemarkError)) throw error;
+      request.end(error);
+    }
+    this.#host.release?.(response.data);
+  }
+
+  /** Sends the request for the misses that have been collected. Call it at the end of each time slice. */
+  sendGroup(): void {
+    const group = this.#group;
+    this.#group = null;
+    if (group !== null) this.#send(group.request, group.at);
   }
 
   #fetch(page: number, at: Lsn, reader: Reader): Uint8Array {
@@ -119,16 +155,22 @@ export class PageSource {
       this.takeResponses();
       const arrived = this.#cache.peek(page, at);
       if (arrived !== null) return arrived;
+      // SQLite needs page 1 to begin and to end a transaction, so it is always awaited.
+      const policy = page === 1 ? null : reader.missPolicy;
+      const request = (mayShare: boolean): PageRequest =>
+        this.#pending.get(page) ?? this.#requestMissed(page, at, reader, mayShare);
+      if (policy?.interrupts(page, at, request) === true) throw REQUESTED;
       const pending = this.#pending.get(page);
       if (pending !== undefined) {
         // The page is in flight. If that fails, the next attempt requests it itself and reports the error.
         this.#await(pending, reader);
-        this.#failures.delete(pending);
       } else if (reader.isProbe === true && page !== 1) {
         this.preload([page], at);
-        throw new TidemarkError('INTERRUPTED', 'the page was requested');
+        throw REQUESTED;
       } else {
-        this.#fetchPlanned(page, at, reader);
+        const own = this.#requestMissed(page, at, reader, false);
+        this.#await(own, reader);
+        if (own.error !== null) throw own.error;
       }
       const data = this.#cache.peek(page, at);
       if (data !== null) return data;
@@ -139,18 +181,25 @@ export class PageSource {
     );
   }
 
-  #fetchPlanned(page: number, at: Lsn, reader: Reader): void {
+  /** Requests the page, and those that read-ahead predicts. */
+  #requestMissed(page: number, at: Lsn, reader: Reader, mayShare: boolean): PageRequest {
     reader.readAhead.fitTo(this.#cache.capacity);
     const plan = this.#plan(page, at, reader);
     const last = reader.knownSizePages;
     const wanted = plan.now.filter((p) => p === page || (p >= 2 && p <= last && this.#isWanted(p, at)));
-    const request = this.#request(wanted, at, false);
+    const request = mayShare && wanted.length === 1 ? this.#joinGroup(page, at) : this.#request(wanted, at);
     if (plan.stream !== null) this.#prefetch(plan, at, reader);
-    this.#await(request, reader);
-    const failure = this.#failures.get(request);
-    if (failure === undefined) return;
-    this.#failures.delete(request);
-    throw failure;
+    return request;
+  }
+
+  #joinGroup(page: number, readPoint: Lsn): PageRequest {
+    const at = this.#storedAt(readPoint);
+    if (this.#group?.at !== at || this.#group.request.pages.length === MAX_GROUP_PAGES) this.sendGroup();
+    this.#group ??= { request: this.#newRequest([], true), at };
+    const { request } = this.#group;
+    request.pages.push(page);
+    this.#pending.set(page, request);
+    return request;
   }
 
   #plan(page: number, at: Lsn, reader: Reader): Plan {
@@ -180,7 +229,7 @@ export class PageSource {
       this.#markers.set(pages[0] as number, () => this.#prefetch(plan, at, reader));
       const oldest = this.#markers.keys().next();
       if (this.#markers.size > MAX_MARKERS && oldest.done !== true) this.#markers.delete(oldest.value);
-      this.#request(pages, at, true);
+      this.#request(pages, at);
       return;
     }
   }
@@ -197,60 +246,53 @@ export class PageSource {
     return !this.#pending.has(page) && !this.#cache.has(page, at);
   }
 
-  #request(pages: readonly number[], at: Lsn, isAhead: boolean): number {
-    this.#lastRequest += 1;
-    const request = this.#lastRequest;
-    this.#requests.set(request, { pages, isAhead });
+  #request(pages: number[], at: Lsn): PageRequest {
+    const request = this.#newRequest(pages, false);
     for (const page of pages) this.#pending.set(page, request);
-    this.#host.post({ kind: 'fetch', request, at: toLsn(Math.min(at, this.#host.vdl())), pages });
-    if (isAhead) this.#host.flush();
+    this.#send(request, this.#storedAt(at));
     return request;
   }
 
-  #await(request: number, reader: Reader): void {
+  #newRequest(pages: number[], isGroup: boolean): PageRequest {
+    this.#lastRequest += 1;
+    const request = new PageRequest(this.#lastRequest, pages, isGroup);
+    this.#requests.set(request.id, request);
+    return request;
+  }
+
+  #storedAt(readPoint: Lsn): Lsn {
+    return toLsn(Math.min(readPoint, this.#host.vdl()));
+  }
+
+  #send({ id, pages }: PageRequest, at: Lsn): void {
+    this.#host.post({ kind: 'fetch', request: id, at, pages });
     this.#host.flush();
+  }
+
+  #await(request: PageRequest, reader: Reader): void {
+    this.sendGroup();
+    this.#host.flush();
+    this.#awaited = request;
     let sinceMs = this.#host.nowMs();
     const deadlineMs = sinceMs + RESPONSE_TIMEOUT_MS;
-    while (this.#requests.has(request)) {
+    while (!request.isOver) {
       const response = this.#host.nextPageResponse(INTERRUPT_CHECK_MS);
       const nowMs = this.#host.nowMs();
       this.#waitedMs += nowMs - sinceMs;
       reader.taken.waitedMs += nowMs - sinceMs;
       sinceMs = nowMs;
       if (response !== null) {
-        this.#take(response);
+        this.take(response);
         continue;
       }
       const isLate = nowMs > deadlineMs;
       if (!isLate && !reader.isInterrupted()) continue;
-      const left = this.#requests.get(request);
-      if (left !== undefined) left.isAhead = true;
       if (isLate) throw new TidemarkError('TIMEOUT', `a page read timed out after ${RESPONSE_TIMEOUT_MS} ms`);
       throw new TidemarkError('INTERRUPTED', 'interrupted while reading a page');
     }
   }
 
-  #take(response: PageResponse): void {
-    const request = this.#requests.get(response.request);
-    if (request === undefined) return;
-    this.#requests.delete(response.request);
-    for (const page of request.pages) {
-      if (this.#pending.get(page) === response.request) this.#pending.delete(page);
-    }
-    if (response.error !== null) {
-      if (!request.isAhead) this.#failures.set(response.request, failureOf(response.error));
-      return;
-    }
-    try {
-      this.#store(request, response);
-    } catch (error) {
-      if (!(error instanceof TidemarkError)) throw error;
-      if (!request.isAhead) this.#failures.set(response.request, error);
-    }
-    this.#host.release?.(response.data);
-  }
-
-  #store(request: Request, response: Extract<PageResponse, { readonly error: null }>): void {
+  #store(request: PageRequest, response: Extract<PageResponse, { readonly error: null }>): void {
     // Store in reverse order: the first page is the one that missed, and the others must not evict it.
     let end = response.data.length;
     for (let i = response.pages.length - 1; i >= 0; i -= 1) {
@@ -261,11 +303,9 @@ export class PageSource {
         data = response.data.subarray(end - PAGE_SIZE_BYTES, end);
         end -= PAGE_SIZE_BYTES;
       }
-      this.#cache.putFetched(page, lsn, response.at, data, request.isAhead || i > 0);
+      // A missed page must stay until its statement runs again, as a prefetched one must until it is read.
+      const isAhead = request !== this.#awaited || request.isGroup || i > 0;
+      this.#cache.putFetched(page, lsn, response.at, data, isAhead);
     }
   }
-}
-
-function failureOf(error: { readonly code: ErrorCode; readonly message: string }): TidemarkError {
-  return new TidemarkError(error.code, error.message);
 }

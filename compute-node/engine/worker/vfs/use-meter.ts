@@ -1,5 +1,5 @@
 /** Measures the page reads and waits of one statement or script. */
-import type { ThreadUse } from '../../api.ts';
+import { type Attempts, NO_USE, type ThreadUse } from '../../api.ts';
 
 /** The cumulative page counters of one connection. */
 export interface PageCounters {
@@ -10,6 +10,8 @@ export interface PageCounters {
 }
 
 export class UseMeter {
+  /** What earlier attempts at the statement have used. */
+  readonly earlier: ThreadUse;
   readonly #taken: PageCounters;
   readonly #pages: number;
   readonly #fetched: number;
@@ -17,7 +19,8 @@ export class UseMeter {
   lockMs = 0;
   unwritableMs = 0;
 
-  constructor(taken: PageCounters) {
+  constructor(taken: PageCounters, earlier: ThreadUse = NO_USE) {
+    this.earlier = earlier;
     this.#taken = taken;
     this.#pages = taken.pages;
     this.#fetched = taken.fetched;
@@ -25,18 +28,25 @@ export class UseMeter {
   }
 
   get use(): ThreadUse {
+    const { earlier } = this;
     const { pages, fetched, waitedMs } = this.#taken;
     return {
-      pagesRead: pages - this.#pages,
-      pagesFetched: fetched - this.#fetched,
-      storageMs: waitedMs - this.#waitedMs,
-      lockMs: this.lockMs,
-      unwritableMs: this.unwritableMs,
+      pagesRead: earlier.pagesRead + pages - this.#pages,
+      pagesFetched: earlier.pagesFetched + fetched - this.#fetched,
+      storageMs: earlier.storageMs + waitedMs - this.#waitedMs,
+      lockMs: earlier.lockMs + this.lockMs,
+      unwritableMs: earlier.unwritableMs + this.unwritableMs,
     };
   }
 
   /** True if there is nothing to report: like most, the statement needed no pages and did not wait. */
   get isNothing(): boolean {
-    return this.#taken.pages === this.#pages && this.lockMs === 0 && this.unwritableMs === 0;
+    const hasWaited = this.lockMs !== 0 || this.unwritableMs !== 0;
+    return this.#taken.pages === this.#pages && !hasWaited && this.earlier === NO_USE;
   }
+}
+
+/** Returns the part of the attempts' time that counts towards the statement timeout. */
+export function runningMsOf({ durationMs, use = NO_USE }: Attempts): number {
+  return durationMs - use.lockMs - use.unwritableMs;
 }

@@ -19,6 +19,7 @@
  * 6. The lock-byte page (262145) has no records: SQLite never uses it, and it reads as zeros.
  */
 import { assert } from '../../../../src/base/assert.ts';
+import { TidemarkError } from '../../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import { type Lsn, toPageNumber } from '../../../../src/log/lsn.ts';
 import { diffPage } from '../../../../src/log/page-diff.ts';
@@ -26,7 +27,7 @@ import type { PageChange } from '../../../../src/log/record.ts';
 import { LargeCommit } from './large-commit.ts';
 import { Overlay, type OverlayLimits } from './overlay.ts';
 import { type PageCache, ZERO_PAGE } from './page-cache.ts';
-import type { PageSource, Reader } from './page-source.ts';
+import type { MissPolicy, PageSource, Reader } from './page-source.ts';
 import { ReadAhead } from './read-ahead.ts';
 import {
   databasePages,
@@ -92,6 +93,8 @@ export class VolumeFile implements Reader {
   /** True in a concurrent transaction, which writes to the overlay without the lock and never commits it. */
   isPrivate = false;
   isProbe = false;
+  /** Set while a client's statement runs that a miss may interrupt. */
+  missPolicy: MissPolicy | null = null;
   knownSizePages = 0;
   readonly taken = { pages: 0, fetched: 0, waitedMs: 0 };
   /**
@@ -296,6 +299,9 @@ export class VolumeFile implements Reader {
     // SQLite writes the old pages back during a rollback. They equal the base, so ignore them.
     if (this.#isDoomed) return;
     try {
+      // A virtual table may ignore a failed read, and its statement would then commit.
+      if (this.missPolicy?.forbidsWrites === true)
+        throw new TidemarkError('INTERRUPTED', 'a page is missing');
       if (page > (this.#baseSizePages ?? 0)) this.#owner.checkGrowth?.(page);
       this.#overlay.set(page, bytes);
     } catch (error) {
