@@ -50,6 +50,7 @@ x-compute-environment: &compute-environment
   TIDEMARK_HOST: 0.0.0.0
   TIDEMARK_PORT: "8080"
   TIDEMARK_TEMP_DIR: /scratch
+  TIDEMARK_CACHE_DIR: /scratch
 
 x-us-nodes: &us-nodes az1-a=az1@us-az1-a:7100,az1-b=az1@us-az1-b:7100,az2-a=az2@us-az2-a:7100,az2-b=az2@us-az2-b:7100,az3-a=az3@us-az3-a:7100,az3-b=az3@us-az3-b:7100
 x-eu-nodes: &eu-nodes az1-a=az1@eu-az1-a:7100,az1-b=az1@eu-az1-b:7100,az2-a=az2@eu-az2-a:7100,az2-b=az2@eu-az2-b:7100,az3-a=az3@eu-az3-a:7100,az3-b=az3@eu-az3-b:7100

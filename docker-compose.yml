@@ -113,6 +113,9 @@ services:
       TIDEMARK_BALANCE: ${TIDEMARK_BALANCE:-}
       # Large sorts, transactions and imports use this folder, which is a volume on the disk.
       TIDEMARK_TEMP_DIR: /scratch
+      # The cache files share that volume. Each compute node has its own folder there, and finds it again after a restart.
+      TIDEMARK_CACHE_DIR: /scratch
+      TIDEMARK_CACHE_DISK_BYTES: ${TIDEMARK_CACHE_DISK_BYTES:-}
       TIDEMARK_AUTH_TOKEN: ${TIDEMARK_AUTH_TOKEN:-}
       TIDEMARK_ALLOW_ORIGIN: ${TIDEMARK_ALLOW_ORIGIN:-}
       TIDEMARK_NODES: *nodes

@@ -38,6 +38,10 @@ export interface OpenConfig {
   readonly pageCacheBytes?: number;
   /** The limit on all page caches of the process. The default is up to a quarter of `memoryBytes`. */
   readonly cacheMemoryBytes?: number;
+  /** A directory on a local SSD for cache files, which hold pages beyond the memory cache. By default there are none. */
+  readonly cacheDir?: string;
+  /** The disk space for all cache files. The default is a fifth of the free space in `cacheDir`. */
+  readonly cacheDiskBytes?: number;
   readonly maxTransactionBytes?: number;
   /** A transaction's changed pages move to a scratch file beyond this size. The default is up to 32 MiB. */
   readonly transactionMemoryBytes?: number;

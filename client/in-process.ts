@@ -8,9 +8,11 @@
  */
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
+import { resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type SharedDirectory, shareDirectory } from './local-cluster/share-directory.ts';
 import { keySourceIn } from '../src/adapters/encryption/key-source.ts';
+import type { CacheFileOptions } from '../compute-node/cache-setup.ts';
 import { ComputeNode } from '../compute-node/node.ts';
 import { DEFAULT_SESSION_LIMITS } from '../compute-node/session/limits.ts';
 import { idleTimers } from '../compute-node/session/idle-timers.ts';
@@ -142,6 +144,7 @@ async function joinCluster(
     dialBy,
     workerUrl: ENGINE_WORKER_URL,
     engineLimits: engineLimits(config, plan),
+    cacheFiles: cacheFilesOf(config),
     commitTimeoutMs: config.commitTimeoutMs ?? DEFAULT_COMMIT_TIMEOUT_MS,
     deadlines: deadlinesIn(config),
     maxOpenVolumes: plan.maxOpenVolumes,
@@ -191,6 +194,27 @@ async function joinCluster(
       tls?.close();
       await shared?.leave();
     },
+  };
+}
+
+function cacheFilesOf({ cacheDir, cacheDiskBytes, computeId }: OpenConfig): CacheFileOptions | undefined {
+  if (cacheDiskBytes !== undefined && !(cacheDiskBytes === 0 || (cacheDiskBytes > 0 && cacheDir))) {
+    throw new TidemarkError(
+      'BAD_REQUEST',
+      'cacheDiskBytes must be a number of bytes, and requires cacheDir',
+      {
+        nextStep: 'Set cacheDir to a directory on a local SSD.',
+      },
+    );
+  }
+  if (!cacheDir) return undefined;
+  // The default id of a compute node changes with each start, and the files would be lost with it.
+  const owner = computeId ?? 'application';
+  return {
+    directory: resolve(cacheDir),
+    diskBytes: cacheDiskBytes,
+    owner,
+    keySource: () => keySourceIn(process.env),
   };
 }
 

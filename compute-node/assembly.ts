@@ -74,6 +74,7 @@ export interface NodeSql {
   readonly deployments?: DeploySql | undefined;
   /** See ComputeContext. */
   readonly closeIdleConnections?: (name: string) => Promise<void>;
+  readonly forgetCached?: ComputeContext['forgetCached'];
 }
 
 export interface AssemblyOptions {
@@ -218,6 +219,7 @@ export function assembleNode(options: AssemblyOptions): NodeParts {
     ...core,
     backups,
     closeIdleConnections: sql.closeIdleConnections,
+    forgetCached: sql.forgetCached,
     readMode: (volume) => directory.settings.readMode(volume),
   };
   const modes = new VolumeModes(context);

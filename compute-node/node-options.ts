@@ -5,6 +5,7 @@ import type { ProcessLevel } from '../src/level/process-level.ts';
 import type { StorageNodeClient } from '../src/messages/transport.ts';
 import type { ClusterNode } from '../src/register/values.ts';
 import type { BackupConfig } from './backup/config.ts';
+import type { CacheFileOptions } from './cache-setup.ts';
 import type { EngineLimits } from './engine/api.ts';
 import type { ModelProvider } from './engine/model-calls.ts';
 import type { Regions } from './global/link/messages.ts';
@@ -41,6 +42,8 @@ export interface ComputeNodeOptions {
   /** The built engine worker. */
   readonly workerUrl: URL;
   readonly engineLimits: EngineLimits;
+  /** The node has no cache files if this is absent. */
+  readonly cacheFiles?: CacheFileOptions | undefined;
   readonly commitTimeoutMs: number;
   /** How long this node waits for other processes. The default has the factor 1. */
   readonly deadlines?: Deadlines;

@@ -24,6 +24,7 @@ import type { BackupDestination } from './backup/destination.ts';
 import { balancedNode } from './balance/balanced-node.ts';
 import { Balancer } from './balance/balancer.ts';
 import type { MoveOffer } from './balance/plan.ts';
+import { historyOf, openCacheFiles } from './cache-setup.ts';
 import type { ChangeStreams } from './changes/change-streams.ts';
 import { newIncarnation } from './cluster/incarnation.ts';
 import type { Credentials, NodeRequest } from './cluster/io/compute-node-request.ts';
@@ -35,6 +36,7 @@ import { bootstrapSix } from './cluster/placement.ts';
 import type { ReplicaSource } from './embedded-replicas/api.ts';
 import { ReplicaSourceOnNode } from './embedded-replicas/source.ts';
 import type { EngineConnection, ImportFile, ImportSource } from './engine/api.ts';
+import type { CacheFiles } from './engine/cache/cache-files.ts';
 import { openImport } from './engine/import-database.ts';
 import type { RunningBatches } from './engine/running-batches.ts';
 import { ScratchSpace } from './engine/scratch/scratch-space.ts';
@@ -79,6 +81,8 @@ export class ComputeNode {
   readonly #parts: NodeParts;
   readonly #eraser: PageEraser;
   readonly incarnation: string;
+  /** The second tier of the page caches, or null if the node has none. */
+  readonly cacheFiles: CacheFiles | null;
   /** The entry point for links from other compute nodes. */
   readonly linkAcceptor: LinkAcceptor;
   readonly #credentials: Credentials;
@@ -140,7 +144,12 @@ export class ComputeNode {
         level,
         isLevelRaised: options.isLevelRaised === true,
       });
-      return new ComputeNode(options, nodes, directory, connect, destination, environment);
+      const self = { ...options, memoryBytes: options.engineLimits.cacheMemoryBytes };
+      const cacheFiles =
+        options.cacheFiles === undefined
+          ? null
+          : await openCacheFiles(options.cacheFiles, self, { clients: nodes.clients, directory });
+      return new ComputeNode(options, nodes, directory, connect, destination, cacheFiles, environment);
     } catch (error) {
       nodes.close();
       destination?.close();
@@ -154,10 +163,12 @@ export class ComputeNode {
     directory: VolumeDirectory,
     connect: (node: ClusterNode) => StorageNodeClient,
     destination: BackupDestination | null,
+    cacheFiles: CacheFiles | null,
     environment: NodeEnvironment,
   ) {
     this.#options = options;
     this.#nodes = nodes;
+    this.cacheFiles = cacheFiles;
     this.#directory = directory;
     const { logger } = options;
     const computeId = newIncarnation(options.computeId, nodeRandom);
@@ -175,6 +186,8 @@ export class ComputeNode {
       settings: directory.settings,
       level: directory.level,
       models: options.models,
+      cacheFileOf: (volume, current) =>
+        cacheFiles?.fileFor(volume, historyOf(this.#parts.context, volume, current)) ?? null,
     });
     const secret = cachedClusterSecret(
       directory.registers,
@@ -207,6 +220,7 @@ export class ComputeNode {
         scratch: new ScratchSpace(options.engineLimits, mainThreadSlot),
         transactionMemoryBytes: options.engineLimits.transactionMemoryBytes,
         workerUrl: options.workerUrl,
+        forgetCached: (isDropped) => cacheFiles?.forget(isDropped),
         closeIdleConnections: (name) => this.replicaSource.closeIdleConnections(name),
       },
       onArrival: (name, cause) => this.balancer.onArrival(name, cause),
@@ -426,7 +440,7 @@ export class ComputeNode {
     this.#parts.servedLinks.close();
     await this.#parts.peers.close();
     this.#credentials.agents.close();
-    await this.#engines.close();
+    await Promise.all([this.#engines.close(), this.cacheFiles?.close()]);
     this.#parts.links.close();
     this.#directory.close();
     this.#nodes.close();

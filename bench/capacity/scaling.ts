@@ -10,7 +10,7 @@ import { WsConnection, type WsTarget } from '../drivers/ws.ts';
 import { ownCluster } from '../own-cluster.ts';
 import type { SuiteContext, SuiteOutcome } from '../suite.ts';
 import { atMost } from '../target.ts';
-import { joinComputeNode } from './joining-node.ts';
+import { joinComputeNode } from '../joining-node.ts';
 
 const VOLUMES = 32;
 const BALANCE = '--balance=yes';

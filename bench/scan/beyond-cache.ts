@@ -1,54 +1,228 @@
-/** Compares one-row selects and updates with PostgreSQL, on data four times the size of each system's cache. */
+/**
+ * Measures one-row selects and updates on data four times the size of the memory cache: with a cache file, after a
+ * restart, and without a file when storage is a millisecond away. The references are a compute node that holds all data in
+ * memory, PostgreSQL, and the release that --beside names.
+ */
 import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
 import { MIB } from '../../src/base/limits.ts';
-import { contest, findStanding, standingsTable, warmUp, withNotes } from '../contest.ts';
+import {
+  type Contender,
+  contest,
+  findStanding,
+  measure,
+  median,
+  placingsIn,
+  type Standing,
+  standingsTable,
+  warmUp,
+} from '../contest.ts';
 import { ownCluster } from '../own-cluster.ts';
 import { openSqlPeers } from '../peers/open.ts';
 import { SHARED_BUFFERS_MIB } from '../peers/postgres.ts';
 import { untilAtRest } from '../process-io.ts';
+import { metric } from '../report.ts';
 import type { SuiteContext } from '../suite.ts';
-import { ratio } from '../target.ts';
+import { atMost, ratio, type Target } from '../target.ts';
+import { contenderOf } from '../ways/crew.ts';
+import type { SqlWay } from '../ways/way.ts';
 import { wsWay } from '../ways/ws.ts';
 import { fillTable } from '../workloads/rows.ts';
 import { selects } from '../workloads/select.ts';
 import { updates } from '../workloads/update.ts';
 import { prepareWorkload, workloadContender } from '../workloads/workload.ts';
+import { Delays } from '../zones/delays.ts';
+import { type Rival, type RivalOptions, startRival } from './rivals.ts';
 
 const TABLE = 'bench_beyond_cache';
 /** A row of the simple workloads takes about this much, with its share of the page. */
 const ROW_BYTES = 114;
-const ROWS = Math.round((4 * SHARED_BUFFERS_MIB * MIB) / ROW_BYTES);
-const CLIENTS: readonly number[] = [1, 32];
+const QUICK_CACHE_MIB = 16;
+const CLIENTS = 32;
+/** The client whose rows are cached reads only this many. */
+const CACHED_ROWS = 100;
+const RESTART_PHASE = { warmUpMs: 0, durationMs: 2_000 };
+const ROUND_TRIP_MS = 1;
+const [FILE, MEMORY, NO_FILE, OTHER] = [
+  'with a cache file',
+  'all in memory',
+  'without a file',
+  'the other release',
+];
+
+interface Setting {
+  readonly context: SuiteContext;
+  readonly rows: number;
+  readonly cacheBytes: number;
+  /** Starts a compute node, and lets it read the whole table once. */
+  start(options: Omit<RivalOptions, 'cacheBytes'>, cacheBytes?: number): Promise<Rival>;
+  untilAtRest(): Promise<void>;
+}
 
 export async function measureBeyondCache(context: SuiteContext): Promise<void> {
-  const { own, target } = await ownCluster(context, 'this suite cannot set the cache of a cluster at --url', {
-    isApart: true,
-    storageProcesses: DEFAULT_STORAGE_PROCESSES,
-    computeArgs: [`--page-cache-bytes=${SHARED_BUFFERS_MIB * MIB}`],
+  const { own, target } = await ownCluster(
+    context,
+    'this suite cannot add compute nodes to a cluster at --url',
+    {
+      isApart: true,
+      storageProcesses: DEFAULT_STORAGE_PROCESSES,
+      computeArgs: ['--page-cache-bytes=16MiB', '--cache-disk-bytes=0'],
+    },
+  );
+  const cacheBytes = (context.isQuick ? QUICK_CACHE_MIB : SHARED_BUFFERS_MIB) * MIB;
+  const rows = Math.round((4 * cacheBytes) / ROW_BYTES);
+  // PostgreSQL's cache has a fixed size, which only the full run exceeds.
+  const peers = context.isQuick ? [] : await openSqlPeers(context);
+  for (const way of [wsWay(target), ...peers]) {
+    context.say(`Loading ${rows.toLocaleString('en')} rows (${way.name})…`);
+    await prepareWorkload({ prepare: (client) => fillTable(client, TABLE, rows) }, way);
+  }
+  const setting: Setting = {
+    context,
+    rows,
+    cacheBytes,
+    start: async (options, bytes = cacheBytes) => {
+      context.say(`Starting a compute node (${options.name})…`);
+      const rival = await startRival(context, own, target, { ...options, cacheBytes: bytes });
+      await prepareWorkload(
+        { prepare: async (client) => void (await client.run(`SELECT count(*) FROM ${TABLE}`, [])) },
+        rival,
+      );
+      return rival;
+    },
+    untilAtRest: () => untilAtRest(own.storagePids),
+  };
+  await setting.untilAtRest();
+  await measureWithFile(setting, peers);
+  const nodes = await new Delays(ROUND_TRIP_MS).beforeNodes(own.nodes, context);
+  await measureDistant(setting, [
+    await setting.start({ name: NO_FILE, hasFile: false, nodes }),
+    ...(context.beside === null
+      ? []
+      : [await setting.start({ name: OTHER, hasFile: false, nodes, release: context.beside })]),
+  ]);
+}
+
+async function measureWithFile(setting: Setting, peers: readonly SqlWay[]): Promise<void> {
+  const { context, cacheBytes } = setting;
+  const withFile = await setting.start({ name: FILE, hasFile: true });
+  const inMemory = await setting.start({ name: MEMORY, hasFile: false }, 8 * cacheBytes);
+  const other =
+    context.beside === null
+      ? []
+      : [await setting.start({ name: OTHER, hasFile: false, release: context.beside })];
+  const where = `on four times the cache of ${cacheBytes / MIB} MiB`;
+  await compareWorkloads(setting, [withFile, inMemory, ...other, ...peers], where, (kind, rate) => [
+    atLeast(
+      `${kind} with a cache file, relative to all data in memory`,
+      0.7,
+      ratio(rate(FILE), rate(MEMORY)),
+    ),
+    ...(kind === 'updates'
+      ? [
+          atLeast(
+            'updates with a cache file, relative to PostgreSQL',
+            1,
+            ratio(rate(FILE), rate('PostgreSQL')),
+          ),
+        ]
+      : []),
+  ]);
+  await inMemory.close();
+  await measureRestarts(setting, [withFile, ...other]);
+  for (const rival of [withFile, ...other]) await rival.close();
+}
+
+async function measureDistant(setting: Setting, rivals: readonly Rival[]): Promise<void> {
+  const { context, rows } = setting;
+  const where = `with storage ${ROUND_TRIP_MS} ms away`;
+  await compareWorkloads(setting, rivals, where, (kind, rate) => [
+    atLeast(`${kind} ${where}, relative to the other release`, 3.5, ratio(rate(NO_FILE), rate(OTHER))),
+  ]);
+  await setting.untilAtRest();
+  const contenders = rivals.map((rival) =>
+    contenderOf(rival, (client, index) => {
+      const select = selects(TABLE, index === 0 ? CACHED_ROWS : rows).operation(client, index);
+      return async (): Promise<string> => {
+        await select();
+        return index === 0 ? 'cached' : 'missing';
+      };
+    }),
+  );
+  const cached = placingsIn('cached', await contest({ contenders, clients: [CLIENTS], ...context }));
+  const medianMs = (name: string): number | undefined => findStanding(cached, name, CLIENTS)?.p50Ms;
+  const title = `A cached select beside ${CLIENTS - 1} clients that miss`;
+  context.found({
+    tables: [standingsTable(title, 'selects', cached)],
+    targets: [
+      atMost(
+        'median of a cached select, relative to the other release',
+        0.15,
+        '×',
+        ratio(medianMs(NO_FILE), medianMs(OTHER)),
+      ),
+    ],
+    results: { cached },
   });
-  const ours = wsWay(target);
-  const ways = [ours, ...(await openSqlPeers(context))];
-  for (const way of ways) {
-    context.say(`Loading ${ROWS.toLocaleString('en')} rows (${way.name})…`);
-    await prepareWorkload({ prepare: (client) => fillTable(client, TABLE, ROWS) }, way);
-  }
-  await untilAtRest(own.storagePids);
-  const { load, say } = context;
-  const clients = load.clients ?? CLIENTS;
+}
+
+/** `targetsOf` gets each way's rate with CLIENTS clients. */
+async function compareWorkloads(
+  setting: Setting,
+  ways: readonly SqlWay[],
+  where: string,
+  targetsOf: (kind: string, rate: (name: string) => number | undefined) => Target[],
+): Promise<void> {
+  const { context, rows } = setting;
   for (const [kind, workload] of [
-    ['selects', selects(TABLE, ROWS)],
-    ['updates', updates(TABLE, ROWS)],
+    ['selects', selects(TABLE, rows)],
+    ['updates', updates(TABLE, rows)],
   ] as const) {
+    await setting.untilAtRest();
     const contenders = ways.map((way) => workloadContender(workload, way));
-    for (const contender of contenders) await warmUp(contender, Math.max(...clients), context);
-    const standings = await contest({ contenders, clients, load, say });
-    const ratios = clients.flatMap((count) => {
-      const rate = (name: string) => findStanding(standings, name, count)?.perSecond;
-      const found = ratio(rate(ours.name), rate('PostgreSQL'));
-      return found === null ? [] : [`At ${count}, Tidemark has ${found.toFixed(2)} times PostgreSQL's rate.`];
+    for (const contender of contenders) await warmUp(contender, CLIENTS, context);
+    const standings: Standing[] = await contest({
+      contenders,
+      clients: context.load.clients ?? [CLIENTS],
+      ...context,
     });
-    const title = `One-row ${kind} on four times the cache of ${SHARED_BUFFERS_MIB} MiB`;
-    const table = withNotes(standingsTable(title, kind, standings), ...ratios);
-    context.found({ tables: [table], targets: [], results: { [kind]: standings } });
+    context.found({
+      tables: [standingsTable(`One-row ${kind} ${where}`, kind, standings)],
+      targets: targetsOf(kind, (name) => findStanding(standings, name, CLIENTS)?.perSecond),
+      results: { [`${kind} ${where}`]: standings },
+    });
   }
+}
+
+async function measureRestarts(setting: Setting, rivals: readonly Rival[]): Promise<void> {
+  const { context, rows } = setting;
+  await setting.untilAtRest();
+  const rates = new Map(rivals.map(({ name }) => [name, [] as number[]]));
+  for (let round = 1; round <= context.load.rounds; round += 1) {
+    for (const rival of rivals) {
+      context.say(`Restart ${round} of ${context.load.rounds}: ${rival.name}…`);
+      await rival.restart();
+      const contender: Contender = workloadContender(selects(TABLE, rows), rival);
+      rates.get(rival.name)?.push((await measure(contender, CLIENTS, RESTART_PHASE)).perSecond);
+    }
+  }
+  const rate = (name: string): number | undefined =>
+    rates.has(name) ? median(rates.get(name) ?? []) : undefined;
+  const title = 'Selects in the first two seconds after a clean restart';
+  context.found({
+    tables: [
+      {
+        title,
+        head: ['', 'selects/s in each round'],
+        rows: [...rates].map(([name, all]) => [name, all.map(metric).join('  ')]),
+      },
+    ],
+    targets: [
+      atLeast('selects after a restart, relative to the other release', 5, ratio(rate(FILE), rate(OTHER))),
+    ],
+    results: { restarts: Object.fromEntries(rates) },
+  });
+}
+
+function atLeast(name: string, wanted: number, found: number | null): Target {
+  return { name, wanted, is: 'at-least', unit: '×', found };
 }

@@ -1,4 +1,4 @@
-/** Runs reports on a volume that is much larger than the page cache, beside plain SQLite on the same file. */
+/** Runs reports on a volume that is much larger than the memory cache, from storage and from the cache file, beside plain SQLite on the same file. */
 import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
 import { MIB } from '../../src/base/limits.ts';
 import { median } from '../contest.ts';
@@ -15,21 +15,21 @@ const VOLUME = 'scanned';
 
 /** Each query returns one text, which both systems must agree on. `most` is the target, relative to SQLite. */
 const QUERIES = [
-  { name: 'count(*)', most: 5, sql: "SELECT count(*) || '' FROM event NOT INDEXED" },
+  { name: 'count(*)', most: 3, sql: "SELECT count(*) || '' FROM event NOT INDEXED" },
   {
     name: 'GROUP BY with 12 values',
-    most: 3,
+    most: 2,
     sql: 'SELECT group_concat(total) FROM (SELECT sum(amount) AS total FROM event GROUP BY kind)',
   },
   {
     name: 'join with a sum by country',
-    most: 2,
+    most: 1.5,
     sql: `SELECT group_concat(total) FROM (SELECT sum(amount) AS total
           FROM event CROSS JOIN customer ON customer.id = event.customer GROUP BY country)`,
   },
   {
     name: 'index range of 20,000 scattered rows',
-    most: null,
+    most: 5,
     sql: `SELECT sum(amount) || '' FROM event INDEXED BY event_customer WHERE customer BETWEEN 1001 AND 1500`,
   },
 ] as const;
@@ -49,9 +49,10 @@ export async function measureQueries(context: SuiteContext): Promise<SuiteOutcom
   const client = await WsConnection.open({ ...target, volume: VOLUME });
   context.closeLater(() => client.close());
   const timings = QUERIES.map((query) => ({ ...query, oursMs: [] as number[], plainMs: [] as number[] }));
-  for (let round = 0; round < context.load.rounds; round += 1) {
+  // The first round fills the cache file.
+  for (let round = 0; round <= context.load.rounds; round += 1) {
     for (const { name, sql, oursMs, plainMs } of timings) {
-      context.say(`Round ${round + 1} of ${context.load.rounds}: ${name}…`);
+      context.say(`Round ${round + 1} of ${context.load.rounds + 1}: ${name}…`);
       const startMs = performance.now();
       const found = (await client.execute(sql))[0]?.[0]?.value;
       const middleMs = performance.now();
@@ -66,32 +67,33 @@ export async function measureQueries(context: SuiteContext): Promise<SuiteOutcom
 
 interface Timing {
   readonly name: string;
-  readonly most: number | null;
+  readonly most: number;
   readonly oursMs: readonly number[];
   readonly plainMs: readonly number[];
 }
 
 function outcomeOf(timings: readonly Timing[], sizeBytes: number, cacheBytes: number): SuiteOutcome {
   const seconds = (ms = Number.NaN): string => (ms / 1_000).toFixed(2);
-  // The first query of the first round is the one that meets a cluster which has just started.
-  const judgedMs = ({ oursMs }: Timing, index: number) => (index === 0 ? oursMs[0] : median(oursMs));
   return {
     tables: [
       {
         title: `Queries on ${(sizeBytes / 1e6).toFixed(0)} MB, with a page cache of ${cacheBytes / MIB} MiB`,
-        head: ['', 'SQLite, s', 'Tidemark, s', 'first round, s'],
+        head: ['', 'SQLite, s', 'from the cache file, s', 'first round, s'],
         rows: timings.map(({ name, oursMs, plainMs }) => [
           name,
-          ...[median(plainMs), median(oursMs), oursMs[0]].map(seconds),
+          ...[median(plainMs), median(oursMs.slice(1)), oursMs[0]].map(seconds),
         ]),
-        note: "The first round follows a restart of the whole cluster. Every result equals plain SQLite's.",
+        note: "The first round follows a restart of the whole cluster, with an empty cache file. Every result equals plain SQLite's.",
       },
     ],
-    targets: timings.flatMap((timing, i) => {
-      const name = `${timing.name}${i === 0 ? ' right after a start' : ''}, relative to plain SQLite`;
-      const found = ratio(judgedMs(timing, i), median(timing.plainMs));
-      return timing.most === null ? [] : [atMost(name, timing.most, '×', found)];
-    }),
+    targets: timings.map(({ name, most, oursMs, plainMs }) =>
+      atMost(
+        `${name} from the cache file, relative to plain SQLite`,
+        most,
+        '×',
+        ratio(median(oursMs.slice(1)), median(plainMs)),
+      ),
+    ),
     results: { queries: timings.map(({ name, oursMs, plainMs }) => ({ name, oursMs, plainMs })) },
   };
 }

@@ -1,11 +1,12 @@
 /**
- * Measures reads that the page cache cannot serve: a scan right after a restart of the compute node, reports on a
+ * Measures reads that the memory cache cannot serve: a scan right after a restart of the compute node, reports on a
  * large volume, and one-row statements on data that exceeds the cache.
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import { WsConnection } from '../drivers/ws.ts';
 import { median } from '../contest.ts';
 import { ownCluster } from '../own-cluster.ts';
+import { compareReleases } from '../releases.ts';
 import { measureBeyondCache } from '../scan/beyond-cache.ts';
 import { measureQueries } from '../scan/queries.ts';
 import type { Suite, SuiteContext, SuiteOutcome } from '../suite.ts';
@@ -25,11 +26,15 @@ interface ScanRound {
 export const scan: Suite = {
   name: 'scan',
   about:
-    'reads from storage: a cold scan, reports on 1 GB beside plain SQLite, and one-row statements beside PostgreSQL',
+    'reads beyond memory: a cold scan, reports on 1 GB beside plain SQLite, and one-row statements beside PostgreSQL',
   run: async (context) => {
     context.found(await measureScan(context));
     context.found(await measureQueries(context));
-    if (!context.isQuick) await measureBeyondCache(context);
+    await measureBeyondCache(context);
+    if (context.beside !== null) {
+      const { table, targets, results } = await compareReleases(context, context.beside);
+      context.found({ tables: [table], targets, results: { releases: results } });
+    }
     return { tables: [], targets: [], results: {} };
   },
 };

@@ -67,7 +67,7 @@ export function addBenchCommand(program: Command, context: CliContext): void {
       'compare with PostgreSQL, etcd and dqlite: none, present (those installed) or install',
       'present',
     )
-    .option('--beside <DIR>', 'compare with a built checkout of another release (readers suite)')
+    .option('--beside <DIR>', 'compare with a built checkout of another release (suites readers and scan)')
     .option('--json <FILE>', 'write all results to this file')
     .option('--report <DIR>', 'write an HTML report with charts to this directory')
     .option('--check', 'exit with code 1 when a target is missed')

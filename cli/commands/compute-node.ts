@@ -6,6 +6,7 @@ import { parseOrigins } from '../../compute-node/server/access/origins.ts';
 import { parseDefaultConsistencies } from '../../compute-node/server/http/consistency.ts';
 import { LABEL_PATTERN, NEARBY } from '../../compute-node/server/http/routes.ts';
 import type { ComputeNodeConfig } from '../../compute-node/server/start.ts';
+import { keySourceOf } from '../../src/adapters/encryption/key-source.ts';
 import { governHeapGrowth, V8_DECIDES } from '../../src/adapters/heap-growth.ts';
 import { listenForAllEnd, parentMessage } from '../../client/local-cluster/notices.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -13,6 +14,7 @@ import { parseNodeList } from '../../src/register/node-list.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { AUTH_SETTINGS } from '../process/auth-settings.ts';
 import { BACKUP_SETTINGS, backupConfigOf } from '../process/backup-settings.ts';
+import { CACHE_SETTINGS, defaultCacheDirectory } from '../process/cache-settings.ts';
 import { LOG_SETTINGS, loggerOf } from '../process/log-settings.ts';
 import { MODEL_SETTINGS } from '../process/model-settings.ts';
 import { REGION_SETTINGS } from '../process/region-settings.ts';
@@ -118,6 +120,7 @@ const SETTINGS = {
     help: 'memory for the page caches, shared by all volumes; default up to a quarter of --memory-bytes, and at least --page-cache-bytes',
     parse: byteCount(),
   },
+  ...CACHE_SETTINGS,
   maxOpenVolumes: {
     key: 'maxOpenVolumes',
     placeholder: 'N',
@@ -262,6 +265,8 @@ export function addComputeNodeCommand(program: Command, context: CliContext): vo
         ...rest,
         computeId: id,
         backup: backupConfigOf(rest),
+        cacheDir: rest.cacheDir ?? defaultCacheDirectory(),
+        masterKeySource: () => keySourceOf(rest),
         host: host ?? DEFAULT_HOST,
         port: port ?? DEFAULT_PORT,
         nodes: required(nodes, SETTINGS.nodes),

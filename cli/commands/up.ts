@@ -14,6 +14,7 @@ import { type EncryptionSettings, keySourceIn } from '../../src/adapters/encrypt
 import { ENCRYPTION_SETTINGS, encryptionVariables } from '../process/encryption-settings.ts';
 import { AUTH_SETTINGS, authVariables, checkAuthSettings } from '../process/auth-settings.ts';
 import { BACKUP_SETTINGS } from '../process/backup-settings.ts';
+import { CACHE_SETTINGS } from '../process/cache-settings.ts';
 import { MODEL_SETTINGS } from '../process/model-settings.ts';
 import { REGION_SETTINGS, regionVariables } from '../process/region-settings.ts';
 import { checkRegions } from '../../compute-node/server/regions/config.ts';
@@ -81,6 +82,7 @@ export function addUpCommand(program: Command, context: CliContext): void {
     .option('--sql', 'open the SQL shell');
   addSharedFlags(command, MEMORY_SETTINGS);
   addSharedFlags(command, DEADLINE_SETTINGS);
+  addSharedFlags(command, CACHE_SETTINGS);
   addSharedFlags(command, AUTH_SETTINGS);
   addSharedFlags(command, SHARED_SETTINGS);
   addSharedFlags(command, MODEL_SETTINGS);
@@ -111,6 +113,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
   }
   const { memoryBytes } = resolveSharedSettings(MEMORY_SETTINGS, flags, context.env);
   const { deadlineFactor } = resolveSharedSettings(DEADLINE_SETTINGS, flags, context.env);
+  const { cacheDir, cacheDiskBytes } = resolveSharedSettings(CACHE_SETTINGS, flags, context.env);
   const tlsSettings = resolveSharedSettings(SHARED_SETTINGS, flags, context.env);
   const tls = await openTls(tlsSettings, silentLogger);
   const auth = resolveSharedSettings(AUTH_SETTINGS, flags, context.env);
@@ -161,6 +164,8 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
             ...regionVariables(regions),
             TIDEMARK_BACKUP: backup,
             TIDEMARK_MODELS: models,
+            ...(cacheDir === undefined ? {} : { TIDEMARK_CACHE_DIR: cacheDir }),
+            ...(cacheDiskBytes === undefined ? {} : { TIDEMARK_CACHE_DISK_BYTES: String(cacheDiskBytes) }),
             ...(deadlineFactor === undefined ? {} : { TIDEMARK_DEADLINE_FACTOR: String(deadlineFactor) }),
           },
           onEvent: (event) => reporter.onEvent(event),

@@ -43,7 +43,7 @@ export const BACKUP_SETTINGS = {
   ...ENCRYPTION_SETTINGS,
   encryptionKeyFile: {
     ...ENCRYPTION_SETTINGS.encryptionKeyFile,
-    help: 'encrypt backups with the master key in this file',
+    help: 'encrypt backups with the master key in this file; it also lets encrypted cache files survive a restart',
   },
 } as const;
 

@@ -199,12 +199,15 @@ function volumeText(report: ClusterReport, volume: VolumeReport, style: Style): 
       `read lease ${status.hasReadLease ? style.green('held') : style.yellow('not held')}`,
   ];
   if (engine !== null) {
-    const { pageCache } = engine;
-    const requested = pageCache.hits + pageCache.misses;
-    const hitShare = requested === 0 ? '' : ` (${((100 * pageCache.hits) / requested).toFixed(1)} % hits)`;
+    // A compute node of an older release has no cache file.
+    const { bytes, limitBytes, hits, misses, fileHits = 0, fileBytes = 0 } = engine.pageCache;
+    const shareOf = (count: number): string =>
+      hits + misses === 0 ? '' : ` (${((100 * count) / (hits + misses)).toFixed(1)} % hits)`;
+    const file =
+      fileBytes + fileHits === 0 ? '' : `cache file ${formatBytes(fileBytes)}${shareOf(fileHits)}   `;
     lines.push(
       `  ${formatBytes(engine.databasePages * 4096)} database   ` +
-        `page cache ${formatBytes(pageCache.bytes)} of ${formatBytes(pageCache.limitBytes)}${hitShare}   ` +
+        `page cache ${formatBytes(bytes)} of ${formatBytes(limitBytes)}${shareOf(hits - fileHits)}   ${file}` +
         `${engine.commits} commits   ${engine.statements} statements   ${engine.connections} connections   ` +
         `${engine.openTransactions} open transactions`,
     );

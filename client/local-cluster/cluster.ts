@@ -3,7 +3,7 @@
  * a zone share one process. All nodes listen on loopback, unless `host` opens the compute nodes to remote
  * clients.
  */
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { containerMemoryBytes } from '../../src/adapters/container-memory.ts';
 import { fileError, isFileError } from '../../src/adapters/file-errors.ts';
@@ -31,7 +31,7 @@ const PORT_WAIT_MS = 5_000 + CLOSE_PROCESS_TIMEOUT_MS;
  * Enlarges V8's young generation (in MiB). With thousands of clients, new objects are still live at each
  * collection and would be copied every time. A busy thread keeps twice the maximum resident.
  */
-const COMPUTE_NODE_ARGS = ['--max-semi-space-size=32', '--min-semi-space-size=16'];
+export const COMPUTE_NODE_ARGS = ['--max-semi-space-size=32', '--min-semi-space-size=16'];
 /** A compute node with less memory cannot spare that for each of its threads. */
 const LARGE_HEAP_FROM_BYTES = 2 * GIB;
 const COMPUTE_STOP_MS = 4_000;
@@ -177,10 +177,11 @@ export class LocalCluster {
     return new Map(all.map((child) => [child.spec.name, child.pid]));
   }
 
-  /** Restarts the compute nodes on the same storage nodes and ports, which discards their in-memory state. */
+  /** Restarts the compute nodes on the same storage nodes and ports, with empty caches. */
   async restartCompute(): Promise<void> {
     const ports = this.urls.map((url) => Number(new URL(url).port));
     await this.#stopCompute();
+    rmSync(this.#cacheDirectory, { recursive: true, force: true });
     await Promise.all(ports.map((port, i) => this.#startCompute(i, port, Promise.resolve())));
   }
 
@@ -295,7 +296,15 @@ export class LocalCluster {
     ];
     const { computeNodeBytes } = this.#memory;
     const nodeArgs = computeNodeBytes >= LARGE_HEAP_FROM_BYTES ? COMPUTE_NODE_ARGS : [];
-    return this.#spec(`compute${suffix}`, args, computeNodeBytes, nodeArgs);
+    const spec = this.#spec(`compute${suffix}`, args, computeNodeBytes, nodeArgs);
+    return {
+      ...spec,
+      env: { ...spec.env, TIDEMARK_CACHE_DIR: spec.env.TIDEMARK_CACHE_DIR || this.#cacheDirectory },
+    };
+  }
+
+  get #cacheDirectory(): string {
+    return join(this.layout.directory, 'cache');
   }
 
   #spec(

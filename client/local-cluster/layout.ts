@@ -6,6 +6,7 @@
  *     cluster.json      the storage nodes and their ports, which persist across restarts:
  *                       {"format": 1, "nodes": [{"nodeId", "az", "port"}]}
  *     nodes/az1-a/      a storage node's data directory
+ *     cache/            the cache files of the compute nodes, which may be deleted at any time
  *     logs/az1.log      the log of a storage process (storage-processes.ts)
  *     logs/compute.log  the log of the compute node
  */

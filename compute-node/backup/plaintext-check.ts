@@ -1,9 +1,8 @@
 /** Keeps a compute node without the master key from uploading as plaintext what storage nodes encrypt. */
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
+import { isStoragePlain } from '../cluster/io/storage-encryption.ts';
 import { Archive } from './archive/archive.ts';
-
-const STATUS_TIMEOUT_MS = 1_500;
 
 /** Wraps the archive so that `prepare` fails until storage nodes have reported that they do not encrypt. */
 export function unlessStorageEncrypts({ store, codec }: Archive, clients: StorageNodeClients): Archive {
@@ -17,20 +16,7 @@ export function unlessStorageEncrypts({ store, codec }: Archive, clients: Storag
 }
 
 async function requirePlainStorage(clients: StorageNodeClients): Promise<void> {
-  const responses = await Promise.allSettled(
-    [...clients.values()].map((client) =>
-      client.call('status', { clusterId: '' }, { timeoutMs: STATUS_TIMEOUT_MS }),
-    ),
-  );
-  const heard = responses.flatMap((response) =>
-    response.status === 'fulfilled' && response.value.refusal === null ? response.value : [],
-  );
-  if (heard.length === 0)
-    throw new TidemarkError(
-      'NO_QUORUM',
-      'could not determine whether the cluster is encrypted: no storage node responded',
-    );
-  if (!heard.some(({ masterKey }) => masterKey)) return;
+  if (await isStoragePlain(clients)) return;
   throw new TidemarkError(
     'WRONG_KEY',
     'the storage nodes are encrypted, but this compute node has no master key for the backup',

@@ -354,8 +354,12 @@ export interface EngineStatus {
     readonly pages: number;
     readonly bytes: number;
     readonly limitBytes: number;
+    /** The reads that memory or the cache file has served, and those of them that the file has. */
     readonly hits: number;
+    readonly fileHits: number;
     readonly misses: number;
+    /** The disk space of the cache file. */
+    readonly fileBytes: number;
   };
   readonly databasePages: number;
   readonly statements: number;
@@ -394,8 +398,9 @@ export interface EngineLimits extends ScratchLimits {
 
 /** A statement's resource use, as measured by the thread that ran it. */
 export interface ThreadUse {
-  /** The pages that missed SQLite's own cache, and how many of those were fetched from storage. */
+  /** The pages that missed SQLite's own cache, and how many of those came from the cache file and from storage. */
   readonly pagesRead: number;
+  readonly pagesFromFile: number;
   readonly pagesFetched: number;
   readonly storageMs: number;
   /** The time spent waiting for the writer lock. */
@@ -404,7 +409,14 @@ export interface ThreadUse {
   readonly unwritableMs: number;
 }
 
-export const NO_USE: ThreadUse = { pagesRead: 0, pagesFetched: 0, storageMs: 0, lockMs: 0, unwritableMs: 0 };
+export const NO_USE: ThreadUse = {
+  pagesRead: 0,
+  pagesFromFile: 0,
+  pagesFetched: 0,
+  storageMs: 0,
+  lockMs: 0,
+  unwritableMs: 0,
+};
 
 /** What the attempts at a statement have taken so far, if a miss has made it run again. */
 export interface Attempts {

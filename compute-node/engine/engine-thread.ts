@@ -68,9 +68,9 @@ export class EngineThread {
 
   /**
    * Detaches the thread because its volume is closed or no longer needs it. Passes the worker to `onFree` for
-   * reuse, or terminates it if `onFree` is null.
+   * reuse, or terminates it if `onFree` is null. Resolves when the thread no longer touches the page cache.
    */
-  end(onFree: ((worker: Worker) => void) | null): void {
+  async end(onFree: ((worker: Worker) => Promise<unknown>) | null): Promise<void> {
     if (this.#isOver) return;
     this.#isOver = true;
     this.shared.setFlag('closed', 1);
@@ -79,11 +79,11 @@ export class EngineThread {
     if (this.#flushHandle !== null) clearImmediate(this.#flushHandle);
     this.#pagePort.close();
     if (onFree !== null) {
-      onFree(this.#worker);
+      await onFree(this.#worker);
       return;
     }
     this.#worker.on('error', () => {});
-    void this.#worker.terminate();
+    await this.#worker.terminate();
   }
 
   #flush(): void {

@@ -115,24 +115,24 @@ export class EngineWorkers {
 
   /**
    * Takes back the thread of an engine that was closed while idle. The thread can be reused once it has
-   * released that volume.
+   * released that volume. Resolves then, or when the thread has exited.
    */
-  retire(worker: Worker): void {
+  retire(worker: Worker): Promise<unknown> {
     const volumes = (this.#running.get(worker) ?? 0) + 1;
-    if (this.#isClosed || volumes >= MAX_VOLUMES) {
-      void worker.terminate();
-      return;
-    }
+    if (this.#isClosed || volumes >= MAX_VOLUMES) return worker.terminate();
     this.#running.set(worker, volumes);
-    const onMessage = (posted: Posted<FromWorker>): void => {
-      const retired = receivedMessages(posted).find((message) => message.kind === 'retired');
-      if (retired === undefined) return;
-      worker.off('message', onMessage);
-      if (retired.isReusable) this.giveBack(worker);
-      else void worker.terminate();
-    };
-    worker.on('message', onMessage);
-    postMessages<ToWorker>(worker, [{ kind: 'retire' }]);
+    return new Promise((resolve) => {
+      const onMessage = (posted: Posted<FromWorker>): void => {
+        const retired = receivedMessages(posted).find((message) => message.kind === 'retired');
+        if (retired === undefined) return;
+        worker.off('message', onMessage).off('exit', resolve);
+        resolve(undefined);
+        if (retired.isReusable) this.giveBack(worker);
+        else void worker.terminate();
+      };
+      worker.on('message', onMessage).once('exit', resolve);
+      postMessages<ToWorker>(worker, [{ kind: 'retire' }]);
+    });
   }
 
   /** Terminates all threads, including those of closed engines, and resolves when they have exited. */

@@ -33,6 +33,7 @@ import type {
   TransferProgress,
 } from './api.ts';
 import { processCacheBudget } from './cache/cache-budget.ts';
+import type { CacheFile } from './cache/cache-file.ts';
 import type { VolumeCache } from './cache/volume-cache.ts';
 import { ClientConnection, type ConnectionLink } from './client-connection.ts';
 import { EngineThread } from './engine-thread.ts';
@@ -58,8 +59,10 @@ export interface OpenEngineOptions {
   /** Returns a reader thread, or null at the limit. If absent, threads are started without a limit. */
   readonly takeReader?: (isFirst: boolean) => Worker | null;
   /** Receives the writer thread if the engine is closed while idle. If absent, the thread is terminated. */
-  readonly onWorkerFree?: (worker: Worker) => void;
+  readonly onWorkerFree?: (worker: Worker) => Promise<unknown>;
   readonly limits: EngineLimits;
+  /** The second tier of the page cache, which the engine starts and closes. Absent if there is none. */
+  readonly cacheFile?: CacheFile | null | undefined;
   /** Makes the engine read-only, and is the error message for attempted writes. */
   readonly readonlyReason?: string;
   /** The changes made by another compute node that writes to the volume. Absent if there is none. */
@@ -90,7 +93,7 @@ const NO_RUN = 0;
 
 export async function openEngine(options: OpenEngineOptions): Promise<Engine> {
   const engine = new VolumeEngine(options);
-  await engine.ready;
+  await Promise.all([engine.ready, options.cacheFile?.warmedUp]);
   return engine;
 }
 
@@ -140,6 +143,7 @@ class VolumeEngine implements Engine {
     this.#cache = processCacheBudget.open(
       limits.pageCacheBytes,
       () => shared.timeMs('work') + shared.timeMs('pageWait'),
+      options.cacheFile,
     );
     shared.vdl = volume.vdl;
     shared.set('lowestReadPoint', volume.vdl);
@@ -313,7 +317,9 @@ class VolumeEngine implements Engine {
         bytes: cacheBytes,
         limitBytes: this.#cache.limitBytes,
         hits: inAll('cacheHits'),
+        fileHits: inAll('cacheFileHits'),
         misses: inAll('cacheMisses'),
+        fileBytes: (this.#options.cacheFile?.index.get('used') ?? 0) * PAGE_SIZE_BYTES,
       },
       databasePages: shared.get('databasePages'),
       statements: shared.get('statements'),
@@ -415,7 +421,7 @@ class VolumeEngine implements Engine {
         processCacheBudget.topUp(this.#cache, shared.get('submittedPages'));
         onMessages(messages);
       },
-      onBroken: (reason) => this.#end(reason),
+      onBroken: (reason) => this.#end(reason, true),
     });
   }
 
@@ -568,7 +574,7 @@ class VolumeEngine implements Engine {
     if (this.#closing !== null) throw this.#leaving ?? closedError();
   }
 
-  #end(reason: TidemarkError): void {
+  #end(reason: TidemarkError, hasThreadFailed = false): void {
     if (this.#ended !== null) return;
     this.#ended = reason;
     this.#draining?.end();
@@ -578,15 +584,17 @@ class VolumeEngine implements Engine {
       this.#connections.size === 0 &&
       this.#exports.size === 0 &&
       !this.#import.isInFlight;
+    // An import bypasses the cache until it has ended.
+    const mayKeepFile = !hasThreadFailed && !this.#import.isInFlight && reason.code !== 'VOLUME_DROPPED';
     for (const leave of this.#leave) leave();
     for (const connection of [...this.#connections.values()]) connection.end(reason);
     this.#import.abandon(reason);
     for (const resolve of this.#erasing.splice(0)) resolve(false);
     this.#onBroken(reason);
     // End all threads together, because a terminated thread may hold a lock on the shared pages.
-    this.#readers.close();
-    this.#writer.end(isUnused ? (this.#options.onWorkerFree ?? null) : null);
-    processCacheBudget.close(this.#cache);
+    const onFree = isUnused ? (this.#options.onWorkerFree ?? null) : null;
+    const stopped = Promise.all([this.#readers.close(), this.#writer.end(onFree)]);
+    processCacheBudget.close(this.#cache, this.#options.cacheFile?.close(mayKeepFile, stopped));
     if (this.#closing === null) this.#options.onEnded?.(reason);
   }
 }

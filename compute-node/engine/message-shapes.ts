@@ -26,6 +26,6 @@ export const MESSAGE_SHAPES: readonly string[] = [
   `${STEP_END} use`,
   `${STEP_END} commitLsn`,
   `${STEP_END} commitLsn use`,
-  'pagesRead pagesFetched storageMs lockMs unwritableMs',
+  'pagesRead pagesFromFile pagesFetched storageMs lockMs unwritableMs',
   'isAutocommit holdsWriterLock hasState error description changeset',
 ];

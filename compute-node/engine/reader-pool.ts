@@ -132,16 +132,18 @@ export class ReaderPool {
     for (const job of [...this.#early, ...this.#waiting]) if (!job.read.isLong) this.#return(job);
   }
 
-  close(): void {
+  /** Resolves when the threads have exited. */
+  close(): Promise<unknown> {
     for (const { timer } of this.#waiting) if (timer !== null) clearTimeout(timer);
     this.#waiting.length = 0;
     this.#early.clear();
     this.#unconsumed.clear();
-    for (const { thread, idleTimer } of this.#readers) {
+    const ended = [...this.#readers].map(({ thread, idleTimer }) => {
       if (idleTimer !== null) clearTimeout(idleTimer);
-      thread.end(null);
-    }
+      return thread.end(null);
+    });
     this.#readers.clear();
+    return Promise.all(ended);
   }
 
   #freeReader(maxThreads: number): Reader | null {
@@ -256,7 +258,7 @@ export class ReaderPool {
     }
     reader.idleTimer = setTimeout(() => {
       this.#readers.delete(reader);
-      reader.thread.end(null);
+      void reader.thread.end(null);
     }, IDLE_MS);
     reader.idleTimer.unref();
   }

@@ -27,6 +27,8 @@ const WIDE = {
   /** The worker names the batch that holds the writer lock, and the pages that its transaction has changed. */
   writingRun: 12,
   changedPages: 13,
+  /** The worker counts the hits that the cache file has served. */
+  cacheFileHits: 14,
 } as const;
 export type WideCell = keyof typeof WIDE;
 

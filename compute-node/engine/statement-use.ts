@@ -26,6 +26,7 @@ export interface StatementUse {
   readonly rowsReturned: number;
   readonly rowsWritten: number;
   readonly pagesRead: number;
+  readonly pagesFromFile: number;
   readonly pagesFetched: number;
   /** The size of the redo records, if the statement committed. */
   readonly redoBytes: number;
@@ -173,7 +174,7 @@ export class BatchUse {
     sql: string,
     outcome: StatementUse['outcome'],
     elapsedMs: number,
-    { pagesRead, pagesFetched, storageMs, lockMs, unwritableMs }: ThreadUse,
+    { pagesRead, pagesFromFile, pagesFetched, storageMs, lockMs, unwritableMs }: ThreadUse,
     counts: Pick<StatementUse, 'columns' | 'rowsRead' | 'rowsReturned' | 'rowsWritten' | 'modelMs'>,
     isLast: boolean,
     error: SqlError | null = null,
@@ -194,6 +195,7 @@ export class BatchUse {
       rowsReturned,
       rowsWritten,
       pagesRead,
+      pagesFromFile,
       pagesFetched,
       redoBytes: isLast ? this.#redoBytes : 0,
     });

@@ -39,6 +39,7 @@ export interface Slot {
   /** The total time that commits waited for their quorum. */
   commitWaitMs: number;
   pagesRead: number;
+  pagesFromFile: number;
   pagesFetched: number;
 }
 
@@ -183,7 +184,7 @@ export class VolumeInsights {
       slot = {
         number,
         ...{ cpuMs: 0, storageMs: 0, lockMs: 0, quorumMs: 0, clientMs: 0, modelMs: 0 },
-        ...{ commits: 0, commitWaitMs: 0, pagesRead: 0, pagesFetched: 0 },
+        ...{ commits: 0, commitWaitMs: 0, pagesRead: 0, pagesFromFile: 0, pagesFetched: 0 },
       };
       this.#slots.push(slot);
     }
@@ -195,6 +196,7 @@ export class VolumeInsights {
     slot.clientMs += clientMs;
     slot.modelMs += use.modelMs;
     slot.pagesRead += use.pagesRead;
+    slot.pagesFromFile += use.pagesFromFile;
     slot.pagesFetched += use.pagesFetched;
     if (use.redoBytes === 0) return;
     slot.commits += 1;

@@ -46,8 +46,10 @@ export interface InsightsReport {
     readonly commits: number;
     /** The average time that a commit waited for its quorum, or null if there were no commits. */
     readonly ackMs: number | null;
-    /** The fraction of page reads served from memory, or null if there were none. */
+    /** The fraction of page reads that needed no storage node, or null if there were no page reads. */
     readonly cacheHits: number | null;
+    /** The fraction that the cache file served. It is part of `cacheHits`. */
+    readonly fileHits: number | null;
   }[];
 }
 
@@ -109,6 +111,7 @@ export function reportOf(
       commits: (1_000 * slot.commits) / lengthOf(slot),
       ackMs: slot.commits === 0 ? null : slot.commitWaitMs / slot.commits,
       cacheHits: slot.pagesRead === 0 ? null : Math.max(0, 1 - slot.pagesFetched / slot.pagesRead),
+      fileHits: slot.pagesRead === 0 ? null : slot.pagesFromFile / slot.pagesRead,
     })),
   };
 }
@@ -121,7 +124,7 @@ function slotsOf(reported: readonly InsightsJson[], fromMs: number, toMs: number
     byNumber.set(number, {
       number,
       ...{ cpuMs: 0, storageMs: 0, lockMs: 0, quorumMs: 0, clientMs: 0, modelMs: 0 },
-      ...{ commits: 0, commitWaitMs: 0, pagesRead: 0, pagesFetched: 0 },
+      ...{ commits: 0, commitWaitMs: 0, pagesRead: 0, pagesFromFile: 0, pagesFetched: 0 },
     });
   }
   for (const slot of reported.flatMap(({ slots }) => slots)) {

@@ -23,6 +23,7 @@ export const SUMMED = [
   'rowsReturned',
   'rowsWritten',
   'pagesRead',
+  'pagesFromFile',
   'pagesFetched',
   'redoBytes',
 ] as const;
@@ -52,6 +53,7 @@ export class Totals implements Sums {
   rowsReturned = 0;
   rowsWritten = 0;
   pagesRead = 0;
+  pagesFromFile = 0;
   pagesFetched = 0;
   redoBytes = 0;
   readonly #buckets = new Uint32Array(BUCKETS);
@@ -71,13 +73,14 @@ export class Totals implements Sums {
     this.rowsReturned += use.rowsReturned;
     this.rowsWritten += use.rowsWritten;
     this.pagesRead += use.pagesRead;
+    this.pagesFromFile += use.pagesFromFile;
     this.pagesFetched += use.pagesFetched;
     this.redoBytes += use.redoBytes;
     this.#buckets[bucketOf(use.elapsedMs)]! += 1;
   }
 
   addTotals(others: TotalsJson): void {
-    // A compute node of an older release sends neither conflicts nor modelMs.
+    // A compute node of an older release does not send every sum.
     for (const name of SUMMED) this[name] += others[name] ?? 0;
     for (const [i, count] of others.buckets.entries()) if (i < BUCKETS) this.#buckets[i]! += count;
   }

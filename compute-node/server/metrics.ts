@@ -3,6 +3,7 @@ import { requestBugCount } from '../../src/adapters/request-bugs.ts';
 import { counter, gauge, histogram, prometheusText, type Sample } from '../../src/base/prometheus.ts';
 import type { VolumeBackup } from '../backup/upload/volume-backup.ts';
 import type { VolumeInsights } from '../insights/insights.ts';
+import type { CacheFilesStatus } from '../engine/cache/cache-files.ts';
 import type { GlobalStatus } from '../global/api.ts';
 import type { ComputeNode } from '../node.ts';
 import type { StorageProbe } from '../monitoring/storage-probe.ts';
@@ -40,6 +41,9 @@ export function metricsText(
       { volume: status.name, region: status.region, other_region: status.otherRegion },
       pick(status),
     ]);
+  const files = node.cacheFiles?.status;
+  const ofFiles = (field: keyof CacheFilesStatus): readonly Sample[] =>
+    files === undefined ? [] : [[{}, files[field]]];
   return prometheusText([
     gauge('up_seconds', 'Uptime of the process.', [[{}, process.uptime()]]),
     counter('cpu_seconds_total', 'CPU time of the process.', [[{}, cpuSeconds()]]),
@@ -164,13 +168,33 @@ export function metricsText(
     ),
     counter(
       'page_cache_hits_total',
-      'Page reads served by the cache.',
+      'Page reads served by the cache, from memory or from the cache file.',
       perVolume(({ engine }) => engine.pageCache.hits),
+    ),
+    counter(
+      'page_cache_file_hits_total',
+      'Page reads served by the cache file. They are part of the hits.',
+      perVolume(({ engine }) => engine.pageCache.fileHits),
     ),
     counter(
       'page_cache_misses_total',
       'Page reads that went to storage nodes.',
       perVolume(({ engine }) => engine.pageCache.misses),
+    ),
+    gauge(
+      'cache_files_bytes',
+      'Disk space of all cache files, including those of closed volumes.',
+      ofFiles('bytes'),
+    ),
+    gauge(
+      'cache_files_limit_bytes',
+      'Disk space to which the cache files may grow at present.',
+      ofFiles('limitBytes'),
+    ),
+    counter(
+      'cache_files_errors_total',
+      'Failed reads and writes of cache files, and damaged pages in them. Storage serves those pages.',
+      ofFiles('errors'),
     ),
     gauge(
       'storage_node_connected',

@@ -2,6 +2,7 @@
 import { containerMemoryBytes } from '../../src/adapters/container-memory.ts';
 import { setMemoryAllowance } from '../../src/adapters/process-memory.ts';
 import { BUILD_VERSION } from '../../src/adapters/build-info.ts';
+import type { KeySource as MasterKeySource } from '../../src/adapters/encryption/key-source.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import {
@@ -71,6 +72,11 @@ export interface ComputeNodeConfig extends EngineSettings, ExpectedClaims, Regio
   readonly unsafeReplicaTransactions?: boolean;
   /** The memory from which the budgets are derived. The default is that of the container or the machine. */
   readonly memoryBytes?: number;
+  /** The place and the budget of the cache files. There are none if `cacheDir` is absent. */
+  readonly cacheDir?: string | undefined;
+  readonly cacheDiskBytes?: number;
+  /** Returns the source of the master keys, with which encrypted cache files survive a restart. */
+  readonly masterKeySource?: () => MasterKeySource | null;
   readonly pgPages?: number;
   readonly windowMs?: number;
   /** Lengthens the deadlines for other processes. The default is 1. */
@@ -204,6 +210,13 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       dialBy,
       workerUrl: ENGINE_WORKER_URL,
       engineLimits: engineLimits(config, plan),
+      cacheFiles: isSet(config.cacheDir)
+        ? {
+            directory: resolve(config.cacheDir),
+            diskBytes: config.cacheDiskBytes,
+            keySource: config.masterKeySource,
+          }
+        : undefined,
       commitTimeoutMs: config.commitTimeoutMs ?? DEFAULT_COMMIT_TIMEOUT_MS,
       deadlines: scaledDeadlines(config.deadlineFactor),
       maxOpenVolumes: plan.maxOpenVolumes,

@@ -27,6 +27,8 @@ export interface ComputeContext {
   readonly backups?: BackupHooks;
   /** Closes the idle connections of embedded replicas, which never close theirs and would prevent a drop. */
   readonly closeIdleConnections?: (name: string) => Promise<void>;
+  /** Deletes the cache files that this node has kept for dropped volumes. */
+  readonly forgetCached?: ((isDropped: (volume: VolumeId) => boolean) => void) | undefined;
   /** Reads a volume's stored mode. Absent where no volume can have one. */
   readonly readMode?: (volume: VolumeId) => Promise<VolumeMode>;
   readonly directory: VolumeDirectory;

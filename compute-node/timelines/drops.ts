@@ -144,6 +144,7 @@ export class Drops {
    */
   async clearAway(named: NamedVolume, standing: ReadonlySet<VolumeId> = new Set()): Promise<void> {
     if (await isKeptByDeployment(this.#context, named)) return;
+    this.#context.forgetCached?.((volume) => volume === named.volume);
     await this.#context.directory.takeName(named);
     const { bytes, value } = await this.#markDropped(named);
     await this.#notify(named, bytes);

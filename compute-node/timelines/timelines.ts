@@ -186,6 +186,8 @@ export class TimelinesOnNode implements Timelines {
 
   async #sweep(): Promise<void> {
     const names = await this.#drops.sweep();
+    const existing = new Set(names.map(({ volume }) => volume));
+    this.#context.forgetCached?.((volume) => !existing.has(volume));
     if (this.#sweeps.isStopped) return;
     for (const { named, nowMicros } of await findExpired(this.#context, names)) {
       if (this.#sweeps.isStopped) return;

@@ -3,17 +3,19 @@
  * runs in its own thread.
  */
 import { MIB } from '../../src/base/limits.ts';
+import type { VolumeId } from '../../src/log/lsn.ts';
 import type { VolumeMode } from '../../src/register/mode.ts';
 import { sqlSettingsOf } from '../../src/register/settings.ts';
 import type { SettingsValue } from '../../src/register/values.ts';
 import type { VolumeDirectory } from '../cluster/io/directory.ts';
 import type { Engine, EngineLimits } from '../engine/api.ts';
+import type { CacheFile } from '../engine/cache/cache-file.ts';
 import { type OpenEngineOptions, openEngine } from '../engine/engine.ts';
 import { EngineWorkers } from '../engine/engine-workers.ts';
 import type { ModelProvider } from '../engine/model-calls.ts';
 import type { StatementMeter } from '../engine/statement-use.ts';
 import { changesOf } from '../log/replica/feed.ts';
-import type { ReplicaLog } from '../log/replica/io/replica-log.ts';
+import type { ReplicaLog, ReplicaStart } from '../log/replica/io/replica-log.ts';
 import { READONLY_REASON } from '../log/read/io/past-log.ts';
 import type { AdministeredLog, VolumeLog } from '../log/volume-log.ts';
 import type { OnEnded } from './registry.ts';
@@ -42,6 +44,8 @@ export interface SqlEnginesOptions {
   readonly settings: VolumeDirectory['settings'];
   readonly level: VolumeDirectory['level'];
   readonly models?: ModelProvider | undefined;
+  /** Returns the cache file for an engine that opens now. `current` returns the volume's durable state. */
+  readonly cacheFileOf?: (volume: VolumeId, current: () => ReplicaStart) => CacheFile | null;
   /** Returns the statement meter of a volume or point in time. If absent, statements are not measured. */
   readonly meterOf?: (volume: string) => StatementMeter;
 }
@@ -86,7 +90,11 @@ export class SqlEngines implements Engines {
       others: changesOf(volume),
       readonlyReason: SECONDARY_REASON,
     };
-    return this.#open({ volume, worker, limits: this.#options.limits, onEnded, ...asCopy }, settings);
+    const cacheFile = this.#options.cacheFileOf?.(volume.volume, () => stateOf(volume));
+    return this.#open(
+      { volume, worker, limits: this.#options.limits, cacheFile, onEnded, ...asCopy },
+      settings,
+    );
   }
 
   openPast(volume: VolumeLog, onEnded: OnEnded): Promise<Engine> {
@@ -107,6 +115,7 @@ export class SqlEngines implements Engines {
       others: volume,
       worker: this.#workers.take(),
       limits: this.#options.limits,
+      cacheFile: this.#options.cacheFileOf?.(volume.volume, () => volume.state),
       onEnded,
       readonlyReason: REPLICA_REASON,
     });
@@ -146,4 +155,9 @@ export class SqlEngines implements Engines {
       throw error;
     }
   }
+}
+
+function stateOf({ vdl, past }: AdministeredLog): ReplicaStart {
+  const { manifest } = past;
+  return { manifest, vdl, requiredScls: manifest.pgs.map(({ pg }) => past.requiredScl(pg, vdl)) };
 }

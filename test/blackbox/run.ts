@@ -51,6 +51,8 @@ export async function run(options: RunOptions): Promise<RunResult> {
     TIDEMARK_BALANCE: 'yes',
     // Transactions of more than eight pages take the path of large ones.
     TIDEMARK_TRANSACTION_MEMORY_BYTES: '32KiB',
+    // Most pages come from the cache file or from storage, and statements run again after their misses.
+    TIDEMARK_PAGE_CACHE_BYTES: '64KiB',
     // The embedded replicas connect through nginx, over a network that loses nothing.
     TIDEMARK_UNSAFE_REPLICA_TRANSACTIONS: 'yes',
   };

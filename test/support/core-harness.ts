@@ -13,6 +13,7 @@ import type {
 } from '../../compute-node/engine/api.ts';
 import { MemoryBudget, MemoryShare } from '../../compute-node/engine/wasm/memory-budget.ts';
 import { unpackChanges } from '../../compute-node/engine/mtr-packing.ts';
+import type { FileBuffers } from '../../compute-node/engine/cache/file-index.ts';
 import { SharedPages } from '../../compute-node/engine/cache/shared-pages.ts';
 import { avoidWasmInliningBug } from '../../compute-node/engine/wasm/v8-flags.ts';
 import { EngineCore } from '../../compute-node/engine/worker/core.ts';
@@ -83,6 +84,12 @@ export class CoreHarness {
   pageError: { readonly code: 'NO_QUORUM' | 'GONE'; readonly message: string } | null = null;
   /** How long storage takes to respond. */
   pageMs = 0;
+  /** While set, a response arrives only through `deliver`, or when the core blocks on it. */
+  holdsPages = false;
+  /** How often the core has blocked on a page. */
+  blockings = 0;
+  /** Called when a batch has ended. */
+  onDone: (run: number) => void = () => {};
   /** Called before every response to a page request. */
   onFetch: () => void = () => {};
   /** Called when the core takes other messages in the middle of a long statement. */
@@ -112,9 +119,10 @@ export class CoreHarness {
     limits: EngineLimits,
     longReads: LongReads | undefined,
     level: number,
+    file: FileBuffers | null,
   ) {
     this.volume = volume;
-    this.pages = SharedPages.create(limits.pageCacheBytes);
+    this.pages = SharedPages.create(limits.pageCacheBytes, file);
     const host: Host = {
       nowMs: () => {
         this.nowMs += this.tickMs;
@@ -131,6 +139,8 @@ export class CoreHarness {
       flush: () => {},
       takeMessages: () => this.onTakeMessages(),
       nextPageResponse: (timeoutMs) => {
+        if (timeoutMs > 0) this.blockings += 1;
+        else if (this.holdsPages) return null;
         if (this.#responsesAtMs > this.nowMs)
           this.nowMs = Math.min(this.#responsesAtMs, this.nowMs + timeoutMs);
         return this.#responsesAtMs > this.nowMs ? null : (this.#responses.shift() ?? null);
@@ -155,6 +165,7 @@ export class CoreHarness {
       /** If absent, there is no reader thread for long reads. */
       readonly longReads?: LongReads;
       readonly level?: number;
+      readonly file?: FileBuffers | null;
     } = {},
   ): Promise<CoreHarness> {
     avoidWasmInliningBug();
@@ -168,6 +179,7 @@ export class CoreHarness {
       limits,
       options.longReads,
       options.level ?? HIGHEST_LEVEL,
+      options.file ?? null,
     );
   }
 
@@ -202,9 +214,21 @@ export class CoreHarness {
       this.core.turn(1_000);
       this.runOffloaded();
       this.#sendLargeCommits();
+      while (!this.holdsPages && this.#responsesAtMs <= this.nowMs && this.#responses.length > 0)
+        this.deliver();
     } while (this.core.hasReady);
     const failed = this.messages.find((m) => m.kind === 'failed');
     assert(failed === undefined, `the core failed: ${failed?.kind === 'failed' ? failed.stack : ''}`);
+  }
+
+  /** The number of page requests whose responses have not arrived. */
+  get pendingResponses(): number {
+    return this.#responses.length;
+  }
+
+  /** Lets one response arrive while the thread is idle. */
+  deliver(index = 0): void {
+    for (const response of this.#responses.splice(index, 1)) this.core.acceptPages(response);
   }
 
   #sendLargeCommits(): void {
@@ -273,7 +297,9 @@ export class CoreHarness {
       }
       const next = this.core.nextDeadlineMs;
       assert(next !== null, 'the program waits for something that will not come');
-      this.nowMs = Math.max(this.nowMs, next);
+      const isPageNext = this.#responses.length > 0 && this.#responsesAtMs <= next;
+      this.nowMs = Math.max(this.nowMs, isPageNext ? this.#responsesAtMs : next);
+      if (isPageNext) this.deliver();
       this.turn();
     }
   }
@@ -336,6 +362,7 @@ export class CoreHarness {
         output.lsn = message.lsn;
         output.needsConfirmation.push(message.needsConfirmation);
         output.done = message.done;
+        if (message.done !== null) this.onDone(message.run);
         return;
       }
       case 'fetch':

@@ -150,7 +150,7 @@ export class MemoryEngine implements Engine {
       transfers: 0,
       readerThreads: 0,
       openTransactions: 0,
-      pageCache: { pages: 0, bytes: 0, limitBytes: 0, hits: 0, misses: 0 },
+      pageCache: { pages: 0, bytes: 0, limitBytes: 0, hits: 0, fileHits: 0, misses: 0, fileBytes: 0 },
       databasePages: 0,
       statements: 0,
       commits: this.#lsn,

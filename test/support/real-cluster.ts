@@ -144,6 +144,7 @@ export class RealCluster {
     if (!this.#ports.has(name)) this.#ports.set(name, await freePort());
     await this.#spawn(name, 'compute-node', {
       TIDEMARK_COMPUTE_ID: name,
+      TIDEMARK_CACHE_DIR: join(this.directory, 'cache'),
       TIDEMARK_HOST: this.#placeOf(name).host ?? LOOPBACK,
       TIDEMARK_PORT: String(this.#port(name)),
       ...(pgPages === undefined ? {} : { TIDEMARK_PG_PAGES: String(pgPages) }),

@@ -3,8 +3,7 @@
  * page, and every word of that version is the LSN. The writer submits, advances VDL and sometimes clears the
  * cache. Readers check every word that they get, and fetch missing pages after a delay.
  *
- * workerData is { dist, buffers, vdl, role, seed, runMs }. The thread posts one result: { reads, hits, wrong
- * }.
+ * workerData is { dist, buffers, vdl, role, seed, runMs }. The thread posts { reads, hits, fileHits, wrong }.
  */
 import { pathToFileURL } from 'node:url';
 import { parentPort, workerData } from 'node:worker_threads';
@@ -52,7 +51,7 @@ function read(at) {
   if (inFlight.length < 1 + below(8)) return;
   const { page: fetched, lsn: version, at: requested } = inFlight.shift();
   const response = version === 0 ? null : stampInto(new Uint8Array(4096), version);
-  cache.putFetched(fetched, version, requested, response, below(2) === 0);
+  cache.putFetched(fetched, version, requested, response, ['now', 'rerun', 'scan'][below(3)]);
 }
 
 let head = 0;
@@ -71,7 +70,8 @@ function write() {
 
 const endMs = performance.now() + runMs;
 try {
-  while (performance.now() < endMs && reported.wrong.length === 0) {
+  // A busy machine needs longer to reach the number of hits that the test requires.
+  while ((performance.now() < endMs || reported.hits <= 1_000) && reported.wrong.length === 0) {
     for (let i = 0; i < 100; i += 1) {
       if (role === 'writer' && i % 10 === 0) write();
       // The writer's own clients also read above VDL, where its thread has every newer version.
@@ -81,4 +81,4 @@ try {
 } catch (error) {
   reported.wrong.push(String(error));
 }
-parentPort.postMessage(reported);
+parentPort.postMessage({ ...reported, fileHits: cache.fileHits });

@@ -4,6 +4,7 @@
  * above their share to those below it.
  */
 import { discard } from '../../../src/adapters/garbage.ts';
+import type { CacheFile } from './cache-file.ts';
 import { CHUNK_BYTES } from './page-frames.ts';
 import { shareOut } from './shares.ts';
 import { VolumeCache } from './volume-cache.ts';
@@ -27,12 +28,22 @@ interface Member {
 
 export class CacheBudget {
   readonly #members = new Map<VolumeCache, Member>();
-  #limitChunks = Number.POSITIVE_INFINITY;
+  #limitBytes = Number.POSITIVE_INFINITY;
+  #indexBytes = 0;
   #usedChunks = 0;
   #timer: NodeJS.Timeout | undefined;
 
   setLimit(bytes: number): void {
-    this.#limitChunks = Math.floor(bytes / CHUNK_BYTES);
+    this.#limitBytes = bytes;
+  }
+
+  /** Takes the memory of the cache files' indexes out of the budget. */
+  setIndexBytes(bytes: number): void {
+    this.#indexBytes = bytes;
+  }
+
+  get #limitChunks(): number {
+    return Math.floor(this.#limitBytes / CHUNK_BYTES) - Math.floor(this.#indexBytes / CHUNK_BYTES);
   }
 
   /** The memory that the caches may fill at present. */
@@ -40,8 +51,9 @@ export class CacheBudget {
     return this.#usedChunks * CHUNK_BYTES;
   }
 
-  open(limitBytes: number, busyMs: () => number): VolumeCache {
-    const cache = new VolumeCache(Math.min(limitBytes, Math.max(1, this.#limitChunks) * CHUNK_BYTES));
+  open(limitBytes: number, busyMs: () => number, file: CacheFile | null = null): VolumeCache {
+    const maxChunks = Math.max(1, Math.floor(this.#limitBytes / CHUNK_BYTES));
+    const cache = new VolumeCache(Math.min(limitBytes, maxChunks * CHUNK_BYTES), file);
     this.#members.set(cache, { busyMs, lastBusyMs: 0, activity: 0, share: Number.POSITIVE_INFINITY });
     this.#usedChunks += 1;
     cache.grow(1);
@@ -50,10 +62,15 @@ export class CacheBudget {
     return cache;
   }
 
-  close(cache: VolumeCache): void {
+  /** The cache keeps its memory until its pages have been `copied` to its file. */
+  close(cache: VolumeCache, copied?: Promise<void>): void {
     if (!this.#members.delete(cache)) return;
-    this.#usedChunks -= cache.chunks;
-    cache.close();
+    const free = (): void => {
+      this.#usedChunks -= cache.chunks;
+      cache.close();
+    };
+    if (copied === undefined) free();
+    else void copied.then(free);
     if (this.#members.size > 0) return;
     clearInterval(this.#timer);
     this.#timer = undefined;

@@ -60,3 +60,11 @@ export class PageFrames {
 function viewOf(chunk: SharedArrayBuffer): Uint8Array {
   return new Uint8Array(chunk, 0, chunk.byteLength);
 }
+
+/**
+ * V8 maps a growable buffer directly, so the system commits its memory as it is used and gets it back when it is
+ * freed. An ordinary buffer may come from `malloc`, which does neither.
+ */
+export function mappedBuffer(bytes: number): SharedArrayBuffer {
+  return new SharedArrayBuffer(bytes, { maxByteLength: bytes });
+}

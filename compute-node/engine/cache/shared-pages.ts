@@ -13,6 +13,8 @@
  * 3. Storage never returns a version that differs from the cached one for the same read point. If it does,
  *    that is corruption.
  * 4. Callers never see memory that another thread may change: pages are copied in and out under a lock.
+ * 5. A version moves to the cache file (file-pages.ts) and back with its range, under the lock under which
+ *    `supersede` and `clear` end that range in both tiers.
  *
  * Pages are partitioned into parts by a hash of their numbers. Each part has its own lock, hash table and
  * CLOCK eviction, in which pages read twice survive a scan and prefetched pages stay until the scan reaches
@@ -25,9 +27,12 @@
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { PagesChanged } from '../../log/pages-changed.ts';
+import { type FileBuffers, FileIndex, MAX_PARTS } from './file-index.ts';
+import { FilePages } from './file-pages.ts';
 import { CHUNK_PAGES, PageFrames } from './page-frames.ts';
+import { PartLocks } from './part-locks.ts';
 
-const MAX_PART_BITS = 6;
+const MAX_PART_BITS = Math.log2(MAX_PARTS) | 0;
 /** Parts with fewer slots than this fill unevenly. */
 const MIN_PART_SLOTS = 64;
 const MIN_BUCKET_BITS = 6;
@@ -35,13 +40,12 @@ const MIN_BUCKET_BITS = 6;
 const HASH_FACTOR = 0x9e37_79b1;
 
 /** The indexes of each part's 32-bit control cells. */
-const LOCK = 0;
-const HAND = 1;
+const HAND = 0;
 /** The most recently freed slot, plus one. The rest of the free list follows through `next`. */
-const FREE = 2;
+const FREE = 1;
 /** The number of rows in which the part has used its slot. */
-const USED = 3;
-const PART_CELLS = 4;
+const USED = 2;
+const PART_CELLS = 3;
 
 /** The number of versions that have data. This cell and the next two belong to the whole cache. */
 const HELD = 0;
@@ -51,15 +55,6 @@ const ROWS = 1;
 const GENERATION = 2;
 const CACHE_CELLS = 3;
 
-const UNLOCKED = 0;
-const LOCKED = 1;
-/** Locked, and another thread may be sleeping on the lock. */
-const CONTENDED = 2;
-/** How often a thread polls a held lock before it sleeps. A lock is held for less than a microsecond. */
-const SPINS = 200;
-/** Shrinking gives up on a lock after this long, because its holder may have died. */
-const SHRINK_WAIT_MS = 20;
-
 /** The page survives the clock hand's next pass, because it was read again or prefetched. */
 const REFERENCED = 1;
 /** The page was prefetched and has not been read yet. */
@@ -68,6 +63,8 @@ const AHEAD = 2;
 const EMPTY = 4;
 /** The slot is in the free list. */
 const VACANT = 8;
+/** Only a scan has read the page. */
+const SCANNED = 16;
 
 const NONE = -1;
 
@@ -76,9 +73,24 @@ export interface SharedPagesBuffers {
   readonly index: SharedArrayBuffer;
   /** The frames of a cache with a fixed size. Empty if its chunks arrive as updates. */
   readonly chunks: readonly SharedArrayBuffer[];
+  /** Null if the cache has no file. */
+  readonly file: FileBuffers | null;
 }
 
 export type Found = 'data' | 'zeros' | 'nothing';
+
+/**
+ * Why a page was fetched: for a blocked statement, for one that will run again, or because read-ahead predicts it.
+ */
+export type FetchedFor = 'now' | 'rerun' | 'scan';
+const FETCHED_FLAGS: Readonly<Record<FetchedFor, number>> = {
+  now: 0,
+  rerun: REFERENCED | AHEAD,
+  scan: REFERENCED | AHEAD | SCANNED,
+};
+
+/** Receives a page's newest version under the lock of its part. `data` is valid only during the call. */
+type TakeVersion = (part: number, page: number, lsn: number, data: Uint8Array, isScanned: boolean) => void;
 
 /** Returns true if a read point in [lsn, through] is still in use. */
 export type IsSeen = (lsn: number, through: number) => boolean;
@@ -91,6 +103,7 @@ interface Geometry {
 
 export class SharedPages {
   readonly buffers: SharedPagesBuffers;
+  readonly locks: PartLocks;
   readonly #partBits: number;
   readonly #partMask: number;
   readonly #bucketMask: number;
@@ -111,8 +124,12 @@ export class SharedPages {
   readonly #next: Int32Array;
   readonly #flags: Int32Array;
   readonly #frames: PageFrames;
+  readonly #file: FilePages | null;
+  readonly #offerToFile: TakeVersion = (...version) => this.#file?.offer(...version);
   /** The LSN of the version that `read` or `peek` last returned. */
   returnedLsn = 0;
+  /** The number of pages that this thread has read from the file. */
+  fileReads = 0;
 
   constructor(buffers: SharedPagesBuffers, frames: PageFrames = new PageFrames(buffers.chunks)) {
     this.buffers = buffers;
@@ -143,29 +160,35 @@ export class SharedPages {
     this.#flags = next(Int32Array, slots, 4);
     this.#cells = next(Int32Array, parts * PART_CELLS, 4);
     this.#cacheCells = next(Int32Array, CACHE_CELLS, 4);
+    this.locks = new PartLocks(next(Int32Array, parts, 4));
     this.#frames = frames;
+    this.#file = buffers.file === null ? null : new FilePages(new FileIndex(buffers.file), this.locks);
   }
 
   /** Creates an empty cache of a fixed size. */
-  static create(limitBytes: number): SharedPages {
+  static create(limitBytes: number, file: FileBuffers | null = null): SharedPages {
     const allocate = (bytes: number): SharedArrayBuffer => new SharedArrayBuffer(bytes);
-    const { slots, index } = SharedPages.withoutFrames(limitBytes, allocate).buffers;
+    const { slots, index } = SharedPages.withoutFrames(limitBytes, allocate, file);
     const chunks = Array.from({ length: Math.ceil(slots / CHUNK_PAGES) }, (_, chunk) =>
       allocate(Math.min(CHUNK_PAGES, slots - chunk * CHUNK_PAGES) * PAGE_SIZE_BYTES),
     );
-    const pages = new SharedPages({ slots, index, chunks });
+    const pages = new SharedPages({ slots, index, chunks, file });
     pages.growTo(slots);
     return pages;
   }
 
   /** Creates the index of a cache that can grow to `limitBytes`. */
-  static withoutFrames(limitBytes: number, allocate: (bytes: number) => SharedArrayBuffer): SharedPages {
+  static withoutFrames(
+    limitBytes: number,
+    allocate: (bytes: number) => SharedArrayBuffer,
+    file: FileBuffers | null,
+  ): SharedPagesBuffers {
     const { partBits, bucketBits, partSlots } = geometryOf(Math.floor(limitBytes / PAGE_SIZE_BYTES));
     const parts = 1 << partBits;
     const slots = parts * partSlots;
     const indexBytes =
-      (parts << bucketBits) * 12 + slots * 28 + parts * (8 + PART_CELLS * 4) + CACHE_CELLS * 4;
-    return new SharedPages({ slots, index: allocate(indexBytes), chunks: [] });
+      (parts << bucketBits) * 12 + slots * 28 + parts * (12 + PART_CELLS * 4) + CACHE_CELLS * 4;
+    return { slots, index: allocate(indexBytes), chunks: [], file };
   }
 
   /** The total size of the versions that have data. */
@@ -195,12 +218,9 @@ export class SharedPages {
     const rows = slots >>> this.#partBits;
     const before = Atomics.exchange(this.#cacheCells, ROWS, rows);
     for (let part = 0; part <= this.#partMask; part += 1) {
-      if (!this.#await(part * PART_CELLS, SHRINK_WAIT_MS)) {
-        Atomics.store(this.#cacheCells, ROWS, before);
-        return false;
-      }
-      this.#dropRowsFrom(rows, part);
-      this.#unlock(part * PART_CELLS);
+      if (this.locks.tryLocked(part, () => this.#dropRowsFrom(rows, part))) continue;
+      Atomics.store(this.#cacheCells, ROWS, before);
+      return false;
     }
     return true;
   }
@@ -210,13 +230,12 @@ export class SharedPages {
     const bucket = this.#bucketOf(page);
     const part = this.#lock(bucket);
     const slot = this.#find(bucket, page, at);
-    let found: Found = 'nothing';
     if (slot !== NONE) {
       const flags = this.#flags[slot] as number;
       // The first read of a prefetched page is not a reuse: a scan reads every page once.
-      this.#flags[slot] = (flags & EMPTY) | ((flags & AHEAD) === 0 ? REFERENCED : 0);
-      found = this.#copyOut(slot, into);
+      this.#flags[slot] = (flags & EMPTY) | ((flags & AHEAD) === 0 ? REFERENCED : flags & SCANNED);
     }
+    const found = slot === NONE ? this.#readFile(bucket, page, at, into) : this.#copyOut(slot, into);
     this.#unlock(part);
     return found;
   }
@@ -226,7 +245,7 @@ export class SharedPages {
     const bucket = this.#bucketOf(page);
     const part = this.#lock(bucket);
     const slot = this.#find(bucket, page, at);
-    const found = slot === NONE ? 'nothing' : this.#copyOut(slot, into);
+    const found = slot === NONE ? this.#readFile(bucket, page, at, into) : this.#copyOut(slot, into);
     this.#unlock(part);
     return found;
   }
@@ -234,9 +253,10 @@ export class SharedPages {
   has(page: number, at: number): boolean {
     const bucket = this.#bucketOf(page);
     const part = this.#lock(bucket);
-    const slot = this.#find(bucket, page, at);
+    const isHeld =
+      this.#find(bucket, page, at) !== NONE || (this.#file?.index.stampOf(part, page, at) ?? 0) !== 0;
     this.#unlock(part);
-    return slot !== NONE;
+    return isHeld;
   }
 
   /**
@@ -249,6 +269,7 @@ export class SharedPages {
     this.#written[bucket] = lsn;
     const newest = this.#newestOf(bucket, page);
     if (newest !== NONE && (this.#through[newest] as number) >= lsn) this.#through[newest] = lsn - 1;
+    this.#file?.index.supersede(page, lsn);
     this.#unlock(part);
   }
 
@@ -278,8 +299,8 @@ export class SharedPages {
 
   /**
    * Caches a version that storage returned for read point `at`. `data` is null for a page that was never
-   * written, and `isAhead` marks a prefetched page. `knownThrough` is the end of its validity as the writer
-   * knows it, or null to derive that here. Throws CORRUPT if invariant 3 is violated.
+   * written. `knownThrough` is the end of its validity as the writer knows it, or null to derive that here.
+   * Throws CORRUPT if invariant 3 is violated.
    */
   putFetched(
     page: number,
@@ -287,7 +308,7 @@ export class SharedPages {
     at: number,
     knownThrough: number | null,
     data: Uint8Array | null,
-    isAhead: boolean,
+    purpose: FetchedFor,
   ): void {
     const bucket = this.#bucketOf(page);
     const part = this.#lock(bucket);
@@ -307,7 +328,18 @@ export class SharedPages {
     const isCurrent = newer === NONE && this.#lastWritten(bucket) <= at;
     const through = knownThrough ?? (isCurrent ? Number.POSITIVE_INFINITY : at);
     if (isSame) this.#through[slot] = Math.max(this.#through[slot] as number, through);
-    else this.#insert(bucket, page, lsn, through, data, isAhead ? REFERENCED | AHEAD : 0);
+    else this.#insert(bucket, page, lsn, through, data, FETCHED_FLAGS[purpose]);
+    this.#unlock(part);
+  }
+
+  /**
+   * Writes a page of a large commit to the file only. No read point reaches its LSN before the commit is durable, and
+   * no other commit starts until then.
+   */
+  putSent(page: number, lsn: number, data: Uint8Array): void {
+    if (this.#file === null) return;
+    const part = this.#lock(this.#bucketOf(page));
+    this.#file.offer(part, page, lsn, data, true);
     this.#unlock(part);
   }
 
@@ -317,11 +349,81 @@ export class SharedPages {
    */
   clear(lsn: number): void {
     for (let part = 0; part <= this.#partMask; part += 1) {
-      const cells = this.#lock(part);
+      this.#lock(part);
       this.#dropRowsFrom(0, part);
+      this.#file?.index.clear(part);
       this.#cleared[part] = Math.max(this.#cleared[part] as number, lsn);
-      this.#unlock(cells);
+      this.#unlock(part);
     }
+  }
+
+  /** Closes this thread's descriptor of the file. */
+  close(): void {
+    this.#file?.close();
+  }
+
+  // The main thread uses the following methods to fill the file and to keep it (cache-file.ts).
+
+  partOf(page: number): number {
+    return this.#bucketOf(page) & this.#partMask;
+  }
+
+  /** Returns false if the page has certainly not changed since the cache was created. Call it under the lock. */
+  mayHaveBeenWritten(page: number): boolean {
+    return this.#lastWritten(this.#bucketOf(page)) > 0;
+  }
+
+  /** Passes the slot's version to `take` if it is the newest of its page. Returns false if the lock is not free. */
+  withNewestIn(slot: number, take: TakeVersion): boolean {
+    const part = slot & this.#partMask;
+    return this.locks.tryLocked(part, () => {
+      if (slot >>> this.#partBits < (this.#cells[part * PART_CELLS + USED] as number))
+        this.#ifNewest(slot, take);
+    });
+  }
+
+  /** Call it once all threads have ended. One that died with a lock may have left that part half changed. */
+  dropLockedParts(): void {
+    for (let part = 0; part <= this.#partMask; part += 1) {
+      if (!this.locks.isHeld(part)) continue;
+      this.#cells[part * PART_CELLS + USED] = 0;
+      this.#file?.index.clear(part);
+      this.locks.unlock(part);
+    }
+  }
+
+  /** Looks in the file for a version that is not in memory. It releases the lock meanwhile. */
+  #readFile(bucket: number, page: number, at: number, into: Uint8Array): Found {
+    const file = this.#file;
+    const part = bucket & this.#partMask;
+    if (file === null || !file.read(part, page, at, into)) return 'nothing';
+    const fileSlot = file.index.slotOf(page);
+    const lsn = file.index.lsnIn(fileSlot);
+    this.returnedLsn = lsn;
+    this.fileReads += 1;
+    // The pages of a scan would only push others out of memory.
+    if (file.isScanning && !this.#hasFreeSlot(part)) return 'data';
+    const through = file.index.throughIn(fileSlot);
+    const same = this.#find(bucket, page, lsn);
+    if (same === NONE) this.#insert(bucket, page, lsn, through, into, 0);
+    else if (this.#lsn[same] === lsn) this.#through[same] = Math.max(this.#through[same] as number, through);
+    return 'data';
+  }
+
+  /** Older versions stay out of the file, which has one slot for each page. */
+  #ifNewest(slot: number, take: TakeVersion): void {
+    const flags = this.#flags[slot] as number;
+    if ((flags & (EMPTY | VACANT)) !== 0 || this.#through[slot] !== Number.POSITIVE_INFINITY) return;
+    const [page, lsn] = [this.#page[slot] as number, this.#lsn[slot] as number];
+    take(slot & this.#partMask, page, lsn, this.#frameOf(slot), (flags & SCANNED) !== 0);
+  }
+
+  #hasFreeSlot(part: number): boolean {
+    const cells = part * PART_CELLS;
+    return (
+      this.#cells[cells + FREE] !== 0 ||
+      (this.#cells[cells + USED] as number) < Atomics.load(this.#cacheCells, ROWS)
+    );
   }
 
   #dropRowsFrom(rows: number, part: number): void {
@@ -344,35 +446,27 @@ export class SharedPages {
     return (row << this.#partBits) | part;
   }
 
-  /** The bucket's lowest bits are its part. Each run of pages starts at another part. */
+  /**
+   * The bucket's lowest bits are its part. Each run of pages starts at another part. Pages that share a slot of the file
+   * share a part, so that one lock guards the slot.
+   */
   #bucketOf(page: number): number {
-    const shift = Math.imul(page >>> this.#partBits, HASH_FACTOR) >>> (32 - MAX_PART_BITS);
+    const place = this.#file === null ? page : this.#file.index.slotOf(page);
+    const shift = Math.imul(place >>> this.#partBits, HASH_FACTOR) >>> (32 - MAX_PART_BITS);
     return (page & this.#bucketMask & ~this.#partMask) | ((page + shift) & this.#partMask);
   }
 
-  /** Locks the bucket's part, and returns the part's first cell for `unlock`. */
+  /** Locks the bucket's part, and returns that part. */
   #lock(bucket: number): number {
-    const part = (bucket & this.#partMask) * PART_CELLS;
-    if (Atomics.compareExchange(this.#cells, part + LOCK, UNLOCKED, LOCKED) !== UNLOCKED) this.#await(part);
+    const part = bucket & this.#partMask;
+    this.locks.lock(part);
     return part;
   }
 
-  /** Takes the lock, or returns false if it is not released within `timeoutMs`. */
-  #await(part: number, timeoutMs = Number.POSITIVE_INFINITY): boolean {
-    for (let i = 0; i < SPINS; i += 1) {
-      if (Atomics.load(this.#cells, part + LOCK) !== UNLOCKED) continue;
-      if (Atomics.compareExchange(this.#cells, part + LOCK, UNLOCKED, LOCKED) === UNLOCKED) return true;
-    }
-    while (Atomics.exchange(this.#cells, part + LOCK, CONTENDED) !== UNLOCKED) {
-      if (Atomics.wait(this.#cells, part + LOCK, CONTENDED, timeoutMs) === 'timed-out') return false;
-    }
-    return true;
-  }
-
+  /** Releases the lock, and then writes to the file what was evicted under it. */
   #unlock(part: number): void {
-    if (Atomics.exchange(this.#cells, part + LOCK, UNLOCKED) === CONTENDED) {
-      Atomics.notify(this.#cells, part + LOCK, 1);
-    }
+    this.locks.unlock(part);
+    this.#file?.writeOffered(part);
   }
 
   #copyOut(slot: number, into: Uint8Array): Found {
@@ -488,6 +582,7 @@ export class SharedPages {
       this.#cells[cells + HAND] = hand + 1 === this.#cells[cells + USED] ? 0 : hand + 1;
       const flags = this.#flags[slot] as number;
       if ((flags & REFERENCED) === 0) {
+        if (this.#file !== null) this.#ifNewest(slot, this.#offerToFile);
         this.#remove(this.#bucketOf(this.#page[slot] as number), slot);
         return;
       }

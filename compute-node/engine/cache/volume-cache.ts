@@ -11,7 +11,8 @@
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { discard } from '../../../src/adapters/garbage.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
-import { CHUNK_BYTES, CHUNK_PAGES, type ChunkUpdate } from './page-frames.ts';
+import type { CacheFile } from './cache-file.ts';
+import { CHUNK_BYTES, CHUNK_PAGES, type ChunkUpdate, mappedBuffer, PageFrames } from './page-frames.ts';
 import { SharedPages, type SharedPagesBuffers } from './shared-pages.ts';
 
 /** A cache wants this much more than it holds, so that it need not evict while memory is free. */
@@ -26,18 +27,25 @@ export interface CacheAccess {
 }
 
 export class VolumeCache {
-  /** The main thread's view, which has no frames. */
+  /** The main thread's view. */
   readonly pages: SharedPages;
   readonly limitBytes: number;
   readonly #maxChunks: number;
+  readonly #file: CacheFile | null;
+  readonly #frames = new PageFrames([]);
   readonly #chunks: SharedArrayBuffer[] = [];
   readonly #ports = new Set<MessagePort>();
   #generation = 0;
+  /** True if the file has been asked to save the pages that the next `shrink` drops. */
+  #isSaving = false;
 
   /** The cache is unusable until it has grown by one chunk. */
-  constructor(limitBytes: number) {
+  constructor(limitBytes: number, file: CacheFile | null = null) {
     this.limitBytes = limitBytes;
-    this.pages = SharedPages.withoutFrames(limitBytes, mappedBuffer);
+    const buffers = SharedPages.withoutFrames(limitBytes, mappedBuffer, file?.index.buffers ?? null);
+    this.pages = new SharedPages(buffers, this.#frames);
+    this.#file = file;
+    file?.start(this.pages);
     this.#maxChunks = Math.ceil(this.pages.buffers.slots / CHUNK_PAGES);
   }
 
@@ -68,13 +76,22 @@ export class VolumeCache {
     this.pages.growTo(this.#chunks.length * CHUNK_PAGES);
   }
 
-  /** Returns the chunks beyond the first `kept`, or none if a thread keeps the cache locked. */
+  /**
+   * Returns the chunks beyond the first `kept`, or none if a thread keeps the cache locked. A cache with a file gives
+   * them up only at the second call, and copies their pages to the file in between.
+   */
   shrink(kept: number): SharedArrayBuffer[] {
+    this.#isSaving = this.#file !== null && !this.#isSaving;
+    if (this.#isSaving) {
+      this.#file?.saveFrom(kept * CHUNK_PAGES);
+      return [];
+    }
     return this.pages.shrinkTo(kept * CHUNK_PAGES) ? this.#update(kept, []) : [];
   }
 
   close(): void {
     for (const port of this.#ports) port.close();
+    this.#frames.dropFrom(0);
     discard(this.#chunks.splice(0), this.pages.bytes);
   }
 
@@ -83,16 +100,9 @@ export class VolumeCache {
     for (const chunk of added) this.#chunks.push(chunk);
     this.#generation += 1;
     const update: ChunkUpdate = { generation: this.#generation, kept, added };
+    this.#frames.apply(update);
     for (const port of this.#ports) port.postMessage(update);
     this.pages.publish(this.#generation);
     return dropped;
   }
-}
-
-/**
- * V8 maps a growable buffer directly, so the system commits its memory as it is used and gets it back when it is
- * freed. An ordinary buffer may come from `malloc`, which does neither.
- */
-function mappedBuffer(bytes: number): SharedArrayBuffer {
-  return new SharedArrayBuffer(bytes, { maxByteLength: bytes });
 }

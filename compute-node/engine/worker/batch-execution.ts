@@ -279,7 +279,6 @@ export class BatchExecution {
     // A deferred transaction cannot record the rows that another thread sends.
     this.#connection.endTranscript();
     if (!this.output.isEmpty) this.output.post(handle.shownLsn, null);
-    this.output.noteSentElsewhere();
     const { earlier } = this.#statements;
     const read = { run: this.run, step, statement, isLong, ...(earlier === null ? null : { earlier }) };
     const pass = this.#strategy.pass;

@@ -19,9 +19,11 @@ export function openCacheView({ buffers, port }: CacheAccess): CacheView {
   // An idle thread must release the chunks that were taken away too.
   port.on('message', (update: ChunkUpdate) => frames.apply(update));
   port.unref();
+  const pages = new SharedPages(buffers, frames);
   return {
-    pages: new SharedPages(buffers, frames),
+    pages,
     close: () => {
+      pages.close();
       port.close();
       frames.dropFrom(0);
     },

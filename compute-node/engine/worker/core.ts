@@ -79,6 +79,7 @@ export interface CoreStatistics {
   /** The pages that wait for VDL, outside the shared cache. */
   readonly submittedPages: number;
   readonly cacheHits: number;
+  readonly cacheFileHits: number;
   readonly cacheMisses: number;
   readonly databasePages: number;
   readonly statements: number;
@@ -257,6 +258,7 @@ export class EngineCore {
     return {
       submittedPages: cache.submittedPages,
       cacheHits: cache.hits,
+      cacheFileHits: cache.fileHits,
       cacheMisses: cache.misses,
       databasePages,
       statements: this.#statements,

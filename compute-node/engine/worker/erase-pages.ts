@@ -37,7 +37,7 @@ function newestSize(volume: VolumeState): number | null {
     knownSizePages: 0,
     isInterrupted: () => false,
     noteVersion: () => {},
-    taken: { pages: 0, fetched: 0, waitedMs: 0 },
+    taken: { pages: 0, fromFile: 0, fetched: 0, waitedMs: 0 },
   };
   try {
     return databasePages(volume.source.read(1, volume.head(), reader));

@@ -258,6 +258,7 @@ function publish(statistics: CoreStatistics, shared: SharedState): void {
   shared.set('lowestReadPoint', statistics.lowestReadPoint);
   shared.set('submittedPages', statistics.submittedPages);
   shared.set('cacheHits', statistics.cacheHits);
+  shared.set('cacheFileHits', statistics.cacheFileHits);
   shared.set('cacheMisses', statistics.cacheMisses);
   shared.set('databasePages', statistics.databasePages);
   shared.set('statements', statistics.statements);

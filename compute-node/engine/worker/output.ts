@@ -109,11 +109,6 @@ export class Output {
     return this.#events.splice(place.events);
   }
 
-  /** Records that a reader thread sends output of this batch. */
-  noteSentElsewhere(): void {
-    this.#sendings += 1;
-  }
-
   /** Keeps further output in the buffer until `release`, because its statements may run again. */
   hold(): void {
     this.#closeRows();

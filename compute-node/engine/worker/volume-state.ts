@@ -11,7 +11,7 @@ import type { SharedPages } from '../cache/shared-pages.ts';
 import type { ThreadRole } from '../worker-messages.ts';
 import type { Host } from './vfs/host.ts';
 import type { Offload } from './connection.ts';
-import type { LargeCommit } from './vfs/large-commit.ts';
+import type { Bases, LargeCommit } from './vfs/large-commit.ts';
 import { PageCache } from './vfs/page-cache.ts';
 import { PageSource } from './vfs/page-source.ts';
 import { ReadSchemaVersions } from './handle/read-schema-versions.ts';
@@ -122,11 +122,12 @@ export class VolumeState implements VolumeView {
   nextLargePart(): readonly PageChange[] {
     const commit = this.cache.largeCommits.find(({ isSent }) => !isSent);
     assert(commit !== undefined, 'no large commit has records left');
-    return commit.nextPart(PART_PAGES, {
+    const bases: Bases = {
       get: (page, at) => this.cache.baseAt(page, at),
       fetch: (pages, at) => this.source.preload(pages, at),
       waitFor: (pages) => this.source.awaitPreloaded(pages, BASE_PATIENCE_MS),
-    });
+    };
+    return commit.nextPart(PART_PAGES, bases, (page, lsn, bytes) => this.cache.putSent(page, lsn, bytes));
   }
 
   schemaChanged(cpl: Lsn): void {

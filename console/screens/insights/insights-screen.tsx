@@ -121,12 +121,15 @@ interface MetricsProps {
 
 function Metrics({ metrics, span }: MetricsProps) {
   // An interval without commits or reads has no value, which is not the same as zero.
-  const series = (name: 'commits' | 'ackMs' | 'cacheHits', scale = 1) =>
+  const series = (name: 'commits' | 'ackMs' | 'cacheHits' | 'fileHits', scale = 1) =>
     metrics.flatMap(({ at, [name]: value }) => (value === null ? [] : [{ at, value: scale * value }]));
   const figures = [
     { label: 'Commits per second', points: series('commits'), unit: '' },
     { label: 'Time until durable', points: series('ackMs'), unit: ' ms' },
     { label: 'Cache hits', points: series('cacheHits', 100), unit: ' %' },
+    ...(metrics.some(({ fileHits }) => fileHits)
+      ? [{ label: 'Served by the cache file', points: series('fileHits', 100), unit: ' %' }]
+      : []),
   ].map((figure) => ({ ...figure, value: figure.points.at(-1)?.value }));
   return (
     <div class="figures">

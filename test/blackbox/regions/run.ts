@@ -23,6 +23,8 @@ export async function runRegions(options: RunOptions): Promise<RunResult> {
   const environment = {
     TIDEMARK_IDLE_CLOSE_MS: String(IDLE_CLOSE_MS),
     TIDEMARK_TRANSACTION_MEMORY_BYTES: '32KiB',
+    // Most pages come from the cache file or from storage, and statements run again after their misses.
+    TIDEMARK_PAGE_CACHE_BYTES: '64KiB',
   };
   const regions = await TwoRegions.start({
     pgPages: 64,

@@ -15,7 +15,6 @@ import type { LargeCommitSource } from '../../../compute-node/engine/large-commi
 import { Output } from '../../../compute-node/engine/worker/output.ts';
 import type { LargeCommit } from '../../../compute-node/engine/worker/vfs/large-commit.ts';
 import { PageCache } from '../../../compute-node/engine/worker/vfs/page-cache.ts';
-import { SharedPages } from '../../../compute-node/engine/cache/shared-pages.ts';
 import { LOCK, VolumeFile, type VolumeView } from '../../../compute-node/engine/worker/vfs/volume-file.ts';
 import { WriterLock } from '../../../compute-node/engine/worker/writer-lock.ts';
 import type {
@@ -32,6 +31,7 @@ import type { PageVersion } from '../../../src/messages/pages.ts';
 import type { Isolation, MicroOperation } from '../../checkers/history.ts';
 import type { Oracle } from '../checks/oracle.ts';
 import type { SimProcess } from '../world/process.ts';
+import { simPagesOf } from './cache-files.ts';
 import { type LargeCommits, SIM_SCRATCH } from './large-commits.ts';
 import { isWriting, perform, type PlannedOperation } from './objects.ts';
 
@@ -151,7 +151,7 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
     this.#largeCommits = options.largeCommits ?? null;
     this.#replica = replicas?.watch ?? null;
     this.openedAtMs = process.world.nowMs;
-    const pages = SharedPages.create(options.cachePages * PAGE_SIZE_BYTES);
+    const pages = simPagesOf(options.cachePages, process.world);
     const role = replicas === undefined ? 'writer' : 'reader';
     this.#cache = new PageCache(options.cachePages * PAGE_SIZE_BYTES, pages, role);
     this.#view = {
@@ -390,7 +390,7 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
     for (const version of versions.toReversed()) {
       this.#onRead(readAt, version);
       const data = version.lsn === NO_LSN ? null : version.data;
-      this.#cache.putFetched(version.page, version.lsn, readAt, data, version.page !== page);
+      this.#cache.putFetched(version.page, version.lsn, readAt, data, version.page === page ? 'now' : 'scan');
     }
   }
 

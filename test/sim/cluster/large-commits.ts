@@ -59,7 +59,7 @@ export class LargeCommits {
           this.#process.after(this.#chance.pick(PAUSES_MS), () => {
             if (this.#chance.chance(CANCELLED)) source.cancel();
             if (source.isAbandoned) return;
-            source.onPart(packChanges(commit.nextPart(1, bases)));
+            source.onPart(packChanges(commit.nextPart(1, bases, (...version) => cache.putSent(...version))));
           }),
       },
     );

@@ -32,6 +32,8 @@ export type SeedBias = Pick<SeedOptions, 'weights' | 'faultCount' | 'scenario'>;
  * - engine: the SQL engine against plain SQLite, with delayed durability (arenas/engine.ts).
  * - concurrent: concurrent transactions against a serial run in commit order (arenas/concurrent.ts).
  * - readers: reads on a reader thread while other connections commit (arenas/readers.ts).
+ * - reruns: statements that run again after a miss, against plain SQLite (arenas/reruns.ts).
+ * - cache-file: a page cache with its file, whose threads preempt each other (arenas/cache-file.ts).
  * - output: what output a batch releases, and when (arenas/output.ts).
  * - memory: storage nodes whose disks are rolled back (arenas/memory.ts).
  * - codec: encoded records and values, moved and corrupted (arenas/codec.ts).
@@ -58,6 +60,8 @@ export type ArenaName =
   | 'engine'
   | 'concurrent'
   | 'readers'
+  | 'reruns'
+  | 'cache-file'
   | 'output'
   | 'memory'
   | 'codec'

@@ -9,6 +9,7 @@ import { DEPLOYMENT_SWITCH_MUTANTS } from './table/deployment-switch.ts';
 import { GLOBAL_MUTANTS } from './table/global.ts';
 import { LEVELS } from './table/levels.ts';
 import { MEMBERS } from './table/members.ts';
+import { MISS_MUTANTS } from './table/misses.ts';
 import { PEERS_MEMORY } from './table/peers-memory.ts';
 import { QUORUM_SETS_AND_DAMAGE } from './table/quorum-sets-and-damage.ts';
 import { READERS } from './table/readers.ts';
@@ -30,6 +31,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...MEMBERS,
   ...READS_AND_HISTORY,
   ...READERS,
+  ...MISS_MUTANTS,
   ...CONCURRENT_MUTANTS,
   ...TIMELINE_MUTANTS,
   ...QUORUM_SETS_AND_DAMAGE,

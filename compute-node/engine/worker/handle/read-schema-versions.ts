@@ -14,7 +14,7 @@ const READER: Reader = {
   knownSizePages: 1,
   isInterrupted: () => false,
   noteVersion: () => {},
-  taken: { pages: 0, fetched: 0, waitedMs: 0 },
+  taken: { pages: 0, fromFile: 0, fetched: 0, waitedMs: 0 },
 };
 
 export class ReadSchemaVersions implements KnownSchemas {

@@ -56,9 +56,13 @@ export class LargeCommit {
 
   /**
    * Returns the next records. A page becomes a delta if its old version is cached or arrives in time, and an image
-   * otherwise. Throws CORRUPT if the scratch file is damaged.
+   * otherwise. `onPage` receives each new version. Throws CORRUPT if the scratch file is damaged.
    */
-  nextPart(maxPages: number, bases: Bases): PageChange[] {
+  nextPart(
+    maxPages: number,
+    bases: Bases,
+    onPage?: (page: number, lsn: number, bytes: Uint8Array) => void,
+  ): PageChange[] {
     const upcoming = this.#upcoming;
     while (upcoming.length < Math.min(2 * maxPages, this.#unsentCount))
       upcoming.push(this.#unsent.next().value as number);
@@ -66,13 +70,16 @@ export class LargeCommit {
     // The following part's pages arrive while this part is sent.
     if (this.#poorParts % PROBE_INTERVAL_PARTS === 0) bases.fetch(upcoming.filter(hasBase), this.afterLsn);
     const pages = upcoming.splice(0, maxPages).map(toPageNumber);
+    const firstLsn = this.cpl - this.#unsentCount + 1;
     this.#unsentCount -= pages.length;
     bases.waitFor(pages);
-    const changes = pages.map((page): PageChange => {
+    const changes = pages.map((page, i): PageChange => {
       const bytes = this.pages.read(page) as Uint8Array;
       const base = hasBase(page) ? bases.get(page, this.afterLsn) : null;
       // The span has an LSN for every page, so one that did not change needs a record too.
-      return diffPage(page, base, bytes) ?? { page, kind: 'image', body: bytes };
+      const change = diffPage(page, base, bytes) ?? { page, kind: 'image', body: bytes };
+      onPage?.(page, firstLsn + i, bytes);
+      return change;
     });
     const sentBytes = changes.reduce((sum, { body }) => sum + body.length, 0);
     const isPoor = sentBytes > WORTH_FETCHING_SHARE * pages.length * PAGE_SIZE_BYTES;

@@ -15,7 +15,7 @@
  */
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
-import { type Found, type IsSeen, SharedPages } from '../../cache/shared-pages.ts';
+import { type FetchedFor, type Found, type IsSeen, SharedPages } from '../../cache/shared-pages.ts';
 import type { ThreadRole } from '../../worker-messages.ts';
 import type { LargeCommit } from './large-commit.ts';
 
@@ -43,7 +43,9 @@ export class PageCache {
   #knownFrom: number;
   readonly #copy = new Uint8Array(PAGE_SIZE_BYTES);
   readonly #freeFrames: Uint8Array[] = [];
+  /** The reads that either tier has served, and those of them that the file has. */
   hits = 0;
+  fileHits = 0;
   misses = 0;
   /** The LSN of the version that `get` or `peek` last returned. */
   returnedLsn = 0;
@@ -86,7 +88,9 @@ export class PageCache {
 
   /** Returns the page at read point `at`, or null on a miss. The result is valid until the next call. */
   get(page: number, at: number): Uint8Array | null {
+    const { fileReads } = this.#shared;
     const data = this.use(page, at);
+    this.fileHits += this.#shared.fileReads - fileReads;
     if (data === null) this.misses += 1;
     else this.hits += 1;
     return data;
@@ -143,11 +147,16 @@ export class PageCache {
 
   /**
    * Caches a copy of a version that storage returned for read point `at`. `data` is null for a page that was
-   * never written, and `isAhead` marks a prefetched page.
+   * never written.
    */
-  putFetched(page: number, lsn: number, at: number, data: Uint8Array | null, isAhead: boolean): void {
+  putFetched(page: number, lsn: number, at: number, data: Uint8Array | null, purpose: FetchedFor): void {
     const through = at >= this.#knownFrom ? this.#throughOf(page, at) : null;
-    this.#shared.putFetched(page, lsn, at, through, data, isAhead);
+    this.#shared.putFetched(page, lsn, at, through, data, purpose);
+  }
+
+  /** Offers a page of a large commit to the cache file, as its record is sent. */
+  putSent(page: number, lsn: number, data: Uint8Array): void {
+    this.#shared.putSent(page, lsn, data);
   }
 
   /**

@@ -11,6 +11,7 @@ import { TidemarkError } from '../../../../src/base/errors.ts';
 import { type Lsn, toLsn } from '../../../../src/log/lsn.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import type { SqlFailure } from '../../api.ts';
+import type { FetchedFor } from '../../cache/shared-pages.ts';
 import type { PageResponse } from '../../worker-messages.ts';
 import { isInteriorPage } from './btree-page.ts';
 import type { Host } from './host.ts';
@@ -82,7 +83,9 @@ export class PageSource {
   read(page: number, at: Lsn, reader: Reader): Uint8Array {
     this.#passMarker(page);
     reader.taken.pages += 1;
+    const { fileHits } = this.#cache;
     const cached = this.#cache.get(page, at);
+    reader.taken.fromFile += this.#cache.fileHits - fileHits;
     const data = cached ?? this.#fetch(page, at, reader);
     reader.noteVersion(this.#cache.returnedLsn);
     reader.readAhead.noteRead(page, isInteriorPage(page, data));
@@ -292,6 +295,11 @@ export class PageSource {
     }
   }
 
+  #purposeOf(request: PageRequest, position: number): FetchedFor {
+    if (request.isGroup) return 'rerun';
+    return position === 0 && request === this.#awaited ? 'now' : 'scan';
+  }
+
   #store(request: PageRequest, response: Extract<PageResponse, { readonly error: null }>): void {
     // Store in reverse order: the first page is the one that missed, and the others must not evict it.
     let end = response.data.length;
@@ -303,9 +311,7 @@ export class PageSource {
         data = response.data.subarray(end - PAGE_SIZE_BYTES, end);
         end -= PAGE_SIZE_BYTES;
       }
-      // A missed page must stay until its statement runs again, as a prefetched one must until it is read.
-      const isAhead = request !== this.#awaited || request.isGroup || i > 0;
-      this.#cache.putFetched(page, lsn, response.at, data, isAhead);
+      this.#cache.putFetched(page, lsn, response.at, data, this.#purposeOf(request, i));
     }
   }
 }

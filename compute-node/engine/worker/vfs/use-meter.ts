@@ -4,6 +4,7 @@ import { type Attempts, NO_USE, type ThreadUse } from '../../api.ts';
 /** The cumulative page counters of one connection. */
 export interface PageCounters {
   pages: number;
+  fromFile: number;
   fetched: number;
   /** The time that the thread was blocked waiting for pages. */
   waitedMs: number;
@@ -14,6 +15,7 @@ export class UseMeter {
   readonly earlier: ThreadUse;
   readonly #taken: PageCounters;
   readonly #pages: number;
+  readonly #fromFile: number;
   readonly #fetched: number;
   readonly #waitedMs: number;
   lockMs = 0;
@@ -23,15 +25,17 @@ export class UseMeter {
     this.earlier = earlier;
     this.#taken = taken;
     this.#pages = taken.pages;
+    this.#fromFile = taken.fromFile;
     this.#fetched = taken.fetched;
     this.#waitedMs = taken.waitedMs;
   }
 
   get use(): ThreadUse {
     const { earlier } = this;
-    const { pages, fetched, waitedMs } = this.#taken;
+    const { pages, fromFile, fetched, waitedMs } = this.#taken;
     return {
       pagesRead: earlier.pagesRead + pages - this.#pages,
+      pagesFromFile: earlier.pagesFromFile + fromFile - this.#fromFile,
       pagesFetched: earlier.pagesFetched + fetched - this.#fetched,
       storageMs: earlier.storageMs + waitedMs - this.#waitedMs,
       lockMs: earlier.lockMs + this.lockMs,

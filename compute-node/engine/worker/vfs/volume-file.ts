@@ -96,7 +96,7 @@ export class VolumeFile implements Reader {
   /** Set while a client's statement runs that a miss may interrupt. */
   missPolicy: MissPolicy | null = null;
   knownSizePages = 0;
-  readonly taken = { pages: 0, fetched: 0, waitedMs: 0 };
+  readonly taken = { pages: 0, fromFile: 0, fetched: 0, waitedMs: 0 };
   /**
    * The highest LSN of any page that this connection has ever read or committed. Everything in SQLite's page
    * cache or cached schema is durable once this LSN is, so it never decreases.

@@ -108,6 +108,11 @@ export class ReplicaLog implements VolumeLog, RemoteChanges {
     return this.#vdl;
   }
 
+  /** The state that the replica shows at present. */
+  get state(): ReplicaStart {
+    return { manifest: this.#manifest, vdl: this.#vdl, requiredScls: [...this.#requiredScls] };
+  }
+
   /** Equals the VDL, because a replica sees only durable commits. */
   get headLsn(): Lsn {
     return this.#vdl;

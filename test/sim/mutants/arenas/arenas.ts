@@ -22,6 +22,10 @@ export async function arenaOf(name: ArenaName, hint: Readonly<Record<string, unk
       return (await import('./concurrent.ts')).concurrent;
     case 'readers':
       return (await import('./readers.ts')).readers;
+    case 'reruns':
+      return (await import('./reruns.ts')).reruns;
+    case 'cache-file':
+      return (await import('./cache-file.ts')).cacheFile;
     case 'output':
       return (await import('./output.ts')).output;
     case 'codec':

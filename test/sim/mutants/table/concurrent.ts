@@ -156,7 +156,7 @@ export const CONCURRENT_MUTANTS: readonly Mutant[] = [
     'deferred-snapshot-lost',
     'A deferred transaction whose replay fails continues on its old snapshot.',
     REPLAY,
-    'connection.givenReadPoint = readPoint;',
+    'connection.givenReadPoint = snapshot;',
     '',
   ),
 ];

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { pagesToSend, pointAt } from '../../../../compute-node/embedded-replicas/page-update.ts';
+import { pointAt } from '../../../../compute-node/diff/pages-between.ts';
+import { pagesToSend } from '../../../../compute-node/embedded-replicas/page-update.ts';
 import { LOCK_BYTE_PAGE } from '../../../../compute-node/engine/database-file/sqlite-header.ts';
 import type { ResolvedPoint } from '../../../../compute-node/timelines/point-in-time-resolver.ts';
 import { toLsn } from '../../../../src/log/lsn.ts';

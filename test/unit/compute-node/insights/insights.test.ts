@@ -21,7 +21,15 @@ function use(sql: string, changed: Partial<StatementUse> = {}): StatementUse {
       clientMs: 0,
       modelMs: 0,
     },
-    ...{ rowsRead: 1, rowsReturned: 1, rowsWritten: 0, pagesRead: 2, pagesFetched: 1, redoBytes: 0 },
+    ...{
+      rowsRead: 1,
+      rowsReturned: 1,
+      rowsWritten: 0,
+      pagesRead: 2,
+      pagesFromFile: 1,
+      pagesFetched: 1,
+      redoBytes: 0,
+    },
     ...changed,
   };
 }
@@ -114,7 +122,7 @@ describe('insights', () => {
       model: 0,
     });
     expect(load.slice(at).map(({ quorum }) => quorum)).toEqual([0.4, 0, 0]);
-    expect(metrics[at]).toEqual({ at: START_MS, commits: 0.1, ackMs: 4_000, cacheHits: 0.5 });
+    expect(metrics[at]).toEqual({ at: START_MS, commits: 0.1, ackMs: 4_000, cacheHits: 0.5, fileHits: 0.5 });
     expect(metrics.at(-1)).toMatchObject({ commits: 0, ackMs: null, cacheHits: null });
   });
 });

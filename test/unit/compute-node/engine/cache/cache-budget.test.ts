@@ -40,7 +40,7 @@ function volumeIn(budget: CacheBudget, mark: number, limitChunks = 1_000) {
       }
       budget.topUp(cache);
       frame.fill(page).fill(mark, 0, 1);
-      view.pages.putFetched(page, 1, 1, null, bytes, false);
+      view.pages.putFetched(page, 1, 1, null, bytes, 'now');
     }
     return hits / (chunks * CHUNK_PAGES);
   };

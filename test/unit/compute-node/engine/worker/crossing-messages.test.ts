@@ -42,10 +42,10 @@ describe('a cache that was cleared', () => {
   it("trusts a fetch from before the clearing only at that fetch's own read point", () => {
     const cache = new PageCache(1 << 20);
     cache.clear(50);
-    cache.putFetched(3, 7, 20, new Uint8Array(4096).fill(1), true);
+    cache.putFetched(3, 7, 20, new Uint8Array(4096).fill(1), 'scan');
     expect(cache.peek(3, 20)).not.toBeNull();
     expect(cache.peek(3, 50)).toBeNull();
-    cache.putFetched(3, 40, 50, new Uint8Array(4096).fill(2), false);
+    cache.putFetched(3, 40, 50, new Uint8Array(4096).fill(2), 'now');
     expect(cache.peek(3, 60)?.[0]).toBe(2);
   });
 });

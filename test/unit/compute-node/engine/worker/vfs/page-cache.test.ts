@@ -32,7 +32,7 @@ const noReaders = seenAt();
 describe('PageCache', () => {
   it('finds the version of a read point', () => {
     const cache = new PageCache(100 * PAGE);
-    cache.putFetched(7, 5, 10, fetched(5), false);
+    cache.putFetched(7, 5, 10, fetched(5), 'now');
     cache.putSubmitted(7, 12, frame(cache, 12));
     cache.putSubmitted(7, 15, frame(cache, 15));
     const found = [4, 5, 11, 12, 14, 15, 99].map((at) => stamp(cache.get(7, at)));
@@ -69,7 +69,7 @@ describe('PageCache', () => {
 
   it('keeps all other pages while one reader rests and one page changes thousands of times', () => {
     const cache = new PageCache(900 * PAGE);
-    for (let page = 1; page <= 500; page += 1) cache.putFetched(page, 1, 10, fetched(1), false);
+    for (let page = 1; page <= 500; page += 1) cache.putFetched(page, 1, 10, fetched(1), 'now');
     for (let lsn = 11; lsn < 6_011; lsn += 1) {
       cache.putSubmitted(1, lsn, frame(cache, lsn));
       cache.advance(lsn, seenAt(10));
@@ -83,9 +83,9 @@ describe('PageCache', () => {
     // The page was requested at 10. Meanwhile version 12 was written, became durable, and was evicted.
     cache.putSubmitted(1, 12, frame(cache, 12));
     cache.advance(12, noReaders);
-    cache.putFetched(3, 1, 13, fetched(1), false);
+    cache.putFetched(3, 1, 13, fetched(1), 'now');
     expect(cache.peek(1, 12)).toBe(null);
-    cache.putFetched(1, 5, 10, fetched(5), true);
+    cache.putFetched(1, 5, 10, fetched(5), 'scan');
     expect([10, 12, 13].map((at) => stamp(cache.peek(1, at)))).toEqual([5, null, null]);
   });
 
@@ -93,22 +93,22 @@ describe('PageCache', () => {
     const cache = new PageCache(100 * PAGE);
     cache.putSubmitted(1, 12, frame(cache, 12));
     cache.advance(12, noReaders);
-    expect(() => cache.putFetched(1, 5, 12, fetched(5), false)).toThrow(
+    expect(() => cache.putFetched(1, 5, 12, fetched(5), 'now')).toThrow(
       expect.objectContaining({ code: 'CORRUPT' }),
     );
   });
 
   it('refuses a version that its own writer never wrote', () => {
     const cache = new PageCache(100 * PAGE);
-    cache.putFetched(1, 5, 10, fetched(5), false);
-    expect(() => cache.putFetched(1, 8, 10, fetched(8), false)).toThrow(
+    cache.putFetched(1, 5, 10, fetched(5), 'now');
+    expect(() => cache.putFetched(1, 8, 10, fetched(8), 'now')).toThrow(
       expect.objectContaining({ code: 'CORRUPT' }),
     );
   });
 
   it('reads never-written pages as zeros, without spending memory', () => {
     const cache = new PageCache(100 * PAGE);
-    cache.putFetched(1, 0, 10, null, false);
+    cache.putFetched(1, 0, 10, null, 'now');
     expect(cache.get(1, 11)).toBe(ZERO_PAGE);
     expect(cache.bytes).toBe(0);
     cache.putSubmitted(1, 12, frame(cache, 12));
@@ -117,9 +117,9 @@ describe('PageCache', () => {
 
   it('a scan does not evict frequently read pages', () => {
     const cache = new PageCache(20 * PAGE);
-    for (let page = 1; page <= 5; page += 1) cache.putFetched(page, 1, 10, fetched(1), false);
+    for (let page = 1; page <= 5; page += 1) cache.putFetched(page, 1, 10, fetched(1), 'now');
     for (let scanned = 100; scanned < 400; scanned += 1) {
-      cache.putFetched(scanned, 1, 10, fetched(1), true);
+      cache.putFetched(scanned, 1, 10, fetched(1), 'scan');
       expect(cache.get(scanned, 10)).not.toBe(null);
       for (let page = 1; page <= 5; page += 1) expect(cache.get(page, 10)).not.toBe(null);
     }
@@ -129,7 +129,7 @@ describe('PageCache', () => {
   it('keeps what was fetched ahead until it is read, in a scan larger than the cache', () => {
     const cache = new PageCache(64 * PAGE);
     for (let first = 1; first < 2_000; first += 16) {
-      for (let page = first; page < first + 16; page += 1) cache.putFetched(page, 1, 10, fetched(1), true);
+      for (let page = first; page < first + 16; page += 1) cache.putFetched(page, 1, 10, fetched(1), 'scan');
       for (let page = first; page < first + 16; page += 1) expect(cache.get(page, 10)).not.toBe(null);
     }
     expect(cache.bytes).toBeLessThanOrEqual(64 * PAGE);
@@ -137,10 +137,10 @@ describe('PageCache', () => {
 
   it('forgets pages after an import has bypassed the cache, including fetches in flight', () => {
     const cache = new PageCache(64 * PAGE);
-    cache.putFetched(1, 5, 10, fetched(5), false);
+    cache.putFetched(1, 5, 10, fetched(5), 'now');
     cache.clear(20);
     expect(cache.peek(1, 10)).toBe(null);
-    cache.putFetched(1, 5, 10, fetched(5), false);
+    cache.putFetched(1, 5, 10, fetched(5), 'now');
     expect([10, 20].map((at) => stamp(cache.peek(1, at)))).toEqual([5, null]);
   });
 
@@ -188,7 +188,7 @@ describe('PageCache', () => {
               // read point.
               expect(right).toBeLessThanOrEqual(vdl);
               const requestedAt = Math.min(at, vdl);
-              cache.putFetched(step.page, right, requestedAt, right === 0 ? null : fetched(right), false);
+              cache.putFetched(step.page, right, requestedAt, right === 0 ? null : fetched(right), 'now');
               expect(stamp(cache.get(step.page, at))).toBe(right);
               break;
             }
@@ -207,7 +207,7 @@ describe('PageCache', () => {
               const [response] = requested.splice(step.turn, 1);
               if (response === undefined) break;
               const data = response.lsn === 0 ? null : fetched(response.lsn);
-              elsewhere.putFetched(response.page, response.lsn, response.at, data, true);
+              elsewhere.putFetched(response.page, response.lsn, response.at, data, 'scan');
               break;
             }
             case 'vdl':

@@ -29,8 +29,8 @@ function bench(
   for (let page = 1; page <= sizePages; page += 1) {
     const data = new Uint8Array(PAGE).fill(page);
     if (page === 1) putU32(data, 28, sizePages);
-    if (page === options.hole) cache.putFetched(page, 0, 10, null, true);
-    else cache.putFetched(page, 5, 10, data, false);
+    if (page === options.hole) cache.putFetched(page, 0, 10, null, 'scan');
+    else cache.putFetched(page, 5, 10, data, 'now');
   }
   const host: Host = {
     nowMs: () => 0,
@@ -173,7 +173,7 @@ describe('VolumeFile', () => {
     // Every page but page 1 has been evicted by now.
     const first = Uint8Array.from(cache.peek(1, 10) ?? []);
     cache.clear(10);
-    cache.putFetched(1, 5, 10, first, false);
+    cache.putFetched(1, 5, 10, first, 'now');
     file.commit();
     expect(state.handedOver[0]?.map(({ page: number, kind }) => [number, kind])).toEqual([[2, 'image']]);
   });

@@ -2,10 +2,12 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
-import { formatNodeList } from '../../src/register/node-list.ts';
-import type { OwnCluster, SuiteContext } from '../suite.ts';
+import { COMPUTE_NODE_ARGS } from '../client/local-cluster/cluster.ts';
+import { formatNodeList } from '../src/register/node-list.ts';
+import type { OwnCluster, SuiteContext } from './suite.ts';
 
 export interface JoiningNode {
+  readonly url: string;
   /** Sends SIGTERM, and resolves when the node has handed its volumes over and exited. */
   stop(): Promise<void>;
 }
@@ -13,13 +15,20 @@ export interface JoiningNode {
 /** Resolves when the node is ready. */
 export async function joinComputeNode(
   context: SuiteContext,
-  own: OwnCluster,
+  { commandPath, nodes }: Pick<OwnCluster, 'commandPath' | 'nodes'>,
   args: readonly string[],
 ): Promise<JoiningNode> {
-  const command = [own.commandPath, 'compute-node', '--port=0', `--nodes=${formatNodeList(own.nodes)}`];
+  const command = [
+    ...COMPUTE_NODE_ARGS,
+    commandPath,
+    'compute-node',
+    '--port=0',
+    `--nodes=${formatNodeList(nodes)}`,
+  ];
   // The IPC channel makes the child exit when this process ends.
   const child = spawn(process.execPath, [...command, '--log-level=warn', ...args], {
     stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
+    env: { ...process.env, TIDEMARK_CACHE_DIR: context.scratch },
   });
   const exited = once(child, 'exit');
   const stop = async (): Promise<void> => {
@@ -28,6 +37,6 @@ export async function joinComputeNode(
   };
   context.closeLater(stop);
   for await (const line of createInterface({ input: child.stdout! }))
-    if (line.includes('"ready":true')) return { stop };
+    if (line.includes('"ready":true')) return { url: (JSON.parse(line) as { url: string }).url, stop };
   throw new Error('a joining compute node exited before it was ready');
 }
