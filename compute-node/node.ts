@@ -61,7 +61,7 @@ import { SqlEngines } from './volumes/engines.ts';
 import type { NodeBulkLoader } from './bulk-load/bulk-loader.ts';
 import type { VolumeModes } from './volumes/modes.ts';
 import type { MovedVolume } from './volumes/routing/planned-failovers.ts';
-import type { OpenedVolume } from './volumes/registry.ts';
+import type { OpenedPast, OpenedVolume } from './volumes/registry.ts';
 import { type RoutingOptions, localLocator, RoutedConnection } from './volumes/routing/routed-connection.ts';
 import { httpPrimaryAccess } from './timelines/primary-access.ts';
 import { PageEraser } from './timelines/page-eraser.ts';
@@ -333,6 +333,10 @@ export class ComputeNode {
   /** Returns the volumes that are open here, without contacting other nodes. */
   opened(): readonly OpenedVolume[] {
     return this.#parts.volumes.opened();
+  }
+
+  openedReplicas(): readonly OpenedPast[] {
+    return this.#parts.volumes.openedReplicas();
   }
 
   /** The batches that clients are running: locally, per volume and point in time, and on other nodes. */

@@ -1,9 +1,8 @@
 /** The settings of the cache files, which compute nodes and `tidemark up` share. */
-import { statfsSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
+import { isInMemory } from '../../src/adapters/tmpfs.ts';
 import { byteCount, text } from './settings.ts';
-
-const TMPFS = 0x0102_1994;
 
 export const CACHE_SETTINGS = {
   cacheDir: {
@@ -22,11 +21,5 @@ export const CACHE_SETTINGS = {
 
 /** Returns a temporary folder that is on a disk, or undefined. Files in a tmpfs would only take memory. */
 export function defaultCacheDirectory(): string | undefined {
-  return [tmpdir(), '/var/tmp'].find((directory) => {
-    try {
-      return statfsSync(directory).type !== TMPFS;
-    } catch {
-      return false;
-    }
-  });
+  return [tmpdir(), '/var/tmp'].find((directory) => existsSync(directory) && !isInMemory(directory));
 }

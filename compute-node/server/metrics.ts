@@ -3,6 +3,7 @@ import { requestBugCount } from '../../src/adapters/request-bugs.ts';
 import { counter, gauge, histogram, prometheusText, type Sample } from '../../src/base/prometheus.ts';
 import type { VolumeBackup } from '../backup/upload/volume-backup.ts';
 import type { VolumeInsights } from '../insights/insights.ts';
+import type { EngineStatus } from '../engine/api.ts';
 import type { CacheFilesStatus } from '../engine/cache/cache-files.ts';
 import type { GlobalStatus } from '../global/api.ts';
 import type { ComputeNode } from '../node.ts';
@@ -21,6 +22,11 @@ export function metricsText(
   const measured = node.insights.volumes();
   const perVolume = (pick: (volume: (typeof volumes)[number]) => number): readonly Sample[] =>
     volumes.map((volume) => [{ volume: volume.volume }, pick(volume)]);
+  const replicas = node
+    .openedReplicas()
+    .map(({ name, engine }) => ({ volume: name, engine: engine.status() }));
+  const perCache = (field: keyof EngineStatus['pageCache']): readonly Sample[] =>
+    [...volumes, ...replicas].map(({ volume, engine }) => [{ volume }, engine.pageCache[field]]);
   const perNode = (
     pick: (node: (typeof volumes)[number]['log']['nodes'][number]) => number | null,
   ): readonly Sample[] =>
@@ -161,26 +167,18 @@ export function metricsText(
       'Open SQL engine connections.',
       perVolume(({ engine }) => engine.connections),
     ),
-    gauge(
-      'page_cache_bytes',
-      'Size of the cached pages.',
-      perVolume(({ engine }) => engine.pageCache.bytes),
-    ),
+    gauge('page_cache_bytes', 'Size of the cached pages.', perCache('bytes')),
     counter(
       'page_cache_hits_total',
       'Page reads served by the cache, from memory or from the cache file.',
-      perVolume(({ engine }) => engine.pageCache.hits),
+      perCache('hits'),
     ),
     counter(
       'page_cache_file_hits_total',
       'Page reads served by the cache file. They are part of the hits.',
-      perVolume(({ engine }) => engine.pageCache.fileHits),
+      perCache('fileHits'),
     ),
-    counter(
-      'page_cache_misses_total',
-      'Page reads that went to storage nodes.',
-      perVolume(({ engine }) => engine.pageCache.misses),
-    ),
+    counter('page_cache_misses_total', 'Page reads that went to storage nodes.', perCache('misses')),
     gauge(
       'cache_files_bytes',
       'Disk space of all cache files, including those of closed volumes.',

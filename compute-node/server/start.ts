@@ -1,4 +1,5 @@
 /** Starts a complete compute node from a configuration: volumes, sessions, client protocol and admin API. */
+import { resolve } from 'node:path';
 import { containerMemoryBytes } from '../../src/adapters/container-memory.ts';
 import { setMemoryAllowance } from '../../src/adapters/process-memory.ts';
 import { BUILD_VERSION } from '../../src/adapters/build-info.ts';

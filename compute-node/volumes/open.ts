@@ -11,7 +11,7 @@ import { DEFAULT_MODE } from '../../src/register/mode.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import { surveyVolume, type VolumePrimary } from '../cluster/io/primary-survey.ts';
 import type { EngineConnection } from '../engine/api.ts';
-import type { ReplicaLog } from '../log/replica/io/replica-log.ts';
+import { ReplicaLog } from '../log/replica/io/replica-log.ts';
 import type { AdministeredLog, VolumeLog } from '../log/volume-log.ts';
 import { Eligibility } from './eligibility.ts';
 import { type Reopening, SlotGuard } from './guard.ts';
@@ -154,6 +154,14 @@ export class OpenVolumes {
 
   openPointsInTime(): readonly OpenedPast[] {
     return this.#registry.openPointsInTime();
+  }
+
+  /** Returns the read replicas of volumes that are not also open here. */
+  openedReplicas(): readonly OpenedPast[] {
+    const primaries = new Set(this.opened().map(({ name }) => name));
+    return this.openPointsInTime().filter(
+      ({ name, log }) => log instanceof ReplicaLog && !primaries.has(name),
+    );
   }
 
   /** Looks up a volume by name. Rejects with VOLUME_NOT_FOUND. */

@@ -30,10 +30,12 @@ spec:
             - { name: TIDEMARK_BALANCE, value: "yes" }
             - { name: TIDEMARK_TEMP_DIR, value: /scratch }
             - { name: TIDEMARK_TEMP_BYTES, value: 16GiB }
+            - { name: TIDEMARK_CACHE_DIR, value: /scratch }
+            - { name: TIDEMARK_CACHE_DISK_BYTES, value: 16GiB }
           # The node derives its budgets from the memory limit. A CPU limit would stall the node and cause failovers.
           resources:
-            # The disk space is for the scratch files, the temporary copies of imports and restores, and the log.
-            requests: { cpu: "1", memory: 4Gi, ephemeral-storage: 20Gi }
+            # The disk space is for the scratch files, the cache files, the temporary copies of imports and restores, and the log.
+            requests: { cpu: "1", memory: 4Gi, ephemeral-storage: 36Gi }
             limits: { memory: 4Gi }
           ports: [{ containerPort: 8080 }]
           # The node responds with 503 while it starts, and as soon as it begins to stop.
@@ -46,7 +48,7 @@ spec:
             - { name: scratch, mountPath: /scratch }
       volumes:
         - { name: certs, secret: { secretName: tidemark-tls } }
-        # Large sorts and transactions use this space, up to TIDEMARK_TEMP_BYTES.
+        # Large sorts and transactions use this space, and so do pages beyond the memory cache. It should be a local SSD.
         - { name: scratch, emptyDir: {} }
 ---
 apiVersion: autoscaling/v2

@@ -156,6 +156,7 @@ it('stays with a read replica that becomes the primary', async () => {
   await eventually(async () => {
     await scan(TWO);
     expect(await metric(TWO, 'cache_files_bytes')).toBeGreaterThan(1_700_000);
+    expect(await ofVolume(TWO, 'file_hits')).toBeGreaterThan(0);
   });
   await write(ONE, 'UPDATE t SET v = v + 1 WHERE id IN (6, 701)');
   await keepOpenAt(null);

@@ -5,6 +5,7 @@
  * Each piece carries the highest CPL that it depends on, and whether a later MTR of the batch covers all of
  * it. Uncovered output is a read, which must be confirmed before it is released.
  */
+import { scaledToMemory } from '../../../src/adapters/process-memory.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import { KIB, MIB, sizeText } from '../../../src/base/limits.ts';
 import type { BatchEvent, SqlValue } from '../api.ts';
@@ -58,7 +59,7 @@ export class Output {
 
   /** Throws if held output has exceeded its limit. */
   row(row: SqlValue[]): void {
-    if (this.#held !== null && this.#bytes > MAX_HELD_BYTES) throw heldTooMuch();
+    if (this.#held !== null && this.#bytes > scaledToMemory(MAX_HELD_BYTES)) throw heldTooMuch();
     this.#rows ??= [];
     this.#rows.push(row);
     for (const value of row) {
@@ -180,7 +181,7 @@ export class Output {
 function heldTooMuch(): Error {
   return failure(
     'SQLITE_TOOBIG',
-    `the result exceeds the limit of ${sizeText(MAX_HELD_BYTES)} for a statement or transaction that calls a model`,
+    `the result exceeds the limit of ${sizeText(scaledToMemory(MAX_HELD_BYTES))} for a statement or transaction that calls a model`,
     { nextStep: 'Return fewer rows, or call the model first and pass its result as an argument.' },
   );
 }

@@ -5,6 +5,7 @@
  * A concurrent transaction records reads and writes, and takes the lock when it exceeds a limit. A deferred
  * transaction records its reads until its first write, and only loses its transcript at a limit.
  */
+import { scaledToMemory } from '../../../../src/adapters/process-memory.ts';
 import { MIB, PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
 import type { Column, SqlError, SqlFailure, SqlValue, Statement } from '../../api.ts';
@@ -123,7 +124,7 @@ export class Transcript {
       (this.#file?.overlayPages ?? 0) > TRANSCRIPT_LIMITS.spilledPages ||
       (this.#file?.taken.pages ?? 0) + this.#pagesOffset > TRANSCRIPT_LIMITS.pagesRead ||
       this.#progressCalls > TRANSCRIPT_LIMITS.progressCalls ||
-      this.#memory.bytes > TRANSCRIPT_LIMITS.volumeBytes
+      this.#memory.bytes > scaledToMemory(TRANSCRIPT_LIMITS.volumeBytes)
     );
   }
 
