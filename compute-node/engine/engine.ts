@@ -43,9 +43,9 @@ import { LargeCommitSource } from './large-commit-source.ts';
 import { processMemoryBudget } from './wasm/memory-budget.ts';
 import type { ModelProvider } from './model-calls.ts';
 import { closedError, MtrIntake } from './mtr-intake.ts';
-import { ReaderPool } from './reader-pool.ts';
+import { type CacheCount, ReaderPool } from './reader-pool.ts';
 import { RunningBatches } from './running-batches.ts';
-import { SharedState, type WideCell } from './shared-state.ts';
+import { SharedState } from './shared-state.ts';
 import { internalMeter, type StatementMeter } from './statement-use.ts';
 import { VolumeImport } from './volume-import.ts';
 import type { FromWorker, OffloadedRead, ThreadRole, ToWorker } from './worker-messages.ts';
@@ -303,15 +303,13 @@ class VolumeEngine implements Engine {
 
   status(): EngineStatus {
     const { shared } = this.#writer;
-    const readers = this.#readers.threads;
-    const inAll = (cell: WideCell): number =>
-      readers.reduce((sum, thread) => sum + thread.shared.get(cell), shared.get(cell));
+    const inAll = (count: CacheCount): number => shared.get(count) + this.#readers.total(count);
     const cacheBytes = this.#cache.pages.bytes + shared.get('submittedPages') * PAGE_SIZE_BYTES;
     return {
       connections: this.#connections.size,
       transfers: this.#exports.size + (this.#import.isInFlight ? 1 : 0),
       openTransactions: shared.get('openTransactions'),
-      readerThreads: readers.length,
+      readerThreads: this.#readers.threads.length,
       pageCache: {
         pages: cacheBytes / PAGE_SIZE_BYTES,
         bytes: cacheBytes,

@@ -39,6 +39,9 @@ interface ReaderPoolOptions {
 
 const INTERRUPTED = { code: 'SQLITE_INTERRUPT', message: 'interrupted' } as const;
 
+const CACHE_COUNTS = ['cacheHits', 'cacheFileHits', 'cacheMisses'] as const;
+export type CacheCount = (typeof CACHE_COUNTS)[number];
+
 type Ended = Pick<ReadEnded, 'outcome' | 'tookMs' | 'needs'>;
 
 interface Job {
@@ -75,6 +78,8 @@ export class ReaderPool {
   readonly #waiting: Job[] = [];
   /** Unconsumed output by batch id. */
   readonly #unconsumed = new Map<number, UnconsumedOutput>();
+  /** The page reads of the threads that have exited. */
+  readonly #earlierReads: Record<CacheCount, number> = { cacheHits: 0, cacheFileHits: 0, cacheMisses: 0 };
 
   constructor(options: ReaderPoolOptions) {
     this.#options = options;
@@ -82,6 +87,11 @@ export class ReaderPool {
 
   get threads(): readonly EngineThread[] {
     return [...this.#readers].map(({ thread }) => thread);
+  }
+
+  /** Returns the sum over all threads that the pool has had, so that it never decreases. */
+  total(count: CacheCount): number {
+    return this.threads.reduce((sum, { shared }) => sum + shared.get(count), this.#earlierReads[count]);
   }
 
   /** Runs or queues a read, and calls `onEnd` after its last output. */
@@ -257,6 +267,7 @@ export class ReaderPool {
       return;
     }
     reader.idleTimer = setTimeout(() => {
+      for (const count of CACHE_COUNTS) this.#earlierReads[count] += reader.thread.shared.get(count);
       this.#readers.delete(reader);
       void reader.thread.end(null);
     }, IDLE_MS);

@@ -173,6 +173,7 @@ export class CacheFiles {
     await this.#measure().catch((error: unknown) => this.#warn(error));
     const files = [...this.#open];
     for (const file of files) file.sample();
+    if (this.status.errors > 0) this.#warn('a page could not be read or written, or was damaged');
     const { growTo, keepAtMost } = this.#limits;
     const isOver = this.#usedSlots > keepAtMost;
     const isWanted = files.some(({ refusals }) => refusals > 0);

@@ -10,10 +10,17 @@ import type { TimelineStatement } from './statement.ts';
 const COMMON_START = /^(?:select|insert|update|delete)/i;
 /** A script without any of these words has no timeline statement, so most scripts need no splitting. */
 const SECOND_WORD = /\b(?:clone|snapshots?|volumes?|backtrack)\b/i;
+/** No timeline statement needs to be longer, because names and points in time are short. */
+export const MAX_STATEMENT_CHARS = 4_096;
+/** SQLite takes these for letters. They separate the words of a timeline statement, as in text from a web page. */
+const UNICODE_SPACES = /[^\S\t-\r ]/g;
 
 export function timelineStatementKind(sql: string): TimelineStatement['kind'] | null {
   if (COMMON_START.test(sql)) return null;
-  const [first, second] = firstWords(sql, 2);
+  const [first, second] = firstWords(
+    sql.length > MAX_STATEMENT_CHARS ? sql : sql.replace(UNICODE_SPACES, ' '),
+    2,
+  );
   switch (first) {
     case 'ALTER':
       return second === 'VOLUME' ? 'alter-volume' : null;

@@ -6,13 +6,10 @@ import { assertNever } from '../../../src/base/assert.ts';
 import type { Statement } from '../../engine/api.ts';
 import { isName, keywordOf } from '../../engine/sql/syntax.ts';
 import { type Token, tokenAt } from '../../engine/sql/tokens.ts';
-import { firstToken } from '../../engine/sql/words.ts';
-import { timelineStatementKind } from './find.ts';
+import { MAX_STATEMENT_CHARS, timelineStatementKind } from './find.ts';
 import { STATEMENT_FORMS, type TimelineStatement } from './statement.ts';
 import { sqlFailure, syntaxError } from './errors.ts';
 
-/** No timeline statement needs to be longer, because names and points in time are short. */
-const MAX_STATEMENT_CHARS = 4_096;
 /** Unlike a name in SQL, that of a volume or a snapshot may have hyphens and begin with a digit: `2-my-dev`. */
 const BARE_NAME = /[\p{L}\p{N}_]+(?:-[\p{L}\p{N}_]+)*/uy;
 
@@ -54,13 +51,13 @@ class Parser {
   readonly #form: string;
   readonly #bind: Bind;
   /** The offset at which the next token is read. */
-  #offset: number;
+  #offset = 0;
 
   constructor(sql: string, kind: TimelineStatement['kind'], bind: Bind) {
     this.#sql = sql;
     this.#form = STATEMENT_FORMS[kind];
     this.#bind = bind;
-    this.#offset = firstToken(sql).at;
+    this.#skipSemicolons();
     // `DROP VOLUME-x` gets here, and must be rejected.
     for (const word of kind.toUpperCase().split('-')) if (!this.#word(word)) throw this.#expected(word);
   }
@@ -108,7 +105,7 @@ class Parser {
   }
 
   end(): void {
-    this.#offset = firstToken(this.#sql, this.#offset).at;
+    this.#skipSemicolons();
     if (this.#peek().kind !== 'end') throw this.#expected('the end of the statement');
   }
 
@@ -160,8 +157,13 @@ class Parser {
     return keywordOf(this.#peek()) === word;
   }
 
+  #skipSemicolons(): void {
+    for (let token = this.#peek(); token.kind === 'semicolon'; token = this.#peek()) this.#offset = token.end;
+  }
+
   #peek(): Token {
-    const token = tokenAt(this.#sql, this.#offset);
+    let token = tokenAt(this.#sql, this.#offset);
+    while (/\s/.test(this.#sql.charAt(token.at))) token = tokenAt(this.#sql, token.at + 1);
     BARE_NAME.lastIndex = token.at;
     const text = BARE_NAME.exec(this.#sql)?.[0];
     return text === undefined ? token : { kind: 'word', text, at: token.at, end: token.at + text.length };

@@ -55,6 +55,7 @@ function bench(maxThreads = Number.POSITIVE_INFINITY, areSlowToStart = false) {
       threads.push(thread);
       if (!areSlowToStart) queueMicrotask(() => say([{ kind: 'ready' }]));
       return {
+        shared: { get: () => 7 },
         send: (message: ToWorker) => void thread.sent.push(message),
         end: () => {
           thread.isOver = true;
@@ -88,6 +89,14 @@ afterEach(() => {
 });
 
 describe('threads for long reads', () => {
+  it('stay in the counters after they have exited', async () => {
+    const { pool, threads, run, end } = bench();
+    await run(1);
+    end(0, 1);
+    await vi.runAllTimersAsync();
+    expect([threads[0]?.isOver, pool.total('cacheMisses')]).toEqual([true, 7]);
+  });
+
   it('run one read at a time, and the next one after it', async () => {
     const { threads, ends, run, end, reads } = bench();
     await run(1);

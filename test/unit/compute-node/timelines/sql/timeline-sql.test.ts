@@ -49,6 +49,7 @@ describe('statements about timelines', () => {
 
   it('are parsed in all their forms', () => {
     expect(parse('CREATE CLONE dev')).toEqual({ kind: 'create-clone', name: 'dev', from: null, at: null });
+    expect(parse('\u00a0CREATE\u00a0CLONE \u2003dev\u00a0;\u00a0')).toEqual(parse('CREATE CLONE dev'));
     expect(parse(`create clone "my-dev" from main at '-15m' ;`)).toEqual({
       kind: 'create-clone',
       name: 'my-dev',
