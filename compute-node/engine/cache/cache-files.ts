@@ -7,6 +7,7 @@
  * 2. No failure here reaches a client. The node logs it, and works without the file.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { fileError, isFileError } from '../../../src/adapters/file-errors.ts';
 import { freeSpaceOf, type ReadFreeSpace } from '../../../src/adapters/free-space.ts';
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { formatBytes } from '../../../src/base/format-bytes.ts';
@@ -62,6 +63,8 @@ export interface CacheFilesStatus {
   /** The failed reads and writes, and the pages that were found damaged. */
   readonly errors: number;
 }
+
+const ELSEWHERE = 'choose another directory with --cache-dir, or set --cache-disk-bytes to 0';
 
 class OpenFile implements FileUse {
   readonly file: CacheFile;
@@ -126,8 +129,9 @@ export class CacheFiles {
       return files;
     } catch (error) {
       options.logger.log('warn', 'this compute node has no cache file, so it reads more pages from storage', {
-        error,
-        nextStep: 'Choose a directory that it can write to with --cache-dir, or set --cache-disk-bytes to 0.',
+        error: isFileError(error)
+          ? fileError(`could not use ${options.directory}`, options.directory, error, ELSEWHERE)
+          : error,
       });
       return null;
     }
