@@ -116,6 +116,19 @@ export class BtreePage {
     return children;
   }
 
+  /** Returns true if `page` is among the children. Most cells are ruled out by one byte, because every miss asks. */
+  hasChild(page: number): boolean {
+    const { data } = this;
+    const end = this.#pointersAt + 2 * this.cellCount;
+    if (this.isLeaf || end > PAGE_SIZE_BYTES) return false;
+    const lowByte = page & 0xff;
+    for (let at = this.#pointersAt; at < end; at += 2) {
+      const offset = ((data[at] as number) << 8) | (data[at + 1] as number);
+      if (data[offset + 3] === lowByte && u32(data, offset) === page) return true;
+    }
+    return this.child(this.cellCount) === page;
+  }
+
   /** Returns the child of an interior page of a rowid table whose range contains the rowid. */
   childHolding(rowid: bigint): number {
     let [low, high] = [0, this.cellCount];

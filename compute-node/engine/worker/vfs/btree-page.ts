@@ -17,6 +17,10 @@ export function childrenOf(page: number, data: Uint8Array): number[] {
   return BtreePage.parse(page, data)?.children() ?? [];
 }
 
+export function isParentOf(child: number, page: number, data: Uint8Array): boolean {
+  return BtreePage.parse(page, data)?.hasChild(child) ?? false;
+}
+
 /** Returns the child of an interior table page that would hold the rowid, or null for any other page. */
 export function childHolding(page: number, data: Uint8Array, rowid: bigint): number | null {
   const node = BtreePage.parse(page, data);

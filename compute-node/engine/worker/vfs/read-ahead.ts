@@ -11,7 +11,7 @@
  * A stream begins when a miss follows a recent read or a recent miss. Misses are remembered separately, because the
  * inner loop of a join reads hundreds of cached pages between two pages of its outer loop.
  */
-import { childrenOf, type LookUp } from './btree-page.ts';
+import { childrenOf, isParentOf, type LookUp } from './btree-page.ts';
 import { IndexLookups } from './index-lookups.ts';
 
 /** The largest window: 1 MiB, which several storage nodes serve at once. */
@@ -150,7 +150,7 @@ export class ReadAhead {
   ): { readonly interior: number; readonly children: readonly number[]; readonly index: number } | null {
     for (const interior of likelyInterior === 0 ? this.#interiors : [likelyInterior, ...this.#interiors]) {
       const data = lookUp(interior);
-      if (data === null) continue;
+      if (data === null || !isParentOf(page, interior, data)) continue;
       const children = childrenOf(interior, data);
       const index = children.indexOf(page);
       if (index >= 0) return { interior, children, index };
