@@ -13,8 +13,9 @@ import { postgresWay, type ReplicationRoute } from './postgres.ts';
 export async function openSqlPeers(
   context: SuiteContext,
   route?: ReplicationRoute,
+  cacheMib?: number,
 ): Promise<readonly SqlWay[]> {
-  const postgres = context.peers === 'none' ? null : await postgresWay(context, route);
+  const postgres = context.peers === 'none' ? null : await postgresWay(context, route, cacheMib);
   return postgres === null ? [] : [postgres];
 }
 

@@ -42,12 +42,13 @@ interface PostgresWay extends SqlWay {
 }
 
 /**
- * Returns null if PostgreSQL is not installed. With `route`, the standbys reach the primary indirectly, and
- * the servers are not shared with other suites.
+ * Returns null if PostgreSQL is not installed. With `route`, the standbys reach the primary indirectly. Servers with
+ * a route or another size of cache are not shared with other suites.
  */
 export async function postgresWay(
   context: SuiteContext,
   route?: ReplicationRoute,
+  cacheMib: number = SHARED_BUFFERS_MIB,
 ): Promise<PostgresWay | null> {
   if (context.peers === 'install' && programs() === null) await install(['postgresql'], context.say);
   const folder = programs();
@@ -57,9 +58,10 @@ export async function postgresWay(
   }
   const start = (lasting: Lasting): Promise<PostgresGroup> => {
     lasting.say(`Starting PostgreSQL and ${STANDBYS} standbys…`);
-    return PostgresGroup.start(folder, lasting, route);
+    return PostgresGroup.start(folder, lasting, cacheMib, route);
   };
-  const group = await (route === undefined ? context.keep('PostgreSQL', start) : start(context));
+  const isShared = route === undefined && cacheMib === SHARED_BUFFERS_MIB;
+  const group = await (isShared ? context.keep('PostgreSQL', start) : start(context));
   return {
     name: 'PostgreSQL',
     pids: group.pids,
@@ -88,7 +90,12 @@ class PostgresGroup {
     this.pids = pids;
   }
 
-  static async start(folder: string, context: Lasting, route?: ReplicationRoute): Promise<PostgresGroup> {
+  static async start(
+    folder: string,
+    context: Lasting,
+    cacheMib: number,
+    route?: ReplicationRoute,
+  ): Promise<PostgresGroup> {
     const user = findUser('postgres');
     const directory = mkdtempSync(join(tmpdir(), 'tidemark-bench-postgres-'));
     context.closeLater(removeWithBenchmark(directory));
@@ -107,6 +114,8 @@ class PostgresGroup {
     appendFileSync(
       join(primary, 'postgresql.conf'),
       settings(directory, port, [
+        // The standbys inherit this with their copy of the file.
+        `shared_buffers = ${cacheMib}MB`,
         "wal_level = 'replica'",
         'max_wal_senders = 12',
         'max_connections = 400',
@@ -149,7 +158,6 @@ function settings(directory: string, port: number, more: readonly string[]): str
     `port = ${port}`,
     `unix_socket_directories = '${directory}'`,
     'fsync = on',
-    `shared_buffers = ${SHARED_BUFFERS_MIB}MB`,
     'log_min_messages = fatal',
     ...more,
   ];

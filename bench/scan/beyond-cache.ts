@@ -70,8 +70,7 @@ export async function measureBeyondCache(context: SuiteContext): Promise<void> {
   );
   const cacheBytes = (context.isQuick ? QUICK_CACHE_MIB : SHARED_BUFFERS_MIB) * MIB;
   const rows = Math.round((4 * cacheBytes) / ROW_BYTES);
-  // PostgreSQL's cache has a fixed size, which only the full run exceeds.
-  const peers = context.isQuick ? [] : await openSqlPeers(context);
+  const peers = await openSqlPeers(context, undefined, cacheBytes / MIB);
   for (const way of [wsWay(target), ...peers]) {
     context.say(`Loading ${rows.toLocaleString('en')} rows (${way.name})…`);
     await prepareWorkload({ prepare: (client) => fillTable(client, TABLE, rows) }, way);
