@@ -5,6 +5,7 @@ import { gzipSync } from 'node:zlib';
 import { openHttp } from '@libsql/hrana-client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { PEER_PATH, peerHeaders } from '../../compute-node/peers/peer-key.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
 import { type Balancer, startBalancer } from '../support/balancer.ts';
 import { execute, integer } from '../support/hrana-requests.ts';
 import {
@@ -61,6 +62,24 @@ describe('a stream at another compute node', () => {
     expect(committed.headers.get('tidemark-lsn')).toMatch(/^\d+$/);
     const direct = await pipeline(second, [execute('select a from t'), { type: 'close' }]);
     expect(direct.body.results[0].response.result.rows).toEqual([[integer(1)]]);
+  });
+
+  it('takes its ROLLBACK through a node that is still starting', async () => {
+    let refusals = 0;
+    const member = {
+      incarnation: 'late~00000001',
+      get secret() {
+        refusals += 1;
+        if (refusals <= 2) throw new TidemarkError('UNAVAILABLE', 'the compute node is starting');
+        return SECRET;
+      },
+    };
+    const late = await startNode('late', { member });
+    const begun = await pipeline(first, [execute('begin immediate')]);
+    const ended = await pipeline(late, [execute('rollback'), { type: 'close' }], begun.body.baton);
+    await late.close();
+    expect(ended).toMatchObject({ status: 200, body: { results: [{ type: 'ok' }, { type: 'ok' }] } });
+    expect(refusals).toBeGreaterThan(2);
   });
 
   it.each([2, 3] as const)('works for a version %i client through a load balancer', async (version) => {

@@ -3,6 +3,8 @@
  * new one. Behind a load balancer each request may reach a different node.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { isTidemarkError } from '../../../src/base/errors.ts';
 import { SessionError } from '../../session/errors.ts';
 import { StoredSql } from '../../session/stored-sql.ts';
 import { connector } from '../../session/volume-sessions.ts';
@@ -15,6 +17,9 @@ import type { HttpStream } from './streams.ts';
 import { NodeGone } from '../peers/proxy-request.ts';
 import { noteIfBug, type ServerContext } from './server-context.ts';
 import type { VolumeCall } from './volume-call.ts';
+
+const START_TIMEOUT_MS = 10_000;
+const START_POLL_MS = 50;
 
 interface StreamRequestBody {
   /** The decompressed body, which is sent on if the request is proxied. */
@@ -34,8 +39,8 @@ export async function takeStream(
 ): Promise<HttpStream | null> {
   const { httpStreams } = context;
   const { volume, caller, place } = call;
-  if (!httpStreams.isReady) await httpStreams.getReady();
   const { bytes, baton } = body;
+  if (!httpStreams.isReady) await awaitStart(context, baton == null ? 0 : START_TIMEOUT_MS);
   const claim = baton == null ? null : httpStreams.claim(asString(baton, 'baton'), caller.subject);
   let replacement: Replacement | null = null;
   if (claim !== null) {
@@ -71,6 +76,22 @@ export async function takeStream(
     throw error;
   }
   return taken;
+}
+
+/**
+ * A node that is starting lets a request with a baton wait. A refusal would leave the stream's transaction open on
+ * another node, and a client whose ROLLBACK was refused would go on writing in it.
+ */
+async function awaitStart({ httpStreams }: ServerContext, timeoutMs: number): Promise<void> {
+  const deadlineMs = performance.now() + timeoutMs;
+  for (;;) {
+    try {
+      return await httpStreams.getReady();
+    } catch (error) {
+      if (!isTidemarkError(error, 'UNAVAILABLE') || performance.now() >= deadlineMs) throw error;
+      await sleep(START_POLL_MS);
+    }
+  }
 }
 
 export function endQuietly(context: ServerContext, taken: HttpStream): void {
