@@ -12,9 +12,7 @@ const SECRET = 'secret-4711';
 let cluster: RealCluster;
 
 beforeAll(async () => {
-  // Without cache files, a read replica that becomes the primary reads from storage.
-  const environment = { TIDEMARK_SLOW_STATEMENT_MS: '300', TIDEMARK_CACHE_DISK_BYTES: '0' };
-  cluster = await RealCluster.start({ separate: [], environment });
+  cluster = await RealCluster.start({ separate: [], environment: { TIDEMARK_SLOW_STATEMENT_MS: '300' } });
   await cluster.startCompute('compute-2');
 }, 120_000);
 

@@ -1,6 +1,6 @@
 /** One case for each rule of reruns (compute-node/engine/worker/miss-reruns.ts). Each throws if its rule is broken. */
 import { strict as assert } from 'node:assert';
-import type { EngineLimits, StepEnd } from '../../compute-node/engine/api.ts';
+import { type EngineLimits, NO_USE, type StepEnd } from '../../compute-node/engine/api.ts';
 import { LongReads } from '../../compute-node/engine/worker/long-reads.ts';
 import { CoreHarness, resultsOf, type StepResult } from './core-harness.ts';
 import { ReaderBeside } from './inline-reader.ts';
@@ -247,6 +247,21 @@ export const RERUN_CASES: Readonly<Record<string, () => Promise<void>>> = {
       [40, 40, 1],
     ]);
     assert.deepEqual([h.core.statistics.statements - before, h.blockings], [4, 0]);
+  },
+
+  async 'a read that moves to a reader thread keeps the waits of its first attempt'() {
+    const { h, a, b, begin, finish } = await cold({}, new LongReads());
+    const reader = await ReaderBeside.create(h);
+    h.disconnect(b);
+    h.pageMs = 40;
+    h.tickMs = 1;
+    const run = begin(
+      a,
+      'WITH RECURSIVE n(i) AS (SELECT id FROM t WHERE id = 100 UNION ALL SELECT i + 1 FROM n LIMIT 50000) SELECT max(i) FROM n',
+    );
+    assert.deepEqual([finish(run, 1)[0]?.rows, reader.outcomes], [[[50_099n]], ['ok']]);
+    const { pagesFetched, storageMs } = endOf(h, run).use ?? NO_USE;
+    assert.ok(pagesFetched === 1 && storageMs >= 40, `${pagesFetched} pages took ${storageMs} ms`);
   },
 
   async 'the attempts share the statement timeout, and do not use up the transaction timeout'() {

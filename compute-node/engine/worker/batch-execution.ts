@@ -264,6 +264,7 @@ export class BatchExecution {
     } catch (thrown) {
       if (thrown !== TIME_SLICE_EXCEEDED) throw thrown;
       this.output.returnTo(place);
+      this.#statements.discardAttempt();
     }
     return (yield* this.#runElsewhere(index, statement, handle, offloading, true)) === 'ok';
   }

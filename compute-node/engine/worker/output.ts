@@ -38,7 +38,7 @@ export class Output {
   #undeliveredBytes = 0;
   #isUncovered = false;
   #hasUnpackableValue = false;
-  /** How often output has been sent, by this thread or by a reader thread. */
+  /** How often output has been posted. */
   #sendings = 0;
   /** The size of the buffer at `hold`, or null if no output is held. */
   #held: { readonly events: number; readonly bytes: number } | null = null;

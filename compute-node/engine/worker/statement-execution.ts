@@ -91,6 +91,12 @@ export class StatementExecution {
     return { durationMs: this.#env.nowMs() - this.#startMs, use: this.meter?.use ?? NO_USE };
   }
 
+  /** Makes the current attempt an earlier one, because the statement will start again. */
+  discardAttempt(): void {
+    this.earlier = this.attempts;
+    this.meter = null;
+  }
+
   /** Runs a step. With `mayOffload`, a long read may throw TIME_SLICE_EXCEEDED instead. */
   *run(
     index: number,
