@@ -304,7 +304,7 @@ class VolumeEngine implements Engine {
   status(): EngineStatus {
     const { shared } = this.#writer;
     const inAll = (count: CacheCount): number => shared.get(count) + this.#readers.total(count);
-    const cacheBytes = this.#cache.pages.bytes + shared.get('submittedPages') * PAGE_SIZE_BYTES;
+    const cacheBytes = this.#cache.pages.slots.bytes + shared.get('submittedPages') * PAGE_SIZE_BYTES;
     return {
       connections: this.#connections.size,
       transfers: this.#exports.size + (this.#import.isInFlight ? 1 : 0),

@@ -152,7 +152,7 @@ export class CacheFile {
       if (state === null || this.#handle === null) return;
       await threadsStopped;
       this.#pages.dropLockedParts();
-      if (this.index.get('used') + this.#pages.bytes / PAGE_SIZE_BYTES < MIN_KEPT_PAGES) return;
+      if (this.index.get('used') + this.#pages.slots.bytes / PAGE_SIZE_BYTES < MIN_KEPT_PAGES) return;
       await this.#copyFromMemory(0);
       keptState = state;
     });
@@ -248,7 +248,7 @@ export class CacheFile {
     const startMs = performance.now();
     const hasTime = (): boolean => performance.now() < Math.max(startMs, this.#hurriedAtMs) + HURRIED_COPY_MS;
     let memorySlot = firstSlot;
-    while (handle !== null && memorySlot < pages.capacity && hasTime()) {
+    while (handle !== null && memorySlot < pages.slots.capacity && hasTime()) {
       const copies: Copy[] = [];
       for (const end = memorySlot + ENTRIES_PER_TURN; memorySlot < end && copies.length < PAGES_PER_TURN; ) {
         const isFree = pages.withNewestIn(memorySlot++, (part, page, lsn, data, isScanned) => {

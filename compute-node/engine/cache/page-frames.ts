@@ -35,13 +35,23 @@ export class PageFrames {
 
   /** Returns the slot's frame, after applying the updates up to `generation`. */
   of(slot: number, generation: number): Uint8Array {
+    const at = offsetOf(slot);
+    return this.#chunkOf(slot, generation).subarray(at, at + PAGE_SIZE_BYTES);
+  }
+
+  /** Copies the slot's frame. A typed array's `set` would copy shared memory word by word, in twice the time. */
+  copy(slot: number, generation: number, into: Uint8Array): void {
+    const at = offsetOf(slot);
+    Buffer.prototype.copy.call(this.#chunkOf(slot, generation), into, 0, at, at + PAGE_SIZE_BYTES);
+  }
+
+  #chunkOf(slot: number, generation: number): Uint8Array {
     while (this.#generation < generation) {
       const update = this.#source?.receive();
       assert(update !== undefined, 'a change of the page cache was announced before it was sent');
       this.apply(update);
     }
-    const at = (slot & (CHUNK_PAGES - 1)) * PAGE_SIZE_BYTES;
-    return (this.#chunks[slot >>> CHUNK_BITS] as Uint8Array).subarray(at, at + PAGE_SIZE_BYTES);
+    return this.#chunks[slot >>> CHUNK_BITS] as Uint8Array;
   }
 
   apply({ generation, kept, added }: ChunkUpdate): void {
@@ -54,6 +64,10 @@ export class PageFrames {
     const dropped = this.#chunks.splice(chunk);
     if (dropped.length > 0) this.#source?.onDropped(dropped.map(({ buffer }) => buffer));
   }
+}
+
+function offsetOf(slot: number): number {
+  return (slot & (CHUNK_PAGES - 1)) * PAGE_SIZE_BYTES;
 }
 
 /** A view with a fixed length is faster than one that follows a growable buffer. */

@@ -55,7 +55,7 @@ export class VolumeCache {
 
   /** Returns the number of chunks that the cache could use, given that `comingPages` are about to enter it. */
   wantedChunks(comingPages = 0): number {
-    const pages = this.pages.bytes / PAGE_SIZE_BYTES + comingPages;
+    const pages = this.pages.slots.bytes / PAGE_SIZE_BYTES + comingPages;
     return Math.min(this.#maxChunks, Math.ceil((pages * HEADROOM_FACTOR) / CHUNK_PAGES) + HEADROOM_CHUNKS);
   }
 
@@ -73,7 +73,7 @@ export class VolumeCache {
   grow(count: number, spare: SharedArrayBuffer[] = []): void {
     const added = Array.from({ length: count }, () => spare.pop() ?? mappedBuffer(CHUNK_BYTES));
     this.#update(this.#chunks.length, added);
-    this.pages.growTo(this.#chunks.length * CHUNK_PAGES);
+    this.pages.slots.growTo(this.#chunks.length * CHUNK_PAGES);
   }
 
   /**
@@ -86,13 +86,13 @@ export class VolumeCache {
       this.#file?.saveFrom(kept * CHUNK_PAGES);
       return [];
     }
-    return this.pages.shrinkTo(kept * CHUNK_PAGES) ? this.#update(kept, []) : [];
+    return this.pages.slots.shrinkTo(kept * CHUNK_PAGES) ? this.#update(kept, []) : [];
   }
 
   close(): void {
     for (const port of this.#ports) port.close();
     this.#frames.dropFrom(0);
-    discard(this.#chunks.splice(0), this.pages.bytes);
+    discard(this.#chunks.splice(0), this.pages.slots.bytes);
   }
 
   #update(kept: number, added: readonly SharedArrayBuffer[]): SharedArrayBuffer[] {
@@ -102,7 +102,7 @@ export class VolumeCache {
     const update: ChunkUpdate = { generation: this.#generation, kept, added };
     this.#frames.apply(update);
     for (const port of this.#ports) port.postMessage(update);
-    this.pages.publish(this.#generation);
+    this.pages.slots.publish(this.#generation);
     return dropped;
   }
 }

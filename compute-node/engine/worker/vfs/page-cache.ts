@@ -64,12 +64,12 @@ export class PageCache {
   }
 
   get bytes(): number {
-    return this.#shared.bytes + this.#writtenBytes;
+    return this.#shared.slots.bytes + this.#writtenBytes;
   }
 
   /** The number of durable pages that fit at present. */
   get capacity(): number {
-    return this.#shared.capacity;
+    return this.#shared.slots.capacity;
   }
 
   /** True if so many pages are waiting for VDL that the thread should be notified when it advances. */

@@ -95,8 +95,8 @@ export const MISS_MUTANTS: readonly Mutant[] = [
       'file-not-cleared',
       'Clearing the cache clears its file too.',
       PAGES,
-      'this.#dropRowsFrom(0, part);\n      this.#file?.index.clear(part);',
-      'this.#dropRowsFrom(0, part);',
+      'this.slots.dropRowsFrom(0, part);\n      this.#file?.index.clear(part);',
+      'this.slots.dropRowsFrom(0, part);',
     ],
     [
       'old-version-in-file',

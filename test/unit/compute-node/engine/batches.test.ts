@@ -542,7 +542,7 @@ describe('the page cache', () => {
     const h = await CoreHarness.create({ limits: { pageCacheBytes }, volume });
     let most = 0;
     h.onFetch = () => {
-      most = Math.max(most, h.pages.bytes + h.core.statistics.submittedPages * 4096);
+      most = Math.max(most, h.pages.slots.bytes + h.core.statistics.submittedPages * 4096);
     };
     expect(h.rows(h.connect(), 'SELECT count(v) FROM t')).toEqual([[5000n]]);
     expect(volume.pagesRead).toBeGreaterThan(400);

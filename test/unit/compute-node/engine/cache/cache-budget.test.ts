@@ -56,7 +56,7 @@ describe('the budget of the page caches', () => {
   it("keeps a volume's own limit", () => {
     const volume = volumeIn(budgetOf(32), 1, 4);
     volume.read(10);
-    expect(volume.cache.pages.bytes).toBe(4 * CHUNK_BYTES);
+    expect(volume.cache.pages.slots.bytes).toBe(4 * CHUNK_BYTES);
   });
 
   it('moves memory from an idle volume to a busy one, and mixes up no pages', () => {
