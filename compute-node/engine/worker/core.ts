@@ -195,6 +195,7 @@ export class EngineCore {
     return new HandlePool({
       lib,
       vfs,
+      thread: options.role ?? 'writer',
       view: this.#volume,
       schemas: this.#volume.schemas,
       limits,

@@ -1,14 +1,16 @@
 /** Opens a SQLite connection on the volume's file, with the limits and settings common to all connections. */
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import type { EngineLimits } from '../../api.ts';
+import type { ThreadRole } from '../../worker-messages.ts';
 import { MAX_HEAP_BYTES, type Pointer, type SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { type Vfs, VFS_NAME, type VfsClient } from '../vfs/vfs.ts';
 
 /**
  * The size of SQLite's own cache per connection; the main cache is PageCache. A transaction that exceeds it
- * spills into the overlay.
+ * spills into the overlay. The writer thread has many connections. A reader thread runs one long read, whose joins and
+ * sorts need more, so it has SQLite's default.
  */
-const SQLITE_CACHE_KIB = 512;
+const SQLITE_CACHE_KIB: Readonly<Record<ThreadRole, number>> = { writer: 512, reader: 2_000 };
 /** SQLite's lookaside pool for small allocations takes 8 KiB per handle instead of 48. */
 const LOOKASIDE_BYTES = 128;
 const LOOKASIDE_SLOTS = 64;
@@ -69,10 +71,12 @@ export function openConnection(
 }
 
 /**
- * The settings to execute first on every connection. Journals and sorts leave SQLite's heap only if they are
+ * Returns the settings to execute first on every connection. Journals and sorts leave SQLite's heap only if they are
  * files, and nothing needs a sync: a journal serves only rollbacks (vfs/temp-files.ts).
  */
-export const CONNECTION_SETTINGS = `PRAGMA hard_heap_limit=${MAX_HEAP_BYTES}; PRAGMA page_size=${PAGE_SIZE_BYTES}; PRAGMA journal_mode=TRUNCATE; PRAGMA synchronous=OFF; PRAGMA temp_store=FILE; PRAGMA cache_size=-${SQLITE_CACHE_KIB}`;
+export function connectionSettings(thread: ThreadRole): string {
+  return `PRAGMA hard_heap_limit=${MAX_HEAP_BYTES}; PRAGMA page_size=${PAGE_SIZE_BYTES}; PRAGMA journal_mode=TRUNCATE; PRAGMA synchronous=OFF; PRAGMA temp_store=FILE; PRAGMA cache_size=-${SQLITE_CACHE_KIB[thread]}`;
+}
 
 /** Switches defensive mode. Enable it only after the settings, or SQLite would ignore their journal_mode. */
 export function setDefensive(lib: SqliteLibrary, database: Pointer, on: boolean): void {

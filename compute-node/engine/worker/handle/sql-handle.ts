@@ -12,6 +12,7 @@ import type { TidemarkError } from '../../../../src/base/errors.ts';
 import { type Lsn, NO_LSN, toLsn } from '../../../../src/log/lsn.ts';
 import type { ChangesetOutcome, ConflictPolicy, SqlFailure, SqlRole, SqlValue } from '../../api.ts';
 import type { ClientMemory } from '../../client-memory.ts';
+import type { ThreadRole } from '../../worker-messages.ts';
 import type { ConnectionOptions } from '../../worker-messages.ts';
 import type { PragmaResult, PragmaSettings } from '../sqlite/pragmas.ts';
 import { RegexpFunctions } from '../sqlite/regexp-functions.ts';
@@ -31,7 +32,7 @@ import { FalseShadowTables } from './false-shadow-tables.ts';
 import { ForeignKeys } from './foreign-keys.ts';
 import {
   type ConnectionSetup,
-  CONNECTION_SETTINGS,
+  connectionSettings,
   configureForApplier,
   openConnection,
   setDefensive,
@@ -49,6 +50,7 @@ const CODE_INTERRUPT = 9;
 const TRANSFERS_PER_CHECK = 32;
 
 export interface HandleEnvironment extends ConnectionSetup {
+  readonly thread: ThreadRole;
   readonly view: VolumeView;
   readonly schemas: KnownSchemas;
   readonly readonlyReason: string | null;
@@ -545,7 +547,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     if (this.#env.lib.c.sqlite3_extended_errcode(this.#db) !== 0) throw this.lastError();
     if (!RegexpFunctions.of(this.#env.lib).addTo(this.#db, () => this.onProgress() !== 0))
       throw noMemory(this.#env.lib);
-    this.execute(CONNECTION_SETTINGS);
+    this.execute(connectionSettings(this.#env.thread));
     setDefensive(this.#env.lib, this.#db, true);
     this.#authorizer.isBypassed = false;
   }
