@@ -11,7 +11,7 @@
  */
 import { MIB } from '../../../src/base/limits.ts';
 import { type Attempts, NO_USE, type Statement } from '../api.ts';
-import { changesExistingRows, kindOf } from '../sql/text.ts';
+import { kindOf } from '../sql/text.ts';
 import type { BatchStrategy } from './batch-strategy.ts';
 import { asksForConcurrent, needsLockFor, needsLockForScript } from './concurrent/lock-rules.ts';
 import {
@@ -127,10 +127,7 @@ export class StatementExecution {
         step: index,
         affectedRows,
         lastInsertRowid: handle.lastInsertRowid,
-        rowsRead: statement.rowsRead(
-          rows,
-          affectedRows > 0 && changesExistingRows(request.sql) ? affectedRows : 0,
-        ),
+        rowsRead: statement.rowsRead(rows, affectedRows),
         rowsWritten: Number(handle.totalChanges - before),
         durationMs: this.#env.nowMs() - this.#startMs,
         ...(handle.lastCommit === commitBefore ? null : { commitLsn: handle.lastCommit }),

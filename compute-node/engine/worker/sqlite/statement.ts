@@ -6,7 +6,7 @@ import type { Column, SqlValue, Statement } from '../../api.ts';
 import { decodeExactText, encodeExactText, hasEscapedBytes } from '../../exact-text.ts';
 import { RowSize } from './row-size.ts';
 import { CODE_NO_MEMORY, failure, noMemory } from './sql-errors.ts';
-import type { StatementKind } from '../../sql/text.ts';
+import { changesExistingRows, type StatementKind } from '../../sql/text.ts';
 import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
 import { REPLACEMENT, textOf } from './text-bytes.ts';
 
@@ -45,6 +45,7 @@ export class PreparedStatement {
   #columnsPreparedAt = 0;
   readonly #rowSize: RowSize;
   #hasExactText = false;
+  #readsChangedRows: boolean | null = null;
 
   constructor(lib: SqliteLibrary, pointer: Pointer, kind: StatementKind) {
     this.#lib = lib;
@@ -122,9 +123,11 @@ export class PreparedStatement {
 
   /**
    * Returns the rows that this execution has read, counted as cursor steps through tables and indexes. SQLite
-   * does not count single-row lookups, but each row that was `returned` or `changed` has been read.
+   * does not count single-row lookups, but each row that was `returned`, updated or deleted has been read.
    */
-  rowsRead(returned: number, changed: number): number {
+  rowsRead(returned: number, affected: number): number {
+    if (affected > 0) this.#readsChangedRows ??= changesExistingRows(this.sql);
+    const changed = this.#readsChangedRows === true ? affected : 0;
     const count = (counter: number): number =>
       this.#lib.c.sqlite3_stmt_status(this.pointer, counter, 0) >>> 0;
     // The pass over a sorted result does not count as a second read.
