@@ -25,3 +25,7 @@ export function ratio(found: number | null | undefined, to: number | null | unde
 export function atMost(name: string, wanted: number, unit: string, found: number | null): Target {
   return { name, wanted, is: 'at-most', unit, found };
 }
+
+export function atLeast(name: string, wanted: number, unit: string, found: number | null): Target {
+  return { name, wanted, is: 'at-least', unit, found };
+}

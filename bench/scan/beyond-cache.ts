@@ -22,7 +22,7 @@ import { SHARED_BUFFERS_MIB } from '../peers/postgres.ts';
 import { untilAtRest } from '../process-io.ts';
 import { metric } from '../report.ts';
 import type { SuiteContext } from '../suite.ts';
-import { atMost, ratio, type Target } from '../target.ts';
+import { atLeast, atMost, ratio, type Target } from '../target.ts';
 import { contenderOf } from '../ways/crew.ts';
 import type { SqlWay } from '../ways/way.ts';
 import { wsWay } from '../ways/ws.ts';
@@ -114,6 +114,7 @@ async function measureWithFile(setting: Setting, peers: readonly SqlWay[]): Prom
     atLeast(
       `${kind} with a cache file, relative to all data in memory`,
       0.7,
+      '×',
       ratio(rate(FILE), rate(MEMORY)),
     ),
     ...(kind === 'updates'
@@ -121,6 +122,7 @@ async function measureWithFile(setting: Setting, peers: readonly SqlWay[]): Prom
           atLeast(
             'updates with a cache file, relative to PostgreSQL',
             1,
+            '×',
             ratio(rate(FILE), rate('PostgreSQL')),
           ),
         ]
@@ -135,7 +137,7 @@ async function measureDistant(setting: Setting, rivals: readonly Rival[]): Promi
   const { context, rows } = setting;
   const where = `with storage ${ROUND_TRIP_MS} ms away`;
   await compareWorkloads(setting, rivals, where, (kind, rate) => [
-    atLeast(`${kind} ${where}, relative to the other release`, 3.5, ratio(rate(NO_FILE), rate(OTHER))),
+    atLeast(`${kind} ${where}, relative to the other release`, 3.5, '×', ratio(rate(NO_FILE), rate(OTHER))),
   ]);
   await setting.untilAtRest();
   const contenders = rivals.map((rival) =>
@@ -216,12 +218,13 @@ async function measureRestarts(setting: Setting, rivals: readonly Rival[]): Prom
       },
     ],
     targets: [
-      atLeast('selects after a restart, relative to the other release', 5, ratio(rate(FILE), rate(OTHER))),
+      atLeast(
+        'selects after a restart, relative to the other release',
+        5,
+        '×',
+        ratio(rate(FILE), rate(OTHER)),
+      ),
     ],
     results: { restarts: Object.fromEntries(rates) },
   });
-}
-
-function atLeast(name: string, wanted: number, found: number | null): Target {
-  return { name, wanted, is: 'at-least', unit: '×', found };
 }

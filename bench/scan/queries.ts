@@ -6,12 +6,14 @@ import { WsConnection } from '../drivers/ws.ts';
 import { restartStorage } from '../large/restart.ts';
 import { ownCluster } from '../own-cluster.ts';
 import type { SuiteContext, SuiteOutcome } from '../suite.ts';
-import { atMost, ratio } from '../target.ts';
+import { atMost, ratio, type Target } from '../target.ts';
 import { importEvents } from './events.ts';
 
 const FULL = { events: 8_000_000, cacheBytes: 64 * MIB };
 const QUICK = { events: 800_000, cacheBytes: 8 * MIB };
 const VOLUME = 'scanned';
+/** The target of the first query while the cache file is empty, relative to SQLite. */
+const MOST_AFTER_START = 5;
 
 /** Each query returns one text, which both systems must agree on. `most` is the target, relative to SQLite. */
 const QUERIES = [
@@ -74,6 +76,13 @@ interface Timing {
 
 function outcomeOf(timings: readonly Timing[], sizeBytes: number, cacheBytes: number): SuiteOutcome {
   const seconds = (ms = Number.NaN): string => (ms / 1_000).toFixed(2);
+  const relative = (
+    name: string,
+    most: number,
+    ourMs: number | undefined,
+    plainMs: readonly number[],
+  ): Target => atMost(`${name}, relative to plain SQLite`, most, '×', ratio(ourMs, median(plainMs)));
+  const first = timings[0] as Timing;
   return {
     tables: [
       {
@@ -86,14 +95,12 @@ function outcomeOf(timings: readonly Timing[], sizeBytes: number, cacheBytes: nu
         note: "The first round follows a restart of the whole cluster, with an empty cache file. Every result equals plain SQLite's.",
       },
     ],
-    targets: timings.map(({ name, most, oursMs, plainMs }) =>
-      atMost(
-        `${name} from the cache file, relative to plain SQLite`,
-        most,
-        '×',
-        ratio(median(oursMs.slice(1)), median(plainMs)),
+    targets: [
+      ...timings.map(({ name, most, oursMs, plainMs }) =>
+        relative(`${name} from the cache file`, most, median(oursMs.slice(1)), plainMs),
       ),
-    ),
+      relative(`${first.name} right after a start`, MOST_AFTER_START, first.oursMs[0], first.plainMs),
+    ],
     results: { queries: timings.map(({ name, oursMs, plainMs }) => ({ name, oursMs, plainMs })) },
   };
 }
