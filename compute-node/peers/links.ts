@@ -14,7 +14,8 @@ export class PeerUnreachable extends TidemarkError {
     const why = cause instanceof Error ? `: ${cause.message}` : '';
     super('UNAVAILABLE', `the volume's primary does not respond at ${url}${why}`, {
       cause,
-      nextStep: 'Start each compute node with --advertise-url set to a URL at which the others can reach it.',
+      nextStep:
+        'Check that the compute node is running, and that its --advertise-url is a URL at which the others can reach it.',
     });
     this.hasEnded = hasEnded;
   }
