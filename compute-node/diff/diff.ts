@@ -4,7 +4,7 @@
  */
 import { scaledToMemory } from '../../src/adapters/process-memory.ts';
 import type { SqlValue } from '../engine/api.ts';
-import { foldName, isSameName } from '../engine/sql/names.ts';
+import { isInternalName, isSameName } from '../engine/sql/names.ts';
 import {
   type ChangedKeys,
   type FindOptions,
@@ -125,7 +125,7 @@ async function keysOf(
     return { id: `${index}`, sides: [treeOn(shapes[0]), treeOn(shapes[1])] };
   });
   // SQLite's internal tables are included only to account for their overflow pages.
-  const internal = new Set(schemas.flatMap((schema) => [...schema.tables.keys()].filter(isInternal)));
+  const internal = new Set(schemas.flatMap((schema) => [...schema.tables.keys()].filter(isInternalName)));
   for (const name of internal) {
     const [left, right] = schemas.map((schema) => schema.tables.get(name));
     pairs.push({ id: name, sides: [treeOn(left), treeOn(right)] });
@@ -165,7 +165,7 @@ async function comparedTables(
     defaults: new Map(),
   });
   for (const name of [...new Set([...left.tables.keys(), ...right.tables.keys()])].sort()) {
-    if (isInternal(name)) continue;
+    if (isInternalName(name)) continue;
     const before = left.tables.get(name);
     const after = right.tables.get(name);
     if (before === undefined || after === undefined || !areAlike(before, after)) {
@@ -182,10 +182,6 @@ async function comparedTables(
     });
   }
   return tables;
-}
-
-function isInternal(name: string): boolean {
-  return foldName(name).startsWith('sqlite_');
 }
 
 function areAlike(before: TableShape, after: TableShape): boolean {

@@ -1,11 +1,12 @@
 /** Builds the error for an unknown table, so that a typo does not read as "no differences". It is pure. */
 import { TidemarkError } from '../../src/base/errors.ts';
+import { isInternalName } from '../engine/sql/names.ts';
 
 /** The maximum edit distance at which a table name is suggested. */
 const MAX_TYPOS = 2;
 
 export function noSuchTable(name: string, tables: Iterable<string>, where: string): TidemarkError {
-  const own = [...tables].filter((table) => !table.toLowerCase().startsWith('sqlite_'));
+  const own = [...tables].filter((table) => !isInternalName(table));
   const distances = own.map((table) => ({
     table,
     typos: typosBetween(name.toLowerCase(), table.toLowerCase()),

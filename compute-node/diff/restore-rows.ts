@@ -15,7 +15,7 @@ import { noSuchTable } from './missing-table.ts';
 import { isSameValue, textOfRow } from './rows.ts';
 import { type RestoreSelect, parseSelect, selectOf } from './restore-select.ts';
 import { type TableShape, readSchema } from './schema.ts';
-import { isSameName, quoted } from '../engine/sql/names.ts';
+import { isInternalName, isSameName, quoted } from '../engine/sql/names.ts';
 import { type DiffSide, type Query, type Row, queryOne } from './side.ts';
 
 export interface RestoreRequest {
@@ -81,7 +81,7 @@ export async function restoreRows(differences: Comparer, request: RestoreRequest
 async function tableOf(side: DiffSide, name: string, where: string): Promise<TableShape> {
   const { tables } = await readSchema(side);
   const found = [...tables.values()].find((table) => isSameName(table.name, name));
-  if (found !== undefined && !found.isShadow && !found.name.toLowerCase().startsWith('sqlite_')) return found;
+  if (found !== undefined && !found.isShadow && !isInternalName(found.name)) return found;
   if (found === undefined) throw noSuchTable(name, tables.keys(), where);
   throw new TidemarkError(
     'BAD_REQUEST',

@@ -7,7 +7,7 @@ import type { KeyColumn } from '../../engine/database-file/record.ts';
 import type { SchemaObject } from '../../diff/schema.ts';
 import type { Tree } from '../../diff/trees.ts';
 import { SqlFailure, type SqlValue } from '../../engine/api.ts';
-import { foldName } from '../../engine/sql/names.ts';
+import { isInternalName } from '../../engine/sql/names.ts';
 import { shadowOwners } from '../../engine/sql/virtual-table-definition.ts';
 import { PlainDatabase } from '../../engine/worker/sqlite/plain-database.ts';
 import type { SqliteLibrary } from '../../engine/worker/sqlite/sqlite-library.ts';
@@ -108,7 +108,7 @@ export class CatalogReader {
     const ownerOf = shadowOwners(entries.map(([, , name, , sql]) => ({ name: text(name), sql: text(sql) })));
     for (const [id = null, type, nameBytes, table, sqlBytes, root] of entries) {
       const [name, sql, rootPage] = [text(nameBytes), text(sqlBytes), Number(root)];
-      if (sql !== '' && !isInternalTable(name))
+      if (sql !== '' && !isInternalName(name))
         objects.push({ type: String(type), name, table: text(table), sql });
       if (rootPage === 0) continue;
       if (type === 'index') {
@@ -211,10 +211,6 @@ export class CatalogReader {
       truncate: () => {},
     };
   }
-}
-
-export function isInternalTable(name: string): boolean {
-  return foldName(name).startsWith('sqlite_');
 }
 
 function keyColumn([cid, collation, isDescending]: readonly SqlValue[]): KeyColumn {

@@ -12,11 +12,11 @@ import { applyChange } from '../../../src/log/page-diff.ts';
 import { CURSOR_TABLE } from '../../../src/register/deployment.ts';
 import { noSuchTable } from '../../diff/missing-table.ts';
 import { HEADER_BYTES, SCHEMA_COOKIE_AT, u32 } from '../../engine/database-file/sqlite-header.ts';
-import { foldName, isSameName } from '../../engine/sql/names.ts';
+import { foldName, isInternalName, isSameName } from '../../engine/sql/names.ts';
 import type { SnapshotPath } from '../format/cursor.ts';
 import type { ScratchSpace } from '../../engine/scratch/scratch-space.ts';
 import type { DecodedChange } from '../format/encoder.ts';
-import { type Catalog, type CatalogReader, EMPTY_CATALOG, isInternalTable } from './catalog.ts';
+import { type Catalog, type CatalogReader, EMPTY_CATALOG } from './catalog.ts';
 import { changedRows, haveSameKey, MAX_MOVED_BYTES } from './changed-rows.ts';
 import { DirtyPageFinder, type DirtyPages } from './dirty-pages.ts';
 import { CachedPages, FETCH_PAGES, type FetchPages, PagesAfter, type StepPages } from './pages.ts';
@@ -187,7 +187,7 @@ export class ChangeDecoder {
     const named = this.#options.tables?.map(foldName) ?? null;
     const { isPhysical = false } = this.#options;
     const isStreamed = (name: string): boolean =>
-      !isInternalTable(name) &&
+      !isInternalName(name) &&
       name !== CURSOR_TABLE &&
       (named?.includes(foldName(name)) ?? (isPhysical || catalog.tables.get(name)?.isShadow !== true));
     const tables = [...catalog.tables]

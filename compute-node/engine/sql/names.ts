@@ -11,3 +11,8 @@ export function foldName(name: string): string {
 export function isSameName(a: string, b: string): boolean {
   return foldName(a) === foldName(b);
 }
+
+/** SQLite reserves these names for its own tables and indexes. */
+export function isInternalName(name: string): boolean {
+  return foldName(name).startsWith('sqlite_');
+}

@@ -11,6 +11,7 @@ import { toPageNumber } from '../../../src/log/lsn.ts';
 import { databasePages } from '../database-file/sqlite-header.ts';
 import { ReadAhead } from './vfs/read-ahead.ts';
 import type { VolumeState } from './volume-state.ts';
+import { newPageCounters } from './vfs/use-meter.ts';
 
 /** The caller holds the writer lock. Returns false if the pages cannot be erased now. */
 export function erasePages(volume: VolumeState, pages: readonly number[]): boolean {
@@ -37,7 +38,7 @@ function newestSize(volume: VolumeState): number | null {
     knownSizePages: 0,
     isInterrupted: () => false,
     noteVersion: () => {},
-    taken: { pages: 0, fromFile: 0, fetched: 0, waitedMs: 0 },
+    taken: newPageCounters(),
   };
   try {
     return databasePages(volume.source.read(1, volume.head(), reader));

@@ -110,19 +110,18 @@ function differenceOf(before: Value, after: Value): string {
 
 /** Returns true if two runs of a statement made the same changes, apart from the rowids of new rows. */
 export function isSameChanges(handle: SqlHandle, first: RowChanges, second: RowChanges): boolean {
-  return [...new Set([...first.keys(), ...second.keys()])].every((table) => {
+  const differing = [...new Set([...first.keys(), ...second.keys()])].filter((table) => {
     const [a, b] = [first.get(table), second.get(table)];
-    if (a === undefined || b === undefined) return isShadowTable(handle, table);
-    if (a.modified !== b.modified || a.inserted.length !== b.inserted.length)
-      return isShadowTable(handle, table);
-    const different = a.inserted.flatMap((checksum, i) => (checksum === b.inserted[i] ? [] : [i]));
-    return different.every((i) => isChosenBySqlite(handle, table, i)) || isShadowTable(handle, table);
+    if (a === undefined || b === undefined) return true;
+    if (a.modified !== b.modified || a.inserted.length !== b.inserted.length) return true;
+    return a.inserted.some(
+      (checksum, i) => checksum !== b.inserted[i] && !isChosenBySqlite(handle, table, i),
+    );
   });
-}
-
-/** The layout of a virtual table's storage depends on the order of commits, but its content does not. */
-function isShadowTable(handle: SqlHandle, table: string): boolean {
-  return shadowTest(handle.queryRows(VIRTUAL_TABLES))(table);
+  if (differing.length === 0) return true;
+  // The layout of a virtual table's storage depends on the order of commits, but its content does not.
+  const isShadow = shadowTest(handle.queryRows(VIRTUAL_TABLES));
+  return differing.every((table) => isShadow(table));
 }
 
 /** Returns true for the alias of the rowid, and for a generated column. */

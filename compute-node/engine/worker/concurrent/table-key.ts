@@ -1,5 +1,5 @@
 /** Reads from the schema how a table's rowid is named and assigned, and whether rowids can be reserved. */
-import { foldName } from '../../sql/names.ts';
+import { foldName, isInternalName } from '../../sql/names.ts';
 import { hasKeyword, keywordOf } from '../../sql/syntax.ts';
 import { type Token, tokensOf } from '../../sql/tokens.ts';
 import { triggerOf } from '../../sql/trigger-definition.ts';
@@ -28,7 +28,7 @@ export function readTableKey(handle: SqlHandle, name: string): TableKey | null {
     "SELECT name, sql FROM main.sqlite_schema WHERE type = 'table' AND rootpage > 0 AND name = ? COLLATE NOCASE",
     [name],
   );
-  if (typeof table !== 'string' || foldName(table).startsWith('sqlite_')) return null;
+  if (typeof table !== 'string' || isInternalName(table)) return null;
   // For the name of a table, this PRAGMA lists the key of a WITHOUT ROWID table and nothing otherwise.
   if (handle.queryNumber("SELECT count(*) FROM pragma_index_info(?, 'main')", [table]) > 0) return null;
 

@@ -7,6 +7,7 @@ import { SCHEMA_COOKIE_AT, u32 } from '../../database-file/sqlite-header.ts';
 import type { PageSource, Reader } from '../vfs/page-source.ts';
 import { ReadAhead } from '../vfs/read-ahead.ts';
 import type { KnownSchemas, SchemaVersion } from './schema-versions.ts';
+import { newPageCounters } from '../vfs/use-meter.ts';
 
 /** An internal reader, whose pages are never shown to a client. */
 const READER: Reader = {
@@ -14,7 +15,7 @@ const READER: Reader = {
   knownSizePages: 1,
   isInterrupted: () => false,
   noteVersion: () => {},
-  taken: { pages: 0, fromFile: 0, fetched: 0, waitedMs: 0 },
+  taken: newPageCounters(),
 };
 
 export class ReadSchemaVersions implements KnownSchemas {

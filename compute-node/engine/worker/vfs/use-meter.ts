@@ -10,6 +10,10 @@ export interface PageCounters {
   waitedMs: number;
 }
 
+export function newPageCounters(): PageCounters {
+  return { pages: 0, fromFile: 0, fetched: 0, waitedMs: 0 };
+}
+
 export class UseMeter {
   /** What earlier attempts at the statement have used. */
   readonly earlier: ThreadUse;

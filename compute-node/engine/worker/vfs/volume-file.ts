@@ -37,6 +37,7 @@ import {
   u32,
 } from '../../database-file/sqlite-header.ts';
 import { ChangeCounter, changeCounterOf, keepStoredCounter } from './change-counter.ts';
+import { newPageCounters } from './use-meter.ts';
 
 export const LOCK = { none: 0, shared: 1, reserved: 2, pending: 3, exclusive: 4 } as const;
 
@@ -96,7 +97,7 @@ export class VolumeFile implements Reader {
   /** Set while a client's statement runs that a miss may interrupt. */
   missPolicy: MissPolicy | null = null;
   knownSizePages = 0;
-  readonly taken = { pages: 0, fromFile: 0, fetched: 0, waitedMs: 0 };
+  readonly taken = newPageCounters();
   /**
    * The highest LSN of any page that this connection has ever read or committed. Everything in SQLite's page
    * cache or cached schema is durable once this LSN is, so it never decreases.
