@@ -12,12 +12,15 @@
 import { existsSync } from 'node:fs';
 import { lstat, mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { KIB } from '../../../src/base/limits.ts';
 
 const LOCK = '.tidemark-lock';
 const MARKER = '.tidemark-temporary';
+
+/** The names of this process's folders. If LevelDB is asked for a lock that its process holds, it releases that lock. */
+const ownNames = new Set<string>();
 
 export interface TempFolder {
   readonly path: string;
@@ -63,20 +66,25 @@ export async function removeAbandonedFolders(prefix: string, parent: string = tm
 /** Takes the folder's lock. Returns null if another owner holds it, or if it cannot be taken. */
 async function own(path: string): Promise<TempFolder | null> {
   const { Level } = await import('level');
+  const name = basename(path);
+  if (ownNames.has(name)) return null;
+  ownNames.add(name);
   const lock = new Level(join(path, LOCK), { writeBufferSize: 64 * KIB, cacheSize: 8 * KIB });
   try {
     await lock.open();
   } catch {
+    ownNames.delete(name);
     return null;
   }
   const remove = async (): Promise<void> => {
     try {
       // The marker goes last, so that a kill during the removal leaves no file that stays for ever.
-      for (const name of await readdir(path).catch(() => []))
-        if (name !== LOCK && name !== MARKER) await rm(join(path, name), { recursive: true, force: true });
+      for (const entry of await readdir(path).catch(() => []))
+        if (entry !== LOCK && entry !== MARKER) await rm(join(path, entry), { recursive: true, force: true });
       await rm(join(path, MARKER), { force: true });
     } finally {
       await lock.close();
+      ownNames.delete(name);
     }
     await rm(path, { recursive: true, force: true, maxRetries: 3 });
   };

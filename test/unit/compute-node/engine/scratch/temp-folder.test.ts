@@ -1,4 +1,4 @@
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -32,6 +32,17 @@ it('removes the folder of a killed process at the next start, and no other', asy
   expect(readdirSync(parent).sort()).toEqual(['tidemark-data', basename(own.path)]);
   await own.remove();
   expect(readdirSync(parent)).toEqual(['tidemark-data']);
+});
+
+it('keeps the lock of its own folder when it looks for abandoned ones', async () => {
+  const parent = mkdtempSync(join(tmpdir(), 'tidemark-folders-'));
+  onTestFinished(() => rmSync(parent, { recursive: true }));
+  const own = await makeTempFolder('tidemark-restore-', parent);
+  await prepareTempDirectory(parent, silentLogger);
+  const script = "await (await import(process.argv[1])).removeAbandonedFolders('tidemark-', process.argv[2])";
+  execFileSync(process.execPath, ['--input-type=module', '-e', script, BUILT.href, parent]);
+  expect(readdirSync(parent)).toEqual([basename(own.path)]);
+  await own.remove();
 });
 
 it.runIf(process.platform === 'linux' && existsSync('/dev/shm'))(
