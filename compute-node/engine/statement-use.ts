@@ -180,6 +180,9 @@ export class BatchUse {
     error: SqlError | null = null,
   ): void {
     const { columns, rowsRead, rowsReturned, rowsWritten, modelMs } = counts;
+    // A statement goes on while its earlier rows are delivered. If it waits meanwhile, only its own wait counts.
+    const leftMs = Math.max(0, elapsedMs - storageMs - lockMs - unwritableMs - modelMs);
+    const quorumMs = isLast ? Math.min(this.#quorumMs, leftMs) : 0;
     this.#meter.took({
       sql,
       columns,
@@ -188,8 +191,8 @@ export class BatchUse {
       elapsedMs,
       storageMs,
       lockMs,
-      quorumMs: unwritableMs + (isLast ? this.#quorumMs : 0),
-      clientMs: isLast ? this.#clientMs : 0,
+      quorumMs: unwritableMs + quorumMs,
+      clientMs: isLast ? Math.min(this.#clientMs, leftMs - quorumMs) : 0,
       modelMs,
       rowsRead,
       rowsReturned,

@@ -1,15 +1,31 @@
-import { expect, it } from 'vitest';
-import { NOTHING_DONE } from '../../../../compute-node/engine/api.ts';
+import { beforeEach, expect, it } from 'vitest';
+import { NO_USE, NOTHING_DONE } from '../../../../compute-node/engine/api.ts';
 import { BatchUse, type StatementUse } from '../../../../compute-node/engine/statement-use.ts';
 import { stepOf } from '../../../support/core-harness.ts';
 
-it("attributes a batch's wait for models to the statement that calls one", () => {
-  let nowMs = 0;
-  class ClockedUse extends BatchUse {
-    override nowMs(): number {
-      return nowMs;
-    }
+let nowMs = 0;
+beforeEach(() => {
+  nowMs = 0;
+});
+
+class ClockedUse extends BatchUse {
+  override nowMs(): number {
+    return nowMs;
   }
+}
+
+it('counts time only once if the thread waits for storage while the client reads earlier rows', () => {
+  const measured: StatementUse[] = [];
+  const use = new ClockedUse({ isMeasuring: true, took: (one) => void measured.push(one) });
+  nowMs += 100;
+  use.awaitedQuorum(90);
+  use.awaitedClient(20);
+  use.note({ ...NOTHING_DONE, step: 0, use: { ...NO_USE, storageMs: 70 } });
+  use.report({ kind: 'steps', steps: [stepOf('SELECT * FROM t')] });
+  expect(measured).toMatchObject([{ elapsedMs: 100, storageMs: 70, quorumMs: 10, clientMs: 20 }]);
+});
+
+it("attributes a batch's wait for models to the statement that calls one", () => {
   const measured: StatementUse[] = [];
   const use = new ClockedUse({ isMeasuring: true, took: (one) => void measured.push(one) });
   const steps = ['BEGIN', "SELECT model_embed('m', 'a')", 'COMMIT'].map((sql) => stepOf(sql));
