@@ -48,15 +48,15 @@ export async function measureQueries(context: SuiteContext): Promise<SuiteOutcom
   context.say('Restarting the cluster…');
   await restartStorage(own);
   await own.restartCompute();
-  const client = await WsConnection.open({ ...target, volume: VOLUME });
-  context.closeLater(() => client.close());
   const timings = QUERIES.map((query) => ({ ...query, oursMs: [] as number[], plainMs: [] as number[] }));
   // The first round fills the cache file.
   for (let round = 0; round <= context.load.rounds; round += 1) {
     for (const { name, sql, oursMs, plainMs } of timings) {
       context.say(`Round ${round + 1} of ${context.load.rounds + 1}: ${name}…`);
+      // Plain SQLite blocks this process, so a connection that stayed open would miss its pings.
+      const client = await WsConnection.open({ ...target, volume: VOLUME });
       const startMs = performance.now();
-      const found = (await client.execute(sql))[0]?.[0]?.value;
+      const found = (await client.execute(sql).finally(() => client.close()))[0]?.[0]?.value;
       const middleMs = performance.now();
       const [expected] = Object.values(plain.prepare(sql).get() ?? {});
       oursMs.push(middleMs - startMs);
