@@ -1,10 +1,13 @@
 /** Runs the shell's statements in DuckDB, on a copy that is attached for reading only. */
-import { existsSync, mkdtempSync, realpathSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { existsSync, realpathSync, rmSync } from 'node:fs';
 import type { DuckDBPreparedStatement, DuckDBType, DuckDBValue, StatementType } from '@duckdb/node-api';
 import type { OnEvent, SqlClient, SqlStatement } from '../../compute-node/dump/sql-client.ts';
 import type { SqlError, SqlValue } from '../../compute-node/engine/api.ts';
+import {
+  makeTempFolder,
+  removeAbandonedFolders,
+  type TempFolder,
+} from '../../compute-node/engine/scratch/temp-folder.ts';
 import { firstWords } from '../../compute-node/engine/sql/words.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { checkStatement } from './check-statement.ts';
@@ -15,6 +18,7 @@ import type { LocalCopy } from './local-copy.ts';
 /** A decimal with at most 15 digits prints the same as the nearest double. */
 const MAX_EXACT_DECIMAL = 10n ** 15n;
 const INTERRUPT_POLL_MS = 100;
+const SCRATCH_PREFIX = 'tidemark-analyze-';
 
 /** DuckDB would take the time zone and the calendar from this machine, but SQLite's are fixed. */
 const SETTINGS = "SET errors_as_json = true; SET TimeZone = 'UTC'; SET Calendar = 'gregorian'";
@@ -33,7 +37,7 @@ export class CopyClient implements SqlClient {
   tables: readonly TableLayout[] = [];
   readonly #copy: LocalCopy;
   readonly #session: DuckSession;
-  readonly #scratch: string;
+  readonly #scratch: TempFolder;
   readonly #isInteractive: boolean;
   readonly #lifetime: AbortSignal;
   #isAttached = false;
@@ -44,8 +48,9 @@ export class CopyClient implements SqlClient {
    * transactions, and updates it before each. `signal` also ends all later runs.
    */
   static async open(copy: LocalCopy, isInteractive: boolean, signal: AbortSignal): Promise<CopyClient> {
-    const scratch = mkdtempSync(join(tmpdir(), 'tidemark-analyze-'));
-    const session = await DuckSession.open({ temp_directory: scratch });
+    await removeAbandonedFolders(SCRATCH_PREFIX);
+    const scratch = await makeTempFolder(SCRATCH_PREFIX);
+    const session = await DuckSession.open({ temp_directory: scratch.path });
     const client = new CopyClient(copy, session, scratch, isInteractive, signal);
     try {
       await client.#attach(signal);
@@ -61,7 +66,7 @@ export class CopyClient implements SqlClient {
   private constructor(
     copy: LocalCopy,
     session: DuckSession,
-    scratch: string,
+    scratch: TempFolder,
     isInteractive: boolean,
     signal: AbortSignal,
   ) {
@@ -106,11 +111,14 @@ export class CopyClient implements SqlClient {
 
   close(): void {
     this.#session.close();
-    process.off('exit', this.#removeScratch);
-    this.#removeScratch();
+    // If the removal fails, or the process exits before it ends, the listener does it.
+    this.#scratch.remove().then(
+      () => process.off('exit', this.#removeScratch),
+      () => undefined,
+    );
   }
 
-  readonly #removeScratch = (): void => rmSync(this.#scratch, { recursive: true, force: true });
+  readonly #removeScratch = (): void => rmSync(this.#scratch.path, { recursive: true, force: true });
 
   async #attach(signal: AbortSignal): Promise<void> {
     if (this.#isAttached) return;

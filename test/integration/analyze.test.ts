@@ -1,7 +1,7 @@
 /** `tidemark analyze` as a process, against a real cluster. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFile, stat, writeFile } from 'node:fs/promises';
+import { readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { PassThrough, pipeline } from 'node:stream';
@@ -84,6 +84,7 @@ function start(args: readonly string[], input = '', variables = {}) {
     TIDEMARK_URL: cluster.url('compute-2'),
     TIDEMARK_AUTH_TOKEN: readToken,
     XDG_CACHE_HOME: cluster.directory,
+    TMPDIR: cluster.directory,
   };
   const child = spawn(process.execPath, [MAIN, 'analyze', ...args], { env, cwd: cluster.directory });
   onTestFinished(() => void child.kill('SIGKILL'));
@@ -173,6 +174,9 @@ it('resumes a load after a kill and after a broken connection', async () => {
   await createVolume('large', 20_000);
   await sql('large', 'create view w as select 1');
   const path = copyOf('large');
+  const scratchFolders = async () =>
+    (await readdir(cluster.directory)).filter((name) => name.startsWith('tidemark-analyze-'));
+  const before = await scratchFolders();
   const first = start([
     'large',
     '--copy',
@@ -185,6 +189,8 @@ it('resumes a load after a kill and after a broken connection', async () => {
   expect((await stat(`${path}.wal`)).mode & 0o777).toBe(0o600);
   first.child.kill('SIGKILL');
   await first.ended;
+  const [scratch] = (await scratchFolders()).filter((name) => !before.includes(name));
+  expect(scratch).toBeDefined();
   expect((await inspect(path)).contents).toEqual({});
   await sql('large', 'delete from t where id % 1000 = 0');
   const url = await limitedProxy((upstream) => upstream.destroy());
@@ -193,6 +199,7 @@ it('resumes a load after a kill and after a broken connection', async () => {
     out: '19980\n',
     err: expect.stringMatching(/^Resuming the load.*reconnecting/s),
   });
+  expect(await readdir(cluster.directory)).not.toContain(scratch);
 });
 
 it('prints exact values, keeps its default copy private, and refuses to change it', async () => {
