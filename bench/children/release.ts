@@ -42,9 +42,12 @@ const batches = sysbench('write-only', 'batch', ROWS);
 await batches.prepare(sql);
 const operationOf = { select, update, batch: batches.operation(sql, 0) };
 
+/** Operations that end late count too, with their time: commits end in groups, and a short phase may see none end. */
 async function rateOf({ kind, clients, warmUpMs, durationMs }: Phase): Promise<number> {
   const operations = Array.from({ length: clients }, () => operationOf[kind]);
-  return (await runLoad({ operations, warmUpMs, durationMs })).perSecond;
+  const startMs = performance.now();
+  const { allOperations } = await runLoad({ operations, warmUpMs, durationMs });
+  return (1_000 * allOperations) / (performance.now() - startMs);
 }
 
 process.on('message', async (request: ReleaseRequest) => {
