@@ -5,7 +5,7 @@
 import { foldName, quoted } from '../../compute-node/engine/sql/names.ts';
 import { tokensOf } from '../../compute-node/engine/sql/tokens.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { type PlanOperator, plansOf } from './bound-plan.ts';
+import { numberMemberOf, type PlanOperator, plansOf } from './bound-plan.ts';
 import { typeOf } from './column-types.ts';
 import { type TableLayout, visibleName } from './copied-table.ts';
 import { type Search, searchesOf } from './counterexamples.ts';
@@ -60,9 +60,10 @@ function refusal({ use, sources, collation }: Search, [first, second]: readonly 
   const mixed = columns.find(({ type }) => type.id === 'UNION');
   if (mixed !== undefined) {
     const column = visibleName(mixed.name);
+    const member = numberMemberOf(mixed.type)?.id === 'STRUCT' ? 'number.approximate' : 'number';
     return refuse(
       problem,
-      `${column} holds mixed types. Select one of them: ${column}.number is NULL for the other values, and WHERE ${column}.text IS NOT NULL finds the rows with text.`,
+      `${column} holds mixed types. Select one of them: ${column}.${member} is NULL for the other values, and WHERE ${column}.text IS NOT NULL finds the rows with text.`,
     );
   }
   if (collation !== null)

@@ -242,6 +242,8 @@ function sqlErrorOf(error: unknown, path: string): SqlError {
 }
 
 function nextStepAfter(message: string, path: string): string | undefined {
+  if (message.includes('STRUCT(approximate'))
+    return 'The column holds mixed types, with both integers and reals (see .schema). Select one of them, as in price.number.approximate or price.text.';
   if (message.includes('UNION('))
     return 'The column holds mixed types (see .schema). Select one of them, as in price.number or price.text.';
   if (TYPE_MISMATCH.test(message))

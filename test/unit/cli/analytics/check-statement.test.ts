@@ -27,7 +27,7 @@ it.each([
   ['SELECT a.id FROM sale a JOIN sale b ON a.due = b.code', /100 with '100'.*mixed/],
   ['SELECT id FROM sale WHERE due < n', /NULL.*mixed/],
   ['SELECT a.id FROM sale a LEFT JOIN sale b ON b.id = 9 WHERE a.due < b.id', /NULL.*mixed/],
-  ['SELECT count(*) FROM sale GROUP BY size', /5\.0.*mixed/],
+  ['SELECT count(*) FROM sale GROUP BY size', /5\.0.*mixed.*"size"\.number\.approximate/],
   ["SELECT id FROM sale WHERE n = '99.6'", /100 with '99\.6'.*one type/],
   ['SELECT id FROM sale WHERE odd = n', /'99\.6' with 100/],
   ['SELECT id FROM sale WHERE odd = 2', /'02' with 2/],
@@ -71,6 +71,7 @@ it.each<[sql: string, inSqlite?: string]>([
     'WITH RECURSIVE r(i) AS (SELECT 1 UNION SELECT i + 1 FROM r WHERE i < 3) SELECT id FROM sale, r WHERE n = i',
   ],
   // These follow the advice.
+  ['SELECT id FROM sale WHERE size.number.approximate = 5', 'SELECT id FROM sale WHERE size = 5'],
   ['SELECT id FROM sale WHERE due.number = paid.number', 'SELECT id FROM sale WHERE due = paid'],
   ["SELECT id FROM sale WHERE due.number = '100'", "SELECT id FROM sale WHERE due = '100'"],
   ['SELECT id FROM sale WHERE odd::DOUBLE = n', 'SELECT id FROM sale WHERE odd = n'],
