@@ -32,6 +32,8 @@ interface Piece {
   readonly message: OutputMessage;
   readonly confirmation: Promise<void> | null;
   readonly credit: (bytes: number) => void;
+  /** The number of its events that the client has been given. */
+  delivered: number;
 }
 
 interface BatchRunOptions {
@@ -120,13 +122,14 @@ export class BatchRun {
   /** Queues output. Pieces posted together share `confirm`, which starts after all of them were computed. */
   accept(message: OutputMessage, confirm: () => Promise<void>, credit = this.#options.credit): void {
     if (this.#failure !== null) {
+      this.#options.use?.noteDropped(message.events);
       this.#settle(message, credit);
       return;
     }
     const confirmation = this.#options.isStrong && message.needsConfirmation ? confirm() : null;
     // Avoid an unhandled rejection: the confirmation may fail before this piece is released.
     confirmation?.catch(() => {});
-    this.#pieces.push({ message, confirmation, credit });
+    this.#pieces.push({ message, confirmation, credit, delivered: 0 });
     if (!this.#isGiving) void this.#give();
   }
 
@@ -136,7 +139,10 @@ export class BatchRun {
     this.#failure = { error };
     this.#cancelLargeIfKilled();
     this.#options.cancel();
-    for (const { message, credit } of this.#pieces.splice(0)) this.#settle(message, credit);
+    for (const { message, credit, delivered } of this.#pieces.splice(0)) {
+      this.#options.use?.noteDropped(message.events.slice(delivered));
+      this.#settle(message, credit);
+    }
   }
 
   /** Fails the batch immediately, because the worker will send nothing more for it. */
@@ -180,7 +186,8 @@ export class BatchRun {
     else this.#end(seenLsn, done);
   }
 
-  async #release({ message, confirmation }: Piece): Promise<void> {
+  async #release(piece: Piece): Promise<void> {
+    const { message, confirmation } = piece;
     const { volume, onEvent, use } = this.#options;
     const sinceMs = use?.nowMs() ?? 0;
     if (message.lsn > volume.vdl) {
@@ -194,6 +201,7 @@ export class BatchRun {
     if (onEvent === null) return;
     for (const event of message.events) {
       if (this.#isOver || this.#failure !== null) return;
+      piece.delivered += 1;
       use?.note(event);
       const taken = onEvent(event);
       if (taken === undefined) continue;

@@ -116,6 +116,13 @@ export class BatchUse {
     }
   }
 
+  /** Notes the output of a cancelled batch. Its rows were not returned, and the statements that it refused never ran. */
+  noteDropped(events: readonly BatchEvent[]): void {
+    for (const event of events) {
+      if (event.kind !== 'rows' && (event.kind !== 'step-error' || event.use !== undefined)) this.note(event);
+    }
+  }
+
   /** Records that the worker has finished the batch. */
   end(done: BatchDone): void {
     this.#done = done;

@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import type { RunningStatement } from '../../compute-node/engine/running-batches.ts';
 import type { InsightsReport } from '../../compute-node/insights/report.ts';
 import { MAIN, RealCluster } from '../support/real-cluster.ts';
 
@@ -78,6 +79,24 @@ it('are summed by pattern, with what was waited for', async () => {
   expect(log).not.toContain(SECRET);
   for (const client of [primary, other]) client.close();
 }, 60_000);
+
+it('include a statement that was killed', async () => {
+  const endless = 'WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT count(*) FROM n';
+  const client = createClient({ url: cluster.url('compute-1') });
+  const outcome = client.execute(endless).catch((error) => error.code);
+  const running = async () => {
+    const response = await fetch(`${cluster.url()}/-/statements`);
+    const { statements } = (await response.json()) as { statements: RunningStatement[] };
+    return statements.find(({ sql }) => sql === endless);
+  };
+  await expect.poll(async () => (await running())?.ageMs ?? 0).toBeGreaterThan(500);
+  await fetch(`${cluster.url()}/-/statements/${(await running())?.id}/kill`, { method: 'POST' });
+  expect(await outcome).toBe('KILLED');
+  client.close();
+  const killed = (await insights('compute-1')).statements.find(({ sql }) => sql.startsWith('WITH RECURSIVE'));
+  expect(killed).toMatchObject({ calls: 1, failures: 1, rowsReturned: 0 });
+  expect(killed?.totalMs).toBeGreaterThan(400);
+});
 
 it('report a page that came from storage', async () => {
   await cluster.signal('compute-1', 'SIGKILL');
