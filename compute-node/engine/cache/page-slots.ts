@@ -213,26 +213,18 @@ export class PageSlots {
   }
 
   newestOf(bucket: number, page: number): number {
-    for (
-      let slot = (this.#heads[bucket] as number) - 1;
-      slot !== NONE;
-      slot = (this.#next[slot] as number) - 1
-    ) {
-      if (this.page[slot] === page) return slot;
-    }
-    return NONE;
+    return this.#firstOf(page, this.#heads[bucket] as number);
   }
 
   olderThan(slot: number): number {
-    const page = this.page[slot];
-    for (
-      let next = (this.#next[slot] as number) - 1;
-      next !== NONE;
-      next = (this.#next[next] as number) - 1
-    ) {
-      if (this.page[next] === page) return next;
-    }
-    return NONE;
+    return this.#firstOf(this.page[slot] as number, this.#next[slot] as number);
+  }
+
+  /** Returns the page's first slot in the chain that `link` leads to, or NONE. A link is a slot plus one. */
+  #firstOf(page: number, link: number): number {
+    let slot = link - 1;
+    while (slot !== NONE && this.page[slot] !== page) slot = (this.#next[slot] as number) - 1;
+    return slot;
   }
 
   /** Returns the slot of the version that is valid at `at`, or NONE. */
