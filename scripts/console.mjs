@@ -12,7 +12,7 @@ export const CONSOLE_SOURCES = [
   'console',
   'cli/shell/import',
   'cli/shell/splitter.ts',
-  'cli/text',
+  'client/text',
   'compute-node/dump',
   'compute-node/engine/api.ts',
   'compute-node/engine/sql',

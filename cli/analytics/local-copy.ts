@@ -3,9 +3,14 @@ import { Readable } from 'node:stream';
 import { type ChangeCursor, formatCursor, parseCursor } from '../../compute-node/changes/format/cursor.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { CHANGE_STREAM_RECONNECTS, hasCodeIn } from '../../src/base/retry-codes.ts';
-import { BrokenStream, type ChangesQuery, followChanges, type ReceivedLines } from '../client/changes.ts';
-import { Reconnects } from '../client/reconnect.ts';
-import type { Target } from '../client/target.ts';
+import {
+  BrokenStream,
+  type ChangesQuery,
+  followChanges,
+  type ReceivedLines,
+} from '../../client/remote/changes.ts';
+import { Reconnects } from '../../client/remote/reconnect.ts';
+import type { Target } from '../../client/remote/target.ts';
 import type { OutputStream } from '../terminal/context.ts';
 import { pointInTimeText } from '../terminal/points-in-time.ts';
 import { printableLine } from '../terminal/width.ts';

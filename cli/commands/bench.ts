@@ -8,7 +8,7 @@ import { loadSuites, SUITE_NAMES } from '../../bench/registry.ts';
 import type { BenchHost, StartedCluster } from '../../bench/stage.ts';
 import type { ClusterOptions, LoadSettings, ShortLoad, Suite, SuiteContext } from '../../bench/suite.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { parseTarget } from '../client/target.ts';
+import { parseTarget } from '../../client/remote/target.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { EXIT_FAILURE, EXIT_INTERRUPTED } from '../terminal/exit.ts';
 import { LocalCluster } from '../../client/local-cluster/cluster.ts';

@@ -2,9 +2,9 @@
 import { spawn } from 'node:child_process';
 import type { Command } from 'commander';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { AdminClient } from '../client/admin.ts';
-import { refusalFromHttp } from '../client/hrana-socket.ts';
-import { DEFAULT_VOLUME, type Target } from '../client/target.ts';
+import { AdminClient } from '../../client/remote/admin.ts';
+import { refusalFromHttp } from '../../client/remote/hrana-socket.ts';
+import { DEFAULT_VOLUME, type Target } from '../../client/remote/target.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 

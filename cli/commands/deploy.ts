@@ -2,8 +2,8 @@
 import type { Command } from 'commander';
 import type { FollowPlan, Progress } from '../../compute-node/deploy/api.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { AdminClient } from '../client/admin.ts';
-import { checkVolume, DEFAULT_VOLUME } from '../client/target.ts';
+import { AdminClient } from '../../client/remote/admin.ts';
+import { checkVolume, DEFAULT_VOLUME } from '../../client/remote/target.ts';
 import {
   planText,
   progressText,

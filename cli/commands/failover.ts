@@ -1,6 +1,6 @@
 /** `tidemark failover` makes another compute node the primary of a volume. */
 import type { Command } from 'commander';
-import { AdminClient } from '../client/admin.ts';
+import { AdminClient } from '../../client/remote/admin.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 import { printable } from '../terminal/width.ts';

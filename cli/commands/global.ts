@@ -4,8 +4,8 @@ import type { GlobalStatus, PageProgress } from '../../compute-node/global/api.t
 import { MAX_MAX_LAG_MS, MIN_MAX_LAG_MS } from '../../compute-node/global/link/limits.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
-import { AdminClient } from '../client/admin.ts';
-import { checkVolume, DEFAULT_VOLUME } from '../client/target.ts';
+import { AdminClient } from '../../client/remote/admin.ts';
+import { checkVolume, DEFAULT_VOLUME } from '../../client/remote/target.ts';
 import { wholeNumber } from '../process/settings.ts';
 import { globalText, primaryRegionOf, verifiedText } from '../reports/global-report.ts';
 import { isConfirmed } from '../terminal/confirm.ts';

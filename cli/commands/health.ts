@@ -4,7 +4,7 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import { parseHostPort } from '../../src/register/node-list.ts';
 import { whyNotVoting } from '../../src/messages/voting.ts';
 import type { StatusReply } from '../../src/messages/status.ts';
-import { AdminClient } from '../client/admin.ts';
+import { AdminClient } from '../../client/remote/admin.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';

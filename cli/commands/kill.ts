@@ -1,6 +1,6 @@
 /** `tidemark kill` cancels a running statement. */
 import type { Command } from 'commander';
-import { AdminClient } from '../client/admin.ts';
+import { AdminClient } from '../../client/remote/admin.ts';
 import { killedText } from '../reports/statements-report.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';

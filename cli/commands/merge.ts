@@ -2,8 +2,8 @@
 import { Option, type Command } from 'commander';
 import type { ConflictPolicy } from '../../compute-node/engine/api.ts';
 import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
-import { DifferencesClient } from '../client/differences.ts';
-import { checkVolume } from '../client/target.ts';
+import { DifferencesClient } from '../../client/remote/differences.ts';
+import { checkVolume } from '../../client/remote/target.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { mergeText } from '../reports/differences-report.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';

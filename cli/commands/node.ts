@@ -1,7 +1,7 @@
 /** `tidemark node` lists, adds, drains and replaces the storage nodes of a cluster. */
 import type { Command } from 'commander';
 import type { NodeSummary, OperationProgress } from '../../compute-node/operations/nodes.ts';
-import { AdminClient, type OperationEnd } from '../client/admin.ts';
+import { AdminClient, type OperationEnd } from '../../client/remote/admin.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { tableText } from '../reports/status-report.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';

@@ -1,8 +1,8 @@
 /** `tidemark restore-rows` restores selected rows from a point in time and leaves the rest unchanged. */
 import type { Command } from 'commander';
 import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
-import { DifferencesClient } from '../client/differences.ts';
-import { checkVolume } from '../client/target.ts';
+import { DifferencesClient } from '../../client/remote/differences.ts';
+import { checkVolume } from '../../client/remote/target.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { restoreText } from '../reports/differences-report.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';

@@ -4,8 +4,8 @@
  */
 import type { Command } from 'commander';
 import type { NodeScrub, ScrubProgress } from '../../compute-node/operations/scrub.ts';
-import { AdminClient } from '../client/admin.ts';
-import { checkVolume } from '../client/target.ts';
+import { AdminClient } from '../../client/remote/admin.ts';
+import { checkVolume } from '../../client/remote/target.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';
 import { tableText } from '../reports/status-report.ts';

@@ -4,8 +4,8 @@
  */
 import type { Command } from 'commander';
 import { formatPointInTime, splitPointInTime } from '../../src/timeline/point-in-time.ts';
-import { checkVolume, DEFAULT_VOLUME } from '../client/target.ts';
-import { TimelinesClient } from '../client/timelines.ts';
+import { checkVolume, DEFAULT_VOLUME } from '../../client/remote/target.ts';
+import { TimelinesClient } from '../../client/remote/timelines.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { pointInTimeText } from '../terminal/points-in-time.ts';
 import { renderSnapshots } from '../reports/timelines-report.ts';

@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { VOLUME_NAME_PATTERN } from '../../src/base/limits.ts';
 import type { ClusterReport } from '../../compute-node/server/admin/api.ts';
-import { AdminClient } from '../client/admin.ts';
+import { AdminClient } from '../../client/remote/admin.ts';
 import { type CliContext, paced } from '../terminal/context.ts';
 import { backupStatusText } from '../reports/backup-report.ts';
 import { globalText } from '../reports/global-report.ts';

@@ -3,7 +3,7 @@ import { Agent } from 'node:https';
 import { rootCertificates } from 'node:tls';
 import type { Command } from 'commander';
 import { parseCertificates, readPem } from '../../src/adapters/tls/certificates.ts';
-import { DEFAULT_URL, parseTarget, type Target } from '../client/target.ts';
+import { DEFAULT_URL, parseTarget, type Target } from '../../client/remote/target.ts';
 import type { CliContext } from '../terminal/context.ts';
 
 export interface TargetFlags {

@@ -4,8 +4,8 @@
  */
 import type { Command } from 'commander';
 import { parsePointInTime, splitPointInTime } from '../../src/timeline/point-in-time.ts';
-import { checkVolume, DEFAULT_URL, type Target, targetUrl, withVolume } from '../client/target.ts';
-import { ignoredByOlderRelease, TimelinesClient } from '../client/timelines.ts';
+import { checkVolume, DEFAULT_URL, type Target, targetUrl, withVolume } from '../../client/remote/target.ts';
+import { ignoredByOlderRelease, TimelinesClient } from '../../client/remote/timelines.ts';
 import { isConfirmed } from '../terminal/confirm.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { durationMs, lifetimeMs, pointInTimeText } from '../terminal/points-in-time.ts';

@@ -5,7 +5,7 @@ import { makeTempFolder, removeAbandonedFolders } from '../../compute-node/engin
 import { MEMORY_SETTINGS } from '../process/memory-settings.ts';
 import type { Command } from 'commander';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { parseTarget } from '../client/target.ts';
+import { parseTarget } from '../../client/remote/target.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { EXIT_INTERRUPTED, EXIT_OK, errorBody } from '../terminal/exit.ts';
 import { LocalCluster, type LocalClusterEvent } from '../../client/local-cluster/cluster.ts';

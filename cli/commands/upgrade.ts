@@ -4,7 +4,7 @@
  */
 import type { Command } from 'commander';
 import { type LevelReport, requireUnblocked } from '../../compute-node/cluster/level-report.ts';
-import { AdminClient } from '../client/admin.ts';
+import { AdminClient } from '../../client/remote/admin.ts';
 import { isConfirmed } from '../terminal/confirm.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';

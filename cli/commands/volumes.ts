@@ -2,9 +2,9 @@
 import { type Command, Option } from 'commander';
 import { formatBytes } from '../../src/base/format-bytes.ts';
 import type { SettingsChange } from '../../src/register/settings.ts';
-import { AdminClient } from '../client/admin.ts';
-import { checkVolume, targetUrl, withVolume } from '../client/target.ts';
-import { ignoredByOlderRelease, TimelinesClient } from '../client/timelines.ts';
+import { AdminClient } from '../../client/remote/admin.ts';
+import { checkVolume, targetUrl, withVolume } from '../../client/remote/target.ts';
+import { ignoredByOlderRelease, TimelinesClient } from '../../client/remote/timelines.ts';
 import { byteCount } from '../process/settings.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { lifetimeMs } from '../terminal/points-in-time.ts';

@@ -4,8 +4,8 @@
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
-import { AdminClient } from '../client/admin.ts';
-import type { Target } from '../client/target.ts';
+import { AdminClient } from '../../client/remote/admin.ts';
+import type { Target } from '../../client/remote/target.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 import { PeerAgents } from '../../src/adapters/tls/agents.ts';
 

@@ -5,7 +5,7 @@
 import type { Command } from 'commander';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { GIB, KIB, MIB } from '../../src/base/limits.ts';
-import { readWholeText } from '../text/text-file.ts';
+import { readWholeText } from '../../client/text/text-file.ts';
 
 interface SettingDefinition<T> {
   /**

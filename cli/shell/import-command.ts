@@ -4,7 +4,7 @@
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import { ProgressBar } from '../terminal/progress.ts';
-import { UnknownEncodingError } from '../text/text-reader.ts';
+import { UnknownEncodingError } from '../../client/text/text-reader.ts';
 import type { ShellState } from './state.ts';
 import { type ImportResult, importRows } from './import/load.ts';
 import { IMPORT_USAGE, type ImportWords, parseImport } from './import/options.ts';

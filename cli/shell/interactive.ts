@@ -3,7 +3,7 @@
  * typed or pasted while a statement runs are queued.
  */
 import { createInterface, type Interface } from 'node:readline';
-import { AdminClient } from '../client/admin.ts';
+import { AdminClient } from '../../client/remote/admin.ts';
 import { complete, type DotWords, volumePlace } from './completion.ts';
 import type { History } from './history.ts';
 import { loadNames, NO_NAMES, type SchemaNames } from './import/schema.ts';

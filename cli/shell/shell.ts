@@ -10,11 +10,11 @@ import { withLoadOrderAdvice } from '../../compute-node/engine/sql/load-order.ts
 import { verbOf } from '../../compute-node/engine/sql/words.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { SqlClient } from '../../compute-node/dump/sql-client.ts';
-import { AdminClient } from '../client/admin.ts';
-import type { Target } from '../client/target.ts';
+import { AdminClient } from '../../client/remote/admin.ts';
+import type { Target } from '../../client/remote/target.ts';
 import { printable } from '../terminal/width.ts';
-import type { Encoding } from '../text/encodings.ts';
-import { readScript } from '../text/text-file.ts';
+import type { Encoding } from '../../client/text/encodings.ts';
+import { readScript } from '../../client/text/text-file.ts';
 import { type WatchedBatch, watchWrite } from './write-progress.ts';
 import { DOT_COMMANDS } from './dot-commands.ts';
 import { describeError } from './error-place.ts';

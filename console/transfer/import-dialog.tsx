@@ -2,7 +2,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { ImportOptions } from '../../cli/shell/import/options.ts';
 import { type Choice, ImportQuestion } from '../../cli/shell/import/question.ts';
-import { UnknownEncodingError } from '../../cli/text/text-reader.ts';
+import { UnknownEncodingError } from '../../client/text/text-reader.ts';
 import { isSameName } from '../../compute-node/engine/sql/names.ts';
 import { notifyCommit } from '../actions/committed.ts';
 import { Dialog } from '../design/dialog.tsx';

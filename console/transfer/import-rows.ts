@@ -8,7 +8,7 @@ import { planImport, valuesOf } from '../../cli/shell/import/plan.ts';
 import { readRows } from '../../cli/shell/import/records.ts';
 import { RowError, Stage } from '../../cli/shell/import/stage.ts';
 import { surveyFile } from '../../cli/shell/import/survey.ts';
-import { decodePieces, type ReadText } from '../../cli/text/text-reader.ts';
+import { decodePieces, type ReadText } from '../../client/text/text-reader.ts';
 import { tableColumns } from '../../compute-node/dump/tables.ts';
 import { ApiError } from '../api/request.ts';
 import { ImportSession } from './import-session.ts';

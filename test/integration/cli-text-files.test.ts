@@ -3,7 +3,7 @@ import { createReadStream, mkdtempSync, openSync, rmSync, writeFileSync } from '
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { streamScript } from '../../cli/text/text-file.ts';
+import { streamScript } from '../../client/text/text-file.ts';
 import { startTestServer, type TestServer } from '../support/hrana-server.ts';
 import { ShellHarness } from '../support/shell-harness.ts';
 

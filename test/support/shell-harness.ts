@@ -1,6 +1,6 @@
 /** The SQL shell over a real Hrana connection to an in-memory engine. It collects the output in strings. */
-import { HranaSqlClient } from '../../cli/client/hrana-client.ts';
-import { parseTarget } from '../../cli/client/target.ts';
+import { HranaSqlClient } from '../../client/remote/hrana-client.ts';
+import { parseTarget } from '../../client/remote/target.ts';
 import { Shell } from '../../cli/shell/shell.ts';
 import type { Settings } from '../../cli/shell/state.ts';
 import { PLAIN } from '../../cli/terminal/style.ts';

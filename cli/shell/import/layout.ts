@@ -3,7 +3,7 @@
  * and the line on which the table begins.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
-import type { ReadText } from '../../text/text-reader.ts';
+import type { ReadText } from '../../../client/text/text-reader.ts';
 import type { CsvForm } from './csv.ts';
 import { findForm, newlineOf, SAMPLE_CHARS, separatorName } from './form.ts';
 import { findHead, type Target } from './head.ts';

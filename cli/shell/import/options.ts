@@ -1,6 +1,6 @@
 /** The options of `.import`. The user gives them as flags or by answering a question about the file. */
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { type Encoding, encodingNamed } from '../../text/encodings.ts';
+import { type Encoding, encodingNamed } from '../../../client/text/encodings.ts';
 import { fileOf, parseOptions } from '../../text/words.ts';
 
 export type Format = 'csv' | 'json';

@@ -2,8 +2,8 @@
 import type { SqlValue } from '../../../compute-node/engine/api.ts';
 import { JsonNumber } from '../../../compute-node/server/hrana/exact-json.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import type { Encoding } from '../../text/encodings.ts';
-import type { ReadText } from '../../text/text-reader.ts';
+import type { Encoding } from '../../../client/text/encodings.ts';
+import type { ReadText } from '../../../client/text/text-reader.ts';
 import { CsvParser } from './csv.ts';
 import { JsonRowParser } from './json.ts';
 import type { Layout, TableLayout } from './layout.ts';

@@ -5,7 +5,7 @@
 import type { SqlValue } from '../../../compute-node/engine/api.ts';
 import { foldName } from '../../../compute-node/engine/sql/names.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import type { ReadText } from '../../text/text-reader.ts';
+import type { ReadText } from '../../../client/text/text-reader.ts';
 import { isEncodedBlob } from './blobs.ts';
 import type { Layout } from './layout.ts';
 import { type Kind, kindOf, numberIn, REAL_DIGITS } from './numbers.ts';

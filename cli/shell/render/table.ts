@@ -4,7 +4,7 @@
  */
 import type { Column, SqlValue } from '../../../compute-node/engine/api.ts';
 import { displayWidth, padEnd, padStart } from '../../terminal/width.ts';
-import { cellText } from '../../client/values.ts';
+import { cellText } from './values.ts';
 import type { Renderer, RenderOptions, Write } from './renderer.ts';
 
 /** The most rows and characters that are sampled before the widths are fixed. */

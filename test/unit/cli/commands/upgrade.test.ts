@@ -1,7 +1,7 @@
 import { PassThrough } from 'node:stream';
 import { Command } from 'commander';
 import { afterEach, expect, it, vi } from 'vitest';
-import { AdminClient } from '../../../../cli/client/admin.ts';
+import { AdminClient } from '../../../../client/remote/admin.ts';
 import { addUpgradeCommand } from '../../../../cli/commands/upgrade.ts';
 import type { CliContext } from '../../../../cli/terminal/context.ts';
 

@@ -1,7 +1,7 @@
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, expect, it } from 'vitest';
-import { parseTarget, type Target } from '../../../../cli/client/target.ts';
+import { parseTarget, type Target } from '../../../../client/remote/target.ts';
 import { nodesToJoin } from '../../../../cli/process/join.ts';
 import type { NodeId } from '../../../../src/log/lsn.ts';
 

@@ -10,7 +10,7 @@ import { layoutOf } from '../../../../../cli/shell/import/layout.ts';
 import { type ImportOptions, parseImport } from '../../../../../cli/shell/import/options.ts';
 import { ImportQuestion } from '../../../../../cli/shell/import/question.ts';
 import { readRows } from '../../../../../cli/shell/import/records.ts';
-import { textOfFile } from '../../../../../cli/text/text-file.ts';
+import { textOfFile } from '../../../../../client/text/text-file.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'tidemark-test-'));
 afterAll(() => rmSync(folder, { recursive: true }));

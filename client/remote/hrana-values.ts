@@ -1,7 +1,7 @@
 /** Converts SQL values to and from Hrana's JSON, which has integers as strings and blobs as base64. */
 import type { SqlValue } from '../../compute-node/engine/api.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { base64 } from './values.ts';
+import { base64 } from '../../cli/shell/render/values.ts';
 
 export type HranaValue =
   | { readonly type: 'null' }

@@ -1,6 +1,6 @@
 /** When the readers of a change stream connect again. */
 import { afterEach, expect, it, vi } from 'vitest';
-import { Reconnects } from '../../../../cli/client/reconnect.ts';
+import { Reconnects } from '../../../../client/remote/reconnect.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 
 const lost = new TidemarkError('UNAVAILABLE', 'lost');

@@ -1,6 +1,6 @@
 /** Tests the parsing of URLs as users and clients write them. */
 import { describe, expect, it } from 'vitest';
-import { parsePlace, parseTarget, targetUrl, withVolume } from '../../../../cli/client/target.ts';
+import { parsePlace, parseTarget, targetUrl, withVolume } from '../../../../client/remote/target.ts';
 
 describe('targets', () => {
   it.each([

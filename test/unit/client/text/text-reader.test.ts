@@ -4,8 +4,8 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { type Encoding, encodingNamed } from '../../../../cli/text/encodings.ts';
-import { TextReader } from '../../../../cli/text/text-reader.ts';
+import { type Encoding, encodingNamed } from '../../../../client/text/encodings.ts';
+import { TextReader } from '../../../../client/text/text-reader.ts';
 
 function read(
   bytes: Uint8Array,

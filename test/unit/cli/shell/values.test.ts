@@ -3,7 +3,7 @@ import sqlite3InitModule from '@sqlite.org/sqlite-wasm';
 import fc from 'fast-check';
 import { afterAll, describe, expect, it } from 'vitest';
 import { quoteName, realText, sqlLiteral } from '../../../../compute-node/dump/literals.ts';
-import { cellText } from '../../../../cli/client/values.ts';
+import { cellText } from '../../../../cli/shell/render/values.ts';
 import { displayWidth, padEnd, printable } from '../../../../cli/terminal/width.ts';
 
 const sqlite3 = await sqlite3InitModule();
