@@ -6,6 +6,7 @@ import {
   type ColumnKind,
   type Feature,
   hasIntegerKey,
+  isStamp,
   type Schema,
   type Table,
 } from './schema.ts';
@@ -87,7 +88,7 @@ export function randomColumn(random: SeededRandom, table: Table, wanted?: DataKi
   return { id: random.id(8), kind, name, isRequired, defaultValue, nullShare };
 }
 
-function requiredColumn(random: SeededRandom, name: string, kind: ColumnKind): Column {
+export function requiredColumn(random: SeededRandom, name: string, kind: ColumnKind): Column {
   return { id: random.id(8), kind, name, isRequired: true, defaultValue: null, nullShare: 0 };
 }
 
@@ -144,7 +145,7 @@ export function randomVirtualTable(random: SeededRandom): Table {
   return { ...table, module };
 }
 
-function tableWith(name: string, key: Table['key'], identity: readonly Column[]): Table {
+export function tableWith(name: string, key: Table['key'], identity: readonly Column[]): Table {
   const ids = identity.map(({ id }) => id);
   return { name, key, identity: ids, columns: [...identity], hasCheck: false, formerNames: [] };
 }
@@ -185,7 +186,7 @@ export function randomFeature(
       case 'copied-rtree':
         return ['low', 'high'].flatMap((bound) => some(1, (column) => column.kind === bound));
       default:
-        return some(kind === 'index' ? 2 : 1, (column) => column.kind !== 'vector');
+        return some(kind === 'index' ? 2 : 1, (column) => column.kind !== 'vector' && !isStamp(column.kind));
     }
   };
   const columns = columnsFor();

@@ -1,5 +1,6 @@
 /** Reads everything that an application can observe in a database, and compares two such readings. */
 import type { SqlValue } from '../../compute-node/engine/api.ts';
+import { isJournalTable } from '../../src/base/journal-tables.ts';
 import type { PlainDatabase } from '../support/diff-database.ts';
 import { CONTENT_TABLE } from './applications.ts';
 import { WORDS } from './writes.ts';
@@ -13,13 +14,26 @@ export interface Contents {
   readonly damage: readonly string[];
 }
 
+/** A column whose values come from random numbers or the clock, and so differ between runs. */
+export interface VolatileColumn {
+  readonly table: string;
+  readonly column: string;
+  readonly source: 'random' | 'clock';
+}
+
 const OBJECTS = `SELECT s.type, s.name, s.tbl_name, s.sql FROM sqlite_schema AS s
   WHERE s.name NOT GLOB 'sqlite_*' AND s.name NOT GLOB '_tidemark_*'
     AND s.name NOT IN (SELECT name FROM pragma_table_list WHERE type = 'shadow' AND name <> '${CONTENT_TABLE}')`;
 const MAX_SHOWN_LINES = 4;
 
-/** Rowids that are not a key are left out, because SQLite does not promise to keep them. */
-export function contentsOf(database: Pick<PlainDatabase, 'rows'>): Contents {
+/**
+ * Rowids that are not a key are left out, because SQLite does not promise to keep them. Of a volatile column, only
+ * the type of each value is read, and whether random values repeat.
+ */
+export function contentsOf(
+  database: Pick<PlainDatabase, 'rows'>,
+  volatile: readonly VolatileColumn[] = [],
+): Contents {
   const subjects = new Map<string, string[]>();
   const damage: string[] = [];
   const linesOf = (subject: string, sql: string): string[] => {
@@ -47,7 +61,16 @@ export function contentsOf(database: Pick<PlainDatabase, 'rows'>): Contents {
       read(`searches of ${name}`, searches.join(' UNION ALL '));
       check(`integrity of ${name}`, `INSERT INTO ${quoted} (${quoted}, rank) VALUES ('integrity-check', 1)`);
     } else if (type === 'table' || type === 'view') {
-      read(`rows of ${name}`, `SELECT * FROM ${quoted}`);
+      const masked = volatile.filter((one) => one.table === name);
+      const names =
+        masked.length === 0 ? [] : database.rows('SELECT name FROM pragma_table_info(?1)', [name]);
+      const results = names.map(([column]) => {
+        const source = masked.find((one) => one.column === column)?.source;
+        const repeats = `SELECT count("${column}") - count(DISTINCT "${column}") FROM ${quoted}`;
+        if (source === 'random') read(`repeated values of ${name}.${column}`, repeats);
+        return source === undefined ? `"${column}"` : `typeof("${column}")`;
+      });
+      read(`rows of ${name}`, `SELECT ${results.join(', ') || '*'} FROM ${quoted}`);
     } else if (vectors !== undefined) {
       read(
         `searches of ${name}`,
@@ -61,11 +84,24 @@ export function contentsOf(database: Pick<PlainDatabase, 'rows'>): Contents {
       check(`integrity of ${name}`, `SELECT rtreecheck('${name}')`);
     }
   }
+  read('user_version', 'PRAGMA user_version');
   check('foreign_key_check', 'PRAGMA foreign_key_check');
   check('integrity_check', 'PRAGMA integrity_check');
   const hasCounters = objects.some(([, , , sql]) => /AUTOINCREMENT/i.test(sql));
   const counters = hasCounters ? database.rows('SELECT name, seq FROM sqlite_sequence') : [];
   return { subjects, damage, counters: new Map(counters.map(([name, seq]) => [String(name), Number(seq)])) };
+}
+
+/** Leaves out the tables of migration tools, and their indexes. */
+export function withoutJournals({ subjects, counters, damage }: Contents): Contents {
+  const isOfJournal = ([subject, [line = '']]: [string, readonly string[]]): boolean =>
+    isJournalTable(subject.replace(/^\w+ of /, '')) ||
+    isJournalTable(/^CREATE.* INDEX .* ON (\w+)/i.exec(line)?.[1] ?? '');
+  return {
+    subjects: new Map([...subjects].filter((entry) => !isOfJournal(entry))),
+    counters: new Map([...counters].filter(([table]) => !isJournalTable(table))),
+    damage,
+  };
 }
 
 /** Returns a line for each difference. A counter may be higher than expected, since that only skips keys. */

@@ -40,12 +40,15 @@ for (const [name, driver] of drivers) {
     if (done % PROGRESS_INTERVAL_SEEDS === 0 && done < seeds) console.error(`${name}: ${tally.summary()}`);
   }
   const { user, system } = process.cpuUsage(startedAt);
-  if (tally.counts.refused > 0) console.log(['Reasons for refusals:', ...tally.reasons()].join('\n'));
+  if (tally.reasons().length > 0) console.log(['Reasons:', ...tally.reasons()].join('\n'));
   if (tally.counts.wrong > 0) console.log(`Wrong seeds: ${tally.wrongSeeds.join(', ')}`);
   console.log(
     `${name}: ${tally.summary()}; ${Math.round((user + system) / 1_000 / seeds)} ms of CPU time each`,
   );
   hasPassed &&= tally.hasPassed;
 }
-if (!hasPassed) console.log(`Failed: no seed may be wrong, and at most ${MAX_REFUSED_SHARE * 100}% refused.`);
+if (!hasPassed)
+  console.log(
+    `Failed: no seed may be wrong, and at most ${MAX_REFUSED_SHARE * 100}% of those that change no rows refused.`,
+  );
 process.exitCode = hasPassed ? 0 : 1;

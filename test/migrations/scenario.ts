@@ -4,7 +4,8 @@
  *
  * Invariants
  * 1. The oracle can run every scenario, and ends with a sound database. Other candidates are discarded.
- * 2. No step computes values from rows that only the other side has, except to copy or index them.
+ * 2. Unless the scenario `changesRows`, no step computes values from rows that only the other side has, except to
+ *    copy or index them.
  * 3. The rows that the migrating side writes do not conflict with the other side's.
  */
 import type { PlainDatabase } from '../support/diff-database.ts';
@@ -12,38 +13,28 @@ import { databaseFrom } from '../support/plain-merge.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { randomSchema, weighted } from './applications.ts';
 import { type Contents, contentsOf } from './contents.ts';
-import { createFeatureSql, hasVirtualTable } from './features.ts';
-import { JOURNALS } from './journals.ts';
-import { columnOf, createTableSql, type Schema, type Table, tableOf, typeAndConstraints } from './schema.ts';
-import { addColumn, randomStep, randomTarget, stepContext, type StepName } from './steps.ts';
-import {
-  type Avoided,
-  fillNewColumns,
-  fillTable,
-  generateWrites,
-  readRows,
-  rowName,
-  type Write,
-  writesSql,
-} from './writes.ts';
+import { createFeatureSql } from './features.ts';
+import { JOURNALS, type Journal } from './journals.ts';
+import { generateMigration, type Migration, transaction } from './migration.ts';
+import { columnOf, createTableSql, type Schema, tableOf } from './schema.ts';
+import { addColumn, randomTarget, stepContext } from './steps.ts';
+import { fillTable, generateReplacement, generateWrites, writesSql } from './writes.ts';
 
 /** Each script in a scenario makes one commit, and expects and leaves `PRAGMA foreign_keys = ON`. */
-export interface Scenario {
+export interface Scenario extends Migration {
   readonly seed: number;
-  /** The schemas before and after the migration. */
+  /** The schema before the migration. */
   readonly before: Schema;
-  readonly after: Schema;
   /** The scripts that make the base from an empty database, and the file that results. */
   readonly setup: readonly string[];
   readonly base: Uint8Array;
-  readonly steps: readonly StepName[];
-  /** The scripts of the migrating side. */
-  readonly migration: readonly string[];
   /** The scripts of the other side, which has the old schema. */
   readonly writes: readonly string[];
+  /** True if one of those scripts replaces a row by another. */
+  readonly replacesRows: boolean;
   /** The migration tool's table, if there is one. */
   readonly journal: string | null;
-  /** The oracle's file after the writes and the migration, and its contents. */
+  /** The oracle's file after the writes and the migration, and its `contentsOf(oracle, volatile)`. */
   readonly result: Uint8Array;
   readonly expected: Contents;
 }
@@ -51,10 +42,17 @@ export interface Scenario {
 export interface ScenarioOptions {
   /** The chance that the migrating side also writes rows. */
   readonly ownWritesChance: number;
+  /** The chance that steps of the migration change rows. The default is 0. */
+  readonly rowChangesChance?: number;
+  /** The chance that the other side replaces rows within a transaction. The default is 0. */
+  readonly replacementsChance?: number;
+  /** Leaves the tool's table out of the base and the migration, for a driver that writes a real one. */
+  readonly omitsJournal?: boolean;
 }
 
 /** What became of a column of the old schema. */
 export interface ColumnFate {
+  /** The table's old name. */
   readonly table: string;
   readonly column: string;
   /** Its name after the migration, or null if it was dropped. */
@@ -66,24 +64,36 @@ const MAX_CANDIDATES = 20;
 
 export async function generateScenario(seed: number, options: ScenarioOptions): Promise<Scenario> {
   const random = new SeededRandom(seed);
+  // These choices have their own numbers, so a seed that makes neither has the same scenario as without them.
+  const choices = new SeededRandom(-seed);
+  const changesRows = choices.chance(options.rowChangesChance ?? 0);
+  const replacements = choices.chance(options.replacementsChance ?? 0) ? 1 + choices.below(3) : 0;
   for (let left = MAX_CANDIDATES; left > 0; left -= 1) {
     const databases = [await openDatabase(null)];
     try {
-      const { before, setup } = generateBase(random, databases[0]!);
+      const { before, setup, journal } = generateBase(random, databases[0]!, options);
       const base = databases[0]!.bytes();
       databases.push(await openDatabase(base));
       const [migrating, oracle] = databases as [PlainDatabase, PlainDatabase];
-      const writes = generateWrites(random, oracle, before, 2 + random.below(9));
-      const changes = changesBetween(before, migrating, oracle, writes);
-      const migration = generateMigration(random, migrating, before, changes, options);
-      if (migration === null || writes.length === 0) continue;
-      for (const script of migration.migration) oracle.run(script);
-      const expected = contentsOf(oracle);
+      const single = generateWrites(random, oracle, before, 2 + random.below(9));
+      const replaced = Array.from({ length: replacements }, () =>
+        generateReplacement(random, oracle, before),
+      ).filter((writes) => writes.length > 0);
+      const sides = { before, migrating, written: oracle, writes: [...single, ...replaced.flat()] };
+      const migration = generateMigration(random, sides, { ...options, changesRows, journal });
+      if (migration === null || single.length === 0) continue;
+      if (changesRows) databases.push(await openDatabase(base));
+      if (!databases.slice(1).every((database) => migrate(database, migration))) continue;
+      const expected = contentsOf(oracle, migration.volatile);
       if (expected.damage.length > 0) throw new Error(`the oracle is damaged: ${expected.damage}`);
       return {
         ...{ seed, before, setup, base, ...migration, expected, result: oracle.bytes() },
-        writes: commitsOf(random, writesSql(before, writes)),
-        journal: JOURNALS[before.tool]?.table ?? null,
+        writes: [
+          ...commitsOf(random, writesSql(before, single)),
+          ...replaced.map((writes) => transaction(writesSql(before, writes))),
+        ],
+        replacesRows: replaced.length > 0,
+        journal: journal?.table ?? null,
       };
     } catch (error) {
       if (!/constraint failed/.test(String(error)))
@@ -95,15 +105,24 @@ export async function generateScenario(seed: number, options: ScenarioOptions): 
   throw new Error(`seed ${seed} gave no scenario that plain SQLite can run`);
 }
 
+/** Runs the migration. Returns false if a script that changed rows with foreign keys off has violated one. */
+function migrate(database: PlainDatabase, { migration, changesRows }: Migration): boolean {
+  return migration.every((script) => {
+    database.run(script);
+    const isChecked = changesRows && script.startsWith('PRAGMA foreign_keys') && script.includes('BEGIN');
+    return !isChecked || database.rows('PRAGMA foreign_key_check').length === 0;
+  });
+}
+
 /** Opens a copy of `bytes` in plain SQLite, with foreign keys on. */
 export function openDatabase(bytes: Uint8Array | null): Promise<PlainDatabase> {
   return databaseFrom(bytes, 'PRAGMA foreign_keys = ON');
 }
 
 /** Returns the fate of every column in the tables that the migration keeps. */
-export function columnFates({ before, after }: Scenario): ColumnFate[] {
+export function columnFates({ before, after, renamedTables }: Scenario): ColumnFate[] {
   return before.tables.flatMap(({ name, columns }) => {
-    const table = tableOf(after, name);
+    const table = tableOf(after, renamedTables.find(({ from }) => from === name)?.to ?? name);
     if (table === undefined) return [];
     return columns.map(({ id, name: column }) => ({
       table: name,
@@ -132,13 +151,13 @@ export function commitsOf(random: SeededRandom, statements: readonly string[]): 
   return scripts;
 }
 
-function transaction(statements: readonly string[]): string {
-  return (statements.length === 1 ? statements : ['BEGIN', ...statements, 'COMMIT']).join(';\n');
-}
-
-function generateBase(random: SeededRandom, database: PlainDatabase): { before: Schema; setup: string[] } {
+function generateBase(
+  random: SeededRandom,
+  database: PlainDatabase,
+  { omitsJournal }: ScenarioOptions,
+): { before: Schema; setup: string[]; journal: Journal | null } {
   const schema = randomSchema(random);
-  const journal = JOURNALS[schema.tool];
+  const journal = omitsJournal ? null : JOURNALS[schema.tool];
   const pragmas = random.chance(0.08) ? ['PRAGMA auto_vacuum = FULL'] : [];
   const statements = [
     ...schema.tables.map((table) => createTableSql(schema, table)),
@@ -154,135 +173,5 @@ function generateBase(random: SeededRandom, database: PlainDatabase): { before: 
   const context = stepContext(random, schema, new Set());
   const earlier = random.chance(0.2) ? addColumn(context, randomTarget(context)) : [];
   database.run([...earlier, 'COMMIT'].join(';'));
-  return { before: schema, setup: [...pragmas, transaction([...statements, ...earlier])] };
-}
-
-interface Changes {
-  readonly tables: ReadonlySet<string>;
-  readonly rows: ReadonlySet<string>;
-}
-
-/** Returns what `writes` changed, directly or through foreign keys. */
-function changesBetween(
-  schema: Schema,
-  a: PlainDatabase,
-  b: PlainDatabase,
-  writes: readonly Write[],
-): Changes {
-  const tables = new Set(writes.map(({ table }) => table));
-  const rows = new Set(writes.map(({ table, row }) => rowName(tableOf(schema, table)!, row)));
-  for (const table of schema.tables) {
-    const ids = table.columns
-      .filter(({ id, parent }) => parent || table.identity.includes(id))
-      .map(({ id }) => id);
-    const kept = new Set(readRows(b, schema, table, ids).map((row) => JSON.stringify(row)));
-    for (const row of readRows(a, schema, table, ids)) {
-      if (kept.has(JSON.stringify(row))) continue;
-      tables.add(table.name);
-      rows.add(rowName(table, row));
-    }
-  }
-  return { tables, rows };
-}
-
-/** Avoids the other side's rows, and the conflicts that docs/differences.md lists for special tables. */
-function avoiding(before: Schema, schema: Schema, { tables, rows }: Changes): Avoided {
-  const audited = before.features.filter(({ kind }) => kind === 'audit').map(({ table }) => table);
-  const isIndexed = ({ name, module }: Table): boolean =>
-    module !== undefined ||
-    [...before.features, ...schema.features].some(
-      (feature) => feature.table === name && hasVirtualTable(feature),
-    );
-  return {
-    rows,
-    allows: (kind, table) => {
-      if (audited.includes(table.name) && audited.some((name) => tables.has(name))) return false;
-      return !tables.has(table.name) || !(isIndexed(table) || (table.key === 'none' && kind === 'insert'));
-    },
-  };
-}
-
-/** Generates a migration and applies it to `database`. Returns null if it cannot be told from another one. */
-function generateMigration(
-  random: SeededRandom,
-  database: PlainDatabase,
-  before: Schema,
-  changes: Changes,
-  { ownWritesChance }: ScenarioOptions,
-): Pick<Scenario, 'after' | 'steps' | 'migration'> | null {
-  const schema = structuredClone(before);
-  const context = stepContext(random, schema, changes.tables);
-  const hasOwnWrites = random.chance(ownWritesChance);
-  const oldTables = (hasOwnWrites ? before.tables : []).map((table) => {
-    const ids = table.columns.map(({ id }) => id);
-    return { table, oldRows: readRows(database, before, table, ids) };
-  });
-  const groups: string[][] = [];
-  const write = (): void => {
-    if (!hasOwnWrites) return;
-    const avoided = avoiding(before, schema, changes);
-    const writes = [
-      ...oldTables.flatMap((old) => fillNewColumns(random, database, schema, old, avoided)),
-      ...generateWrites(random, database, schema, random.pick([0, 0, 2, 4]), avoided),
-    ];
-    if (writes.length > 0) groups.push(writesSql(schema, writes));
-  };
-  const steps: StepName[] = [];
-  const schemas = [before];
-  write();
-  for (let left = 1 + random.below(3); left > 0; left -= 1) {
-    const { name, statements } = randomStep(context);
-    database.run(withoutForeignKeys(statements.join(';')));
-    steps.push(name);
-    groups.push(statements);
-    schemas.push(structuredClone(schema));
-    write();
-  }
-  const journal = JOURNALS[schema.tool];
-  if (journal !== null) groups.push([journal.create, journal.entry(random)]);
-  const unit = weighted(random, { statement: 1, step: 1, migration: 1 });
-  const isHidden = schemas.some((a, at) => schemas.slice(at + 1).some((b) => hidesReplacement(a, b)));
-  if (isHidden && unit !== 'statement') return null;
-  const commits =
-    unit === 'statement' ? groups.flat().map((one) => [one]) : unit === 'step' ? groups : joined(groups);
-  return {
-    after: schema,
-    steps,
-    migration: commits.map((commit) => withoutForeignKeys(transaction(commit))),
-  };
-}
-
-function withoutForeignKeys(script: string): string {
-  return /^DROP TABLE|;\s*DROP TABLE/.test(script)
-    ? `PRAGMA foreign_keys = OFF;\n${script};\nPRAGMA foreign_keys = ON`
-    : script;
-}
-
-/** Joins groups of statements, except that VACUUM cannot be part of a transaction. */
-function joined(groups: readonly string[][]): string[][] {
-  const commits: string[][] = [[]];
-  for (const group of groups) {
-    if (group[0] === 'VACUUM') commits.push(group, []);
-    else commits.at(-1)!.push(...group);
-  }
-  return commits.filter((commit) => commit.length > 0);
-}
-
-/**
- * Tells whether a column of `b` has the name, definition and place of another column of `a`. Within one commit,
- * that leaves the same database as an UPDATE of the column, so it is a backfill.
- */
-function hidesReplacement(a: Schema, b: Schema): boolean {
-  return a.tables.some(({ name, columns: old }) => {
-    const current = tableOf(b, name)?.columns ?? [];
-    const shared = (columns: typeof old, others: typeof old) =>
-      columns.filter((column) => others.some((other) => other.name === column.name));
-    const successors = shared(current, old);
-    return shared(old, current).some((column, at) => {
-      const successor = successors[at]!;
-      const isAlike =
-        successor.name === column.name && typeAndConstraints(successor) === typeAndConstraints(column);
-      return isAlike && successor.id !== column.id;
-    });
-  });
+  return { before: schema, journal, setup: [...pragmas, transaction([...statements, ...earlier])] };
 }

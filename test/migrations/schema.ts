@@ -14,10 +14,18 @@ export const TYPES = {
   high: 'REAL',
   blob: 'BLOB',
   vector: 'F32_BLOB(3)',
+  token: 'TEXT',
+  moment: 'INTEGER',
+  date: 'TEXT',
 } as const;
 
 /** Determines a column's type and values. `serial` and `code` identify rows; `low` and `high` bound a range. */
 export type ColumnKind = keyof typeof TYPES;
+
+/** Tells whether columns of this kind are meant for random ids or the time. */
+export function isStamp(kind: ColumnKind): boolean {
+  return kind === 'token' || kind === 'moment' || kind === 'date';
+}
 
 export interface Column {
   /** Stays the same when the column is renamed. A new column with an old name has another id. */
@@ -25,15 +33,17 @@ export interface Column {
   readonly kind: ColumnKind;
   name: string;
   isRequired: boolean;
-  /** An SQL literal. */
+  /** An SQL literal, or for a stamp an expression in parentheses. */
   defaultValue: string | null;
   /** The share of written values that are NULL: 1 for a column that is empty at first. */
   readonly nullShare: number;
-  readonly parent?: { readonly table: string; readonly onDelete: 'CASCADE' | 'SET NULL' | 'RESTRICT' };
+  /** Set if the migration gives the column values that differ between runs. */
+  readonly volatile?: 'random' | 'clock';
+  readonly parent?: { table: string; readonly onDelete: 'CASCADE' | 'SET NULL' | 'RESTRICT' };
 }
 
 export interface Table {
-  readonly name: string;
+  name: string;
   /** How the key is declared. `rowid` and `autoincrement` are an INTEGER PRIMARY KEY. */
   readonly key: 'rowid' | 'autoincrement' | 'primary' | 'without-rowid' | 'none';
   /** The ids of the columns by which the application finds a row. They are the key, if there is one. */

@@ -16,8 +16,8 @@ import {
 } from './applications.ts';
 import { createFeatureSql, dropFeatureSql, featureSql, isIndex, reindexSql } from './features.ts';
 import {
-  childrenOf,
   type Column,
+  childrenOf,
   columnSql,
   createTableSql,
   type Feature,
@@ -115,7 +115,7 @@ function featuresOn(schema: Schema, { id }: Column): Feature[] {
   return schema.features.filter(({ columns }) => columns.includes(id));
 }
 
-function droppable(schema: Schema, table: Table): Column[] {
+export function droppable(schema: Schema, table: Table): Column[] {
   return table.columns.filter(
     (column) =>
       isDataKind(column.kind) &&
@@ -150,7 +150,7 @@ function setName(table: Table, column: Column, name: string): void {
   column.name = name;
 }
 
-function drop(schema: Schema, table: Table, column: Column): string[] {
+export function drop(schema: Schema, table: Table, column: Column): string[] {
   const statement = `ALTER TABLE ${quote(schema, table.name)} DROP COLUMN ${quote(schema, column.name)}`;
   return [...removeColumn(schema, table, column), statement];
 }
@@ -219,7 +219,7 @@ function redefine({ random, schema, oldColumns }: StepContext, table: Table): st
   const column = pickOrNull(random, change === 'drop' ? droppable(schema, table) : data);
   if (change === 'add' || column === null) insert(randomColumn(random, table));
   else if (change === 'drop') return removeColumn(schema, table, column);
-  // A new column that gets a second default would have been backfilled with its first.
+  // A new column that gets a second default has been backfilled with its first, which row-steps.ts does.
   else if (change === 'default' && oldColumns.has(column.id))
     column.defaultValue = otherDefault(random, column.kind, column.defaultValue) ?? column.defaultValue;
   else if (change === 'rename' && renamable(schema, table).includes(column))
@@ -232,16 +232,30 @@ function redefine({ random, schema, oldColumns }: StepContext, table: Table): st
   return [];
 }
 
-/** Creates a new table, copies the rows, drops the old table and renames the new one, as the tools do. */
 function rebuild(context: StepContext, table: Table): string[] {
-  const { random, schema } = context;
+  return rebuildWith(context, table, () => [
+    ...redefine(context, table),
+    ...(context.random.chance(0.4) ? redefine(context, table) : []),
+  ]);
+}
+
+/**
+ * Creates a new table, copies the rows, drops the old table and renames the new one, as the tools do. `change`
+ * changes the model and returns what must run first. `computed` has the SQL of columns that are not copied, by id.
+ */
+export function rebuildWith(
+  { random, schema }: StepContext,
+  table: Table,
+  change: () => string[],
+  computed: ReadonlyMap<string, string> = new Map(),
+): string[] {
   const oldNames = new Map(table.columns.map(({ id, name }) => [id, name]));
-  const statements = [...redefine(context, table), ...(random.chance(0.4) ? redefine(context, table) : [])];
+  const statements = change();
   const features = schema.features.filter((feature) => feature.table === table.name);
-  const copied = table.columns.filter(({ id }) => oldNames.has(id));
+  const copied = table.columns.filter(({ id }) => oldNames.has(id) || computed.has(id));
   if (schema.tool === 'prisma') copied.sort((a, b) => (a.name < b.name ? -1 : 1));
   const into = copied.map(({ name }) => `"${name}"`);
-  const from = copied.map(({ id }) => `"${oldNames.get(id)}"`);
+  const from = copied.map(({ id }) => computed.get(id) ?? `"${oldNames.get(id)}"`);
   // An external-content index refers to rowids, so the migration must keep them or index the rows again.
   const searches = features.filter(({ kind }) => kind === 'external-search');
   const isReindexed = random.chance(hasIntegerKey(table) ? 0.2 : 0.6);
@@ -263,7 +277,11 @@ function rebuild(context: StepContext, table: Table): string[] {
   ];
 }
 
-function addFeature({ random, schema }: StepContext, table: Table, kind: Feature['kind']): string[] | null {
+export function addFeature(
+  { random, schema }: StepContext,
+  table: Table,
+  kind: Feature['kind'],
+): string[] | null {
   const feature = randomFeature(random, schema, table, kind);
   if (feature === null) return null;
   schema.features.push(feature);
@@ -291,7 +309,7 @@ function dropFeature({ random, schema }: StepContext, table: Table): string[] | 
   return feature && removeFeatures(schema, [feature]);
 }
 
-function addTable({ random, schema, usedNames }: StepContext): string[] {
+export function addTable({ random, schema, usedNames }: StepContext): string[] {
   const table = random.chance(0.35) ? randomVirtualTable(random) : randomTable(random, schema, usedNames);
   schema.tables.push(table);
   usedNames.push(table.name);
@@ -303,6 +321,10 @@ function dropTable({ random, schema, writtenTables }: StepContext, table: Table)
   if (isLast || childrenOf(schema, table).length > 0) return null;
   // Applications seldom drop a table that they still write.
   if (writtenTables.has(table.name) && random.chance(0.95)) return null;
+  return removeTable(schema, table);
+}
+
+export function removeTable(schema: Schema, table: Table): string[] {
   const features = schema.features.filter((feature) => feature.table === table.name);
   const statements = removeFeatures(schema, features);
   schema.tables = schema.tables.filter((other) => other !== table);

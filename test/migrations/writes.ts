@@ -5,10 +5,12 @@
 import type { PlainDatabase } from '../support/diff-database.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { pickOrNull, weighted } from './applications.ts';
+import { hasVirtualTable } from './features.ts';
 import {
-  childrenOf,
   type Column,
+  childrenOf,
   columnOf,
+  isStamp,
   namesOf,
   quote,
   type Schema,
@@ -22,7 +24,8 @@ export const WORDS = ['apple', 'fig', 'grape', 'lime', 'plum'];
 export type Values = Readonly<Record<string, string>>;
 
 export interface Write {
-  readonly kind: 'insert' | 'update' | 'delete';
+  /** `replace` is INSERT OR REPLACE. */
+  readonly kind: 'insert' | 'replace' | 'update' | 'delete';
   readonly table: string;
   /** The identity of the row. */
   readonly row: Values;
@@ -104,6 +107,31 @@ export function fillTable(
   return writer.writes;
 }
 
+/**
+ * Generates the writes of one transaction that replaces a row by another, and applies them. The new row has the
+ * key, the rowid or the other values of the old one. The result is empty if the chosen table has no such row.
+ */
+export function generateReplacement(random: SeededRandom, database: PlainDatabase, schema: Schema): Write[] {
+  const writer = new Writer(random, database, schema);
+  writer.replace(random.pick(schema.tables));
+  return writer.writes;
+}
+
+/** Returns up to `count` inserts, with keys that the other side does not use. They are not applied. */
+export function seedRows(
+  random: SeededRandom,
+  database: PlainDatabase,
+  schema: Schema,
+  table: Table,
+  count: number,
+): Write[] {
+  const writer = new Writer(random, database, schema, { rows: new Set(), allows: () => true });
+  database.run('SAVEPOINT seeds');
+  for (let left = count; left > 0; left -= 1) writer.insert(table);
+  database.run('ROLLBACK TO seeds; RELEASE seeds');
+  return writer.writes;
+}
+
 /** Returns the statement without the columns that `schema` lacks, or null if nothing of the write remains. */
 export function writeSql(schema: Schema, { kind, table: name, row, values }: Write): string | null {
   const table = tableOf(schema, name);
@@ -118,7 +146,8 @@ export function writeSql(schema: Schema, { kind, table: name, row, values }: Wri
   if (kind === 'update')
     return ids.length === 0 ? null : `UPDATE ${target} SET ${equations(values).join(', ')} ${where}`;
   const literals = ids.map((id) => values[id]);
-  return `INSERT INTO ${target} (${namesOf(schema, table, ids).join(', ')}) VALUES (${literals.join(', ')})`;
+  const verb = kind === 'replace' ? 'INSERT OR REPLACE' : 'INSERT';
+  return `${verb} INTO ${target} (${namesOf(schema, table, ids).join(', ')}) VALUES (${literals.join(', ')})`;
 }
 
 export function writesSql(schema: Schema, writes: readonly Write[]): string[] {
@@ -186,13 +215,54 @@ class Writer {
     );
   }
 
-  insert(table: Table, identity: Values = {}): void {
-    const values = { ...this.#valuesFor(table, table.columns), ...identity };
+  insert(table: Table, given: Values = {}): void {
+    const values = { ...this.#valuesFor(table, table.columns), ...given };
     const row = identityOf(table, values);
     const write = { kind: 'insert', table: table.name, row, values } as const;
     this.apply(table, write);
     // Only a table without a key can have the same row twice.
     if (table.key === 'none' && this.#random.chance(0.1)) this.apply(table, write);
+  }
+
+  replace(table: Table): void {
+    const ids = table.columns.map(({ id }) => id);
+    const rows = readRows(this.#database, this.#schema, table, ids);
+    const way = weighted(this.#random, {
+      'same key': 3,
+      'same rowid': 3,
+      'or replace': 3,
+      'same row': 1,
+      'same values': 1,
+    });
+    const old = way === 'same rowid' ? this.#lastRow(table, rows) : pickOrNull(this.#random, rows);
+    if (!old) return;
+    const row = identityOf(table, old);
+    // REPLACE runs no trigger for the row that it deletes, so it would leave that row in a virtual table.
+    const isIndexed = this.#schema.features.some((one) => one.table === table.name && hasVirtualTable(one));
+    if (way === 'or replace' && !isIndexed) {
+      const values = { ...this.#valuesFor(table, table.columns), ...row };
+      this.apply(table, { kind: 'replace', table: table.name, row, values });
+    } else if (this.apply(table, { kind: 'delete', table: table.name, row, values: {} })) {
+      const others = Object.fromEntries(Object.entries(old).filter(([id]) => !(id in row)));
+      const kept = {
+        'same key': row,
+        'or replace': row,
+        'same rowid': {},
+        'same row': old,
+        'same values': others,
+      };
+      this.insert(table, kept[way]);
+    }
+  }
+
+  /** Returns the row whose rowid SQLite would use again after a delete. */
+  #lastRow(table: Table, rows: readonly Values[]): Values | undefined {
+    if (table.key === 'without-rowid') return rows.at(-1);
+    const key = namesOf(this.#schema, table, table.identity).map((name) => `quote(${name})`);
+    const [last] = this.#database.rows(
+      `SELECT ${key} FROM ${quote(this.#schema, table.name)} ORDER BY rowid DESC LIMIT 1`,
+    );
+    return rows.find((row) => table.identity.every((id, at) => row[id] === last![at]));
   }
 
   /** Returns the identity of the deleted row. */
@@ -246,10 +316,16 @@ class Writer {
     const isUnique = this.#schema.features.some(
       ({ kind, columns }) => kind === 'unique-index' && columns.includes(column.id),
     );
-    if (column.defaultValue !== null && !isUnique && random.chance(0.25)) return column.defaultValue;
+    const mayDefault = !isUnique && !isStamp(column.kind);
+    if (column.defaultValue !== null && mayDefault && random.chance(0.25)) return column.defaultValue;
     switch (column.kind) {
       case 'serial':
         return String(this.#nextSerial(table, column));
+      case 'moment':
+        return String(1_600_000_000 + random.below(100_000_000));
+      case 'date':
+        return `'2023-05-${10 + random.below(20)} 12:00:00'`;
+      case 'token':
       case 'code':
         return `'${random.id(6)}'`;
       case 'text': {
