@@ -74,3 +74,15 @@ export const SEGMENT_MOVE_RETRIES = codes(
   'NO_QUORUM',
   'CHANGE_UNDER_WAY',
 );
+
+/**
+ * `tidemark migrate` reads the journal again after these errors, and goes on from there. The last three are codes of
+ * the client protocol.
+ */
+export const MIGRATION_RETRIES: CodeSet = new Set([
+  ...codes('OUTCOME_UNKNOWN', 'TIMEOUT', 'NO_QUORUM', 'DEPOSED', 'UNAVAILABLE', 'SQLITE_BUSY'),
+  ...codes('VOLUME_HELD', 'OVERLOADED', 'BEHIND', 'TRANSACTION_LOST'),
+  'TRANSACTION_TIMEOUT',
+  'STREAM_EXPIRED',
+  'STREAM_CLOSED',
+]);

@@ -173,6 +173,12 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
       'The changes of the two sides do not fit together, or a migration has several readings. Nothing was applied.',
     advice: 'Do what the message says, such as passing `--rename` or `--drop`, and merge again.',
   },
+  MIGRATION_REFUSED: {
+    status: 409,
+    meaning:
+      'It is unclear which migrations the volume lacks, or one of them cannot run safely. That migration changed nothing.',
+    advice: 'Pass the option that the message names, or correct the file.',
+  },
   CHANGE_UNDER_WAY: {
     status: 409,
     meaning: 'A membership change of the protection group is already in progress.',

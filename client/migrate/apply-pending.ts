@@ -1,0 +1,135 @@
+/** Applies to one volume the migrations that it lacks. After a failover or a lost response, the journal says where to go on. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { isTidemarkError, type TidemarkError } from '../../src/base/errors.ts';
+import { hasCodeIn, MIGRATION_RETRIES } from '../../src/base/retry-codes.ts';
+import { applyMigration, type ApplyOptions, needsRecords, recordDeclared, runStatements } from './apply.ts';
+import type { Connect, SqlConnection } from './connection.ts';
+import type { MigrationFolder } from './folder.ts';
+import type { Migration } from './formats/format.ts';
+import { type JournalOptions, type JournalState, readJournal } from './journal.ts';
+import { scriptOf } from './script.ts';
+
+export interface AppliedMigration {
+  readonly name: string;
+  /** How long it held the writer lock. */
+  readonly lockMs: number;
+}
+
+/** All hooks are optional. They also tell a caller what was done before a failure. */
+export interface PendingHooks {
+  /** Gets each reading of the journal. */
+  readonly onJournal?: (state: JournalState) => void;
+  readonly onBegin?: (migration: Migration) => void;
+  /** Runs under the writer lock, before a migration changes anything. */
+  readonly onLocked?: () => Promise<void>;
+  readonly onApplied?: (applied: AppliedMigration) => void;
+  /** Gets the migrations that `baseline` has recorded. */
+  readonly onAssumed?: (migrations: readonly Migration[]) => void;
+  readonly onNotice?: (text: string) => void;
+  /** Runs before each new attempt. It may throw to give up. By default, it waits for `delayMs`. */
+  readonly onRetry?: (error: TidemarkError, delayMs: number) => Promise<void>;
+}
+
+/** The delays add up to about a minute. */
+const MAX_ATTEMPTS = 35;
+const FIRST_DELAY_MS = 50;
+const MAX_DELAY_MS = 2_000;
+/** Another command's migration may hold the writer lock for long. Each attempt waits for it for five seconds by default. */
+const MAX_BUSY_ATTEMPTS = 500;
+
+/** Reads the journal, and checks that the pending files can run. It changes nothing. */
+export function pendingOf(
+  connect: Connect,
+  folder: MigrationFolder,
+  options: JournalOptions,
+  hooks: Pick<PendingHooks, 'onRetry'> = {},
+): Promise<JournalState> {
+  return attempted(connect, hooks, (connection) => readRunnable(connection, folder, options));
+}
+
+/** Resolves when the journal has every migration. Each one gets a new connection, whether or not the run was interrupted. */
+export async function applyPending(
+  connect: Connect,
+  folder: MigrationFolder,
+  options: ApplyOptions,
+  hooks: PendingHooks = {},
+): Promise<void> {
+  const onNotice = hooks.onNotice ?? (() => {});
+  /** The migration whose commit was sent last, until its outcome is known. */
+  let sent: { readonly migration: Migration; readonly lockedAtMs: number } | null = null;
+  const finish = async (connection: SqlConnection): Promise<void> => {
+    if (sent === null) return;
+    const { migration, lockedAtMs } = sent;
+    sent = null;
+    const { after, notices } = scriptOf(folder.format, migration);
+    for (const notice of notices) onNotice(notice);
+    await runStatements(connection, migration.file.path, after).catch((error: unknown) => {
+      if (!isTidemarkError(error)) throw error;
+      onNotice(`${migration.name} is applied, but its VACUUM failed: ${error.message}`);
+    });
+    hooks.onApplied?.({ name: migration.name, lockMs: Math.round(performance.now() - lockedAtMs) });
+  };
+  /** Returns true if nothing is left to do. */
+  const step = async (connection: SqlConnection): Promise<boolean> => {
+    const state = await readRunnable(connection, folder, options);
+    hooks.onJournal?.(state);
+    if (sent !== null && !state.pending.includes(sent.migration)) {
+      await finish(connection);
+      return false;
+    }
+    if (needsRecords(state)) {
+      const assumed = await recordDeclared(connection, folder, options);
+      hooks.onAssumed?.(assumed);
+      return false;
+    }
+    const [migration] = state.pending;
+    if (migration === undefined) return true;
+    hooks.onBegin?.(migration);
+    let lockedAtMs = 0;
+    const isApplied = await applyMigration(connection, folder, migration, options, {
+      onNotice,
+      onLocked: async () => {
+        await hooks.onLocked?.();
+        lockedAtMs = performance.now();
+      },
+      onCommit: () => {
+        sent = { migration, lockedAtMs };
+      },
+    });
+    if (isApplied) await finish(connection);
+    return isApplied && state.pending.length === 1;
+  };
+  while (!(await attempted(connect, hooks, step)));
+}
+
+async function readRunnable(
+  connection: SqlConnection,
+  folder: MigrationFolder,
+  options: JournalOptions,
+): Promise<JournalState> {
+  const state = await readJournal(connection, folder, options);
+  for (const migration of state.pending) scriptOf(folder.format, migration);
+  return state;
+}
+
+async function attempted<T>(
+  connect: Connect,
+  { onRetry = (_error, delayMs) => sleep(delayMs) }: PendingHooks,
+  work: (connection: SqlConnection) => Promise<T>,
+): Promise<T> {
+  for (let failures = 0, waits = 0; ; ) {
+    try {
+      const connection = await connect();
+      try {
+        return await work(connection);
+      } finally {
+        connection.close();
+      }
+    } catch (error) {
+      if (!hasCodeIn(error, MIGRATION_RETRIES)) throw error;
+      const isBusy = (error.code as string) === 'SQLITE_BUSY';
+      if (isBusy ? ++waits === MAX_BUSY_ATTEMPTS : ++failures === MAX_ATTEMPTS) throw error;
+      await onRetry(error, Math.min(FIRST_DELAY_MS * 2 ** failures, MAX_DELAY_MS));
+    }
+  }
+}

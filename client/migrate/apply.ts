@@ -1,0 +1,177 @@
+/**
+ * Applies one migration.
+ *
+ * Invariants
+ * 1. The migration and its journal row commit together.
+ * 2. The journal is read again under the writer lock, so of several commands only one applies the migration.
+ * 3. Foreign keys are off unless the file or the user turns them on, and a new violation prevents the commit.
+ */
+import type { SqlStatement } from '../../compute-node/dump/sql-client.ts';
+import { quoted } from '../../compute-node/engine/sql/names.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
+import { MIGRATION_RETRIES } from '../../src/base/retry-codes.ts';
+import { FailedStatement, queryAll, runAll, type SqlConnection } from './connection.ts';
+import { FileError } from './errors.ts';
+import type { MigrationFolder } from './folder.ts';
+import { ForeignKeyCheck, type Violations } from './foreign-keys.ts';
+import type { Migration } from './formats/format.ts';
+import { type JournalOptions, type JournalState, readJournal } from './journal.ts';
+import { type MigrationStatement, scriptOf } from './script.ts';
+import { linesBetween } from './source-file.ts';
+
+export interface ApplyOptions extends JournalOptions {
+  /**
+   * `check`, the default, turns foreign keys off and checks them before the commit. `on` enforces them and runs
+   * their actions, except in a file that turns them off or rebuilds a table. `off` leaves out the check.
+   */
+  readonly foreignKeys?: 'check' | 'on' | 'off' | undefined;
+}
+
+export interface ApplyHooks {
+  /** Runs under the writer lock, before anything is changed. */
+  readonly onLocked?: () => Promise<void>;
+  /** Runs when only the commit is left, whose outcome may then remain unknown. */
+  readonly onCommit?: () => void;
+  readonly onNotice: (text: string) => void;
+}
+
+/** These limit one request. */
+const MAX_BATCH_STATEMENTS = 500;
+const MAX_BATCH_CHARS = 1_000_000;
+
+/** With the setting `concurrent_transactions`, BEGIN IMMEDIATE would not take the writer lock. */
+const BEGIN = 'BEGIN EXCLUSIVE';
+
+/**
+ * Returns false if the migration was no longer the next one. The connection must be new, and the caller must close
+ * it afterwards, which rolls back what was not committed.
+ */
+export async function applyMigration(
+  connection: SqlConnection,
+  folder: MigrationFolder,
+  migration: Migration,
+  options: ApplyOptions,
+  hooks: ApplyHooks,
+): Promise<boolean> {
+  const script = scriptOf(folder.format, migration);
+  const file = migration.file.path;
+  const isEnforced = (script.foreignKeys ?? options.foreignKeys) === 'on';
+  await runStatements(connection, file, script.before);
+  const [[[volumeEnforces] = []] = []] = await queryAll(connection, [
+    'PRAGMA foreign_keys',
+    `PRAGMA foreign_keys = ${isEnforced ? 'ON' : 'OFF'}`,
+    BEGIN,
+  ]);
+  const startedAtMs = Date.now();
+  const state = await readJournal(connection, folder, options);
+  if (state.pending[0] !== migration || needsRecords(state)) return false;
+  await hooks.onLocked?.();
+
+  const isChecked = !isEnforced && volumeEnforces === 1n && options.foreignKeys !== 'off';
+  const check = new ForeignKeyCheck(connection, isChecked ? script.statements : []);
+  await check.begin();
+  await runAll(connection, creation(folder, state));
+  await runStatements(connection, file, script.statements);
+  const { added, mismatched } = await check.end();
+  if (added[0] !== undefined) throw violationError(file, added[0], script.foreignKeys === 'off');
+  for (const table of mismatched)
+    hooks.onNotice(
+      `${file}: a foreign key of table ${table} refers to no unique index, so writes to it will fail.`,
+    );
+
+  hooks.onCommit?.();
+  const record = folder.format.record(quoted(folder.journal), migration, state.columns, startedAtMs);
+  await commit(connection, record).catch((error: unknown) => {
+    throw inFile(error, file, null);
+  });
+  return true;
+}
+
+export function needsRecords({ dirty, assumed }: JournalState): boolean {
+  return dirty !== null || assumed.length > 0;
+}
+
+/** Writes to the journal what `resolve` and `baseline` have declared. Returns the migrations of the latter. */
+export async function recordDeclared(
+  connection: SqlConnection,
+  folder: MigrationFolder,
+  options: JournalOptions,
+): Promise<readonly Migration[]> {
+  await runAll(connection, [BEGIN]);
+  const state = await readJournal(connection, folder, options);
+  const { format, migrations } = folder;
+  const table = quoted(folder.journal);
+  const { dirty, assumed, columns } = state;
+  await commit(connection, [
+    ...creation(folder, state),
+    ...(dirty && options.resolve
+      ? (format.resolve?.(table, dirty.key, options.resolve, migrations) ?? [])
+      : []),
+    ...assumed.flatMap((migration) => format.record(table, migration, columns, Date.now())),
+  ]);
+  return assumed;
+}
+
+/** Runs statements of a file. An error names the line. */
+export async function runStatements(
+  connection: SqlConnection,
+  file: string,
+  statements: readonly MigrationStatement[],
+): Promise<void> {
+  for (const batch of batchesOf(statements)) {
+    await runAll(connection, batch).catch((error: unknown) => {
+      throw inFile(error, file, error instanceof FailedStatement ? lineOf(error, batch) : null);
+    });
+  }
+}
+
+function creation({ format, journal }: MigrationFolder, { columns }: JournalState): readonly string[] {
+  return columns.length > 0 ? [] : format.create(quoted(journal));
+}
+
+async function commit(connection: SqlConnection, last: readonly (SqlStatement | string)[]): Promise<void> {
+  if (connection.isAutocommit) throw new TidemarkError('TRANSACTION_LOST', 'the transaction was rolled back');
+  await runAll(connection, [...last, 'COMMIT']);
+}
+
+function* batchesOf(statements: readonly MigrationStatement[]): Generator<readonly MigrationStatement[]> {
+  let batch: MigrationStatement[] = [];
+  let chars = 0;
+  for (const statement of statements) {
+    if (
+      batch.length === MAX_BATCH_STATEMENTS ||
+      (batch.length > 0 && chars + statement.sql.length > MAX_BATCH_CHARS)
+    ) {
+      yield batch;
+      [batch, chars] = [[], 0];
+    }
+    batch.push(statement);
+    chars += statement.sql.length;
+  }
+  if (batch.length > 0) yield batch;
+}
+
+function lineOf({ step, offset }: FailedStatement, batch: readonly MigrationStatement[]): number | null {
+  const statement = batch[step];
+  if (statement === undefined) return null;
+  const head = Buffer.from(statement.sql).toString('utf8', 0, Math.max(0, offset ?? 0));
+  return statement.line + linesBetween(head, 0, head.length);
+}
+
+function inFile(error: unknown, file: string, line: number | null): unknown {
+  if (!(error instanceof FailedStatement) || MIGRATION_RETRIES.has(error.code)) return error;
+  const nextStep = error.nextStep ?? 'Correct the file or the rows, and run the command again.';
+  return new FileError(error.code, { file, line }, error.message, nextStep, error);
+}
+
+function violationError(file: string, { child, parent, rows }: Violations, needsKeysOff: boolean): FileError {
+  const cascade = needsKeysOff
+    ? 'move the statements that need it to a file of their own, which begins with PRAGMA foreign_keys = ON'
+    : 'pass --foreign-keys on, or begin the file with PRAGMA foreign_keys = ON';
+  return new FileError(
+    'MIGRATION_REFUSED',
+    { file, line: null },
+    `the migration leaves ${rows} ${rows === 1 ? 'row' : 'rows'} of table ${child} without the row of ${parent} that a foreign key requires`,
+    `Let it update or delete those rows. If it relies on a cascade, ${cascade}. To keep such rows, pass --foreign-keys off.`,
+  );
+}

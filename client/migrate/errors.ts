@@ -1,0 +1,26 @@
+/** The errors of migrations. */
+import { type ErrorCode, TidemarkError } from '../../src/base/errors.ts';
+
+export interface Place {
+  readonly file: string;
+  /** The line, counted from 1, or null if the error concerns the whole file. */
+  readonly line: number | null;
+}
+
+/** An error that a migration's file has caused. Its message begins with the place. */
+export class FileError extends TidemarkError {
+  readonly place: Place;
+
+  constructor(code: ErrorCode, place: Place, reason: string, nextStep: string, cause?: unknown) {
+    super(code, `${placeText(place)}: ${reason}`, { nextStep, cause });
+    this.place = place;
+  }
+}
+
+export function placeText({ file, line }: Place): string {
+  return line === null ? file : `${file}:${line}`;
+}
+
+export function refusal(message: string, nextStep: string): TidemarkError {
+  return new TidemarkError('MIGRATION_REFUSED', message, { nextStep });
+}

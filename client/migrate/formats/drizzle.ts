@@ -1,0 +1,100 @@
+/** Drizzle's two layouts: files that `meta/_journal.json` lists, and from version 1 on, a subfolder for each migration. */
+import * as v from 'valibot';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import {
+  type Format,
+  type JournalEntry,
+  type JournalRow,
+  type Listing,
+  type Migration,
+  migrationsMatching,
+  sectionsBetween,
+} from './format.ts';
+
+const INDEX = 'meta/_journal.json';
+const INDEX_CONTENTS = v.object({
+  entries: v.array(v.object({ tag: v.string(), when: v.pipe(v.number(), v.safeInteger()) })),
+});
+const BREAKPOINT = /--> statement-breakpoint/g;
+
+const COMMON = {
+  name: 'drizzle',
+  journal: '__drizzle_migrations',
+  columns: ['hash', 'created_at'],
+  sectionsOf: ({ text }) => sectionsBetween(text, BREAKPOINT, true, () => true),
+} as const satisfies Partial<Format>;
+
+export const DRIZZLE_FILES: Format = {
+  ...COMMON,
+  recognizes: ({ paths }) => paths.includes(INDEX),
+  migrationsIn: (listing) =>
+    indexOf(listing).map(({ tag, when }) => ({
+      name: tag,
+      key: String(when),
+      file: listing.file(`${tag}.sql`),
+    })),
+  entriesOf: (rows) => rows.map((row) => entryOf(row, String(row.created_at))),
+  create: (table) => [
+    `CREATE TABLE ${table} (\n\t\t\tid SERIAL PRIMARY KEY,\n\t\t\thash text NOT NULL,\n\t\t\tcreated_at numeric\n\t\t)`,
+  ],
+  record: (table, { key, file }) => [
+    { sql: `INSERT INTO ${table} (hash, created_at) VALUES (?, ?)`, args: [file.checksum, BigInt(key)] },
+  ],
+};
+
+export const DRIZZLE_FOLDERS: Format = {
+  ...COMMON,
+  recognizes: ({ paths }) => paths.some((path) => /^\d{14}[^/]*\/snapshot\.json$/.test(path)),
+  migrationsIn: (listing) => migrationsMatching(listing, /^(\d{14}[^/]*)\/migration\.sql$/),
+  entriesOf: (rows, migrations) => rows.map((row) => entryOf(row, nameOf(row, migrations))),
+  create: (table) => [
+    `CREATE TABLE ${table} (\n\t\t\tid INTEGER PRIMARY KEY,\n\t\t\thash text NOT NULL,\n\t\t\tcreated_at numeric,\n\t\t\tname text,\n\t\t\tapplied_at TEXT\n\t\t)`,
+  ],
+  record: (table, { name, file }, columns) => {
+    const args = [file.checksum, BigInt(timeOf(name))];
+    // Drizzle adds the missing columns to a journal of the older layout when it next runs.
+    return columns.length > 0 && !columns.includes('name')
+      ? [{ sql: `INSERT INTO ${table} (hash, created_at) VALUES (?, ?)`, args }]
+      : [
+          {
+            sql: `INSERT INTO ${table} (hash, created_at, name, applied_at) VALUES (?, ?, ?, ?)`,
+            args: [...args, name, new Date().toISOString()],
+          },
+        ];
+  },
+};
+
+function entryOf({ hash }: JournalRow, key: string): JournalEntry {
+  // Drizzle's migrators for mobile applications record an empty hash.
+  return hash ? { key, checksum: String(hash) } : { key };
+}
+
+/** A row of the older layout has no name, but a time, of which the subfolder's name keeps the whole seconds. */
+function nameOf(row: JournalRow, migrations: readonly Migration[]): string {
+  if (typeof row.name === 'string') return row.name;
+  const time = Math.floor(Number(row.created_at) / 1_000) * 1_000;
+  const candidates = migrations.filter(({ name }) => timeOf(name) === time);
+  const found = candidates.find(({ file }) => file.hasChecksum(String(row.hash))) ?? candidates[0];
+  return found?.name ?? (new Date(time).toJSON() ?? '').replace(/\D/g, '').slice(0, 14);
+}
+
+function timeOf(name: string): number {
+  const part = (at: number, length = 2): number => Number(name.slice(at, at + length));
+  return Date.UTC(part(0, 4), part(4) - 1, part(6), part(8), part(10), part(12));
+}
+
+function indexOf(listing: Listing): v.InferOutput<typeof INDEX_CONTENTS>['entries'] {
+  const { path, text } = listing.file(INDEX);
+  try {
+    return v.parse(INDEX_CONTENTS, JSON.parse(text)).entries;
+  } catch (cause) {
+    throw new TidemarkError(
+      'BAD_REQUEST',
+      `${path} is not Drizzle's list of migrations: ${(cause as Error).message}`,
+      {
+        cause,
+        nextStep: 'Repair the file. A merge in Git may have left conflict markers in it.',
+      },
+    );
+  }
+}

@@ -1,0 +1,145 @@
+/** Defines what Tidemark must know of a migration tool: how it lays out its folder, and how it keeps its journal. */
+import type { SqlStatement } from '../../../compute-node/dump/sql-client.ts';
+import type { SqlValue } from '../../../compute-node/engine/api.ts';
+import type { SourceFile } from '../source-file.ts';
+
+export type FormatName = 'drizzle' | 'prisma' | 'dbmate' | 'goose' | 'golang-migrate' | 'plain';
+
+/** The files of a folder and of its direct subfolders, as paths relative to it with `/` between their parts. */
+export interface Listing {
+  readonly paths: readonly string[];
+  file(path: string): SourceFile;
+}
+
+/** A part of a file's text that holds statements to run. A statement ends with its section at the latest. */
+export interface Section {
+  readonly at: number;
+  readonly end: number;
+}
+
+export interface Migration {
+  /** The name that users see: the file's name without its extension, or the name of its subfolder. */
+  readonly name: string;
+  /** What identifies the migration in the journal. */
+  readonly key: string;
+  readonly file: SourceFile;
+}
+
+/** A journal's record of one migration. */
+export interface JournalEntry {
+  readonly key: string;
+  readonly checksum?: string;
+  /** True if the tool began the migration and did not record its end. */
+  readonly isDirty?: boolean;
+}
+
+export type JournalRow = Readonly<Record<string, SqlValue>>;
+
+export type Resolution = 'applied' | 'rolled-back';
+
+/** In all functions, `table` is the journal's quoted name. */
+export interface Format {
+  readonly name: FormatName;
+  /** The journal's default name, and the columns that it must have. */
+  readonly journal: string;
+  readonly columns: readonly string[];
+  /** A column that shows a table of that name to be another tool's journal. */
+  readonly foreignColumn?: string;
+  /** Returns true if the folder has a mark of this tool. */
+  recognizes(listing: Listing): boolean;
+  /** Returns the migrations in the order in which they run. */
+  migrationsIn(listing: Listing): readonly Migration[];
+  /** Returns what a migration runs. Without this function, that is the whole file. */
+  sectionsOf?(file: SourceFile): readonly Section[];
+  /** Matches the text of a file that asks to run outside a transaction. */
+  readonly noTransaction?: RegExp;
+  /** Reads the journal's rows, which are in the order of their insertion. */
+  entriesOf(rows: readonly JournalRow[], migrations: readonly Migration[]): readonly JournalEntry[];
+  create(table: string): readonly string[];
+  /** Records a migration. `columns` are those that the journal had before the transaction. */
+  record(
+    table: string,
+    migration: Migration,
+    columns: readonly string[],
+    startedAtMs: number,
+  ): readonly SqlStatement[];
+  /** Settles a dirty entry. */
+  resolve?(
+    table: string,
+    key: string,
+    how: Resolution,
+    migrations: readonly Migration[],
+  ): readonly SqlStatement[];
+}
+
+/** Numbers from this one on are dates, which authors write with 8 to 14 digits. */
+const SMALLEST_DATE = 10_000_000n;
+
+/** Returns the number with which a name begins, or null. */
+export function numberOf(name: string): bigint | null {
+  const digits = /^[Vv]?(\d+)/.exec(name)?.[1];
+  return digits === undefined ? null : BigInt(digits);
+}
+
+export function compare<T extends string | bigint>(a: T, b: T): number {
+  return a < b ? -1 : a > b ? 1 : 0;
+}
+
+/** Orders names by their numbers, but those that begin with a date as text, so that 20240301 follows 20240229235900. */
+export function compareNames(a: string, b: string): number {
+  const rank = (name: string): bigint => {
+    const number = numberOf(name) ?? SMALLEST_DATE;
+    return number < SMALLEST_DATE ? number : SMALLEST_DATE;
+  };
+  // Flyway's versions have several parts, as in V1.10__add_users.
+  const padded = (name: string): string =>
+    rank(name) === SMALLEST_DATE
+      ? name
+      : name.replace(/\d+/g, (digits) => digits.padStart(20, '0')).replace('__', ' ');
+  return compare(rank(a), rank(b)) || compare(padded(a), padded(b)) || compare(a, b);
+}
+
+/** Returns the migrations whose paths match. The pattern's first group is the name. */
+export function migrationsMatching(
+  listing: Listing,
+  pattern: RegExp,
+  keyOf: (name: string) => string = (name) => name,
+): Migration[] {
+  return listing.paths
+    .flatMap((path) => {
+      const name = pattern.exec(path)?.[1];
+      return name === undefined ? [] : [{ name, key: keyOf(name), file: listing.file(path) }];
+    })
+    .sort((a, b) => compareNames(a.name, b.name));
+}
+
+/** Returns the migrations of a tool that knows them by their numbers alone. */
+export function numberedMigrations(listing: Listing, pattern: RegExp): Migration[] {
+  return migrationsMatching(listing, pattern, (name) => String(numberOf(name))).sort((a, b) =>
+    compare(BigInt(a.key), BigInt(b.key)),
+  );
+}
+
+/** Returns true if a SQL file at the top of the folder has a match. */
+export function hasFileWith({ paths, file }: Listing, pattern: RegExp): boolean {
+  return paths.some((path) => /^\d[^/]*\.sql$/i.test(path) && pattern.test(file(path).text));
+}
+
+/**
+ * Splits a text at its markers, and returns the parts that run. `isUpAfter` says whether the text after a marker
+ * does, given whether the text before it did.
+ */
+export function sectionsBetween(
+  text: string,
+  markers: RegExp,
+  isUpAtFirst: boolean,
+  isUpAfter: (marker: RegExpMatchArray, wasUp: boolean) => boolean,
+): Section[] {
+  const sections: Section[] = [];
+  let [at, isUp] = [0, isUpAtFirst];
+  for (const marker of text.matchAll(markers)) {
+    if (isUp) sections.push({ at, end: marker.index });
+    [at, isUp] = [marker.index + marker[0].length, isUpAfter(marker, isUp)];
+  }
+  return isUp ? [...sections, { at, end: text.length }] : sections;
+}

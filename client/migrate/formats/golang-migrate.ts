@@ -1,0 +1,35 @@
+/** golang-migrate: pairs of up and down files, and a journal whose one row has the newest number. */
+import type { SqlStatement } from '../../../compute-node/dump/sql-client.ts';
+import { type Format, numberedMigrations } from './format.ts';
+
+const UP_FILE = /^(\d[^/]*)\.up\.sql$/;
+
+export const GOLANG_MIGRATE: Format = {
+  name: 'golang-migrate',
+  journal: 'schema_migrations',
+  columns: ['version', 'dirty'],
+  recognizes: ({ paths }) => paths.some((path) => UP_FILE.test(path)),
+  migrationsIn: (listing) => numberedMigrations(listing, UP_FILE),
+  entriesOf: ([row], migrations) => {
+    if (row === undefined) return [];
+    const version = BigInt(String(row.version));
+    const earlier = migrations.filter(({ key }) => BigInt(key) < version).map(({ key }) => ({ key }));
+    return [...earlier, { key: String(version), isDirty: Boolean(row.dirty) }];
+  },
+  create: (table) => [
+    `CREATE TABLE ${table} (version uint64,dirty bool)`,
+    `CREATE UNIQUE INDEX IF NOT EXISTS version_unique ON ${table} (version)`,
+  ],
+  record: (table, { key }) => setVersion(table, key),
+  resolve: (table, key, how, migrations) =>
+    setVersion(
+      table,
+      how === 'applied' ? key : migrations.findLast((one) => BigInt(one.key) < BigInt(key))?.key,
+    ),
+};
+
+function setVersion(table: string, version: string | undefined): SqlStatement[] {
+  const clear = { sql: `DELETE FROM ${table}` };
+  if (version === undefined) return [clear];
+  return [clear, { sql: `INSERT INTO ${table} (version, dirty) VALUES (?, 0)`, args: [BigInt(version)] }];
+}

@@ -1,0 +1,186 @@
+/** Compares a volume's journal with a folder, and refuses where it is unclear which migrations the volume lacks. */
+import { isInternalName, isSameName, quoted } from '../../compute-node/engine/sql/names.ts';
+import { isJournalTable } from '../../src/base/journal-tables.ts';
+import { queryAll, queryOne, type SqlConnection } from './connection.ts';
+import { refusal } from './errors.ts';
+import { findMigration, type MigrationFolder } from './folder.ts';
+import {
+  compareNames,
+  type JournalEntry,
+  type Migration,
+  numberOf,
+  type Resolution,
+} from './formats/format.ts';
+
+export interface JournalOptions {
+  /** The name or number of the last migration to apply. */
+  readonly to?: string | undefined;
+  /** Records the migrations up to this one as applied, without running them. `none` says that none was applied. */
+  readonly baseline?: string | undefined;
+  /** Applied migrations whose files may have changed since. */
+  readonly allowChanged?: readonly string[] | undefined;
+  /** Applies migrations that are older than an applied one. */
+  readonly allowOutOfOrder?: boolean | undefined;
+  /** Says what became of a migration that its tool began and did not finish. */
+  readonly resolve?: Resolution | undefined;
+}
+
+export interface JournalState {
+  /** The journal's columns. There are none if it does not exist. */
+  readonly columns: readonly string[];
+  /** The entry that `resolve` must settle before anything else. */
+  readonly dirty: JournalEntry | null;
+  /** The migrations that `baseline` must record. */
+  readonly assumed: readonly Migration[];
+  /** The migrations to run, in order. */
+  readonly pending: readonly Migration[];
+  /** The keys of applied migrations that the folder lacks. */
+  readonly unknown: readonly string[];
+}
+
+export async function readJournal(
+  connection: SqlConnection,
+  folder: MigrationFolder,
+  options: JournalOptions,
+): Promise<JournalState> {
+  const { columns, entries } = await readEntries(connection, folder);
+  if (entries.length === 0 && options.baseline === undefined) await refuseOtherHistory(connection, folder);
+  const dirty = entries.find(({ isDirty }) => isDirty) ?? null;
+  if (dirty !== null && options.resolve === undefined) {
+    throw refusal(
+      `${folder.journal} says that migration ${dirty.key} was begun and not finished, so a part of it may be applied`,
+      'Complete it by hand and pass --resolve applied, or undo it and pass --resolve rolled-back.',
+    );
+  }
+  const valid = entries.filter(({ isDirty }) => !isDirty || options.resolve === 'applied');
+  const { applied, unknown } = match(folder, valid, options);
+  const { migrations } = folder;
+  const countUpTo = (option: string, name: string): number =>
+    migrations.indexOf(findMigration(folder, option, name)) + 1;
+  const { baseline = 'none', to } = options;
+  const assumedCount = baseline === 'none' ? 0 : countUpTo('--baseline', baseline);
+  const isMissing = (migration: Migration): boolean => !applied.has(migration);
+  const assumed = migrations.slice(0, assumedCount).filter(isMissing);
+  const pending = migrations
+    .slice(assumedCount, to === undefined ? undefined : countUpTo('--to', to))
+    .filter(isMissing);
+  if (assumed.length > 0) await refuseEmptyVolume(connection, baseline);
+  const [first] = pending;
+  if (first !== undefined && !options.allowOutOfOrder) {
+    const later =
+      migrations.slice(migrations.indexOf(first)).find((one) => applied.has(one))?.name ??
+      unknown.find((key) => compareNames(key, first.key) > 0);
+    if (later !== undefined) {
+      throw refusal(
+        `${first.file.path} is not applied, but the later migration ${later} is`,
+        `To run it now, pass --allow-out-of-order. If the volume already has its changes, pass --baseline ${first.name}.`,
+      );
+    }
+  }
+  return { columns, dirty, assumed, pending, unknown };
+}
+
+/** Throws if an option names no migration, so that a typing error is found before any volume is opened. */
+export function checkNames(
+  folder: MigrationFolder,
+  { to, baseline, allowChanged = [] }: JournalOptions,
+): void {
+  if (to !== undefined) findMigration(folder, '--to', to);
+  if (baseline !== undefined && baseline !== 'none') findMigration(folder, '--baseline', baseline);
+  for (const name of allowChanged) findMigration(folder, '--allow-changed', name);
+}
+
+async function readEntries(
+  connection: SqlConnection,
+  { format, journal, migrations }: MigrationFolder,
+): Promise<{ readonly columns: readonly string[]; readonly entries: readonly JournalEntry[] }> {
+  const found = await queryOne(connection, {
+    sql: 'SELECT lower(name) FROM pragma_table_info(?)',
+    args: [journal],
+  });
+  const columns = found.map(([name]) => String(name));
+  if (columns.length === 0) return { columns, entries: [] };
+  if (
+    !format.columns.every((name) => columns.includes(name)) ||
+    columns.includes(format.foreignColumn ?? '')
+  ) {
+    throw refusal(
+      `table ${journal} is not a journal of the format ${format.name}: its columns are ${columns.join(', ')}`,
+      'Pass the --format of the tool that wrote it. Or name another table with --journal, and pass --baseline.',
+    );
+  }
+  // An index would return the rows in another order than that of their insertion.
+  const rows = await queryOne(
+    connection,
+    `SELECT ${columns.map(quoted).join()} FROM ${quoted(journal)} NOT INDEXED`,
+  );
+  const named = rows.map((row) => Object.fromEntries(columns.map((name, at) => [name, row[at] ?? null])));
+  return { columns, entries: format.entriesOf(named, migrations) };
+}
+
+/** Pairs each entry with the migration that has its key or, if the file was renamed, its checksum. */
+function match(
+  folder: MigrationFolder,
+  entries: readonly JournalEntry[],
+  { allowChanged = [] }: JournalOptions,
+): { readonly applied: ReadonlySet<Migration>; readonly unknown: readonly string[] } {
+  const byKey = new Map(folder.migrations.map((migration) => [migration.key, migration]));
+  const mayDiffer = allowChanged.map((name) => findMigration(folder, '--allow-changed', name));
+  const applied = new Set<Migration>();
+  for (const { key, checksum } of entries) {
+    const migration = byKey.get(key);
+    if (migration === undefined) continue;
+    applied.add(migration);
+    if (checksum === undefined || migration.file.hasChecksum(checksum) || mayDiffer.includes(migration))
+      continue;
+    throw refusal(
+      `${migration.file.path} has changed since it was applied`,
+      `Restore the file, and put the change into a new migration. If the change needs no SQL to run, pass --allow-changed ${migration.name}.`,
+    );
+  }
+  const unknown: string[] = [];
+  for (const { key, checksum } of entries.filter((entry) => !byKey.has(entry.key))) {
+    const renamed = folder.migrations.find(
+      (one) => checksum !== undefined && !applied.has(one) && one.file.hasChecksum(checksum),
+    );
+    if (renamed === undefined) unknown.push(key);
+    else applied.add(renamed);
+  }
+  return { applied, unknown };
+}
+
+/** Refuses to begin with the first migration if something else has evidently migrated the volume. */
+async function refuseOtherHistory(
+  connection: SqlConnection,
+  { journal, migrations }: MigrationFolder,
+): Promise<void> {
+  const [tables = [], [[userVersion] = []] = []] = await queryAll(connection, [
+    "SELECT name FROM sqlite_schema WHERE type = 'table'",
+    'PRAGMA user_version',
+  ]);
+  const advice = 'pass --baseline with the last migration that the volume has, or --baseline none.';
+  for (const name of tables.map(([table]) => String(table))) {
+    if (!isJournalTable(name) || isSameName(name, journal)) continue;
+    if ((await queryOne(connection, `SELECT 1 FROM ${quoted(name)} LIMIT 1`)).length === 0) continue;
+    throw refusal(
+      `the volume records its migrations in ${name}, and this folder's journal is ${journal}`,
+      `Check the folder and --format. To change tools, ${advice}`,
+    );
+  }
+  const numbered = migrations.find(({ name }) => userVersion !== 0n && numberOf(name) === userVersion);
+  if (numbered === undefined) return;
+  throw refusal(
+    `the volume has no journal, but its user_version is ${userVersion}, so it may already have ${numbered.name}`,
+    `To start the journal, ${advice}`,
+  );
+}
+
+/** A pattern may match a tenant that was created after the others were migrated by other means. */
+async function refuseEmptyVolume(connection: SqlConnection, baseline: string): Promise<void> {
+  const names = await queryOne(connection, 'SELECT tbl_name FROM sqlite_schema');
+  if (names.some(([name]) => !isJournalTable(String(name)) && !isInternalName(String(name)))) return;
+  throw refusal(
+    `the volume has no tables, so it cannot have the changes up to ${baseline}`,
+    'Migrate this volume without --baseline.',
+  );
+}

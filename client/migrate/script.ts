@@ -1,0 +1,151 @@
+/**
+ * Turns a migration's file into statements that can run in one transaction, together with the journal's row.
+ *
+ * A file's own BEGIN and COMMIT are left out. What SQLite ignores or refuses inside a transaction is moved out of
+ * it: settings come before it, and VACUUM after it.
+ */
+import { foldName } from '../../compute-node/engine/sql/names.ts';
+import { statementsIn } from '../../compute-node/engine/sql/script.ts';
+import { keywordOf } from '../../compute-node/engine/sql/syntax.ts';
+import { tokensOf } from '../../compute-node/engine/sql/tokens.ts';
+import { transactionEffect } from '../../compute-node/engine/sql/transaction-statement.ts';
+import { firstWords } from '../../compute-node/engine/sql/words.ts';
+import { FileError } from './errors.ts';
+import type { Format, Migration } from './formats/format.ts';
+import { linesBetween, type SourceFile } from './source-file.ts';
+
+export interface MigrationStatement {
+  readonly sql: string;
+  /** The line on which it begins, counted from 1. */
+  readonly line: number;
+}
+
+export interface MigrationScript {
+  readonly before: readonly MigrationStatement[];
+  /** The statements of the transaction. */
+  readonly statements: readonly MigrationStatement[];
+  readonly after: readonly MigrationStatement[];
+  /** Whether the file needs foreign keys on or off while it runs. It is null if the file does not say. */
+  readonly foreignKeys: 'on' | 'off' | null;
+  /** What the user should know about the way in which the file runs. */
+  readonly notices: readonly string[];
+}
+
+const SETTINGS_BEFORE =
+  /^(?:auto_vacuum|encoding|journal_mode|locking_mode|page_size|synchronous|temp_store|wal_checkpoint)$/;
+
+const scripts = new WeakMap<Migration, MigrationScript>();
+
+/** Throws a FileError if the file cannot run. */
+export function scriptOf(format: Format, migration: Migration): MigrationScript {
+  const script = scripts.get(migration) ?? readScript(format, migration.file);
+  scripts.set(migration, script);
+  return script;
+}
+
+function readScript(format: Format, file: SourceFile): MigrationScript {
+  const before: MigrationStatement[] = [];
+  const statements: MigrationStatement[] = [];
+  const after: MigrationStatement[] = [];
+  /** The positions in `statements` at which the file turns foreign keys on. */
+  const turnsOnAt: number[] = [];
+  let turnsOff = false;
+  let openedOnLine: number | null = null;
+  let beginsWithCommit: boolean | undefined;
+  for (const statement of statementsOf(format, file)) {
+    const { sql, line } = statement;
+    const effect = transactionEffect(sql);
+    const pragma = pragmaOf(sql);
+    if (effect === 'rollback') {
+      const nextStep = 'Remove the statements that it undoes, or use SAVEPOINT and ROLLBACK TO.';
+      throw new FileError(
+        'MIGRATION_REFUSED',
+        { file: file.path, line },
+        'a migration cannot roll itself back',
+        nextStep,
+      );
+    }
+    if (effect === 'begin' || effect === 'commit') {
+      beginsWithCommit ??= effect === 'commit';
+      openedOnLine = effect === 'begin' ? line : null;
+    } else if (pragma?.name === 'foreign_keys' && pragma.value !== null) {
+      if (/^(?:on|yes|true|0*[1-9]\d*)$/.test(pragma.value)) turnsOnAt.push(statements.length);
+      else turnsOff = true;
+    } else if (SETTINGS_BEFORE.test(pragma?.name ?? '')) before.push(statement);
+    else if (firstWords(sql, 1)[0] === 'VACUUM') after.push(statement);
+    else statements.push(statement);
+  }
+  // A file that leaves its tool's transaction with a COMMIT opens another for the tool to end.
+  if (openedOnLine !== null && !beginsWithCommit) {
+    const nextStep = 'Check that the file is complete, and add the COMMIT.';
+    throw new FileError(
+      'BAD_REQUEST',
+      { file: file.path, line: openedOnLine },
+      'this BEGIN has no COMMIT',
+      nextStep,
+    );
+  }
+  const turnsOn = turnsOnAt.some((at) => at < statements.length);
+  // With foreign keys on, the DROP TABLE of a rebuild would delete the rows that refer to the table.
+  const foreignKeys = turnsOff || mayRebuild(statements) ? 'off' : turnsOn ? 'on' : null;
+  const notices = after.map(
+    ({ line }) =>
+      `${file.path}:${line}: VACUUM cannot be atomic with its migration, so it runs after the commit.`,
+  );
+  if (format.noTransaction?.test(file.text))
+    notices.push(
+      `${file.path} asks for no transaction, but runs in one, so that it is either whole or absent.`,
+    );
+  return { before, statements, after, foreignKeys, notices };
+}
+
+function* statementsOf(format: Format, file: SourceFile): Generator<MigrationStatement> {
+  if (!/\.sql$/i.test(file.path)) {
+    throw new FileError(
+      'MIGRATION_REFUSED',
+      { file: file.path, line: null },
+      'this migration is a program, and Tidemark runs only SQL',
+      'Apply the earlier migrations with --to, and run this one yourself. Then record it with --baseline.',
+    );
+  }
+  const { text } = file;
+  let [counted, line] = [0, 1];
+  for (const section of format.sectionsOf?.(file) ?? [{ at: 0, end: text.length }]) {
+    for (const { sql, at } of statementsIn(text.slice(section.at, section.end))) {
+      line += linesBetween(text, counted, section.at + at);
+      counted = section.at + at;
+      yield { sql, line };
+    }
+  }
+}
+
+/** Reads `PRAGMA [schema.]name [= value]`, in lower case. */
+function pragmaOf(sql: string): { readonly name: string; readonly value: string | null } | null {
+  if (firstWords(sql, 1)[0] !== 'PRAGMA') return null;
+  const tokens = tokensOf(sql);
+  const [name, , value] = tokens.slice(keywordOf(tokens[2]) === '.' ? 3 : 1);
+  return { name: foldName(name?.text ?? ''), value: value === undefined ? null : foldName(value.text) };
+}
+
+/** Returns true if the statements drop a table and give its name to another, or rename a table and then drop it. */
+function mayRebuild(statements: readonly MigrationStatement[]): boolean {
+  const dropped = new Set<string>();
+  const renamed = new Set<string>();
+  for (const { sql } of statements) {
+    const words = firstWords(sql, 2).join(' ');
+    if (!/^(?:DROP|CREATE|ALTER) TABLE$/.test(words)) continue;
+    const tokens = tokensOf(sql);
+    const last = foldName(tokens.at(-1)?.text ?? '');
+    if (words === 'DROP TABLE') {
+      if (renamed.has(last)) return true;
+      dropped.add(last);
+    } else if (words === 'CREATE TABLE') {
+      const end = tokens.findIndex((token) => keywordOf(token) === '(' || keywordOf(token) === 'AS');
+      if (dropped.has(foldName(tokens[end - 1]?.text ?? ''))) return true;
+    } else if (keywordOf(tokens.at(-3)) === 'RENAME' && keywordOf(tokens.at(-2)) === 'TO') {
+      if (dropped.has(last)) return true;
+      renamed.add(last);
+    }
+  }
+  return false;
+}
