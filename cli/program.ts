@@ -40,6 +40,7 @@ const COMMANDS: readonly CommandModule[] = [
     names: ['clone', 'drop', 'backtrack', 'window'],
     load: async () => (await import('./commands/timelines.ts')).addTimelineCommands,
   },
+  { names: ['migrate'], load: async () => (await import('./commands/migrate.ts')).addMigrateCommand },
   { names: ['deploy'], load: async () => (await import('./commands/deploy.ts')).addDeployCommand },
   { names: ['global'], load: async () => (await import('./commands/global.ts')).addGlobalCommand },
   { names: ['snapshot'], load: async () => (await import('./commands/snapshot.ts')).addSnapshotCommand },

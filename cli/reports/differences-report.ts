@@ -259,6 +259,6 @@ function oneLine(sql: string): string {
   return printableLine(sql.replaceAll(/\s+/g, ' ').trim());
 }
 
-function plural(count: number, what: string): string {
+export function plural(count: number, what: string): string {
   return `${count} ${what}${count === 1 ? '' : 's'}`;
 }

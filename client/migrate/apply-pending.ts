@@ -2,18 +2,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isTidemarkError, type TidemarkError } from '../../src/base/errors.ts';
 import { hasCodeIn, MIGRATION_RETRIES } from '../../src/base/retry-codes.ts';
-import { applyMigration, type ApplyOptions, needsRecords, recordDeclared, runStatements } from './apply.ts';
+import type { AppliedMigration, ApplyOptions, JournalOptions } from './api.ts';
+import { applyMigration, needsRecords, recordDeclared, runStatements } from './apply.ts';
 import type { Connect, SqlConnection } from './connection.ts';
 import type { MigrationFolder } from './folder.ts';
 import type { Migration } from './formats/format.ts';
-import { type JournalOptions, type JournalState, readJournal } from './journal.ts';
+import { type JournalState, readJournal } from './journal.ts';
 import { scriptOf } from './script.ts';
-
-export interface AppliedMigration {
-  readonly name: string;
-  /** How long it held the writer lock. */
-  readonly lockMs: number;
-}
 
 /** All hooks are optional. They also tell a caller what was done before a failure. */
 export interface PendingHooks {

@@ -10,22 +10,15 @@ import type { SqlStatement } from '../../compute-node/dump/sql-client.ts';
 import { quoted } from '../../compute-node/engine/sql/names.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { MIGRATION_RETRIES } from '../../src/base/retry-codes.ts';
+import type { ApplyOptions, JournalOptions } from './api.ts';
 import { FailedStatement, queryAll, runAll, type SqlConnection } from './connection.ts';
-import { FileError } from './errors.ts';
+import { FileError } from './formats/errors.ts';
 import type { MigrationFolder } from './folder.ts';
 import { ForeignKeyCheck, type Violations } from './foreign-keys.ts';
 import type { Migration } from './formats/format.ts';
-import { type JournalOptions, type JournalState, readJournal } from './journal.ts';
+import { type JournalState, readJournal } from './journal.ts';
 import { type MigrationStatement, scriptOf } from './script.ts';
-import { linesBetween } from './source-file.ts';
-
-export interface ApplyOptions extends JournalOptions {
-  /**
-   * `check`, the default, turns foreign keys off and checks them before the commit. `on` enforces them and runs
-   * their actions, except in a file that turns them off or rebuilds a table. `off` leaves out the check.
-   */
-  readonly foreignKeys?: 'check' | 'on' | 'off' | undefined;
-}
+import { linesBetween } from './formats/source-file.ts';
 
 export interface ApplyHooks {
   /** Runs under the writer lock, before anything is changed. */

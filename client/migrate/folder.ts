@@ -3,14 +3,16 @@ import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileError } from '../../src/adapters/file-errors.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
+import type { FolderOptions } from './api.ts';
+import type { FormatName } from './formats/api.ts';
 import { DBMATE } from './formats/dbmate.ts';
 import { DRIZZLE_FILES, DRIZZLE_FOLDERS } from './formats/drizzle.ts';
-import { type Format, type FormatName, type Listing, type Migration, numberOf } from './formats/format.ts';
+import { type Format, type Listing, type Migration, numberOf } from './formats/format.ts';
 import { GOLANG_MIGRATE } from './formats/golang-migrate.ts';
 import { GOOSE } from './formats/goose.ts';
 import { PLAIN } from './formats/plain.ts';
 import { PRISMA } from './formats/prisma.ts';
-import { SourceFile } from './source-file.ts';
+import { SourceFile } from './formats/source-file.ts';
 
 const FORMATS: readonly Format[] = [
   DRIZZLE_FOLDERS,
@@ -22,13 +24,6 @@ const FORMATS: readonly Format[] = [
   PLAIN,
 ];
 export const FORMAT_NAMES: readonly FormatName[] = [...new Set(FORMATS.map(({ name }) => name))];
-
-export interface FolderOptions {
-  /** The tool whose folder it is. By default, the folder's contents decide. */
-  readonly format?: FormatName | undefined;
-  /** The name of the journal table, if the tool was told to use another than its default. */
-  readonly journal?: string | undefined;
-}
 
 export interface MigrationFolder {
   readonly path: string;

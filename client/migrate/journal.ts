@@ -1,29 +1,11 @@
 /** Compares a volume's journal with a folder, and refuses where it is unclear which migrations the volume lacks. */
 import { isInternalName, isSameName, quoted } from '../../compute-node/engine/sql/names.ts';
 import { isJournalTable } from '../../src/base/journal-tables.ts';
+import type { JournalOptions } from './api.ts';
 import { queryAll, queryOne, type SqlConnection } from './connection.ts';
-import { refusal } from './errors.ts';
+import { refusal } from './formats/errors.ts';
 import { findMigration, type MigrationFolder } from './folder.ts';
-import {
-  compareNames,
-  type JournalEntry,
-  type Migration,
-  numberOf,
-  type Resolution,
-} from './formats/format.ts';
-
-export interface JournalOptions {
-  /** The name or number of the last migration to apply. */
-  readonly to?: string | undefined;
-  /** Records the migrations up to this one as applied, without running them. `none` says that none was applied. */
-  readonly baseline?: string | undefined;
-  /** Applied migrations whose files may have changed since. */
-  readonly allowChanged?: readonly string[] | undefined;
-  /** Applies migrations that are older than an applied one. */
-  readonly allowOutOfOrder?: boolean | undefined;
-  /** Says what became of a migration that its tool began and did not finish. */
-  readonly resolve?: Resolution | undefined;
-}
+import { compareNames, type JournalEntry, type Migration, numberOf } from './formats/format.ts';
 
 export interface JournalState {
   /** The journal's columns. There are none if it does not exist. */

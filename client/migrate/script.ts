@@ -10,9 +10,9 @@ import { keywordOf } from '../../compute-node/engine/sql/syntax.ts';
 import { tokensOf } from '../../compute-node/engine/sql/tokens.ts';
 import { transactionEffect } from '../../compute-node/engine/sql/transaction-statement.ts';
 import { firstWords } from '../../compute-node/engine/sql/words.ts';
-import { FileError } from './errors.ts';
+import { FileError } from './formats/errors.ts';
 import type { Format, Migration } from './formats/format.ts';
-import { linesBetween, type SourceFile } from './source-file.ts';
+import { linesBetween, type SourceFile } from './formats/source-file.ts';
 
 export interface MigrationStatement {
   readonly sql: string;

@@ -1,6 +1,6 @@
 /** dbmate: numbered files with an up and a down section, and a journal of their numbers as text. */
 import { isBlank } from '../../../compute-node/engine/sql/words.ts';
-import { FileError } from '../errors.ts';
+import { FileError } from './errors.ts';
 import { type Format, hasFileWith, migrationsMatching, sectionsBetween } from './format.ts';
 
 const UP = /^--[ \t]*migrate:up\b/m;

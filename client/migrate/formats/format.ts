@@ -1,9 +1,8 @@
 /** Defines what Tidemark must know of a migration tool: how it lays out its folder, and how it keeps its journal. */
 import type { SqlStatement } from '../../../compute-node/dump/sql-client.ts';
 import type { SqlValue } from '../../../compute-node/engine/api.ts';
-import type { SourceFile } from '../source-file.ts';
-
-export type FormatName = 'drizzle' | 'prisma' | 'dbmate' | 'goose' | 'golang-migrate' | 'plain';
+import type { FormatName, Resolution } from './api.ts';
+import type { SourceFile } from './source-file.ts';
 
 /** The files of a folder and of its direct subfolders, as paths relative to it with `/` between their parts. */
 export interface Listing {
@@ -34,8 +33,6 @@ export interface JournalEntry {
 }
 
 export type JournalRow = Readonly<Record<string, SqlValue>>;
-
-export type Resolution = 'applied' | 'rolled-back';
 
 /** In all functions, `table` is the journal's quoted name. */
 export interface Format {

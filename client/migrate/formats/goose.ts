@@ -1,6 +1,6 @@
 /** goose: numbered files with annotations, and a journal to which every step up or down adds a row. */
 import { isBlank } from '../../../compute-node/engine/sql/words.ts';
-import { FileError } from '../errors.ts';
+import { FileError } from './errors.ts';
 import { type Format, hasFileWith, numberedMigrations, sectionsBetween } from './format.ts';
 
 const UP = /^[ \t]*--[ \t]*\+goose[ \t]+up\b/im;

@@ -1,5 +1,5 @@
 /** Numbered SQL files of no particular tool, with a journal of Tidemark's own. */
-import { sha256 } from '../source-file.ts';
+import { sha256 } from './source-file.ts';
 import { type Format, type Migration, migrationsMatching, numberOf, sectionsBetween } from './format.ts';
 
 /** Programs are listed too, so that they are refused and not skipped. */

@@ -1,5 +1,5 @@
 /** The errors of migrations. */
-import { type ErrorCode, TidemarkError } from '../../src/base/errors.ts';
+import { type ErrorCode, TidemarkError } from '../../../src/base/errors.ts';
 
 export interface Place {
   readonly file: string;

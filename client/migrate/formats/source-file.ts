@@ -1,8 +1,8 @@
 /** A migration's file: its text, its lines and its checksum. It is read once, when it is first needed. */
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { fileError } from '../../src/adapters/file-errors.ts';
-import { TextReader } from '../text/text-reader.ts';
+import { fileError } from '../../../src/adapters/file-errors.ts';
+import { TextReader } from '../../text/text-reader.ts';
 
 export class SourceFile {
   readonly path: string;

@@ -1,0 +1,97 @@
+/**
+ * Runs a job for each volume. The volumes are changed one at a time and in order until one has succeeded, so that a
+ * faulty migration meets only one. The others read their journals meanwhile.
+ */
+import { matchesVolume } from '../../src/access/roles.ts';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { type Target, withVolume } from '../remote/target.ts';
+import type { MigrateResult, MigrationFailure, RunOptions, VolumeResult } from './api.ts';
+import { FileError } from './formats/errors.ts';
+import type { MigrationFolder } from './folder.ts';
+import { checkNames } from './journal.ts';
+import { migrateVolume, type VolumeJob } from './one-volume.ts';
+import { isPattern, migratableVolumes } from './select-volumes.ts';
+
+export const DEFAULT_JOBS = 8;
+
+export interface Selection {
+  /** The names and patterns that the user gave, and the volumes that `selectVolumes` found for them. */
+  readonly wanted: readonly string[];
+  readonly volumes: readonly string[];
+}
+
+/** Resolves even if volumes fail. */
+export async function migrateAll(
+  target: Target,
+  folder: MigrationFolder,
+  { wanted, volumes }: Selection,
+  options: RunOptions,
+  work: (job: VolumeJob) => Promise<void> = migrateVolume,
+): Promise<MigrateResult> {
+  const { jobs = DEFAULT_JOBS } = options;
+  if (!Number.isSafeInteger(jobs) || jobs < 1)
+    throw new TidemarkError('BAD_REQUEST', '--jobs must be a whole number, at least 1', {
+      nextStep: `The default is ${DEFAULT_JOBS}.`,
+    });
+  checkNames(folder, options);
+  const results = volumes.map(emptyResult);
+  const notices = folder.ignored.map(
+    (path) => `${path} is not a migration of the format ${folder.format.name}, so it does not run.`,
+  );
+  const patterns = wanted.filter(isPattern);
+  const contact = { isMade: patterns.length > 0 };
+  let prove = (): void => {};
+  const proven = new Promise<void>((resolve) => {
+    prove = resolve;
+  });
+  let earlier: Promise<unknown> = Promise.resolve();
+  let [next, done, isStopped] = [0, 0, false];
+
+  const runOne = async (result: VolumeResult, predecessors: Promise<unknown>): Promise<void> => {
+    const turn = (): Promise<boolean> => Promise.race([proven, predecessors]).then(() => !isStopped);
+    try {
+      await work({ target: withVolume(target, result.volume), folder, options, result, turn, contact });
+      if (result.state === 'migrated' || result.rehearsal !== undefined) prove();
+    } catch (error) {
+      const isGone = isTidemarkError(error, 'VOLUME_NOT_FOUND') || isTidemarkError(error, 'VOLUME_DROPPED');
+      if (isGone && !wanted.includes(result.volume) && !options.dryRun) {
+        result.state = 'skipped';
+        result.notices.push(`Volume ${result.volume} was dropped meanwhile.`);
+      } else {
+        Object.assign(result, { state: 'failed', error: failureOf(error) });
+        isStopped ||= !options.keepGoing && !options.status;
+      }
+    }
+    done += 1;
+    options.onProgress?.({ kind: 'volume', result, done, total: results.length });
+  };
+  const worker = async (): Promise<void> => {
+    while (!isStopped && next < results.length) {
+      const running = runOne(results[next++] as VolumeResult, earlier);
+      earlier = Promise.allSettled([earlier, running]).then(() => {});
+      await running;
+    }
+  };
+
+  while (!isStopped && next < results.length) {
+    await Promise.all(Array.from({ length: Math.min(jobs, results.length - next) }, worker));
+    if (isStopped || patterns.length === 0 || options.status || options.dryRun) break;
+    // Tenants may have been created meanwhile, by an application that still has the older folder.
+    const known = new Set(results.map(({ volume }) => volume));
+    for (const name of await migratableVolumes(target))
+      if (!known.has(name) && patterns.some((pattern) => matchesVolume(pattern, name)))
+        results.push(emptyResult(name));
+  }
+  return { format: folder.format.name, journal: folder.journal, notices, volumes: results };
+}
+
+function emptyResult(volume: string): VolumeResult {
+  return { volume, state: 'skipped', applied: [], assumed: [], pending: [], undo: null, notices: [] };
+}
+
+function failureOf(error: unknown): MigrationFailure {
+  const place = error instanceof FileError ? error.place : { file: null, line: null };
+  return isTidemarkError(error)
+    ? { code: error.code, message: error.message, nextStep: error.nextStep ?? null, ...place }
+    : { code: 'INTERNAL', message: String(error), nextStep: null, ...place };
+}

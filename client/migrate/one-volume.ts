@@ -1,0 +1,90 @@
+/** Does the work of `migrate()` for one volume, and notes each step in its result. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { AdminClient } from '../remote/admin.ts';
+import { HranaSqlClient } from '../remote/hrana-client.ts';
+import type { Target } from '../remote/target.ts';
+import type { RunOptions, VolumeResult } from './api.ts';
+import { applyPending, type PendingHooks, pendingOf } from './apply-pending.ts';
+import type { Connect } from './connection.ts';
+import type { MigrationFolder } from './folder.ts';
+import type { JournalState } from './journal.ts';
+import { rehearse } from './rehearse.ts';
+
+export interface VolumeJob {
+  readonly target: Target;
+  readonly folder: MigrationFolder;
+  readonly options: RunOptions;
+  readonly result: VolumeResult;
+  /** Resolves with true when the volume may be changed, and with false if the run has stopped. */
+  readonly turn: () => Promise<boolean>;
+  /** Has the compute node responded at all? A wrong address should fail at once, and a restart should not. */
+  readonly contact: { isMade: boolean };
+}
+
+const MAX_NAMED_UNKNOWN = 3;
+
+export async function migrateVolume({
+  target,
+  folder,
+  options,
+  result,
+  turn,
+  contact,
+}: VolumeJob): Promise<void> {
+  const { volume } = target;
+  const connect: Connect = async () => {
+    const connection = await HranaSqlClient.open(target);
+    contact.isMade = true;
+    return connection;
+  };
+  const onNotice = (text: string): void => {
+    if (!result.notices.includes(text)) result.notices.push(text);
+  };
+  const onJournal = ({ pending, unknown }: JournalState): void => {
+    result.pending = pending.map(({ name }) => name);
+    if (unknown.length === 0) return;
+    const names = `${unknown.slice(0, MAX_NAMED_UNKNOWN).join(', ')}${unknown.length > MAX_NAMED_UNKNOWN ? ', …' : ''}`;
+    onNotice(`The journal has migrations that ${folder.path} lacks: ${names}.`);
+  };
+  const hooks: PendingHooks = {
+    onNotice,
+    onBegin: ({ name }) => options.onProgress?.({ kind: 'migration', volume, migration: name }),
+    onRetry: (error, delayMs) => {
+      if (!contact.isMade && error.code === 'UNAVAILABLE') throw error;
+      options.onProgress?.({ kind: 'waiting', volume, reason: error.message });
+      return sleep(delayMs);
+    },
+  };
+
+  const state = await pendingOf(connect, folder, options, hooks);
+  onJournal(state);
+  const hasWork = state.pending.length > 0 || state.assumed.length > 0 || state.dirty !== null;
+  result.state = hasWork ? 'behind' : 'current';
+  if (!hasWork || options.status) return;
+  if (!(await turn())) {
+    result.state = 'skipped';
+    return;
+  }
+  if (options.dryRun) {
+    result.rehearsal = await rehearse(target, folder, options, hooks);
+    return;
+  }
+  let before: string | null = null;
+  await applyPending(connect, folder, options, {
+    ...hooks,
+    onJournal,
+    onLocked: async () => {
+      if (result.undo !== null) return;
+      before = `lsn:${(await new AdminClient(target).call('GET /-/volumes/NAME/moment', { names: [volume] })).lsn}`;
+    },
+    onApplied: (applied) => {
+      result.undo ??= before;
+      result.applied.push(applied);
+      result.pending = result.pending.filter((name) => name !== applied.name);
+    },
+    onAssumed: (migrations) => void result.assumed.push(...migrations.map(({ name }) => name)),
+  });
+  // Another command may have been faster.
+  result.state =
+    result.applied.length + result.assumed.length > 0 || state.dirty !== null ? 'migrated' : 'current';
+}
