@@ -15,7 +15,7 @@ import { isConfirmed } from '../terminal/confirm.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';
 import { printableFields, printableJson, printableLine } from '../terminal/width.ts';
-import { type DeclarationFlags, addDeclarationOptions } from './declaration-options.ts';
+import { addDeclarationOptions, type DeclarationFlags } from './declaration-options.ts';
 import { collect } from './repeated-option.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 
@@ -25,6 +25,7 @@ interface DeployFlags extends TargetFlags, DeclarationFlags {
   readonly map?: readonly string[];
   readonly mapBack?: readonly string[];
   readonly own?: readonly string[];
+  readonly seeded?: readonly string[];
   readonly discardWrites?: boolean;
   readonly force?: boolean;
 }
@@ -87,6 +88,8 @@ export function addDeployCommand(program: Command, context: CliContext): void {
         maps: mapsOf('--map', flags.map),
         mapsBack: mapsOf('--map-back', flags.mapBack),
         own: [...(flags.own ?? [])],
+        // A compute node of release 0.4.0 does not know this field.
+        ...(flags.seeded !== undefined && { seeded: [...flags.seeded] }),
         renames: [...(flags.rename ?? [])],
         drops: [...(flags.drop ?? [])],
       };
@@ -111,7 +114,12 @@ export function addDeployCommand(program: Command, context: CliContext): void {
     )
     .option(
       '--own <TABLE>',
-      'table of green that does not follow, such as a list of migrations; repeatable',
+      "table of green that does not follow, because it does not depend on blue's rows; repeatable",
+      collect,
+    )
+    .option(
+      '--seeded <TABLE>',
+      'table that follows, and keeps the rows that the migration added; repeatable',
       collect,
     );
   addDeclarationOptions(follow);

@@ -1,18 +1,24 @@
 /** Renders the output of `tidemark deploy`. */
 import type {
+  Comparison,
   DeploymentStatus,
   FollowPlan,
   PlannedTable,
   Progress,
   Switched,
-  Comparison,
 } from '../../compute-node/deploy/api.ts';
 import { formatTime } from '../../src/timeline/point-in-time.ts';
 import { formatDuration } from '../terminal/progress.ts';
 import type { Style } from '../terminal/style.ts';
 import { tableText } from './status-report.ts';
 
-export function planText({ tables, recognized, triggers, rollback }: FollowPlan, style: Style): string {
+const AFTER_FAILURE =
+  'Where the migration changed rows, repeat `tidemark deploy follow` with a --map that does the same, or end the deployment and use `tidemark migrate`.\n';
+
+export function planText(
+  { tables, recognized, triggers, warnings, rollback }: FollowPlan,
+  style: Style,
+): string {
   // A compute node of release 0.3.0 does not send these.
   const found = (recognized ?? []).map((line) => `Recognized: ${line}.\n`).join('');
   const rows = tables.map((table) => [table.table, table.kind, detailOf(table)]);
@@ -21,7 +27,12 @@ export function planText({ tables, recognized, triggers, rollback }: FollowPlan,
   const back = rollback.keepsWrites
     ? 'Rollback is possible, and keeps the writes made to the followed tables after the switch.\n'
     : `${style.yellow('Rollback would discard the writes made after the switch')}: ${rollback.reason}\n`;
-  return `${tableText(['table', 'plan', ''], rows, new Set(), style)}${found}${fired}${back}`;
+  return `${tableText(['table', 'plan', ''], rows, new Set(), style)}${found}${fired}${back}${warningsText(warnings, style)}`;
+}
+
+/** A compute node of release 0.4.0 sends no warnings. */
+function warningsText(warnings: readonly string[] | undefined, style: Style): string {
+  return (warnings ?? []).map((warning) => `${style.yellow('Warning')}: ${warning}.\n`).join('');
 }
 
 function detailOf({ table, kind, source, defaulted, isMaintained }: PlannedTable): string {
@@ -65,17 +76,18 @@ function nextStepOf({ name, live, standby, state, halt, verification }: Deployme
 }
 
 export function verificationText(
-  { hasPassed, tables, rows, problems, problemCount }: Comparison,
+  { hasPassed, tables, rows, problems, problemCount, warnings }: Comparison,
   style: Style,
 ): string {
   const checked = `${counted(rows, 'row')} in ${counted(tables, 'table')}`;
-  if (hasPassed) return `${style.green('Verification passed')}: ${checked} match.\n`;
+  if (hasPassed)
+    return `${style.green('Verification passed')}: ${checked} match.\n${warningsText(warnings, style)}`;
   const more =
     problemCount > problems.length
       ? `  and ${counted(problemCount - problems.length, 'more problem')}\n`
       : '';
   const listed = problems.map(({ table, message }) => `  ${style.bold(table)}: ${message}\n`).join('');
-  return `${style.red('Verification failed')}: ${counted(problemCount, 'problem')} among ${checked}.\n${listed}${more}`;
+  return `${style.red('Verification failed')}: ${counted(problemCount, 'problem')} among ${checked}.\n${listed}${more}${AFTER_FAILURE}`;
 }
 
 export function switchedText({ name, live, standby, pauseMs, hasDiscardedWrites }: Switched): string {

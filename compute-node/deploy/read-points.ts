@@ -5,11 +5,11 @@ import { readSchemaHistory } from '../diff/identity/history.ts';
 import { Lineage } from '../diff/lineage.ts';
 import type { EngineConnection } from '../engine/api.ts';
 import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
+import type { ForeignKeyCheck } from './check/soundness.ts';
 import type { DeployContext } from './context.ts';
 import type { FollowLoop } from './follow-loop.ts';
 import { standbyNameOf } from './members.ts';
 import type { MigrationStates } from './rules/migration.ts';
-import type { ForeignKeyCheck } from './check/soundness.ts';
 
 /** Runs `work` on green and on the state of blue that it was cloned from. */
 export async function withMigration<T>(
@@ -24,7 +24,7 @@ export async function withMigration<T>(
   ]);
   const history = await readSchemaHistory(context, new Lineage(directory), from, to);
   return withPoints(context, async (open) =>
-    work({ history, base: await open(from), green: await open(to) }),
+    work({ history, startMicros: member.start.micros, base: await open(from), green: await open(to) }),
   );
 }
 

@@ -29,6 +29,8 @@ export interface FollowRules {
   readonly divergedIndexes?: readonly string[];
   /** What the migration did to the tables that both sides have, for a repeated `follow`. */
   readonly migrated?: readonly MigratedTable[];
+  /** How many rows the migration added to tables that follow, by green's table. Release 0.4.0 ignores this field. */
+  readonly seeded?: Readonly<Record<string, number>>;
   /** Why blue cannot follow green, or null if it can. */
   readonly rollbackObstacle: string | null;
 }

@@ -91,6 +91,7 @@ class Run {
       maps: {},
       mapsBack: {},
       own: hasJournal ? [journal] : [],
+      seeded: [],
       renames: [],
       drops: [],
     };

@@ -1,9 +1,6 @@
 /** Runs a deployment between two plain volumes, with the real rules, plan, decoder, applier and checks. */
 import type { Comparison, FollowPlan, FollowRequest } from '../../compute-node/deploy/api.ts';
 import { dropCursor } from '../../compute-node/deploy/apply/applier.ts';
-import type { ApplyPlan } from '../../compute-node/deploy/plan/plan.ts';
-import { checkRules, recheckRules } from '../../compute-node/deploy/rules/rules.ts';
-import { Session, withWideningReach } from '../../compute-node/deploy/session.ts';
 import {
   type ForeignKeyCheck,
   foreignKeyProblems,
@@ -11,10 +8,13 @@ import {
   indexProblems,
   requireMatchingIndexes,
 } from '../../compute-node/deploy/check/soundness.ts';
-import { withConnection } from '../../compute-node/deploy/plan/sql.ts';
-import { notReady } from '../../compute-node/deploy/status.ts';
 import { verify } from '../../compute-node/deploy/check/verify.ts';
+import type { ApplyPlan } from '../../compute-node/deploy/plan/plan.ts';
+import { withConnection } from '../../compute-node/deploy/plan/sql.ts';
+import { checkRules, recheckRules } from '../../compute-node/deploy/rules/rules.ts';
+import { Session, withWideningReach } from '../../compute-node/deploy/session.ts';
 import type { SpillOptions } from '../../compute-node/deploy/spill/spill-pool.ts';
+import { notReady } from '../../compute-node/deploy/status.ts';
 import { type FollowRules, otherSide, type Side } from '../../src/register/deployment.ts';
 import { databaseFrom } from './plain-merge.ts';
 import { PlainVolume } from './plain-volume.ts';
@@ -36,6 +36,7 @@ export class PlainDeployment {
   #side: Side = 'blue';
   #switches = 0;
   #start;
+  readonly #startMicros = Date.now() * 1_000;
 
   constructor(base: Uint8Array) {
     [this.blue, this.green] = [new PlainVolume(base), new PlainVolume(base)];
@@ -65,7 +66,11 @@ export class PlainDeployment {
     const [base, migrated] = [await green.connect(READ, 0), await green.connect(READ)];
     try {
       const { rules, plan, forward } = await (stored === null
-        ? checkRules(green, { base, green: migrated, history: historyOf(green.states) }, request)
+        ? checkRules(
+            green,
+            { base, green: migrated, history: historyOf(green.states), startMicros: this.#startMicros },
+            request,
+          )
         : recheckRules(this, stored, request));
       if (stored === null) await requireMatchingIndexes(green, forward);
       this.rules = rules;

@@ -14,16 +14,16 @@ import { raiseCounter } from '../../diff/numbers.ts';
 import { textOfRow } from '../../diff/rows.ts';
 import type { Row } from '../../diff/side.ts';
 import { type EngineConnection, SqlFailure } from '../../engine/api.ts';
-import { ForeignKeyGuard } from './foreign-keys.ts';
 import { columnNames } from '../plan/inspect.ts';
 import type { Mapper } from '../plan/mapper.ts';
-import type { NetBatches, NetRows } from './net-rows.ts';
 import type { ApplyPlan } from '../plan/plan.ts';
-import { type RowText, rowOf } from './row-text.ts';
-import { type RowUpdate, RowWriter, repairIn, type VolumeNames } from './row-writer.ts';
 import { type Connectable, halted, keyText, pick, runAll, withConnection } from '../plan/sql.ts';
-import type { ApplyStep } from './step.ts';
 import type { FollowedTable } from '../plan/table-plan.ts';
+import { ForeignKeyGuard } from './foreign-keys.ts';
+import type { NetBatches, NetRows } from './net-rows.ts';
+import { type RowText, rowOf } from './row-text.ts';
+import { type NewVersion, type RowUpdate, RowWriter, repairIn, type VolumeNames } from './row-writer.ts';
+import type { ApplyStep } from './step.ts';
 
 export interface ApplierOptions {
   readonly plan: ApplyPlan;
@@ -34,7 +34,14 @@ export interface ApplierOptions {
 }
 
 /** The target's versions of a changed row. One is null if the row is new or deleted, or if a filter rejects it. */
-type MappedRow = readonly [before: Row | null, after: Row | null];
+interface MappedRow {
+  readonly before: Version | null;
+  readonly after: Version | null;
+}
+
+interface Version extends NewVersion {
+  readonly source: ReplayRow;
+}
 
 interface TableChanges {
   readonly table: FollowedTable;
@@ -124,6 +131,7 @@ export class Applier {
     for (const changes of tables.toReversed()) await this.#delete(changes, true);
     for (const changes of tables) {
       await this.#update(changes);
+      await this.#redraw(changes);
       await this.#insert(changes);
     }
     await this.#foreignKeys.checkStep();
@@ -138,7 +146,9 @@ export class Applier {
   async #delete({ table, rows, writer }: TableChanges, areRestored: boolean): Promise<void> {
     const filtered = table.map?.hasFilter === true && !areRestored ? [rows.updates()] : [];
     for await (const batch of this.#mapped(table, rows.deletes(areRestored), ...filtered)) {
-      const gone = batch.flatMap(([before, after]) => (before !== null && after === null ? [before] : []));
+      const gone = batch.flatMap(({ before, after }) =>
+        before !== null && after === null ? [before.row] : [],
+      );
       await writer.delete(gone, { mayBeMissing: areRestored });
     }
   }
@@ -147,7 +157,13 @@ export class Applier {
     let hasUpdates = false;
     for await (const batch of this.#mapped(table, rows.updates())) {
       hasUpdates = true;
-      const updates = batch.filter((row): row is RowUpdate => !row.includes(null));
+      let changed = batch.filter(isUpdate);
+      if (table.missingRows > 0) {
+        const present = new Set(await writer.present(changed, ({ before }) => before.row));
+        await writer.insert(changed.filter((one) => !present.has(one)).map(({ after }) => after));
+        changed = [...present];
+      }
+      const updates = changed.map(({ before, after }): RowUpdate => [before.row, after.row]);
       if (table.key.length > 0) writer.defer(await writer.update(updates));
       // Without a key, a row is found by its values. Updating such rows one by one could match a row that an
       // earlier update has just given the same values.
@@ -157,11 +173,28 @@ export class Applier {
     if (table.hasCounter && hasUpdates) await writer.raiseCounter();
   }
 
+  /** Gives an updated row a new value in each volatile column whose inputs have changed. */
+  async #redraw({ table, rows, writer }: TableChanges): Promise<void> {
+    if (table.volatile.every(({ inputs }) => inputs.length === 0)) return;
+    for await (const batch of this.#mapped(table, rows.updates())) {
+      for (const [column, { inputs }] of table.volatile.entries()) {
+        const inputsOf = ({ source }: Version): string => textOfRow(pick(source, inputs));
+        const changed = batch
+          .filter(isUpdate)
+          .filter(({ before, after }) => inputsOf(before) !== inputsOf(after));
+        await writer.redraw(
+          column,
+          changed.map(({ after }) => after),
+        );
+      }
+    }
+  }
+
   async #insert({ table, rows, writer }: TableChanges): Promise<void> {
     const filtered = table.map?.hasFilter === true ? [rows.updates()] : [];
     for await (const batch of this.#mapped(table, ...filtered, rows.inserts()))
       await writer.insert(
-        batch.flatMap(([before, after]) => (before === null && after !== null ? [after] : [])),
+        batch.flatMap(({ before, after }) => (before === null && after !== null ? [after] : [])),
       );
   }
 
@@ -178,20 +211,24 @@ export class Applier {
         table,
         batch.map(([, after]) => after),
       );
-      yield batch.map((_, at) => [befores[at] ?? null, afters[at] ?? null]);
+      yield batch.map((_, at) => ({ before: befores[at] ?? null, after: afters[at] ?? null }));
     }
   }
 
   async #versions(
     table: FollowedTable,
     texts: readonly (RowText | null)[],
-  ): Promise<readonly (Row | null)[]> {
+  ): Promise<readonly (Version | null)[]> {
     const rows = texts.filter((text) => text !== null).map(rowOf);
-    const results = (table.map === null || rows.length === 0 ? rows : await this.#map(table, rows)).values();
-    return texts.map((text) => {
-      const row = text === null ? null : results.next().value;
-      return row == null ? null : pick(row, table.positions);
-    });
+    const results = table.map === null || rows.length === 0 ? rows : await this.#map(table, rows);
+    const volatile = table.volatile.map(({ position }) => position);
+    const versions = rows
+      .map((source, at) => {
+        const result = results[at];
+        return result && { source, row: pick(result, table.positions), drawn: pick(result, volatile) };
+      })
+      .values();
+    return texts.map((text) => (text === null ? null : (versions.next().value ?? null)));
   }
 
   async #map(table: FollowedTable, rows: readonly ReplayRow[]): Promise<readonly (Row | null)[]> {
@@ -218,6 +255,10 @@ export async function dropCursor(engine: Connectable): Promise<void> {
   await withConnection(engine, { readonly: false }, (connection) =>
     runAll(connection, `DROP TABLE IF EXISTS ${CURSOR_TABLE}`),
   );
+}
+
+function isUpdate(row: MappedRow): row is { readonly before: Version; readonly after: Version } {
+  return row.before !== null && row.after !== null;
 }
 
 async function* chained(lists: readonly NetBatches[]): NetBatches {

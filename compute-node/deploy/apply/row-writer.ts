@@ -9,12 +9,12 @@ import { isSameValue } from '../../diff/rows.ts';
 import type { Query, Row } from '../../diff/side.ts';
 import { type EngineConnection, SqlFailure } from '../../engine/api.ts';
 import { quoted } from '../../engine/sql/names.ts';
-import { ForeignKeyGuard } from './foreign-keys.ts';
-import { halted, pick, placeholders, runAll } from '../plan/sql.ts';
+import { FINISH_AND_MIGRATE, halted, pick, placeholders, runAll } from '../plan/sql.ts';
 import { type FollowedTable, rowText } from '../plan/table-plan.ts';
 import { batchesOf } from '../spill/passes.ts';
 import { SpillList } from '../spill/spill-list.ts';
 import type { SpillPool } from '../spill/spill-pool.ts';
+import { ForeignKeyGuard } from './foreign-keys.ts';
 import { loadRows } from './row-loader.ts';
 import { type RowText, rowOf, textOf } from './row-text.ts';
 
@@ -26,6 +26,12 @@ export interface VolumeNames {
 
 /** Two versions of a row, in the order of the plan's columns. */
 export type RowUpdate = readonly [before: Row, after: Row];
+
+/** A row in the order of the plan's columns, and fresh values for the plan's volatile columns. */
+export interface NewVersion {
+  readonly row: Row;
+  readonly drawn: Row;
+}
 
 /** A failure that ends the transaction must not let the next statement commit by itself. */
 const IN_TRANSACTION = { kind: 'not', cond: { kind: 'is-autocommit' } } as const;
@@ -59,14 +65,39 @@ export class RowWriter {
     await this.#load(rows);
     const outcomes = await this.#run(rows.map((row) => this.#deleteOf(row, [])));
     for (const [at, row] of rows.entries())
-      if (!mayBeMissing || outcomes[at]?.error !== null) this.#require(row, outcomes[at]);
+      if (!(mayBeMissing || this.#table.missingRows > 0) || outcomes[at]?.error !== null)
+        this.#require(row, outcomes[at]);
   }
 
-  async insert(rows: readonly Row[]): Promise<void> {
-    await this.#load(rows);
-    const sql = this.#insertSql(this.#table.columns);
-    const outcomes = await this.#run(rows.map((args) => ({ sql, args })));
-    for (const [at, row] of rows.entries()) this.#require(row, outcomes[at]);
+  async insert(versions: readonly NewVersion[]): Promise<void> {
+    const { columns, volatile } = this.#table;
+    await this.#load(versions.map(({ row }) => row));
+    const sql = this.#insertSql([...columns, ...volatile.map(({ name }) => name)]);
+    const outcomes = await this.#run(versions.map(({ row, drawn }) => ({ sql, args: [...row, ...drawn] })));
+    for (const [at, { row }] of versions.entries()) this.#require(row, outcomes[at]);
+  }
+
+  /** Returns the rows that the standby has. It may lack those that the migration added to the other side. */
+  async present<T>(items: readonly T[], rowIn: (item: T) => Row): Promise<readonly T[]> {
+    const finders = items.map((item) => this.#finderOf(rowIn(item)));
+    const outcomes = await this.#run(
+      finders.map(({ sql, args }) => ({ sql: `SELECT 1 FROM ${this.#name} WHERE ${sql}`, args })),
+    );
+    return items.filter((_, at) => outcomes[at]?.rows.length !== 0);
+  }
+
+  /** Sets one volatile column of rows that have been updated. */
+  async redraw(column: number, versions: readonly NewVersion[]): Promise<void> {
+    const name = quoted(this.#table.volatile[column]?.name ?? '');
+    const queries = versions.map(({ row, drawn }) => {
+      const { sql, args } = this.#finderOf(row);
+      return {
+        sql: `UPDATE OR ABORT ${this.#name} SET ${name} = ? WHERE ${sql}`,
+        args: [drawn[column] ?? null, ...args],
+      };
+    });
+    const outcomes = await this.#run(queries);
+    for (const [at, { row }] of versions.entries()) this.#require(row, outcomes[at]);
   }
 
   /** Returns the updates that a constraint refused, perhaps because another row has yet to give up a value. */
@@ -216,7 +247,9 @@ export class RowWriter {
       throw halted(`${which} matches ${outcome?.affectedRows} rows in '${this.#names.target}'`);
     throw halted(
       `${which} cannot be written to '${this.#names.target}': ${outcome.error.message}`,
-      repairIn(this.#names),
+      this.#table.extraRows > 0 && outcome.error.message.startsWith('UNIQUE')
+        ? `${repairIn(this.#names)} But if it collides with a row that the migration added, ${FINISH_AND_MIGRATE}`
+        : repairIn(this.#names),
     );
   }
 }

@@ -4,16 +4,17 @@
  * is applied, as on insert.
  */
 import { createHash } from 'node:crypto';
-import { defaultOf, hasVolatileDefault, stored } from '../../diff/defaults.ts';
+import { defaultOf, stored } from '../../diff/defaults.ts';
 import { runQueries, sqlSide, stepOf } from '../../diff/engine-side.ts';
 import { textOfRow } from '../../diff/rows.ts';
 import type { Query, Row } from '../../diff/side.ts';
 import { type BatchEvent, type EngineConnection, SqlFailure } from '../../engine/api.ts';
 import { quoted } from '../../engine/sql/names.ts';
 import { affinityOf } from '../../engine/worker/sqlite/table-layout.ts';
-import { type ForeignKeyCheck, foreignKeyProblems, type Problem } from './soundness.ts';
 import { placeholders, valueText } from '../plan/sql.ts';
-import { type FollowedTable, rowText } from '../plan/table-plan.ts';
+import { defaultedColumns, type FollowedTable, hasVolatileDefault, rowText } from '../plan/table-plan.ts';
+import { type ForeignKeyCheck, foreignKeyProblems, type Problem } from './soundness.ts';
+import { warningsOf } from './warnings.ts';
 
 /** Problems beyond this number are only counted. */
 const MAX_PROBLEMS = 20;
@@ -34,6 +35,8 @@ export interface Comparison {
   readonly problemCount: number;
   /** The first few problems. */
   readonly problems: readonly Problem[];
+  /** What the comparison cannot prove. */
+  readonly warnings: readonly string[];
 }
 
 export interface VerifyRequest extends ForeignKeyCheck {
@@ -72,7 +75,7 @@ export async function verify(request: VerifyRequest): Promise<Comparison> {
   for (const { table, message } of [...(await foreignKeyProblems(request, names)), ...request.indexProblems])
     verifier.note(table, message);
   const { rows, problemCount, problems } = verifier;
-  return { hasPassed: problemCount === 0, tables, rows, problemCount, problems };
+  return { hasPassed: problemCount === 0, tables, rows, problemCount, problems, warnings: warningsOf(plan) };
 }
 
 /** Returns true if the table has exactly the mapped rows. It stops at the first difference. */
@@ -96,6 +99,8 @@ class Verifier {
   problemCount = 0;
   rows = 0;
   readonly #request: Sides;
+  /** How many more rows the current table may lack, because only green has the rows that the migration added. */
+  #excused = 0;
 
   constructor(request: Sides) {
     this.#request = request;
@@ -103,6 +108,7 @@ class Verifier {
 
   async compare(table: FollowedTable, report: () => void): Promise<void> {
     const expected = await this.#expectation(table);
+    this.#excused = table.missingRows;
     await (table.key.length > 0 ? this.#compareByKey(expected, report) : this.#compareByValues(expected));
   }
 
@@ -113,8 +119,8 @@ class Verifier {
 
   async #expectation(table: FollowedTable): Promise<Expectation> {
     const { target, expectsDefaults } = this.#request;
-    const constant = table.target.columns.filter(
-      (column) => expectsDefaults && table.unmapped.includes(column.name) && !hasVolatileDefault(column),
+    const constant = defaultedColumns(table).filter(
+      (column) => expectsDefaults && !hasVolatileDefault(column),
     );
     const defaults = [];
     for (const column of constant) defaults.push(await defaultOf(sqlSide(target), table.target, column));
@@ -170,7 +176,7 @@ class Verifier {
   }
 
   async #compareByKey(expected: Expectation, report: () => void): Promise<void> {
-    const { source, target, signal } = this.#request;
+    const { source, target, signal, expectsDefaults } = this.#request;
     const { table, columns, defaults } = expected;
     const { name } = table.target;
     const batchRows = Math.min(BATCH_ROWS, Math.floor(MAX_PARAMETERS / columns.length));
@@ -201,7 +207,11 @@ class Verifier {
       { sql: `SELECT count(*) FROM ${quoted(name)}`, args: [] },
     ]);
     const rows = this.rows - rowsBefore;
-    if (Number(count) !== rows - missing) this.note(name, `it has ${count} rows, but should have ${rows}`);
+    const extra = Number(count) - (rows - missing);
+    // While green was live, the application may have deleted rows that the migration added.
+    const isExpected =
+      extra === table.extraRows || (!expectsDefaults && extra >= 0 && extra < table.extraRows);
+    if (!isExpected) this.note(name, `it has ${count} rows, but should have ${rows + table.extraRows}`);
   }
 
   /** Notes the rows that differ, and returns how many of them are known to be missing. */
@@ -230,6 +240,10 @@ class Verifier {
     const find = finder(table, (index) => `?${index + 1}`);
     const sql = `SELECT ${compared.join()} FROM ${quoted(table.target.name)} AS t WHERE ${find}`;
     const [[found] = []] = await runQueries(this.#request.target, [{ sql, args: row }]);
+    if (found === undefined && this.#excused > 0) {
+      this.#excused -= 1;
+      return false;
+    }
     const at = columns.findIndex((_, index) => found?.[2 * index + 1] === 0n);
     const expected = valueText(row[at] ?? null);
     const why =

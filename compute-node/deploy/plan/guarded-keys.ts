@@ -1,7 +1,7 @@
 /** Selects the standby's foreign keys that the applier must enforce itself (apply/foreign-keys.ts). */
 import type { TableShape } from '../../diff/schema.ts';
 import { isSameName } from '../../engine/sql/names.ts';
-import { columnNames, findTable, type ForeignKey, type SideSchema } from './inspect.ts';
+import { columnNames, type ForeignKey, findTable, type SideSchema } from './inspect.ts';
 import { hasName } from './sql.ts';
 import { copiedColumn, type FollowedTable } from './table-plan.ts';
 
@@ -36,6 +36,7 @@ export function guardedKeys(
       child !== undefined &&
       parent !== undefined &&
       parent.map?.hasFilter !== true &&
+      parent.missingRows + child.extraRows === 0 &&
       source.foreignKeys.some(
         (other) =>
           isSameName(other.child, child.source.name) &&

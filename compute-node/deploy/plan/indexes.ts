@@ -63,6 +63,10 @@ export function planIndexes(request: IndexRequest): readonly PlannedIndex[] {
   });
 }
 
+export function storesData({ module }: Pick<PlannedIndex, 'module'>): boolean {
+  return module !== 'fts5vocab' && module !== 'dbstat';
+}
+
 function wayOf(
   request: IndexRequest,
   index: SchemaObject,
@@ -72,7 +76,7 @@ function wayOf(
   const { columns, content } = definition;
   const { source, target, declaredOwn, diverged } = request;
   const { name } = index;
-  if (module === 'fts5vocab' || module === 'dbstat') return 'nothing';
+  if (!storesData({ module })) return 'nothing';
   const other = hasName(declaredOwn, name)
     ? undefined
     : virtualTables(source).find((table) => isSameName(table.name, name));
@@ -101,10 +105,38 @@ function wayOf(
 }
 
 /** Returns the triggers that write the index, with only the statements that do. */
-function fillersOf(schema: Schema, index: string): readonly Trigger[] {
+export function fillersOf(schema: Schema, index: string): readonly Trigger[] {
   return triggersOf(schema)
     .map((trigger) => ({ ...trigger, statements: trigger.statements.filter((one) => writes(one, index)) }))
     .filter(({ statements }) => statements.length > 0);
+}
+
+export function hasSameFillers(source: Schema, target: Schema, index: string): boolean {
+  const fingerprint = (schema: Schema): string =>
+    fillersOf(schema, index)
+      .map((one) => `${one.event} ${textOf([...tokensOf(one.scope), ...tokensIn(one)])}`)
+      .sort()
+      .join('\n');
+  return fingerprint(source) === fingerprint(target);
+}
+
+/** Returns the folded names in the triggers, the `others`, and those in the views that any of them names. */
+export function namesReadBy(
+  schema: Schema,
+  triggers: readonly Trigger[],
+  others: readonly string[] = [],
+): ReadonlySet<string> {
+  const names = new Set([...triggers.flatMap((one) => namesIn(tokensIn(one))), ...others].map(foldName));
+  // The loop also visits the names that it adds to the set, so it follows nested views.
+  for (const name of names) {
+    const view = schema.objects.find((object) => object.type === 'view' && isSameName(object.name, name));
+    for (const more of namesIn(tokensOf(view?.sql ?? ''))) names.add(foldName(more));
+  }
+  return names;
+}
+
+function tokensIn({ condition, statements }: Trigger): readonly Token[] {
+  return [...condition, ...statements.flatMap(({ tokens }) => tokens)];
 }
 
 /** Returns true if the same writes give the index the same entries on both sides. */
@@ -113,30 +145,14 @@ function hasSameInputs(
   index: SchemaObject,
   { columns, content, contentRowid }: IndexDefinition,
 ): boolean {
-  const tokensIn = ({ condition, statements }: Trigger): readonly Token[] => [
-    ...condition,
-    ...statements.flatMap(({ tokens }) => tokens),
-  ];
-  const fingerprint = (schema: Schema): string =>
-    fillersOf(schema, index.name)
-      .map((one) => `${one.event} ${textOf([...tokensOf(one.scope), ...tokensIn(one)])}`)
-      .sort()
-      .join('\n');
-  if (fingerprint(source) !== fingerprint(target)) return false;
+  if (!hasSameFillers(source, target, index.name)) return false;
   const fillers = fillersOf(target, index.name);
-  const mentioned = new Set(
-    [
-      ...fillers.flatMap((trigger) => [trigger.table, ...namesIn(tokensIn(trigger))]),
-      ...(content ? [content, contentRowid, ...columns] : []),
-    ].map(foldName),
-  );
-  // The loop also visits the names that it adds to the set, so it follows nested views.
-  for (const name of mentioned) {
-    const view = target.objects.find((object) => object.type === 'view' && isSameName(object.name, name));
-    if (view === undefined) continue;
-    if (!source.objects.some(({ sql }) => sql === view.sql)) return false;
-    for (const more of namesIn(tokensOf(view.sql))) mentioned.add(foldName(more));
-  }
+  const mentioned = namesReadBy(target, fillers, [
+    ...fillers.map(({ table }) => table),
+    ...(content ? [content, contentRowid, ...columns] : []),
+  ]);
+  const views = target.objects.filter(({ type, name }) => type === 'view' && mentioned.has(foldName(name)));
+  if (views.some((view) => !source.objects.some(({ sql }) => sql === view.sql))) return false;
   return [...mentioned].every((name) => {
     if (findTable(target, name) === undefined) return findTable(source, name) === undefined;
     const table = tables.find((one) => isSameName(one.target.name, name));
@@ -211,6 +227,9 @@ export function storedRows({ name, definition }: PlannedIndex, schema: Schema): 
         map: null,
         origins: new Map(),
         unmapped: [],
+        volatile: [],
+        extraRows: 0,
+        missingRows: 0,
         ownRowid: null,
         copiedRowid: null,
         hasCounter: false,

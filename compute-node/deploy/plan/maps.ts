@@ -1,18 +1,19 @@
 /**
  * A map is a `SELECT` over one table that computes each row of another table. This file checks by its text
- * that every result row depends on exactly one source row, and on nothing else.
+ * that every result row depends on exactly one source row. Only a volatile result depends on more than that.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { foldName } from '../../engine/sql/names.ts';
-import { isName, keywordOf, listAt, namesIn, splitAtCommas, textOf } from '../../engine/sql/syntax.ts';
+import { isName, keywordOf, namesIn, splitAtCommas, textOf } from '../../engine/sql/syntax.ts';
 import { type Token, tokensOf } from '../../engine/sql/tokens.ts';
+import { hasName } from './sql.ts';
+import { functionAt, isVolatile, RANDOM_FUNCTIONS } from './volatile.ts';
 
 export interface ParsedMap {
   /** The name of the table that the map reads. */
   readonly source: string;
   /** The statement after its first word. */
   readonly afterSelect: string;
-  /** The lower-case names of the functions that it calls. */
+  /** The lower-case names of the functions that it calls, except those for random values. */
   readonly functions: readonly string[];
   readonly results: readonly MapResult[];
   /** The statement from the word FROM on. */
@@ -29,10 +30,12 @@ export interface MapResult {
   readonly copyOf: string | null;
   /** The names in the expression, which include those of the columns that it reads. */
   readonly mentions: readonly string[];
+  /** True if the value is random or depends on the clock. */
+  readonly isVolatile: boolean;
 }
 
 const ROW_BY_ROW =
-  'A map computes each row from one row of one table: SELECT … FROM TABLE, with an optional WHERE.';
+  'A map computes each row from one row of one table: SELECT … FROM TABLE, with an optional WHERE. If no map can express the migration, run it with `tidemark migrate`.';
 const FORBIDDEN: Readonly<Record<string, string>> = {
   JOIN: 'joins tables',
   SELECT: 'has a subquery',
@@ -44,17 +47,7 @@ const FORBIDDEN: Readonly<Record<string, string>> = {
   EXCEPT: 'combines queries',
   LIMIT: 'depends on the order of rows',
   ORDER: 'depends on the order of rows',
-  CURRENT_TIME: 'is not deterministic',
-  CURRENT_DATE: 'is not deterministic',
-  CURRENT_TIMESTAMP: 'is not deterministic',
 };
-/** The functions that read the clock if their time argument is omitted, with that argument's position from 1. */
-const TIME_ARGUMENTS: ReadonlyMap<string, number> = new Map([
-  ...['date', 'time', 'datetime', 'julianday', 'unixepoch'].map((name) => [name, 1] as const),
-  ['strftime', 2],
-  ['timediff', 2],
-]);
-const CLOCK_WORDS = /^(?:now|localtime|utc)$/i;
 
 export class InvalidMap extends TidemarkError {
   constructor(table: string, reason: string, nextStep = ROW_BY_ROW) {
@@ -72,7 +65,6 @@ export function parseMap(table: string, sql: string): ParsedMap {
   const [first, ...rest] = tokens;
   if (first === undefined || keywordOf(first) !== 'SELECT') return refuse('does not begin with SELECT');
   if (keywordOf(rest[0]) === 'DISTINCT') refuse('aggregates rows');
-  const functions: string[] = [];
   for (const [index, token] of rest.entries()) {
     const [word, next] = [keywordOf(token), keywordOf(rest[index + 1])];
     if (Object.hasOwn(FORBIDDEN, word)) refuse(FORBIDDEN[word] as string);
@@ -80,11 +72,6 @@ export function parseMap(table: string, sql: string): ParsedMap {
     if (token.kind === 'parameter') refuse('has a parameter');
     if (word === 'IN' && next !== '(') refuse('reads another table');
     if (word === ')' && next === 'OVER') refuse('has a window function');
-    if (next !== '(' || !isName(token)) continue;
-    const name = foldName(token.text);
-    functions.push(name);
-    if (readsClock(name, listAt(rest, index + 1).items))
-      refuse('is not deterministic: it reads the clock or the time zone');
   }
   const from = rest.findIndex(
     (token, at) => keywordOf(token) === 'FROM' && keywordOf(rest[at - 1]) !== 'DISTINCT',
@@ -95,32 +82,27 @@ export function parseMap(table: string, sql: string): ParsedMap {
   if (alias.some((token) => keywordOf(token) === ',')) refuse('joins tables');
   if (alias.length > 2 || !alias.every(isName)) refuse('must name one table after FROM, without a schema');
   const columns = rest.slice(keywordOf(rest[0]) === 'ALL' ? 1 : 0, from);
+  const results = splitAtCommas(columns).map((item) => resultOf(sql, item));
+  const filter = where < 0 ? [] : rest.slice(where);
+  // A WHERE clause can use the name of a result.
+  if (isVolatile(filter) || results.some((one) => one.isVolatile && hasName(namesIn(filter), one.name ?? '')))
+    refuse('is not deterministic: its WHERE clause depends on a random value or the time');
   return {
     source: source.text,
     afterSelect: sql.slice(columns[0]?.at, tokens.at(-1)?.end),
-    functions,
-    results: splitAtCommas(columns).map((item) => resultOf(sql, item)),
+    functions: rest
+      .map((_, at) => functionAt(rest, at))
+      .filter((name) => name !== '' && !RANDOM_FUNCTIONS.includes(name)),
+    results,
     from: sql.slice(rest[from]?.at, tokens.at(-1)?.end),
     hasFilter: where >= 0,
   };
 }
 
-function readsClock(name: string, list: readonly (readonly Token[])[]): boolean {
-  const needed = TIME_ARGUMENTS.get(name);
-  if (needed === undefined) return false;
-  const args = list.filter((arg) => arg.length > 0);
-  const isClockWord = (token: Token): boolean => token.kind !== 'word' && CLOCK_WORDS.test(token.text);
-  return (
-    args.length < needed ||
-    args.flat().some(isClockWord) ||
-    /^subsec/i.test(args[needed - 1]?.[0]?.text ?? '')
-  );
-}
-
 function resultOf(sql: string, item: readonly Token[]): MapResult {
   const text = textOf(sql, item);
   const last = item.at(-1);
-  if (keywordOf(last) === '*') return { sql: text, name: '*', copyOf: null, mentions: [] };
+  if (keywordOf(last) === '*') return { sql: text, name: '*', copyOf: null, mentions: [], isVolatile: false };
   const isColumn = (token: Token | undefined): token is Token =>
     token?.kind === 'word' || token?.kind === 'quoted';
   const columnOf = (tokens: readonly Token[]): string | null => {
@@ -129,11 +111,12 @@ function resultOf(sql: string, item: readonly Token[]): MapResult {
     return isAlone && isColumn(column) ? column.text : null;
   };
   const plain = columnOf(item);
-  if (plain !== null) return { sql: text, name: plain, copyOf: plain, mentions: [plain] };
+  if (plain !== null)
+    return { sql: text, name: plain, copyOf: plain, mentions: [plain], isVolatile: isVolatile(item) };
   // In `a - b`, the last name is not an alias.
   const isOperand = item.at(-2)?.kind === 'symbol' && keywordOf(item.at(-2)) !== ')';
   const name = item.length > 1 && isName(last) && !isOperand ? last.text : null;
   const expression = name === null ? item : item.slice(0, keywordOf(item.at(-2)) === 'AS' ? -2 : -1);
   const mentions = namesIn(expression);
-  return { sql: text, name, copyOf: columnOf(expression), mentions };
+  return { sql: text, name, copyOf: columnOf(expression), mentions, isVolatile: isVolatile(expression) };
 }

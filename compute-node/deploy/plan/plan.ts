@@ -102,9 +102,17 @@ export async function planOrdinaryTables(request: PlanRequest): Promise<readonly
     }
     if (from === undefined) continue;
     const hasSameRowids = !rules.rebuilt.includes((isForward ? table : from).name);
-    tables.push(await planTable({ target: table, source: from, targetSide, map, hasSameRowids, mapper }));
+    const seededRows = seededIn(rules, (isForward ? table : from).name);
+    tables.push(
+      await planTable({ target: table, source: from, targetSide, map, hasSameRowids, seededRows, mapper }),
+    );
   }
   return tables;
+}
+
+/** Returns how many rows the migration has added to green's table. */
+export function seededIn({ seeded = {} }: PlanRules, table: string): number {
+  return Object.hasOwn(seeded, table) ? (seeded[table] as number) : 0;
 }
 
 /** Plans to copy the shadow tables that an index has in the same form on both sides. */

@@ -9,6 +9,9 @@ export type Connectable = Pick<Engine, 'connect'>;
 
 export const START_AGAIN =
   'Undo that change, or end the deployment with `tidemark deploy finish` and create a new one.';
+export const OR_MIGRATE = 'Otherwise, run the migration with `tidemark migrate`.';
+export const FINISH_AND_MIGRATE =
+  'end the deployment with `tidemark deploy finish`, and run the migration with `tidemark migrate`.';
 const MAX_SHOWN_CHARS = 60;
 
 export function placeholders(count: number): string {
@@ -68,6 +71,10 @@ export function valueText(value: SqlValue): string {
 /** Returns `--own` for a table, as it is typed in a shell. */
 export function ownOption(table: string): string {
   return `--own ${shellWord(table)}`;
+}
+
+export function seededOption(table: string): string {
+  return `--seeded ${shellWord(table)}`;
 }
 
 /** Returns `--map` or `--map-back` with an example, as it is typed in a shell. */

@@ -1,11 +1,13 @@
 /** Describes for users how green follows blue. */
 import type { FollowRules } from '../../../src/register/deployment.ts';
 import { describeIdentity } from '../../diff/identity/identify.ts';
-import type { FollowPlan, FollowRequest, PlannedTable } from './follow.ts';
+import { warningsOf } from '../check/warnings.ts';
 import { columnNames } from '../plan/inspect.ts';
-import type { Migration } from './migration.ts';
 import type { ApplyPlan } from '../plan/plan.ts';
 import { hasName } from '../plan/sql.ts';
+import { defaultedColumns } from '../plan/table-plan.ts';
+import type { FollowPlan, FollowRequest, PlannedTable } from './follow.ts';
+import type { Migration } from './migration.ts';
 
 export function describePlan(
   plan: ApplyPlan,
@@ -20,11 +22,11 @@ export function describePlan(
     defaulted: [],
   });
   const followed = plan.tables.map(
-    ({ target, source, unmapped }): PlannedTable => ({
-      table: target.name,
-      kind: hasName(Object.keys(request.maps), target.name) ? 'mapped' : 'copied',
-      source: source.name,
-      defaulted: unmapped,
+    (table): PlannedTable => ({
+      table: table.target.name,
+      kind: hasName(Object.keys(request.maps), table.target.name) ? 'mapped' : 'copied',
+      source: table.source.name,
+      defaulted: defaultedColumns(table).map(({ name }) => name),
     }),
   );
   const indexes = plan.indexes
@@ -45,6 +47,7 @@ export function describePlan(
       ...plan.tables.filter(({ key }) => key.length === 0).map(byValuesLine),
     ],
     triggers: plan.triggers.fired,
+    warnings: warningsOf(plan),
     rollback: { keepsWrites: rollbackObstacle === null, reason: rollbackObstacle },
   };
 }

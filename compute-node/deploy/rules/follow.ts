@@ -4,6 +4,8 @@ export interface FollowRequest {
   readonly maps: Readonly<Record<string, string>>;
   readonly mapsBack: Readonly<Record<string, string>>;
   readonly own: readonly string[];
+  /** The tables that follow, and keep the rows that the migration has added to them. */
+  readonly seeded?: readonly string[];
   /** Declarations for columns whose history is ambiguous: renames as TABLE.OLD=NEW, and drops as TABLE.COLUMN. */
   readonly renames?: readonly string[];
   readonly drops?: readonly string[];
@@ -27,5 +29,7 @@ export interface FollowPlan {
   readonly recognized: readonly string[];
   /** Green's triggers that take effect while it follows. */
   readonly triggers: readonly string[];
+  /** What a comparison of the two sides cannot prove. */
+  readonly warnings: readonly string[];
   readonly rollback: { readonly keepsWrites: boolean; readonly reason: string | null };
 }

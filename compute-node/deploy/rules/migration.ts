@@ -1,6 +1,6 @@
 /**
- * Finds out what the migration did: which columns it renamed or dropped, which rowids it kept, and which indexes it
- * changed.
+ * Finds out what the migration did: which columns it renamed or dropped, which rowids it kept, which rows it added,
+ * and which indexes it changed.
  */
 import type { MigratedTable } from '../../../src/register/deployment.ts';
 import { sqlSide } from '../../diff/engine-side.ts';
@@ -8,7 +8,8 @@ import { badDeclaration, type Declarations, declaredColumns } from '../../diff/i
 import type { SchemaHistory } from '../../diff/identity/history.ts';
 import { type Fate, identifyTables } from '../../diff/identity/identify.ts';
 import type { EngineConnection } from '../../engine/api.ts';
-import { isSameName } from '../../engine/sql/names.ts';
+import { isSameName, quoted } from '../../engine/sql/names.ts';
+import { isEqual } from '../check/verify.ts';
 import {
   columnNames,
   findTable,
@@ -17,10 +18,11 @@ import {
   type SideSchema,
   userTables,
 } from '../plan/inspect.ts';
-import type { PlanRules } from '../plan/plan.ts';
-import { hasName, pick } from '../plan/sql.ts';
+import { hiddenRowid } from '../plan/mapper.ts';
+import { type PlanRules, seededIn } from '../plan/plan.ts';
+import { hasName, pick, runAll } from '../plan/sql.ts';
 import type { FollowedTable } from '../plan/table-plan.ts';
-import { isEqual } from '../check/verify.ts';
+import { refuseBackfills } from './backfills.ts';
 
 export interface Migration {
   readonly blue: SideSchema;
@@ -30,7 +32,14 @@ export interface Migration {
   readonly moved: readonly (readonly [string, string])[];
   /** Returns true if the migration kept the table's rowids. `table` must be planned as if they were copied. */
   hasSameRowids(table: FollowedTable): Promise<boolean>;
-  hasSameShadowTable(table: FollowedTable): Promise<boolean>;
+  /** Returns true if the migration left the rows of a shadow table or a journal as they were. */
+  hasSameRows(table: FollowedTable): Promise<boolean>;
+  /** Returns how many more rows the migration left in the table than blue's rows account for. */
+  addedRows(table: FollowedTable): Promise<number>;
+  /** Returns true if the migration has put rows into a table that does not follow. */
+  hasFilled(table: string): Promise<boolean>;
+  /** Throws UNSUPPORTED if the migration has filled a column otherwise than its volatile default would. */
+  refuseBackfills(tables: readonly FollowedTable[]): Promise<void>;
 }
 
 /** Green, and the state of blue that it was cloned from. Neither changes while the connections are open. */
@@ -38,6 +47,8 @@ export interface MigrationStates {
   readonly base: EngineConnection;
   readonly green: EngineConnection;
   readonly history: SchemaHistory;
+  /** The time of `base`. */
+  readonly startMicros: number;
 }
 
 /** Derives the migration from the schema history and the data of both sides. Green must not have followed yet. */
@@ -55,14 +66,33 @@ export async function examineMigration(
   );
   const ordinary = [...identities].filter(([name]) => findTable(green, name)?.isShadow === false);
   const isSame = (table: FollowedTable): Promise<boolean> => isEqual(table, states.base, states.green);
+  const numberOf = async (side: EngineConnection, sql: string): Promise<bigint> =>
+    ((await runAll(side, sql))[0]?.[0] ?? 0n) as bigint;
+  // Blue's next row must not get a rowid that the migration has used.
+  const hasSameLastRowid = async ({ source, target, copiedRowid }: FollowedTable): Promise<boolean> =>
+    (await numberOf(states.base, `SELECT max(${hiddenRowid(source)}) FROM ${quoted(source.name)}`)) ===
+    (await numberOf(states.green, `SELECT max(${copiedRowid}) FROM ${quoted(target.name)}`));
   return {
-    ...{ blue, green, hasSameShadowTable: isSame },
+    ...{ blue, green, hasSameRows: isSame },
+    addedRows: async ({ target, source, map }) =>
+      Number(
+        (await numberOf(states.green, `SELECT count(*) FROM ${quoted(target.name)}`)) -
+          (await numberOf(
+            states.base,
+            `SELECT count(*) FROM ${map?.hasFilter ? `(SELECT ${map.afterSelect})` : quoted(source.name)}`,
+          )),
+      ),
+    hasFilled: async (table) =>
+      (await runAll(states.green, `SELECT 1 FROM ${quoted(table)} LIMIT 1`)).length > 0,
+    refuseBackfills: (tables) => refuseBackfills(states.green, tables, states.startMicros),
     tables: ordinary
       .map(([table, { columns, isRebuilt }]) => ({ table, isRebuilt, columns: changedColumns(columns) }))
       .filter(({ columns, isRebuilt }) => isRebuilt || columns.length > 0),
     moved: ordinary.flatMap(([name, { movedTo }]) => (movedTo === null ? [] : [[name, movedTo] as const])),
     hasSameRowids: async (table) =>
-      (table.source.name === table.target.name && identities.get(table.source.name)?.keepsRowids === true) ||
+      (table.source.name === table.target.name &&
+        identities.get(table.source.name)?.keepsRowids === true &&
+        (await hasSameLastRowid(table))) ||
       isSame(table.target.keyColumns.length === 0 ? table : keysAndRowids(table)),
   };
 }
@@ -111,7 +141,11 @@ export function recallMigration(
         (old) =>
           old.source.name === source.name && old.target.name === target.name && old.copiedRowid !== null,
       ),
-    hasSameShadowTable: async ({ target }) =>
+    addedRows: async ({ target }) => seededIn(earlier, target.name),
+    // Without its earlier map or `--own`, a table that may have rows would silently go stale.
+    hasFilled: async (table) => hasName([...earlier.own, ...Object.keys(earlier.maps)], table),
+    refuseBackfills: async () => {},
+    hasSameRows: async ({ target }) =>
       ![...earlier.own, ...(earlier.divergedIndexes ?? [])].some((name) =>
         isSameName(name, ownerOf(green, target)),
       ),

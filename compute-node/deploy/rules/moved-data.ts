@@ -1,11 +1,12 @@
-/** Refuses a plan under which green may miss blue's writes to data that the migration has moved to another table. */
+/** Refuses a plan under which green may miss blue's writes to data that the migration has moved or copied. */
 import { declaredColumns, optionFor } from '../../diff/identity/declarations.ts';
 import type { TableShape } from '../../diff/schema.ts';
-import type { FollowRequest } from './follow.ts';
+import { storesData } from '../plan/indexes.ts';
 import { columnNames, findTable } from '../plan/inspect.ts';
-import type { Migration } from './migration.ts';
 import type { ApplyPlan } from '../plan/plan.ts';
-import { cannotFollow, hasName, mapOption, ownOption, shownName } from '../plan/sql.ts';
+import { cannotFollow, hasName, mapOption, OR_MIGRATE, ownOption, shownName } from '../plan/sql.ts';
+import type { FollowRequest } from './follow.ts';
+import type { Migration } from './migration.ts';
 
 /**
  * A new table without a map misses blue's later writes. If it replaces a dropped table or column, `finish` would
@@ -44,7 +45,28 @@ export function refuseMovedData(
     if (column === undefined) continue;
     throw cannotFollow(
       `green has a new table '${name}' and lacks column '${column}' of table '${source.name}', whose values may have moved there`,
-      `Pass ${mapOption('--map', name, '…', source.name)} if they have, or ${ownOption(name)} if they have not.`,
+      `Pass ${mapOption('--map', name, '…', source.name)} if they have, or ${ownOption(name)} if they have not. If no map can compute that table, run the migration with \`tidemark migrate\`.`,
+    );
+  }
+}
+
+/** The rows of a new table may have been computed from blue's, and would then miss blue's later writes. */
+export async function refuseFilledTables(
+  { own, indexes }: ApplyPlan,
+  migration: Migration,
+  request: FollowRequest,
+): Promise<void> {
+  const unfollowed = indexes.filter(
+    (index) => index.follows === 'nothing' && !index.mustMatchContent && storesData(index),
+  );
+  for (const name of [...own, ...unfollowed.map((index) => index.name)]) {
+    if (hasName(request.own, name) || !(await migration.hasFilled(name))) continue;
+    const follow = own.includes(name)
+      ? `Pass ${mapOption('--map', name, '…', 'TABLE')} if its rows are computed from one table of blue`
+      : 'Create the triggers that keep it current';
+    throw cannotFollow(
+      `the migration has filled the new table '${name}', which would miss blue's later writes`,
+      `${follow}, or pass ${ownOption(name)} if it does not depend on blue's rows. ${OR_MIGRATE}`,
     );
   }
 }

@@ -1,16 +1,12 @@
 /** Checks, for `follow`, that green can follow blue and whether blue can follow green, and derives the rules. */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import { isJournalTable } from '../../../src/base/journal-tables.ts';
 import { KIB, sizeText } from '../../../src/base/limits.ts';
 import { type FollowRules, otherSide, type Side } from '../../../src/register/deployment.ts';
 import type { Declarations } from '../../diff/identity/declarations.ts';
-import type { FollowPlan, FollowRequest } from './follow.ts';
-import { mapsWithRenames } from './columns.ts';
-import { describePlan } from './describe-plan.ts';
-import { inspect, type SideSchema, virtualTables } from '../plan/inspect.ts';
+import { findTable, inspect, type SideSchema, userTables, virtualTables } from '../plan/inspect.ts';
 import { Mapper } from '../plan/mapper.ts';
 import { InvalidMap, parseMap } from '../plan/maps.ts';
-import { examineMigration, type Migration, type MigrationStates, recallMigration } from './migration.ts';
-import { refuseMovedData, refuseRenamedColumns } from './moved-data.ts';
 import {
   type ApplyPlan,
   makePlan,
@@ -20,7 +16,15 @@ import {
   planShadowTables,
 } from '../plan/plan.ts';
 import { type Connectable, hasName } from '../plan/sql.ts';
+import { planTable } from '../plan/table-plan.ts';
 import { refuseStaleData } from '../plan/triggers.ts';
+import { mapsWithRenames } from './columns.ts';
+import { describePlan } from './describe-plan.ts';
+import type { FollowPlan, FollowRequest } from './follow.ts';
+import { refuseStaleIndexes } from './index-inputs.ts';
+import { examineMigration, type Migration, type MigrationStates, recallMigration } from './migration.ts';
+import { refuseFilledTables, refuseMovedData, refuseRenamedColumns } from './moved-data.ts';
+import { seededRows } from './seeded-rows.ts';
 import { requireWayBack } from './way-back.ts';
 
 /** The rules are stored in the volume's mode, which must keep room for the record of its switches. */
@@ -77,34 +81,67 @@ export async function upgradeRules(
 async function deriveRules(
   engine: Connectable,
   migration: Migration,
-  request: FollowRequest,
+  asked: FollowRequest,
 ): Promise<CheckedRules> {
   const { blue, green } = migration;
+  const journals = await withMapper(engine, (mapper) => ownJournals(migration, asked, mapper));
+  const request = { ...asked, own: [...asked.own, ...journals] };
   for (const [table, sql] of Object.entries(request.mapsBack)) parseMap(table, sql);
   const maps = mapsWithRenames(blue, green, migration.tables, request);
   const given = { ...maps, own: request.own, migrated: migration.tables, rebuilt: [] };
   const rebuilt: string[] = [];
   const divergedIndexes: string[] = [];
-  await planning(engine, migration, 'green', given, async (planRequest) => {
-    for (const table of await planOrdinaryTables(planRequest))
+  const ordinary = await planning(engine, migration, 'green', given, async (planRequest) => {
+    const tables = await planOrdinaryTables(planRequest);
+    for (const table of tables)
       if (table.copiedRowid !== null && !(await migration.hasSameRowids(table)))
         rebuilt.push(table.target.name);
     for (const index of sharedIndexes(migration, request.own))
       for (const table of await planShadowTables(planRequest, index))
-        if (!divergedIndexes.includes(index) && !(await migration.hasSameShadowTable(table)))
+        if (!divergedIndexes.includes(index) && !(await migration.hasSameRows(table)))
           divergedIndexes.push(index);
+    return tables;
   });
+  const seeded = await seededRows(ordinary, migration, request.seeded ?? []);
   const { rules, forward } = await completeRules(
     engine,
     migration,
-    { ...given, rebuilt, divergedIndexes },
+    { ...given, rebuilt, divergedIndexes, seeded },
     Object.keys(request.mapsBack),
   );
   refuseMovedData(forward, migration, request);
   refuseRenamedColumns(forward, migration, request);
   refuseStaleData(green, forward.tables, request.own);
+  refuseStaleIndexes(forward, migration, request.own);
+  await refuseFilledTables(forward, migration, request);
+  await migration.refuseBackfills(ordinary);
   requireRoom(rules);
   return { rules, forward, plan: describePlan(forward, rules, migration, request) };
+}
+
+/** Returns the journals of migration tools that the migration has created or written, unless an option names them. */
+async function ownJournals(
+  migration: Migration,
+  request: FollowRequest,
+  mapper: PlanRequest['mapper'],
+): Promise<readonly string[]> {
+  const named = [
+    ...request.own,
+    ...Object.keys({ ...request.maps, ...request.mapsBack }),
+    ...(request.seeded ?? []),
+  ];
+  const own: string[] = [];
+  for (const target of userTables(migration.green)) {
+    if (!isJournalTable(target.name) || hasName(named, target.name)) continue;
+    const source = findTable(migration.blue, target.name);
+    const isSame =
+      source?.sql === target.sql &&
+      (await migration.hasSameRows(
+        await planTable({ target, source, targetSide: 'green', map: null, hasSameRowids: true, mapper }),
+      ));
+    if (!isSame) own.push(target.name);
+  }
+  return own;
 }
 
 /**
@@ -150,22 +187,21 @@ function sharedIndexes({ blue, green }: Schemas, own: readonly string[]): readon
     .filter((name) => hasName(ofBlue, name) && !hasName(own, name));
 }
 
-async function planning<T>(
+function planning<T>(
   engine: Connectable,
   schemas: Schemas,
   targetSide: Side,
   rules: PlanRules,
   work: (request: PlanRequest) => Promise<T>,
 ): Promise<T> {
+  const [source, target] = [schemas[otherSide(targetSide)], schemas[targetSide]];
+  return withMapper(engine, (mapper) => work({ source, target, targetSide, rules, mapper }));
+}
+
+async function withMapper<T>(engine: Connectable, work: (mapper: Mapper) => Promise<T>): Promise<T> {
   const mapper = await Mapper.open(engine);
   try {
-    return await work({
-      source: schemas[otherSide(targetSide)],
-      target: schemas[targetSide],
-      targetSide,
-      rules,
-      mapper,
-    });
+    return await work(mapper);
   } finally {
     await mapper.close();
   }

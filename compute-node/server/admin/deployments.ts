@@ -31,6 +31,7 @@ export const DEPLOYMENT_ROUTES = {
       maps,
       mapsBack: maps,
       own: v.nullish(v.array(text, 'must be a list of tables'), []),
+      seeded: texts,
       renames: texts,
       drops: texts,
     }),

@@ -26,7 +26,13 @@ const DECODE_MS = 10;
 const PLAN = { tables: [], indexes: [], foreignKeys: [], own: [] } as Partial<ApplyPlan> as ApplyPlan;
 const RULES: CheckedRules = {
   rules: { maps: {}, mapsBack: {}, own: [], rebuilt: [], rollbackObstacle: null },
-  plan: { tables: [], recognized: [], triggers: [], rollback: { keepsWrites: true, reason: null } },
+  plan: {
+    tables: [],
+    recognized: [],
+    triggers: [],
+    warnings: [],
+    rollback: { keepsWrites: true, reason: null },
+  },
   forward: PLAN,
 };
 

@@ -113,6 +113,7 @@ export const APPLYING: Cases = {
     const deployment = await following(
       TWO,
       'CREATE TABLE rights (user REFERENCES users); INSERT INTO rights VALUES (2)',
+      { own: ['rights'] },
     );
     await deployment.write('DELETE FROM users WHERE id = 2', "INSERT INTO users (email) VALUES ('eve')");
     await rejects(deployment.catchUp(), /'rights' with user = 2 would violate its foreign key/);

@@ -16,10 +16,11 @@ export const SWITCHING: Cases = {
       `${USERS}; INSERT INTO users VALUES (1, 'A'); CREATE TABLE tags (v); INSERT INTO tags VALUES ('a');
        CREATE TABLE posts (id INTEGER PRIMARY KEY, user); INSERT INTO posts VALUES (5, 9)`,
       `ALTER TABLE users ADD COLUMN login; UPDATE users SET login = lower(email);
-       CREATE TABLE n (id INTEGER PRIMARY KEY, user REFERENCES users); INSERT INTO n VALUES (5, 9), (6, 1);
+       CREATE TABLE n (id INTEGER PRIMARY KEY, user REFERENCES users); INSERT INTO n VALUES (5, 9);
        DROP TABLE posts; ALTER TABLE n RENAME TO posts;
        DROP TABLE tags; CREATE TABLE tags (v); INSERT INTO tags VALUES ('b')`,
     );
+    await staged.plain.green.commit('INSERT INTO posts VALUES (6, 1)');
     await rejects(staged.trySwitch(), /has not been verified/);
     deepStrictEqual((await staged.problems()).sort(), [
       "posts: 1 rows violate its foreign key to 'users', first the row with rowid = 5",

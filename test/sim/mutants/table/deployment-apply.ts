@@ -4,7 +4,7 @@
  */
 import type { Mutant } from '../mutant.ts';
 
-const MAPS = 'compute-node/deploy/plan/maps.ts';
+const VOLATILE = 'compute-node/deploy/plan/volatile.ts';
 const MAPPER = 'compute-node/deploy/plan/mapper.ts';
 const RULES = 'compute-node/deploy/rules/rules.ts';
 const APPLIER = 'compute-node/deploy/apply/applier.ts';
@@ -21,13 +21,13 @@ const MERGE = 'compute-node/diff/merge/merge.ts';
 export const DEPLOYMENT_APPLY_MUTANTS: readonly Mutant[] = [
   {
     name: 'map-reads-the-clock',
-    rule: 'A map may not read the clock, because it must give the same row when the row is changed later.',
+    rule: 'A map reads the clock only for a new column, because it must give the same row when the row is changed later.',
     arena: 'deployment-cases',
     edits: [
       {
-        file: MAPS,
-        find: 'if (needed === undefined) return false;',
-        replace: 'if (needed !== 0) return false;',
+        file: VOLATILE,
+        find: 'isRandom(tokens) || readsClock(tokens)',
+        replace: 'isRandom(tokens)',
       },
     ],
   },
@@ -171,7 +171,7 @@ export const DEPLOYMENT_APPLY_MUTANTS: readonly Mutant[] = [
     name: 'verification-ignores-extra-rows',
     rule: 'A verification finds rows that only the standby has.',
     arena: 'deployment-cases',
-    edits: [{ file: VERIFY, find: 'if (Number(count) !== rows - missing)', replace: 'if (false)' }],
+    edits: [{ file: VERIFY, find: 'if (!isExpected)', replace: 'if (false)' }],
   },
   {
     name: 'verification-ignores-keyless-rows',

@@ -133,6 +133,7 @@ it("runs the actions of a foreign key in green's own table, also when two rows s
     "CREATE TABLE users (id INTEGER PRIMARY KEY, email TEXT UNIQUE); INSERT INTO users VALUES (1, 'a'), (2, 'b'), (3, 'c')",
     `CREATE TABLE rights (email REFERENCES users (email) ON DELETE CASCADE ON UPDATE CASCADE, user);
      INSERT INTO rights SELECT email, id FROM users`,
+    { own: ['rights'] },
   );
   await step(
     "UPDATE users SET email = 'x' WHERE id = 1; UPDATE users SET email = 'a' WHERE id = 2; UPDATE users SET email = 'b' WHERE id = 1",

@@ -14,7 +14,7 @@ function rights(actions: string): string {
 
 async function following(schema: string, migration: string): Promise<PlainDeployment> {
   const deployment = await PlainDeployment.create(schema, migration);
-  await deployment.follow();
+  await deployment.follow({ own: migration.includes('CREATE TABLE rights') ? ['rights'] : [] });
   return deployment;
 }
 

@@ -69,7 +69,7 @@ it('runs the triggers of an index over two tables, after the rows that they read
      CREATE TRIGGER renamed AFTER UPDATE OF name ON writers BEGIN
        UPDATE search SET name = new.name WHERE rowid = new.id; END`,
   );
-  await deployment.follow();
+  await deployment.follow({ own: ['search'] });
   const write =
     "UPDATE writers SET name = 'bo'; INSERT INTO writers VALUES (3, 'cy'); INSERT INTO pages (title) VALUES ('fig')";
   expect(await hitsAfter(deployment, write)).toEqual(['apple|bo', 'fig|cy']);
@@ -107,7 +107,7 @@ it.each([
   ['CREATE VIRTUAL TABLE i USING rtree(id, a, b); INSERT INTO i VALUES (1, 2, 3); DELETE FROM i_rowid'],
 ])('neither verifies nor switches with a damaged index (%#)', async (migration) => {
   const deployment = await PlainDeployment.create(PAGES, migration);
-  await deployment.follow();
+  await deployment.follow({ own: ['i'] });
   expect((await deployment.verify()).problems).toMatchObject([{ table: 'i' }]);
   await expect(deployment.move()).rejects.toThrow(/index is damaged/);
 });

@@ -1,0 +1,41 @@
+/** Lists what a comparison of the two sides cannot prove, because only the migration's SQL says what is right. */
+import { isJournalTable } from '../../../src/base/journal-tables.ts';
+import { storesData } from '../plan/indexes.ts';
+import type { ApplyPlan } from '../plan/plan.ts';
+import { defaultedColumns, type FollowedTable, hasVolatileDefault } from '../plan/table-plan.ts';
+
+const STATEMENTS_DO_NOT_RUN_AGAIN =
+  "the migration's statements do not run on blue's later writes, and one that changed no row in green has left no trace. To check the result against the SQL, use `tidemark deploy verify --migrations FOLDER` or `tidemark migrate --online`";
+
+export function warningsOf({ tables, indexes, own }: ApplyPlan): readonly string[] {
+  const unverified = indexes.filter(
+    (index) =>
+      ['triggers', 'nothing'].includes(index.follows) && !index.mustMatchContent && storesData(index),
+  );
+  return [
+    ...own
+      .filter((name) => !isJournalTable(name))
+      .map(
+        (name) => `table '${name}' does not follow, so it misses whatever it should get from later writes`,
+      ),
+    ...tables.flatMap(tableWarnings),
+    ...unverified.map(({ name }) => `index '${name}' is not compared with the rows that it indexes`),
+    STATEMENTS_DO_NOT_RUN_AGAIN,
+  ];
+}
+
+function tableWarnings(table: FollowedTable): readonly string[] {
+  const { target, volatile, extraRows } = table;
+  const uncompared = [...volatile, ...defaultedColumns(table).filter(hasVolatileDefault)];
+  return [
+    ...(extraRows === 0
+      ? []
+      : [
+          `the rows that the migration added to table '${target.name}' are only counted, and green halts if blue uses one of their keys`,
+        ]),
+    ...uncompared.map(
+      ({ name }) =>
+        `column '${name}' of table '${target.name}' gets a random value or the time, so it is not compared`,
+    ),
+  ];
+}
