@@ -1,7 +1,7 @@
 /** What the routes of a deployment return. docs/deployments.md describes it for users. */
 import type { Side, VerificationRecord } from '../../src/register/deployment.ts';
-import type { FollowPlan, FollowRequest, PlannedTable } from './rules/follow.ts';
 import type { Comparison, VerifyProgress } from './check/verify.ts';
+import type { FollowPlan, FollowRequest, PlannedTable } from './rules/follow.ts';
 
 export type { Comparison, FollowPlan, FollowRequest, PlannedTable };
 
@@ -31,6 +31,8 @@ export interface DeploymentStatus {
   readonly verification: VerificationRecord | null;
   /** Whether a rollback keeps the writes made after the switch. Null before `follow`. */
   readonly rollback: { readonly keepsWrites: boolean; readonly reason: string | null } | null;
+  /** The label that `create` was given. A rollback removes it. */
+  readonly label?: string;
 }
 
 export type Progress =

@@ -13,17 +13,21 @@ import { DEFAULT_MODE, modeRefusal } from '../../src/register/mode.ts';
 import { cursorAt } from '../changes/start-position.ts';
 import { checkVolumeName, volumeExists } from '../cluster/io/directory.ts';
 import { volumeDropped } from '../log/write/writer-errors.ts';
-import { modeOf } from '../volumes/modes.ts';
-import type { OpenedVolume } from '../volumes/registry.ts';
 import { newVolumeId } from '../timelines/clone.ts';
 import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
+import { modeOf } from '../volumes/modes.ts';
+import type { OpenedVolume } from '../volumes/registry.ts';
 import type { DeployContext } from './context.ts';
 import { dropStandby } from './finish.ts';
 import { NO_NAMING, withMember } from './members.ts';
 import { readSettings } from './settings.ts';
 import { notReady } from './status.ts';
 
-export async function create(context: DeployContext, live: OpenedVolume): Promise<LiveMember> {
+export async function create(
+  context: DeployContext,
+  live: OpenedVolume,
+  label?: string,
+): Promise<LiveMember> {
   const { directory, volumes, modes, timelines, random } = context;
   const { name, log } = live;
   directory.settings.requireModes();
@@ -49,6 +53,7 @@ export async function create(context: DeployContext, live: OpenedVolume): Promis
     verification: null,
     hasSwitched: false,
     keepsStandby: false,
+    ...(label !== undefined && { label }),
   };
   await modes.update(live, withMember(mode, 'writable', creating));
   if (!(await directory.names.claim(name, log.volume, generation))) throw volumeDropped(name);

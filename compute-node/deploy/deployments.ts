@@ -11,23 +11,24 @@ import { checkVolumeName, volumeExists } from '../cluster/io/directory.ts';
 import type { Engine } from '../engine/api.ts';
 import { modeOf } from '../volumes/modes.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
-import type { DeploymentStatus, Finished, FollowRequest, Switched, Comparison, Observer } from './api.ts';
-import type { DeployContext } from './context.ts';
-import { create } from './create.ts';
-import type { FollowLoop } from './follow-loop.ts';
-import { changeRole, holdStandby, liveOf, standbyNameOf, updateLive } from './members.ts';
-import { withBothSides } from './read-points.ts';
-import type { CheckedRules } from './rules/rules.ts';
+import type { Comparison, DeploymentStatus, Finished, FollowRequest, Observer, Switched } from './api.ts';
 import {
   foreignKeyProblems,
   guardedTables,
   type Problem,
   requireMatchingIndexes,
 } from './check/soundness.ts';
+import { type VerifyProgress, verify } from './check/verify.ts';
+import type { DeployContext } from './context.ts';
+import { create } from './create.ts';
+import type { FollowLoop } from './follow-loop.ts';
+import { changeRole, holdStandby, liveOf, standbyNameOf, updateLive } from './members.ts';
+import { withBothSides } from './read-points.ts';
+import { beginReplay, compareReplay, type FinishedReplay, withReplay } from './replays.ts';
+import type { CheckedRules } from './rules/rules.ts';
 import { notFound, notReady, requireSound, statusOf } from './status.ts';
 import { Supervisor } from './supervisor.ts';
-import { decide, completeSwitch } from './switch.ts';
-import { verify } from './check/verify.ts';
+import { completeSwitch, decide } from './switch.ts';
 
 const PROGRESS_MS = 500;
 /** A switch begins only if the standby lags by less than this, times the deadline factor. */
@@ -49,8 +50,8 @@ export class Deployments {
   }
 
   /** Clones the volume as green. */
-  create(name: string): Promise<DeploymentStatus> {
-    return this.#atRest(name, async (live) => this.#statusOf(await create(this.#context, live)));
+  create(name: string, label?: string): Promise<DeploymentStatus> {
+    return this.#atRest(name, async (live) => this.#statusOf(await create(this.#context, live, label)));
   }
 
   /** Makes green follow blue, and resolves once it has caught up or halted. A later call replaces the maps. */
@@ -94,27 +95,40 @@ export class Deployments {
     return this.#withLive(name, async (settled) => this.#statusOf(settled.member));
   }
 
+  /** Clones blue as `clone`, on which the client then runs the migrations for `verify`. */
+  async beginReplay(name: string, clone: string, watch: Observer): Promise<{ readonly clone: string }> {
+    const { member } = await this.#withLive(name, async (found) => found);
+    await this.#catchUp(this.#requireFollowLoop(name, member), watch);
+    await this.#withLive(name, (found) =>
+      beginReplay(this.#context, found, this.#requireFollowLoop(name, found.member), clone),
+    );
+    return { clone };
+  }
+
   /** Compares the standby with the live volume, without blocking either, and records the outcome. */
-  async verify(name: string, watch: Observer): Promise<Comparison> {
+  async verify(name: string, watch: Observer, replay: FinishedReplay | null = null): Promise<Comparison> {
     const { clock } = this.#context;
     const { member } = await this.#withLive(name, async (found) => found);
     const loop = this.#requireFollowLoop(name, member);
+    let reportedAtMs = clock.now().monotonicMs;
+    const onProgress = (progress: VerifyProgress): void => {
+      if (clock.now().monotonicMs - reportedAtMs < PROGRESS_MS) return;
+      reportedAtMs = clock.now().monotonicMs;
+      watch.onProgress({ kind: 'progress', step: 'verifying', ...progress });
+    };
+    const byReplay = await compareReplay(this.#context, member, replay, { ...watch, onProgress });
     await this.#catchUp(loop, watch);
     const indexProblems = await this.#reportingLag(loop, watch, () => loop.checkIndexes());
-    let reportedAtMs = clock.now().monotonicMs;
-    const result = await withBothSides(this.#context, loop, (sides) =>
+    const byMaps = await withBothSides(this.#context, loop, (sides) =>
       verify({
         ...{ ...sides, indexProblems, expectsDefaults: !member.hasSwitched, signal: watch.signal },
-        onProgress: (progress) => {
-          if (clock.now().monotonicMs - reportedAtMs < PROGRESS_MS) return;
-          reportedAtMs = clock.now().monotonicMs;
-          watch.onProgress({ kind: 'progress', step: 'verifying', ...progress });
-        },
+        onProgress,
       }),
     );
+    const result = withReplay(byMaps, byReplay);
     await this.#withLive(name, async ({ live, member: now }) => {
-      const identity = ({ standby, generation, rules }: LiveMember): string =>
-        JSON.stringify([standby, generation, rules]);
+      const identity = ({ standby, generation, rules, verification }: LiveMember): string =>
+        JSON.stringify([standby, generation, rules, verification?.replay]);
       if (identity(now) !== identity(member))
         throw notReady('the deployment was changed during the verification', 'Verify it again.');
       const {
@@ -123,8 +137,15 @@ export class Deployments {
         problems: [first],
       } = result;
       const problem = first === undefined ? null : `table '${first.table}': ${first.message}`;
+      const awaited = hasPassed ? undefined : now.verification?.replay;
       await updateLive(this.#context, live, {
-        verification: { hasPassed, rows, problem, atMicros: clock.now().wallMicros },
+        verification: {
+          hasPassed,
+          rows,
+          problem,
+          atMicros: clock.now().wallMicros,
+          ...(awaited && { replay: awaited }),
+        },
       });
     });
     return result;
@@ -195,10 +216,15 @@ export class Deployments {
     });
   }
 
-  /** Ends the deployment, and drops the standby. */
-  finish(name: string, force: boolean): Promise<Finished> {
+  /** Ends the deployment, and drops the standby. With a `label`, it ends only that deployment, before its switch. */
+  finish(name: string, force: boolean, label?: string): Promise<Finished> {
     const { directory, timelines } = this.#context;
     return this.#withLive(name, async ({ live, member }) => {
+      if (label !== undefined && (member.label !== label || member.hasSwitched))
+        throw notReady(
+          `the deployment of '${name}' has another label, or was switched`,
+          'Nothing was changed.',
+        );
       const dropped = standbyNameOf(member);
       const isNamed = (await directory.lookup(dropped))?.volume === member.standby;
       const mode = await directory.settings.readMode(member.standby);

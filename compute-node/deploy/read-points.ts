@@ -61,7 +61,7 @@ export async function withBothSides<T>(
   );
 }
 
-async function withPoints<T>(
+export async function withPoints<T>(
   { timelines }: DeployContext,
   work: (open: (point: ResolvedPoint) => Promise<EngineConnection>) => Promise<T>,
 ): Promise<T> {

@@ -2,9 +2,9 @@
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { LiveMember } from '../../src/register/deployment.ts';
 import type { DeploymentStatus } from './api.ts';
+import type { Problem } from './check/soundness.ts';
 import type { FollowLoop } from './follow-loop.ts';
 import { standbyNameOf } from './members.ts';
-import type { Problem } from './check/soundness.ts';
 
 const STATES = {
   creating: 'migrating',
@@ -15,7 +15,7 @@ const STATES = {
 } as const;
 
 export function statusOf(member: LiveMember, loop: FollowLoop | null): DeploymentStatus {
-  const { name, side, phase, verification, rules } = member;
+  const { name, side, phase, verification, rules, label } = member;
   const halt = loop?.halt ?? null;
   const following = loop === null ? 'detached' : halt === null ? 'following' : 'halted';
   const reason = rules?.rollbackObstacle ?? (side === 'green' ? (halt?.message ?? null) : null);
@@ -28,6 +28,7 @@ export function statusOf(member: LiveMember, loop: FollowLoop | null): Deploymen
     halt,
     verification,
     rollback: rules === null ? null : { keepsWrites: reason === null, reason },
+    ...(label !== undefined && (side === 'green' || !member.hasSwitched) && { label }),
   };
 }
 

@@ -48,6 +48,8 @@ export interface VerificationRecord {
   readonly rows: number;
   /** The first problem that was found, or null. */
   readonly problem: string | null;
+  /** The replay that has begun and not passed: its clone of blue, and the LSN of green that corresponds to it. */
+  readonly replay?: { readonly clone: string; readonly volume: VolumeId; readonly greenLsn: Lsn };
 }
 
 /** The settings of a volume that a switch carries to its successor. */
@@ -85,6 +87,8 @@ export interface LiveMember extends Member {
   readonly hasSwitched: boolean;
   /** True if the deployment ends with both volumes kept, because a rollback left writes behind in green. */
   readonly keepsStandby: boolean;
+  /** The text by which the program that began the deployment recognises it. */
+  readonly label?: string;
 }
 
 /** A `draft` is green while it is being migrated. It is an ordinary writable clone until it follows. */

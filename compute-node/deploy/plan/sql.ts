@@ -92,7 +92,7 @@ export function shownName(name: string): string {
   return /^[\p{L}_][\p{L}\p{N}_]*$/u.test(name) ? name : quoted(name);
 }
 
-function shellWord(text: string): string {
+export function shellWord(text: string): string {
   return /^[\p{L}\p{N}_]+$/u.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 

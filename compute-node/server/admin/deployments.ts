@@ -4,11 +4,13 @@ import { STANDBY_SUFFIXES } from '../../../src/register/deployment.ts';
 import type { Progress } from '../../deploy/api.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { OperationKind } from '../../operations/running-operations.ts';
+import { requireVolume } from '../access/require.ts';
 import { offByDefault, text, texts } from './body.ts';
 import { type OperationListing, withProgress } from './progress-lines.ts';
 import { route } from './route.ts';
 
 const maps = v.nullish(v.record(text, text, 'must be an object with a SELECT statement for each table'), {});
+const label = v.optional(v.pipe(text, v.maxLength(200, 'must have at most 200 characters')));
 const COMMON = { need: { volume: 'admin', suffixes: STANDBY_SUFFIXES }, forward: 'primary' } as const;
 const ALSO = '; requires the role on NAME-green and NAME-old too';
 
@@ -17,7 +19,9 @@ export const DEPLOYMENT_ROUTES = {
     ...COMMON,
     what: `begins a deployment${ALSO}`,
     status: 201,
-    handle: ({ node, name }) => node.deployments.create(name),
+    body: v.object({ label }),
+    isBodyOptional: true,
+    handle: ({ node, name, body }) => node.deployments.create(name, body.label),
   }),
   'GET /-/deployments/NAME': route({
     ...COMMON,
@@ -40,11 +44,34 @@ export const DEPLOYMENT_ROUTES = {
         node.deployments.follow(name, body, watch),
       ),
   }),
+  'POST /-/deployments/NAME/replay': route({
+    ...COMMON,
+    what: `clones blue for a verification by replay${ALSO}, and on the clone`,
+    body: v.object({ clone: text }),
+    handle: ({ node, client, name, body }) => {
+      requireVolume(client, 'admin', body.clone);
+      return withProgress(listing(node, 'deploy-verify', name), (watch) =>
+        node.deployments.beginReplay(name, body.clone, watch),
+      );
+    },
+  }),
   'POST /-/deployments/NAME/verify': route({
     ...COMMON,
     what: `compares the two sides${ALSO}`,
-    handle: ({ node, name }) =>
-      withProgress(listing(node, 'deploy-verify', name), (watch) => node.deployments.verify(name, watch)),
+    isBodyOptional: true,
+    body: v.object({
+      replay: v.nullish(
+        v.object({
+          clone: text,
+          uncompared: v.nullish(v.array(v.object({ table: v.string(), column: v.string() })), []),
+        }),
+        null,
+      ),
+    }),
+    handle: ({ node, name, body }) =>
+      withProgress(listing(node, 'deploy-verify', name), (watch) =>
+        node.deployments.verify(name, watch, body.replay),
+      ),
   }),
   'POST /-/deployments/NAME/switch': route({
     ...COMMON,
@@ -64,8 +91,8 @@ export const DEPLOYMENT_ROUTES = {
   'POST /-/deployments/NAME/finish': route({
     ...COMMON,
     what: `ends a deployment and drops the other side${ALSO}`,
-    body: v.object({ force: offByDefault }),
-    handle: ({ node, name, body }) => node.deployments.finish(name, body.force),
+    body: v.object({ force: offByDefault, label }),
+    handle: ({ node, name, body }) => node.deployments.finish(name, body.force, body.label),
   }),
 };
 

@@ -7,6 +7,8 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { requireRecipient } from '../../cluster/io/compute-node-request.ts';
 import type { ComputeNode } from '../../node.ts';
 import { type AccessClient, ANONYMOUS_CLIENT } from '../access/caller.ts';
+import type { JsonObject } from '../hrana/json-read.ts';
+import { MalformedError } from '../hrana/protocol-error.ts';
 import { requireRoles } from './access.ts';
 import { atPrimary, type ProxyToPrimary } from './at-primary.ts';
 import { parseBody } from './body.ts';
@@ -30,7 +32,11 @@ export function adminHandler(node: ComputeNode, identity: Identity): AdminHandle
     await requireRoles(client, declaration.need, { name, search, request });
 
     const schema = declaration.body === 'raw' ? undefined : declaration.body;
-    const json = schema === undefined ? null : await readJson(request);
+    const orNoFields = (error: unknown): JsonObject => {
+      if (declaration.isBodyOptional === true && error instanceof MalformedError) return {};
+      throw error;
+    };
+    const json = schema === undefined ? null : await readJson(request).catch(orNoFields);
     await declaration.precondition?.({ node, name });
     const body = schema === undefined || json === null ? undefined : parseBody(schema, json);
 

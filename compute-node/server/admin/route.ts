@@ -43,6 +43,8 @@ export interface RouteDeclaration<Body extends BodyKind = BodyKind, Result = unk
   readonly need: Need;
   /** body.ts has the common field schemas. */
   readonly body?: Body;
+  /** True if a body that is missing, or is no JSON object, counts as one without fields. */
+  readonly isBodyOptional?: boolean;
   /**
    * With `primary`, the request is proxied to the volume's primary if the handler rejects with VOLUME_HELD,
    * and the handler runs again if the volume moves before the response has begun.

@@ -11,7 +11,7 @@ interface Watch {
 }
 
 let work: (watch: Watch) => Promise<object>;
-const command = (...args: unknown[]): Promise<object> => work(args.at(-1) as Watch);
+const command = (...args: unknown[]): Promise<object> => work(args.findLast((arg) => arg !== null) as Watch);
 const node = {
   runningOperations: new RunningOperations(nodeClock, 'test'),
   deployments: { follow: command, verify: command, switch: command, rollback: command },
