@@ -1,12 +1,25 @@
 /** Implements `import { migrate } from 'tidemark'`. */
 import { fileURLToPath } from 'node:url';
+import { TidemarkError } from '../src/base/errors.ts';
 import { toClientError } from './convert-errors.ts';
 import { LibsqlError } from './errors.ts';
-import { DEFAULT_URL, parseTarget } from './remote/target.ts';
 import { migrateAll } from './migrate/all-volumes.ts';
-import type { MigrateOptions, MigrateResult } from './migrate/api.ts';
+import type { MigrateOptions, MigrateResult, RunOptions } from './migrate/api.ts';
 import { readFolder } from './migrate/folder.ts';
+import { migrateVolume, type VolumeJob } from './migrate/one-volume.ts';
 import { selectVolumes } from './migrate/select-volumes.ts';
+import { DEFAULT_URL, parseTarget } from './remote/target.ts';
+
+/** Returns the job for one volume. That of `online` needs SQLite, so it is loaded only on demand. */
+export async function jobFor(options: RunOptions): Promise<(job: VolumeJob) => Promise<void>> {
+  if (options.online) return (await import('./migrate/online/job.ts')).migrateVolumeOnline;
+  const { maps, mapsBack, own, renames, drops } = options;
+  if ([maps, mapsBack, own, renames, drops].every((given = []) => Object.keys(given).length === 0))
+    return migrateVolume;
+  throw new TidemarkError('BAD_REQUEST', '--map, --map-back, --own, --rename and --drop need --online', {
+    nextStep: 'Add --online. Without it, the migration runs on the volume itself, and needs none of them.',
+  });
+}
 
 export async function migrateVolumes(options: MigrateOptions): Promise<MigrateResult> {
   let result: MigrateResult;
@@ -20,6 +33,7 @@ export async function migrateVolumes(options: MigrateOptions): Promise<MigrateRe
       folder,
       { wanted, volumes: await selectVolumes(target, wanted) },
       options,
+      await jobFor(options),
     );
   } catch (error) {
     throw toClientError(error);

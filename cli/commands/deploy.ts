@@ -1,9 +1,10 @@
 /** `tidemark deploy` migrates a copy of a live volume, keeps it current, and switches clients over to it. */
 import type { Command } from 'commander';
+import type { ApplyOptions, FolderOptions } from '../../client/migrate/api.ts';
+import { AdminClient } from '../../client/remote/admin.ts';
+import { checkVolume, DEFAULT_VOLUME, withVolume } from '../../client/remote/target.ts';
 import type { FollowPlan, Progress } from '../../compute-node/deploy/api.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { AdminClient } from '../../client/remote/admin.ts';
-import { checkVolume, DEFAULT_VOLUME } from '../../client/remote/target.ts';
 import {
   planText,
   progressText,
@@ -11,20 +12,20 @@ import {
   switchedText,
   verificationText,
 } from '../reports/deploy-report.ts';
+import { uncomparedLines } from '../reports/online-report.ts';
 import { isConfirmed } from '../terminal/confirm.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';
 import { printableFields, printableJson, printableLine } from '../terminal/width.ts';
-import { addDeclarationOptions, type DeclarationFlags } from './declaration-options.ts';
+import { addFolderOptions } from './folder-options.ts';
+import { addFollowOptions, type FollowFlags, followRequestOf } from './follow-options.ts';
 import { collect } from './repeated-option.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 
-interface DeployFlags extends TargetFlags, DeclarationFlags {
+interface DeployFlags extends TargetFlags, FollowFlags, FolderOptions, ApplyOptions {
   readonly json?: boolean;
   readonly yes?: boolean;
-  readonly map?: readonly string[];
-  readonly mapBack?: readonly string[];
-  readonly own?: readonly string[];
+  readonly migrations?: string;
   readonly seeded?: readonly string[];
   readonly discardWrites?: boolean;
   readonly force?: boolean;
@@ -85,13 +86,9 @@ export function addDeployCommand(program: Command, context: CliContext): void {
     'Make green read-only, and apply all changes of the volume to it.',
     async (admin, name, flags) => {
       const body = {
-        maps: mapsOf('--map', flags.map),
-        mapsBack: mapsOf('--map-back', flags.mapBack),
-        own: [...(flags.own ?? [])],
+        ...followRequestOf(flags),
         // A compute node of release 0.4.0 does not know this field.
         ...(flags.seeded !== undefined && { seeded: [...flags.seeded] }),
-        renames: [...(flags.rename ?? [])],
-        drops: [...(flags.drop ?? [])],
       };
       let plan: FollowPlan | null = null;
       const status = await resultOf(
@@ -105,24 +102,12 @@ export function addDeployCommand(program: Command, context: CliContext): void {
       print(flags, { ...status, plan }, (shown) => `\n${statusText(shown, style)}`);
       if (status.state === 'halted') context.setExitCode(EXIT_FAILURE);
     },
-  )
-    .option('--map <TABLE=SELECT>', 'compute a table of green from one table of blue; repeatable', collect)
-    .option(
-      '--map-back <TABLE=SELECT>',
-      'compute a table of blue from one of green, after the switch; repeatable',
-      collect,
-    )
-    .option(
-      '--own <TABLE>',
-      "table of green that does not follow, because it does not depend on blue's rows; repeatable",
-      collect,
-    )
-    .option(
-      '--seeded <TABLE>',
-      'table that follows, and keeps the rows that the migration added; repeatable',
-      collect,
-    );
-  addDeclarationOptions(follow);
+  ).option(
+    '--seeded <TABLE>',
+    'table that follows, and keeps the rows that the migration added; repeatable',
+    collect,
+  );
+  addFollowOptions(follow);
 
   sub('status', 'Show the state, lag and verification of the deployment.', async (admin, name, flags) => {
     print(flags, await admin.call('GET /-/deployments/NAME', { names: [name] }), (status) =>
@@ -130,11 +115,39 @@ export function addDeployCommand(program: Command, context: CliContext): void {
     );
   });
 
-  sub('verify', 'Compare every row of both sides, without blocking either.', async (admin, name, flags) => {
-    const result = await resultOf(context, admin.lines('POST /-/deployments/NAME/verify', { names: [name] }));
-    print(flags, result, (shown) => verificationText(shown, style));
+  const verify = sub(
+    'verify',
+    'Compare every row of both sides, without blocking either.',
+    async (admin, name, flags) => {
+      if (flags.migrations !== undefined) return replay(name, flags.migrations, flags);
+      const result = await resultOf(
+        context,
+        admin.lines('POST /-/deployments/NAME/verify', { names: [name] }),
+      );
+      print(flags, result, (shown) => verificationText(shown, style));
+      if (!result.hasPassed) context.setExitCode(EXIT_FAILURE);
+    },
+  ).option(
+    '--migrations <FOLDER>',
+    'also run the pending migrations on a clone of blue, and compare green with it',
+  );
+  addFolderOptions(verify);
+  const replay = async (name: string, path: string, flags: DeployFlags): Promise<void> => {
+    const { verifyFolder } = await import('../../client/migrate/online/replay.ts');
+    const progress = new ProgressLine(context);
+    const target = withVolume(targetOf(flags, context), name);
+    const result = await verifyFolder(target, path, flags, (text) => progress.show(text)).finally(() =>
+      progress.end(),
+    );
+    print(flags, result, (shown) => {
+      const lines = [
+        `Replayed ${shown.migrations.join(', ')} on a clone of ${name}.`,
+        ...uncomparedLines(shown.uncompared),
+      ];
+      return `${lines.join('\n')}\n${verificationText(shown, style)}`;
+    });
     if (!result.hasPassed) context.setExitCode(EXIT_FAILURE);
-  });
+  };
 
   confirmed(
     'switch',
@@ -183,32 +196,36 @@ export function addDeployCommand(program: Command, context: CliContext): void {
   ).option('--force', 'drop that side even if it has snapshots');
 }
 
-function mapsOf(flag: string, given: readonly string[] = []): Record<string, string> {
-  const maps = new Map<string, string>();
-  for (const text of given) {
-    const [, table, select] = /^\s*([^=]*?)\s*=\s*(SELECT\b.*|WITH\b.*)$/is.exec(text) ?? [];
-    if (!table || select === undefined || maps.has(table)) {
-      const problem =
-        table && select
-          ? `is given twice for table '${table}'`
-          : `'${text.slice(0, 80)}' is not TABLE=SELECT …`;
-      throw new TidemarkError('BAD_REQUEST', `${flag} ${problem}`, {
-        nextStep: `Give one for each table, as in ${flag} 'users=SELECT *, lower(email) AS login FROM users'.`,
-      });
-    }
-    maps.set(table, select);
+/** Shows on stderr what a long step is doing. */
+class ProgressLine {
+  readonly #stderr: CliContext['stderr'];
+  readonly #clear: string;
+  #shownAtMs: number | null = null;
+
+  constructor({ stderr }: CliContext) {
+    this.#stderr = stderr;
+    this.#clear = stderr.isTTY === true ? '\r\u001b[2K' : '';
   }
-  return Object.fromEntries(maps);
+
+  show(text: string): void {
+    const isDue = this.#shownAtMs === null || performance.now() - this.#shownAtMs >= LOGGED_PROGRESS_MS;
+    if (this.#clear === '' && !isDue) return;
+    this.#stderr.write(`${this.#clear}${printableLine(text)}${this.#clear === '' ? '\n' : ''}`);
+    this.#shownAtMs = performance.now();
+  }
+
+  end(): void {
+    if (this.#shownAtMs !== null) this.#stderr.write(this.#clear);
+  }
 }
 
-/** Shows a long step's progress on stderr, and returns its result. */
+/** Shows a long step's progress, and returns its result. */
 async function resultOf<End extends { readonly kind: 'end' }>(
-  { stderr }: CliContext,
+  context: CliContext,
   lines: AsyncIterable<Progress | End>,
   onPlan: (plan: FollowPlan) => void = () => {},
 ): Promise<Omit<End, 'kind'>> {
-  let shownAtMs: number | null = null;
-  const clear = stderr.isTTY === true ? '\r\u001b[2K' : '';
+  const progress = new ProgressLine(context);
   try {
     for await (const line of lines) {
       if (line.kind === 'end') {
@@ -216,13 +233,10 @@ async function resultOf<End extends { readonly kind: 'end' }>(
         return result;
       }
       if (line.kind === 'plan') onPlan(line.plan);
-      else if (clear !== '' || shownAtMs === null || performance.now() - shownAtMs >= LOGGED_PROGRESS_MS) {
-        stderr.write(`${clear}${printableLine(progressText(line))}${clear === '' ? '\n' : ''}`);
-        shownAtMs = performance.now();
-      }
+      else progress.show(progressText(line));
     }
   } finally {
-    if (shownAtMs !== null) stderr.write(clear);
+    progress.end();
   }
   throw new TidemarkError('OUTCOME_UNKNOWN', 'the response from the compute node ended before its result', {
     nextStep: 'Run `tidemark deploy status` before you retry.',

@@ -2,23 +2,25 @@
 import { type Command, Option } from 'commander';
 import { DEFAULT_JOBS, migrateAll } from '../../client/migrate/all-volumes.ts';
 import type { FolderOptions, RunOptions } from '../../client/migrate/api.ts';
-import { FORMAT_NAMES, readFolder } from '../../client/migrate/folder.ts';
+import { readFolder } from '../../client/migrate/folder.ts';
 import { isPattern, selectVolumes } from '../../client/migrate/select-volumes.ts';
+import { jobFor } from '../../client/migrate-volumes.ts';
 import { MigrateReport, someNames } from '../reports/migrate-report.ts';
 import { isConfirmed } from '../terminal/confirm.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';
 import { printableJson } from '../terminal/width.ts';
-import { collect } from './repeated-option.ts';
+import { addFolderOptions } from './folder-options.ts';
+import { addFollowOptions, type FollowFlags, followRequestOf } from './follow-options.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 
-interface MigrateFlags extends TargetFlags, FolderOptions, RunOptions {
+interface MigrateFlags extends TargetFlags, FolderOptions, RunOptions, FollowFlags {
   readonly yes?: boolean;
   readonly json?: boolean;
 }
 
 export function addMigrateCommand(program: Command, context: CliContext): void {
-  addTargetOptions(program.command('migrate'))
+  const command = addTargetOptions(program.command('migrate'))
     .description('Apply the migrations in a folder to each volume that lacks them.')
     .argument(
       '<FOLDER>',
@@ -34,37 +36,21 @@ export function addMigrateCommand(program: Command, context: CliContext): void {
         'dryRun',
       ),
     )
-    .option('--to <MIGRATION>', 'stop after the migration with this name or number')
     .option(
       '--jobs <N>',
       `volumes to migrate at once, after the first has succeeded (default ${DEFAULT_JOBS})`,
       Number,
     )
     .option('--keep-going', 'go on with the other volumes after one has failed')
-    .addOption(
-      new Option('--format <TOOL>', 'tool whose folder it is; recognized by default').choices(FORMAT_NAMES),
-    )
-    .option('--journal <TABLE>', "journal table, if it is not the tool's default")
-    .addOption(
-      new Option(
-        '--foreign-keys <MODE>',
-        'check them before each commit (default), enforce them and run cascades, or ignore them',
-      ).choices(['check', 'on', 'off']),
-    )
-    .option('--baseline <MIGRATION>', 'record the migrations up to this one without running them, or "none"')
-    .option('--allow-changed <MIGRATION>', 'accept that this applied file has changed; repeatable', collect)
-    .option('--allow-out-of-order', 'apply migrations that are older than an applied one')
-    .addOption(
-      new Option(
-        '--resolve <OUTCOME>',
-        'say what became of a migration that its tool left unfinished',
-      ).choices(['applied', 'rolled-back']),
-    )
     .option('-y, --yes', 'do not ask before migrating the volumes of a pattern')
-    .option('--json', 'print JSON')
-    .action((path: string, given: readonly string[], flags: MigrateFlags) =>
-      migrate(context, path, given, flags),
-    );
+    .option('--json', 'print JSON');
+  addFolderOptions(command).option(
+    '--online',
+    'migrate a copy while writers continue, verify it, and switch to it; the options below need this',
+  );
+  addFollowOptions(command).action((path: string, given: readonly string[], flags: MigrateFlags) =>
+    migrate(context, path, given, flags),
+  );
 }
 
 async function migrate(
@@ -75,6 +61,8 @@ async function migrate(
 ): Promise<void> {
   context.finishWithoutReader();
   const target = targetOf(flags, context);
+  const options = { ...flags, ...followRequestOf(flags) };
+  const work = await jobFor(options);
   const folder = await readFolder(path, flags);
   const wanted = given.length > 0 ? given : [target.volume];
   const volumes = await selectVolumes(target, wanted);
@@ -90,7 +78,8 @@ async function migrate(
     target,
     folder,
     { wanted, volumes },
-    { ...flags, onProgress: (one) => report.show(one) },
+    { ...options, onProgress: (one) => report.show(one) },
+    work,
   ).finally(() => report.stop());
   if (flags.json === true) context.stdout.write(`${printableJson(result)}\n`);
   else report.end(result);

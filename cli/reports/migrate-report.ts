@@ -11,6 +11,7 @@ import { formatDuration } from '../terminal/progress.ts';
 import { shellWord } from '../terminal/shell-word.ts';
 import { printable, printableLine } from '../terminal/width.ts';
 import { DiffText, plural } from './differences-report.ts';
+import { onlineText } from './online-report.ts';
 
 interface ReportFlags {
   readonly json?: boolean | undefined;
@@ -54,6 +55,7 @@ export class MigrateReport {
 
   show(progress: MigrateProgress): void {
     if (progress.kind === 'migration') this.#running.set(progress.volume, progress.migration);
+    else if (progress.kind === 'online') this.#running.set(progress.volume, progress.activity);
     else if (progress.kind === 'waiting')
       this.#running.set(progress.volume, `waiting, because ${progress.reason}`);
     else {
@@ -101,11 +103,13 @@ export class MigrateReport {
     if (first === undefined) return;
     const command = volumes.length === 1 ? `${first.volume} --to ${first.undo}` : 'VOLUME --to UNDO-POINT';
     const what = volumes.length === 1 ? 'this' : "a volume's migrations";
-    const url =
-      this.#flags.url === undefined ? '' : ` --url ${shellWord(this.#flags.url.replace(/\?.*/s, ''))}`;
     stdout.write(
-      `To undo ${what}, together with all later writes: tidemark backtrack ${command}${printableLine(url)}\n`,
+      `To undo ${what}, together with all later writes: tidemark backtrack ${command}${printableLine(this.#urlOption())}\n`,
     );
+  }
+
+  #urlOption(): string {
+    return this.#flags.url === undefined ? '' : ` --url ${shellWord(this.#flags.url.replace(/\?.*/s, ''))}`;
   }
 
   #printVolume(result: VolumeResult): void {
@@ -113,7 +117,10 @@ export class MigrateReport {
     const { volume, state, applied, assumed, pending, undo, rehearsal, error } = result;
     this.#clearProgress();
     if (assumed.length > 0) stdout.write(`${volume}: recorded as applied ${someNames(assumed)}\n`);
-    if (applied.length > 0) {
+    if (result.online !== undefined) {
+      const names = someNames(applied.map(({ name }) => name));
+      stdout.write(`${volume}: applied ${names}${onlineText(volume, result.online, this.#urlOption())}`);
+    } else if (applied.length > 0) {
       const time = formatDuration(applied.reduce((sum, { lockMs }) => sum + lockMs, 0));
       stdout.write(
         `${volume}: applied ${someNames(applied.map(({ name }) => name))} in ${time}; undo point ${undo}\n`,
@@ -132,7 +139,8 @@ export class MigrateReport {
       `${errorStyle.red('Error:')} ${where}: ${printable(error.message)} ${errorStyle.dim(`(${error.code})`)}\n`,
     );
     const outcome = error.file === null ? '' : 'Nothing of this file was applied. ';
-    if (error.nextStep !== null) stderr.write(`  ${outcome}${printable(error.nextStep)}\n`);
+    if (error.nextStep !== null)
+      stderr.write(`  ${outcome}${printable(error.nextStep).replaceAll('\n', '\n  ')}\n`);
   }
 
   #rehearsalText(volume: string, { migrations, schema, rows, losses }: Rehearsal): string {

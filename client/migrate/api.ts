@@ -29,7 +29,21 @@ export interface ApplyOptions extends JournalOptions {
   readonly foreignKeys?: 'check' | 'on' | 'off' | undefined;
 }
 
-export interface RunOptions extends ApplyOptions {
+/** These say how green follows blue in an online migration, as the options of `tidemark deploy follow` do. */
+export interface FollowOptions {
+  /** A `SELECT` for each table that the migrations compute from rows of the volume. */
+  readonly maps?: Readonly<Record<string, string>> | undefined;
+  readonly mapsBack?: Readonly<Record<string, string>> | undefined;
+  readonly own?: readonly string[] | undefined;
+  /** Each is `TABLE.OLD=NEW`. */
+  readonly renames?: readonly string[] | undefined;
+  /** Each is `TABLE.COLUMN`. */
+  readonly drops?: readonly string[] | undefined;
+}
+
+export interface RunOptions extends ApplyOptions, FollowOptions {
+  /** Migrates a copy of each volume while writers continue, verifies it, and switches to it. */
+  readonly online?: boolean | undefined;
   /** How many volumes are migrated at once, after the first one has succeeded. The default is 8. */
   readonly jobs?: number | undefined;
   /** Goes on with the other volumes after one has failed. */
@@ -54,6 +68,7 @@ export type MigrateProgress =
   | { readonly kind: 'migration'; readonly volume: string; readonly migration: string }
   /** The volume is busy or moving to another compute node, so the step will be repeated. */
   | { readonly kind: 'waiting'; readonly volume: string; readonly reason: string }
+  | { readonly kind: 'online'; readonly volume: string; readonly activity: string }
   | { readonly kind: 'volume'; readonly result: VolumeResult; readonly done: number; readonly total: number };
 
 export interface AppliedMigration {
@@ -95,6 +110,22 @@ export interface Loss {
   readonly isDropped: boolean;
 }
 
+export interface OnlineOutcome {
+  /** The name under which the volume from before the migrations is kept. */
+  readonly standby: string;
+  /** How long clients waited, or null if the response to the switch was lost. */
+  readonly pauseMs: number | null;
+  /** Why a rollback would discard the writes made after the switch, or null if it keeps them. */
+  readonly rollbackObstacle: string | null;
+  /** Null if another run of the same command made the switch. */
+  readonly verification: {
+    readonly tables: number;
+    readonly rows: number;
+    /** The columns that depend on random numbers or the clock. */
+    readonly uncompared: readonly { readonly table: string; readonly column: string }[];
+  } | null;
+}
+
 export interface MigrationFailure {
   readonly code: string;
   readonly message: string;
@@ -117,6 +148,7 @@ export interface VolumeResult {
   undo: string | null;
   readonly notices: string[];
   rehearsal?: Rehearsal;
+  online?: OnlineOutcome;
   error?: MigrationFailure;
 }
 

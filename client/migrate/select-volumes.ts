@@ -26,7 +26,7 @@ export async function selectVolumes(target: Target, wanted: readonly string[]): 
   return [...new Set(selected)];
 }
 
-/** Lists all volumes by name, except the clones of dry runs and the standbys of deployments. */
+/** Lists all volumes by name, except the clones of dry runs and replays, and the standbys of deployments. */
 export async function migratableVolumes(target: Target): Promise<readonly string[]> {
   const names = new Set((await new AdminClient(target).volumes()).map(({ name }) => name));
   const mayBeStandby = (name: string): boolean =>
@@ -37,5 +37,7 @@ export async function migratableVolumes(target: Target): Promise<readonly string
     ({ name, readOnlyReason }) => readOnlyReason !== undefined && mayBeStandby(name),
   );
   for (const { name } of standbys) names.delete(name);
-  return [...names].filter((name) => !isRehearsalName(name)).sort(IN_NUMERIC_ORDER);
+  return [...names]
+    .filter((name) => !isRehearsalName(name) && !/-replay-[0-9a-f]{8}$/.test(name))
+    .sort(IN_NUMERIC_ORDER);
 }

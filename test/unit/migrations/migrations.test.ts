@@ -9,8 +9,10 @@ const SEEDS = scaledRuns(150);
 it.each(Object.entries(DRIVERS))(
   "%s gives plain SQLite's result, and seldom refuses",
   async (name, driver) => {
+    // A seed of this driver migrates three times.
+    const seeds = name === 'online' ? SEEDS / 3 : SEEDS;
     const tally = new Tally();
-    for (let seed = 1; seed <= SEEDS; seed += 1) {
+    for (let seed = 1; seed <= seeds; seed += 1) {
       const verdict = await driver(seed);
       expect(verdict.kind, describeVerdict(name, seed, verdict)).not.toBe('wrong');
       tally.add(seed, verdict);

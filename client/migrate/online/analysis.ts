@@ -1,0 +1,82 @@
+/** Works out how green must follow blue, from the SQL and an empty copy of the schema. It takes no longer for more rows. */
+import type { FollowRequest } from '../../../compute-node/deploy/api.ts';
+import { withConnection } from '../../../compute-node/deploy/plan/sql.ts';
+import type { UncomparedColumn } from '../../../compute-node/deploy/replay/compare.ts';
+import { checkRules } from '../../../compute-node/deploy/rules/rules.ts';
+import { SqlFailure } from '../../../compute-node/engine/api.ts';
+import type { ErrorCode } from '../../../src/base/errors.ts';
+import { FileError } from '../formats/errors.ts';
+import { type Definition, EmptyCopy } from './empty-copy.ts';
+import { RequestBuilder, type Traced } from './request.ts';
+import { Trace } from './trace.ts';
+import { markSharedDraws, type PlacedStatement } from './traced-table.ts';
+import { uncomparedColumns } from './uncompared.ts';
+
+export interface Analysis {
+  /** The user's options, and what the SQL proves. */
+  readonly request: FollowRequest;
+  /** What neither the maps nor the replay can guarantee. */
+  readonly warnings: readonly string[];
+}
+
+/** Rejects with NeedsMap, or with the reason why SQLite rejects a statement or `follow` would refuse. */
+export function analyze(
+  schema: readonly Definition[],
+  statements: readonly PlacedStatement[],
+  given: FollowRequest,
+  journal: string,
+): Promise<Analysis> {
+  return withTrace(schema, statements, async (traced) => {
+    const builder = new RequestBuilder(traced, given, journal);
+    const request = builder.build();
+    const { plan } = await withConnection(traced.before, { readonly: true }, (base) =>
+      withConnection(traced.after, { readonly: true }, (green) =>
+        checkRules(
+          traced.after,
+          { base, green, history: { steps: [], direction: 'forward' }, startMicros: Date.now() * 1_000 },
+          request,
+        ),
+      ),
+    );
+    const { reason } = plan.rollback;
+    const ofRollback = `A rollback would discard the writes made after the switch: ${reason?.replace('to `tidemark deploy follow`', 'to this command')}`;
+    return { request, warnings: [...builder.warnings, ...(reason === null ? [] : [ofRollback])] };
+  });
+}
+
+/** Returns the columns that a replay cannot compare. */
+export function findUncompared(
+  schema: readonly Definition[],
+  statements: readonly PlacedStatement[],
+): Promise<readonly UncomparedColumn[]> {
+  return withTrace(schema, statements, async ({ trace, after }) =>
+    uncomparedColumns(trace.tables, after.schema()),
+  );
+}
+
+async function withTrace<T>(
+  schema: readonly Definition[],
+  statements: readonly PlacedStatement[],
+  work: (traced: Traced) => Promise<T>,
+): Promise<T> {
+  const [before, after] = [await EmptyCopy.open(schema), await EmptyCopy.open(schema)];
+  try {
+    const trace = new Trace(after);
+    for (const statement of statements) {
+      try {
+        trace.add(statement);
+      } catch (cause) {
+        if (!(cause instanceof SqlFailure)) throw cause;
+        const nextStep =
+          'The statement fails on an empty copy of the schema. Correct it, and run the command again.';
+        const { file, line } = statement;
+        throw new FileError(cause.error.code as ErrorCode, { file, line }, cause.message, nextStep, cause);
+      }
+    }
+    markSharedDraws(trace.tables);
+    return await work({ before, after, trace });
+  } finally {
+    before.close();
+    after.close();
+  }
+}

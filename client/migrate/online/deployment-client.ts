@@ -1,0 +1,97 @@
+/** The requests that an online migration makes about one volume. */
+import type {
+  Comparison,
+  DeploymentStatus,
+  FollowRequest,
+  Progress,
+  Switched,
+} from '../../../compute-node/deploy/api.ts';
+import type { FinishedReplay } from '../../../compute-node/deploy/replays.ts';
+import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import { AdminClient } from '../../remote/admin.ts';
+import { HranaSqlClient } from '../../remote/hrana-client.ts';
+import { type Target, withVolume } from '../../remote/target.ts';
+import type { Connect } from '../connection.ts';
+
+export interface DeploymentClient {
+  /** The name of the volume that clients use. */
+  readonly name: string;
+  connectTo(volume: string): Connect;
+  /** Returns null if the volume has no deployment. */
+  status(): Promise<DeploymentStatus | null>;
+  create(label: string): Promise<DeploymentStatus>;
+  follow(request: FollowRequest): Promise<DeploymentStatus>;
+  beginReplay(clone: string): Promise<unknown>;
+  verify(replay: FinishedReplay): Promise<Comparison>;
+  switch(): Promise<Switched>;
+  /** Ends the deployment and drops green. With a label, it ends only that deployment, before its switch. */
+  abandon(label: string | undefined): Promise<unknown>;
+  dropClone(clone: string): Promise<unknown>;
+}
+
+const NO_TIMEOUT = 0;
+
+/** `onActivity` gets what the compute node reports during a long request. */
+export function remoteDeployment(target: Target, onActivity: (activity: string) => void): DeploymentClient {
+  const { volume: name } = target;
+  const [admin, names] = [new AdminClient(target), [name]];
+  const connectTo =
+    (volume: string): Connect =>
+    () =>
+      HranaSqlClient.open(withVolume(target, volume));
+  const resultOf = async <End extends { readonly kind: 'end' }>(
+    lines: AsyncIterable<Progress | End>,
+  ): Promise<Omit<End, 'kind'>> => {
+    let cause: unknown;
+    try {
+      for await (const line of lines) {
+        if (line.kind === 'progress') onActivity(activityOf(line));
+        if (line.kind !== 'end') continue;
+        const { kind: _, ...result } = line;
+        return result;
+      }
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ECONNRESET') throw error;
+      cause = error;
+    }
+    throw new TidemarkError('OUTCOME_UNKNOWN', 'the response from the compute node ended before its result', {
+      cause,
+    });
+  };
+  return {
+    ...{ name, connectTo },
+    status: () =>
+      admin.call('GET /-/deployments/NAME', { names }, NO_TIMEOUT).catch((error: unknown) => {
+        if (isTidemarkError(error, 'DEPLOYMENT_NOT_FOUND')) return null;
+        throw error;
+      }),
+    create: (label) => admin.call('POST /-/deployments/NAME', { names, body: { label } }, NO_TIMEOUT),
+    follow: ({ maps, mapsBack, own, renames = [], drops = [], seeded = [] }) => {
+      const body = {
+        maps,
+        mapsBack,
+        own: [...own],
+        renames: [...renames],
+        drops: [...drops],
+        seeded: [...seeded],
+      };
+      return resultOf(admin.lines('POST /-/deployments/NAME/follow', { names, body }));
+    },
+    beginReplay: (clone) =>
+      resultOf(admin.lines('POST /-/deployments/NAME/replay', { names, body: { clone } })),
+    verify: ({ clone, uncompared }) => {
+      const body = { replay: { clone, uncompared: [...uncompared] } };
+      return resultOf(admin.lines('POST /-/deployments/NAME/verify', { names, body }));
+    },
+    switch: () => resultOf(admin.lines('POST /-/deployments/NAME/switch', { names })),
+    abandon: (label) => admin.call('POST /-/deployments/NAME/finish', { names, body: { label } }, NO_TIMEOUT),
+    dropClone: (clone) => admin.call('DELETE /-/volumes/NAME', { names: [clone] }, NO_TIMEOUT),
+  };
+}
+
+function activityOf(progress: Extract<Progress, { readonly kind: 'progress' }>): string {
+  if (progress.step === 'catching-up') return `catching up, with a lag of ${Math.round(progress.lagMs)} ms`;
+  if (progress.step === 'backing-up') return 'waiting for the backup of green';
+  const { table, tablesDone, tables, rows } = progress;
+  return `comparing ${table}, table ${tablesDone + 1} of ${tables}; ${rows.toLocaleString('en')} rows so far`;
+}

@@ -1,0 +1,66 @@
+/** Does the work of `migrate({ online: true })` for one volume, and notes each step in its result. */
+
+import { isTidemarkError } from '../../../src/base/errors.ts';
+import { mayBeStandby } from '../../../src/register/deployment.ts';
+import { AdminClient } from '../../remote/admin.ts';
+import { withVolume } from '../../remote/target.ts';
+import { migrateVolume, type VolumeJob } from '../one-volume.ts';
+import { rehearse } from '../rehearse.ts';
+import { remoteDeployment } from './deployment-client.ts';
+import { migrateOnline, type OnlineHooks, planOnline } from './online.ts';
+import { NeedsMap } from './refusal.ts';
+
+export async function migrateVolumeOnline(job: VolumeJob): Promise<void> {
+  const { target, folder, options, result, turn } = job;
+  const { volume } = target;
+  await migrateVolume({ ...job, options: { ...options, status: true } });
+  if (options.status) return;
+  const hooks: Required<OnlineHooks> = {
+    onActivity: (activity) => options.onProgress?.({ kind: 'online', volume, activity }),
+    onNotice: (text) => void (result.notices.includes(text) || result.notices.push(text)),
+  };
+  const deployment = remoteDeployment(target, hooks.onActivity);
+  if ((await isStandby(job)) || (result.state === 'behind' && !(await turn()))) {
+    result.state = 'skipped';
+    return;
+  }
+  const withLockTime = async (error: unknown): Promise<never> => {
+    if (!(error instanceof NeedsMap) || error.isMappable) throw error;
+    hooks.onActivity('measuring on a clone how long the plain command would hold the writer lock');
+    const { migrations } = await rehearse(target, folder, options).catch((failure: unknown) => {
+      if (!isTidemarkError(failure)) throw failure;
+      hooks.onNotice(`On a clone, the command without --online failed: ${failure.message}`);
+      throw error;
+    });
+    throw new NeedsMap(error.gaps, Math.max(0, ...migrations.map(({ lockMs }) => lockMs)));
+  };
+  if (options.dryRun) {
+    if (result.pending.length > 0) await planOnline(deployment, folder, options, hooks).catch(withLockTime);
+    hooks.onNotice(
+      'The times are those of the plain command. With --online, writers wait only for the switch.',
+    );
+    return migrateVolume(job);
+  }
+  const online = await migrateOnline(deployment, folder, options, hooks).catch(withLockTime);
+  // Only the journal may still need the records of --baseline or --resolve.
+  if (online === null) return result.state === 'behind' ? migrateVolume({ ...job, options }) : undefined;
+  const { applied, assumed, ...outcome } = online;
+  result.applied.push(...applied.map((name) => ({ name, lockMs: 0 })));
+  result.assumed.push(...assumed);
+  Object.assign(result, { state: 'migrated', pending: [], online: outcome });
+}
+
+/** A pattern also matches the green of an interrupted run, which is writable like any volume. */
+async function isStandby({ target, result }: VolumeJob): Promise<boolean> {
+  const { volume } = target;
+  if (!mayBeStandby(volume)) return false;
+  const live = volume.slice(0, volume.lastIndexOf('-'));
+  const status = await new AdminClient(withVolume(target, live))
+    .call('GET /-/deployments/NAME', { names: [live] })
+    .catch((error: unknown) => {
+      if (!isTidemarkError(error)) throw error;
+    });
+  if (status?.standby !== volume) return false;
+  result.notices.push(`Volume ${volume} belongs to the deployment of ${live}, so it is left out.`);
+  return true;
+}

@@ -1,0 +1,320 @@
+/**
+ * Applies a volume's pending migrations as a deployment: create, migrate green, follow, verify by replay, and switch.
+ *
+ * Invariants
+ * 1. The command's only state is the deployment. Its label identifies the schema, the files and the options, so a
+ *    second run, or the same run after a failover, goes on only with the same work.
+ * 2. The command ends only deployments that have such a label and were never switched.
+ * 3. The switch follows a replay that this run has seen pass.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { DeploymentStatus } from '../../../compute-node/deploy/api.ts';
+import { isTidemarkError, messageAlone, TidemarkError } from '../../../src/base/errors.ts';
+import { hasCodeIn, MIGRATION_RETRIES } from '../../../src/base/retry-codes.ts';
+import type { ApplyOptions, FollowOptions, OnlineOutcome } from '../api.ts';
+import { applyPending } from '../apply-pending.ts';
+import type { MigrationFolder } from '../folder.ts';
+import { FileError, placeText, refusal } from '../formats/errors.ts';
+import { sha256 } from '../formats/source-file.ts';
+import { type Analysis, analyze } from './analysis.ts';
+import type { DeploymentClient } from './deployment-client.ts';
+import { type PendingWork, readPending } from './pending.ts';
+import { type Replayed, verifyByReplay } from './replay.ts';
+
+export type OnlineOptions = ApplyOptions & FollowOptions;
+
+export interface OnlineHooks {
+  /** Gets what the command is about to do. */
+  readonly onActivity?: (activity: string) => void;
+  readonly onNotice?: (text: string) => void;
+}
+
+export interface OnlineResult extends OnlineOutcome {
+  readonly applied: readonly string[];
+  /** The migrations that `baseline` has recorded. */
+  readonly assumed: readonly string[];
+}
+
+const LABEL_PREFIX = 'tidemark migrate ';
+/** The delays add up to about a minute. */
+const MAX_ATTEMPTS = 35;
+const FIRST_DELAY_MS = 50;
+const MAX_DELAY_MS = 2_000;
+/** Each failed switch has made clients wait. */
+const MAX_SWITCHES_IN_USE = 3;
+const MAX_SHOWN_PROBLEMS = 5;
+
+/** Resolves with null if no migration is pending. */
+export async function migrateOnline(
+  deployment: DeploymentClient,
+  folder: MigrationFolder,
+  options: OnlineOptions,
+  hooks: OnlineHooks = {},
+): Promise<OnlineResult | null> {
+  const { status, work, analysis } = await planOnline(deployment, folder, options, hooks);
+  if (analysis !== null) return new OnlineRun(deployment, folder, options, hooks, work, analysis).run();
+  if (isDisposable(status)) await discard(deployment, status, hooks);
+  else if (status?.live === 'green')
+    hooks.onNotice?.(
+      `${status.standby} is kept for a rollback until \`tidemark deploy finish ${status.name}\`.`,
+    );
+  return null;
+}
+
+/** Changes nothing. Rejects if the pending migrations cannot run as a deployment. */
+export async function planOnline(
+  deployment: DeploymentClient,
+  folder: MigrationFolder,
+  options: OnlineOptions,
+  hooks: OnlineHooks,
+): Promise<{
+  readonly status: DeploymentStatus | null;
+  readonly work: PendingWork;
+  readonly analysis: Analysis | null;
+}> {
+  const { work, status } = await retried(hooks, async () => ({
+    status: await deployment.status(),
+    work: await readPending(deployment.connectTo(deployment.name), folder, options),
+  }));
+  if (work.journal.pending.length === 0) return { status, work, analysis: null };
+  if (status !== null && !isDisposable(status)) throw inTheWay(status);
+  const { maps = {}, mapsBack = {}, own = [], renames = [], drops = [] } = options;
+  const analysis = await analyze(
+    work.schema,
+    work.statements,
+    { maps, mapsBack, own, renames, drops },
+    folder.journal,
+  );
+  for (const warning of analysis.warnings) hooks.onNotice?.(warning);
+  return { status, work, analysis };
+}
+
+class OnlineRun {
+  readonly #deployment: DeploymentClient;
+  readonly #folder: MigrationFolder;
+  readonly #options: OnlineOptions;
+  readonly #hooks: OnlineHooks;
+  readonly #work: PendingWork;
+  readonly #analysis: Analysis;
+  readonly #label: string;
+  #replayed: Replayed | null = null;
+  #pauseMs: number | null = null;
+  #switchesInUse = 0;
+  #hasBegun = false;
+
+  constructor(
+    deployment: DeploymentClient,
+    folder: MigrationFolder,
+    options: OnlineOptions,
+    hooks: OnlineHooks,
+    work: PendingWork,
+    analysis: Analysis,
+  ) {
+    this.#deployment = deployment;
+    this.#folder = folder;
+    this.#options = options;
+    this.#hooks = hooks;
+    this.#work = work;
+    this.#analysis = analysis;
+    this.#label = this.#labelOf(work);
+  }
+
+  async run(): Promise<OnlineResult> {
+    const { standby, rollback } = await retried(this.#hooks, () => this.#advance()).catch((error: unknown) =>
+      this.#recover(error),
+    );
+    const replayed = this.#replayed;
+    const { pending, assumed } = this.#work.journal;
+    return {
+      ...{ applied: pending.map(({ name }) => name), assumed: assumed.map(({ name }) => name) },
+      ...{ standby, pauseMs: this.#pauseMs, rollbackObstacle: rollback?.reason ?? null },
+      verification: replayed && {
+        tables: replayed.tables,
+        rows: replayed.rows,
+        uncompared: replayed.uncompared,
+      },
+    };
+  }
+
+  #labelOf({ schema, journal }: PendingWork): string {
+    const files = journal.pending.map(({ name, file }) => [name, file.checksum]);
+    const parts = [schema, files, this.#analysis.request, this.#options.foreignKeys, this.#options.baseline];
+    return LABEL_PREFIX + sha256(JSON.stringify(parts)).slice(0, 32);
+  }
+
+  #isSwitched(status: DeploymentStatus | null): status is DeploymentStatus & { readonly live: 'green' } {
+    return status?.live === 'green' && status.label === this.#label;
+  }
+
+  /** Takes the deployment from whatever stage it has reached to its switch, and returns its status then. */
+  async #advance(): Promise<DeploymentStatus> {
+    const deployment = this.#deployment;
+    const found = await deployment.status();
+    if (this.#isSwitched(found)) return found;
+    const status = await this.#begin(found);
+    if (status.state === 'migrating') await this.#migrateAndFollow(status.standby);
+    if (this.#replayed === null || status.verification?.hasPassed !== true) await this.#verify();
+    this.#hooks.onActivity?.('switching');
+    while (this.#pauseMs === null) {
+      this.#pauseMs = await deployment.switch().then(
+        ({ pauseMs }) => pauseMs,
+        (error: unknown) => {
+          this.#switchesInUse += 1;
+          if (isTidemarkError(error, 'IN_USE') && this.#switchesInUse < MAX_SWITCHES_IN_USE) return null;
+          throw error;
+        },
+      );
+    }
+    const switched = await deployment.status();
+    if (this.#isSwitched(switched)) return switched;
+    throw new TidemarkError(
+      'DEPLOYMENT_NOT_READY',
+      `another command has changed the deployment of '${deployment.name}' since its switch`,
+    );
+  }
+
+  /** Returns the status of this run's deployment, which it creates if necessary. */
+  async #begin(found: DeploymentStatus | null): Promise<DeploymentStatus> {
+    const deployment = this.#deployment;
+    const isFirst = !this.#hasBegun;
+    this.#hasBegun = true;
+    if (found?.label === this.#label && found.state !== 'finishing') {
+      if (isFirst)
+        this.#hooks.onNotice?.(`The deployment of ${deployment.name} continues from an interrupted run.`);
+      return found;
+    }
+    if (found !== null && !isDisposable(found)) throw inTheWay(found);
+    if (found !== null) await discard(deployment, found, this.#hooks);
+    this.#hooks.onActivity?.('creating green');
+    this.#replayed = null;
+    const status = await deployment.create(this.#label);
+    if (status.label === undefined) {
+      await deployment.abandon(undefined);
+      throw refusal(
+        'the primary of the volume runs a release that cannot verify by replay',
+        'Upgrade the compute nodes.',
+      );
+    }
+    return status;
+  }
+
+  async #migrateAndFollow(green: string): Promise<void> {
+    const { name } = this.#deployment;
+    const { onActivity, onNotice } = this.#hooks;
+    // A change of blue's schema after `create` halts green. This finds one that came before it.
+    const now = await readPending(this.#deployment.connectTo(name), this.#folder, this.#options);
+    if (this.#labelOf(now) !== this.#label)
+      throw refusal(`the schema of '${name}' has changed since the command began`, 'Run it again.');
+    await applyPending(this.#deployment.connectTo(green), this.#folder, this.#options, {
+      onBegin: (migration) => onActivity?.(`applying ${migration.name} to ${green}`),
+      ...(onNotice && { onNotice }),
+    });
+    onActivity?.(`letting ${green} follow`);
+    const { request } = this.#analysis;
+    const { halt } = await this.#deployment.follow({
+      ...request,
+      own: [...request.own, this.#folder.journal],
+    });
+    if (halt !== null) throw new TidemarkError('DEPLOYMENT_HALTED', `'${green}' has halted: ${halt.message}`);
+  }
+
+  async #verify(): Promise<void> {
+    this.#replayed = null;
+    const replayed = await verifyByReplay(
+      this.#deployment,
+      this.#folder,
+      this.#options,
+      this.#hooks.onActivity ?? (() => {}),
+    );
+    if (!replayed.hasPassed) {
+      const shown = replayed.problems
+        .slice(0, MAX_SHOWN_PROBLEMS)
+        .map(({ table, message }) => `table '${table}': ${message}`);
+      throw refusal(
+        `green differs from a replay of the migrations on the newest rows: ${shown.join('; ')}`,
+        'Correct the map or --own of that table, or run the command without --online.',
+      );
+    }
+    this.#replayed = replayed;
+  }
+
+  /** Returns the status if the switch has happened after all. Otherwise it ends a deployment that cannot succeed. */
+  async #recover(error: unknown): Promise<DeploymentStatus> {
+    if (!isTidemarkError(error)) throw error;
+    const deployment = this.#deployment;
+    const { name } = deployment;
+    const status = await deployment.status().catch(() => undefined);
+    if (status !== undefined && this.#isSwitched(status)) return status;
+    if (status !== undefined && status?.label !== this.#label) throw error;
+    const mayPass =
+      MIGRATION_RETRIES.has(error.code) || error.code === 'IN_USE' || error.code === 'DEPLOYMENT_NOT_READY';
+    const isEnded =
+      !mayPass &&
+      (await retried({}, () => deployment.abandon(this.#label)).then(
+        () => true,
+        (failure: unknown) => isTidemarkError(failure, 'DEPLOYMENT_NOT_FOUND'),
+      ));
+    // The advice for a halt is about a deployment that still exists.
+    const advice =
+      error.code === 'DEPLOYMENT_HALTED'
+        ? 'Correct the rows or the map, or run the command without --online.'
+        : error.nextStep;
+    const outcome = isEnded
+      ? `The deployment was removed, and '${name}' is unchanged.`
+      : `Run the command again to continue the deployment, or end it with \`tidemark deploy finish ${name}\`.`;
+    const [message, nextStep] = [
+      messageAlone(error.message, error.nextStep),
+      `${advice ?? ''} ${outcome}`.trim(),
+    ];
+    if (!(error instanceof FileError))
+      throw new TidemarkError(error.code, message, { cause: error, nextStep });
+    throw new FileError(
+      error.code,
+      error.place,
+      message.slice(`${placeText(error.place)}: `.length),
+      nextStep,
+      error,
+    );
+  }
+}
+
+/** Returns true for a deployment that this command began, and in which green has never been live. */
+function isDisposable(
+  status: DeploymentStatus | null,
+): status is DeploymentStatus & { readonly live: 'blue'; readonly label: string } {
+  return status?.live === 'blue' && status.label?.startsWith(LABEL_PREFIX) === true;
+}
+
+async function discard(
+  deployment: DeploymentClient,
+  { label }: DeploymentStatus,
+  hooks: OnlineHooks,
+): Promise<void> {
+  await deployment.abandon(label);
+  hooks.onNotice?.(`The deployment that an interrupted run left on ${deployment.name} was removed.`);
+}
+
+function inTheWay({ name, live, standby }: DeploymentStatus): TidemarkError {
+  const finish = `\`tidemark deploy finish ${name}\``;
+  return live === 'green'
+    ? refusal(
+        `an earlier deployment of '${name}' still keeps '${standby}' for a rollback`,
+        `Once you no longer need that, run ${finish}, and then this command again.`,
+      )
+    : refusal(
+        `'${name}' has a deployment that another command began, or that was rolled back`,
+        `\`tidemark deploy status ${name}\` shows it. Complete it, or drop '${standby}' with ${finish}.`,
+      );
+}
+
+async function retried<T>({ onActivity }: OnlineHooks, work: () => Promise<T>): Promise<T> {
+  for (let failures = 1; ; failures += 1) {
+    try {
+      return await work();
+    } catch (error) {
+      if (!hasCodeIn(error, MIGRATION_RETRIES) || failures === MAX_ATTEMPTS) throw error;
+      onActivity?.(`waiting, because ${error.message}`);
+      await sleep(Math.min(FIRST_DELAY_MS * 2 ** failures, MAX_DELAY_MS));
+    }
+  }
+}

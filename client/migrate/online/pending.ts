@@ -1,0 +1,36 @@
+/** Reads a volume's schema, and the statements of the migrations that it lacks. */
+import type { ApplyOptions } from '../api.ts';
+import { pendingOf } from '../apply-pending.ts';
+import { type Connect, queryOne } from '../connection.ts';
+import type { MigrationFolder } from '../folder.ts';
+import type { JournalState } from '../journal.ts';
+import { scriptOf } from '../script.ts';
+import { type Definition, SCHEMA_QUERY } from './empty-copy.ts';
+import type { PlacedStatement } from './traced-table.ts';
+
+export interface PendingWork {
+  readonly journal: JournalState;
+  readonly schema: readonly Definition[];
+  /** Each file begins with a statement that sets `foreign_keys` as it will be while the file runs. */
+  readonly statements: readonly PlacedStatement[];
+}
+
+export async function readPending(
+  connect: Connect,
+  folder: MigrationFolder,
+  options: ApplyOptions,
+): Promise<PendingWork> {
+  const journal = await pendingOf(connect, folder, options);
+  const connection = await connect();
+  const rows = await queryOne(connection, SCHEMA_QUERY).finally(() => connection.close());
+  const statements = journal.pending.flatMap((migration) => {
+    const script = scriptOf(folder.format, migration);
+    const sql = `PRAGMA foreign_keys = ${(script.foreignKeys ?? options.foreignKeys) === 'on' ? 'ON' : 'OFF'}`;
+    return [{ sql, line: 1 }, ...script.statements].map((one) => ({ ...one, file: migration.file.path }));
+  });
+  return {
+    journal,
+    statements,
+    schema: rows.map(([name, sql]) => ({ name: String(name), sql: String(sql) })),
+  };
+}
