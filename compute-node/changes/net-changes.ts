@@ -54,7 +54,9 @@ export class NetChanges {
       const advances = await commits.next(end, !isByCommit, isLimited ? STEP_RECORDS : undefined);
       for (const advance of advances) {
         for (const page of pagesOf(advance)) pages.add(page);
-        if (isByCommit) await decode(taskOf(advance));
+        if (!isByCommit) continue;
+        const task = taskOf(advance);
+        await decode(task.kind === 'jump' ? { ...task, isCommit: task.cause === 'write' } : task);
       }
       const isFull =
         pages.size >= STEP_PAGES || (isByCommit && pages.size > 0 && commits.position.lsn >= limitLsn);

@@ -5,6 +5,7 @@ import type { NetChanges } from '../changes/net-changes.ts';
 import type { ComputeContext } from '../timelines/context.ts';
 import type { TimelinesOnNode } from '../timelines/timelines.ts';
 import type { VolumeModes } from '../volumes/modes.ts';
+import type { OpenedVolume } from '../volumes/registry.ts';
 import type { Applier } from './apply/applier.ts';
 import type { Connectable } from './plan/sql.ts';
 import type { FollowRequest } from './rules/follow.ts';
@@ -28,6 +29,9 @@ export interface DeploySql {
     green: Connectable,
     request: FollowRequest,
   ): Promise<CheckedRules>;
+  /** Resolves once the live volume's commits carry the fates of their rows. */
+  startRecording(live: OpenedVolume): Promise<void>;
+  stopRecording(live: OpenedVolume): void;
   readonly recheckRules: typeof recheckRules;
   openSession(options: SessionOptions): Promise<FollowSession>;
   /** Opens a reader of the live volume's changes after `cursor`. */

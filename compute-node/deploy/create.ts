@@ -57,6 +57,7 @@ export async function create(
   };
   await modes.update(live, withMember(mode, 'writable', creating));
   if (!(await directory.names.claim(name, log.volume, generation))) throw volumeDropped(name);
+  await context.sql.startRecording(live);
 
   const draft = { role: 'draft', name, side: 'green', generation } as const;
   const clone = await timelines.clone({ name, pointInTime: null }, green, {

@@ -9,9 +9,9 @@ import { isTidemarkError } from '../../src/base/errors.ts';
 import { deploymentOf, type LiveMember, standbyName } from '../../src/register/deployment.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import { volumeDropped } from '../log/write/writer-errors.ts';
+import { keyPrefix } from '../timelines/open-points-in-time.ts';
 import { modeOf } from '../volumes/modes.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
-import { keyPrefix } from '../timelines/open-points-in-time.ts';
 import { dropCursor } from './apply/applier.ts';
 import type { DeployContext } from './context.ts';
 import {
@@ -33,6 +33,7 @@ export async function finish(context: DeployContext, live: OpenedVolume): Promis
   if (member.hasSwitched) await directory.records.rename(live.log.volume, name, generation);
   await directory.names.release(standbyName(name, side), live.log.volume);
   await modes.update(live, withMember(modeOf(live), 'writable', null));
+  context.sql.stopRecording(live);
   logger.log('info', 'finished a deployment', { name, live: side });
   if (!keepsStandby) await backups?.afterDrop(standbyNameOf(member), name);
 }

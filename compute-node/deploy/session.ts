@@ -6,14 +6,14 @@ import { isTidemarkError } from '../../src/base/errors.ts';
 import type { FollowRules, Side, VolumeState } from '../../src/register/deployment.ts';
 import type { ReadOptions } from '../changes/net-changes.ts';
 import { Applier } from './apply/applier.ts';
+import type { VolumeNames } from './apply/row-writer.ts';
+import { ApplyStep, TableAltered } from './apply/step.ts';
 import { inspect } from './plan/inspect.ts';
 import { Mapper } from './plan/mapper.ts';
 import { type ApplyPlan, makePlan } from './plan/plan.ts';
-import type { VolumeNames } from './apply/row-writer.ts';
-import { upgradeRules } from './rules/rules.ts';
 import type { Connectable } from './plan/sql.ts';
+import { upgradeRules } from './rules/rules.ts';
 import { type SpillOptions, SpillPool } from './spill/spill-pool.ts';
-import { ApplyStep, TableAltered } from './apply/step.ts';
 
 export interface SessionOptions {
   readonly live: Connectable;
@@ -84,7 +84,12 @@ export class Session {
     read: (options: ReadOptions) => Promise<VolumeState>,
   ): Promise<{ readonly state: VolumeState; readonly hasChanges: boolean }> {
     const pool = new SpillPool(this.#spill);
-    const step = new ApplyStep(this.plan, this.#names.source, pool);
+    const step = new ApplyStep(
+      this.plan,
+      this.#names.source,
+      pool,
+      reach === 'merged' && this.plan.needsCommits,
+    );
     let hasChanges = false;
     try {
       const state = await read({

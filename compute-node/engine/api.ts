@@ -3,8 +3,9 @@
  * worker thread below this interface, and the client protocol (Hrana or another) sits above the session layer.
  * These types depend on neither.
  */
-import type { ScratchKey } from '../../src/adapters/encryption/scratch-file.ts';
+
 import type { Role } from '../../src/access/roles.ts';
+import type { ScratchKey } from '../../src/adapters/encryption/scratch-file.ts';
 import type { TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import type { SqlSettings } from '../../src/register/settings.ts';
@@ -298,6 +299,8 @@ export interface Engine {
    * `PRAGMA foreign_keys` keeps its own value.
    */
   applySettings(settings: SqlSettings): void;
+  /** Sets whether commits carry the fates of their rows (database-file/row-fates.ts), as a deployment needs. */
+  recordFates(isOn: boolean): void;
   /** Streams the whole database at the current read point as the bytes of a SQLite file. */
   exportDatabase(onProgress?: (progress: TransferProgress) => void): AsyncIterable<Uint8Array>;
   /**

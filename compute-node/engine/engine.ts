@@ -40,7 +40,6 @@ import { EngineThread } from './engine-thread.ts';
 import { startEngineWorker } from './engine-workers.ts';
 import { exportPages } from './export-database.ts';
 import { LargeCommitSource } from './large-commit-source.ts';
-import { processMemoryBudget } from './wasm/memory-budget.ts';
 import type { ModelProvider } from './model-calls.ts';
 import { closedError, MtrIntake } from './mtr-intake.ts';
 import { type CacheCount, ReaderPool } from './reader-pool.ts';
@@ -48,6 +47,7 @@ import { RunningBatches } from './running-batches.ts';
 import { SharedState } from './shared-state.ts';
 import { internalMeter, type StatementMeter } from './statement-use.ts';
 import { VolumeImport } from './volume-import.ts';
+import { processMemoryBudget } from './wasm/memory-budget.ts';
 import type { FromWorker, OffloadedRead, ThreadRole, ToWorker } from './worker-messages.ts';
 
 export interface OpenEngineOptions {
@@ -223,6 +223,10 @@ class VolumeEngine implements Engine {
     if (this.#ended !== null) return;
     for (const thread of [this.#writer, ...this.#readers.threads])
       thread.send({ kind: 'settings', settings });
+  }
+
+  recordFates(isOn: boolean): void {
+    if (this.#ended === null) this.#writer.send({ kind: 'fates', isOn });
   }
 
   connectToMerge(): Promise<MergeConnection> {

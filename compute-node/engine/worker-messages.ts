@@ -4,6 +4,8 @@
  *
  * There is one ordering rule: an MTR is posted before any output that depends on it.
  */
+
+import type { MessagePort } from 'node:worker_threads';
 import type { ScratchKey } from '../../src/adapters/encryption/scratch-file.ts';
 import type { ErrorCode } from '../../src/base/errors.ts';
 import { KIB } from '../../src/base/limits.ts';
@@ -12,26 +14,25 @@ import type { SqlSettings } from '../../src/register/settings.ts';
 import type { WriteObstacle } from '../log/write-obstacle.ts';
 import type {
   Attempts,
+  BatchEvent,
   ChangesetOutcome,
   ChangesetPart,
   ConflictPolicy,
   ConnectOptions,
   EngineLimits,
-  BatchEvent,
   SqlError,
   SqlRole,
-  StatementDescription,
   Statement,
+  StatementDescription,
   Step,
   ThreadUse,
 } from './api.ts';
+import type { CacheAccess } from './cache/volume-cache.ts';
 import type { ClientMemory } from './client-memory.ts';
 import type { Patches } from './database-file/patches.ts';
 import type { ModelAccess, ModelRequest, ModelResponse, PassNeeds, PassSetup } from './model-calls.ts';
-import type { CacheAccess } from './cache/volume-cache.ts';
 import type { SharedBuffers } from './shared-state.ts';
 import type { SqliteModule } from './wasm/sqlite-module.ts';
-import type { MessagePort } from 'node:worker_threads';
 
 /** The data that a worker starts with. It loads SQLite and then waits for a WorkerSetup. */
 export interface EngineStart {
@@ -213,6 +214,8 @@ export type ToWorker =
   | { readonly kind: 'large-part-wanted' }
   /** The volume's settings have changed. */
   | { readonly kind: 'settings'; readonly settings: SqlSettings }
+  /** A deployment has begun or ended. */
+  | { readonly kind: 'fates'; readonly isOn: boolean }
   /** The cluster's level has risen. */
   | { readonly kind: 'level'; readonly level: number }
   /** Reports why the volume accepts no writes. The value is null if that is unknown or no longer so. */

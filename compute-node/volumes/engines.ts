@@ -4,6 +4,7 @@
  */
 import { MIB } from '../../src/base/limits.ts';
 import type { VolumeId } from '../../src/log/lsn.ts';
+import { deploymentOf } from '../../src/register/deployment.ts';
 import type { VolumeMode } from '../../src/register/mode.ts';
 import { sqlSettingsOf } from '../../src/register/settings.ts';
 import type { SettingsValue } from '../../src/register/values.ts';
@@ -14,9 +15,9 @@ import { type OpenEngineOptions, openEngine } from '../engine/engine.ts';
 import { EngineWorkers } from '../engine/engine-workers.ts';
 import type { ModelProvider } from '../engine/model-calls.ts';
 import type { StatementMeter } from '../engine/statement-use.ts';
+import { READONLY_REASON } from '../log/read/io/past-log.ts';
 import { changesOf } from '../log/replica/feed.ts';
 import type { ReplicaLog, ReplicaStart } from '../log/replica/io/replica-log.ts';
-import { READONLY_REASON } from '../log/read/io/past-log.ts';
 import type { AdministeredLog, VolumeLog } from '../log/volume-log.ts';
 import type { OnEnded } from './registry.ts';
 
@@ -148,6 +149,7 @@ export class SqlEngines implements Engines {
       const settings = known ?? this.#options.settings.read(options.volume.volume);
       const [engine, stored] = await Promise.all([opening, settings]);
       engine.applySettings(sqlSettingsOf(stored));
+      if (deploymentOf(stored.mode)?.role === 'live') engine.recordFates(true);
       return engine;
     } catch (error) {
       const engine = await opening.catch(() => null);

@@ -68,6 +68,10 @@ export class WrappedEngine implements Engine {
     this.#engine.applySettings(settings);
   }
 
+  recordFates(isOn: boolean): void {
+    this.#engine.recordFates(isOn);
+  }
+
   status(): EngineStatus {
     return this.#engine.status();
   }

@@ -5,12 +5,12 @@
  */
 import sqlite3InitModule, { type Database, type PreparedStatement } from '@sqlite.org/sqlite-wasm';
 import type {
+  BatchResult,
   Column,
   Condition,
   Engine,
   EngineConnection,
   EngineStatus,
-  BatchResult,
   RunOptions,
   SqlError,
   SqlValue,
@@ -92,6 +92,8 @@ export class MemoryEngine implements Engine {
 
   /** Does nothing: the connections are plain SQLite and keep its default. */
   applySettings(): void {}
+
+  recordFates(): void {}
 
   /** Acts as if a newer epoch had taken over. */
   depose(): void {

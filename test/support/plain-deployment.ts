@@ -41,6 +41,7 @@ export class PlainDeployment {
   constructor(base: Uint8Array) {
     [this.blue, this.green] = [new PlainVolume(base), new PlainVolume(base)];
     this.#start = this.blue.end;
+    this.blue.recordsFates = true;
   }
 
   /** Each of the migration's scripts is one commit. */
@@ -120,6 +121,7 @@ export class PlainDeployment {
     requireNone(problem && `${problem.table}: ${problem.message}`);
     await dropCursor(this.standby);
     this.#side = otherSide(this.#side);
+    this.live.recordsFates = true;
     this.#switches += 1;
     this.#start = this.live.end;
   }

@@ -14,6 +14,8 @@ import {
   SqlFailure,
   type Step,
 } from '../../compute-node/engine/api.ts';
+import { fatePages } from '../../compute-node/engine/database-file/row-fates.ts';
+import { FateLog } from '../../compute-node/engine/worker/fates/fate-log.ts';
 import { configureForApplier } from '../../compute-node/engine/worker/handle/open-connection.ts';
 import type { DurableEnd } from '../../compute-node/log/read/durable-end.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
@@ -28,6 +30,9 @@ let catalogs: CatalogReader | undefined;
 export class PlainVolume {
   /** The file at each LSN. */
   readonly states: Uint8Array[];
+  /** False stands for a volume without a deployment, or for a compute node of release 0.4.0. */
+  recordsFates = false;
+  readonly #fatePages = new Map<number, ReadonlyMap<number, Uint8Array>>();
   readonly #backtracks = new Set<number>();
 
   constructor(file: Uint8Array) {
@@ -45,12 +50,21 @@ export class PlainVolume {
   /** Runs a client's script as one commit, with foreign keys on. */
   async commit(script: string): Promise<void> {
     const database = await databaseFrom(this.file, 'PRAGMA foreign_keys = ON');
+    const log = new FateLog(database.lib, database.db);
     try {
+      if (this.recordsFates) log.readKeys((sql) => database.rows(sql));
       database.run(script);
-      this.states.push(database.bytes());
+      const [file, fates] = [database.bytes(), log.fates()];
+      this.append(file, fates.length > 0 ? fatePages(fates, file.length / PAGE_SIZE_BYTES) : new Map());
     } finally {
+      log.close();
       database.close();
     }
+  }
+
+  /** Adds a commit that leads to `file`, and that has written some pages after its end. */
+  append(file: Uint8Array, pagesAfterEnd: ReadonlyMap<number, Uint8Array>): void {
+    this.#fatePages.set(this.states.push(file) - 1, pagesAfterEnd);
   }
 
   backtrack(lsn: number): void {
@@ -105,7 +119,8 @@ export class PlainVolume {
         const [before, after] = this.states.slice(lsn) as [Uint8Array, Uint8Array];
         commits.position = stateAt(lsn + 1);
         const cause = this.#backtracks.has(lsn + 1) ? 'backtrack' : 'write';
-        const pages = differingPages(before, after) as Set<PageNumber>;
+        const written = [...differingPages(before, after), ...(this.#fatePages.get(lsn + 1)?.keys() ?? [])];
+        const pages = new Set(written as PageNumber[]);
         return [{ kind: 'jump', cause, state: commits.position, pages }] as const;
       },
     };
@@ -115,7 +130,9 @@ export class PlainVolume {
   }
 
   #page(lsn: number, page: number): Uint8Array | null {
-    const data = this.states[lsn]?.slice((page - 1) * PAGE_SIZE_BYTES, page * PAGE_SIZE_BYTES);
+    const data =
+      this.#fatePages.get(lsn)?.get(page) ??
+      this.states[lsn]?.slice((page - 1) * PAGE_SIZE_BYTES, page * PAGE_SIZE_BYTES);
     return data === undefined || data.length === 0 ? null : data;
   }
 }

@@ -43,11 +43,20 @@ export function haveSameKey(a: StoredTable, b: StoredTable): boolean {
   return ordering(a) === ordering(b) && (a.key.join() === b.key.join() || names(a) === names(b));
 }
 
-export function* changedRows(step: TableStep): Generator<DecodedRowChange> {
+/** `select` replaces the cells to leave out with null. */
+export function* changedRows(
+  step: TableStep,
+  select = (pair: CellPair): CellPair => pair,
+): Generator<DecodedRowChange> {
   const { pages, before, after } = step;
   const dirty = readAlike(before, after) ? step.dirty : null;
   if (dirty !== null && before.tree.rootPage === after.tree.rootPage && !dirty.trees.has(after.tree)) return;
-  const pairs = (): Iterable<CellPair> => changedCells(pages, before.tree, after.tree, dirty);
+  function* pairs(): Iterable<CellPair> {
+    for (const found of changedCells(pages, before.tree, after.tree, dirty)) {
+      const pair = select(found);
+      if (pair[0] !== null || pair[1] !== null) yield pair;
+    }
+  }
   if (!isKeyedByTree(after)) {
     yield* matchedByKey(step, pairs);
     return;

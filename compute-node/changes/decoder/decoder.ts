@@ -11,15 +11,17 @@ import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { applyChange } from '../../../src/log/page-diff.ts';
 import { CURSOR_TABLE } from '../../../src/register/deployment.ts';
 import { noSuchTable } from '../../diff/missing-table.ts';
+import { type RowFates, readFates } from '../../engine/database-file/row-fates.ts';
 import { HEADER_BYTES, SCHEMA_COOKIE_AT, u32 } from '../../engine/database-file/sqlite-header.ts';
+import type { ScratchSpace } from '../../engine/scratch/scratch-space.ts';
 import { foldName, isInternalName, isSameName } from '../../engine/sql/names.ts';
 import type { SnapshotPath } from '../format/cursor.ts';
-import type { ScratchSpace } from '../../engine/scratch/scratch-space.ts';
 import type { DecodedChange } from '../format/encoder.ts';
 import { type Catalog, type CatalogReader, EMPTY_CATALOG } from './catalog.ts';
 import { changedRows, haveSameKey, MAX_MOVED_BYTES } from './changed-rows.ts';
 import { DirtyPageFinder, type DirtyPages } from './dirty-pages.ts';
-import { CachedPages, FETCH_PAGES, type FetchPages, PagesAfter, type StepPages } from './pages.ts';
+import { fatedRows } from './fated-rows.ts';
+import { CachedPages, FETCH_PAGES, type FetchPages, PagesAfter, pageCount, type StepPages } from './pages.ts';
 import { decodeRow } from './records.ts';
 import {
   counterEvents,
@@ -39,7 +41,7 @@ export interface DecoderOptions {
   readonly lsn: number;
   /** The tables to stream, or null for all except shadow tables. */
   readonly tables: readonly string[] | null;
-  /** If true, shadow tables are streamed too, and every row that has a rowid is identified by it. */
+  /** If true, shadow tables are streamed too, and every row that has a rowid is identified by it or by its fate. */
   readonly isPhysical?: boolean;
   readonly maxMovedBytes?: number;
 }
@@ -119,7 +121,8 @@ export class ChangeDecoder {
   }
 
   commit({ lsn, changes }: Step): Generator<DecodedChange> {
-    if (changes.length > MAX_APPLIED_RECORDS) return this.jump(lsn, new Set(changes.map(({ page }) => page)));
+    if (changes.length > MAX_APPLIED_RECORDS)
+      return this.jump(lsn, new Set(changes.map(({ page }) => page)), true);
     const own = new CachedPages(this.#options.fetch, lsn);
     const changed = new Set<number>();
     for (const change of changes) {
@@ -128,15 +131,20 @@ export class ChangeDecoder {
       own.put(change.page, applyChange(base, change));
       changed.add(change.page);
     }
-    return this.#advance(own, changed, false);
+    return this.#advance(own, changed, false, true);
   }
 
-  /** Advances to a state that differs at most in the `changed` pages. */
-  jump(lsn: number, changed: ReadonlySet<number>): Generator<DecodedChange> {
-    return this.#advance(new CachedPages(this.#options.fetch, lsn), changed, true);
+  /** Advances to a state that differs at most in the `changed` pages. `isCommit` if one commit wrote them. */
+  jump(lsn: number, changed: ReadonlySet<number>, isCommit = false): Generator<DecodedChange> {
+    return this.#advance(new CachedPages(this.#options.fetch, lsn), changed, true, isCommit);
   }
 
-  *#advance(own: CachedPages, changed: ReadonlySet<number>, isJump: boolean): Generator<DecodedChange> {
+  *#advance(
+    own: CachedPages,
+    changed: ReadonlySet<number>,
+    isJump: boolean,
+    isCommit: boolean,
+  ): Generator<DecodedChange> {
     const pages = { before: this.#pages, after: new PagesAfter(this.#pages, own, changed), changed };
     const before = this.#schema;
     if (changed.has(1)) {
@@ -146,7 +154,11 @@ export class ChangeDecoder {
       if (this.#schema !== before) yield* schemaEvents(before, this.#schema);
       if (this.#options.tables === null) yield* headerEvents(old, now);
     }
-    yield* this.#changes(pages, this.#finder.find(pages, isJump), before, this.#schema);
+    const fates =
+      isCommit && this.#options.isPhysical === true
+        ? readFates(pages.after, changed, pageCount(pages.after))
+        : [];
+    yield* this.#changes(pages, this.#finder.find(pages, isJump), before, this.#schema, fates);
     this.#pages.advance(own, changed);
   }
 
@@ -155,18 +167,21 @@ export class ChangeDecoder {
     dirty: DirtyPages,
     before: StreamedSchema,
     after: StreamedSchema,
+    allFates: RowFates,
   ): Generator<DecodedChange> {
     const isSameSchema = before === after;
-    if (isSameSchema && dirty.trees.size === 0) return;
+    if (isSameSchema && dirty.trees.size === 0 && allFates.length === 0) return;
     const sequences = after.catalog.tables.get(SEQUENCES)?.tree;
     if (!isSameSchema || (sequences !== undefined && dirty.trees.has(sequences)))
       yield* counterEvents(readCounters(pages.before, before), readCounters(pages.after, after));
     const { scratch, maxMovedBytes = scaledToMemory(MAX_MOVED_BYTES) } = this.#options;
     for (const table of after.tables.values()) {
-      if (isSameSchema && !dirty.trees.has(table.tree)) continue;
+      const fates = allFates === 'unknown' ? allFates : allFates.find(([name]) => name === table.name)?.[1];
+      if (isSameSchema && !dirty.trees.has(table.tree) && fates === undefined) continue;
       const old = before.tables.get(table.name);
       if (old !== undefined && haveSameKey(old, table)) {
-        yield* changedRows({ pages, dirty, before: old, after: table, maxMovedBytes, scratch });
+        const step = { pages, dirty, before: old, after: table, maxMovedBytes, scratch };
+        yield* fates === undefined ? changedRows(step) : fatedRows(step, fates);
         continue;
       }
       for (const cell of allCells(pages.after, table.tree.rootPage))

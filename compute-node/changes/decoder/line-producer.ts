@@ -54,7 +54,7 @@ export class LineProducer {
       yield* this.#commit(
         task.cause,
         task.state,
-        decoder.jump(task.state.lsn, new Set(task.pages)),
+        decoder.jump(task.state.lsn, new Set(task.pages), task.isCommit),
         task.volume,
       );
     } else if (task.kind === 'commits') {

@@ -40,6 +40,8 @@ export type DecoderTask =
       readonly volume?: ChangeCursor['volume'];
       readonly state: State;
       readonly pages: Uint32Array;
+      /** True if one commit wrote exactly these pages. */
+      readonly isCommit?: boolean;
     };
 
 export type ToDecoder = DecoderTask | { readonly kind: 'more' };

@@ -5,7 +5,7 @@
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Tree, TreeKey } from '../../diff/trees.ts';
-import { type BtreePage, damaged } from '../../engine/database-file/btree-page.ts';
+import { type BtreePage, type Cell, damaged } from '../../engine/database-file/btree-page.ts';
 import { readNode } from './cells.ts';
 import type { StatePages } from './pages.ts';
 import { compareTreeKeys, treeKeyOf } from './records.ts';
@@ -117,7 +117,25 @@ function keyAt(pages: StatePages, tree: Tree, node: BtreePage, index: number): T
   return node.hasRowids ? node.rowid(index) : treeKeyOf(pages, tree, node.cell(index));
 }
 
+/** Returns the cell that has the key in the tree's order, or null. */
+export function findCell(pages: StatePages, tree: Tree, key: TreeKey): Cell | null {
+  let node = readNode(pages, tree.rootPage);
+  for (let depth = 0; depth <= MAX_DEPTH; depth += 1) {
+    const index = indexFor(pages, tree, node, key);
+    const isHere = node.hasPayloads && index < node.cellCount;
+    if (isHere && compareTreeKeys(tree, keyAt(pages, tree, node, index), key) === 0) return node.cell(index);
+    if (node.isLeaf) return null;
+    node = readNode(pages, node.child(index));
+  }
+  throw damaged(node.page);
+}
+
 function childFor(pages: StatePages, tree: Tree, node: BtreePage, key: TreeKey): number {
+  return node.child(indexFor(pages, tree, node, key));
+}
+
+/** Returns the index of the first cell whose key is not below `key`. */
+function indexFor(pages: StatePages, tree: Tree, node: BtreePage, key: TreeKey): number {
   let low = 0;
   let high = node.cellCount;
   while (low < high) {
@@ -125,5 +143,5 @@ function childFor(pages: StatePages, tree: Tree, node: BtreePage, key: TreeKey):
     if (compareTreeKeys(tree, keyAt(pages, tree, node, middle), key) < 0) low = middle + 1;
     else high = middle;
   }
-  return node.child(low);
+  return low;
 }

@@ -28,12 +28,20 @@ export interface DecodedRow {
   readonly values: readonly SqlValue[];
 }
 
-/** At least one version is present. If both are, they have the same key. */
+/** At least one version is present. If both are, they have the same key, unless the pairing is recorded. */
 export interface DecodedRowChange {
   readonly kind: 'row';
   readonly before: DecodedRow | null;
   readonly after: DecodedRow | null;
+  /** Only for a deployment's applier. */
+  readonly pairing?: Pairing;
 }
+
+/**
+ * - recorded: the commit says that the versions are the same row, or that a single one was inserted or deleted.
+ * - uncertain: the commit may have replaced rows of this table, and does not say which.
+ */
+export type Pairing = 'recorded' | 'uncertain';
 
 export type DecodedChange = DecodedRowChange | SchemaEvent | NumberEvent;
 

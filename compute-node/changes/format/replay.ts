@@ -3,7 +3,14 @@
  * as their table's b-tree does, includes shadow tables and rowids, and preserves the type of every value.
  */
 import type { SqlValue } from '../../engine/api.ts';
-import type { ChangeEncoder, CommitStart, DecodedChange, DecodedRow, StreamedTable } from './encoder.ts';
+import type {
+  ChangeEncoder,
+  CommitStart,
+  DecodedChange,
+  DecodedRow,
+  Pairing,
+  StreamedTable,
+} from './encoder.ts';
 import type { NumberEvent, SchemaEvent } from './events.ts';
 import { parseLines } from './parse-lines.ts';
 
@@ -19,6 +26,7 @@ export type ReplayChange =
       readonly table: string;
       readonly before: EncodedRow | null;
       readonly after: EncodedRow | null;
+      readonly pairing: Pairing | null;
     }
   /** Precedes the changes of each commit. */
   | { readonly kind: 'begin'; readonly isBacktrack: boolean }
@@ -29,7 +37,12 @@ export type ReplayChange =
 
 /** A bare number is an integer. */
 type Encoded = null | string | number | readonly ['integer' | 'real' | 'blob', string];
-type RowLine = readonly [table: string, before: EncodedRow | null, after: EncodedRow | null];
+type RowLine = readonly [
+  table: string,
+  before: EncodedRow | null,
+  after: EncodedRow | null,
+  pairing: Pairing | null,
+];
 
 export class ReplayEncoder implements ChangeEncoder {
   readonly problem = null;
@@ -54,7 +67,7 @@ export class ReplayEncoder implements ChangeEncoder {
   #linesOf(change: DecodedChange): string {
     if (change.kind !== 'row') return `${JSON.stringify(change)}\n`;
     const { table } = (change.after ?? change.before) as DecodedRow;
-    const line = `${JSON.stringify([table.name, encodeRow(change.before), encodeRow(change.after)])}\n`;
+    const line = `${JSON.stringify([table.name, encodeRow(change.before), encodeRow(change.after), change.pairing ?? null])}\n`;
     if (table.name === this.#table?.name) return line;
     this.#table = table;
     const columns = table.columns.map(({ name }) => name);
@@ -65,8 +78,8 @@ export class ReplayEncoder implements ChangeEncoder {
 export function parseReplay(chunk: Uint8Array): readonly ReplayChange[] {
   return Array.from(parseLines<RowLine | Exclude<ReplayChange, { kind: 'row' }>>(chunk), (line) => {
     if ('kind' in line) return line;
-    const [table, before, after] = line;
-    return { kind: 'row', table, before, after };
+    const [table, before, after, pairing] = line;
+    return { kind: 'row', table, before, after, pairing };
   });
 }
 

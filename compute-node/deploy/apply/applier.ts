@@ -17,10 +17,19 @@ import { type EngineConnection, SqlFailure } from '../../engine/api.ts';
 import { columnNames } from '../plan/inspect.ts';
 import type { Mapper } from '../plan/mapper.ts';
 import type { ApplyPlan } from '../plan/plan.ts';
-import { type Connectable, halted, keyText, pick, runAll, withConnection } from '../plan/sql.ts';
+import {
+  type Connectable,
+  FINISH_AND_MIGRATE,
+  halted,
+  keyText,
+  pick,
+  runAll,
+  withConnection,
+} from '../plan/sql.ts';
 import type { FollowedTable } from '../plan/table-plan.ts';
 import { ForeignKeyGuard } from './foreign-keys.ts';
 import type { NetBatches, NetRows } from './net-rows.ts';
+import { hasOwnData } from './own-data.ts';
 import { type RowText, rowOf } from './row-text.ts';
 import { type NewVersion, type RowUpdate, RowWriter, repairIn, type VolumeNames } from './row-writer.ts';
 import type { ApplyStep } from './step.ts';
@@ -117,6 +126,7 @@ export class Applier {
         ? []
         : [{ table, rows, writer: new RowWriter(this.#connection, this.#probe, table, names, step.pool) }];
     });
+    for (const changes of tables) await this.#refuseUncertain(changes);
     await runQueries(this.#connection, [
       { sql: 'BEGIN', args: [] },
       {
@@ -141,6 +151,15 @@ export class Applier {
 
   async close(): Promise<void> {
     await Promise.all([this.#connection.close(), this.#probe.close()]);
+  }
+
+  async #refuseUncertain({ table, rows }: TableChanges): Promise<void> {
+    const { plan, names } = this.#options;
+    if (!rows.hasUncertainUpdates || !(await hasOwnData(this.#connection, table, plan.foreignKeys))) return;
+    throw halted(
+      `rows of table '${table.source.name}' may have been replaced in '${names.source}' by changes that do not record it, and the new rows would inherit data that only '${names.target}' has`,
+      `Such changes are a very large transaction, one that was open when the deployment began, and those around a change of the table's schema. To go on, ${FINISH_AND_MIGRATE}`,
+    );
   }
 
   async #delete({ table, rows, writer }: TableChanges, areRestored: boolean): Promise<void> {

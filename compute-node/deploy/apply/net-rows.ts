@@ -1,7 +1,9 @@
 /**
  * Merges one table's changes in consecutive commits, and keeps track of which row is which. A row that one commit
- * deletes and a later one inserts is two rows. Within a commit, pairing.ts decides.
+ * deletes and a later one inserts is two rows. Within a commit, the fates that it carries decide, or else
+ * pairing.ts does.
  */
+import type { Pairing } from '../../changes/format/encoder.ts';
 import type { EncodedRow } from '../../changes/format/replay.ts';
 import type { TableShape } from '../../diff/schema.ts';
 import { columnNames } from '../plan/inspect.ts';
@@ -21,6 +23,8 @@ export type NetBatches = AsyncIterable<readonly NetRow[]>;
 export class NetRows {
   /** The current commit's updates of the referenced columns. They are complete after `endCommit`. */
   readonly parentUpdates: SpillList<ParentUpdate>;
+  /** True if a row counts as updated although its commit may have replaced it. */
+  hasUncertainUpdates = false;
   readonly #pool: SpillPool;
   readonly #key: readonly number[];
   readonly #referenced: readonly number[];
@@ -35,6 +39,9 @@ export class NetRows {
   /** How many rows of `#present` the step inserted. */
   #insertCount = 0;
   #isBacktrack = false;
+  #pairing: Pairing | null = null;
+  /** The new id of each version in `#left` that the commit records as the same row. */
+  #recorded: SpillMap<string> | null = null;
 
   /** `referenced` has the positions of the columns whose updates `parentUpdates` lists. */
   constructor(table: TableShape, referenced: readonly number[], pool: SpillPool) {
@@ -50,13 +57,23 @@ export class NetRows {
   }
 
   /** Adds the change of one entry in the table's b-tree. */
-  add(before: EncodedRow | null, after: EncodedRow | null, isBacktrack: boolean): void {
+  add(
+    before: EncodedRow | null,
+    after: EncodedRow | null,
+    isBacktrack: boolean,
+    pairing: Pairing | null,
+  ): void {
     this.#isBacktrack = isBacktrack;
+    this.#pairing = pairing;
     const [old, now] = [before && this.#versionOf(before), after && this.#versionOf(after)];
     if (old !== null && now !== null && old[0] === now[0] && this.#key.length > 0) {
       this.#put(now, this.#take(old));
       this.#noteUpdate(old[1], now[1]);
       return;
+    }
+    if (pairing === 'recorded') {
+      this.#recorded ??= new SpillMap(this.#pool);
+      if (old !== null && now !== null) this.#recorded.set(old[0], now[0]);
     }
     if (old !== null) this.#left.push(old);
     if (now !== null) this.#arrived.push(now);
@@ -73,7 +90,8 @@ export class NetRows {
       arrived,
       cascades,
     };
-    const successors = await successorsIn(commit, this.#pool);
+    const successors = this.#recorded ?? (await successorsIn(commit, this.#pool));
+    this.#recorded = null;
     // A row may take the id that another gives up, so all rows leave before any arrives.
     const moving = new SpillMap<readonly [first: RowText | null, old: RowText]>(this.#pool);
     await forEach(left, (version) => {
@@ -130,6 +148,7 @@ export class NetRows {
   }
 
   #noteUpdate(old: RowText, now: RowText): void {
+    this.hasUncertainUpdates ||= this.#pairing === 'uncertain';
     if (this.#referenced.length === 0) return;
     if (textAt(JSON.parse(old), this.#referenced) !== textAt(JSON.parse(now), this.#referenced))
       this.parentUpdates.push([old, now]);

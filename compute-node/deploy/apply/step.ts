@@ -8,11 +8,11 @@ import { parseReplay } from '../../changes/format/replay.ts';
 import { textOfRow } from '../../diff/rows.ts';
 import type { TableShape } from '../../diff/schema.ts';
 import { columnNames } from '../plan/inspect.ts';
-import { NetRows } from './net-rows.ts';
-import type { Cascade } from './pairing.ts';
 import type { ApplyPlan } from '../plan/plan.ts';
 import { halted, START_AGAIN } from '../plan/sql.ts';
 import type { SpillPool } from '../spill/spill-pool.ts';
+import { NetRows } from './net-rows.ts';
+import type { Cascade } from './pairing.ts';
 
 /** Commits cannot be merged across a change of their table's definition, even if that is undone later. */
 export class TableAltered extends TidemarkError {
@@ -30,6 +30,7 @@ export class ApplyStep {
   readonly pool: SpillPool;
   readonly #plan: ApplyPlan;
   readonly #volume: string;
+  readonly #isMerged: boolean;
   readonly #tables: ReadonlyMap<string, TableShape>;
   readonly #rows = new Map<string, NetRows>();
   /** The schema objects and header values, such as `user_version`, that differ from the start of the step. */
@@ -39,7 +40,9 @@ export class ApplyStep {
   #current: NetRows | null = null;
   #isBacktrack = false;
 
-  constructor(plan: ApplyPlan, volume: string, pool: SpillPool) {
+  /** `isMerged` is true if several commits will appear as one, although the plan needs them one by one. */
+  constructor(plan: ApplyPlan, volume: string, pool: SpillPool, isMerged = false) {
+    this.#isMerged = isMerged;
     this.pool = pool;
     this.#plan = plan;
     this.#volume = volume;
@@ -50,7 +53,13 @@ export class ApplyStep {
   /** Takes lines in the format of changes/format/replay.ts. Throws TableAltered or the error of a scratch file. */
   async add(chunk: Uint8Array): Promise<void> {
     for (const change of parseReplay(chunk)) {
-      if (change.kind === 'row') this.#current?.add(change.before, change.after, this.#isBacktrack);
+      if (change.kind === 'row')
+        this.#current?.add(
+          change.before,
+          change.after,
+          this.#isBacktrack,
+          this.#isMerged ? 'uncertain' : change.pairing,
+        );
       else if (change.kind === 'columns') this.#beginTable(change.table, change.columns);
       else if (change.kind === 'begin') await this.#beginCommit(change.isBacktrack);
       else if (change.kind === 'schema') this.#noteSchema(change);

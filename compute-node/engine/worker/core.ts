@@ -16,26 +16,26 @@ import type { Lsn } from '../../../src/log/lsn.ts';
 import type { PageChange } from '../../../src/log/record.ts';
 import type { WriteObstacle } from '../../log/write-obstacle.ts';
 import type { EngineLimits } from '../api.ts';
+import type { SharedPages } from '../cache/shared-pages.ts';
 import { packChanges } from '../mtr-packing.ts';
 import { ScratchSpace } from '../scratch/scratch-space.ts';
-import type { SharedPages } from '../cache/shared-pages.ts';
 import type { FromWorker, OffloadedRead, PageResponse, ThreadRole, ToWorker } from '../worker-messages.ts';
-import { ChangesetApplier } from './handle/apply-changeset.ts';
-import { ChangeCounts } from './handle/change-counts.ts';
+import { type BatchEnvironment, BatchExecution } from './batch-execution.ts';
 import { CONCURRENT_IDLE_MS, Concurrency } from './concurrent/concurrency.ts';
 import { Connection, type ConnectionEnvironment } from './connection.ts';
 import { erasePages } from './erase-pages.ts';
-import { HandlePool } from './handle-pool.ts';
+import { ChangesetApplier } from './handle/apply-changeset.ts';
+import { ChangeCounts } from './handle/change-counts.ts';
 import { MaxSize } from './handle/size-limit.ts';
-import type { Host } from './vfs/host.ts';
+import { HandlePool } from './handle-pool.ts';
 import { beginImport } from './import-lock.ts';
 import type { LongReads } from './long-reads.ts';
 import { loseTransaction } from './lost-transactions.ts';
-import { BatchExecution, type BatchEnvironment } from './batch-execution.ts';
 import { Scheduler } from './scheduler.ts';
 import type { SqliteLibrary } from './sqlite/sqlite-library.ts';
-import { enableVectors } from './vectors/extension.ts';
 import { transactionLimits } from './transaction-limits.ts';
+import { enableVectors } from './vectors/extension.ts';
+import type { Host } from './vfs/host.ts';
 import type { LargeCommit } from './vfs/large-commit.ts';
 import type { OverlayLimits } from './vfs/overlay.ts';
 import { TempFiles } from './vfs/temp-files.ts';
@@ -108,6 +108,7 @@ export class EngineCore {
   readonly #batchEnvironment: BatchEnvironment;
   readonly #connectionEnvironment: ConnectionEnvironment;
   #enforcesForeignKeys: boolean;
+  #recordsFates = false;
   readonly #maxSize = new MaxSize();
   #level: number;
   #obstacle: WriteObstacle | null = null;
@@ -212,6 +213,7 @@ export class EngineCore {
       changesets: new ChangesetApplier(lib),
       changeCounts: new ChangeCounts(lib),
       enforcesForeignKeys: () => this.#enforcesForeignKeys,
+      recordsFates: () => this.#recordsFates,
       maxSize: this.#maxSize,
       overlay: this.#overlayLimits,
     });
@@ -335,6 +337,9 @@ export class EngineCore {
         this.#enforcesForeignKeys = message.settings.foreignKeys;
         this.#concurrency.isDefault = message.settings.concurrentTransactions;
         this.#maxSize.set(message.settings.maxBytes);
+        return;
+      case 'fates':
+        this.#recordsFates = message.isOn;
         return;
       case 'level':
         this.#level = message.level;

@@ -58,7 +58,7 @@ export function oneDeploymentSuite(): void {
        CREATE TABLE versions (v); INSERT INTO versions VALUES (2)`,
     );
     await node.timelines.changeSettings('app-green', { concurrentTransactions: true });
-    await follow('app');
+    await follow('app', { own: ['versions'] });
     expect(await problems('app')).toEqual([]);
     blue = (await sweeper.directory.lookup('app')) as NamedVolume;
     green = (await sweeper.directory.lookup('app-green')) as NamedVolume;

@@ -3,31 +3,32 @@ import { afterEach, expect, it, vi } from 'vitest';
 import type { NamedVolume } from '../../../compute-node/cluster/io/directory.ts';
 import { NameMoves } from '../../../compute-node/cluster/io/name-moves.ts';
 import type { FollowLoop } from '../../../compute-node/deploy/follow-loop.ts';
-import { VolumeModes } from '../../../compute-node/volumes/modes.ts';
+import { merge } from '../../../compute-node/diff/merge/merge.ts';
 import { TimelinesOnNode } from '../../../compute-node/timelines/timelines.ts';
+import { VolumeModes } from '../../../compute-node/volumes/modes.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { parsePointInTime } from '../../../src/timeline/point-in-time.ts';
 import { runOn } from '../../support/in-process-cluster.ts';
 import { until } from '../../support/until.ts';
 import {
-  node,
-  other,
-  sweeper,
-  WATCH,
-  USERS,
-  supervisorOf,
-  closeAll,
-  moveToOther,
-  moveFrom,
   beforeNext,
-  run,
-  rows,
+  closeAll,
   create,
   follow,
-  problems,
-  switchOver,
-  undropped,
+  moveFrom,
+  moveToOther,
   namesOf,
+  node,
+  other,
+  problems,
+  rows,
+  run,
+  supervisorOf,
+  sweeper,
+  switchOver,
+  USERS,
+  undropped,
+  WATCH,
 } from './cluster.ts';
 
 export function ownDeploymentsSuite(): void {
@@ -242,5 +243,46 @@ export function ownDeploymentsSuite(): void {
     await node.deployments.create('past');
     await follow('past');
     await switchOver('past');
+  });
+
+  it('tells replaced rows from updated ones after a takeover, in a merge, and on the way back', async () => {
+    const roles = (
+      table: string,
+    ) => `CREATE TABLE ${table} (user REFERENCES users ON DELETE CASCADE ON UPDATE CASCADE);
+      INSERT INTO ${table} SELECT id FROM users`;
+    await create(
+      'fates',
+      `${USERS}; CREATE UNIQUE INDEX emails ON users (email);
+       INSERT INTO users VALUES (1, 'a'), (2, 'b'), (3, 'c'), (4, 'd'), (5, 'e'); ${roles('old_roles')}`,
+      `DROP TABLE old_roles; ${roles('roles')}`,
+    );
+    await run('fates', "REPLACE INTO users VALUES (1, 'a')");
+    await node.closeHere('fates', new TidemarkError('DEPOSED', 'moved'));
+    await run(
+      'fates',
+      "BEGIN; DELETE FROM users WHERE id = 5; INSERT INTO users (email) VALUES ('eve'); COMMIT",
+    );
+    await node.timelines.clone({ name: 'fates', pointInTime: null }, 'swapped');
+    await run(
+      'swapped',
+      `UPDATE users SET email = NULL WHERE id = 2; UPDATE users SET email = 'b' WHERE id = 3;
+       UPDATE users SET email = 'c' WHERE id = 2`,
+    );
+    await merge(node.differences, {
+      from: 'swapped',
+      into: 'fates',
+      base: null,
+      policy: 'abort',
+      dryRun: false,
+    });
+    await follow('fates', { own: ['roles'] });
+    await switchOver('fates');
+    expect(await rows('fates', 'SELECT * FROM roles')).toEqual(['2', '3', '4']);
+    await run(
+      'fates',
+      "REPLACE INTO users VALUES (2, 'x'); UPDATE users SET id = 9, email = 'y' WHERE id = 4",
+    );
+    await moveFrom('green', 'fates');
+    expect(await rows('fates', 'SELECT * FROM old_roles')).toEqual(['3', '9']);
   });
 }

@@ -39,6 +39,8 @@ const RULES: CheckedRules = {
 export function modelDeploySql(compute: SimComputeNode, sides: Sides): DeploySql {
   return {
     checkMigration: async () => RULES,
+    startRecording: async () => {},
+    stopRecording: () => {},
     recheckRules: async () => RULES,
     openSession: async (options) => openSession(options, sides),
     openChanges: async (name, { volume, lsn }) => {

@@ -6,10 +6,10 @@
 import { crc32 } from 'node:zlib';
 import { shadowTest, VIRTUAL_TABLES } from '../../sql/virtual-table-definition.ts';
 import type { SqlHandle } from '../handle/sql-handle.ts';
+import { OPERATION, PreupdateHook } from '../sqlite/preupdate-hook.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 
-const INSERT = 18;
-const UPDATE = 23;
+const { insert: INSERT, update: UPDATE } = OPERATION;
 const TYPE_INTEGER = 1;
 const TYPE_FLOAT = 2;
 const TYPE_TEXT = 3;
@@ -34,20 +34,13 @@ const watchers = new WeakMap<SqliteLibrary, ChangeWatcher>();
 
 export class ChangeWatcher {
   readonly #lib: SqliteLibrary;
-  readonly #hook: Pointer;
+  readonly #hook: PreupdateHook;
   readonly #out: Pointer;
-  #current: RowChanges | null = null;
 
   private constructor(lib: SqliteLibrary) {
     this.#lib = lib;
-    this.#out = lib.allocate(4);
-    this.#hook = lib.callback(
-      'v(ppippjj)',
-      (_data: Pointer, db: Pointer, operation: number, _schema: Pointer, table: Pointer, rowid: bigint) => {
-        this.#add(db, operation, lib.string(table) ?? '', rowid);
-        return 0;
-      },
-    );
+    this.#hook = PreupdateHook.of(lib);
+    this.#out = this.#hook.out;
   }
 
   static of(lib: SqliteLibrary): ChangeWatcher {
@@ -57,22 +50,21 @@ export class ChangeWatcher {
   }
 
   /** Calls `step`, and adds the rows that it changes on `handle` to `changes`. */
-  watch(handle: SqlHandle, changes: RowChanges, step: () => boolean): boolean {
-    const outer = this.#current;
-    this.#current = changes;
-    this.#lib.c.sqlite3_preupdate_hook(handle.database, this.#hook, 0);
+  watch({ database }: SqlHandle, changes: RowChanges, step: () => boolean): boolean {
+    const stop = this.#hook.listen(database, (operation, _schema, table, rowid) =>
+      this.#add(changes, database, operation, this.#lib.string(table) ?? '', rowid),
+    );
     try {
       return step();
     } finally {
-      this.#lib.c.sqlite3_preupdate_hook(handle.database, 0, 0);
-      this.#current = outer;
+      stop();
     }
   }
 
-  #add(db: Pointer, operation: number, name: string, rowid: bigint): void {
+  #add(changes: RowChanges, db: Pointer, operation: number, name: string, rowid: bigint): void {
     const { c } = this.#lib;
-    const table = this.#current?.get(name) ?? { inserted: [], modified: 0 };
-    this.#current?.set(name, table);
+    const table = changes.get(name) ?? { inserted: [], modified: 0 };
+    changes.set(name, table);
     const count = c.sqlite3_preupdate_count(db);
     let change = `${operation} ${rowid}`;
     for (let i = 0; i < count; i += 1) {

@@ -12,10 +12,12 @@ import type { TidemarkError } from '../../../../src/base/errors.ts';
 import { type Lsn, NO_LSN, toLsn } from '../../../../src/log/lsn.ts';
 import type { ChangesetOutcome, ConflictPolicy, SqlFailure, SqlRole, SqlValue } from '../../api.ts';
 import type { ClientMemory } from '../../client-memory.ts';
+import type { RowFates } from '../../database-file/row-fates.ts';
 import type { ConnectionOptions, ThreadRole } from '../../worker-messages.ts';
+import { FateRecorder } from '../fates/fate-recorder.ts';
 import type { PragmaResult, PragmaSettings } from '../sqlite/pragmas.ts';
 import { RegexpFunctions } from '../sqlite/regexp-functions.ts';
-import { explainChangesetFailure, CODE_NO_MEMORY, failure, noMemory } from '../sqlite/sql-errors.ts';
+import { CODE_NO_MEMORY, explainChangesetFailure, failure, noMemory } from '../sqlite/sql-errors.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
 import type { OverlayLimits } from '../vfs/overlay.ts';
@@ -31,16 +33,16 @@ import { FalseShadowTables } from './false-shadow-tables.ts';
 import { ForeignKeys } from './foreign-keys.ts';
 import {
   type ConnectionSetup,
-  connectionSettings,
   configureForApplier,
+  connectionSettings,
   openConnection,
   setDefensive,
 } from './open-connection.ts';
 import { PreparedStatements } from './prepared-statements.ts';
 import { CachedSchema, type KnownSchemas, type SchemaVersion } from './schema-versions.ts';
 import { type MaxSize, SizeLimit } from './size-limit.ts';
-import { TempDatabase } from './temp-database.ts';
 import { type ScriptStep, StatementPreparer } from './statement-preparer.ts';
+import { TempDatabase } from './temp-database.ts';
 
 const ROW = 100;
 const DONE = 101;
@@ -57,6 +59,8 @@ export interface HandleEnvironment extends ConnectionSetup {
   readonly changeCounts: ChangeCounts;
   /** Returns the volume's default, for clients that have not set `PRAGMA foreign_keys`. */
   enforcesForeignKeys(): boolean;
+  /** Returns true while commits must carry the fates of their rows. */
+  recordsFates(): boolean;
   readonly maxSize: MaxSize;
   readonly overlay: OverlayLimits;
 }
@@ -101,6 +105,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   readonly #dialect: Dialect;
   readonly #tempDatabase: TempDatabase;
   readonly #preparer: StatementPreparer;
+  readonly #fates: FateRecorder;
   #db: Pointer = 0;
   #user: HandleUser | null = null;
   #readMode: 'durable' | 'head' = 'durable';
@@ -127,6 +132,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     this.#falseShadows = new FalseShadowTables(env.lib, this);
     this.#dialect = new Dialect(env, this, this.#authorizer);
     this.#tempDatabase = new TempDatabase(this, this.#authorizer);
+    this.#fates = new FateRecorder(this, () => env.recordsFates());
     this.#preparer = new StatementPreparer(env, this, {
       authorizer: this.#authorizer,
       reasons: this.#reasons,
@@ -346,10 +352,12 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   /** Steps the statement. Returns true if a row is available, or false when it is done. */
   step(statement: PreparedStatement): boolean {
     if (statement.kind === 'schema') this.#tempDatabase.beforeSchemaChange();
+    this.#fates.beforeStep(statement);
     this.#reasons.clear();
     this.#sizeLimit.noteStep(statement, this.isWriting);
     if (statement.kind === 'schema' && this.#dialect.runEmulated(statement)) return false;
     const rc = this.#falseShadows.step(statement, this.#stepOnce);
+    if (rc !== ROW && rc !== DONE) this.#fates.afterFailedStep(statement);
     const interruption = this.file.missPolicy?.interruption;
     if (interruption != null) throw interruption;
     if (rc !== ROW && rc !== DONE) throw this.lastError();
@@ -361,6 +369,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     }
     if (rc === ROW) return true;
     this.#dialect.noteDone(statement);
+    this.#fates.afterStatement(statement);
     this.#env.vfs.trimStatementJournals();
     // SQL has many ways to create a temporary table, view or trigger, but all of them show up here.
     if (statement.kind === 'schema' && !this.#authorizer.leavesTrace)
@@ -388,11 +397,18 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
 
   /** Applies a changeset in the open transaction. */
   applyChangeset(changeset: PlainFile, policy: ConflictPolicy): ChangesetOutcome {
+    this.#fates.beforeRowChanges();
     this.#reasons.clear();
     this.#sizeLimit.noteOtherWrite();
     const applied = this.#env.changesets.apply(this.#db, changeset, policy);
+    if (applied.code !== 0) this.#fates.undoRowChanges();
     if (applied.code !== 0) throw explainChangesetFailure(this.lastError());
     return { conflicts: applied.conflicts, conflictCount: applied.conflictCount };
+  }
+
+  /** Makes SQLite prepare every statement again before it runs, as setting an authorizer does. */
+  expireStatements(): void {
+    this.#env.lib.c.sqlite3_set_authorizer(this.#db, this.#env.authorizerCallback, this.id);
   }
 
   /** Executes the engine's own statements and discards their results. */
@@ -460,6 +476,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
 
   close(): void {
     this.#statements.close();
+    this.#fates.close();
     if (this.#db !== 0) this.#env.lib.c.sqlite3_close_v2(this.#db);
     this.#db = 0;
     this.file.unlockTo(LOCK.none);
@@ -519,6 +536,14 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
 
   checkGrowth(pages: number): void {
     this.#sizeLimit.checkGrowth(pages, this.file.knownSizePages);
+  }
+
+  fates(): RowFates | null {
+    return this.#fates.fates();
+  }
+
+  writesEnded(): void {
+    this.#fates.endTransaction();
   }
 
   committed(cpl: Lsn, records: number): void {

@@ -13,7 +13,8 @@
  * Invariants
  * 1. From xLock(SHARED) to xUnlock(NONE), a connection reads one read point's state plus its own writes.
  * 2. Only the owner of the writer lock commits, from the newest state, so each MTR builds on the previous one.
- * 3. Commit cannot fail: every limit is checked in xWrite, and pages whose base is not cached become images.
+ * 3. Commit can fail only while it adds the rows' fates, before it has submitted anything. Every other limit is
+ *    checked in xWrite, and pages whose base is not cached become images.
  * 4. Page 1 (bytes 28–31) gives the database's size at a read point. Reads beyond it are short reads.
  * 5. Changes to page 1's change counter are not logged as data; see change-counter.ts.
  * 6. The lock-byte page (262145) has no records: SQLite never uses it, and it reads as zeros.
@@ -24,11 +25,7 @@ import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import { type Lsn, toPageNumber } from '../../../../src/log/lsn.ts';
 import { diffPage } from '../../../../src/log/page-diff.ts';
 import type { PageChange } from '../../../../src/log/record.ts';
-import { LargeCommit } from './large-commit.ts';
-import { Overlay, type OverlayLimits } from './overlay.ts';
-import { type PageCache, ZERO_PAGE } from './page-cache.ts';
-import type { MissPolicy, PageSource, Reader } from './page-source.ts';
-import { ReadAhead } from './read-ahead.ts';
+import { fatePages, type RowFates } from '../../database-file/row-fates.ts';
 import {
   databasePages,
   HEADER_BYTES,
@@ -37,6 +34,11 @@ import {
   u32,
 } from '../../database-file/sqlite-header.ts';
 import { ChangeCounter, changeCounterOf, keepStoredCounter } from './change-counter.ts';
+import { LargeCommit } from './large-commit.ts';
+import { Overlay, type OverlayLimits } from './overlay.ts';
+import { type PageCache, ZERO_PAGE } from './page-cache.ts';
+import type { MissPolicy, PageSource, Reader } from './page-source.ts';
+import { ReadAhead } from './read-ahead.ts';
 import { newPageCounters } from './use-meter.ts';
 
 export const LOCK = { none: 0, shared: 1, reserved: 2, pending: 3, exclusive: 4 } as const;
@@ -69,6 +71,10 @@ export interface VolumeFileOwner {
   isInterrupted(): boolean;
   /** Throws TOO_LARGE if the database must not grow to this many pages. */
   checkGrowth?(pages: number): void;
+  /** Returns the fates that the commit must carry, or null. */
+  fates?(): RowFates | null;
+  /** Reports that a transaction which has written is over, with or without a commit. */
+  writesEnded?(): void;
   /** Reports that the transaction became an MTR with this CPL and number of records. */
   committed(cpl: Lsn, records: number): void;
 }
@@ -162,6 +168,7 @@ export class VolumeFile implements Reader {
 
   unlockTo(level: number): void {
     if (level < LOCK.reserved) this.#forgetOverlay();
+    if (level < LOCK.reserved && this.#lock >= LOCK.reserved) this.#owner.writesEnded?.();
     if (level === LOCK.none && this.#lock !== LOCK.none) this.#view.readPointLeft(this);
     this.#lock = Math.min(this.#lock, level);
   }
@@ -231,6 +238,7 @@ export class VolumeFile implements Reader {
   /** Submits the overlay's changes as one MTR. The VFS calls this for FCNTL_COMMIT_PHASETWO. */
   commit(): void {
     assert(!this.#isDoomed, 'a rejected transaction must not commit');
+    const lastPage = this.#addFates();
     if (this.#overlay.size === 0) return;
     assert(this.#lock >= LOCK.reserved && this.#owner.holdsWriterLock(), 'a commit requires the writer lock');
     assert(this.isNewest, 'a commit must be based on the latest commit');
@@ -246,7 +254,7 @@ export class VolumeFile implements Reader {
     const changesSchema = before === null || u32(before, SCHEMA_COOKIE_AT) !== u32(first, SCHEMA_COOKIE_AT);
 
     const baseLsn = this.#readPoint;
-    this.#overlay.truncate(newSize);
+    this.#overlay.truncate(lastPage ?? newSize);
     const changed = this.#overlay.take();
     this.#ownSizePages = null;
     this.#readPoint = Array.isArray(changed)
@@ -260,6 +268,23 @@ export class VolumeFile implements Reader {
     this.#baseSizePages = newSize;
     this.knownSizePages = newSize;
     this.#owner.committed(this.#readPoint, this.#readPoint - baseLsn);
+  }
+
+  /** Adds the fates of the transaction's rows after the database's end. Returns their last page, or null. */
+  #addFates(): number | null {
+    const fates = this.#owner.fates?.() ?? null;
+    // A row that was replaced by an equal one has a fate although no page has changed.
+    if (fates === null || (fates === 'unknown' && this.#overlay.size === 0)) return null;
+    const first = this.#page(1).slice();
+    const sizePages = databasePages(first);
+    if (this.#overlay.size === 0) this.#overlay.set(1, first);
+    this.#overlay.truncate(sizePages);
+    let lastPage = sizePages;
+    for (const [page, bytes] of fatePages(fates, sizePages)) {
+      this.#overlay.set(page, bytes);
+      lastPage = page;
+    }
+    return lastPage;
   }
 
   /** Submits the pages that differ from the read point's, and returns the LSN of the resulting state. */
