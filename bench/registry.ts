@@ -43,6 +43,7 @@ const LOADERS: Readonly<Record<string, () => Promise<Suite>>> = {
   watching: async () => (await import('./suites/watching.ts')).watching,
   insights: async () => (await import('./suites/insights.ts')).insights,
   tls: async () => (await import('./suites/tls.ts')).tls,
+  migrate: async () => (await import('./suites/migrate.ts')).migrate,
   idle: async () => (await import('./suites/idle.ts')).idle,
   capacity: async () => (await import('./suites/capacity.ts')).capacity,
   memory: async () => (await import('./suites/memory.ts')).memory,

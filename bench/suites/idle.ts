@@ -8,6 +8,7 @@ import { median } from '../contest.ts';
 import { AdminDriver } from '../drivers/admin.ts';
 import { WsConnection, type WsTarget } from '../drivers/ws.ts';
 import { Histogram } from '../histogram.ts';
+import { inParallel, request } from '../many-volumes.ts';
 import { ownCluster } from '../own-cluster.ts';
 import { processMemoryBytes } from '../process-io.ts';
 import type { Suite } from '../suite.ts';
@@ -157,32 +158,4 @@ export const idle: Suite = {
 function responseRow(how: string, responses: Histogram): readonly string[] {
   const ms = [responses.percentileMs(0.5), responses.percentileMs(0.99), responses.maxMs];
   return [how, String(responses.count), ...ms.map((value) => value.toFixed(0))];
-}
-
-/** Runs one statement on a new connection. */
-async function request(target: WsTarget, sql: string): Promise<void> {
-  const connection = await WsConnection.open(target);
-  try {
-    await connection.execute(sql);
-  } finally {
-    connection.close();
-  }
-}
-
-async function inParallel(
-  atOnce: number,
-  from: number,
-  to: number,
-  work: (i: number) => Promise<void>,
-): Promise<void> {
-  let next = from;
-  await Promise.all(
-    Array.from({ length: atOnce }, async () => {
-      while (next < to) {
-        const i = next;
-        next += 1;
-        await work(i);
-      }
-    }),
-  );
 }

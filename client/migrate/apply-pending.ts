@@ -1,7 +1,7 @@
 /** Applies to one volume the migrations that it lacks. After a failover or a lost response, the journal says where to go on. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isTidemarkError, type TidemarkError } from '../../src/base/errors.ts';
-import { hasCodeIn, MIGRATION_RETRIES } from '../../src/base/retry-codes.ts';
+import { type CodeSet, hasCodeIn, MIGRATION_RETRIES } from '../../src/base/retry-codes.ts';
 import type { AppliedMigration, ApplyOptions, JournalOptions } from './api.ts';
 import { applyMigration, needsRecords, recordDeclared, runStatements } from './apply.ts';
 import type { Connect, SqlConnection } from './connection.ts';
@@ -25,6 +25,7 @@ export interface PendingHooks {
   readonly onRetry?: (error: TidemarkError, delayMs: number) => Promise<void>;
 }
 
+const MAY_HAVE_COMMITTED: CodeSet = new Set(['OUTCOME_UNKNOWN', 'UNAVAILABLE', 'DEPOSED', 'TIMEOUT']);
 /** The delays add up to about a minute. */
 const MAX_ATTEMPTS = 35;
 const FIRST_DELAY_MS = 50;
@@ -81,6 +82,7 @@ export async function applyPending(
     if (migration === undefined) return true;
     hooks.onBegin?.(migration);
     let lockedAtMs = 0;
+    const earlier = sent;
     const isApplied = await applyMigration(connection, folder, migration, options, {
       onNotice,
       onLocked: async () => {
@@ -90,6 +92,9 @@ export async function applyPending(
       onCommit: () => {
         sent = { migration, lockedAtMs };
       },
+    }).catch((error: unknown) => {
+      if (!hasCodeIn(error, MAY_HAVE_COMMITTED)) sent = earlier;
+      throw error;
     });
     if (isApplied) await finish(connection);
     return isApplied && state.pending.length === 1;

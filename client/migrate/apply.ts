@@ -8,6 +8,7 @@
  */
 import type { SqlStatement } from '../../compute-node/dump/sql-client.ts';
 import { quoted } from '../../compute-node/engine/sql/names.ts';
+import { changesExistingRows } from '../../compute-node/engine/sql/text.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { MIGRATION_RETRIES } from '../../src/base/retry-codes.ts';
 import type { ApplyOptions, JournalOptions } from './api.ts';
@@ -17,7 +18,7 @@ import type { MigrationFolder } from './folder.ts';
 import { ForeignKeyCheck, type Violations } from './foreign-keys.ts';
 import type { Migration } from './formats/format.ts';
 import { type JournalState, readJournal } from './journal.ts';
-import { type MigrationStatement, scriptOf } from './script.ts';
+import { type MigrationScript, type MigrationStatement, scriptOf } from './script.ts';
 import { linesBetween } from './formats/source-file.ts';
 
 export interface ApplyHooks {
@@ -64,13 +65,15 @@ export async function applyMigration(
   const check = new ForeignKeyCheck(connection, isChecked ? script.statements : []);
   await check.begin();
   await runAll(connection, creation(folder, state));
-  await runStatements(connection, file, script.statements);
-  const { added, mismatched } = await check.end();
-  if (added[0] !== undefined) throw violationError(file, added[0], script.foreignKeys === 'off');
-  for (const table of mismatched)
-    hooks.onNotice(
-      `${file}: a foreign key of table ${table} refers to no unique index, so writes to it will fail.`,
-    );
+  for (const part of partsOf(script)) {
+    await runStatements(connection, file, part);
+    const { added, mismatched } = await check.compare();
+    if (added[0] !== undefined) throw violationError(file, added[0], script.foreignKeys === 'off');
+    for (const table of mismatched)
+      hooks.onNotice(
+        `${file}: a foreign key of table ${table} refers to no unique index, so writes to it will fail.`,
+      );
+  }
 
   hooks.onCommit?.();
   const record = folder.format.record(quoted(folder.journal), migration, state.columns, startedAtMs);
@@ -116,6 +119,21 @@ export async function runStatements(
       throw inFile(error, file, error instanceof FailedStatement ? lineOf(error, batch) : null);
     });
   }
+}
+
+/**
+ * Splits the statements where foreign keys must be checked. That is at the end, and after deletes and updates that
+ * expect cascades, because a later row with the same key would inherit the children and hide that none ran.
+ */
+function partsOf({ statements }: MigrationScript): readonly (readonly MigrationStatement[])[] {
+  const mayCascade = (one: MigrationStatement | undefined): boolean =>
+    one?.expectsForeignKeys === true && changesExistingRows(one.sql);
+  const parts: MigrationStatement[][] = [];
+  for (const [at, statement] of statements.entries()) {
+    if (at === 0 || (mayCascade(statements[at - 1]) && !mayCascade(statement))) parts.push([]);
+    parts.at(-1)?.push(statement);
+  }
+  return parts;
 }
 
 function creation({ format, journal }: MigrationFolder, { columns }: JournalState): readonly string[] {

@@ -59,7 +59,7 @@ export async function readFolder(path: string, options: FolderOptions = {}): Pro
   }
   const used = new Set(migrations.map(({ file }) => file.path));
   const ignored = listing.paths
-    .filter((one) => /\.sql$/i.test(one) && !/(?:^|[-_./])(?:down|undo|rollback)\./i.test(one))
+    .filter((one) => /\.sql$/i.test(one) && !/(?:^|[-_./])(?:down|undo|rollback)\.sql$/i.test(one))
     .map((one) => join(path, one))
     .filter((one) => !used.has(one));
   return { path, format, journal: options.journal ?? format.journal, migrations, ignored };

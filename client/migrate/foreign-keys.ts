@@ -2,7 +2,7 @@
  * Finds the violations of foreign keys that a migration adds while they are turned off. The check holds the writer
  * lock, so it reads only the tables that the migration can have affected.
  */
-import { foldName } from '../../compute-node/engine/sql/names.ts';
+import { foldName, quoted } from '../../compute-node/engine/sql/names.ts';
 import { keywordOf } from '../../compute-node/engine/sql/syntax.ts';
 import { tokenAt, tokensOf } from '../../compute-node/engine/sql/tokens.ts';
 import { firstWords, verbOf } from '../../compute-node/engine/sql/words.ts';
@@ -16,10 +16,17 @@ export interface Violations {
   readonly rows: number;
 }
 
+interface Orphans extends Violations {
+  /** The keys to which they refer, as text. It is null if there are too many, or if the table has no rowid. */
+  readonly keys: readonly string[] | null;
+}
+
+const MAX_COMPARED_KEYS = 10_000;
+
 /** Names are in lower case. */
 interface Survey {
   readonly tables: ReadonlySet<string>;
-  readonly violations: readonly Violations[];
+  readonly violations: readonly Orphans[];
   /** The tables that cannot be checked, because one of their foreign keys refers to no unique index. */
   readonly mismatched: readonly string[];
 }
@@ -44,17 +51,24 @@ export class ForeignKeyCheck {
   }
 
   /** Returns the violations that were added since `begin`, and the tables that can no longer be checked. */
-  async end(): Promise<{ readonly added: readonly Violations[]; readonly mismatched: readonly string[] }> {
+  async compare(): Promise<{
+    readonly added: readonly Violations[];
+    readonly mismatched: readonly string[];
+  }> {
     const before = this.#before;
     if (before === null) return { added: [], mismatched: [] };
     const after = await this.#survey();
     const mayBe = (old: string, name: string): boolean =>
       old === name || (!after.tables.has(old) && !before.tables.has(name));
-    const added = after.violations.flatMap(({ child, parent, rows }) => {
+    const added = after.violations.flatMap(({ child, parent, keys }) => {
       if (before.mismatched.includes(child)) return [];
       const old = before.violations.filter((one) => mayBe(one.child, child) && mayBe(one.parent, parent));
-      const count = rows - old.reduce((sum, one) => sum + one.rows, 0);
-      return count > 0 ? [{ child, parent, rows: count }] : [];
+      const now = after.violations.filter((one) => one.child === child && one.parent === parent);
+      // Counts alone would let the removal of an old violation hide a new one.
+      const oldKeys = old.some((one) => one.keys === null) ? null : new Set(old.flatMap((one) => one.keys));
+      const newKeys = keys?.filter((key) => oldKeys?.has(key) === false) ?? [];
+      const rows = Math.max(totalOf(now) - totalOf(old), newKeys.length);
+      return rows > 0 ? [{ child, parent, rows }] : [];
     });
     return { added, mismatched: after.mismatched.filter((table) => !before.mismatched.includes(table)) };
   }
@@ -70,13 +84,11 @@ export class ForeignKeyCheck {
       for (const [, table, sql] of objects) if (names.has(String(table))) addNames(names, String(sql));
     }
     const suspects = keys.filter((pair) => pair.some((table) => names.has(String(table))));
-    const violations: Violations[] = [];
+    const violations: Orphans[] = [];
     const mismatched: string[] = [];
     for (const child of new Set(suspects.map(([table]) => String(table)))) {
-      const sql = 'SELECT lower(parent), count(*) FROM pragma_foreign_key_check(?) GROUP BY 1';
       try {
-        for (const [parent, rows] of await queryOne(this.#connection, { sql, args: [child] }))
-          violations.push({ child, parent: String(parent), rows: Number(rows) });
+        violations.push(...(await orphansOf(this.#connection, child)));
       } catch (error) {
         if (!(error instanceof FailedStatement && error.message.includes('foreign key mismatch')))
           throw error;
@@ -86,6 +98,34 @@ export class ForeignKeyCheck {
     const tables = new Set(objects.filter(([type]) => type === 'table').map(([, name]) => String(name)));
     return { tables, violations, mismatched };
   }
+}
+
+/** Returns the violations of each foreign key of the table. */
+async function orphansOf(connection: SqlConnection, child: string): Promise<readonly Orphans[]> {
+  const found = await queryOne(connection, {
+    sql: 'SELECT fkid, lower(parent), count(*), count(rowid) FROM pragma_foreign_key_check(?) GROUP BY fkid',
+    args: [child],
+  });
+  const orphans: Orphans[] = [];
+  for (const [id = null, parent, rows, withRowid] of found) {
+    let keys: string[] | null = null;
+    if (withRowid === rows && Number(rows) <= MAX_COMPARED_KEYS) {
+      const args = [child, id];
+      const columns = await queryOne(connection, {
+        sql: 'SELECT "from" FROM pragma_foreign_key_list(?) WHERE id = ?',
+        args,
+      });
+      const key = columns.map(([name]) => `hex(${quoted(String(name))})`).join(` || ',' || `);
+      const sql = `SELECT DISTINCT ${key} FROM ${quoted(child)} WHERE _rowid_ IN (SELECT c.rowid FROM pragma_foreign_key_check(?) c WHERE fkid = ?)`;
+      keys = (await queryOne(connection, { sql, args })).map(String);
+    }
+    orphans.push({ child, parent: String(parent), rows: Number(rows), keys });
+  }
+  return orphans;
+}
+
+function totalOf(violations: readonly Violations[]): number {
+  return violations.reduce((sum, { rows }) => sum + rows, 0);
 }
 
 function mayViolate(sql: string): boolean {

@@ -1,5 +1,6 @@
 /** Compares a volume's journal with a folder, and refuses where it is unclear which migrations the volume lacks. */
 import { isInternalName, isSameName, quoted } from '../../compute-node/engine/sql/names.ts';
+import type { TidemarkError } from '../../src/base/errors.ts';
 import { isJournalTable } from '../../src/base/journal-tables.ts';
 import type { JournalOptions } from './api.ts';
 import { queryAll, queryOne, type SqlConnection } from './connection.ts';
@@ -26,7 +27,11 @@ export async function readJournal(
   options: JournalOptions,
 ): Promise<JournalState> {
   const { columns, entries } = await readEntries(connection, folder);
-  if (entries.length === 0 && options.baseline === undefined) await refuseOtherHistory(connection, folder);
+  if (entries.length === 0 && options.baseline === undefined) {
+    const doubt = await otherHistory(connection, folder);
+    // Outside a transaction, the evidence may be that of a command which has just begun the journal.
+    if (doubt !== null && (await readEntries(connection, folder)).entries.length === 0) throw doubt;
+  }
   const dirty = entries.find(({ isDirty }) => isDirty) ?? null;
   if (dirty !== null && options.resolve === undefined) {
     throw refusal(
@@ -35,8 +40,10 @@ export async function readJournal(
     );
   }
   const valid = entries.filter(({ isDirty }) => !isDirty || options.resolve === 'applied');
-  const { applied, unknown } = match(folder, valid, options);
+  const applied = appliedOf(folder, valid, options);
   const { migrations } = folder;
+  const keys = new Set(migrations.map(({ key }) => key));
+  const unknown = valid.filter(({ key }) => !keys.has(key));
   const countUpTo = (option: string, name: string): number =>
     migrations.indexOf(findMigration(folder, option, name)) + 1;
   const { baseline = 'none', to } = options;
@@ -47,19 +54,8 @@ export async function readJournal(
     .slice(assumedCount, to === undefined ? undefined : countUpTo('--to', to))
     .filter(isMissing);
   if (assumed.length > 0) await refuseEmptyVolume(connection, baseline);
-  const [first] = pending;
-  if (first !== undefined && !options.allowOutOfOrder) {
-    const later =
-      migrations.slice(migrations.indexOf(first)).find((one) => applied.has(one))?.name ??
-      unknown.find((key) => compareNames(key, first.key) > 0);
-    if (later !== undefined) {
-      throw refusal(
-        `${first.file.path} is not applied, but the later migration ${later} is`,
-        `To run it now, pass --allow-out-of-order. If the volume already has its changes, pass --baseline ${first.name}.`,
-      );
-    }
-  }
-  return { columns, dirty, assumed, pending, unknown };
+  if (!options.allowOutOfOrder) refuseDoubtfulOrder(migrations, applied, unknown, pending);
+  return { columns, dirty, assumed, pending, unknown: unknown.map(({ key }) => key) };
 }
 
 /** Throws if an option names no migration, so that a typing error is found before any volume is opened. */
@@ -100,12 +96,12 @@ async function readEntries(
   return { columns, entries: format.entriesOf(named, migrations) };
 }
 
-/** Pairs each entry with the migration that has its key or, if the file was renamed, its checksum. */
-function match(
+/** Returns the migrations that have an entry. Throws if the file of one has changed. */
+function appliedOf(
   folder: MigrationFolder,
   entries: readonly JournalEntry[],
   { allowChanged = [] }: JournalOptions,
-): { readonly applied: ReadonlySet<Migration>; readonly unknown: readonly string[] } {
+): ReadonlySet<Migration> {
   const byKey = new Map(folder.migrations.map((migration) => [migration.key, migration]));
   const mayDiffer = allowChanged.map((name) => findMigration(folder, '--allow-changed', name));
   const applied = new Set<Migration>();
@@ -120,22 +116,44 @@ function match(
       `Restore the file, and put the change into a new migration. If the change needs no SQL to run, pass --allow-changed ${migration.name}.`,
     );
   }
-  const unknown: string[] = [];
-  for (const { key, checksum } of entries.filter((entry) => !byKey.has(entry.key))) {
-    const renamed = folder.migrations.find(
-      (one) => checksum !== undefined && !applied.has(one) && one.file.hasChecksum(checksum),
-    );
-    if (renamed === undefined) unknown.push(key);
-    else applied.add(renamed);
-  }
-  return { applied, unknown };
+  return applied;
 }
 
-/** Refuses to begin with the first migration if something else has evidently migrated the volume. */
-async function refuseOtherHistory(
+/** Throws if a pending migration may be an applied one under a new name, or is older than an applied one. */
+function refuseDoubtfulOrder(
+  migrations: readonly Migration[],
+  applied: ReadonlySet<Migration>,
+  unknown: readonly JournalEntry[],
+  pending: readonly Migration[],
+): void {
+  const doubt = ({ file, name }: Migration, reason: string): TidemarkError =>
+    refusal(
+      `${file.path} is not applied, but ${reason}`,
+      `To run it now, pass --allow-out-of-order. If the volume already has its changes, pass --baseline ${name}.`,
+    );
+  for (const migration of pending) {
+    const number = numberOf(migration.key);
+    const twin = unknown.find(
+      ({ key, checksum }) =>
+        (number !== null && numberOf(key) === number) ||
+        (checksum !== undefined && migration.file.hasChecksum(checksum)),
+    );
+    if (twin !== undefined)
+      throw doubt(migration, `it may be the applied migration ${twin.key} under a new name`);
+  }
+  const [first] = pending;
+  if (first === undefined) return;
+  const later =
+    migrations.slice(migrations.indexOf(first)).find((one) => applied.has(one))?.name ??
+    unknown.find(({ key }) => compareNames(key, first.key) > 0)?.key;
+  if (later !== undefined) throw doubt(first, `the later migration ${later} is`);
+}
+
+/** Returns a refusal if something else has evidently migrated the volume. */
+async function otherHistory(
   connection: SqlConnection,
   { journal, migrations }: MigrationFolder,
-): Promise<void> {
+): Promise<TidemarkError | null> {
   const [tables = [], [[userVersion] = []] = []] = await queryAll(connection, [
     "SELECT name FROM sqlite_schema WHERE type = 'table'",
     'PRAGMA user_version',
@@ -144,14 +162,14 @@ async function refuseOtherHistory(
   for (const name of tables.map(([table]) => String(table))) {
     if (!isJournalTable(name) || isSameName(name, journal)) continue;
     if ((await queryOne(connection, `SELECT 1 FROM ${quoted(name)} LIMIT 1`)).length === 0) continue;
-    throw refusal(
+    return refusal(
       `the volume records its migrations in ${name}, and this folder's journal is ${journal}`,
       `Check the folder and --format. To change tools, ${advice}`,
     );
   }
   const numbered = migrations.find(({ name }) => userVersion !== 0n && numberOf(name) === userVersion);
-  if (numbered === undefined) return;
-  throw refusal(
+  if (numbered === undefined) return null;
+  return refusal(
     `the volume has no journal, but its user_version is ${userVersion}, so it may already have ${numbered.name}`,
     `To start the journal, ${advice}`,
   );

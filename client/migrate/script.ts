@@ -2,7 +2,7 @@
  * Turns a migration's file into statements that can run in one transaction, together with the journal's row.
  *
  * A file's own BEGIN and COMMIT are left out. What SQLite ignores or refuses inside a transaction is moved out of
- * it: settings come before it, and VACUUM after it.
+ * it: settings come before it, and a VACUUM before or after it.
  */
 import { foldName } from '../../compute-node/engine/sql/names.ts';
 import { statementsIn } from '../../compute-node/engine/sql/script.ts';
@@ -18,6 +18,8 @@ export interface MigrationStatement {
   readonly sql: string;
   /** The line on which it begins, counted from 1. */
   readonly line: number;
+  /** True if the file has turned foreign keys on before it. */
+  readonly expectsForeignKeys?: true;
 }
 
 export interface MigrationScript {
@@ -47,9 +49,9 @@ function readScript(format: Format, file: SourceFile): MigrationScript {
   const before: MigrationStatement[] = [];
   const statements: MigrationStatement[] = [];
   const after: MigrationStatement[] = [];
-  /** The positions in `statements` at which the file turns foreign keys on. */
-  const turnsOnAt: number[] = [];
-  let turnsOff = false;
+  const notices: string[] = [];
+  const vacuums: { readonly statement: MigrationStatement; readonly at: number }[] = [];
+  let [isOn, turnsOff] = [false, false];
   let openedOnLine: number | null = null;
   let beginsWithCommit: boolean | undefined;
   for (const statement of statementsOf(format, file)) {
@@ -69,11 +71,11 @@ function readScript(format: Format, file: SourceFile): MigrationScript {
       beginsWithCommit ??= effect === 'commit';
       openedOnLine = effect === 'begin' ? line : null;
     } else if (pragma?.name === 'foreign_keys' && pragma.value !== null) {
-      if (/^(?:on|yes|true|0*[1-9]\d*)$/.test(pragma.value)) turnsOnAt.push(statements.length);
-      else turnsOff = true;
+      isOn = /^(?:on|yes|true|0*[1-9]\d*)$/.test(pragma.value);
+      turnsOff ||= !isOn;
     } else if (SETTINGS_BEFORE.test(pragma?.name ?? '')) before.push(statement);
-    else if (firstWords(sql, 1)[0] === 'VACUUM') after.push(statement);
-    else statements.push(statement);
+    else if (firstWords(sql, 1)[0] === 'VACUUM') vacuums.push({ statement, at: statements.length });
+    else statements.push(isOn ? { ...statement, expectsForeignKeys: true } : statement);
   }
   // A file that leaves its tool's transaction with a COMMIT opens another for the tool to end.
   if (openedOnLine !== null && !beginsWithCommit) {
@@ -85,13 +87,18 @@ function readScript(format: Format, file: SourceFile): MigrationScript {
       nextStep,
     );
   }
-  const turnsOn = turnsOnAt.some((at) => at < statements.length);
+  const turnsOn = statements.some(({ expectsForeignKeys }) => expectsForeignKeys);
   // With foreign keys on, the DROP TABLE of a rebuild would delete the rows that refer to the table.
   const foreignKeys = turnsOff || mayRebuild(statements) ? 'off' : turnsOn ? 'on' : null;
-  const notices = after.map(
-    ({ line }) =>
-      `${file.path}:${line}: VACUUM cannot be atomic with its migration, so it runs after the commit.`,
-  );
+  for (const { statement, at } of vacuums) {
+    // Moved past other statements, a VACUUM could change the rowids that they have stored.
+    const place = at === statements.length ? after : at === 0 ? before : null;
+    place?.push(statement);
+    const outcome = place === null ? 'is left out' : `runs ${place === after ? 'after' : 'before'} it`;
+    notices.push(
+      `${file.path}:${statement.line}: VACUUM cannot be atomic with the migration's transaction, so it ${outcome}.`,
+    );
+  }
   if (format.noTransaction?.test(file.text))
     notices.push(
       `${file.path} asks for no transaction, but runs in one, so that it is either whole or absent.`,

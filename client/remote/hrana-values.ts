@@ -1,7 +1,6 @@
 /** Converts SQL values to and from Hrana's JSON, which has integers as strings and blobs as base64. */
 import type { SqlValue } from '../../compute-node/engine/api.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { base64 } from '../../cli/shell/render/values.ts';
 
 export type HranaValue =
   | { readonly type: 'null' }
@@ -39,4 +38,8 @@ export function fromHrana(value: HranaValue): SqlValue {
         },
       );
   }
+}
+
+export function base64(bytes: Uint8Array): string {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('base64');
 }

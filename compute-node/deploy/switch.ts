@@ -102,6 +102,8 @@ export async function completeSwitch(context: DeployContext, frozen: OpenedVolum
     ]);
     following = { mode: modeOf(standby), settings };
   }
+  // Otherwise a node that saw the name move before the first heartbeat would depose the successor.
+  (await volumes.current(ownName))?.log.expectReopening();
   await volumes.end(ownName, renamed(ownName, name));
   await directory.names.unbind(ownName, successor.volume, generation);
   await volumes.adopt(successor, modeChanged(name), {

@@ -1,15 +1,26 @@
 /**
  * The migrators of Drizzle and Prisma migrate a clone or green while the other side is written. The merge or the
- * switch must give what the same writes and migrations give in a local file.
+ * switch must give what the same writes and migrations give in a local file. `migrate()` takes turns with them and
+ * with dbmate.
  */
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Client, createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { migrate } from '../../client/open.ts';
 import { RealCluster } from '../support/real-cluster.ts';
 import { eventually } from '../support/until.ts';
-import { areToolsInstalled, type MigrationTool, openDrizzle, openPrisma } from './migration-tools.ts';
+import {
+  areToolsInstalled,
+  type MigrationTool,
+  openDbmate,
+  openDrizzle,
+  openDrizzle1,
+  openPrisma,
+} from './migration-tools.ts';
 
-const MISSING = "drizzle-kit or Prisma's engine is not installed: run `npm ci --prefix test/frameworks`.";
+const MISSING =
+  "drizzle-kit, Prisma's engine or dbmate is not installed: run `npm ci --prefix test/frameworks`.";
 if (!areToolsInstalled && process.env.CI !== undefined) throw new Error(MISSING);
 if (!areToolsInstalled) console.warn(`Skipping the migration tools. ${MISSING}`);
 
@@ -70,6 +81,8 @@ describe.runIf(areToolsInstalled)('the migrator', () => {
   describe.each([
     ['drizzle', openDrizzle],
     ['prisma', openPrisma],
+    ['drizzle-1', openDrizzle1],
+    ['dbmate', openDbmate],
   ])('of %s', (name, open) => {
     let tool: MigrationTool;
     let expected: unknown[][][];
@@ -103,6 +116,54 @@ describe.runIf(areToolsInstalled)('the migrator', () => {
       await tool.upgrade(urlOf(volume));
       expect(await contentsAt(urlOf(volume), tool)).toEqual(expected);
     }
+
+    const fileOf = (volume: string): string => join(cluster.directory, `${volume}.sqlite`);
+
+    /** Returns the journal's SQL and rows. Of ids and times, only the types can be the same. */
+    async function journalAt(url: string): Promise<unknown[]> {
+      const [schema, rows] = await withClient(url, (client) =>
+        client.batch([
+          `SELECT sql FROM sqlite_schema WHERE tbl_name = '${tool.journal}'`,
+          `SELECT * FROM ${tool.journal} ORDER BY rowid`,
+        ]),
+      );
+      const varies = /^(?:id|started_at|finished_at|applied_at)$/;
+      const values = rows!.rows.map((row) =>
+        rows!.columns.map((column) => (varies.test(column) ? typeof row[column] : row[column])),
+      );
+      return [schema!.rows.map(({ sql }) => sql), values];
+    }
+
+    it('is followed by migrate()', async () => {
+      const volume = `${name}-second`;
+      await tool.install(`file:${fileOf(volume)}`);
+      await run(`file:${fileOf(volume)}`, `${ROWS}; ${WRITES}`);
+      const body = await readFile(fileOf(volume));
+      const imported = await fetch(`${cluster.url()}/-/volumes/${volume}/database`, { method: 'PUT', body });
+      expect(await imported.text()).toContain('"done":true');
+      const { volumes } = await migrate({ folder: tool.folder, url: urlOf(volume) });
+      expect(volumes[0]?.applied).toHaveLength(2);
+      expect(await contentsAt(urlOf(volume), tool)).toEqual(expected);
+    });
+
+    it('follows migrate(), whose journal is its own', async () => {
+      const volume = `${name}-first`;
+      await admin('POST', 'volumes', { name: volume });
+      const options = { folder: tool.folder, url: urlOf(volume) };
+      const [first, second] = (await migrate({ ...options, status: true })).volumes[0]!.pending;
+      await migrate({ ...options, to: first });
+      await run(urlOf(volume), `${ROWS}; ${WRITES}`);
+      await migrate({ ...options, to: second });
+      const exported = await fetch(`${cluster.url()}/-/volumes/${volume}/database`);
+      await writeFile(fileOf(volume), Buffer.from(await exported.arrayBuffer()));
+      const file = `file:${fileOf(volume)}`;
+      await tool.upgrade(file);
+      expect(await contentsAt(file, tool)).toEqual(expected);
+      expect(await journalAt(file)).toEqual(await journalAt(`file:${fileOf(name)}`));
+    });
+
+    // Only these two tools write their own SQL.
+    if (name !== 'drizzle' && name !== 'prisma') return;
 
     it('migrates a clone, which is merged', async () => {
       const [volume, clone] = [`${name}-merged`, `${name}-clone`];

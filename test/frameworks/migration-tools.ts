@@ -1,8 +1,9 @@
-/** Has Drizzle and Prisma write the migrations of one small application, and applies them with their migrators. */
+/** Has Drizzle and Prisma write the migrations of one small application, and applies them with the real migrators. */
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
+import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
@@ -14,8 +15,9 @@ import { migrate } from 'drizzle-orm/libsql/migrator';
 const MODULES = join(import.meta.dirname, 'node_modules');
 const DRIZZLE_KIT = join(MODULES, 'drizzle-kit/bin.cjs');
 const PRISMA_ENGINE = join(MODULES, '@prisma/schema-engine-wasm/schema_engine_bg.js');
+const DBMATE = join(MODULES, '.bin/dbmate');
 
-export const areToolsInstalled = existsSync(DRIZZLE_KIT) && existsSync(PRISMA_ENGINE);
+export const areToolsInstalled = [DRIZZLE_KIT, PRISMA_ENGINE, DBMATE].every(existsSync);
 
 /** The versions of the application's schema. A new default needs a rebuild of `users`, which has children. */
 const VERSIONS = [
@@ -27,6 +29,8 @@ const VERSIONS = [
 export interface MigrationTool {
   /** The table in which the tool records its migrations. */
   readonly journal: string;
+  /** The folder with all its migrations. */
+  readonly folder: string;
   /** Applies the first migration, which creates the tables. */
   install(url: string): Promise<void>;
   /** Applies the migrations that the database lacks. */
@@ -70,6 +74,7 @@ export async function openDrizzle(): Promise<MigrationTool> {
   };
   return {
     journal: '__drizzle_migrations',
+    folder: join(cwd, 'all'),
     install: (url) => apply(url, 'first'),
     upgrade: (url) => apply(url, 'all'),
     close: () => rm(cwd, { recursive: true }),
@@ -113,6 +118,7 @@ export async function openPrisma(): Promise<MigrationTool> {
   };
   const filters = { externalTables: [], externalEnums: [] };
   const migrations: object[] = [];
+  const folder = await mkdtemp(join(tmpdir(), 'tidemark-prisma-'));
   let from: object = { tag: 'empty' };
   for (const { role, hasAdmins } of VERSIONS) {
     const content = `datasource db {
@@ -134,7 +140,10 @@ export async function openPrisma(): Promise<MigrationTool> {
     const request = { from, to, script: true, exitCode: null, filters };
     const { stdout } = await withEngine(':memory:', (engine) => engine.diff(request));
     const migrationFile = { path: 'migration.sql', content: { tag: 'ok', value: stdout } };
-    migrations.push({ path: `${migrations.length}_migration`, migrationFile });
+    const path = `${migrations.length}_migration`;
+    await mkdir(join(folder, path));
+    await writeFile(join(folder, path, migrationFile.path), stdout);
+    migrations.push({ path, migrationFile });
     from = to;
   }
   const apply = async (url: string, migrationDirectories: readonly object[]): Promise<void> => {
@@ -144,8 +153,82 @@ export async function openPrisma(): Promise<MigrationTool> {
   };
   return {
     journal: '_prisma_migrations',
+    folder,
     install: (url) => apply(url, migrations.slice(0, 1)),
     upgrade: (url) => apply(url, migrations),
-    close: async () => {},
+    close: () => rm(folder, { recursive: true }),
   };
+}
+
+const usersSql = (name: string, role: string): string =>
+  `CREATE TABLE ${name} (id INTEGER PRIMARY KEY AUTOINCREMENT, email TEXT NOT NULL UNIQUE, role TEXT DEFAULT '${role}');`;
+/** The same versions, written by hand. */
+const SCRIPTS = [
+  `${usersSql('users', 'reader')}
+  CREATE TABLE posts (id TEXT PRIMARY KEY, author INTEGER NOT NULL REFERENCES users ON DELETE CASCADE);`,
+  `${usersSql('new_users', 'guest')}
+  INSERT INTO new_users SELECT * FROM users;
+  DROP TABLE users;
+  ALTER TABLE new_users RENAME TO users;`,
+  'ALTER TABLE users ADD is_admin INTEGER NOT NULL DEFAULT 0;',
+];
+
+/** Writes those scripts in the layout of a tool, which runs with `apply`. */
+async function withScripts(
+  journal: string,
+  filesOf: (sql: string, index: number) => Record<string, string>,
+  apply: (url: string, folder: string) => Promise<unknown>,
+): Promise<MigrationTool> {
+  const root = await mkdtemp(join(tmpdir(), 'tidemark-layout-'));
+  for (const [index, sql] of SCRIPTS.entries()) {
+    for (const [path, text] of Object.entries(filesOf(sql, index))) {
+      await mkdir(dirname(join(root, 'all', path)), { recursive: true });
+      await writeFile(join(root, 'all', path), text);
+    }
+    if (index === 0) await cp(join(root, 'all'), join(root, 'first'), { recursive: true });
+  }
+  return {
+    journal,
+    folder: join(root, 'all'),
+    install: async (url) => void (await apply(url, join(root, 'first'))),
+    upgrade: async (url) => void (await apply(url, join(root, 'all'))),
+    close: () => rm(root, { recursive: true }),
+  };
+}
+
+/** dbmate opens only local files. */
+export function openDbmate(): Promise<MigrationTool> {
+  return withScripts(
+    'schema_migrations',
+    (sql, index) => ({
+      [`00${index + 1}_step.sql`]: `-- migrate:up\n${sql}\n-- migrate:down\nDROP TABLE posts;\n`,
+    }),
+    (url, folder) =>
+      promisify(execFile)(DBMATE, [
+        '--url',
+        url.replace('file:', 'sqlite:'),
+        '-d',
+        folder,
+        '--no-dump-schema',
+        'up',
+      ]),
+  );
+}
+
+export function openDrizzle1(): Promise<MigrationTool> {
+  const load = createRequire(import.meta.url);
+  return withScripts(
+    '__drizzle_migrations',
+    (sql, index) => ({
+      [`2026010${index + 1}120000_step/migration.sql`]: sql
+        .trim()
+        .replaceAll(';\n', ';--> statement-breakpoint\n'),
+      [`2026010${index + 1}120000_step/snapshot.json`]: '{}',
+    }),
+    async (url, migrationsFolder) => {
+      const db = load('drizzle-orm-1/libsql').drizzle(url);
+      await load('drizzle-orm-1/libsql/migrator').migrate(db, { migrationsFolder });
+      db.$client.close();
+    },
+  );
 }

@@ -2,7 +2,8 @@
 import type { Column, SqlValue } from '../../../compute-node/engine/api.ts';
 import { padStart, printable, printableJson } from '../../terminal/width.ts';
 import { realText } from '../../../compute-node/dump/literals.ts';
-import { base64, cellText, rawText } from './values.ts';
+import { base64 } from '../../../client/remote/hrana-values.ts';
+import { cellText, rawText } from './values.ts';
 import type { Renderer, RenderOptions, Write } from './renderer.ts';
 
 type Row = readonly SqlValue[];

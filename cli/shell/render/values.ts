@@ -6,10 +6,6 @@ import { hex, realText } from '../../../compute-node/dump/literals.ts';
 /** The number of blob bytes that a table cell shows before it is truncated. */
 const SHOWN_BLOB_BYTES = 32;
 
-export function base64(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('base64');
-}
-
 /** Formats a table cell. Text that equals the NULL marker is quoted, so that it is not mistaken for NULL. */
 export function cellText(value: SqlValue, nullText: string): string {
   if (value === null) return nullText;

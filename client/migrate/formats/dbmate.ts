@@ -4,7 +4,7 @@ import { FileError } from './errors.ts';
 import { type Format, hasFileWith, migrationsMatching, sectionsBetween } from './format.ts';
 
 const UP = /^--[ \t]*migrate:up\b/m;
-const MARKERS = /^--[ \t]*migrate:(up|down)\b.*/gm;
+const MARKERS = /^[ \t]*--[ \t]*migrate:(up|down)\b.*/gm;
 
 export const DBMATE: Format = {
   name: 'dbmate',

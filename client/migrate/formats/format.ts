@@ -69,8 +69,10 @@ export interface Format {
   ): readonly SqlStatement[];
 }
 
-/** Numbers from this one on are dates, which authors write with 8 to 14 digits. */
-const SMALLEST_DATE = 10_000_000n;
+/** Authors write dates with 8 to 14 digits. */
+const DATE = /^[Vv]?20\d\d[01]\d[0-3]\d/;
+/** All dates take this place among the numbers. */
+const RANK_OF_DATES = 20_000_000n;
 
 /** Returns the number with which a name begins, or null. */
 export function numberOf(name: string): bigint | null {
@@ -84,13 +86,10 @@ export function compare<T extends string | bigint>(a: T, b: T): number {
 
 /** Orders names by their numbers, but those that begin with a date as text, so that 20240301 follows 20240229235900. */
 export function compareNames(a: string, b: string): number {
-  const rank = (name: string): bigint => {
-    const number = numberOf(name) ?? SMALLEST_DATE;
-    return number < SMALLEST_DATE ? number : SMALLEST_DATE;
-  };
+  const rank = (name: string): bigint => (DATE.test(name) ? null : numberOf(name)) ?? RANK_OF_DATES;
   // Flyway's versions have several parts, as in V1.10__add_users.
   const padded = (name: string): string =>
-    rank(name) === SMALLEST_DATE
+    rank(name) === RANK_OF_DATES
       ? name
       : name.replace(/\d+/g, (digits) => digits.padStart(20, '0')).replace('__', ' ');
   return compare(rank(a), rank(b)) || compare(padded(a), padded(b)) || compare(a, b);

@@ -150,6 +150,16 @@ export function oneDeploymentSuite(): void {
     await eventually(() => node.volume('app'));
   });
 
+  it('keeps other nodes from taking the standby over between its close and its reopening', async () => {
+    await makeLive('blue');
+    let outcome: unknown;
+    beforeNext(NameMoves.prototype, 'unbind', async () => {
+      outcome = await other.volume('app-green').catch((error: unknown) => error);
+    });
+    await makeLive('green');
+    expect(outcome).toMatchObject({ code: 'VOLUME_HELD' });
+  });
+
   it('cannot be written under an old name', async () => {
     await makeLive('green');
     await closeBothSides(node, 'app');

@@ -1,0 +1,58 @@
+/** Follows a table and its columns through a migration's statements. */
+import { foldName, isSameName } from '../../compute-node/engine/sql/names.ts';
+import { keywordOf, namesIn } from '../../compute-node/engine/sql/syntax.ts';
+import { type Token, tokensOf } from '../../compute-node/engine/sql/tokens.ts';
+import { verbOf } from '../../compute-node/engine/sql/words.ts';
+import type { MigrationStatement } from './script.ts';
+
+export interface Fate {
+  /** The names under which the table's rows may be found, the likeliest first. A dropped table has none, unless it was copied. */
+  readonly names: readonly string[];
+  /** The new name of each column that was neither dropped nor left out of a rebuild's copy. */
+  readonly columns: ReadonlyMap<string, string>;
+}
+
+export function fateOf(
+  statements: readonly MigrationStatement[],
+  table: string,
+  columnNames: readonly string[],
+): Fate {
+  let names = [table];
+  const columns = new Map(columnNames.map((name) => [name, name]));
+  /** The names in the queries that have read the table. */
+  const copied = new Set<string>();
+  const isTable = (token: Token | undefined): boolean =>
+    names.some((name) => isSameName(name, token?.text ?? ''));
+  for (const { sql } of statements) {
+    const verb = verbOf(sql);
+    if (!/^(?:ALTER|DROP|INSERT|REPLACE|CREATE)$/.test(verb)) continue;
+    const tokens = tokensOf(sql);
+    const words = tokens.map(keywordOf);
+    if (verb === 'ALTER') {
+      const [target, action, ...rest] = tokens.slice(words[3] === '.' ? 4 : 2);
+      if (!isTable(target)) continue;
+      const last = rest.at(-1)?.text ?? '';
+      const change = keywordOf(action);
+      if (change === 'RENAME' && rest.length === 2) names = [last];
+      else if (change === 'RENAME' || change === 'DROP') {
+        const subject = change === 'DROP' ? last : (rest.at(-3)?.text ?? '');
+        const [old] = [...columns].find(([, name]) => isSameName(name, subject)) ?? [];
+        if (old !== undefined && change === 'DROP') columns.delete(old);
+        else if (old !== undefined) columns.set(old, last);
+      }
+    } else if (verb === 'DROP') {
+      if (words[1] !== 'TABLE' || !isTable(tokens.at(-1))) continue;
+      if (copied.size === 0) return { names: [], columns };
+      for (const [old, name] of columns)
+        if (!copied.has('*') && !copied.has(foldName(name))) columns.delete(old);
+      names = [...new Set([...names, table])];
+      copied.clear();
+    } else if (words.includes('SELECT') && (verb !== 'CREATE' || words.slice(1, 3).includes('TABLE'))) {
+      const query = tokens.slice(words[0] === 'WITH' ? 0 : words.indexOf('SELECT'));
+      if (!query.some(isTable)) continue;
+      for (const name of namesIn(query)) copied.add(foldName(name));
+      if (query.some((token) => keywordOf(token) === '*')) copied.add('*');
+    }
+  }
+  return { names, columns };
+}

@@ -1,0 +1,220 @@
+/** The rules that keep `migrate` from losing rows or running a file twice, on plain SQLite. */
+import { describe, expect, it, onTestFinished } from 'vitest';
+import type { ApplyOptions, FolderOptions } from '../../../../client/migrate/api.ts';
+import { applyPending } from '../../../../client/migrate/apply-pending.ts';
+import { readFolder } from '../../../../client/migrate/folder.ts';
+import { openDatabase } from '../../../migrations/scenario.ts';
+import { UnreliableVolume } from '../../../migrations/unreliable-volume.ts';
+import { type Files, folderWith } from '../../../support/migration-folder.ts';
+
+const TEAMS = `CREATE TABLE team(id INTEGER PRIMARY KEY, title);
+  CREATE TABLE member(team REFERENCES team ON DELETE CASCADE);
+  INSERT INTO team VALUES (1, 'red'), (2, 'blue'); INSERT INTO member VALUES (1), (2);`;
+const ORPHAN = 'PRAGMA foreign_keys = OFF; INSERT INTO member VALUES (9);';
+const REBUILD = `CREATE TABLE new_team(id INTEGER PRIMARY KEY, title NOT NULL); INSERT INTO new_team SELECT * FROM team;
+  DROP TABLE team; ALTER TABLE new_team RENAME TO team;`;
+const COUNTER = 'CREATE TABLE n(x); INSERT INTO n VALUES (1);';
+const DOUBLE = 'UPDATE n SET x = 2 * x;';
+
+async function volumeWith(sql: string) {
+  const database = await openDatabase(null);
+  onTestFinished(() => database.close());
+  database.run(sql);
+  const volume = new UnreliableVolume(database);
+  const migrate = async (files: Files, options: ApplyOptions & FolderOptions = {}): Promise<string[]> => {
+    const names: string[] = [];
+    await applyPending(volume.connect, await readFolder(folderWith(files), options), options, {
+      onApplied: ({ name }) => void names.push(name),
+      onRetry: async () => {},
+    });
+    return names;
+  };
+  return {
+    volume,
+    migrate,
+    list: (query: string) => database.rows(query).join(' '),
+    run: (more: string) => database.run(more),
+  };
+}
+
+const naming = (option: string) => ({ code: 'MIGRATION_REFUSED', nextStep: expect.stringContaining(option) });
+
+describe('foreign keys', () => {
+  it.each([
+    REBUILD,
+    `PRAGMA foreign_keys = ON; ${REBUILD}`,
+    `PRAGMA foreign_keys=OFF; ${REBUILD} PRAGMA foreign_keys=ON; ${REBUILD}`,
+    `${REBUILD} ALTER TABLE member RENAME TO person; ALTER TABLE person RENAME TO member`,
+  ])('leave the children, and old violations, to a rebuild: %#', async (sql) => {
+    const { migrate, list } = await volumeWith(TEAMS + ORPHAN);
+    await migrate({ '1.sql': sql }, { foreignKeys: sql === REBUILD ? 'on' : 'check' });
+    expect(list('SELECT * FROM member')).toBe('1 2 9');
+  });
+
+  it('let an old violation stay in a renamed table', async () => {
+    const { migrate } = await volumeWith(TEAMS + ORPHAN);
+    expect(await migrate({ '1.sql': 'ALTER TABLE member RENAME TO person' })).toEqual(['1']);
+  });
+
+  it.each([
+    'DELETE FROM team WHERE id = 1',
+    'DROP TABLE team',
+    'DELETE FROM member WHERE team = 9; DELETE FROM team WHERE id = 1',
+    'ALTER TABLE member ADD captain REFERENCES team DEFAULT 7',
+    'INSERT INTO log VALUES (1)',
+    `PRAGMA foreign_keys = ON; DELETE FROM team WHERE id = 2; INSERT INTO team(title) VALUES ('new'); ${REBUILD}`,
+  ])('stop a migration that adds a violation: %#', async (sql) => {
+    const trigger = 'CREATE TABLE log(x); CREATE TRIGGER t AFTER INSERT ON log BEGIN DELETE FROM team; END;';
+    const { migrate, list } = await volumeWith(TEAMS + ORPHAN + (sql.includes('log') ? trigger : ''));
+    await expect(migrate({ '1.sql': sql })).rejects.toMatchObject(naming('--foreign-keys off'));
+    expect(list('SELECT title FROM team')).toBe('red blue');
+    expect(await migrate({ '1.sql': sql }, { foreignKeys: 'off' })).toEqual(['1']);
+  });
+
+  it.each([
+    ['PRAGMA foreign_keys = ON;', 'check'],
+    ['', 'on'],
+  ] as const)('cascade if the file or the user asks: %j, %s', async (pragma, foreignKeys) => {
+    const { migrate, list } = await volumeWith(TEAMS);
+    await migrate({ '1.sql': `${pragma} DELETE FROM team WHERE id = 1` }, { foreignKeys });
+    expect(list('SELECT * FROM member')).toBe('2');
+  });
+});
+
+describe('a migration', () => {
+  it('is absent if it fails after its own COMMIT, and the error has the line', async () => {
+    const { migrate, list } = await volumeWith(COUNTER);
+    const files = { '1.sql': DOUBLE, '2.sql': `BEGIN; ${DOUBLE} COMMIT;\n\nSELECT nothing_here` };
+    await expect(migrate(files)).rejects.toThrow(/2\.sql:3: .*no such column/);
+    expect([list('SELECT x FROM n'), list('SELECT name FROM _tidemark_migrations')]).toEqual(['2', '1']);
+  });
+
+  it.each(['lose a commit', 'lose the answer to a commit'] as const)(
+    'runs once if the connection must %s',
+    async (kind) => {
+      const { volume, migrate, list } = await volumeWith(COUNTER);
+      volume.fault = { kind, after: 0 };
+      expect([await migrate({ '1.sql': DOUBLE }), list('SELECT x FROM n')]).toEqual([['1'], '2']);
+    },
+  );
+
+  it.each([0, 1, 2])('runs once if another command cuts in before request %i', async (after) => {
+    const { volume, migrate, list } = await volumeWith(COUNTER);
+    // This journal has no key that would stop a second row.
+    const files = { '1_a.sql': `-- +goose Up\n${DOUBLE} PRAGMA user_version = 1;` };
+    volume.fault = { kind: 'race', after, rival: async () => void (await migrate(files)) };
+    expect([await migrate(files), list('SELECT x FROM n')]).toEqual([[], '2']);
+  });
+
+  it('does not begin if a later file cannot run', async () => {
+    const { migrate, list } = await volumeWith(COUNTER);
+    await expect(migrate({ '1.sql': DOUBLE, '2.sql': 'BEGIN' })).rejects.toThrow(/no COMMIT/);
+    expect(list('SELECT x FROM n')).toBe('1');
+    expect(await migrate({ '1.sql': DOUBLE, '2.sql': 'BEGIN' }, { to: '1' })).toEqual(['1']);
+  });
+});
+
+describe('the journal', () => {
+  const ADD = 'UPDATE n SET x = x + 1;';
+
+  it.each([
+    [
+      'a changed file',
+      { '2_b.sql': `${DOUBLE} -- twice`, '3_c.sql': ADD },
+      '--allow-changed',
+      { allowChanged: ['2'] },
+      '3',
+    ],
+    [
+      'an older file',
+      { '1_a.sql': ADD, '2_b.sql': DOUBLE },
+      '--allow-out-of-order',
+      { allowOutOfOrder: true },
+      '3',
+    ],
+    [
+      'a file older than a removed one',
+      { '1_a.sql': ADD },
+      '--allow-out-of-order',
+      { allowOutOfOrder: true },
+      '3',
+    ],
+    ['a renumbered file', { '3_b.sql': DOUBLE }, '--baseline 3_b', { baseline: '3' }, '2'],
+    [
+      'a renamed and edited file',
+      { '2_double.sql': `${DOUBLE} --` },
+      '--baseline 2_double',
+      { baseline: '2' },
+      '2',
+    ],
+    [
+      "another tool's folder",
+      { '2_b.up.sql': DOUBLE, '3_c.up.sql': ADD },
+      '--baseline',
+      { baseline: '2' },
+      '3',
+    ],
+  ])('refuses %s until an option settles it', async (_, files, option, options, expected) => {
+    const { migrate, list } = await volumeWith(COUNTER);
+    await migrate({ '2_b.sql': DOUBLE });
+    await expect(migrate(files)).rejects.toMatchObject(naming(option));
+    expect(list('SELECT x FROM n')).toBe('2');
+    await migrate(files, options);
+    expect(list('SELECT x FROM n')).toBe(expected);
+  });
+
+  it('accepts an applied file with other line ends', async () => {
+    const { migrate } = await volumeWith(COUNTER);
+    await migrate({ '1_a/migration.sql': `\ufeff${DOUBLE}\r\n` });
+    expect(await migrate({ '1_a/migration.sql': `${DOUBLE}\n` })).toEqual([]);
+  });
+
+  it('is not begun over a user_version that has the number of a file', async () => {
+    const { migrate } = await volumeWith(`${COUNTER} PRAGMA user_version = 1`);
+    const files = { '1.sql': DOUBLE, '2.sql': ADD };
+    await expect(migrate(files)).rejects.toMatchObject(naming('--baseline'));
+    expect(await migrate(files, { baseline: '1' })).toEqual(['2']);
+  });
+
+  it('takes no baseline in an empty volume', async () => {
+    const { migrate } = await volumeWith('');
+    await expect(migrate({ '1.sql': COUNTER }, { baseline: '1' })).rejects.toThrow(/has no tables/);
+  });
+
+  it("of golang-migrate is not taken for dbmate's", async () => {
+    const { migrate } = await volumeWith(COUNTER);
+    await migrate({ '1_a.up.sql': DOUBLE, '2_b.up.sql': ADD });
+    await expect(migrate({ '1_a.sql': `-- migrate:up\n${DOUBLE}` })).rejects.toMatchObject(
+      naming('--format'),
+    );
+  });
+
+  it('of goose counts a migration as undone by its newest row', async () => {
+    const { migrate, run, list } = await volumeWith(COUNTER);
+    const files = { '00001_a.sql': `-- +goose Up\n${DOUBLE}` };
+    await migrate(files, { journal: 'my versions' });
+    run('INSERT INTO "my versions" (version_id, is_applied) VALUES (1, 0)');
+    await migrate(files, { journal: 'my versions' });
+    expect(list('SELECT version_id, is_applied FROM "my versions"')).toBe('0,1 1,1 1,0 1,1');
+  });
+
+  describe.each([
+    ['golang-migrate', { '1_a.up.sql': ADD, '2_b.up.sql': DOUBLE }, 'UPDATE schema_migrations SET dirty = 1'],
+    [
+      'Prisma',
+      { '1_a/migration.sql': ADD, '2_b/migration.sql': DOUBLE },
+      "UPDATE _prisma_migrations SET finished_at = NULL WHERE migration_name = '2_b'",
+    ],
+  ])('of %s, if it is dirty,', (_, files, spoil) => {
+    it.each([
+      ['applied', []],
+      ['rolled-back', ['2_b']],
+    ] as const)('needs --resolve %s', async (resolve, expected) => {
+      const { migrate, run } = await volumeWith(COUNTER);
+      await migrate(files);
+      run(spoil);
+      await expect(migrate(files)).rejects.toMatchObject(naming(`--resolve ${resolve}`));
+      expect([await migrate(files, { resolve }), await migrate(files)]).toEqual([expected, []]);
+    });
+  });
+});

@@ -1,0 +1,34 @@
+/** What a dry run reports as lost. */
+import { expect, it, onTestFinished } from 'vitest';
+import { lossesOf } from '../../../../client/migrate/losses.ts';
+import { openDatabase } from '../../../migrations/scenario.ts';
+import { UnreliableVolume } from '../../../migrations/unreliable-volume.ts';
+
+const BASE = "CREATE TABLE t(a, b, c AS (a + 1)); INSERT INTO t VALUES (1, 'x'), (2, NULL)";
+const SWAP = 'DROP TABLE t; ALTER TABLE n RENAME TO t';
+
+it.each([
+  ['ALTER TABLE t RENAME b TO d; ALTER TABLE t RENAME TO u; ALTER TABLE u RENAME COLUMN d TO e', []],
+  [`CREATE TABLE n(a, b); INSERT INTO n SELECT a, b FROM t; ${SWAP}`, []],
+  ['ALTER TABLE t RENAME TO o; CREATE TABLE t AS SELECT * FROM o; DROP TABLE o', []],
+  ['ALTER TABLE t DROP COLUMN b; ALTER TABLE t ADD b DEFAULT 0', ['b 1']],
+  [`CREATE TABLE n(a, b DEFAULT 0); INSERT INTO n(a) SELECT a FROM t; ${SWAP}`, ['b 1']],
+  ['DROP TABLE t; CREATE TABLE t(a, b); INSERT INTO t VALUES (7, 7), (8, 8)', ['rows 2']],
+  ['DELETE FROM t WHERE a = 2', ['rows 1']],
+  ['UPDATE t SET b = NULL', ['b 1']],
+])('%s loses %j', async (migration, expected) => {
+  const connect = async (sql: string) => {
+    const database = await openDatabase(null);
+    onTestFinished(() => database.close());
+    database.run(sql);
+    return new UnreliableVolume(database).connect();
+  };
+  const sides = [await connect(BASE), await connect(`${BASE}; ${migration}`)] as const;
+  const losses = await lossesOf(
+    sides,
+    ['t'],
+    [],
+    migration.split(';').map((sql) => ({ sql, line: 1 })),
+  );
+  expect(losses.map(({ column, count }) => `${column ?? 'rows'} ${count}`)).toEqual(expected);
+});
