@@ -94,7 +94,7 @@ it('rehearses a rebuild, applies it through another compute node, and prints a c
     expect.arrayContaining([
       { table: 'team', column: null, count: 1, isDropped: false },
       { table: 'team', column: 'note', count: 1, isDropped: true },
-      { table: 'team', column: 'nick', count: 1, isDropped: false },
+      { table: 'team', column: 'nick', count: 2, isDropped: true },
       { table: 'visit', column: null, count: 1, isDropped: true },
     ]),
   );

@@ -48,7 +48,7 @@ export const DRIZZLE_FOLDERS: Format = {
   migrationsIn: (listing) => migrationsMatching(listing, /^(\d{14}[^/]*)\/migration\.sql$/),
   entriesOf: (rows, migrations) => rows.map((row) => entryOf(row, nameOf(row, migrations))),
   create: (table) => [
-    `CREATE TABLE ${table} (\n\t\t\tid INTEGER PRIMARY KEY,\n\t\t\thash text NOT NULL,\n\t\t\tcreated_at numeric,\n\t\t\tname text,\n\t\t\tapplied_at TEXT\n\t\t)`,
+    `CREATE TABLE ${table} (\n\t\t\t\t\tid INTEGER PRIMARY KEY,\n\t\t\t\t\thash text NOT NULL,\n\t\t\t\t\tcreated_at numeric,\n\t\t\t\t\tname text,\n\t\t\t\t\tapplied_at TEXT\n\t\t\t\t)`,
   ],
   record: (table, { name, file }, columns) => {
     const args = [file.checksum, BigInt(timeOf(name))];
