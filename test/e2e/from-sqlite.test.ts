@@ -4,7 +4,7 @@
  */
 import { type ChildProcess, exec, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
@@ -95,6 +95,7 @@ function patternOf(shown: string): RegExp {
 
 it('works from the import to the restore', { timeout: 900_000 }, async () => {
   symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
+  mkdirSync(join(folder, 'migrations'));
   const commands: string[] = [];
   for (const [, introduction = '', language, text = ''] of page.matchAll(BLOCK)) {
     if (language === 'sh') await restartCluster(text.trim());

@@ -52,6 +52,7 @@ function withoutTimesAndLsns(output: string): string {
   return output
     .replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, 'TIME')
     .replace(/lsn:\d+/g, 'lsn:N')
+    .replace(/ in [\d.]+ m?s;/g, ' in DURATION;')
     .replaceAll(` --url ${url}`, '')
     .trimEnd();
 }
