@@ -25,6 +25,11 @@ interface Layout {
 
 /** A down section that ran would leave this table. */
 const DOWN = 'CREATE TABLE went_down (id);\n';
+const PLAIN_MARKERS = [
+  ['-- Up', '-- Down'],
+  ['-- Up Migration', '-- Down Migration'],
+  ['-- +migrate Up', '-- +migrate Down'],
+] as const;
 const COMMENTS = [
   "-- Don't reorder these; see the ticket",
   '-- RedefineTables',
@@ -97,7 +102,8 @@ const LAYOUTS = {
     entry: (random, version, statements) => {
       const name = `${version}${random.pick(['_change', '-change', ''])}`;
       const text = statements.join('\n');
-      const texts = [text, `${text}\n`, text.replace(/;$/, ''), `-- Up\n${text}\n\n-- Down\n${DOWN}`];
+      const [up, down] = random.pick(PLAIN_MARKERS);
+      const texts = [text, `${text}\n`, text.replace(/;$/, ''), `${up}\n${text}\n\n${down}\n${DOWN}`];
       return { files: { [`${name}.sql`]: random.pick(texts) }, key: name };
     },
     others: () => ({ 'README.md': 'Run these in order.\n' }),
