@@ -24,8 +24,9 @@ export class TableNeeds {
       if (origin === null) return obstacle !== null || sql !== column.unset.sql;
       return computedBy !== null || this.heirOf(origin) !== column;
     });
+    const obstacle = table.obstacle ?? obstacleOfSeeds(table);
     const ofRows = [
-      ...(table.obstacle === null ? [] : [{ ...table.obstacle, obstacle: table.obstacle }]),
+      ...(obstacle === null ? [] : [{ ...obstacle, obstacle }]),
       ...table.filters.map(({ computedBy, obstacle }) => ({ statement: computedBy, obstacle })),
       ...(isHeir ? [] : [{ statement: table.copiedBy, obstacle: null }]),
     ].map(({ statement, obstacle }) => ({ column: null, statement, obstacle }));
@@ -71,6 +72,11 @@ export class TableNeeds {
     });
     return `SELECT ${results.join(', ') || 'NULL'} FROM ${sqlName(this.table.name)}`;
   }
+}
+
+function obstacleOfSeeds({ seededBy, source, columns }: TracedTable): Obstacle | null {
+  if (seededBy === null || source === null || columns.some(({ isKey }) => isKey)) return null;
+  return { statement: seededBy, reason: "adds rows that no primary key tells from the clients' rows" };
 }
 
 function named(sql: string, column: string): string {

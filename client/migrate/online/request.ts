@@ -123,6 +123,10 @@ export class RequestBuilder {
     if (map === null && source === null) return void this.#lists.own.push(name);
     if (map === null && !needs.isCopiedByName) this.#maps.set(name, needs.map());
     if (table.seededBy !== null) this.#lists.seeded.push(name);
+    if (table.hasNumberedSeeds)
+      this.warnings.push(
+        `Table '${name}' gets rows that SQLite numbers when the command begins. If a client's row takes such a number before the switch, the command fails.`,
+      );
     if (source !== null && this.#isHeir(table) && isSameName(map?.source ?? source, source))
       this.#declareColumns(needs, source);
   }
@@ -139,7 +143,11 @@ export class RequestBuilder {
     const losesValues =
       this.#isHeir(table) && old.some((column) => needs.heirOf(column)?.value.computedBy !== null);
     const gap = { table: table.name, inputs, hasMap, losesValues };
-    if (table.source === null || table.obstacle !== null) return { ...gap, need, map: null };
+    if (
+      table.source === null ||
+      needs.needs.some(({ column, obstacle }) => column === null && obstacle !== null)
+    )
+      return { ...gap, need, map: null };
     if (need.obstacle !== null) return { ...gap, need, map: needs.map() };
     const refuse = (reason: string, { statement } = need): Gap => ({
       ...gap,

@@ -42,6 +42,8 @@ export function traceInsert(
     const at = names.findIndex((name) => table.target(name) === column);
     const given = at < 0 ? [column.unset] : rows?.map((row) => resultValue(write, from, row[at] ?? []));
     if (given?.some(({ isVolatile }) => isVolatile) ?? write.isVolatile) markVolatile(column);
+    if (column.isRowid && (given?.some(({ sql }) => /^NULL$/i.test(sql)) ?? false))
+      table.hasNumberedSeeds = true;
   }
   noteWrite(write, table);
 }
@@ -59,6 +61,7 @@ function traceCopy(
   table.obstacle = from.obstacle;
   table.copiedBy = statement;
   table.seededBy ??= from.seededBy;
+  table.hasNumberedSeeds ||= from.hasNumberedSeeds;
   const filter = where.length === 0 ? [] : [{ ...evaluate(write, from, where), computedBy: statement }];
   table.filters = [...from.filters, ...filter];
   for (const column of table.columns) {
@@ -140,8 +143,10 @@ export function traceSideEffect(
     updated.value = { ...blocked(statement, reason, write.isVolatile || isVolatile), origin };
   } else if (kind === 'insert' && write.inputs.length === 0) table.seededBy ??= statement;
   else table.obstacle ??= { statement, reason };
-  for (const column of kind === 'insert' ? table.columns : [])
-    if (!column.isRowid && (write.isVolatile || column.unset.isVolatile)) markVolatile(column);
+  for (const column of kind === 'insert' ? table.columns : []) {
+    if (column.isRowid) table.hasNumberedSeeds = true;
+    else if (write.isVolatile || column.unset.isVolatile) markVolatile(column);
+  }
   noteWrite(write, table);
 }
 

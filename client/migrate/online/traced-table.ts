@@ -59,6 +59,8 @@ export class TracedTable {
   copiedBy: PlacedStatement | null = null;
   /** The first statement that inserted constant rows. */
   seededBy: PlacedStatement | null = null;
+  /** True if SQLite may have chosen the key of such a row. */
+  hasNumberedSeeds = false;
   /** The first statement that wrote to it. */
   writtenBy: PlacedStatement | null = null;
 

@@ -158,6 +158,14 @@ it('finds by replay a map that is right only for the old rows, and an own table 
   expect(owned.notices).toEqual([expect.stringMatching(/'role' is green's own.*writes to 'user' between/)]);
 });
 
+it('warns of seeds that SQLite numbers, and refuses those of a table without a key', async () => {
+  const numbered = await prepare("INSERT INTO user (name) VALUES ('root')");
+  expect((await numbered.refusal()).code).toBe('DEPLOYMENT_HALTED');
+  expect(numbered.notices).toEqual([expect.stringContaining("'user' gets rows that SQLite numbers")]);
+  const keyless = await prepare('INSERT INTO bag VALUES (1)', 'switch', 'CREATE TABLE bag (x);');
+  expect((await keyless.refusal()).message).toMatch(/1_change\.sql:1: no map can express.*no primary key/);
+});
+
 it('leaves out and lists what is random or the time, also after a copy', async () => {
   const { run, volume } = await prepare(
     `ALTER TABLE post ADD uid; UPDATE post SET uid = hex(randomblob(8));
