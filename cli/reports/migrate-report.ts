@@ -56,7 +56,10 @@ export class MigrateReport {
   show(progress: MigrateProgress): void {
     if (progress.kind === 'migration') this.#running.set(progress.volume, progress.migration);
     else if (progress.kind === 'online') this.#running.set(progress.volume, progress.activity);
-    else if (progress.kind === 'waiting')
+    else if (progress.kind === 'notice') {
+      this.#clearProgress();
+      this.#printNotices([progress.text]);
+    } else if (progress.kind === 'waiting')
       this.#running.set(progress.volume, `waiting, because ${progress.reason}`);
     else {
       this.#running.delete(progress.result.volume);

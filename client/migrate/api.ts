@@ -69,6 +69,8 @@ export type MigrateProgress =
   /** The volume is busy or moving to another compute node, so the step will be repeated. */
   | { readonly kind: 'waiting'; readonly volume: string; readonly reason: string }
   | { readonly kind: 'online'; readonly volume: string; readonly activity: string }
+  /** The volume's result will have this notice too, but the user may still want to stop the command. */
+  | { readonly kind: 'notice'; readonly volume: string; readonly text: string }
   | { readonly kind: 'volume'; readonly result: VolumeResult; readonly done: number; readonly total: number };
 
 export interface AppliedMigration {

@@ -112,6 +112,11 @@ it('leaves a deployment by hand alone, whose failed replay blocks the switch', a
   await createVolume('hand');
   const folder = folderWith(CENTS);
   const url = cluster.url('compute-2');
+  await admin('POST', 'volumes', { name: 'hand-old' });
+  await expect(migrate({ folder, url, volumes: 'hand', online: true })).rejects.toThrow(
+    'but a volume has it',
+  );
+  await admin('DELETE', 'volumes/hand-old');
   await admin('POST', 'deployments/hand');
   await expect(migrate({ folder, url, volumes: 'hand', online: true })).rejects.toThrow(
     'another command began',

@@ -17,7 +17,10 @@ export async function migrateVolumeOnline(job: VolumeJob): Promise<void> {
   if (options.status) return;
   const hooks: Required<OnlineHooks> = {
     onActivity: (activity) => options.onProgress?.({ kind: 'online', volume, activity }),
-    onNotice: (text) => void (result.notices.includes(text) || result.notices.push(text)),
+    onNotice: (text) => {
+      if (!result.notices.includes(text)) result.notices.push(text);
+      options.onProgress?.({ kind: 'notice', volume, text });
+    },
   };
   const deployment = remoteDeployment(target, hooks.onActivity);
   if ((await isStandby(job)) || (result.state === 'behind' && !(await turn()))) {
@@ -43,7 +46,7 @@ export async function migrateVolumeOnline(job: VolumeJob): Promise<void> {
   }
   const online = await migrateOnline(deployment, folder, options, hooks).catch(withLockTime);
   // Only the journal may still need the records of --baseline or --resolve.
-  if (online === null) return result.state === 'behind' ? migrateVolume({ ...job, options }) : undefined;
+  if (online === null) return result.state === 'behind' ? migrateVolume(job) : undefined;
   const { applied, assumed, ...outcome } = online;
   result.applied.push(...applied.map((name) => ({ name, lockMs: 0 })));
   result.assumed.push(...assumed);

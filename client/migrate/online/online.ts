@@ -11,6 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { DeploymentStatus } from '../../../compute-node/deploy/api.ts';
 import { isTidemarkError, messageAlone, TidemarkError } from '../../../src/base/errors.ts';
 import { hasCodeIn, MIGRATION_RETRIES } from '../../../src/base/retry-codes.ts';
+import { standbyName } from '../../../src/register/deployment.ts';
 import type { ApplyOptions, FollowOptions, OnlineOutcome } from '../api.ts';
 import { applyPending } from '../apply-pending.ts';
 import type { MigrationFolder } from '../folder.ts';
@@ -78,6 +79,12 @@ export async function planOnline(
   }));
   if (work.journal.pending.length === 0) return { status, work, analysis: null };
   if (status !== null && !isDisposable(status)) throw inTheWay(status);
+  const old = standbyName(deployment.name, 'blue');
+  if (await retried(hooks, () => deployment.hasVolume(old)))
+    throw refusal(
+      `the switch would give blue the name '${old}', but a volume has it`,
+      'Drop that volume, or run the command without --online.',
+    );
   const { maps = {}, mapsBack = {}, own = [], renames = [], drops = [] } = options;
   const analysis = await analyze(
     work.schema,
@@ -239,43 +246,53 @@ class OnlineRun {
   }
 
   /** Returns the status if the switch has happened after all. Otherwise it ends a deployment that cannot succeed. */
-  async #recover(error: unknown): Promise<DeploymentStatus> {
-    if (!isTidemarkError(error)) throw error;
+  async #recover(failure: unknown): Promise<DeploymentStatus> {
+    if (!isTidemarkError(failure)) throw failure;
     const deployment = this.#deployment;
     const { name } = deployment;
     const status = await deployment.status().catch(() => undefined);
     if (status !== undefined && this.#isSwitched(status)) return status;
+    // The volume still exists, so the one that is gone is green or the replay's clone.
+    const isDisturbed = status !== undefined && /^VOLUME_(?:NOT_FOUND|DROPPED)$/.test(failure.code);
+    const error = isDisturbed
+      ? new TidemarkError(
+          'DEPLOYMENT_NOT_READY',
+          `another command has changed the deployment: ${messageAlone(failure.message, failure.nextStep)}`,
+        )
+      : failure;
     if (status !== undefined && status?.label !== this.#label) throw error;
     const mayPass =
-      MIGRATION_RETRIES.has(error.code) || error.code === 'IN_USE' || error.code === 'DEPLOYMENT_NOT_READY';
+      MIGRATION_RETRIES.has(error.code) || ['IN_USE', 'DEPLOYMENT_NOT_READY'].includes(error.code);
     const isEnded =
       !mayPass &&
       (await retried({}, () => deployment.abandon(this.#label)).then(
         () => true,
-        (failure: unknown) => isTidemarkError(failure, 'DEPLOYMENT_NOT_FOUND'),
+        (other: unknown) => isTidemarkError(other, 'DEPLOYMENT_NOT_FOUND'),
       ));
-    // The advice for a halt is about a deployment that still exists.
-    const advice =
-      error.code === 'DEPLOYMENT_HALTED'
-        ? 'Correct the rows or the map, or run the command without --online.'
-        : error.nextStep;
-    const outcome = isEnded
-      ? `The deployment was removed, and '${name}' is unchanged.`
-      : `Run the command again to continue the deployment, or end it with \`tidemark deploy finish ${name}\`.`;
-    const [message, nextStep] = [
-      messageAlone(error.message, error.nextStep),
-      `${advice ?? ''} ${outcome}`.trim(),
-    ];
-    if (!(error instanceof FileError))
-      throw new TidemarkError(error.code, message, { cause: error, nextStep });
-    throw new FileError(
-      error.code,
-      error.place,
-      message.slice(`${placeText(error.place)}: `.length),
-      nextStep,
+    throw withOutcome(
       error,
+      isEnded
+        ? `The deployment was removed, and '${name}' is unchanged.`
+        : `Run the command again to continue the deployment, or end it with \`tidemark deploy finish ${name}\`.`,
     );
   }
+}
+
+/** Adds the outcome to the error's next step. Advice that is meant for a deployment by hand is replaced. */
+function withOutcome(error: TidemarkError, outcome: string): TidemarkError {
+  const { code } = error;
+  const own = /tidemark deploy (?:verify|follow)/.test(error.nextStep ?? '') ? '' : (error.nextStep ?? '');
+  const advice =
+    code === 'DEPLOYMENT_HALTED' ? 'Correct the rows or the map, or run the command without --online.' : own;
+  const [message, nextStep] = [messageAlone(error.message, error.nextStep), `${advice} ${outcome}`.trim()];
+  if (!(error instanceof FileError)) return new TidemarkError(code, message, { cause: error, nextStep });
+  return new FileError(
+    code,
+    error.place,
+    message.slice(`${placeText(error.place)}: `.length),
+    nextStep,
+    error,
+  );
 }
 
 /** Returns true for a deployment that this command began, and in which green has never been live. */
@@ -287,9 +304,10 @@ function isDisposable(
 
 async function discard(
   deployment: DeploymentClient,
-  { label }: DeploymentStatus,
+  { label, verification }: DeploymentStatus,
   hooks: OnlineHooks,
 ): Promise<void> {
+  if (verification?.replay !== undefined) await deployment.dropClone(verification.replay.clone);
   await deployment.abandon(label);
   hooks.onNotice?.(`The deployment that an interrupted run left on ${deployment.name} was removed.`);
 }

@@ -43,7 +43,7 @@ function problemOf({ table, need: { column, obstacle }, hasMap }: Gap): string {
 }
 
 function adviceOf(gaps: readonly Gap[], lockMs: number | null): string {
-  const option = ({ table, map }: Gap): string => `--map ${shellWord(`${table}=${map}`)}`;
+  const option = ({ table, map }: Gap): string => `--map ${mapWord(`${table}=${map}`)}`;
   const listed = (names: readonly string[]): string =>
     [...new Set(names)].map((name) => `'${name}'`).join(', ');
   const blocked = gaps.filter(({ need }) => need.obstacle !== null);
@@ -63,6 +63,11 @@ function adviceOf(gaps: readonly Gap[], lockMs: number | null): string {
   ]
     .filter((line) => line !== false)
     .join('\n');
+}
+
+/** Texts in SQL are easier to read between a shell's double quotes. */
+function mapWord(text: string): string {
+  return text.includes("'") && !/["$`\\!]/.test(text) ? `"${text}"` : shellWord(text);
 }
 
 function durationText(ms: number): string {

@@ -2,7 +2,6 @@
 import { randomBytes } from 'node:crypto';
 import type { Comparison } from '../../../compute-node/deploy/api.ts';
 import type { UncomparedColumn } from '../../../compute-node/deploy/replay/compare.ts';
-import { isTidemarkError } from '../../../src/base/errors.ts';
 import { standbyName } from '../../../src/register/deployment.ts';
 import type { Target } from '../../remote/target.ts';
 import type { ApplyOptions, FolderOptions } from '../api.ts';
@@ -77,10 +76,7 @@ export async function verifyByReplay(
       warnings: columns.length === 0 ? [lack] : [],
     };
   } finally {
-    // A clone that cannot be dropped now expires.
-    await deployment.dropClone(clone).catch((error: unknown) => {
-      if (!isTidemarkError(error)) throw error;
-    });
+    await deployment.dropClone(clone);
   }
 }
 

@@ -2,7 +2,7 @@
  * Compares the results of two queries as sets with duplicates, in any order and in bounded memory. A first pass adds
  * up the rows' hashes in buckets. Only if a bucket differs does a second pass collect its rows, to name one.
  */
-import { createHash } from 'node:crypto';
+import { hash as digest } from 'node:crypto';
 import { stepOf } from '../../diff/engine-side.ts';
 import { textOfRow } from '../../diff/rows.ts';
 import type { Row } from '../../diff/side.ts';
@@ -109,7 +109,7 @@ async function scan(
     const onEvent = (event: BatchEvent): void => {
       if (event.kind === 'step-error') throw new SqlFailure(event.error);
       for (const row of event.kind === 'rows' ? event.rows : [])
-        visit(row, sign, Number(hashOf(keyOf(query, row)) % BigInt(BUCKETS)));
+        visit(row, sign, bucketOf(keyOf(query, row)));
     };
     return connection.run([stepOf({ sql: query.sql, args: [] }, 0)], {
       ...{ onEvent, signal },
@@ -126,5 +126,13 @@ function keyOf({ keyLength }: ComparedQuery, row: Row): Row {
 }
 
 function hashOf(row: Row): bigint {
-  return BigInt(`0x${createHash('sha256').update(textOfRow(row)).digest('hex').slice(0, 32)}`);
+  return BigInt(`0x${digest('sha256', textOfRow(row)).slice(0, 32)}`);
+}
+
+/** A row's key decides its bucket, so its versions on both sides meet. The hash is FNV-1a. */
+function bucketOf(key: Row): number {
+  const text = textOfRow(key);
+  let hash = 0x811c_9dc5;
+  for (let at = 0; at < text.length; at += 1) hash = Math.imul(hash ^ text.charCodeAt(at), 0x0100_0193);
+  return (hash >>> 0) % BUCKETS;
 }

@@ -3,6 +3,7 @@ import { expect, it } from 'vitest';
 import { readFolder } from '../../../../client/migrate/folder.ts';
 import { migrateOnline, type OnlineOptions } from '../../../../client/migrate/online/online.ts';
 import { NeedsMap } from '../../../../client/migrate/online/refusal.ts';
+import { TidemarkError } from '../../../../src/base/errors.ts';
 import { contentsOf, differences, withoutJournals } from '../../../migrations/contents.ts';
 import { folderWith } from '../../../support/migration-folder.ts';
 import { databaseFrom } from '../../../support/plain-merge.ts';
@@ -164,6 +165,16 @@ it('warns of seeds that SQLite numbers, and refuses those of a table without a k
   expect(numbered.notices).toEqual([expect.stringContaining("'user' gets rows that SQLite numbers")]);
   const keyless = await prepare('INSERT INTO bag VALUES (1)', 'switch', 'CREATE TABLE bag (x);');
   expect((await keyless.refusal()).message).toMatch(/1_change\.sql:1: no map can express.*no primary key/);
+});
+
+it('keeps the deployment, and reports no dropped volume, if another command drops its clone', async () => {
+  const { volume, refusal } = await prepare('CREATE TABLE more (x)');
+  volume.verify = () => Promise.reject(new TidemarkError('VOLUME_NOT_FOUND', 'no such clone'));
+  expect(await refusal()).toMatchObject({
+    code: 'DEPLOYMENT_NOT_READY',
+    nextStep: expect.stringContaining('again'),
+  });
+  expect(volume.deployment).not.toBe(null);
 });
 
 it('leaves out and lists what is random or the time, also after a copy', async () => {
