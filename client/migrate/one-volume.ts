@@ -3,10 +3,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { AdminClient } from '../remote/admin.ts';
 import { HranaSqlClient } from '../remote/hrana-client.ts';
 import type { Target } from '../remote/target.ts';
+import { TimelinesClient } from '../remote/timelines.ts';
 import type { RunOptions, VolumeResult } from './api.ts';
 import { applyPending, type PendingHooks, pendingOf } from './apply-pending.ts';
 import type { Connect } from './connection.ts';
 import type { MigrationFolder } from './folder.ts';
+import { refusal } from './formats/errors.ts';
 import type { JournalState } from './journal.ts';
 import { rehearse } from './rehearse.ts';
 
@@ -68,6 +70,12 @@ export async function migrateVolume({
   if (options.dryRun) {
     result.rehearsal = await rehearse(target, folder, options, hooks);
     return;
+  }
+  if ((await new TimelinesClient(target).settings(volume)).deployment === 'live') {
+    throw refusal(
+      'the volume has a deployment, whose standby could not follow a migration',
+      `End it first with \`tidemark deploy finish ${volume}\`, which drops the side that clients do not use.`,
+    );
   }
   let before: string | null = null;
   await applyPending(connect, folder, options, {

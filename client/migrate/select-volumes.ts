@@ -1,6 +1,7 @@
 /** Resolves names and patterns to volumes. */
 import { isVolumePattern, matchesVolume } from '../../src/access/roles.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { mayBeStandby } from '../../src/register/deployment.ts';
 import { AdminClient } from '../remote/admin.ts';
 import { checkVolume, type Target } from '../remote/target.ts';
 import { TimelinesClient } from '../remote/timelines.ts';
@@ -29,14 +30,12 @@ export async function selectVolumes(target: Target, wanted: readonly string[]): 
 /** Lists all volumes by name, except the clones of dry runs and replays, and the standbys of deployments. */
 export async function migratableVolumes(target: Target): Promise<readonly string[]> {
   const names = new Set((await new AdminClient(target).volumes()).map(({ name }) => name));
-  const mayBeStandby = (name: string): boolean =>
-    /-(?:green|old)$/.test(name) && names.has(name.replace(/-[a-z]+$/, ''));
-  // This list costs several reads for each volume.
-  const details = [...names].some(mayBeStandby) ? await new TimelinesClient(target).volumes() : [];
-  const standbys = details.filter(
-    ({ name, readOnlyReason }) => readOnlyReason !== undefined && mayBeStandby(name),
-  );
-  for (const { name } of standbys) names.delete(name);
+  for (const name of [...names].filter(mayBeStandby)) {
+    const settings = await new TimelinesClient(target).settings(name).catch((error: unknown) => {
+      if (!isTidemarkError(error, 'VOLUME_NOT_FOUND')) throw error;
+    });
+    if (settings === undefined || (settings.deployment ?? 'live') !== 'live') names.delete(name);
+  }
   return [...names]
     .filter((name) => !isRehearsalName(name) && !/-replay-[0-9a-f]{8}$/.test(name))
     .sort(IN_NUMERIC_ORDER);

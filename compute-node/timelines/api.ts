@@ -66,6 +66,8 @@ export interface Backtracked {
 
 export interface VolumeSettings extends SqlSettings {
   readonly name: string;
+  /** The volume's part in a deployment. Only a read of the settings has it. */
+  readonly deployment?: 'live' | 'draft' | 'standby';
 }
 
 export interface VolumeNode extends StoredSettings {

@@ -19,7 +19,9 @@ export class SettingsOfVolumes {
 
   async read(name: string): Promise<VolumeSettings> {
     const { volume } = await this.#context.volumes.lookup(name);
-    return { name, ...sqlSettingsOf(await this.#context.directory.settings.read(volume)) };
+    const stored = await this.#context.directory.settings.read(volume);
+    const member = deploymentOf(stored.mode);
+    return { name, ...sqlSettingsOf(stored), ...(member && { deployment: member.role }) };
   }
 
   /**

@@ -130,6 +130,19 @@ it('stops at the first volume that fails, unless it is told to keep going', asyn
   });
 });
 
+it('leaves both sides of a deployment alone, unless green is named', async () => {
+  await createTenants('busy');
+  expect((await start(['deploy', 'create', 'busy'], ADMIN).ended).code).toBe(0);
+  const folder = folderWith({ '1_init.sql': INIT, '2.sql': 'UPDATE n SET x = 2' });
+  const options = { folder, url: cluster.url(), authToken: schemaToken, keepGoing: true };
+  await expect(migrate({ ...options, volumes: 'busy*' })).rejects.toMatchObject({
+    message: expect.stringContaining('tidemark deploy finish busy'),
+    result: { volumes: [{ volume: 'busy' }] },
+  });
+  expect((await migrate({ ...options, volumes: 'busy-green' })).volumes[0]?.state).toBe('migrated');
+  expect((await start(['deploy', 'finish', 'busy', '--yes'], ADMIN).ended).code).toBe(0);
+});
+
 it('finds a tenant that is created while it runs', async () => {
   await createTenants('late-1');
   const headers = { authorization: `Bearer ${ADMIN}` };

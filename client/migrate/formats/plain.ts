@@ -12,7 +12,8 @@ const COMMENTS = /--.*|\/\*[\s\S]*?\*\//g;
 const UP = /^--[-\s]*(?:\+migrate\s+|!)?ups?\b(?:\s+migration|\s+notransaction)?[-:\s]*$/i;
 const DOWN = /^--[-\s]*(?:down|undo|rollback)\b(?:\s+migration)?[-:\s]*$/i;
 const DOWN_AFTER_UP = /^--[-\s]*(?:down|undo|rollback)\b/i;
-const DOWN_OF_A_TOOL = /^--[-\s]*(?:\+migrate\s+down\b|!downs\b|\/\/\s*@undo\b|create above \/ drop below)/i;
+const DOWN_OF_A_TOOL =
+  /^--[-\s]*(?:(?:\+migrate\s+|\+goose\s+|migrate:)down\b|!downs\b|\/\/\s*@undo\b|create above \/ drop below)/i;
 
 export const PLAIN: Format = {
   name: 'plain',

@@ -82,6 +82,7 @@ describe('a file', () => {
     ['-- Up\nSELECT 1;\n-- Down\nSELECT 2;', ['SELECT 1']],
     ['-- Up Migration\nSELECT 1;\n---- Down Migration ----\nSELECT 2;', ['SELECT 1']],
     ['-- +migrate Up\nSELECT 1;\n-- +migrate Down\nSELECT 2;', ['SELECT 1']],
+    ['-- Up\nSELECT 1;\n-- +goose Down\nSELECT 2;', ['SELECT 1']],
     ['SELECT 1;\n-- //@UNDO\nSELECT 2;', ['SELECT 1']],
     ['SELECT 1;\n-- Rollback:\n-- DROP TABLE a;', ['SELECT 1']],
     ["/*\n-- Down\n*/ SELECT '\n-- Down\n'; SELECT 2", ["SELECT '\n-- Down\n'", 'SELECT 2']],
