@@ -3,8 +3,9 @@
  * second switch. After each move, the live side must equal plain SQLite. There is an oracle for each schema, and
  * every later write goes to both.
  *
- * A commit shows only its net effect, so later writes that delete a row or change a key get a commit each. Otherwise
- * the values that only the standby has could follow another row than in the oracle (docs/deployments.md).
+ * A migration that changes rows ends after the first switch, because later writes mean something else in each schema.
+ * Its user gives the right maps at once, or only when `follow` asks for one. With those maps, the result must be
+ * right. Without them, or where no map can express the migration, it may differ after a warning.
  */
 import type { FollowRequest } from '../../compute-node/deploy/api.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -13,7 +14,7 @@ import type { PlainDatabase } from '../support/diff-database.ts';
 import { PlainDeployment } from '../support/plain-deployment.ts';
 import { PlainVolume } from '../support/plain-volume.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { contentsOf, differences } from './contents.ts';
+import { type Contents, contentsOf, differences } from './contents.ts';
 import { AUDIT_LOG } from './features.ts';
 import {
   columnFates,
@@ -23,9 +24,9 @@ import {
   type Scenario,
   scenarioSql,
 } from './scenario.ts';
-import { columnOf, type Table, tableOf } from './schema.ts';
+import { columnOf, tableOf } from './schema.ts';
 import type { Verdict } from './verdict.ts';
-import { generateWrites, type Write, writesSql } from './writes.ts';
+import { generateReplacement, generateWrites, writesSql } from './writes.ts';
 
 class Wrong extends Error {
   readonly problems: readonly string[];
@@ -37,16 +38,29 @@ class Wrong extends Error {
 }
 
 export async function deployDriver(seed: number): Promise<Verdict> {
-  const run = new Run(await generateScenario(seed, { ownWritesChance: 0 }));
+  const scenario = await generateScenario(seed, {
+    ownWritesChance: 0,
+    rowChangesChance: 0.5,
+    replacementsChance: 0.3,
+  });
+  return { ...(await outcomeOf(new Run(scenario))), changesRows: scenario.changesRows };
+}
+
+async function outcomeOf(run: Run): Promise<Verdict> {
   try {
     await run.deploy();
     return { kind: run.hasUsedOptions ? 'right with options' : 'right' };
   } catch (error) {
     const { sql } = run;
-    if (error instanceof Wrong) return { kind: 'wrong', problems: error.problems, sql };
-    if (error instanceof TidemarkError)
-      return { kind: 'refused', reason: `${error.code}: ${error.message}`, sql };
-    return { kind: 'wrong', problems: [`the deployment threw: ${(error as Error).stack}`], sql };
+    if (error instanceof Wrong) {
+      const reason = run.warningFor(error.problems);
+      return reason === null
+        ? { kind: 'wrong', problems: error.problems, sql }
+        : { kind: 'warned', reason, sql };
+    }
+    if (!(error instanceof TidemarkError))
+      return { kind: 'wrong', problems: [`the deployment threw: ${(error as Error).stack}`], sql };
+    return { kind: 'refused', reason: `${error.code}: ${error.message}`, sql };
   }
 }
 
@@ -57,6 +71,8 @@ class Run {
   readonly #random: SeededRandom;
   readonly #deployment: PlainDeployment;
   readonly #oracles: Record<Side, PlainVolume>;
+  #request: Required<FollowRequest> = { maps: {}, mapsBack: {}, own: [], seeded: [], renames: [], drops: [] };
+  #warnings: readonly string[] = [];
 
   constructor(scenario: Scenario) {
     this.sql = scenarioSql(scenario);
@@ -70,11 +86,13 @@ class Run {
     const { migration, writes } = this.#scenario;
     const deployment = this.#deployment;
     for (const script of migration) await deployment.green.commit(script);
+    if (this.#scenario.changesRows && this.#random.chance(0.5)) this.#giveMaps();
     const keepsWrites = await this.#follow();
     for (const script of writes) await this.#oracles.blue.commit(script);
     await this.#write(writes);
     await this.#verify();
     await this.#moveTo('green');
+    if (this.#scenario.changesRows) return;
     await this.#writeMore('green');
     if (!keepsWrites) return this.#expectNoRollback();
     await this.#moveTo('blue');
@@ -83,50 +101,73 @@ class Run {
     await this.#verify();
   }
 
+  /** Returns the warning of `verify` that excuses the differences from the oracle, or null. */
+  warningFor(problems: readonly string[]): string | null {
+    const { changesRows, unmappable } = this.#scenario;
+    if (!changesRows || (this.#hasAllMaps && unmappable.length === 0)) return null;
+    const isNamed = (warning: string): boolean =>
+      problems.some((problem) => problem.includes(` of ${/(?:table|index) '([^']*)'/.exec(warning)?.[1]}:`));
+    return (
+      this.#warnings.find(isNamed) ?? this.#warnings.find((one) => one.includes('migrate --online')) ?? null
+    );
+  }
+
+  get #hasAllMaps(): boolean {
+    return Object.keys(this.#scenario.maps).every((table) => table in this.#request.maps);
+  }
+
+  #giveMaps(): void {
+    this.hasUsedOptions ||= !this.#hasAllMaps;
+    this.#request = { ...this.#request, maps: this.#scenario.maps };
+  }
+
   /** Gives the options that `follow` names. Returns true if the plan promises that a rollback keeps writes. */
   async #follow(): Promise<boolean> {
-    const { journal, before } = this.#scenario;
-    const hasJournal = journal !== null && this.#scenario.setup.join().includes(journal);
-    let request: Required<FollowRequest> = {
-      maps: {},
-      mapsBack: {},
-      own: hasJournal ? [journal] : [],
-      seeded: [],
-      renames: [],
-      drops: [],
-    };
     for (;;) {
+      const request = this.#request;
       const { file } = this.#deployment.green;
       const outcome = await this.#deployment.follow(request).catch((error: unknown) => {
         if (!(error instanceof TidemarkError)) throw error;
         if (this.#deployment.green.file !== file) throw new Wrong('after a refusal', ['green has changed']);
         return error;
       });
-      const advice = outcome instanceof Error ? (outcome.nextStep ?? '') : (outcome.rollback.reason ?? '');
-      const next = { ...request, ...this.#answers(advice, request) };
-      const table = before.tables.find(({ name }) => advice.includes(`--map-back '${name}=`))?.name;
-      if (table !== undefined) next.mapsBack = { ...next.mapsBack, [table]: `SELECT * FROM "${table}"` };
-      if (JSON.stringify(next) === JSON.stringify(request)) {
+      if (outcome instanceof Error) this.#answer(outcome.nextStep ?? '');
+      else if (!this.#scenario.changesRows) this.#answer(outcome.rollback.reason ?? '');
+      if (JSON.stringify(this.#request) === JSON.stringify(request)) {
         this.sql += `-- Follow with ${JSON.stringify(request)}\n`;
         if (outcome instanceof Error) throw outcome;
         return outcome.rollback.keepsWrites;
       }
-      request = next;
       this.hasUsedOptions = true;
     }
   }
 
-  #answers(advice: string, request: Required<FollowRequest>): Partial<Required<FollowRequest>> {
-    const [renames, drops, own] = [new Set(request.renames), new Set(request.drops), new Set(request.own)];
+  /** Adds those options that the advice names and that are true of the migration. */
+  #answer(advice: string): void {
+    const { before, changesRows, ownTables, rowSteps } = this.#scenario;
+    if (advice.includes('--map ')) this.#giveMaps();
+    const request = this.#request;
+    const [renames, drops] = [new Set(request.renames), new Set(request.drops)];
     for (const { table, column, newName } of columnFates(this.#scenario)) {
       if (!new RegExp(`--(?:rename|drop) '?${table}\\.${column}(?!\\w)`).test(advice)) continue;
       if (newName === null) drops.add(`${table}.${column}`);
       else renames.add(`${table}.${column}=${newName}`);
     }
-    // No scenario moves rows to a new table, so that is always green's own.
-    const named = /--own ('[^']*'|\S+)/.exec(advice)?.[1]?.replaceAll("'", '');
-    if (named !== undefined && tableOf(this.#scenario.before, named) === undefined) own.add(named);
-    return { renames: [...renames], drops: [...drops], own: [...own] };
+    const named = (option: string, isTrue: (table: string) => boolean): readonly string[] =>
+      [...advice.matchAll(new RegExp(`${option} ('[^']*'|\\S+)`, 'g'))]
+        .map(([, table = '']) => table.replaceAll("'", ''))
+        .filter(isTrue);
+    const own = named('--own', (table) =>
+      changesRows ? ownTables.includes(table) : tableOf(before, table) === undefined,
+    );
+    const seeded = named('--seeded', () => rowSteps.includes('seed old table'));
+    const back = before.tables.find(({ name }) => advice.includes(`--map-back '${name}=`))?.name;
+    this.#request = {
+      ...{ ...request, renames: [...renames], drops: [...drops] },
+      mapsBack: { ...request.mapsBack, ...(back !== undefined && { [back]: `SELECT * FROM "${back}"` }) },
+      own: [...new Set([...request.own, ...own])],
+      seeded: [...new Set([...request.seeded, ...seeded])],
+    };
   }
 
   /** The standby follows after some commits, and not after others. Sometimes the live volume runs VACUUM. */
@@ -159,15 +200,12 @@ class Run {
     const schemas = { blue: this.#scenario.before, green: this.#scenario.after };
     const oracles = Object.entries(this.#oracles) as [Side, PlainVolume][];
     const statements: string[] = [];
-    let changesIdentity = false;
     for (let left = 2 + this.#random.below(6); left > 0; left -= 1) {
       const writes = await reading(this.#oracles[side].file, (copy) =>
-        generateWrites(this.#random, copy, schemas[side], 1),
+        this.#random.chance(0.2)
+          ? generateReplacement(this.#random, copy, schemas[side])
+          : generateWrites(this.#random, copy, schemas[side], 1),
       );
-      // Nothing shows that a row with only a key is the same row after its key has changed.
-      if (writes.some((write) => isKeyChange(write) && hasOnlyKey(tableOf(schemas[side], write.table))))
-        continue;
-      changesIdentity ||= writes.some((write) => write.kind === 'delete' || isKeyChange(write));
       const lsns = oracles.map(([, { end }]) => end.lsn);
       const logged = new Set<string>();
       try {
@@ -185,13 +223,17 @@ class Run {
       if (logged.size === 1) statements.push(...writesSql(schemas[side], writes));
       else for (const [at, [, oracle]] of oracles.entries()) oracle.backtrack(lsns[at] as number);
     }
-    const scripts = changesIdentity ? statements : commitsOf(this.#random, statements);
+    const scripts = commitsOf(this.#random, statements);
     this.sql += `-- Writes to ${side}\n${scripts.map((script) => `${script};\n`).join('')}`;
     await this.#write(scripts);
   }
 
   async #verify(): Promise<void> {
-    const [problem] = (await this.#deployment.verify()).problems;
+    const {
+      problems: [problem],
+      warnings,
+    } = await this.#deployment.verify();
+    this.#warnings = warnings;
     if (problem !== undefined)
       throw new TidemarkError(
         'DEPLOYMENT_NOT_READY',
@@ -226,18 +268,12 @@ class Run {
   }
 
   async #compare(side: Side, when: string): Promise<void> {
-    const expected = await reading(this.#oracles[side].file, contentsOf);
-    const problems = differences(expected, await reading(this.#deployment[side].file, contentsOf));
+    const read = (database: PlainDatabase): Contents =>
+      contentsOf(database, side === 'green' ? this.#scenario.volatile : []);
+    const expected = await reading(this.#oracles[side].file, read);
+    const problems = differences(expected, await reading(this.#deployment[side].file, read));
     if (problems.length > 0) throw new Wrong(when, problems);
   }
-}
-
-function isKeyChange({ kind, row, values }: Write): boolean {
-  return kind === 'update' && Object.keys(row).some((id) => id in values);
-}
-
-function hasOnlyKey(table: Table | undefined): boolean {
-  return table?.columns.length === table?.identity.length;
 }
 
 async function reading<T>(file: Uint8Array, read: (database: PlainDatabase) => T): Promise<T> {
