@@ -12,9 +12,6 @@ import { formatDuration } from '../terminal/progress.ts';
 import type { Style } from '../terminal/style.ts';
 import { tableText } from './status-report.ts';
 
-const AFTER_FAILURE =
-  'Where the migration changed rows, repeat `tidemark deploy follow` with a --map that does the same, or end the deployment and use `tidemark migrate`.\n';
-
 export function planText(
   { tables, recognized, triggers, warnings, rollback }: FollowPlan,
   style: Style,
@@ -76,7 +73,7 @@ function nextStepOf({ name, live, standby, state, halt, verification }: Deployme
 }
 
 export function verificationText(
-  { hasPassed, tables, rows, problems, problemCount, warnings }: Comparison,
+  { hasPassed, tables, rows, problems, problemCount, warnings, nextStep }: Comparison,
   style: Style,
 ): string {
   const checked = `${counted(rows, 'row')} in ${counted(tables, 'table')}`;
@@ -87,7 +84,7 @@ export function verificationText(
       ? `  and ${counted(problemCount - problems.length, 'more problem')}\n`
       : '';
   const listed = problems.map(({ table, message }) => `  ${style.bold(table)}: ${message}\n`).join('');
-  return `${style.red('Verification failed')}: ${counted(problemCount, 'problem')} among ${checked}.\n${listed}${more}${AFTER_FAILURE}`;
+  return `${style.red('Verification failed')}: ${counted(problemCount, 'problem')} among ${checked}.\n${listed}${more}${nextStep == null ? '' : `${nextStep}\n`}`;
 }
 
 export function switchedText({ name, live, standby, pauseMs, hasDiscardedWrites }: Switched): string {

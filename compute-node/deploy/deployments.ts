@@ -23,6 +23,7 @@ import type { DeployContext } from './context.ts';
 import { create } from './create.ts';
 import type { FollowLoop } from './follow-loop.ts';
 import { changeRole, holdStandby, liveOf, standbyNameOf, updateLive } from './members.ts';
+import { AFTER_DIFFERENCES } from './plan/sql.ts';
 import { withBothSides } from './read-points.ts';
 import { beginReplay, compareReplay, type FinishedReplay, withReplay } from './replays.ts';
 import type { CheckedRules } from './rules/rules.ts';
@@ -167,7 +168,7 @@ export class Deployments {
           : `failed its verification: ${member.verification.problem}`;
       throw notReady(
         `'${standbyNameOf(member)}' ${reason}`,
-        `A switch requires that \`tidemark deploy verify ${name}\` has passed.`,
+        `A switch requires that \`tidemark deploy verify ${name}\` has passed.${member.verification === null ? '' : ` ${AFTER_DIFFERENCES}`}`,
       );
     };
     await this.#withLive(name, async ({ member }) => check(member));

@@ -13,6 +13,7 @@ import type { Comparison, VerifyProgress } from './check/verify.ts';
 import type { DeployContext } from './context.ts';
 import type { FollowLoop } from './follow-loop.ts';
 import { standbyNameOf, updateLive } from './members.ts';
+import { AFTER_DIFFERENCES } from './plan/sql.ts';
 import { withPoints } from './read-points.ts';
 import { compareWithReplay, type ReplayComparison, type UncomparedColumn } from './replay/compare.ts';
 import { notReady } from './status.ts';
@@ -97,5 +98,7 @@ export function withReplay(byMaps: Comparison, byReplay: ReplayComparison | null
   if (byReplay === null) return byMaps;
   const problemCount = byMaps.problemCount + byReplay.problems.length;
   const problems = [...byReplay.problems, ...byMaps.problems].slice(0, MAX_PROBLEMS);
-  return { ...byMaps, ...byReplay, hasPassed: problemCount === 0, problemCount, problems, warnings: [] };
+  const hasPassed = problemCount === 0;
+  const nextStep = hasPassed ? null : AFTER_DIFFERENCES;
+  return { ...byMaps, ...byReplay, hasPassed, problemCount, problems, warnings: [], nextStep };
 }

@@ -148,8 +148,11 @@ class Run {
     if (advice.includes('--map ')) this.#giveMaps();
     const request = this.#request;
     const [renames, drops] = [new Set(request.renames), new Set(request.drops)];
+    const asked = [...advice.matchAll(/--(?:rename|drop) (?:'([^'=]*)|([^\s=]*))/g)].map(
+      (match) => match[1] ?? match[2],
+    );
     for (const { table, column, newName } of columnFates(this.#scenario)) {
-      if (!new RegExp(`--(?:rename|drop) '?${table}\\.${column}(?!\\w)`).test(advice)) continue;
+      if (!asked.includes(`${table}.${column}`)) continue;
       if (newName === null) drops.add(`${table}.${column}`);
       else renames.add(`${table}.${column}=${newName}`);
     }
@@ -201,8 +204,9 @@ class Run {
     const oracles = Object.entries(this.#oracles) as [Side, PlainVolume][];
     const statements: string[] = [];
     for (let left = 2 + this.#random.below(6); left > 0; left -= 1) {
+      const isReplacement = this.#random.chance(0.2);
       const writes = await reading(this.#oracles[side].file, (copy) =>
-        this.#random.chance(0.2)
+        isReplacement
           ? generateReplacement(this.#random, copy, schemas[side])
           : generateWrites(this.#random, copy, schemas[side], 1),
       );
@@ -214,6 +218,9 @@ class Run {
             continue;
           await oracle.commit(writesSql(schemas[name], writes).join(';'));
           logged.add(await reading(oracle.file, auditLogOf));
+          // REPLACE fires no delete trigger, and so can leave an index of plain SQLite with stale entries.
+          if (isReplacement && (await reading(oracle.file, contentsOf)).damage.length > 0)
+            logged.add('damaged');
         }
       } catch (error) {
         if (!/constraint failed/.test(String(error))) throw error;

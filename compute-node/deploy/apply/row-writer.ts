@@ -33,6 +33,7 @@ export interface NewVersion {
   readonly drawn: Row;
 }
 
+const AFTER_MISSING_ROW = `If the migration deleted or changed that row, repeat \`tidemark deploy follow\` with a --map that does the same. If no map can, ${FINISH_AND_MIGRATE}`;
 /** A failure that ends the transaction must not let the next statement commit by itself. */
 const IN_TRANSACTION = { kind: 'not', cond: { kind: 'is-autocommit' } } as const;
 
@@ -244,7 +245,10 @@ export class RowWriter {
     if (outcome?.error === null && outcome.affectedRows === 1) return outcome;
     const which = `the row of table '${this.#table.target.name}' with ${rowText(this.#table, row)}`;
     if (outcome?.error == null)
-      throw halted(`${which} matches ${outcome?.affectedRows} rows in '${this.#names.target}'`);
+      throw halted(
+        `${which} matches ${outcome?.affectedRows} rows in '${this.#names.target}'`,
+        AFTER_MISSING_ROW,
+      );
     throw halted(
       `${which} cannot be written to '${this.#names.target}': ${outcome.error.message}`,
       this.#table.extraRows > 0 && outcome.error.message.startsWith('UNIQUE')

@@ -11,7 +11,7 @@ import type { Query, Row } from '../../diff/side.ts';
 import { type BatchEvent, type EngineConnection, SqlFailure } from '../../engine/api.ts';
 import { quoted } from '../../engine/sql/names.ts';
 import { affinityOf } from '../../engine/worker/sqlite/table-layout.ts';
-import { placeholders, valueText } from '../plan/sql.ts';
+import { AFTER_DIFFERENCES, placeholders, valueText } from '../plan/sql.ts';
 import { defaultedColumns, type FollowedTable, hasVolatileDefault, rowText } from '../plan/table-plan.ts';
 import { type ForeignKeyCheck, foreignKeyProblems, type Problem } from './soundness.ts';
 import { warningsOf } from './warnings.ts';
@@ -37,6 +37,8 @@ export interface Comparison {
   readonly problems: readonly Problem[];
   /** What the comparison cannot prove. */
   readonly warnings: readonly string[];
+  /** What to do about the problems, or null if there are none. */
+  readonly nextStep: string | null;
 }
 
 export interface VerifyRequest extends ForeignKeyCheck {
@@ -75,7 +77,9 @@ export async function verify(request: VerifyRequest): Promise<Comparison> {
   for (const { table, message } of [...(await foreignKeyProblems(request, names)), ...request.indexProblems])
     verifier.note(table, message);
   const { rows, problemCount, problems } = verifier;
-  return { hasPassed: problemCount === 0, tables, rows, problemCount, problems, warnings: warningsOf(plan) };
+  const hasPassed = problemCount === 0;
+  const nextStep = hasPassed ? null : AFTER_DIFFERENCES;
+  return { hasPassed, tables, rows, problemCount, problems, warnings: warningsOf(plan), nextStep };
 }
 
 /** Returns true if the table has exactly the mapped rows. It stops at the first difference. */

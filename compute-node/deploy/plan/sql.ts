@@ -8,10 +8,11 @@ import { isSameName, quoted } from '../../engine/sql/names.ts';
 export type Connectable = Pick<Engine, 'connect'>;
 
 export const START_AGAIN =
-  'Undo that change, or end the deployment with `tidemark deploy finish` and create a new one.';
+  'Undo that change, or end the deployment with `tidemark deploy finish`, and create a new one or use `tidemark migrate`.';
 export const OR_MIGRATE = 'Otherwise, run the migration with `tidemark migrate`.';
 export const FINISH_AND_MIGRATE =
   'end the deployment with `tidemark deploy finish`, and run the migration with `tidemark migrate`.';
+export const AFTER_DIFFERENCES = `Where the migration changed rows, repeat \`tidemark deploy follow\` with a --map that does the same, or with --own for a table that blue does not write. If neither fits, ${FINISH_AND_MIGRATE}`;
 const MAX_SHOWN_CHARS = 60;
 
 export function placeholders(count: number): string {

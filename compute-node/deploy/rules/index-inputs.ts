@@ -43,6 +43,9 @@ function missedChange(green: SideSchema, fillers: readonly Trigger[], table: Tab
     .filter(
       (one) => isSameName(one.table, table.name) || namesReadBy(green, [one]).has(foldName(table.name)),
     );
+  const hasInsertTrigger = fillers.some(({ event }) => event === 'INSERT');
+  if (!hasInsertTrigger && fillers.some((one) => isSameName(one.table, table.name)))
+    return 'a row is inserted';
   if (readers.length === 0) return null;
   const [inserts, updates, deletes] = [ofTable('INSERT'), ofTable('UPDATE'), ofTable('DELETE')];
   if (inserts.length > 0 && deletes.length === 0) return 'a row is deleted';

@@ -31,7 +31,7 @@ export async function seededRows(
     if (!hasName(declared, name)) {
       throw cannotFollow(
         `${added}, which blue lacks`,
-        `Pass ${seededOption(name)} if what it added does not depend on other rows. ${OR_MIGRATE}`,
+        `Pass ${seededOption(name)} if what it added does not depend on other rows, or ${ownOption(name)} if blue does not write to that table. ${OR_MIGRATE}`,
       );
     }
     seeded.set(name, count);

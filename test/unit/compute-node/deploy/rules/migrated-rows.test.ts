@@ -183,6 +183,7 @@ describe('an index that new triggers fill', () => {
     `INSERT INTO search (rowid, body, who) SELECT ${row}.id, ${row}.body, name FROM users WHERE id = ${row}.author`;
   const remove = 'DELETE FROM search WHERE rowid = old.id';
   const triggers = {
+    'a row is inserted': `AFTER INSERT ON notes BEGIN ${add('new')}; END`,
     'a row is deleted': `AFTER DELETE ON notes BEGIN ${remove}; END`,
     "column 'author' changes": `AFTER UPDATE OF author ON notes BEGIN ${remove}; ${add('new')}; END`,
     "column 'name' changes": `AFTER UPDATE OF name ON users BEGIN
@@ -190,7 +191,6 @@ describe('an index that new triggers fill', () => {
   };
   const migration = (missing: string) => [
     "CREATE VIRTUAL TABLE search USING fts5(body, who); INSERT INTO search VALUES ('rivers', 'ann')",
-    `CREATE TRIGGER added AFTER INSERT ON notes BEGIN ${add('new')}; END`,
     'CREATE TRIGGER edited AFTER UPDATE OF body ON notes BEGIN UPDATE search SET body = new.body WHERE rowid = new.id; END',
     ...Object.entries(triggers).flatMap(([name, sql]) =>
       name === missing ? [] : [`CREATE TRIGGER "${name}" ${sql}`],
