@@ -7,6 +7,7 @@ import type { ChangeStreams } from '../compute-node/changes/change-streams.ts';
 import type { ChangeEvent } from '../compute-node/changes/format/events.ts';
 import type { Statement } from '../compute-node/engine/api.ts';
 import { type Consistency, STRONG } from '../compute-node/session/consistency.ts';
+import { onlyDisablesForeignKeys, refuseLonePragma } from '../compute-node/session/lone-pragma.ts';
 import type { Sessions } from '../compute-node/session/sessions.ts';
 import { connector, type ResolveVolume } from '../compute-node/session/volume-sessions.ts';
 import { assert } from '../src/base/assert.ts';
@@ -111,6 +112,8 @@ export class InProcessClient implements Client {
       let isAutocommit = false;
       const outcome = await streams.use(
         async (stream) => {
+          if (onlyDisablesForeignKeys([statement.sql]))
+            await refuseLonePragma(stream, [statement.sql], this.#consistency());
           const ran = await runBatch(stream, [{ statement, condition: null }], this.#consistency());
           ({ isAutocommit } = ran);
           return ran;
@@ -164,7 +167,11 @@ export class InProcessClient implements Client {
     try {
       const streams = this.#ready ?? (await this.#awaitStreams());
       const { lsn } = await streams.use(
-        (stream) => stream.runScript(wellFormed(sql), this.#consistency()),
+        async (stream) => {
+          const script = wellFormed(sql);
+          await refuseLonePragma(stream, [script], this.#consistency());
+          return stream.runScript(script, this.#consistency());
+        },
         () => false,
       );
       this.#note(lsn);

@@ -1,14 +1,15 @@
 /** Decodes and runs the stream requests that HTTP and WebSocket have in common. */
-import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
+
 import { assertNever } from '../../../src/base/assert.ts';
+import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import type { Statement, Step } from '../../engine/api.ts';
 import type { Consistency } from '../../session/consistency.ts';
 import type { BatchRequest, SessionStream } from '../../session/session-stream.ts';
+import type { BufferAccount } from './buffer-budget.ts';
 import { failureOf, ResultCollector } from './collect-result.ts';
 import { type DecodeContext, decodeBatch, decodeSql, decodeStmt } from './decode-stmt.ts';
-import type { Reply, Part, ResultEncoding } from './encoding.ts';
+import type { Part, Reply, ResultEncoding } from './encoding.ts';
 import type { JsonObject } from './json-read.ts';
-import type { BufferAccount } from './buffer-budget.ts';
 import { requireVersion } from './version.ts';
 
 export type StreamRequest =
@@ -41,6 +42,13 @@ export function decodeStreamRequest(
     default:
       return null;
   }
+}
+
+/** Returns the SQL texts that the request runs. */
+export function scriptsOf(request: StreamRequest): readonly string[] {
+  if (request.kind === 'execute') return [request.statement.sql];
+  if (request.kind === 'batch') return request.steps.map(({ statement }) => statement.sql);
+  return request.kind === 'sequence' ? [request.sql] : [];
 }
 
 interface PerformContext<T extends Part> {

@@ -6,25 +6,27 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import { reportError, SessionError } from '../../session/errors.ts';
+import { lonePragmaRefusal, onlyDisablesForeignKeys } from '../../session/lone-pragma.ts';
 import type { StoredSql } from '../../session/stored-sql.ts';
 import type { DecodeContext } from '../hrana/decode-stmt.ts';
 import type { HttpEncoding, Part, PlainResponse } from '../hrana/encoding.ts';
-import { releaseWhenTaken } from './account.ts';
 import { readBody } from '../hrana/http-body.ts';
-import { consistencyOf } from './consistency.ts';
-import { reply } from '../transport/http-reply.ts';
-import type { HttpStream } from './streams.ts';
-import { endQuietly, takeStream } from './take-stream.ts';
 import { asArray, asInt32, asObject, asText, type JsonObject } from '../hrana/json-read.ts';
 import { MalformedError, ProtocolError } from '../hrana/protocol-error.ts';
-import { noteIfBug, type ServerContext } from './server-context.ts';
 import {
   decodeStreamRequest,
   type Performed,
   performStreamRequest,
   type StreamRequest,
+  scriptsOf,
 } from '../hrana/stream-request.ts';
 import type { HranaVersion } from '../hrana/version.ts';
+import { reply } from '../transport/http-reply.ts';
+import { releaseWhenTaken } from './account.ts';
+import { consistencyOf } from './consistency.ts';
+import { noteIfBug, type ServerContext } from './server-context.ts';
+import type { HttpStream } from './streams.ts';
+import { endQuietly, takeStream } from './take-stream.ts';
 import type { VolumeCall } from './volume-call.ts';
 
 type PipelineRequest =
@@ -64,12 +66,16 @@ export async function handlePipeline<T extends Part>(
   try {
     const decode = { version, sqls: taken.sqls, maxConditionDepth };
     const { requests, closes } = decodePipeline(body.requests, decode);
+    const scripts = requests.flatMap((entry) => (entry.kind === 'perform' ? scriptsOf(entry.request) : []));
+    const isLonePragma = closes && body.baton == null && onlyDisablesForeignKeys(scripts);
+    const refusal = isLonePragma ? await lonePragmaRefusal(taken.stream, consistency) : null;
     const results: T[] = [];
     let resultBytes = 0;
     let lsn: Lsn = NO_LSN;
     for (const entry of requests) {
       let result: T;
       try {
+        if (refusal !== null && entry.kind === 'perform') throw refusal;
         const performed = await performEntry<T>(entry, taken, (requested) =>
           performStreamRequest(taken.stream, requested, {
             encoding,

@@ -5,21 +5,22 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { NO_LSN } from '../../../src/log/lsn.ts';
 import { SessionError } from '../../session/errors.ts';
+import { refuseLonePragma } from '../../session/lone-pragma.ts';
 import type { SessionStream } from '../../session/session-stream.ts';
 import { StoredSql } from '../../session/stored-sql.ts';
 import { connector } from '../../session/volume-sessions.ts';
 import { failureOf } from '../hrana/collect-result.ts';
 import { decodeBatch, decodeStmt } from '../hrana/decode-stmt.ts';
-import { JSON_ENCODING } from '../hrana/json-encoding.ts';
-import { releaseWhenTaken } from './account.ts';
 import { parseExactJson } from '../hrana/exact-json.ts';
 import { readJsonBody } from '../hrana/http-body.ts';
-import { consistencyOf } from './consistency.ts';
-import { replyJson } from '../transport/http-reply.ts';
-import { text } from '../hrana/long-text.ts';
+import { JSON_ENCODING } from '../hrana/json-encoding.ts';
 import { decodeLegacyStatements, LegacyCollector, legacySteps } from '../hrana/legacy.ts';
+import { text } from '../hrana/long-text.ts';
+import { performStreamRequest, type StreamRequest, scriptsOf } from '../hrana/stream-request.ts';
+import { replyJson } from '../transport/http-reply.ts';
+import { releaseWhenTaken } from './account.ts';
+import { consistencyOf } from './consistency.ts';
 import { noteIfBug, type ServerContext } from './server-context.ts';
-import { performStreamRequest, type StreamRequest } from '../hrana/stream-request.ts';
 import type { VolumeCall } from './volume-call.ts';
 
 export async function handleV1(
@@ -42,14 +43,15 @@ export async function handleV1(
       : { kind: 'batch', steps: decodeBatch(body.batch, decode) };
   const account = context.budget.account();
   try {
-    const { answer, lsn } = await onFreshStream(context, call, response, (stream) =>
-      performStreamRequest(stream, requested, {
+    const { answer, lsn } = await onFreshStream(context, call, response, async (stream) => {
+      await refuseLonePragma(stream, scriptsOf(requested), consistency);
+      return performStreamRequest(stream, requested, {
         encoding: JSON_ENCODING,
         consistency,
         account,
         maxResponseBytes: context.limits.maxResponseBytes,
-      }),
-    );
+      });
+    });
     if (lsn !== NO_LSN) response.setHeader('tidemark-lsn', lsn);
     releaseWhenTaken(context, response, account);
     replyJson(response, 200, 'result' in answer ? text`{"result":${answer.result}}` : '{}');
@@ -78,6 +80,11 @@ export async function handleLegacy(
   });
   try {
     const lsn = await onFreshStream(context, call, response, async (stream) => {
+      await refuseLonePragma(
+        stream,
+        statements.map(({ sql }) => sql),
+        consistency,
+      );
       const result = await stream.run({
         steps: legacySteps(statements),
         onEvent: collector.onEvent,

@@ -13,24 +13,30 @@
 import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
 import { ROUTES } from '../../../src/access/needs.ts';
+import type { Timer } from '../../../src/env/env.ts';
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import type { EngineConnection } from '../../engine/api.ts';
 import { type Consistency, parseConsistency } from '../../session/consistency.ts';
 import { reportError, SessionError } from '../../session/errors.ts';
-import type { Timer } from '../../../src/env/env.ts';
+import { lonePragmaRefusal, onlyDisablesForeignKeys } from '../../session/lone-pragma.ts';
 import type { SessionStream } from '../../session/session-stream.ts';
 import { StoredSql } from '../../session/stored-sql.ts';
 import { connector } from '../../session/volume-sessions.ts';
 import type { AccessClient } from '../access/caller.ts';
 import { requireVolume } from '../access/require.ts';
+import type { BufferAccount } from '../hrana/buffer-budget.ts';
 import { type DecodeContext, decodeBatch } from '../hrana/decode-stmt.ts';
 import type { Body, Part, PlainResponse, WsEncoding } from '../hrana/encoding.ts';
 import { asInt32, asObject, asText, asUint32, type JsonObject } from '../hrana/json-read.ts';
 import { MalformedError, ProtocolError } from '../hrana/protocol-error.ts';
-import type { BufferAccount } from '../hrana/buffer-budget.ts';
-import { noteIfBug, type ServerContext } from '../http/server-context.ts';
-import { decodeStreamRequest, type Performed, performStreamRequest } from '../hrana/stream-request.ts';
+import {
+  decodeStreamRequest,
+  type Performed,
+  performStreamRequest,
+  scriptsOf,
+} from '../hrana/stream-request.ts';
 import { type HranaVersion, requireVersion } from '../hrana/version.ts';
+import { noteIfBug, type ServerContext } from '../http/server-context.ts';
 import { WsCursor } from './cursor.ts';
 import { WsFlow } from './flow.ts';
 import { WsIntake } from './intake.ts';
@@ -71,6 +77,8 @@ interface Held {
 interface StreamEntry {
   readonly stream: SessionStream;
   cursorId: number | null;
+  /** The number of requests so far, without those of cursors. */
+  requests: number;
 }
 
 /** `cursor` is null if its open_cursor request failed. */
@@ -357,8 +365,13 @@ export class WsConnection<T extends Part> {
     if (decoded === null) {
       throw new ProtocolError(`${JSON.stringify(type)?.slice(0, 40)} is not a valid request type`, 1007);
     }
-    const { stream } = this.#openedStream(asInt32(request.stream_id, 'stream_id'));
-    return performStreamRequest(stream, decoded, {
+    const id = asInt32(request.stream_id, 'stream_id');
+    const entry = this.#openedStream(id);
+    const { stream } = entry;
+    entry.requests += 1;
+    const isSuspect = entry.requests === 1 && onlyDisablesForeignKeys(scriptsOf(decoded));
+    const checking = isSuspect ? lonePragmaRefusal(stream, this.#currentConsistency()) : null;
+    const performing = performStreamRequest(stream, decoded, {
       encoding: this.#encoding,
       consistency: this.#currentConsistency(),
       account,
@@ -366,6 +379,11 @@ export class WsConnection<T extends Part> {
       // A batch starts only while the client keeps up with the responses.
       beforeStart: () => this.#flow.untilTaken(stream.stallLimitMs),
     });
+    if (checking === null) return performing;
+    // A client that uses a stream for only one call closes it without waiting for the response.
+    const [refusal, performed] = await Promise.all([checking, performing]);
+    if (refusal !== null && entry.requests === 1 && this.#streams.get(id) !== entry) throw refusal;
+    return performed;
   }
 
   /** The `session` level spans the whole connection: it includes what any of its streams has seen. */
@@ -383,7 +401,7 @@ export class WsConnection<T extends Part> {
     // The id stays reserved until close_stream, even if opening fails.
     this.#streams.set(id, null);
     const stream = this.#context.sessions.open(this.#connect);
-    this.#streams.set(id, { stream, cursorId: null });
+    this.#streams.set(id, { stream, cursorId: null, requests: 0 });
     await stream.open();
     return done('open_stream');
   }
