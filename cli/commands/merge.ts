@@ -1,19 +1,20 @@
 /** `tidemark merge` applies the changes made in a clone to its parent, or the parent's to the clone. */
-import { Option, type Command } from 'commander';
-import type { ConflictPolicy } from '../../compute-node/engine/api.ts';
-import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
+import { type Command, Option } from 'commander';
 import { DifferencesClient } from '../../client/remote/differences.ts';
 import { checkVolume } from '../../client/remote/target.ts';
-import type { CliContext } from '../terminal/context.ts';
+import type { ConflictPolicy } from '../../compute-node/engine/api.ts';
+import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { mergeText } from '../reports/differences-report.ts';
+import type { CliContext } from '../terminal/context.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';
-import { type DeclarationFlags, addDeclarationOptions } from './declaration-options.ts';
-import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 import { printableJson } from '../terminal/width.ts';
+import { addDeclarationOptions, type DeclarationFlags } from './declaration-options.ts';
+import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 
 interface MergeFlags extends TargetFlags, DeclarationFlags {
   readonly base?: string;
   readonly policy: ConflictPolicy;
+  readonly asIs?: boolean;
   readonly dryRun?: boolean;
   readonly json?: boolean;
 }
@@ -33,9 +34,10 @@ export function addMergeCommand(program: Command, context: CliContext): void {
     )
     .option(
       '--base <VOLUME@WHEN>',
-      'take the changes in FROM since this point in time, instead of since the volumes diverged',
+      'take the changes in FROM since this point in time, instead of since the last merge or since the volumes diverged',
     );
   addDeclarationOptions(command)
+    .option('--as-is', 'merge rows that a migration has missed as they are, instead of refusing')
     .option('--dry-run', 'show what would change without applying it')
     .option('--json', 'print JSON')
     .action(async (from: string, into: string, flags: MergeFlags) => {
@@ -47,6 +49,7 @@ export function addMergeCommand(program: Command, context: CliContext): void {
       const client = new DifferencesClient(targetOf(flags, context));
       const merged = await client.merge({
         ...{ from, into, policy, dryRun: isDryRun, renames: flags.rename, drops: flags.drop },
+        ...(flags.asIs === true ? { asIs: true } : {}),
         ...(base === undefined ? {} : { base }),
       });
       context.stdout.write(

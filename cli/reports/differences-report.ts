@@ -1,7 +1,8 @@
 /** Formats the results of diff, merge and restore-rows for display. */
-import type { ConflictJson, MergeJson, RestoreJson } from '../../compute-node/server/admin/api.ts';
+
 import { optionFor } from '../../compute-node/diff/identity/declarations.ts';
 import type { DiffEventJson, NumberJson, RowJson, ValueJson } from '../../compute-node/diff/json.ts';
+import type { ConflictJson, MergeJson, RestoreJson } from '../../compute-node/server/admin/api.ts';
 import type { Style } from '../terminal/style.ts';
 import { printableLine } from '../terminal/width.ts';
 
@@ -130,7 +131,7 @@ export function mergeText(
       (merge.migrations ?? []).map((line) => `Recognized: ${printableLine(line)}\n`),
       merge.conflictCount === 0 ? [] : [`Conflicts with ${into}:\n`, ...conflicts],
       (merge.warnings ?? []).map((warning) => `${style.yellow('Warning:')} ${printableLine(warning)}\n`),
-      merge.applied && merge.fromLsn !== undefined && !from.includes('@')
+      merge.applied && merge.isRecorded !== true && merge.fromLsn !== undefined && !from.includes('@')
         ? dim(
             `To merge later changes of ${printableLine(from)}, add --base ${printableLine(from)}@lsn:${merge.fromLsn}.\n`,
           )
@@ -155,6 +156,7 @@ function outcomeText(merge: MergeJson, into: string, isDryRun: boolean, { green,
       (merge.policy === 'abort' && others.every(({ reason }) => reason === undefined)
         ? `  --policy theirs takes the rows of the merged volume, --policy ours keeps those of ${into}.\n`
         : dropped.length === 0 && '  No policy can resolve these conflicts; change the rows first.\n'),
+    merge.nextStep !== undefined && `  ${printableLine(merge.nextStep)}\n`,
   ]
     .filter(Boolean)
     .join('');

@@ -4,19 +4,19 @@
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn, PgIndex, VolumeId } from '../../src/log/lsn.ts';
+import type { ReadPoint, Run } from '../../src/log/run.ts';
 import type { LsnStretch } from '../../src/timeline/ancestry.ts';
 import { isRetained } from '../../src/timeline/retained.ts';
-import type { ReadPoint, Run } from '../../src/log/run.ts';
 import {
-  type VisibleStretch,
   closingTail,
   runById,
+  type VisibleStretch,
   visiblePathAcross,
 } from '../../src/timeline/visibility.ts';
 import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
-import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
-import { samePoint } from '../timelines/pins.ts';
 import { readManifest, readRetention } from '../cluster/io/volume-registers.ts';
+import { samePoint } from '../timelines/pins.ts';
+import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
 
 export class Lineage {
   readonly #directory: VolumeDirectory;
@@ -36,6 +36,11 @@ export class Lineage {
       'CORRUPT',
       `volume '${manifest.volume}' continues from a run that does not exist`,
     );
+  }
+
+  /** Returns the path of a point in a volume whose runs `pathOf` or `learn` has read, or else an empty path. */
+  pathAt(point: ReadPoint): readonly VisibleStretch[] {
+    return visiblePathAcross((volume) => this.#runs.get(volume) ?? null, point) ?? [];
   }
 
   /** Returns the SCL that a segment of `pg` needs to cover `stretch`, an LSN range on the point's path. */
@@ -98,12 +103,17 @@ export class Lineage {
     return null;
   }
 
+  /** Reads the runs of a volume and of its ancestors. Rejects with VOLUME_DROPPED if nothing of it is left. */
+  async learn(volume: VolumeId): Promise<void> {
+    if (this.#runs.has(volume)) return;
+    const { runs } = await readManifest(this.#directory.registers, await this.#named(volume));
+    this.#runs.set(volume, runs);
+    await this.#learnParents(runs);
+  }
+
   async #learnParents(runs: readonly Run[]): Promise<void> {
     for (const { parent } of runs) {
-      if (parent === null || this.#runs.has(parent.volume)) continue;
-      const manifest = await readManifest(this.#directory.registers, await this.#named(parent.volume));
-      this.#runs.set(parent.volume, manifest.runs);
-      await this.#learnParents(manifest.runs);
+      if (parent !== null) await this.learn(parent.volume);
     }
   }
 

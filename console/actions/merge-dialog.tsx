@@ -31,6 +31,7 @@ export function MergeDialog({ from, onClose }: MergeDialogProps) {
   const [policy, setPolicy] = useState<keyof typeof POLICIES>('abort');
   const [renamed, setRenamed] = useState('');
   const [dropped, setDropped] = useState('');
+  const [asIs, setAsIs] = useState(false);
   const [renames, drops] = [listOf(renamed), listOf(dropped)];
   const [tried, setTried] = useState<MergeJson | null>(null);
   const [error, setError] = useState<unknown>(null);
@@ -39,7 +40,7 @@ export function MergeDialog({ from, onClose }: MergeDialogProps) {
     setBusy(true);
     setError(null);
     try {
-      const outcome = await admin.merge({ from, into, policy, dryRun, renames, drops });
+      const outcome = await admin.merge({ from, into, policy, dryRun, renames, drops, asIs });
       if (outcome.applied) {
         notifyCommit(into, `Merged ${from} into ${into}`, outcome.lsn);
         onClose();
@@ -77,7 +78,8 @@ export function MergeDialog({ from, onClose }: MergeDialogProps) {
       }
     >
       <p class="soft">
-        Applies the changes made in {from} since the two volumes diverged, in one transaction or not at all.
+        Applies the changes made in {from} since the two volumes diverged or were last merged, in one
+        transaction or not at all.
       </p>
       <label class="labelled">
         Into
@@ -123,10 +125,19 @@ export function MergeDialog({ from, onClose }: MergeDialogProps) {
           onInput={(event) => change(() => setDropped(event.currentTarget.value))}
         />
       </label>
+      <label class="row">
+        <input
+          type="checkbox"
+          checked={asIs}
+          onChange={(event) => change(() => setAsIs(event.currentTarget.checked))}
+        />
+        Merge rows that a migration has missed as they are (--as-is)
+      </label>
       <Command
         text={[
           `tidemark merge ${quoted(from)} ${into || 'VOLUME'}`,
           ...(policy === 'abort' ? [] : [`--policy ${policy}`]),
+          ...(asIs ? ['--as-is'] : []),
           ...renames.map((text) => `--rename ${quoted(text)}`),
           ...drops.map((text) => `--drop ${quoted(text)}`),
         ].join(' ')}
@@ -151,14 +162,14 @@ function migrationProblem({ table, reason, droppedColumn }: MergeJson['conflicts
 }
 
 function Tried({
-  outcome: { tables, schema, conflictCount, unsettled, conflicts, warnings = [], migrations = [] },
+  outcome: { tables, schema, conflictCount, unsettled, conflicts, warnings = [], migrations = [], nextStep },
   policy,
 }: {
   readonly outcome: MergeJson;
   readonly policy: keyof typeof POLICIES;
 }) {
   if (tables.length === 0 && schema.length === 0)
-    return <p>The source has not changed since the volumes diverged.</p>;
+    return <p>The source has not changed since the volumes diverged or were last merged.</p>;
   return (
     <div role="status">
       <h3>The merge would make these changes</h3>
@@ -190,6 +201,7 @@ function Tried({
           {unsettled === 0 ? '.' : policy === 'abort' ? ': choose which side wins.' : `. ${UNSETTLED}`}
         </p>
       )}
+      {nextStep !== undefined && <p>{nextStep}</p>}
     </div>
   );
 }

@@ -68,9 +68,8 @@ describe('a clone merged into its source', () => {
       "update city set name = 'in dev' where id = 400",
       'delete from city where id = 401',
       "insert into city values (6000, 'from dev', null)",
-      'create table note (text)',
-      "insert into note values ('made in dev')",
     ]);
+    await dev.batch(['create table note (text)', "insert into note values ('made in dev')"]);
     await main.batch([
       "update city set notes = 'in main' where id = 400",
       "update city set name = 'main' where id = 402",
@@ -111,8 +110,8 @@ describe('a clone merged into its source', () => {
       "update city set name = 'work' where id = 500",
       'insert into job values (5, 500), (9, 500)',
       'delete from job where id = 9',
-      'pragma user_version = 2',
     ]);
+    await work.execute('pragma user_version = 2');
     work.close();
     await main.execute("update city set name = 'main' where id = 500");
     expect(await merge({ from: 'work', into: 'main' })).toMatchObject({
@@ -141,7 +140,7 @@ describe('a clone merged into its source', () => {
     const dev = client('dev');
     await dev.execute('alter table note add column more text');
     dev.close();
-    // The earlier merge created the table in main, so the two now have different definitions of a new table.
+    await main.execute('alter table note add column more integer');
     expect(await codeOf({ from: 'dev', into: 'main' })).toBe('MERGE_CONFLICT');
   });
 
@@ -203,6 +202,22 @@ describe('a merge that needs the history of the schema', () => {
       migrations: ['column pet.species renamed to kind in the source'],
     });
     expect(await rowsOf(main, 'select kind from pet')).toEqual([['cat']]);
+  });
+
+  it('refuses a migration that has missed rows, unless they are to be merged as they are', async () => {
+    await main.executeMultiple(`create table price (id integer primary key, amount); insert into price values (1, 4);
+      create table schema_migrations (version text primary key)`);
+    await main.execute('create clone cents from main');
+    await client('cents').executeMultiple(
+      "update price set amount = amount * 100; insert into schema_migrations values ('1')",
+    );
+    await main.execute('insert into price values (2, 9)');
+    expect(await merge({ from: 'cents', into: 'main' })).toMatchObject({
+      code: 'MERGE_CONFLICT',
+      nextStep: expect.stringMatching(/tidemark migrate FOLDER main.*--as-is/),
+    });
+    expect(await merge({ from: 'cents', into: 'main', asIs: true })).toMatchObject({ applied: true });
+    expect(await rowsOf(main, 'select amount from price')).toEqual([[400], [9]]);
   });
 
   it('finds a row that VACUUM has renumbered', async () => {

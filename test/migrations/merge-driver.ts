@@ -3,7 +3,14 @@ import type { MergeOutcome } from '../../compute-node/diff/merge/outcome.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { Branches } from '../support/plain-merge.ts';
 import { type Contents, contentsOf, differences } from './contents.ts';
-import { type ColumnFate, columnFates, generateScenario, openDatabase, scenarioSql } from './scenario.ts';
+import {
+  type ColumnFate,
+  columnFates,
+  generateScenario,
+  openDatabase,
+  type Scenario,
+  scenarioSql,
+} from './scenario.ts';
 import type { Verdict } from './verdict.ts';
 
 /** Each side's file after every commit. Both begin with the base. */
@@ -15,6 +22,7 @@ interface States {
 interface Answers {
   readonly renames: readonly string[];
   readonly drops: readonly string[];
+  readonly asIs?: boolean;
 }
 
 interface Attempt {
@@ -35,7 +43,15 @@ async function attemptMerge(states: States, answers: Answers): Promise<Attempt> 
 }
 
 export async function mergeDriver(seed: number): Promise<Verdict> {
-  const scenario = await generateScenario(seed, { ownWritesChance: 0.35 });
+  const options = { ownWritesChance: 0.35, replacementsChance: 0.3 };
+  const drawn = await generateScenario(seed, { ...options, rowChangesChance: 0.5 });
+  // Without a mark, a migration is the same as an application's writes.
+  const scenario = drawn.changesRows && drawn.mark === 'none' ? await generateScenario(seed, options) : drawn;
+  return { ...(await judge(scenario)), changesRows: scenario.changesRows };
+}
+
+async function judge(scenario: Scenario): Promise<Verdict> {
+  const { seed, changesRows } = scenario;
   const migrated = await statesAfter(scenario.base, scenario.migration);
   const written = await statesAfter(scenario.base, scenario.writes);
   const isSourceMigrated = seed % 2 === 0;
@@ -44,11 +60,13 @@ export async function mergeDriver(seed: number): Promise<Verdict> {
     : { source: written, target: migrated };
   const fates = columnFates(scenario);
   const answered = new Set<ColumnFate>();
+  let asIs = false;
   const sql = (): string => {
     const { renames, drops } = answersFrom(answered);
     const options = [
       ...renames.map((one) => ` --rename '${one}'`),
       ...drops.map((one) => ` --drop '${one}'`),
+      asIs ? ' --as-is' : '',
     ];
     const direction = isSourceMigrated
       ? 'migrating side into the writing'
@@ -62,22 +80,35 @@ export async function mergeDriver(seed: number): Promise<Verdict> {
   });
 
   for (;;) {
-    const answers = answersFrom(answered);
+    const answers = { ...answersFrom(answered), asIs };
     const { result, target } = await attemptMerge(states, answers);
     if (isCrash(result)) return wrong('the merge threw', [result.stack ?? result.message]);
     if (!(result instanceof Error) && result.applied) {
-      const problems = differences(scenario.expected, await contentsOfFile(target));
+      const problems = differences(scenario.expected, await contentsOfFile(target, scenario.volatile));
+      const [warning] = result.warnings;
+      if (problems.length > 0 && changesRows && warning !== undefined)
+        return { kind: 'warned', reason: warning, sql: sql() };
       if (problems.length > 0) return wrong('after the merge', problems);
       const again = await attemptMerge({ ...states, target: [...states.target, target] }, answers);
       if (isCrash(again.result)) return wrong('the repeated merge threw', [String(again.result.stack)]);
       const changes = await changesBetween(target, again.target);
       if (changes.length > 0) return wrong('after a repeated merge', changes);
-      return { kind: answered.size === 0 ? 'right' : 'right with options' };
+      return { kind: answered.size === 0 && !asIs ? 'right' : 'right with options' };
     }
     const changes = await changesBetween(states.target.at(-1)!, target);
     if (changes.length > 0) return wrong('after a refusal', changes);
     const asked = fates.filter((fate) => !answered.has(fate) && asksAbout(result, fate));
-    if (asked.length === 0) return { kind: 'refused', reason: reasonOf(result), sql: sql() };
+    const nextStep = (result as TidemarkError | MergeOutcome).nextStep ?? '';
+    if (nextStep.includes('--as-is') && !changesRows) {
+      // Single rows that were written in a migration's commit look like its work.
+      if (!scenario.hasOwnWrites || asIs)
+        return wrong('a migration that changes no rows', [reasonOf(result)]);
+      asIs = true;
+    } else if (asked.length === 0) {
+      if (changesRows && !nextStep.includes('tidemark migrate'))
+        return wrong('a refusal does not name `tidemark migrate`', [reasonOf(result)]);
+      return { kind: 'refused', reason: reasonOf(result), sql: sql() };
+    }
     for (const fate of asked) answered.add(fate);
   }
 }
@@ -93,10 +124,10 @@ async function statesAfter(base: Uint8Array, scripts: readonly string[]): Promis
   return states;
 }
 
-async function contentsOfFile(file: Uint8Array): Promise<Contents> {
+async function contentsOfFile(file: Uint8Array, volatile: Scenario['volatile'] = []): Promise<Contents> {
   const database = await openDatabase(file);
   try {
-    return contentsOf(database);
+    return contentsOf(database, volatile);
   } finally {
     database.close();
   }

@@ -1,9 +1,11 @@
 /** Runs the real merge between plain in-memory databases that start from the same bytes, without threads. */
-import { diff, type Projections } from '../../compute-node/diff/diff.ts';
+
 import type { Comparer } from '../../compute-node/diff/comparer.ts';
-import type { Declarations } from '../../compute-node/diff/identity/declarations.ts';
-import { merge } from '../../compute-node/diff/merge/merge.ts';
+import { diff, type Projections } from '../../compute-node/diff/diff.ts';
+import type { MarkedStep } from '../../compute-node/diff/identity/history.ts';
+import { type MergeRequest, merge } from '../../compute-node/diff/merge/merge.ts';
 import type { MergeOutcome } from '../../compute-node/diff/merge/outcome.ts';
+import { migrationMark } from '../../compute-node/diff/migration/migrated-rows.ts';
 import type { Row } from '../../compute-node/diff/side.ts';
 import {
   type ChangesetPart,
@@ -18,8 +20,8 @@ import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite/sqlite-li
 import { enableVectors } from '../../compute-node/engine/worker/vectors/extension.ts';
 import { MemoryFile } from '../../compute-node/engine/worker/vfs/memory-file.ts';
 import { LEVELS } from '../../src/level/levels.ts';
-import { PlainDatabase, type Snapshot, differingPages } from './diff-database.ts';
-import { historyOf } from './schema-history.ts';
+import { differingPages, PlainDatabase, type Snapshot } from './diff-database.ts';
+import { historyOf, pagesOf } from './schema-history.ts';
 
 const lib = await SqliteLibrary.load();
 enableVectors(lib, LEVELS.vectors);
@@ -51,6 +53,8 @@ export class Branches {
   /** SQL that the target commits just before the next merge gets the writer lock. */
   racingSql: string | null = null;
   readonly #states: States;
+  /** The target's states after the merges that carried no migrated rows, as a volume records them. */
+  readonly #plainMerges = new Set<Uint8Array>();
 
   private constructor([base, source, target]: PlainDatabase[], states: States) {
     [this.base, this.source, this.target] = [base!, source!, target!];
@@ -91,13 +95,14 @@ export class Branches {
   async merge(
     policy: ConflictPolicy = 'abort',
     dryRun = false,
-    declared: Partial<Declarations> = {},
+    declared: Pick<MergeRequest, 'renames' | 'drops' | 'asIs'> = {},
   ): Promise<MergeOutcome> {
     const snapshots = {
       base: await this.base.snapshot(),
       source: await this.source.snapshot(),
       target: await this.target.snapshot(),
     };
+    const outdated: Snapshot[] = [];
     const { target } = this;
     const writer = {
       ...connectionTo(() => target),
@@ -105,7 +110,7 @@ export class Branches {
         if (sql === 'BEGIN IMMEDIATE' && this.racingSql !== null) {
           this.commit('target', this.racingSql);
           this.racingSql = null;
-          snapshots.target.database.close();
+          outdated.push(snapshots.target);
           snapshots.target = await target.snapshot();
         }
         failingAsEngine(target, () => target.run(sql));
@@ -127,33 +132,73 @@ export class Branches {
       context: { volumes: { get: async () => ({ engine }) } },
       resolve: async (name: keyof typeof snapshots) => ({
         name,
-        point: { lsn: 0 },
+        point: { lsn: name === 'target' ? this.#states.target.length : 0 },
         snapshot: snapshots[name],
       }),
-      openSide: async ({ snapshot }: Point) => ({ side: snapshot, close: async () => {} }),
-      comparePoints: (
+      openSide: async (point: Point) => ({ side: await snapshotAt(point), close: async () => {} }),
+      comparePoints: async function* (
         _: unknown,
-        { snapshot: a }: Point,
-        { snapshot: b }: Point,
+        left: Point,
+        right: Point,
         table: string | null,
         projections: Projections = new Map(),
-      ) => diff({ sides: [a, b], changedPages: differingPages(a.bytes, b.bytes), table, projections }),
+      ) {
+        const [a, b] = [await snapshotAt(left), await snapshotAt(right)];
+        yield* diff({ sides: [a, b], changedPages: differingPages(a.bytes, b.bytes), table, projections });
+      },
     } as unknown as Comparer;
+    const snapshotAt = async (point: Point | Uint8Array): Promise<Snapshot> => {
+      if (!(point instanceof Uint8Array)) return point.snapshot;
+      const database = await databaseFrom(point, '');
+      outdated.push(await database.snapshot());
+      database.close();
+      return outdated.at(-1)!;
+    };
+    const statesOf = (point: unknown): Uint8Array[] => {
+      const { name, snapshot } = point as Point;
+      return [...this.#states[name as keyof States], snapshot.bytes];
+    };
     try {
       const request = { from: 'source', into: 'target', base: 'base', policy, dryRun, ...declared };
-      return await merge(differences, request, async (_context, _lineage, _base, point) => {
-        const { name, snapshot } = point as unknown as Point;
-        return historyOf([...this.#states[name as keyof States], snapshot.bytes]);
-      });
+      return await merge(differences, request, async (_context, _lineage, { base }) => ({
+        base: base!,
+        schemaSteps: async (side) => historyOf(statesOf(side)),
+        migrationSteps: async (side) => ({
+          steps: await migrationStepsOf(statesOf(side), this.#plainMerges),
+          isDirect: true,
+        }),
+        recordIntention: async (_target, hasMigratedRows) => async (commit) => {
+          const lsn = await commit();
+          this.#states.target.push(target.bytes());
+          if (!hasMigratedRows) this.#plainMerges.add(this.#states.target.at(-1)!);
+          return { lsn, isRecorded: false };
+        },
+      }));
     } finally {
       this.commit('target', 'PRAGMA foreign_keys = OFF');
-      for (const { database } of Object.values(snapshots)) database.close();
+      for (const { database } of [...Object.values(snapshots), ...outdated]) database.close();
     }
   }
 
   close(): void {
     for (const database of [this.base, this.source, this.target]) database.close();
   }
+}
+
+/** The file of a state stands for its read point. */
+async function migrationStepsOf(
+  states: readonly Uint8Array[],
+  skipped: ReadonlySet<Uint8Array>,
+): Promise<MarkedStep[]> {
+  const marks = await Promise.all(states.map((bytes) => migrationMark(pagesOf(bytes))));
+  const stateOf = (bytes: Uint8Array) => ({ ...pagesOf(bytes), point: bytes as never });
+  return states.slice(1).flatMap((after, at) => {
+    const before = states[at]!;
+    const changedPages = async () => differingPages(before, after);
+    return marks[at] === marks[at + 1] || skipped.has(after)
+      ? []
+      : [{ before: stateOf(before), after: stateOf(after), changedPages }];
+  });
 }
 
 /** Returns a database's schema and rows, in an order that does not depend on its history. */

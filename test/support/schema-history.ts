@@ -16,7 +16,7 @@ export function historyOf(states: readonly Uint8Array[]): SchemaHistory {
   return { steps, direction: 'forward' };
 }
 
-function pagesOf(bytes: Uint8Array): SchemaStep['before'] {
+export function pagesOf(bytes: Uint8Array): SchemaStep['before'] {
   return {
     readPages: async (pages) =>
       pages.map((page) =>

@@ -33,17 +33,18 @@ import {
   REGISTER_FORMAT,
   type RetentionValue,
 } from '../../../src/register/values.ts';
-import { AVOIDED_LOAD, avoidDraining, bootstrapSix, placeSix } from '../placement.ts';
 import { originManifest } from '../manifests.ts';
+import { AVOIDED_LOAD, avoidDraining, bootstrapSix, placeSix } from '../placement.ts';
 import { ClusterLevel } from './cluster-level.ts';
 import { ClusterView } from './cluster-view.ts';
 import { type ClusterSettings, joinCluster } from './directory-cluster.ts';
 import { ClusterIntroducer } from './directory-introducer.ts';
+import { MergeRegisters } from './merge-registers.ts';
 import { NAME_PREFIX, NameMoves } from './name-moves.ts';
 import { scanRegisters } from './register-scan.ts';
 import { Registers, type StorageNodeClients } from './registers.ts';
-import { creationTimedOut, type NamedVolume, VolumeRecords } from './volume-records.ts';
 import { SkewedPeriodRegisters } from './skewed-periods.ts';
+import { creationTimedOut, type NamedVolume, VolumeRecords } from './volume-records.ts';
 import { VolumeSettingsRegisters } from './volume-settings.ts';
 
 const CALL_TIMEOUT_MS = 1_000;
@@ -66,6 +67,7 @@ export interface VolumeDirectory {
   readonly records: VolumeRecords;
   readonly settings: VolumeSettingsRegisters;
   readonly skewedPeriods: SkewedPeriodRegisters;
+  readonly merges: MergeRegisters;
   /** Creates an empty volume. Rejects with BAD_NAME, VOLUME_EXISTS or NO_QUORUM. */
   createVolume(name: string, settings?: NewVolume): Promise<NamedVolume>;
   /**
@@ -160,6 +162,7 @@ class RegisterDirectory implements VolumeDirectory {
   readonly records: VolumeRecords;
   readonly settings: VolumeSettingsRegisters;
   readonly skewedPeriods: SkewedPeriodRegisters;
+  readonly merges: MergeRegisters;
 
   constructor(
     options: DirectoryOptions,
@@ -181,6 +184,7 @@ class RegisterDirectory implements VolumeDirectory {
     this.records = new VolumeRecords(kept);
     this.settings = new VolumeSettingsRegisters(kept, level);
     this.skewedPeriods = new SkewedPeriodRegisters(kept);
+    this.merges = new MergeRegisters(kept);
   }
 
   get cluster(): ClusterValue {

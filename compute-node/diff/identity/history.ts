@@ -1,10 +1,11 @@
 /**
  * Finds the commits between two points in time that changed the schema. SQLite raises the schema cookie in page 1
- * with every such commit and with VACUUM, so a bisection finds them without reading the log.
+ * with every such commit and with VACUUM, so a bisection finds them without reading the log. The same search finds
+ * the commits that changed any other mark of a state.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { type Lsn, toPageNumber } from '../../../src/log/lsn.ts';
-import { type LsnStretch, commonPoint, seenOnlyBy } from '../../../src/timeline/ancestry.ts';
+import { commonPoint, type LsnStretch, seenOnlyBy } from '../../../src/timeline/ancestry.ts';
 import { ANY_TIME } from '../../../src/timeline/resolve-point-in-time.ts';
 import { isRetained } from '../../../src/timeline/retained.ts';
 import { findCommit } from '../../log/read/io/find-commit.ts';
@@ -35,9 +36,17 @@ export interface SchemaHistory {
 /** After this many steps, the remaining commits are not told apart. That proves less, but nothing false. */
 const MAX_STEPS = 200;
 
+/** Reads a value that certain commits change, and that does not return to an earlier value. */
+type MarkReader = (state: PastPages) => Promise<number | string>;
+
 interface State extends PastPages {
   readonly point: ResolvedPoint;
-  readonly cookie: number;
+  readonly mark: number | string;
+}
+
+export interface MarkedStep extends SchemaStep {
+  readonly before: Omit<State, 'mark'>;
+  readonly after: Omit<State, 'mark'>;
 }
 
 export async function readSchemaHistory(
@@ -46,36 +55,75 @@ export async function readSchemaHistory(
   from: ResolvedPoint,
   to: ResolvedPoint,
 ): Promise<SchemaHistory> {
-  const search = new StepSearch(context, lineage);
-  const [first, last] = await Promise.all([search.stateAt(from), search.stateAt(to)]);
-  const [fromPath, toPath] = [await lineage.pathOf(from), await lineage.pathOf(to)];
-  const [undone, added] = [seenOnlyBy(fromPath, toPath), seenOnlyBy(toPath, fromPath)];
-  const diverged = commonPoint(fromPath, toPath);
-  let common: State | null = undone.length === 0 ? first : added.length === 0 ? last : null;
-  if (common === null && diverged !== null)
-    common = await unlessGone(async () => search.stateAt(await lineage.resolve(diverged)));
-  if (common?.cookie === first.cookie)
+  const search = new StepSearch(context, lineage, schemaCookie);
+  const { first, last, common, undone, added } = await search.ends(from, to);
+  if (common?.mark === first.mark)
     return { steps: await search.steps(common, last, added.toReversed()), direction: 'forward' };
-  if (common?.cookie === last.cookie)
+  if (common?.mark === last.mark)
     return { steps: await search.steps(common, first, undone.toReversed()), direction: 'backward' };
   return { steps: [search.step(first, last)], direction: 'none' };
+}
+
+/**
+ * Returns the commits that changed the mark on the way to `to`, since the two points diverged. If `to` is an ancestor
+ * of `from`, it returns those between them. `isDirect` is true if either point is an ancestor of the other.
+ */
+export async function readMarkedSteps(
+  context: ComputeContext,
+  lineage: Lineage,
+  from: ResolvedPoint,
+  to: ResolvedPoint,
+  readMark: MarkReader,
+): Promise<{ readonly steps: readonly MarkedStep[]; readonly isDirect: boolean }> {
+  const search = new StepSearch(context, lineage, readMark);
+  const { first, last, common, undone, added } = await search.ends(from, to);
+  if (common === null) return { steps: [search.step(first, last)], isDirect: false };
+  if (added.length === 0)
+    return { steps: await search.steps(last, first, undone.toReversed()), isDirect: true };
+  return { steps: await search.steps(common, last, added.toReversed()), isDirect: undone.length === 0 };
+}
+
+interface Ends {
+  readonly first: State;
+  readonly last: State;
+  /** The state at which the two diverged, or null if it is not retained. */
+  readonly common: State | null;
+  /** The ranges that only `first` sees, and those that only `last` sees, newest first. */
+  readonly undone: readonly LsnStretch[];
+  readonly added: readonly LsnStretch[];
 }
 
 class StepSearch {
   readonly #context: ComputeContext;
   readonly #lineage: Lineage;
-  readonly #steps: SchemaStep[] = [];
+  readonly #readMark: MarkReader;
+  readonly #steps: MarkedStep[] = [];
 
-  constructor(context: ComputeContext, lineage: Lineage) {
+  constructor(context: ComputeContext, lineage: Lineage, readMark: MarkReader) {
     this.#context = context;
     this.#lineage = lineage;
+    this.#readMark = readMark;
+  }
+
+  async ends(from: ResolvedPoint, to: ResolvedPoint): Promise<Ends> {
+    const lineage = this.#lineage;
+    const [first, last] = await Promise.all([this.stateAt(from), this.stateAt(to)]);
+    const [fromPath, toPath] = [await lineage.pathOf(from), await lineage.pathOf(to)];
+    const [undone, added] = [seenOnlyBy(fromPath, toPath), seenOnlyBy(toPath, fromPath)];
+    const diverged = commonPoint(fromPath, toPath);
+    let common: State | null = undone.length === 0 ? first : added.length === 0 ? last : null;
+    if (common === null && diverged !== null)
+      common = await unlessGone(async () =>
+        this.stateAt((await lineage.asBranchOf([from, to], diverged)) ?? (await lineage.resolve(diverged))),
+      );
+    return { first, last, common, undone, added };
   }
 
   /** `stretches` lead from `first` to `last`, oldest first. */
-  async steps(first: State, last: State, stretches: readonly LsnStretch[]): Promise<readonly SchemaStep[]> {
+  async steps(first: State, last: State, stretches: readonly LsnStretch[]): Promise<readonly MarkedStep[]> {
     let before = first;
     for (const stretch of stretches) {
-      if (before.cookie === last.cookie) break;
+      if (before.mark === last.mark) break;
       const { volume, run, throughLsn: lsn } = stretch;
       const end =
         stretch === stretches.at(-1)
@@ -88,7 +136,7 @@ class StepSearch {
     return this.#steps;
   }
 
-  step(before: State, after: State): SchemaStep {
+  step(before: State, after: State): MarkedStep {
     const changedPages = () => pagesBetween(this.#context, this.#lineage, before.point, after.point);
     return { before, after, changedPages };
   }
@@ -99,12 +147,12 @@ class StepSearch {
       const versions = await log.readPages(log.vdl, pages.map(toPageNumber)).finally(() => log.close());
       return versions.map(({ data }) => (data.length === 0 ? null : data));
     };
-    return { point, readPages, cookie: await schemaCookie({ readPages }) };
+    return { point, readPages, mark: await this.#readMark({ readPages }) };
   }
 
   /** Adds the steps between two states. The commits between them that can be read are all in `range`. */
   async #bisect(before: State, after: State, range: LsnStretch): Promise<void> {
-    if (before.cookie === after.cookie) return;
+    if (before.mark === after.mark) return;
     let { afterLsn } = range;
     while (range.throughLsn - afterLsn > 1 && this.#steps.length < MAX_STEPS) {
       const half = Math.floor((afterLsn + range.throughLsn) / 2) as Lsn;

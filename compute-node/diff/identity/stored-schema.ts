@@ -1,5 +1,5 @@
 /** Reads the schema and the tables of a past state straight from its pages, which needs no SQL engine. */
-import { SCHEMA_COOKIE_AT, u32 } from '../../engine/database-file/sqlite-header.ts';
+
 import {
   BtreePage,
   type Cell,
@@ -8,6 +8,7 @@ import {
   varint,
 } from '../../engine/database-file/btree-page.ts';
 import { decodeRecord } from '../../engine/database-file/record.ts';
+import { SCHEMA_COOKIE_AT, u32 } from '../../engine/database-file/sqlite-header.ts';
 import { toSqlValue } from '../raw-values.ts';
 import type { SchemaObject } from '../schema.ts';
 import type { DiffSide, Row } from '../side.ts';
@@ -31,19 +32,26 @@ export async function schemaCookie(source: PastPages): Promise<number> {
 /** Returns the objects that users have created. */
 export async function readEntries(source: PastPages): Promise<readonly SchemaEntry[]> {
   const entries: SchemaEntry[] = [];
-  for (let level = [1]; level.length > 0; ) {
-    const pages = await readAll(source, level);
-    level = pages.flatMap(([page, data]) => childrenOf(page, data));
-    for (const row of pages.flatMap(([page, data]) => cellsOf(page, data))) {
-      const [type, name, table, rootPage, sql] = await valuesOf(source, row);
-      if (sql === null || /^sqlite_/i.test(String(name))) continue;
-      entries.push({
-        ...{ type: String(type), name: String(name), table: String(table), sql: String(sql) },
-        ...{ rowid: row.rowid ?? 0n, rootPage: Number(rootPage) },
-      });
-    }
+  for (const row of await readCells(source, 1)) {
+    const [type, name, table, rootPage, sql] = await valuesOf(source, row);
+    if (sql === null || /^sqlite_/i.test(String(name))) continue;
+    entries.push({
+      ...{ type: String(type), name: String(name), table: String(table), sql: String(sql) },
+      ...{ rowid: row.rowid ?? 0n, rootPage: Number(rootPage) },
+    });
   }
   return entries;
+}
+
+/** Returns all cells of a b-tree, which must be small. */
+export async function readCells(source: PastPages, rootPage: number): Promise<readonly Cell[]> {
+  const levels: (readonly Cell[])[] = [];
+  for (let level = [rootPage]; level.length > 0; ) {
+    const pages = await readAll(source, level);
+    level = pages.flatMap(([page, data]) => childrenOf(page, data));
+    levels.push(pages.flatMap(([page, data]) => cellsOf(page, data)));
+  }
+  return levels.flat();
 }
 
 /** Returns true if no page of the b-tree is among `changed`. It reads the interior pages and one leaf. */

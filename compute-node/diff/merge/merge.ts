@@ -13,49 +13,59 @@
  *    (migration/lost-writes.ts).
  * 5. Columns and rows are matched only by proof or by declaration (identity/identify.ts, by-content.ts). Where
  *    several readings fit, the merge continues only if they all give the same result.
+ * 6. A migration that has missed the other side's rows is merged only if the user agrees (migration/missed-rows.ts).
+ * 7. A merge is recorded, and the next one starts from it (earlier-merges.ts). Merges into one volume run one at a
+ *    time, so that each sees the record of the one before.
  */
-import { TidemarkError, isTidemarkError } from '../../../src/base/errors.ts';
-import { type Naming, namingOf } from '../../../src/register/deployment.ts';
-import { commonPoint } from '../../../src/timeline/ancestry.ts';
-import { type ConflictPolicy, type MergeConnection, SqlFailure } from '../../engine/api.ts';
+import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import { KeyedMutex } from '../../cluster/io/keyed-mutex.ts';
+import { type ConflictPolicy, type Engine, type MergeConnection, SqlFailure } from '../../engine/api.ts';
+import { samePoint } from '../../timelines/pins.ts';
 import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
 import type { Comparer } from '../comparer.ts';
 import { sqlSide } from '../engine-side.ts';
 import type { Declarations } from '../identity/declarations.ts';
-import { readSchemaHistory } from '../identity/history.ts';
 import { openQuestion } from '../identity/identify.ts';
 import { Lineage } from '../lineage.ts';
-import { collectChanges } from './changes.ts';
-import type { MergeOutcome } from './outcome.ts';
-import { mergeInTransaction, schemaVersionOf } from './transaction.ts';
+import { adviceFor, MissedRowsRefusal, withAdvice } from '../migration/dead-ends.ts';
 import { refuseOrphanedDependents } from '../migration/dependents.ts';
-import { type TargetChanges, hasRowChanges, UndecidedColumn } from '../migration/lost-writes.ts';
+import { hasRowChanges, type TargetChanges, UndecidedColumn } from '../migration/lost-writes.ts';
+import { MissedRows } from '../migration/missed-rows.ts';
 import { type MergeInputs, type MigrationPlan, planMigration } from '../migration/plan.ts';
 import { Projector } from '../migration/projector.ts';
+import { isSameVersion, readVersion } from '../migration/versions.ts';
+import { collectChanges } from './changes.ts';
+import { type MergeHistory, readMergeHistory } from './history.ts';
+import type { MergeOutcome } from './outcome.ts';
+import { mergeInTransaction, schemaVersionOf } from './transaction.ts';
 
 export interface MergeRequest extends Partial<Declarations> {
-  /** The source, as NAME or NAME@WHEN. Its changes since it diverged from `into` are merged. */
+  /** The source, as NAME or NAME@WHEN. Its changes since the base are merged. */
   readonly from: string;
   readonly into: string;
   /**
-   * The merge base as NAME@WHEN, or null for the point at which the volumes diverged. To undo a commit, pass
-   * that commit as `base` and the point in time before it as `from`.
+   * The merge base as NAME@WHEN, or null for the last merge or else the point at which the volumes diverged. To
+   * undo a commit, pass that commit as `base` and the point in time before it as `from`.
    */
   readonly base: string | null;
   readonly policy: ConflictPolicy;
   /** If true, the merge runs and reports its outcome, but is rolled back. */
   readonly dryRun: boolean;
+  /** If true, rows that a migration has missed are merged as they are. */
+  readonly asIs?: boolean;
 }
 
 /** How often a merge is planned, if the target changes in a way that outdates the plan before the merge gets the writer lock. */
 const MAX_ATTEMPTS = 3;
 
+const mutexes = new WeakMap<Engine, KeyedMutex>();
+
 export async function merge(
   differences: Comparer,
   request: MergeRequest,
-  readHistory: typeof readSchemaHistory = readSchemaHistory,
+  readHistory: typeof readMergeHistory = readMergeHistory,
 ): Promise<MergeOutcome> {
-  const { into, policy } = request;
+  const { into } = request;
   if (into.includes('@')) {
     throw new TidemarkError(
       'BAD_REQUEST',
@@ -66,13 +76,24 @@ export async function merge(
     );
   }
   // Take the target over before reading anything, so that a node that cannot write to it fails at once.
-  const { engine, mode } = await differences.context.volumes.get(into);
+  const { engine } = await differences.context.volumes.get(into);
+  const mutex = mutexes.get(engine) ?? new KeyedMutex();
+  mutexes.set(engine, mutex);
+  return mutex.take(into, () => mergeAlone(differences, engine, request, readHistory));
+}
+
+async function mergeAlone(
+  differences: Comparer,
+  engine: Engine,
+  request: MergeRequest,
+  readHistory: typeof readMergeHistory,
+): Promise<MergeOutcome> {
+  const { into, policy } = request;
   const [theirs, ours] = await Promise.all([differences.resolve(request.from), differences.resolve(into)]);
   const lineage = new Lineage(differences.context.directory);
-  const base =
-    request.base === null
-      ? await baseOf(lineage, theirs, ours, namingOf(mode))
-      : await differences.resolve(request.base);
+  const chosen = request.base === null ? null : await differences.resolve(request.base);
+  const history = await readHistory(differences.context, lineage, { theirs, ours, base: chosen });
+  const { base } = history;
   const opened: { close(): Promise<void> }[] = [];
   const kept = <T extends (typeof opened)[number]>(resource: T): T => {
     opened.push(resource);
@@ -86,10 +107,7 @@ export async function merge(
     };
     const connection = kept(await engine.connectToMerge());
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
-      const outcome = await tryMerge(
-        { differences, lineage, base, theirs, sides, connection, readHistory },
-        request,
-      );
+      const outcome = await tryMerge({ differences, lineage, history, theirs, sides, connection }, request);
       if (outcome !== null)
         return {
           ...outcome,
@@ -113,17 +131,17 @@ export async function merge(
 interface OpenedMerge {
   readonly differences: Comparer;
   readonly lineage: Lineage;
-  readonly base: ResolvedPoint;
+  readonly history: MergeHistory;
   readonly theirs: ResolvedPoint;
   readonly sides: MergeInputs;
   readonly connection: MergeConnection;
-  readonly readHistory: typeof readSchemaHistory;
 }
 
 async function tryMerge(
-  { differences, lineage, base, theirs, sides, connection, readHistory }: OpenedMerge,
-  { into, policy, dryRun, renames = [], drops = [] }: MergeRequest,
+  { differences, lineage, history, theirs, sides, connection }: OpenedMerge,
+  { into, policy, dryRun, asIs = false, renames = [], drops = [] }: MergeRequest,
 ): ReturnType<typeof mergeInTransaction> {
+  const { base } = history;
   // The target's newest state stays open, because it may be compared once for each table.
   let held: { close(): Promise<void> } | undefined;
   const targetChanges: TargetChanges = async function* (since, table) {
@@ -135,13 +153,19 @@ async function tryMerge(
     yield* differences.comparePoints(lineage, since === 'base' ? base : theirs, ours, table);
   };
   let plan: MigrationPlan | null = null;
+  let advice: string | null = null;
   try {
-    // The version is read first, so a schema change that the history lacks outdates the plan.
+    // The versions are read first, so a migration that the history lacks outdates the plan.
     const schemaVersion = await schemaVersionOf(sides.target);
-    const histories = {
-      source: await readHistory(differences.context, lineage, base, theirs),
-      target: await readHistory(differences.context, lineage, base, await differences.resolve(into)),
+    const versions = {
+      target: await readVersion(sides.target),
+      source: await readVersion(sides.source),
+      base: await readVersion(sides.base),
     };
+    const ours = await differences.resolve(into);
+    const names = { source: theirs.name, target: into };
+    advice = adviceFor(versions, names);
+    const histories = { source: await history.schemaSteps(theirs), target: await history.schemaSteps(ours) };
     plan = await planMigration({ sides, histories, declarations: { renames, drops }, into });
     refuseOrphanedDependents(plan);
     // A renumbered table that the target has not changed can become a copy of the source's, rowid by rowid.
@@ -153,15 +177,46 @@ async function tryMerge(
       else untouched.push(name);
     }
     const projector = new Projector(plan, sides, policy, new Set(renumbered.keys()));
+    const missed = new MissedRows({
+      ...{ plan, sides, versions, names, asIs },
+      reader: {
+        openSide: (point) => differences.openSide(point),
+        compare: (...compared) => differences.comparePoints(lineage, ...compared),
+      },
+      migrationSteps: (side) => history.migrationSteps(side === 'source' ? theirs : ours),
+      targetChanges: (table, projections) =>
+        differences.comparePoints(lineage, base, ours, table, projections),
+    });
     const events = differences.comparePoints(lineage, base, theirs, null, projector.projections);
-    const changes = await collectChanges(connection, events, projector, policy, renumbered);
-    return await mergeInTransaction(connection, {
+    const changes = await collectChanges(
+      connection,
+      missed.watchSource(events),
+      projector,
+      policy,
+      renumbered,
+    );
+    await missed.examine(projector);
+    const outcome = await mergeInTransaction(connection, {
       ...{ sides, plan, projector, changes, policy, dryRun, schemaVersion, untouched, targetChanges },
       sourceChanges: (table, projections) =>
         differences.comparePoints(lineage, base, theirs, table, projections),
+      checkMissedRows: async () => {
+        const now = await differences.resolve(into);
+        if (!isSameVersion(versions.target, await readVersion(sides.target))) return null;
+        if (samePoint(now.point, ours.point)) return missed.conclude(null);
+        return missed.conclude(differences.comparePoints(lineage, ours, now, null));
+      },
+      recordIntention: async () =>
+        history.recordIntention(await differences.resolve(into), missed.hasSourceMigratedRows),
     });
+    return outcome === null || outcome.unsettled === 0 || advice === null
+      ? outcome
+      : { ...outcome, nextStep: advice };
   } catch (error) {
-    throw withOpenColumn(error instanceof SqlFailure ? asRefusal(error, into) : error, plan);
+    throw withAdvice(
+      withOpenColumn(error instanceof SqlFailure ? asRefusal(error, into) : error, plan),
+      advice,
+    );
   } finally {
     await held?.close();
   }
@@ -172,37 +227,11 @@ function withOpenColumn(error: unknown, plan: MigrationPlan | null): unknown {
   const [question] = (plan?.tables ?? []).flatMap(({ name, openColumns }) =>
     [...openColumns].map(([column, fates]) => openQuestion(name, column, fates)),
   );
-  if (question === undefined || !isTidemarkError(error, 'MERGE_CONFLICT') || error instanceof UndecidedColumn)
-    return error;
+  const isComplete = error instanceof UndecidedColumn || error instanceof MissedRowsRefusal;
+  if (question === undefined || !isTidemarkError(error, 'MERGE_CONFLICT') || isComplete) return error;
   return new TidemarkError('MERGE_CONFLICT', `${error.message}; ${question.message}`, {
     nextStep: `${question.nextStep} If the problem remains: ${error.nextStep}`,
   });
-}
-
-/** Returns the point at which the source diverged from the target, whose name has the history `naming`. */
-export async function baseOf(
-  lineage: Lineage,
-  theirs: ResolvedPoint,
-  ours: ResolvedPoint,
-  naming: Naming | null,
-): Promise<ResolvedPoint> {
-  const path = await lineage.pathOf(theirs);
-  // The target has the changes of every volume that a deployment has taken its name from, but not their records.
-  // A clone of such a volume therefore diverged from the target where it was cloned.
-  const named = new Set(naming?.switches.flatMap(({ from, to }) => [from, to]));
-  const parent = named.has(theirs.point.volume) ? undefined : path.find(({ volume }) => named.has(volume));
-  const point =
-    parent === undefined || parent.volume === ours.point.volume
-      ? commonPoint(path, await lineage.pathOf(ours))
-      : { volume: parent.volume, run: parent.run, lsn: parent.lastLsn };
-  if (point !== null) return (await lineage.asBranchOf([theirs, ours], point)) ?? lineage.resolve(point);
-  throw new TidemarkError(
-    'BAD_REQUEST',
-    `'${theirs.name}' and '${ours.name}' have no common ancestor to merge from`,
-    {
-      nextStep: 'Merge a clone with its parent, or with another clone of that parent.',
-    },
-  );
 }
 
 function asRefusal({ error }: SqlFailure, into: string): TidemarkError {

@@ -17,7 +17,7 @@ export interface MergeOutcome {
   /** True if the merge was committed. False after a dry run, or if unresolved conflicts prevented it. */
   readonly applied: boolean;
   readonly policy: ConflictPolicy;
-  /** The volume and LSN of the merge base: the point of divergence, or the one given in the request. */
+  /** The volume and LSN of the merge base: the point of divergence or of the last merge, or the one given in the request. */
   readonly base: { readonly volume: string; readonly lsn: Lsn };
   /** The LSN of `from` that was merged. It is the base for merging that volume's later changes. */
   readonly fromLsn: Lsn;
@@ -35,6 +35,10 @@ export interface MergeOutcome {
   readonly unsettled: number;
   /** What a user should check after the merge, such as rows that a backfill did not reach. */
   readonly warnings: readonly string[];
+  /** Set if conflicts prevent the merge of a migration. It says how to run the migration instead. */
+  readonly nextStep?: string;
+  /** True if the merge was recorded, so that the next one between these volumes needs no `base`. */
+  readonly isRecorded: boolean;
   /** The LSN of the merge's commit, or null if there is none. */
   readonly lsn: Lsn | null;
 }

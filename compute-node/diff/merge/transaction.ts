@@ -7,18 +7,19 @@ import { sqlSide } from '../engine-side.ts';
 import { Conflicts, type MergeConflict } from '../migration/conflicts.ts';
 import { refuseBrokenDependents, refuseUnindexedForeignKeys } from '../migration/dependents.ts';
 import { hasRowChanges, lostTargetWrites } from '../migration/lost-writes.ts';
+import { Migrator } from '../migration/migrator.ts';
 import type { MigrationPlan } from '../migration/plan.ts';
 import type { Projector } from '../migration/projector.ts';
-import { Migrator } from '../migration/migrator.ts';
 import { isSameValue } from '../rows.ts';
-import { type Schema, readSchema } from '../schema.ts';
-import { type DiffSide, type Row, queryOne } from '../side.ts';
+import { readSchema, type Schema } from '../schema.ts';
+import { type DiffSide, queryOne, type Row } from '../side.ts';
 import { type AppliedRows, applyChanges } from './apply-rows.ts';
 import { danglingRows, newDanglingRows, without } from './dangling-rows.ts';
 import { refuseIncompatibleTables } from './fit.ts';
 import { mergeNumbers } from './numbers.ts';
-import { type MergeOutcome, danglingConflict, numberConflict, reassignedConflict } from './outcome.ts';
+import { danglingConflict, type MergeOutcome, numberConflict, reassignedConflict } from './outcome.ts';
 import { type ContestedReference, contestedReferences, reassignedRows } from './reassigned-rows.ts';
+import type { RecordedCommit } from './recorded-commit.ts';
 import { type VirtualInputs, VirtualTables } from './virtual-tables.ts';
 
 /** While the merge holds the writer lock, `sides.target` reads the target as it was before the merge. */
@@ -29,6 +30,9 @@ export interface PreparedMerge extends VirtualInputs {
   readonly schemaVersion: SqlValue;
   /** The renumbered tables that can be merged by rowid only while the target has not changed them. */
   readonly untouched: readonly string[];
+  /** Returns the warnings about rows that a migration has missed, or null if the target was migrated since the plan. */
+  checkMissedRows(): Promise<readonly string[] | null>;
+  recordIntention(): Promise<RecordedCommit>;
 }
 
 const STRONG = { consistency: 'strong' } as const;
@@ -57,14 +61,17 @@ export async function mergeInTransaction(
     const checked = await keepingAlive(side, async () => {
       for (const name of merge.untouched)
         if (await hasRowChanges(merge.targetChanges('base', name))) return null;
+      const missed = await merge.checkMissedRows();
+      if (missed === null) return null;
       return [
+        missed,
         await lostTargetWrites(merge, projector.rewrittenColumns),
         await VirtualTables.plan(merge),
         await projector.outdatedBackfills(merge.targetChanges),
       ] as const;
     });
     if (checked === null) return null;
-    const [lost, virtualTables, outdated] = checked;
+    const [missed, lost, virtualTables, outdated] = checked;
 
     const migrator = new Migrator(side, plan);
     const ordinary = [...changes.tables.keys()].filter(({ name }) => !changes.shadows.has(name));
@@ -96,12 +103,14 @@ export async function mergeInTransaction(
       await findReassigned(side, schema, rows, merge),
     ];
     const ofNumbers = Conflicts.of(numbers.conflicts.map(numberConflict), policy !== 'abort');
-    const warnings = [...lost.warnings, ...(await projector.missedBackfills(side)), ...outdated];
+    const warnings = [...missed, ...lost.warnings, ...(await projector.missedBackfills(side)), ...outdated];
     const isDangling = rows.listed.some(({ kind }) => kind === 'foreign-key');
     const dangling = isDangling ? await danglingRows(side) : [];
     const isApplied = !merge.dryRun && [ofNumbers, rows, ...others].every(({ unsettled }) => unsettled === 0);
+    const recorded = isApplied ? await keepingAlive(side, merge.recordIntention) : null;
     isOpen = false;
-    const { lsn } = await connection.runScript(isApplied ? 'COMMIT' : 'ROLLBACK', STRONG);
+    if (recorded === null) await connection.runScript('ROLLBACK', STRONG);
+    const committed = await recorded?.(async () => (await connection.runScript('COMMIT', STRONG)).lsn);
 
     // Exclude violations that predate the merge, from writes made while foreign keys were off.
     const broken = isDangling ? without(dangling, await danglingRows(side)) : [];
@@ -121,7 +130,8 @@ export async function mergeInTransaction(
       conflictCount: all.reduce((sum, { count }) => sum + count, 0),
       unsettled: all.reduce((sum, { unsettled }) => sum + unsettled, 0),
       warnings,
-      lsn: isApplied ? lsn : null,
+      isRecorded: committed?.isRecorded ?? false,
+      lsn: committed?.lsn ?? null,
     };
   } finally {
     if (isOpen) await connection.runScript('ROLLBACK', STRONG).catch(() => {});

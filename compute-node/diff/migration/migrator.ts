@@ -8,12 +8,12 @@ import { isSameName, quoted } from '../../engine/sql/names.ts';
 import { hasKeyword } from '../../engine/sql/syntax.ts';
 import { definitionOf } from '../../engine/sql/table-definition.ts';
 import { mayCreateVectorIndex, parseVectorIndex } from '../../engine/worker/vectors/index-definition.ts';
-import { Conflicts } from './conflicts.ts';
+import { isSameSql } from '../definitions.ts';
 import { type NumberChange, raiseCounter } from '../numbers.ts';
 import type { SchemaObject } from '../schema.ts';
-import { type DiffSide, type Row, queryOne } from '../side.ts';
-import { isSameSql } from '../definitions.ts';
-import { type MigrationPlan, droppedTables, findObject, isReplaced } from './plan.ts';
+import { type DiffSide, queryOne, type Row } from '../side.ts';
+import { Conflicts } from './conflicts.ts';
+import { droppedTables, findObject, isReplaced, type MigrationPlan } from './plan.ts';
 import { isConstraintFailure, loosen, tighten } from './rebuild.ts';
 import type { TablePlan } from './table-plan.ts';
 
@@ -202,7 +202,7 @@ export class Migrator {
         'MERGE_CONFLICT',
         `table '${name}' would not get the definition that it has in the source`,
         {
-          nextStep: `Run the migration in '${into}', then merge again.`,
+          nextStep: `Give it that definition in '${into}', then merge again.`,
         },
       );
     }

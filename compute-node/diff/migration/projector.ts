@@ -10,25 +10,25 @@ import { quoted } from '../../engine/sql/names.ts';
 import { isVirtual } from '../../engine/sql/virtual-table-definition.ts';
 import { defaultOf } from '../defaults.ts';
 import type { DiffEvent, Projections } from '../diff.ts';
+import { type ComparedTable, isSameValue, type RowChange, sizeOfRow } from '../rows.ts';
+import { rowKeyOf, type TableShape } from '../schema.ts';
+import { type DiffSide, queryOne, type Row } from '../side.ts';
 import { Conflicts } from './conflicts.ts';
-import { type ComparedTable, type RowChange, isSameValue, sizeOfRow } from '../rows.ts';
-import { type TableShape, rowKeyOf } from '../schema.ts';
-import { type DiffSide, type Row, queryOne } from '../side.ts';
 import {
   DroppedColumns,
-  type TargetChanges,
   isDeclaredDrop,
   rowsText,
+  type TargetChanges,
   unmatchedRows,
 } from './lost-writes.ts';
 import type { MergeInputs, MigrationPlan } from './plan.ts';
 import {
   type ColumnPlan,
-  type SideName,
-  type TablePlan,
   expressionOf,
   isConverted,
   projectionOf,
+  type SideName,
+  type TablePlan,
 } from './table-plan.ts';
 import { shadowsOf } from './virtual-tables.ts';
 
@@ -108,7 +108,7 @@ export class Projector {
   /** Returns a warning for each backfilled column that has rows without a value in the merged table. */
   async missedBackfills(merged: DiffSide): Promise<readonly string[]> {
     const warnings: string[] = [];
-    for (const { plan, column, side } of await this.#backfills()) {
+    for (const { plan, column, side } of await this.backfills()) {
       const sql = `SELECT count(*) FROM ${quoted(plan.name)} WHERE ${quoted(column.name)} IS ?1`;
       const count = Number((await queryOne(merged, sql, [column.initial]))[0]?.[0]);
       if (count === 0) continue;
@@ -123,7 +123,7 @@ export class Projector {
   /** Returns a warning for each backfilled column of a table in which the other side has updated rows. */
   async outdatedBackfills(targetChanges: TargetChanges): Promise<readonly string[]> {
     const warnings: string[] = [];
-    for (const { plan, column, side } of await this.#backfills()) {
+    for (const { plan, column, side } of await this.backfills()) {
       let count = side === 'target' ? (this.#changed.get(plan) ?? 0) : 0;
       if (side === 'source') {
         for await (const event of targetChanges('base', plan.name))
@@ -137,7 +137,8 @@ export class Projector {
     return warnings;
   }
 
-  async #backfills(): Promise<readonly { plan: TablePlan; column: ColumnPlan; side: 'source' | 'target' }[]> {
+  /** Returns the backfilled columns of the tables in which the source changed rows. */
+  async backfills(): Promise<readonly { plan: TablePlan; column: ColumnPlan; side: 'source' | 'target' }[]> {
     const found = [];
     for (const plan of this.#changed.keys()) {
       for (const column of plan.columns) {

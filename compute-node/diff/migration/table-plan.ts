@@ -6,20 +6,21 @@ import { foldName, isSameName, quoted } from '../../engine/sql/names.ts';
 import { definitionOf } from '../../engine/sql/table-definition.ts';
 import { type Affinity, affinityOf } from '../../engine/worker/sqlite/table-layout.ts';
 import { defaultOf, hasVolatileDefault, stored } from '../defaults.ts';
+import { addedColumns, isSameSql, withColumns } from '../definitions.ts';
 import type { DeclaredColumn } from '../identity/declarations.ts';
 import {
-  type Fate,
-  type TableIdentity,
   describeIdentity,
+  type Fate,
   hasLostNames,
+  type TableIdentity,
   withDeclarations,
 } from '../identity/identify.ts';
 import type { ComparedTable } from '../rows.ts';
 import type { TableColumn, TableShape } from '../schema.ts';
 import { type DiffSide, queryOne } from '../side.ts';
-import { addedColumns, isSameSql, withColumns } from '../definitions.ts';
 
 export type SideName = 'base' | 'source' | 'target';
+export type Branch = Exclude<SideName, 'base'>;
 export type BySide<T> = Readonly<Record<SideName, T>>;
 export type ByBranch<T> = Omit<BySide<T>, 'base'>;
 

@@ -5,23 +5,23 @@
  */
 import type { ServerResponse } from 'node:http';
 import * as v from 'valibot';
-import type { AccessClient } from '../access/caller.ts';
-import { mayRead } from '../access/require.ts';
 import { ChangesetWriter } from '../../diff/changeset.ts';
 import type { DiffOptions } from '../../diff/differences.ts';
 import { firstRows, type RestOfTable } from '../../diff/first-rows.ts';
+import {
+  type DiffEventJson,
+  diffEventToJson,
+  type NumberJson,
+  numberToJson,
+  type RowJson,
+  rowToJson,
+} from '../../diff/json.ts';
 import { merge } from '../../diff/merge/merge.ts';
 import type { MergeOutcome } from '../../diff/merge/outcome.ts';
 import type { RestoreOutcome } from '../../diff/restore-rows.ts';
-import {
-  type DiffEventJson,
-  type RowJson,
-  type NumberJson,
-  diffEventToJson,
-  numberToJson,
-  rowToJson,
-} from '../../diff/json.ts';
 import type { ComputeNode } from '../../node.ts';
+import type { AccessClient } from '../access/caller.ts';
+import { mayRead } from '../access/require.ts';
 import { count, offByDefault, oneOf, text, texts } from './body.ts';
 import { jsonLines, route, Streamed } from './route.ts';
 
@@ -54,6 +54,7 @@ export const DIFF_ROUTES = {
       base: v.optional(text),
       policy: v.nullish(oneOf(['abort', 'ours', 'theirs']), 'abort'),
       dryRun: offByDefault,
+      asIs: offByDefault,
       renames: texts,
       drops: texts,
     }),
@@ -82,8 +83,9 @@ export interface ConflictJson extends Omit<MergeOutcome['conflicts'][number], 'k
 }
 
 export interface MergeJson
-  extends Omit<MergeOutcome, 'conflicts' | 'numbers' | 'warnings' | 'migrations' | 'fromLsn'> {
-  /** A compute node of an earlier release does not send these three fields. */
+  extends Omit<MergeOutcome, 'conflicts' | 'numbers' | 'warnings' | 'migrations' | 'fromLsn' | 'isRecorded'> {
+  /** A compute node of an earlier release does not send these four fields. */
+  readonly isRecorded?: boolean;
   readonly fromLsn?: number;
   readonly warnings?: readonly string[];
   readonly migrations?: readonly string[];

@@ -170,8 +170,9 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
   MERGE_CONFLICT: {
     status: 409,
     meaning:
-      'The changes of the two sides do not fit together, or a migration has several readings. Nothing was applied.',
-    advice: 'Do what the message says, such as passing `--rename` or `--drop`, and merge again.',
+      'The changes of the two sides do not fit together, a migration has missed rows or has several readings, or the base is unclear. Nothing was applied.',
+    advice:
+      'Do what the message says, such as running `tidemark migrate`, or merging again with `--rename`, `--drop`, `--as-is` or `--base`.',
   },
   MIGRATION_REFUSED: {
     status: 409,

@@ -8,33 +8,33 @@ import type { ChangeEvent } from '../../../compute-node/changes/format/events.ts
 import { parseLines } from '../../../compute-node/changes/format/parse-lines.ts';
 import type { NamedVolume, VolumeDirectory } from '../../../compute-node/cluster/io/directory.ts';
 import { NameMoves } from '../../../compute-node/cluster/io/name-moves.ts';
+import { readRetention } from '../../../compute-node/cluster/io/volume-registers.ts';
 import { VolumeSettingsRegisters } from '../../../compute-node/cluster/io/volume-settings.ts';
 import { merge } from '../../../compute-node/diff/merge/merge.ts';
-import { OpenVolumes } from '../../../compute-node/volumes/open.ts';
 import { PointInTimeResolver } from '../../../compute-node/timelines/point-in-time-resolver.ts';
-import { readRetention } from '../../../compute-node/cluster/io/volume-registers.ts';
+import { OpenVolumes } from '../../../compute-node/volumes/open.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { Side } from '../../../src/register/deployment.ts';
 import { ChangeMirror } from '../../support/change-mirror.ts';
 import { runOn } from '../../support/in-process-cluster.ts';
 import { eventually, until } from '../../support/until.ts';
 import {
-  node,
-  other,
-  sweeper,
-  WATCH,
-  USERS,
-  HOUR_MS,
-  supervisorOf,
+  beforeNext,
   closeAll,
   closeBothSides,
-  moveFrom,
-  beforeNext,
-  run,
-  rows,
   create,
   follow,
+  HOUR_MS,
+  moveFrom,
+  node,
+  other,
   problems,
+  rows,
+  run,
+  supervisorOf,
+  sweeper,
+  USERS,
+  WATCH,
 } from './cluster.ts';
 
 /** Switches or rolls back, unless the side is live already. */
@@ -255,6 +255,8 @@ export function oneDeploymentSuite(): void {
     await branch('of-blue', 3);
     await makeLive('green');
     await node.deployments.finish('app', false);
+    // The earlier merge went into blue, and green has its rows without its commit.
+    await expect(idsAfterMerge('of-green')).rejects.toThrow(/before the switch of a deployment/);
     expect(await idsAfterMerge('of-blue')).toEqual(['2', '3']);
   });
 }

@@ -2,7 +2,7 @@
 import { deepStrictEqual } from 'node:assert';
 import { maintainDropped } from '../../../compute-node/backup/dropped.ts';
 import { commitsAcross } from '../../../compute-node/changes/switches.ts';
-import { baseOf } from '../../../compute-node/diff/merge/merge.ts';
+import { divergenceOf } from '../../../compute-node/diff/merge/divergence.ts';
 import type { DurableEnd } from '../../../compute-node/log/read/durable-end.ts';
 import type { LogAdvance } from '../../../compute-node/log/read/io/commit-reader.ts';
 import type { Lsn, PageNumber } from '../../../src/log/lsn.ts';
@@ -87,11 +87,9 @@ export const CONTINUING: Cases = {
     });
     const lineage = {
       pathOf: async ({ path }: { path: unknown }) => path,
-      asBranchOf: async () => null,
-      resolve: async (point: unknown) => point,
     };
     const [source, target] = [cloneOfBlue('dev', 9), cloneOfBlue('green', 5)];
-    const base = await baseOf(lineage as never, source as never, target as never, NAMING);
+    const base = await divergenceOf(lineage as never, source as never, target as never, NAMING);
     deepStrictEqual(base, { volume: 'blue', run: 0, lsn: 9 });
   },
 };

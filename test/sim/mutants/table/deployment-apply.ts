@@ -16,7 +16,7 @@ const COMMANDS = 'compute-node/deploy/deployments.ts';
 const SWITCH = 'compute-node/deploy/switch.ts';
 const DROPPED = 'compute-node/backup/dropped.ts';
 const STREAM = 'compute-node/changes/switches.ts';
-const MERGE = 'compute-node/diff/merge/merge.ts';
+const MERGE = 'compute-node/diff/merge/divergence.ts';
 
 export const DEPLOYMENT_APPLY_MUTANTS: readonly Mutant[] = [
   {

@@ -1,17 +1,17 @@
 /** Merges, diffs and restore-rows through real SQL threads, over volumes in memory. */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import type { ConflictPolicy, Engine } from '../../../../compute-node/engine/api.ts';
-import { openEngine } from '../../../../compute-node/engine/engine.ts';
-import { decodeExactText, encodeExactText } from '../../../../compute-node/engine/exact-text.ts';
-import { type DiffEvent, type Projections, diff } from '../../../../compute-node/diff/diff.ts';
+import { type DiffEvent, diff, type Projections } from '../../../../compute-node/diff/diff.ts';
 import type { Differences } from '../../../../compute-node/diff/differences.ts';
 import { EngineSide, runQueries } from '../../../../compute-node/diff/engine-side.ts';
-import type { readSchemaHistory } from '../../../../compute-node/diff/identity/history.ts';
+import { diffEventToJson } from '../../../../compute-node/diff/json.ts';
+import type { readMergeHistory } from '../../../../compute-node/diff/merge/history.ts';
 import { merge } from '../../../../compute-node/diff/merge/merge.ts';
 import type { MergeOutcome } from '../../../../compute-node/diff/merge/outcome.ts';
 import { restoreRows } from '../../../../compute-node/diff/restore-rows.ts';
 import type { Row } from '../../../../compute-node/diff/side.ts';
-import { diffEventToJson } from '../../../../compute-node/diff/json.ts';
+import type { ConflictPolicy, Engine } from '../../../../compute-node/engine/api.ts';
+import { openEngine } from '../../../../compute-node/engine/engine.ts';
+import { decodeExactText, encodeExactText } from '../../../../compute-node/engine/exact-text.ts';
 import { testLimits } from '../../../support/core-harness.ts';
 import { engineWorkerUrl } from '../../../support/engine-worker.ts';
 import { MemoryVolume } from '../../../support/memory-volume.ts';
@@ -97,15 +97,22 @@ const differences = {
 } as unknown as Differences;
 
 /** The volumes are built separately, so no commit leads from one to another. */
-const readHistory: typeof readSchemaHistory = async (_context, _lineage, from, to) => {
+const readHistory: typeof readMergeHistory = async (_context, _lineage, { base }) => {
   const pagesOf = (point: { name: string }) => ({
     readPages: async (pages: readonly number[]) => {
       const { side, close } = await openSide(point);
       return side.readPages(pages).finally(close);
     },
   });
-  const step = { before: pagesOf(from), after: pagesOf(to), changedPages: async () => ALL_PAGES };
-  return { steps: [step], direction: 'none' };
+  return {
+    base: base!,
+    schemaSteps: async (side) => ({
+      steps: [{ before: pagesOf(base!), after: pagesOf(side), changedPages: async () => ALL_PAGES }],
+      direction: 'none',
+    }),
+    migrationSteps: async () => ({ steps: [], isDirect: false }),
+    recordIntention: async () => async (commit) => ({ lsn: await commit(), isRecorded: false }),
+  };
 };
 
 function merged(policy: ConflictPolicy, renames: string[] = []): Promise<MergeOutcome> {

@@ -14,6 +14,6 @@ it('merges a new vector index together with the rows that the source has correct
   for (const { lib, db } of [source, target]) lib.extension?.addTo(db);
   source.run(`UPDATE t SET v = vector('[0,1]'); CREATE INDEX near ON t (libsql_vector_idx(v, 'dims=2'))`);
   target.run(`INSERT INTO t VALUES (2, vector('[1,0]'))`);
-  expect(await branches.merge()).toMatchObject({ applied: true });
+  expect(await branches.merge('abort', false, { asIs: true })).toMatchObject({ applied: true });
   expect(target.rows("SELECT id FROM vector_top_k('near', '[0,1]', 2)")).toEqual([[1n], [2n]]);
 });

@@ -129,13 +129,17 @@ test.each(Array.from({ length: SEEDS }, (_, index) => index + 1))(
     const model = await databaseFrom(branches.base.bytes(), `${targetWrites}; ${sourceWrites}; ${migration}`);
     try {
       const before = contentsOf(branches.target);
-      const dryRun = await branches.merge('abort', true);
+      const options = { asIs: migration.includes('UPDATE') };
+      const dryRun = await branches.merge('abort', true, options);
       expect(contentsOf(branches.target)).toEqual(before);
-      const outcome = await branches.merge();
+      const outcome = await branches.merge('abort', false, options);
       expect(outcome.conflicts, migration).toEqual([]);
       expect(outcome).toEqual({ ...dryRun, applied: true, lsn: 1 });
       expect(contentsOf(branches.target), migration).toEqual(contentsOf(model));
-      expect(await branches.merge(), migration).toMatchObject({ applied: true, schema: [] });
+      expect(await branches.merge('abort', false, options), migration).toMatchObject({
+        applied: true,
+        schema: [],
+      });
       expect(contentsOf(branches.target), migration).toEqual(contentsOf(model));
       expect(branches.target.rows('PRAGMA integrity_check')).toEqual([['ok']]);
     } finally {

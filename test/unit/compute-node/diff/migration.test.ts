@@ -8,6 +8,7 @@ const ROWS = "INSERT INTO t VALUES (1, 'Ana', 'A@x'), (2, 'Bo', 'B@x'), (4, 'Cy'
 const BASE = `CREATE TABLE t (${COLUMNS}); ${ROWS}`;
 const WRITES =
   "INSERT INTO t VALUES (9, 'Di', 'D@x'); UPDATE t SET email = 'new' WHERE id = 2; DELETE FROM t WHERE id = 4";
+const AS_IS = { asIs: true };
 
 const branch = (source: string, target = '', base = BASE) => branchesOf(base, source, target);
 
@@ -60,7 +61,9 @@ describe.each<[string, string, string[], string[]?]>([
     'ALTER TABLE t ADD size AS (length(email))',
     ['1|Ana|A@x|3', '2|Bo|new|3', '9|Di|D@x|3'],
   ],
-])('%s', (_, migration, expected, renames = []) => {
+])('%s', (title, migration, expected, renames = []) => {
+  const asIs = title === 'a backfill' || title === 'a new surrogate key';
+
   it('reaches an unchanged target exactly', async () => {
     const branches = await branch(migration);
     expect(await branches.merge()).toMatchObject({ applied: true, schema: [{ kind: 'altered', name: 't' }] });
@@ -72,7 +75,7 @@ describe.each<[string, string, string[], string[]?]>([
     async (side) => {
       const branches = await (side === 'source' ? branch(migration, WRITES) : branch(WRITES, migration));
       for (const _round of [1, 2]) {
-        expect(await branches.merge('abort', false, { renames })).toMatchObject({
+        expect(await branches.merge('abort', false, { renames, asIs })).toMatchObject({
           applied: true,
           conflicts: [],
         });
@@ -141,7 +144,9 @@ describe('a dropped column', () => {
     async (source) => {
       const branches = await branch(source, 'UPDATE t SET a = 1; INSERT INTO t VALUES (4, 1)', FLAGS);
       await expectRejected(branches, /'a' of table 't' was either dropped or renamed to 'b'/);
-      expect(await branches.merge('abort', false, { drops: ['t.a'] })).toMatchObject({ applied: true });
+      expect(await branches.merge('abort', false, { drops: ['t.a'], asIs: true })).toMatchObject({
+        applied: true,
+      });
       expect(lines(branches)).toEqual(['1|1', '2|0', '3|0', '4|0']);
     },
   );
@@ -170,8 +175,9 @@ describe('a column that may have been renamed', () => {
     const expected = lines(await branch('', `${write}; ${REBUILD}`));
     for (const branches of [await branch(REBUILD, write), await branch(write, REBUILD)]) {
       await expect(branches.merge('theirs')).rejects.toMatchObject({
-        nextStep:
+        nextStep: expect.stringContaining(
           "Pass --drop t.email if it was dropped, or --rename t.email=mail if it was renamed to 'mail'.",
+        ),
       });
       expect(await branches.merge('abort', false, { renames: ['t.email=mail'] })).toMatchObject({
         applied: true,
@@ -179,7 +185,7 @@ describe('a column that may have been renamed', () => {
           expect.stringMatching(/^table t rebuilt/),
           expect.stringMatching(/^column t.email renamed to mail/),
         ],
-        warnings: [],
+        warnings: [expect.stringMatching(/does not run statements again/)],
       });
       expect(lines(branches)).toEqual(expected);
     }
@@ -189,8 +195,7 @@ describe('a column that may have been renamed', () => {
     const writes =
       "UPDATE t SET name = 'Al' WHERE id = 1; DELETE FROM t WHERE id = 4; INSERT INTO t VALUES (9, 'Di', 'none')";
     for (const branches of [await branch(REBUILD, writes), await branch(writes, REBUILD)]) {
-      for (const _round of [1, 2])
-        expect(await branches.merge()).toMatchObject({ applied: true, warnings: [] });
+      for (const _round of [1, 2]) expect(await branches.merge()).toMatchObject({ applied: true });
       expect(lines(branches)).toEqual(['1|Al|A@x', '2|Bo|B@x', '9|Di|none']);
     }
   });
@@ -228,9 +233,10 @@ describe('a column that may have been renamed', () => {
 });
 
 describe('values in a new column', () => {
-  it('cause a warning if a backfill misses the other side’s rows', async () => {
+  it('cause a warning if a backfill that missed rows is merged as it is', async () => {
     const branches = await branch('ALTER TABLE t ADD login; UPDATE t SET login = name', WRITES);
-    expect((await branches.merge()).warnings).toEqual([
+    expect((await branches.merge('abort', false, AS_IS)).warnings).toEqual([
+      expect.stringMatching(/does not run statements again/),
       'The source backfilled t.login, but it is NULL in 1 row that the backfill did not see.',
       "The source backfilled t.login without the other side's updates to 1 row.",
     ]);
@@ -238,7 +244,8 @@ describe('values in a new column', () => {
 
   it('cause that warning if the column’s default was changed after it was added', async () => {
     const source = `ALTER TABLE t ADD n DEFAULT 1; ${rebuild(`${COLUMNS}, n DEFAULT 2`)}`;
-    expect((await (await branch(source, WRITES)).merge()).warnings).toEqual([
+    expect((await (await branch(source, WRITES)).merge('abort', false, AS_IS)).warnings).toEqual([
+      expect.stringMatching(/does not run statements again/),
       'The source backfilled t.n, but it has its default in 1 row that the backfill did not see.',
       expect.stringMatching(/updates to 1 row/),
     ]);
@@ -281,8 +288,9 @@ describe('a new constraint', () => {
     const branches = await branch(migration, "INSERT INTO t VALUES (9, 'Di', 'A@x')");
     const before = contentsOf(branches.target);
     for (const policy of ['abort', 'ours', 'theirs'] as const)
-      expect(await branches.merge(policy)).toMatchObject({
+      expect(await branches.merge(policy, false, AS_IS)).toMatchObject({
         applied: false,
+        nextStep: expect.stringContaining('tidemark migrate FOLDER target'),
         conflicts: [{ kind: 'constraint', key: [9n], reason }],
       });
     expect(contentsOf(branches.target)).toEqual(before);
@@ -544,7 +552,7 @@ describe('schema changes on both sides', () => {
     await branches.merge();
     branches.target.run("UPDATE t SET a = 'two' WHERE id = 2");
     branches.source.run('ALTER TABLE t ADD b; UPDATE t SET b = id');
-    expect(await branches.merge()).toMatchObject({ applied: true });
+    expect(await branches.merge('abort', false, AS_IS)).toMatchObject({ applied: true });
     expect(lines(branches, 'SELECT a, b FROM t')).toEqual(['one|1', 'two|2', '|4']);
   });
 });

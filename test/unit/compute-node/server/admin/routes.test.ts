@@ -37,6 +37,7 @@ it('fills in defaults and ignores unknown fields', () => {
     into: 'b',
     policy: 'abort',
     dryRun: false,
+    asIs: false,
     renames: [],
     drops: [],
   });
