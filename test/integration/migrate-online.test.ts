@@ -162,9 +162,8 @@ it('goes on after interruptions and the death of the primary, and keeps the writ
   const interrupt = () => expect.fail('interrupted');
   // The second run removes the deployment of the first, which has another map.
   const stages = [
-    ['replaying', 'SELECT *, 1 AS cents FROM item'],
-    ['applying', MAP],
-    ['switching', MAP],
+    ['applying', 'SELECT *, 1 AS cents FROM item'],
+    ['letting', MAP],
   ] as const;
   for (const [at, [stage, map]] of stages.entries()) {
     await expect(runUntil(stage, interrupt, map)).rejects.toThrow('interrupted');
@@ -175,8 +174,11 @@ it('goes on after interruptions and the death of the primary, and keeps the writ
     killed ??= cluster.signal('compute-1', 'SIGKILL');
   });
   await killed;
-  expect(volumes).toMatchObject([{ volume: 'app-1', state: 'migrated', online: { standby: 'app-1-old' } }]);
+  expect(volumes).toMatchObject([
+    { volume: 'app-1', state: 'migrated', online: { standby: 'app-1-old' } },
+    { volume: 'app-1-green', state: 'skipped' },
+  ]);
   expect(volumes[0]?.notices).toContain('The deployment of app-1 continues from an interrupted run.');
-  expect(await sql('app-1', 'SELECT cents FROM item')).toBe('200 300 400 500');
+  expect(await sql('app-1', 'SELECT cents FROM item')).toBe('200 300 400');
   expect(await volumesOf('app-1')).toEqual(['app-1', 'app-1-old']);
 });

@@ -93,12 +93,16 @@ class Run {
     database.close();
     if (keys !== this.#folder.journalKeys.join()) problems.push(`the journal has ${keys}`);
     if (problems.length === 0) return { kind: 'maps' in options ? 'right with options' : 'right' };
-    // A warning excuses only the table that it names.
+    // A warning excuses the table that it names, and with that table the views and indexes.
+    const subjectOf = (problem: string) => / of (.*?):/.exec(problem)?.[1] ?? '';
     const warningOf = (problem: string) =>
-      warnings.find((text) => text.startsWith(`Table '${/ of (.*?):/.exec(problem)?.[1]}'`));
+      warnings.find((text) => text.startsWith(`Table '${subjectOf(problem)}'`));
+    const isFeature = (problem: string) =>
+      this.#scenario.after.features.some(({ name }) => name === subjectOf(problem));
+    const reason = problems.map(warningOf).find(Boolean);
     const { sql } = this;
-    return problems.every(warningOf)
-      ? { kind: 'warned', reason: warningOf(problems[0]!)!, sql }
+    return reason !== undefined && problems.every((problem) => warningOf(problem) || isFeature(problem))
+      ? { kind: 'warned', reason, sql }
       : { kind: 'wrong', problems, sql };
   }
 }

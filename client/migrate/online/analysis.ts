@@ -4,9 +4,10 @@ import { withConnection } from '../../../compute-node/deploy/plan/sql.ts';
 import type { UncomparedColumn } from '../../../compute-node/deploy/replay/compare.ts';
 import { checkRules } from '../../../compute-node/deploy/rules/rules.ts';
 import { SqlFailure } from '../../../compute-node/engine/api.ts';
-import type { ErrorCode } from '../../../src/base/errors.ts';
+import { type ErrorCode, isTidemarkError } from '../../../src/base/errors.ts';
 import { FileError } from '../formats/errors.ts';
 import { type Definition, EmptyCopy } from './empty-copy.ts';
+import { NeedsMap } from './refusal.ts';
 import { RequestBuilder, type Traced } from './request.ts';
 import { Trace } from './trace.ts';
 import { markSharedDraws, type PlacedStatement } from './traced-table.ts';
@@ -37,11 +38,29 @@ export function analyze(
           request,
         ),
       ),
-    );
+    ).catch((error: unknown) => {
+      throw asGap(error, traced.trace) ?? error;
+    });
     const { reason } = plan.rollback;
     const ofRollback = `A rollback would discard the writes made after the switch: ${reason?.replace('to `tidemark deploy follow`', 'to this command')}`;
     return { request, warnings: [...builder.warnings, ...(reason === null ? [] : [ofRollback])] };
   });
+}
+
+/** Adds the statement to the refusal of an index that the migration fills, and that its triggers cannot keep current. */
+function asGap(error: unknown, { tables }: Trace): NeedsMap | null {
+  if (!isTidemarkError(error, 'UNSUPPORTED')) return null;
+  const index = tables.find(({ name }) => error.message.startsWith(`green's index '${name}' `));
+  if (index?.writtenBy == null) return null;
+  const statement = index.writtenBy;
+  const need = {
+    column: null,
+    statement,
+    obstacle: { statement, reason: `fills it only once: ${error.message}` },
+  };
+  return new NeedsMap([
+    { table: index.name, inputs: [...index.inputs], need, map: null, hasMap: false, losesValues: false },
+  ]);
 }
 
 /** Returns the columns that a replay cannot compare. */

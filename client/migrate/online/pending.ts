@@ -26,7 +26,10 @@ export async function readPending(
   const statements = journal.pending.flatMap((migration) => {
     const script = scriptOf(folder.format, migration);
     const sql = `PRAGMA foreign_keys = ${(script.foreignKeys ?? options.foreignKeys) === 'on' ? 'ON' : 'OFF'}`;
-    return [{ sql, line: 1 }, ...script.statements].map((one) => ({ ...one, file: migration.file.path }));
+    return [{ sql, line: 1 }, ...script.statements, ...script.after].map((one) => ({
+      ...one,
+      file: migration.file.path,
+    }));
   });
   return {
     journal,

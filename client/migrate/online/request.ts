@@ -20,6 +20,9 @@ import { Trace } from './trace.ts';
 import type { TracedTable } from './traced-table.ts';
 import { isMaintained } from './uncompared.ts';
 
+const PARENTS_WITH_ACTIONS = `SELECT "table" FROM pragma_foreign_key_list(?)
+  WHERE on_delete NOT IN ('NO ACTION', 'RESTRICT') OR on_update NOT IN ('NO ACTION', 'RESTRICT')`;
+
 export interface Traced {
   readonly before: EmptyCopy;
   readonly after: EmptyCopy;
@@ -56,7 +59,7 @@ export class RequestBuilder {
       else if (table.isVirtual) this.#addVirtual(table, inputs);
       else if (this.#mapOf(table.name) !== undefined || (inputs.length > 0 && !this.#isOwn(table.name)))
         this.#addFollowed(table, inputs);
-      else this.#lists.own.push(table.name);
+      else this.#addOwn(table);
     }
     if (this.#gaps.length > 0) throw new NeedsMap(this.#gaps);
     return {
@@ -91,6 +94,19 @@ export class RequestBuilder {
       );
   }
 
+  #addOwn({ name, seededBy }: TracedTable): void {
+    this.#lists.own.push(name);
+    const parents =
+      seededBy === null ? [] : this.#traced.after.queryRows(PARENTS_WITH_ACTIONS, [name]).flat();
+    const followed = this.#traced.trace.tables.find(
+      (table) => table.source !== null && hasName(parents.map(String), table.name),
+    );
+    if (followed !== undefined)
+      this.warnings.push(
+        `Table '${name}' gets rows that refer to '${followed.name}'. From the start of the command, the actions of that foreign key apply to them.`,
+      );
+  }
+
   #addVirtual(table: TracedTable, inputs: readonly string[]): void {
     const { name, writtenBy: statement } = table;
     if (isMaintained(name, this.#traced.after.schema())) return;
@@ -120,15 +136,14 @@ export class RequestBuilder {
       this.warnings.push(
         `The map for table '${name}' stands for a statement that ${obstacle.reason} (${placeText(obstacle.statement)}). The replay proves it only for the rows that exist at the verification.`,
       );
-    if (map === null && source === null) return void this.#lists.own.push(name);
+    if (map === null && source === null) return void this.#addOwn(table);
     if (map === null && !needs.isCopiedByName) this.#maps.set(name, needs.map());
     if (table.seededBy !== null) this.#lists.seeded.push(name);
     if (table.hasNumberedSeeds)
       this.warnings.push(
         `Table '${name}' gets rows that SQLite numbers when the command begins. If a client's row takes such a number before the switch, the command fails.`,
       );
-    if (source !== null && this.#isHeir(table) && isSameName(map?.source ?? source, source))
-      this.#declareColumns(needs, source);
+    if (source !== null && isSameName(map?.source ?? source, source)) this.#declareColumns(needs, source);
   }
 
   #isHeir({ name, source }: TracedTable): boolean {
@@ -184,13 +199,17 @@ export class RequestBuilder {
     const isUnmoved = columns.every(
       (name, at) => table.columns[at]?.value.origin === name && table.columns[at]?.name === name,
     );
-    if (isKept && isUnmoved && table.copiedBy === null) return;
-    const isNameFree = !this.#traced.trace.tables.some(({ name }) => isSameName(name, source));
+    if (isKept && isUnmoved && table.copiedBy === null && !this.#traced.trace.hasVacuumed) return;
+    const { tables } = this.#traced.trace;
+    const isNameFree = !tables.some(({ name }) => isSameName(name, source));
+    const isCopied = (column: string): boolean =>
+      tables.some((one) => one.source === source && one.columns.some(({ value }) => value.origin === column));
     for (const column of columns) {
       const heir = needs.heirOf(column);
-      if (isKept || (isNameFree && heir === undefined))
+      if (isKept || (isNameFree && !isCopied(column)))
         this.#declare(`${source}.${column}`, heir?.name ?? null, heir?.value.computedBy === null);
     }
+    if (!this.#isHeir(table)) return;
     const isMapped = Object.entries(this.#given.maps).some(([name, sql]) =>
       isSameName(parseMap(name, sql).source, source),
     );

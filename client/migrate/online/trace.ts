@@ -25,6 +25,8 @@ const TRIGGER = `SELECT sql FROM (SELECT * FROM sqlite_schema UNION ALL SELECT *
   WHERE type = 'trigger' AND name = ?`;
 
 export class Trace {
+  /** True if every table was rewritten, after which green's history proves less. */
+  hasVacuumed = false;
   readonly #copy: EmptyCopy;
   /** The tables by their ids. */
   readonly #tables = new Map<string, TracedTable>();
@@ -53,7 +55,13 @@ export class Trace {
     else if (SCHEMA_VERBS.includes(verb)) this.#changeSchema(statement, tokens);
     else if (verb === 'PRAGMA' && tokens.some(({ text }) => PRAGMAS.test(text)))
       this.#copy.execute(statement.sql);
+    else if (verb === 'VACUUM') this.#vacuum();
     else if (verb === 'ROLLBACK') throw cannotTrace(statement);
+  }
+
+  #vacuum(): void {
+    this.hasVacuumed = true;
+    for (const table of this.#tables.values()) table.rowid = null;
   }
 
   #add(stored: StoredTable, source: string | null): TracedTable {

@@ -1,5 +1,4 @@
 /** Lists the columns in which two runs of the same migrations differ, so that a replay cannot compare them. */
-
 import { isVolatile } from '../../../compute-node/deploy/plan/volatile.ts';
 import type { UncomparedColumn } from '../../../compute-node/deploy/replay/compare.ts';
 import { isSameName } from '../../../compute-node/engine/sql/names.ts';
@@ -38,7 +37,6 @@ function ofIndex(
   tables: readonly TracedTable[],
   schema: readonly Definition[],
 ): readonly string[] {
-  if (index.writtenBy === null) return [];
   const { content = '' } = definitionOf(index.name, schema).options;
   const ofContent = volatileColumns(tables.find(({ name }) => isSameName(name, content)));
   if (content !== '') return ofContent.filter((name) => index.column(name) !== undefined);
@@ -48,9 +46,9 @@ function ofIndex(
     return verb === 'INSERT' && !columns?.some((name) => isSameName(name, 'rowid'));
   });
   const inputs = tables.filter((table) => table !== index).flatMap(volatileColumns);
-  const isRandom = fillers.some(
-    ({ tokens }) => isVolatile(tokens) || namesIn(tokens).some((name) => inputs.includes(name)),
-  );
+  const isRandom =
+    index.writtenBy !== null &&
+    fillers.some(({ tokens }) => isVolatile(tokens) || namesIn(tokens).some((name) => inputs.includes(name)));
   return [...(isNumbered ? ['rowid'] : []), ...(isRandom ? index.columns.map(({ name }) => name) : [])];
 }
 

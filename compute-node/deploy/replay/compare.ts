@@ -175,7 +175,7 @@ async function virtualQueries(
   const texts = others.map((column) => `'${column.replaceAll("'", "''")}'`);
   const terms = {
     sql: `SELECT ${rowid.length > 0 ? 'doc, ' : ''}col, offset, term FROM ${TERMS} WHERE col NOT IN (${texts.join()})`,
-    noun: 'indexed word',
+    noun: 'word',
     columns: [...rowid, 'column', 'position', 'text'],
     keyLength: 0,
   };

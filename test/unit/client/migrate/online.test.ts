@@ -100,7 +100,10 @@ it.each([
 it.each([
   ['UPDATE user SET price = (SELECT count(*) FROM post)', 'has a subquery'],
   ['UPDATE user SET name = "end" FROM post WHERE post.user = user.id', 'lets one row depend on other rows'],
-  ['CREATE TABLE n (x); INSERT INTO n SELECT 1 FROM user JOIN post USING (id)', 'one row of one table'],
+  [
+    'CREATE TABLE n (x); INSERT INTO n SELECT 1 FROM user JOIN user AS other USING (name)',
+    'one row of one table',
+  ],
   ['CREATE TABLE n AS SELECT max(price) AS x FROM user', 'aggregates rows'],
   [
     'CREATE TABLE n (id INTEGER PRIMARY KEY, x); INSERT INTO n (x) SELECT name FROM user',
@@ -123,6 +126,11 @@ it.each([
     `CREATE TABLE log (x); CREATE TRIGGER audit AFTER UPDATE ON user BEGIN INSERT INTO log VALUES (1); END;
      UPDATE user SET price = 0 WHERE price < 0`,
     "table 'log', because .* the trigger 'audit'",
+  ],
+  [
+    `CREATE VIRTUAL TABLE search USING fts5(name); INSERT INTO search (rowid, name) SELECT id, name FROM user;
+     CREATE TRIGGER added AFTER INSERT ON user BEGIN INSERT INTO search (rowid, name) VALUES (new.id, new.name); END`,
+    'no trigger keeps it current when a row is deleted',
   ],
 ])('says that no map can express: %s', async (sql, reason) => {
   const error = await (await prepare(sql)).refusal();
