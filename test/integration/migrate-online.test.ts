@@ -174,10 +174,7 @@ it('goes on after interruptions and the death of the primary, and keeps the writ
     killed ??= cluster.signal('compute-1', 'SIGKILL');
   });
   await killed;
-  expect(volumes).toMatchObject([
-    { volume: 'app-1', state: 'migrated', online: { standby: 'app-1-old' } },
-    { volume: 'app-1-green', state: 'skipped' },
-  ]);
+  expect(volumes).toMatchObject([{ volume: 'app-1', state: 'migrated', online: { standby: 'app-1-old' } }]);
   expect(volumes[0]?.notices).toContain('The deployment of app-1 continues from an interrupted run.');
   expect(await sql('app-1', 'SELECT cents FROM item')).toBe('200 300 400');
   expect(await volumesOf('app-1')).toEqual(['app-1', 'app-1-old']);

@@ -1,9 +1,6 @@
 /** Does the work of `migrate({ online: true })` for one volume, and notes each step in its result. */
 
 import { isTidemarkError } from '../../../src/base/errors.ts';
-import { mayBeStandby } from '../../../src/register/deployment.ts';
-import { AdminClient } from '../../remote/admin.ts';
-import { withVolume } from '../../remote/target.ts';
 import { migrateVolume, type VolumeJob } from '../one-volume.ts';
 import { rehearse } from '../rehearse.ts';
 import { remoteDeployment } from './deployment-client.ts';
@@ -23,7 +20,7 @@ export async function migrateVolumeOnline(job: VolumeJob): Promise<void> {
     },
   };
   const deployment = remoteDeployment(target, hooks.onActivity);
-  if ((await isStandby(job)) || (result.state === 'behind' && !(await turn()))) {
+  if (result.state === 'behind' && !(await turn())) {
     result.state = 'skipped';
     return;
   }
@@ -51,19 +48,4 @@ export async function migrateVolumeOnline(job: VolumeJob): Promise<void> {
   result.applied.push(...applied.map((name) => ({ name, lockMs: 0 })));
   result.assumed.push(...assumed);
   Object.assign(result, { state: 'migrated', pending: [], online: outcome });
-}
-
-/** A pattern also matches the green of an interrupted run, which is writable like any volume. */
-async function isStandby({ target, result }: VolumeJob): Promise<boolean> {
-  const { volume } = target;
-  if (!mayBeStandby(volume)) return false;
-  const live = volume.slice(0, volume.lastIndexOf('-'));
-  const status = await new AdminClient(withVolume(target, live))
-    .call('GET /-/deployments/NAME', { names: [live] })
-    .catch((error: unknown) => {
-      if (!isTidemarkError(error)) throw error;
-    });
-  if (status?.standby !== volume) return false;
-  result.notices.push(`Volume ${volume} belongs to the deployment of ${live}, so it is left out.`);
-  return true;
 }
