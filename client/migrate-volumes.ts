@@ -21,9 +21,31 @@ export async function jobFor(options: RunOptions): Promise<(job: VolumeJob) => P
   });
 }
 
+/** A misspelt `dryRun` must not migrate the volumes. */
+const KNOWN_OPTIONS: Readonly<Record<keyof MigrateOptions, true>> = {
+  ...{ folder: true, format: true, journal: true, url: true, authToken: true, volumes: true },
+  ...{ to: true, baseline: true, allowChanged: true, allowOutOfOrder: true, resolve: true, foreignKeys: true },
+  ...{ jobs: true, keepGoing: true, dryRun: true, status: true, onProgress: true },
+  ...{ online: true, maps: true, mapsBack: true, own: true, renames: true, drops: true },
+};
+
+function checkOptions(options: MigrateOptions): void {
+  const unknown = Object.keys(options).find((key) => !Object.hasOwn(KNOWN_OPTIONS, key));
+  const choices = { resolve: ['applied', 'rolled-back'], foreignKeys: ['check', 'on', 'off'] };
+  const refuse = (message: string, known: readonly string[]): never => {
+    throw new TidemarkError('BAD_REQUEST', message, { nextStep: `Use one of ${known.join(', ')}.` });
+  };
+  if (unknown !== undefined) refuse(`migrate() has no option '${unknown}'`, Object.keys(KNOWN_OPTIONS));
+  for (const key of ['resolve', 'foreignKeys'] as const) {
+    const value = options[key];
+    if (value !== undefined && !choices[key].includes(value)) refuse(`${key} cannot be '${value}'`, choices[key]);
+  }
+}
+
 export async function migrateVolumes(options: MigrateOptions): Promise<MigrateResult> {
   let result: MigrateResult;
   try {
+    checkOptions(options);
     const target = parseTarget(options.url ?? DEFAULT_URL, options.authToken ?? null);
     const path = options.folder instanceof URL ? fileURLToPath(options.folder) : options.folder;
     const folder = await readFolder(path, options);

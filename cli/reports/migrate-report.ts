@@ -141,7 +141,7 @@ export class MigrateReport {
     stderr.write(
       `${errorStyle.red('Error:')} ${where}: ${printable(error.message)} ${errorStyle.dim(`(${error.code})`)}\n`,
     );
-    const outcome = error.file === null ? '' : 'Nothing of this file was applied. ';
+    const outcome = error.file === null ? '' : 'Nothing of this migration was applied. ';
     if (error.nextStep !== null)
       stderr.write(`  ${outcome}${printable(error.nextStep).replaceAll('\n', '\n  ')}\n`);
   }
@@ -191,7 +191,7 @@ export class MigrateReport {
       ...(this.#total > 1 ? [`${this.#done} of ${this.#total} volumes`] : []),
       ...(oldest === undefined ? [] : [oldest.join(': ')]),
     ];
-    const line = printableLine(parts.join('  '));
+    const line = printableLine(`Working for ${parts.join('  ')}`);
     stderr.write(stderr.isTTY ? `${CLEAR_LINE}${line.slice(0, (stderr.columns ?? 80) - 1)}` : `${line}\n`);
   }
 

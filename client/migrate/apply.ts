@@ -171,7 +171,7 @@ function lineOf({ step, offset }: FailedStatement, batch: readonly MigrationStat
 
 function inFile(error: unknown, file: string, line: number | null): unknown {
   if (!(error instanceof FailedStatement) || MIGRATION_RETRIES.has(error.code)) return error;
-  const nextStep = error.nextStep ?? 'Correct the file or the rows, and run the command again.';
+  const nextStep = error.nextStep ?? 'Remove the cause, and run the command again.';
   return new FileError(error.code, { file, line }, error.message, nextStep, error);
 }
 

@@ -74,7 +74,7 @@ export async function migrateVolume({
   if ((await new TimelinesClient(target).settings(volume)).deployment === 'live') {
     throw refusal(
       'the volume has a deployment, whose standby could not follow a migration',
-      `End it first with \`tidemark deploy finish ${volume}\`, which drops the side that clients do not use.`,
+      `If the deployment is meant for this migration, migrate ${volume}-green. Otherwise end it with \`tidemark deploy finish ${volume}\`, which drops the side that clients do not use.`,
     );
   }
   let before: string | null = null;

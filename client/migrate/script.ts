@@ -4,6 +4,7 @@
  * A file's own BEGIN and COMMIT are left out. What SQLite ignores or refuses inside a transaction is moved out of
  * it: settings come before it, and a VACUUM before or after it.
  */
+import { parse } from 'node:path';
 import { foldName } from '../../compute-node/engine/sql/names.ts';
 import { statementsIn } from '../../compute-node/engine/sql/script.ts';
 import { keywordOf } from '../../compute-node/engine/sql/syntax.ts';
@@ -112,7 +113,7 @@ function* statementsOf(format: Format, file: SourceFile): Generator<MigrationSta
       'MIGRATION_REFUSED',
       { file: file.path, line: null },
       'this migration is a program, and Tidemark runs only SQL',
-      'Apply the earlier migrations with --to, and run this one yourself. Then record it with --baseline.',
+      `Pass --to with the migration before it, and run this one yourself. Then pass --baseline ${parse(file.path).name}.`,
     );
   }
   const { text } = file;

@@ -1,4 +1,5 @@
 /** Applies the source's row changes to the target as a changeset, in the open transaction. */
+import { isJournalTable } from '../../../src/base/journal-tables.ts';
 import type { ChangesetConflict, ConflictPolicy, MergeConnection } from '../../engine/api.ts';
 import { changesetColumns } from '../changeset.ts';
 import { type MergeChanges, rowName } from './changes.ts';
@@ -17,6 +18,9 @@ export async function applyChanges(
   const byName = new Map([...tables.keys()].map((table) => [table.name, table]));
   let { conflictCount } = reported;
   let unsettled = policy === 'abort' ? conflictCount : count(reported.conflicts, UNSETTLED[policy]);
+  // Either side's journal alone would misstate which migrations the merged rows and schema have had.
+  if (policy !== 'abort' && unsettled === 0)
+    unsettled = reported.conflicts.filter(({ table }) => table !== null && isJournalTable(table)).length;
   // The kinds of conflicts beyond the reported list are unknown, so all conflicts count as unresolved.
   if (policy !== 'abort' && conflictCount > reported.conflicts.length) unsettled = conflictCount;
   if (policy === 'theirs' && unsettled === 0) {

@@ -33,7 +33,7 @@ import { hasRowChanges, type TargetChanges, UndecidedColumn } from '../migration
 import { MissedRows } from '../migration/missed-rows.ts';
 import { type MergeInputs, type MigrationPlan, planMigration } from '../migration/plan.ts';
 import { Projector } from '../migration/projector.ts';
-import { isSameVersion, readVersion } from '../migration/versions.ts';
+import { isSameVersion, readVersion, withoutSharedEntries } from '../migration/versions.ts';
 import { collectChanges } from './changes.ts';
 import { type MergeHistory, readMergeHistory } from './history.ts';
 import type { MergeOutcome } from './outcome.ts';
@@ -190,7 +190,7 @@ async function tryMerge(
     const events = differences.comparePoints(lineage, base, theirs, null, projector.projections);
     const changes = await collectChanges(
       connection,
-      missed.watchSource(events),
+      withoutSharedEntries(missed.watchSource(events), versions.target),
       projector,
       policy,
       renumbered,

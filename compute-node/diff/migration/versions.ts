@@ -2,6 +2,7 @@
 import { isJournalTable } from '../../../src/base/journal-tables.ts';
 import { isSameName, quoted } from '../../engine/sql/names.ts';
 import { isSameSql } from '../definitions.ts';
+import type { DiffEvent } from '../diff.ts';
 import { textOfRow } from '../rows.ts';
 import { readSchema, type Schema, type SchemaChange, schemaChanges } from '../schema.ts';
 import { type DiffSide, queryOne } from '../side.ts';
@@ -22,12 +23,31 @@ export async function readVersion(side: DiffSide): Promise<MigrationVersion> {
   const entries = new Set<string>();
   for (const { name, columns } of schema.tables.values()) {
     if (!isJournalTable(name)) continue;
-    const naming = NAMING_COLUMNS.find((one) => columns.some((column) => isSameName(column.name, one)));
-    for (const row of await queryOne(side, `SELECT ${naming ?? '*'} FROM ${quoted(name)}`))
+    const naming = namingColumnOf(columns.map((column) => column.name));
+    for (const row of await queryOne(side, `SELECT ${naming === undefined ? '*' : quoted(naming)} FROM ${quoted(name)}`))
       entries.add(`${name} ${textOfRow(row)}`);
   }
   const [[userVersion] = []] = await queryOne(side, 'PRAGMA user_version');
   return { schema, userVersion: Number(userVersion), entries };
+}
+
+/** Leaves out the journal rows of migrations that `version` lists too. Their ids and times would only conflict. */
+export async function* withoutSharedEntries(
+  events: AsyncIterable<DiffEvent>,
+  version: MigrationVersion,
+): AsyncGenerator<DiffEvent> {
+  for await (const event of events) {
+    if (event.kind === 'row' && event.change.kind === 'insert' && isJournalTable(event.table.name)) {
+      const { name, columns } = event.table;
+      const value = event.change.after?.[columns.indexOf(namingColumnOf(columns) ?? '')];
+      if (value !== undefined && version.entries.has(`${name} ${textOfRow([value])}`)) continue;
+    }
+    yield event;
+  }
+}
+
+function namingColumnOf(columns: readonly string[]): string | undefined {
+  return NAMING_COLUMNS.flatMap((one) => columns.filter((column) => isSameName(column, one)))[0];
 }
 
 export function isSameVersion(a: MigrationVersion, b: MigrationVersion): boolean {

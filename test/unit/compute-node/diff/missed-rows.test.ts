@@ -162,3 +162,24 @@ it.each([
   branches.racingSql = racing;
   await expect(branches.merge()).rejects.toThrow(/has missed the rows/);
 });
+
+describe('a journal', () => {
+  it.each([
+    ['_tidemark_migrations', 'name TEXT PRIMARY KEY, applied_at', "'2_cents', TIME"],
+    ['_prisma_migrations', 'id TEXT PRIMARY KEY, migration_name', "TIME, '2_cents'"],
+  ])('keeps one row for a migration that both sides have run: %s', async (table, columns, values) => {
+    const run = (time: string) => commit(CENTS, `INSERT INTO ${table} VALUES (${values.replace('TIME', time)})`);
+    const branches = await branchesOf(`${BASE}; CREATE TABLE ${table} (${columns})`, run('1'), run('2'));
+    expect(await branches.merge()).toMatchObject({ applied: true, conflictCount: 0 });
+    expect(lines(branches, `SELECT count(*) FROM ${table}`)).toEqual(['1']);
+  });
+
+  it.each(['ours', 'theirs'] as const)('is not left behind by the policy %s', async (policy) => {
+    const base = `${BASE}; CREATE TABLE schema_migrations (version, dirty); INSERT INTO schema_migrations VALUES (1, 0)`;
+    const run = (version: number) =>
+      commit(`CREATE TABLE v${version} (x)`, `UPDATE schema_migrations SET version = ${version}`);
+    const branches = await branchesOf(base, run(3), run(2));
+    const nextStep = expect.stringContaining('tidemark migrate');
+    expect(await branches.merge(policy)).toMatchObject({ applied: false, nextStep });
+  });
+});
