@@ -24,7 +24,14 @@ export async function jobFor(options: RunOptions): Promise<(job: VolumeJob) => P
 /** A misspelt `dryRun` must not migrate the volumes. */
 const KNOWN_OPTIONS: Readonly<Record<keyof MigrateOptions, true>> = {
   ...{ folder: true, format: true, journal: true, url: true, authToken: true, volumes: true },
-  ...{ to: true, baseline: true, allowChanged: true, allowOutOfOrder: true, resolve: true, foreignKeys: true },
+  ...{
+    to: true,
+    baseline: true,
+    allowChanged: true,
+    allowOutOfOrder: true,
+    resolve: true,
+    foreignKeys: true,
+  },
   ...{ jobs: true, keepGoing: true, dryRun: true, status: true, onProgress: true },
   ...{ online: true, maps: true, mapsBack: true, own: true, renames: true, drops: true },
 };
@@ -38,7 +45,8 @@ function checkOptions(options: MigrateOptions): void {
   if (unknown !== undefined) refuse(`migrate() has no option '${unknown}'`, Object.keys(KNOWN_OPTIONS));
   for (const key of ['resolve', 'foreignKeys'] as const) {
     const value = options[key];
-    if (value !== undefined && !choices[key].includes(value)) refuse(`${key} cannot be '${value}'`, choices[key]);
+    if (value !== undefined && !choices[key].includes(value))
+      refuse(`${key} cannot be '${value}'`, choices[key]);
   }
 }
 

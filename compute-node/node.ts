@@ -309,6 +309,11 @@ export class ComputeNode {
     return this.#parts.volumes.end(name, reason);
   }
 
+  /** See OpenVolumes.closeVisited. */
+  closeVisited(name: string, openedWithinMs: number): Promise<boolean> {
+    return this.#parts.volumes.closeVisited(name, openedWithinMs);
+  }
+
   createVolume(name: string, settings?: NewVolumeSettings): Promise<CatalogEntry> {
     return this.#parts.catalog.create(name, settings);
   }

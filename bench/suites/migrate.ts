@@ -18,7 +18,8 @@ const FEW = 100;
 const MANY = 1_000;
 const MANY_WHEN_QUICK = 200;
 const PARENTS = 10;
-const READERS = 4;
+const READERS = 8;
+const READ_WITHIN_MS = 60_000;
 const KILLS = 3;
 const SCHEMA = [
   'CREATE TABLE product (id INTEGER PRIMARY KEY, price INTEGER NOT NULL)',
@@ -35,6 +36,8 @@ export const migrate: Suite = {
   run: async (context) => {
     const { own, target } = await ownCluster(context, 'this suite kills processes', {
       isApart: true,
+      // This is the layout of `tidemark up`.
+      storageProcesses: 3,
       computeNodes: 2,
     });
     const many = context.isQuick ? MANY_WHEN_QUICK : MANY;
@@ -106,11 +109,14 @@ export const migrate: Suite = {
 
     context.say('Reading every volume…');
     let wrong = 0;
+    const second = new AdminDriver({ ...target, httpOrigin: secondUrl });
+    context.closeLater(() => second.close());
     await inParallel(READERS, 0, many, async (i) => {
       const connection = await WsConnection.open({ ...target, httpOrigin: secondUrl, volume: `many-${i}` });
       const [[price, entries] = []] = await connection
         .execute('SELECT price, (SELECT count(*) FROM _tidemark_migrations) FROM product WHERE id = 1')
         .finally(() => connection.close());
+      await second.json('POST', `/-/volumes/many-${i}/close`, { openedWithinMs: READ_WITHIN_MS });
       if (price?.value !== EXPECTED_PRICE || entries?.value !== '2') wrong += 1;
     });
 

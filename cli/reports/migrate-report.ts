@@ -191,7 +191,7 @@ export class MigrateReport {
       ...(this.#total > 1 ? [`${this.#done} of ${this.#total} volumes`] : []),
       ...(oldest === undefined ? [] : [oldest.join(': ')]),
     ];
-    const line = printableLine(`Working for ${parts.join('  ')}`);
+    const line = printableLine(`Working for ${parts.join(', ')}`);
     stderr.write(stderr.isTTY ? `${CLEAR_LINE}${line.slice(0, (stderr.columns ?? 80) - 1)}` : `${line}\n`);
   }
 

@@ -4,6 +4,7 @@
  */
 import { matchesVolume } from '../../src/access/roles.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { AdminClient } from '../remote/admin.ts';
 import { type Target, withVolume } from '../remote/target.ts';
 import type { MigrateResult, MigrationFailure, RunOptions, VolumeResult } from './api.ts';
 import { FileError } from './formats/errors.ts';
@@ -49,6 +50,7 @@ export async function migrateAll(
 
   const runOne = async (result: VolumeResult, predecessors: Promise<unknown>): Promise<void> => {
     const turn = (): Promise<boolean> => Promise.race([proven, predecessors]).then(() => !isStopped);
+    const startedAtMs = performance.now();
     try {
       await work({ target: withVolume(target, result.volume), folder, options, result, turn, contact });
       if (result.state === 'migrated' || result.rehearsal !== undefined) prove();
@@ -64,6 +66,7 @@ export async function migrateAll(
     }
     done += 1;
     options.onProgress?.({ kind: 'volume', result, done, total: results.length });
+    if (results.length > 1) await closeAgain(target, result.volume, startedAtMs);
   };
   const worker = async (): Promise<void> => {
     while (!isStopped && next < results.length) {
@@ -83,6 +86,15 @@ export async function migrateAll(
         results.push(emptyResult(name));
   }
   return { format: folder.format.name, journal: folder.journal, notices, volumes: results };
+}
+
+/** Each open volume costs a thread and heartbeats, and takes the place of one that clients use. */
+async function closeAgain(target: Target, volume: string, startedAtMs: number): Promise<void> {
+  const body = { openedWithinMs: Math.ceil(performance.now() - startedAtMs) };
+  // The volume also closes by itself, and older compute nodes lack this route.
+  await new AdminClient(target)
+    .call('POST /-/volumes/NAME/close', { names: [volume], body })
+    .catch(() => undefined);
 }
 
 function emptyResult(volume: string): VolumeResult {

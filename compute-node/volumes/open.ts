@@ -9,6 +9,7 @@ import type { Timer } from '../../src/env/env.ts';
 import { QuorumSet } from '../../src/quorum/quorum-set.ts';
 import { DEFAULT_MODE } from '../../src/register/mode.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
+import { pause } from '../cluster/io/pause.ts';
 import { surveyVolume, type VolumePrimary } from '../cluster/io/primary-survey.ts';
 import type { EngineConnection } from '../engine/api.ts';
 import { ReplicaLog } from '../log/replica/io/replica-log.ts';
@@ -29,6 +30,8 @@ export interface OpenVolumesOptions extends VolumeOpenerOptions {
 
 const IDLE_POINTS_IN_TIME_INTERVAL_MS = 30_000;
 const SURVEY_TIMEOUT_MS = 5_000;
+const VISITOR_WAIT_MS = 500;
+const VISITOR_LOOK_MS = 10;
 
 export class OpenVolumes {
   readonly eligibility: Eligibility;
@@ -36,6 +39,7 @@ export class OpenVolumes {
   readonly #opener: VolumeOpener;
   readonly #registry: VolumeRegistry;
   readonly #idleTimers: Timer[];
+  readonly #openedAtMs = new WeakMap<VolumeLog, number>();
 
   constructor(options: OpenVolumesOptions) {
     const { maxOpenVolumes, logger, timers } = options;
@@ -45,6 +49,10 @@ export class OpenVolumes {
       primaryElsewhere: (named) => this.primaryElsewhere(named),
     });
     this.#opener = new VolumeOpener(options, this.eligibility);
+    this.#opener.watch({
+      onOpened: (log) => void this.#openedAtMs.set(log, options.clock.now().monotonicMs),
+      needs: () => false,
+    });
     this.#registry = new VolumeRegistry({
       open: (name, onEnded) => this.#opener.openByName(name, onEnded),
       maxOpenVolumes,
@@ -119,6 +127,27 @@ export class OpenVolumes {
     const opened = await this.get(name);
     await work();
     if (this.#registry.isRequestedOnce(opened) && hasWriteQuorum(opened.log)) await this.#closeUnused(name);
+  }
+
+  /**
+   * Closes the volume if it was opened within the last `openedWithinMs` and has no connections, so that a command which
+   * visits many volumes neither fills the node nor evicts the busy ones. Returns true if it did.
+   */
+  async closeVisited(name: string, openedWithinMs: number): Promise<boolean> {
+    const { clock, timers } = this.#options;
+    const nowMs = clock.now().monotonicMs;
+    // The caller's connections may still be closing.
+    for (let waitedMs = 0; waitedMs <= VISITOR_WAIT_MS; waitedMs += VISITOR_LOOK_MS) {
+      const opened = this.#registry.closable(name);
+      const openedAtMs = opened && this.#openedAtMs.get(opened.log);
+      if (openedAtMs == null || nowMs - openedAtMs > openedWithinMs || this.#opener.isNeeded(name)) break;
+      if (this.#registry.isUnused(name)) {
+        await this.#closeUnused(name);
+        return true;
+      }
+      await pause(timers, VISITOR_LOOK_MS);
+    }
+    return false;
   }
 
   /** While `work` runs, the volume is not closed as idle or to make room. */

@@ -156,6 +156,12 @@ export class VolumeRegistry {
     return entry?.state.volume === opened && entry.timesRequested === 1 && isUnused(entry);
   }
 
+  /** Returns true if the volume is open, and has neither connections nor transfers. */
+  isUnused(name: string): boolean {
+    const entry = this.#volumes.get(name)?.entry;
+    return entry != null && isUnused(entry);
+  }
+
   /** Returns the volumes that have finished opening. */
   opened(): readonly OpenedVolume[] {
     return fullyOpen(this.#volumes);

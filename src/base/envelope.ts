@@ -54,17 +54,28 @@ export function payloadOf(format: Format, bytes: Uint8Array, checksum: Checksum)
       nextStep: `This build supports version ${format.version}; run the build that wrote the data.`,
     });
   }
-  const stated =
-    (((bytes[1] as number) << 24) |
-      ((bytes[2] as number) << 16) |
-      ((bytes[3] as number) << 8) |
-      (bytes[4] as number)) >>>
-    0;
+  const stated = statedChecksum(bytes);
   const payload = bytes.subarray(ENVELOPE_BYTES);
   if (checksum(payload, seedOf(format)) !== stated) {
     throw new TidemarkError('CORRUPT', `${format.what}: checksum does not match`);
   }
   return payload;
+}
+
+/** Returns true if `payloadOf` would accept the bytes. It is for probing, where building an error would be costly. */
+export function isEnvelopeOf(format: Format, bytes: Uint8Array, checksum: Checksum): boolean {
+  if (bytes.length <= ENVELOPE_BYTES || bytes[0] !== format.version) return false;
+  return checksum(bytes.subarray(ENVELOPE_BYTES), seedOf(format)) === statedChecksum(bytes);
+}
+
+function statedChecksum(bytes: Uint8Array): number {
+  return (
+    (((bytes[1] as number) << 24) |
+      ((bytes[2] as number) << 16) |
+      ((bytes[3] as number) << 8) |
+      (bytes[4] as number)) >>>
+    0
+  );
 }
 
 function seedOf(format: Format): number {

@@ -8,8 +8,8 @@
  * process whose pointer it followed, has read the tombstone.
  */
 import { softCrc32 } from '../base/crc32.ts';
-import { type Format, openEnvelope, encodeEnvelope } from '../base/envelope.ts';
-import { isTidemarkError, TidemarkError } from '../base/errors.ts';
+import { type Format, isEnvelopeOf, openEnvelope, encodeEnvelope } from '../base/envelope.ts';
+import { TidemarkError } from '../base/errors.ts';
 import { FieldReader } from '../base/field-reader.ts';
 import type { NodeId, VolumeId } from '../log/lsn.ts';
 import { COPIES } from '../quorum/quorum.ts';
@@ -63,16 +63,9 @@ export function movedFrom(place: RegisterPlace, value: Uint8Array | null): Moved
 
 /** Decodes a tombstone. Returns null for any other value. */
 export function decodeMoved(bytes: Uint8Array | null): MovedRegister | null {
-  if (bytes === null) return null;
-  let payload: unknown;
-  try {
-    payload = openEnvelope(MOVED, bytes, softCrc32);
-  } catch (error) {
-    // The checksum is seeded with the value's type, so every other type fails it. The caller decodes those.
-    if (isTidemarkError(error, 'CORRUPT') || isTidemarkError(error, 'WRONG_FORMAT')) return null;
-    throw error;
-  }
-  const fields = new FieldReader(MOVED.what, payload);
+  // The checksum is seeded with the value's type, so every other type fails it. The caller decodes those.
+  if (bytes === null || !isEnvelopeOf(MOVED, bytes, softCrc32)) return null;
+  const fields = new FieldReader(MOVED.what, openEnvelope(MOVED, bytes, softCrc32));
   const value = new Uint8Array(fields.bytes('value'));
   const members = fields.list('member', (element, what) =>
     new FieldReader(what, [element]).string('id', MAX_ID_CHARS),

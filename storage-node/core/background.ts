@@ -26,10 +26,14 @@ import { learnStoredPages } from './segment/stored-pages.ts';
 
 /** The delay before background work resumes after it hit damage. */
 const RETRY_PAUSE_MS = 1_000;
+/** On a node with more segments than this, those of closed volumes take turns. Each gets every tenth tick at least. */
+const SEGMENTS_PER_TICK = 100;
+const MAX_STRIDE = 10;
 
 export class Background {
   readonly #ctx: NodeContext;
   #isFlushing = false;
+  #ticks = 0;
 
   constructor(ctx: NodeContext) {
     this.#ctx = ctx;
@@ -45,7 +49,10 @@ export class Background {
     }
     limitPageHeads(segments, ctx.limits.nodePageHeads);
     const collectEnv = this.#collectEnv();
-    for (const segment of segments) {
+    const stride = Math.min(MAX_STRIDE, Math.ceil(segments.length / SEGMENTS_PER_TICK));
+    this.#ticks += 1;
+    for (const [index, segment] of segments.entries()) {
+      if ((index + this.#ticks) % stride !== 0 && ctx.leases.primaryOf(segment.volume) === null) continue;
       if (isSettled && lacksSealed(segment))
         beginHydration(ctx, segment, `runs are sealed up to ${segment.sealedTail}`);
       if (isSettled) gossipIfDue(ctx, segment);

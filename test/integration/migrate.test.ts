@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { migrate } from '../../client/open.ts';
+import type { ClusterReport } from '../../compute-node/server/admin/api.ts';
 import { folderWith } from '../support/migration-folder.ts';
 import { MAIN, RealCluster } from '../support/real-cluster.ts';
 import { TokenMaker } from '../support/token-maker.ts';
@@ -130,6 +131,17 @@ it('stops at the first volume that fails, unless it is told to keep going', asyn
       volumes: [{ state: 'failed', error: { line: 2 } }, { state: 'migrated' }, { state: 'migrated' }],
     },
   });
+});
+
+it('closes the volumes that it had to open, and no others', async () => {
+  await createTenants('visit-open');
+  const headers = { authorization: `Bearer ${ADMIN}` };
+  await fetch(`${cluster.url()}/-/volumes`, { method: 'POST', headers, body: '{"name": "visit-closed"}' });
+  const folder = folderWith({ '1_init.sql': INIT, '2.sql': 'UPDATE n SET x = 2' });
+  await migrate({ folder, url: cluster.url(), authToken: schemaToken, volumes: 'visit-*' });
+  const status = (await (await fetch(`${cluster.url()}/-/status`, { headers })).json()) as ClusterReport;
+  const open = status.volumes.filter((volume) => volume.open).map(({ name }) => name);
+  expect(open.filter((name) => name.startsWith('visit-'))).toEqual(['visit-open']);
 });
 
 it('leaves both sides of a deployment alone, unless green is named', async () => {

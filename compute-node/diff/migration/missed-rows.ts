@@ -207,7 +207,9 @@ export class MissedRows {
       throw new MissedRowsRefusal(
         'MERGE_CONFLICT',
         `a migration in '${names[side]}' ${what}, and has missed the rows that '${names[other]}' inserted or updated in '${written}'`,
-        { nextStep: `${migrateAdvice(names[other])} A merge is then needed only for other changes. To merge the rows as they are, pass --as-is.` },
+        {
+          nextStep: `${migrateAdvice(names[other])} A merge is then needed only for other changes. To merge the rows as they are, pass --as-is.`,
+        },
       );
     }
   }

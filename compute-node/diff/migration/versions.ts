@@ -24,7 +24,10 @@ export async function readVersion(side: DiffSide): Promise<MigrationVersion> {
   for (const { name, columns } of schema.tables.values()) {
     if (!isJournalTable(name)) continue;
     const naming = namingColumnOf(columns.map((column) => column.name));
-    for (const row of await queryOne(side, `SELECT ${naming === undefined ? '*' : quoted(naming)} FROM ${quoted(name)}`))
+    for (const row of await queryOne(
+      side,
+      `SELECT ${naming === undefined ? '*' : quoted(naming)} FROM ${quoted(name)}`,
+    ))
       entries.add(`${name} ${textOfRow(row)}`);
   }
   const [[userVersion] = []] = await queryOne(side, 'PRAGMA user_version');

@@ -4,7 +4,7 @@ import { KIB } from '../../../src/base/limits.ts';
 import type { SqlSettings } from '../../../src/register/settings.ts';
 import { readableVolumes } from '../../timelines/volume-tree.ts';
 import { mayRead, requireVolume } from '../access/require.ts';
-import { flag, text } from './body.ts';
+import { count, flag, text } from './body.ts';
 import { route } from './route.ts';
 
 const MIN_MAX_BYTES = 64 * KIB;
@@ -15,6 +15,9 @@ const SETTINGS = {
   maxBytes: v.nullish(v.pipe(v.number(BYTES), v.safeInteger(BYTES), v.minValue(MIN_MAX_BYTES, BYTES))),
 } satisfies Record<keyof SqlSettings, unknown>;
 const PAGES = 'must be a whole number of pages, at least 1';
+
+/** A reader must not be able to close a volume that others have long been using. */
+const MAX_VISIT_MS = 60_000;
 
 export const VOLUME_ROUTES = {
   'GET /-/volumes': route({
@@ -72,6 +75,16 @@ export const VOLUME_ROUTES = {
       await node.timelines.followSettings(name);
       return {};
     },
+  }),
+  'POST /-/volumes/NAME/close': route({
+    what: 'closes the volume if it was just opened and is unused',
+    need: { volume: 'read' },
+    body: v.object({ openedWithinMs: count }),
+    forward: 'primary',
+    audit: false,
+    handle: async ({ node, name, body }) => ({
+      closed: await node.closeVisited(name, Math.min(body.openedWithinMs, MAX_VISIT_MS)),
+    }),
   }),
   'POST /-/volumes/NAME/failover': route({
     what: 'makes another compute node the primary',

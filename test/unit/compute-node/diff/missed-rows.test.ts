@@ -168,7 +168,8 @@ describe('a journal', () => {
     ['_tidemark_migrations', 'name TEXT PRIMARY KEY, applied_at', "'2_cents', TIME"],
     ['_prisma_migrations', 'id TEXT PRIMARY KEY, migration_name', "TIME, '2_cents'"],
   ])('keeps one row for a migration that both sides have run: %s', async (table, columns, values) => {
-    const run = (time: string) => commit(CENTS, `INSERT INTO ${table} VALUES (${values.replace('TIME', time)})`);
+    const run = (time: string) =>
+      commit(CENTS, `INSERT INTO ${table} VALUES (${values.replace('TIME', time)})`);
     const branches = await branchesOf(`${BASE}; CREATE TABLE ${table} (${columns})`, run('1'), run('2'));
     expect(await branches.merge()).toMatchObject({ applied: true, conflictCount: 0 });
     expect(lines(branches, `SELECT count(*) FROM ${table}`)).toEqual(['1']);

@@ -28,6 +28,26 @@ function opened(options: ConstructorParameters<typeof StorageCluster>[0]) {
 }
 
 describe('coalescing', () => {
+  test('reaches every closed volume of a node whose segments take turns', () => {
+    let images = 0;
+    const cluster = new StorageCluster({
+      nodes: TEST_NODES.slice(0, 1),
+      limits: { roundAgeMs: 50, chainRecords: 2 },
+      onDisk: (_node, effect) => {
+        images += imagesIn(effect).length;
+      },
+    });
+    const count = 250;
+    for (let i = 0; i < count; i += 1) {
+      const volume = new TestVolume(`vol${String(i).padStart(5, '0')}`, { pgPages: 64 });
+      cluster.ask(NODE, 'install', volume.install());
+      const records = [true, false, false, false].map((image) => volume.write(1, 1, { image }));
+      cluster.ask(NODE, 'append', volume.append(records, { vdl: volume.lastLsn }));
+    }
+    cluster.advance(1_000);
+    expect(images).toBeGreaterThanOrEqual(count);
+  });
+
   test('makes no more pages in a round than its batch may hold, and the others in the next ones', () => {
     const rounds: PageNumber[][] = [];
     const { cluster, volume, append } = opened({
