@@ -18,9 +18,11 @@ const FEW = 100;
 const MANY = 1_000;
 const MANY_WHEN_QUICK = 200;
 const PARENTS = 10;
-const READERS = 8;
+const READERS = 4;
 const READ_WITHIN_MS = 60_000;
 const KILLS = 3;
+/** Each new run reads the journals of the volumes before it again, so the kills come early. */
+const KILL_INTERVAL_VOLUMES = 25;
 const SCHEMA = [
   'CREATE TABLE product (id INTEGER PRIMARY KEY, price INTEGER NOT NULL)',
   'INSERT INTO product VALUES (1, 1), (2, 5)',
@@ -91,16 +93,17 @@ export const migrate: Suite = {
     };
     const runs = [await measure('few', FEW), await measure('many', many)] as const;
 
+    for (const { count, seconds, peakBytes } of runs)
+      context.say(`${count} volumes took ${seconds.toFixed(1)} s and ${(peakBytes / MIB).toFixed(0)} MiB.`);
     context.say('Migrating again, with kills…');
     await writeFile(join(folder, '2_fee.sql'), SECOND);
     await own.restartCompute();
-    const stretch = Math.floor(many / (KILLS + 2));
     let [total, kills] = [0, 0];
     const disturb = (child: ChildProcess): void => {
       total += 1;
       // The compute node that the command talks to dies, so the other takes over its volumes.
-      if (total === stretch) process.kill(own.pid('compute'), 'SIGKILL');
-      if (total % stretch !== 0 || kills === KILLS) return;
+      if (total === KILL_INTERVAL_VOLUMES) process.kill(own.pid('compute'), 'SIGKILL');
+      if (total % KILL_INTERVAL_VOLUMES !== 0 || kills === KILLS) return;
       kills += 1;
       child.kill('SIGKILL');
     };

@@ -13,7 +13,8 @@ import { checkNames } from './journal.ts';
 import { migrateVolume, type VolumeJob } from './one-volume.ts';
 import { isPattern, migratableVolumes } from './select-volumes.ts';
 
-export const DEFAULT_JOBS = 8;
+/** A compute node keeps this many spare SQL threads. With more volumes at once, it would keep starting new ones. */
+export const DEFAULT_JOBS = 4;
 
 export interface Selection {
   /** The names and patterns that the user gave, and the volumes that `selectVolumes` found for them. */

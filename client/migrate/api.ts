@@ -44,7 +44,7 @@ export interface FollowOptions {
 export interface RunOptions extends ApplyOptions, FollowOptions {
   /** Migrates a copy of each volume while writers continue, verifies it, and switches to it. */
   readonly online?: boolean | undefined;
-  /** How many volumes are migrated at once, after the first one has succeeded. The default is 8. */
+  /** How many volumes are migrated at once, after the first one has succeeded. The default is 4. */
   readonly jobs?: number | undefined;
   /** Goes on with the other volumes after one has failed. */
   readonly keepGoing?: boolean | undefined;

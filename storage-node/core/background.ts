@@ -43,16 +43,18 @@ export class Background {
   onTick(isSettled: boolean): void {
     const ctx = this.#ctx;
     const segments = [...ctx.segments.all()];
-    if (!this.#isFlushing && segments.some((segment) => isFlushDue(segment, ctx.limits))) {
+    const stride = Math.min(MAX_STRIDE, Math.ceil(segments.length / SEGMENTS_PER_TICK));
+    this.#ticks += 1;
+    const inTurn = segments.filter(
+      ({ volume }, index) => (index + this.#ticks) % stride === 0 || ctx.leases.primaryOf(volume) !== null,
+    );
+    if (!this.#isFlushing && inTurn.some((segment) => isFlushDue(segment, ctx.limits))) {
       this.#isFlushing = true;
       ctx.run(this.#flushing(segments));
     }
     limitPageHeads(segments, ctx.limits.nodePageHeads);
     const collectEnv = this.#collectEnv();
-    const stride = Math.min(MAX_STRIDE, Math.ceil(segments.length / SEGMENTS_PER_TICK));
-    this.#ticks += 1;
-    for (const [index, segment] of segments.entries()) {
-      if ((index + this.#ticks) % stride !== 0 && ctx.leases.primaryOf(segment.volume) === null) continue;
+    for (const segment of inTurn) {
       if (isSettled && lacksSealed(segment))
         beginHydration(ctx, segment, `runs are sealed up to ${segment.sealedTail}`);
       if (isSettled) gossipIfDue(ctx, segment);

@@ -37,6 +37,8 @@ export function segmentItem(segment: Segment): Extract<MemoryItem, { kind: 'segm
 
 export class OwnState {
   readonly #entries = new Map<string, Entry>();
+  /** Most of a node's thousands of registers are as they were at the last refresh. */
+  readonly #notedStates = new Map<string, object>();
   #changes = 0;
 
   /** Number of the newest change. */
@@ -49,7 +51,13 @@ export class OwnState {
       // A base has promised and acknowledged nothing.
       if (segment.left?.isBase !== true) this.#note(segmentItem(segment), segment);
     }
-    for (const item of registers.items()) this.#note(item, null);
+    for (const [key, state] of registers.states()) {
+      // A lost value is part of the item, but not of the state.
+      if (registers.lostOf(key) !== null) this.#notedStates.delete(key);
+      else if (this.#notedStates.get(key) === state) continue;
+      else this.#notedStates.set(key, state);
+      this.#note(registers.itemOf(key), null);
+    }
   }
 
   /** Returns at most `maxItems` items that changed after `change`, oldest first. */

@@ -81,8 +81,9 @@ export class Registers {
     return { kind: 'register', key, promised, acceptedBallot, acceptedVersion };
   }
 
-  *items(): Generator<RegisterItem> {
-    for (const key of this.#states.keys()) yield this.itemOf(key);
+  /** Returns each register's state. A change replaces the object. */
+  states(): ReadonlyMap<string, AcceptorState> {
+    return this.#states;
   }
 
   get size(): number {
