@@ -71,6 +71,7 @@ it('can be imported and required', async () => {
     'LibsqlError',
     'concurrentTransaction',
     'isConflict',
+    'migrate',
     'open',
     'retryOnConflict',
   ]);
@@ -93,7 +94,9 @@ it('has types that a strict compiler accepts, without those of Node.js or of the
   });
   const own = listed.split('\n').map((path) => relative(join(ROOT, 'dist'), resolve(folder, path)));
   expect(own.filter((path) => !path.startsWith('..')).sort()).toEqual([
-    ...['config', 'errors', 'open', 'retry', 'types'].map((name) => `client/${name}.d.ts`),
+    ...['config', 'errors', 'migrate/api', 'migrate/formats/api', 'open', 'retry', 'types'].map(
+      (name) => `client/${name}.d.ts`,
+    ),
     'compute-node/changes/format/events.d.ts',
     'src/adapters/logger.d.ts',
   ]);
