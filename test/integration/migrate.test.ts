@@ -174,6 +174,7 @@ it('finds a tenant that is created while it runs', async () => {
       );
     },
   });
+  await created;
   holder.close();
   expect(volumes.map(({ volume, applied }) => [volume, applied.length])).toEqual([
     ['late-1', 1],

@@ -34,13 +34,18 @@ export const PRISMA: Format = {
   record: (table, { name, file }, _columns, startedAtMs) => [
     {
       sql: `INSERT INTO ${table} (id, checksum, migration_name, started_at, finished_at, applied_steps_count) VALUES (?, ?, ?, ?, ?, 1)`,
-      args: [randomUUID(), file.checksum, name, BigInt(startedAtMs), BigInt(Date.now())],
+      args: [randomUUID(), file.checksum, name, timeText(startedAtMs), timeText(Date.now())],
     },
   ],
   resolve: (table, key, how) => [
     {
       sql: `UPDATE ${table} SET ${how === 'applied' ? 'finished_at' : 'rolled_back_at'} = ? WHERE migration_name = ? AND finished_at IS NULL AND rolled_back_at IS NULL`,
-      args: [BigInt(Date.now()), key],
+      args: [timeText(Date.now()), key],
     },
   ],
 };
+
+/** Prisma writes times this way through its libSQL adapter. */
+function timeText(ms: number): string {
+  return new Date(ms).toISOString().replace('Z', '+00:00');
+}
