@@ -4,6 +4,7 @@ import { isTidemarkError, type TidemarkError } from '../../src/base/errors.ts';
 import { type CodeSet, hasCodeIn, MIGRATION_RETRIES } from '../../src/base/retry-codes.ts';
 import type { AppliedMigration, ApplyOptions, JournalOptions } from './api.ts';
 import { applyMigration, needsRecords, recordDeclared, runStatements } from './apply.ts';
+import { delayAfter, MAX_ATTEMPTS } from './backoff.ts';
 import type { Connect, SqlConnection } from './connection.ts';
 import type { MigrationFolder } from './folder.ts';
 import type { Migration } from './formats/format.ts';
@@ -26,10 +27,6 @@ export interface PendingHooks {
 }
 
 const MAY_HAVE_COMMITTED: CodeSet = new Set(['OUTCOME_UNKNOWN', 'UNAVAILABLE', 'DEPOSED', 'TIMEOUT']);
-/** The delays add up to about a minute. */
-const MAX_ATTEMPTS = 35;
-const FIRST_DELAY_MS = 50;
-const MAX_DELAY_MS = 2_000;
 /** Another command's migration may hold the writer lock for long. Each attempt waits for it for five seconds by default. */
 const MAX_BUSY_ATTEMPTS = 500;
 
@@ -129,7 +126,7 @@ async function attempted<T>(
       if (!hasCodeIn(error, MIGRATION_RETRIES)) throw error;
       const isBusy = (error.code as string) === 'SQLITE_BUSY';
       if (isBusy ? ++waits === MAX_BUSY_ATTEMPTS : ++failures === MAX_ATTEMPTS) throw error;
-      await onRetry(error, Math.min(FIRST_DELAY_MS * 2 ** failures, MAX_DELAY_MS));
+      await onRetry(error, delayAfter(failures));
     }
   }
 }

@@ -68,15 +68,17 @@ export function checkNames(
   for (const name of allowChanged) findMigration(folder, '--allow-changed', name);
 }
 
+/** Returns the journal's columns in lower case. There are none if it does not exist. */
+export async function columnsOf(connection: SqlConnection, journal: string): Promise<readonly string[]> {
+  const statement = { sql: 'SELECT lower(name) FROM pragma_table_info(?)', args: [journal] };
+  return (await queryOne(connection, statement)).map(([name]) => String(name));
+}
+
 async function readEntries(
   connection: SqlConnection,
   { format, journal, migrations }: MigrationFolder,
 ): Promise<{ readonly columns: readonly string[]; readonly entries: readonly JournalEntry[] }> {
-  const found = await queryOne(connection, {
-    sql: 'SELECT lower(name) FROM pragma_table_info(?)',
-    args: [journal],
-  });
-  const columns = found.map(([name]) => String(name));
+  const columns = await columnsOf(connection, journal);
   if (columns.length === 0) return { columns, entries: [] };
   if (
     !format.columns.every((name) => columns.includes(name)) ||

@@ -14,6 +14,7 @@ import { hasCodeIn, MIGRATION_RETRIES } from '../../../src/base/retry-codes.ts';
 import { standbyName } from '../../../src/register/deployment.ts';
 import type { ApplyOptions, FollowOptions, OnlineOutcome } from '../api.ts';
 import { applyPending } from '../apply-pending.ts';
+import { delayAfter, MAX_ATTEMPTS } from '../backoff.ts';
 import type { MigrationFolder } from '../folder.ts';
 import { FileError, placeText, refusal } from '../formats/errors.ts';
 import { sha256 } from '../formats/source-file.ts';
@@ -37,10 +38,6 @@ export interface OnlineResult extends OnlineOutcome {
 }
 
 const LABEL_PREFIX = 'tidemark migrate ';
-/** The delays add up to about a minute. */
-const MAX_ATTEMPTS = 35;
-const FIRST_DELAY_MS = 50;
-const MAX_DELAY_MS = 2_000;
 /** Each failed switch has made clients wait. */
 const MAX_SWITCHES_IN_USE = 3;
 const MAX_SHOWN_PROBLEMS = 5;
@@ -332,7 +329,7 @@ async function retried<T>({ onActivity }: OnlineHooks, work: () => Promise<T>): 
     } catch (error) {
       if (!hasCodeIn(error, MIGRATION_RETRIES) || failures === MAX_ATTEMPTS) throw error;
       onActivity?.(`waiting, because ${error.message}`);
-      await sleep(Math.min(FIRST_DELAY_MS * 2 ** failures, MAX_DELAY_MS));
+      await sleep(delayAfter(failures));
     }
   }
 }

@@ -6,9 +6,9 @@ import { standbyName } from '../../../src/register/deployment.ts';
 import type { Target } from '../../remote/target.ts';
 import type { ApplyOptions, FolderOptions } from '../api.ts';
 import { applyPending } from '../apply-pending.ts';
-import { queryOne } from '../connection.ts';
 import { type MigrationFolder, readFolder } from '../folder.ts';
 import { refusal } from '../formats/errors.ts';
+import { columnsOf } from '../journal.ts';
 import { findUncompared } from './analysis.ts';
 import { type DeploymentClient, remoteDeployment } from './deployment-client.ts';
 import { readPending } from './pending.ts';
@@ -62,7 +62,8 @@ export async function verifyByReplay(
       onBegin: (migration) => onActivity(`replaying ${migration.name} on a clone`),
     });
     const green = standbyName(name, 'green');
-    const columns = await journalColumns(deployment, green, folder);
+    const connection = await deployment.connectTo(green)();
+    const columns = await columnsOf(connection, folder.journal).finally(() => connection.close());
     const uncompared = [
       ...computed,
       ...columns
@@ -78,16 +79,4 @@ export async function verifyByReplay(
   } finally {
     await deployment.dropClone(clone);
   }
-}
-
-async function journalColumns(
-  deployment: DeploymentClient,
-  volume: string,
-  { journal }: MigrationFolder,
-): Promise<readonly string[]> {
-  const connection = await deployment.connectTo(volume)();
-  const statement = { sql: 'SELECT lower(name) FROM pragma_table_info(?)', args: [journal] };
-  return (await queryOne(connection, statement).finally(() => connection.close())).map(([name]) =>
-    String(name),
-  );
 }
