@@ -5,20 +5,23 @@
  * An unreadable store does not end the process: the node restarts in place, and startup repairs the store. A
  * failed write or sync does end it, because the disk's contents are then unknown.
  */
-import { readMasterKeys } from '../src/adapters/encryption/key-source.ts';
+
 import { BUILD_VERSION } from '../src/adapters/build-info.ts';
 import { nodeClock } from '../src/adapters/clock.ts';
 import { nodeCrc32 } from '../src/adapters/crc32.ts';
+import { readMasterKeys } from '../src/adapters/encryption/key-source.ts';
 import { freeSpaceOf } from '../src/adapters/free-space.ts';
 import { StorageNodeServer } from '../src/adapters/grpc/server.ts';
 import { listenWhileStarting, type StartProgress } from '../src/adapters/grpc/starting-server.ts';
 import { nodeRandom } from '../src/adapters/random.ts';
 import { nodeTimers } from '../src/adapters/timers.ts';
+import { plainWarning } from '../src/adapters/tls/options.ts';
 import { isTidemarkError, TidemarkError } from '../src/base/errors.ts';
 import { MIB } from '../src/base/limits.ts';
 import { LEVELS } from '../src/level/levels.ts';
 import { ProcessLevel, storageNodeName } from '../src/level/process-level.ts';
 import type { NodeId } from '../src/log/lsn.ts';
+import { parseHostPort } from '../src/register/node-list.ts';
 import { type DataDirectory, openDataDirectory, raiseFormat } from './adapters/data-directory.ts';
 import { FileJournalDisk } from './adapters/journal-disk.ts';
 import { PeerClients } from './adapters/peer-clients.ts';
@@ -26,13 +29,12 @@ import { StoreLock } from './adapters/store-lock.ts';
 import { checkSystem } from './adapters/system-syncs.ts';
 import { type CheckedConfig, checkConfig, type StorageNodeConfig } from './config.ts';
 import { assembleNode } from './driver/assemble.ts';
+import { FileCollection } from './driver/file-collection.ts';
 import { Gauges } from './driver/gauges.ts';
 import { TableScrub } from './driver/table-scrub.ts';
 import { KeyManager } from './key-manager.ts';
 import { keepHeapSmall, minStorageMemoryBytes, planStorageMemory } from './memory.ts';
 import { StoreFiles } from './store-files.ts';
-import { plainWarning } from '../src/adapters/tls/options.ts';
-import { parseHostPort } from '../src/register/node-list.ts';
 
 export interface RunningStorageNode {
   readonly nodeId: NodeId;
@@ -262,6 +264,7 @@ async function start(
     deferAboveBytes: config.deferChecksAboveBytes,
     journalBytes: disk.ringBytes,
     hasLargeBuffers: plan.hasLargeBuffers,
+    hasValueFiles: () => level.inForce >= LEVELS.valueFiles,
     logger,
     clock: nodeClock,
     onProgress: (doneBytes, totalBytes) => {
@@ -340,11 +343,19 @@ async function start(
   driver.serve(server);
   driver.start(recovery, nodeRandom.id(12));
   if (storeFiles.unchecked.length > 0) void tables.checkDeferred(storeFiles.unchecked);
+  const collection = new FileCollection({
+    stores: storeFiles.separated,
+    gauges,
+    clock: nodeClock,
+    timers: nodeTimers,
+    onError: (error) => (isTidemarkError(error, 'CORRUPT') ? driver.failStore(error) : driver.fail(error)),
+  });
 
   return {
     listening: server.address,
     close: async () => {
       stopListening();
+      collection.stop();
       driver.stop();
       await server.close();
       peers.close();

@@ -1,6 +1,6 @@
 /**
  * Opens the files of a node's store. Each part is checked and repaired before LevelDB opens it
- * (leveldb-files/). The log store is opened only once builds that do not know it refuse the directory.
+ * (leveldb-files/), and has its own value files (value-files/). The log store is opened only once builds that do not know it refuse the directory.
  */
 import { existsSync } from 'node:fs';
 import type { Encryptor } from '../src/adapters/encryption/vault.ts';
@@ -8,13 +8,16 @@ import type { ReadFreeSpace } from '../src/adapters/free-space.ts';
 import type { Logger } from '../src/adapters/logger.ts';
 import { GIB, MIB } from '../src/base/limits.ts';
 import type { Clock } from '../src/env/env.ts';
-import { ConfirmedStore } from './adapters/leveldb-files/confirmed-store.ts';
 import type { DataDirectory } from './adapters/data-directory.ts';
+import { EncryptedStore, type FileStore } from './adapters/encrypted-store.ts';
 import { LevelStore, type LevelStoreOptions } from './adapters/level-store.ts';
 import { type CheckedStore, checkedStore } from './adapters/leveldb-files/checked-store.ts';
-import { LiveTables } from './adapters/leveldb-files/live-tables.ts';
+import { ConfirmedStore } from './adapters/leveldb-files/confirmed-store.ts';
+import { LiveTables, type TableFiles } from './adapters/leveldb-files/live-tables.ts';
+import { SuspectRanges } from './adapters/leveldb-files/suspect-ranges.ts';
 import type { UncheckedTables } from './adapters/leveldb-files/unchecked-tables.ts';
-import { type FileStore, EncryptedStore } from './adapters/encrypted-store.ts';
+import { recordLostValues, withValueFiles } from './adapters/value-files/file-checks.ts';
+import { SeparatedStore, type SeparationLimits } from './adapters/value-files/separated-store.ts';
 import { DividedStore, isDivided } from './driver/divided-store.ts';
 import type { StoreFaults } from './driver/driver.ts';
 
@@ -40,6 +43,9 @@ interface StoreFilesOptions {
   readonly journalBytes?: number;
   /** False if the node has too little memory for large write buffers. */
   readonly hasLargeBuffers?: boolean;
+  /** Returns whether large values may go to files, which older builds cannot read. By default, they may not. */
+  readonly hasValueFiles?: () => boolean;
+  readonly valueFileLimits?: Partial<SeparationLimits> | undefined;
   readonly logger: Logger;
   readonly clock: Clock;
   /** Reads the disk's free space. */
@@ -47,28 +53,36 @@ interface StoreFilesOptions {
   readonly onProgress: (checkedBytes: number, totalBytes: number) => void;
 }
 
+/** The page store or the log store. */
+interface Part {
+  readonly store: FileStore;
+  /** The layer of `store` that has the value files. */
+  readonly separated: SeparatedStore;
+  readonly checked: CheckedStore;
+}
+
 export class StoreFiles {
   readonly store: DividedStore;
-  readonly tables: LiveTables;
+  readonly tables: TableFiles;
+  readonly #separated: SeparatedStore[];
   readonly #options: StoreFilesOptions;
   readonly #pages: FileStore;
   readonly #checked: CheckedStore[];
   #log: FileStore | null = null;
   #division: Promise<void> = Promise.resolve();
 
-  private constructor(options: StoreFilesOptions, pages: FileStore, checked: CheckedStore) {
+  private constructor(options: StoreFilesOptions, { store: pages, separated, checked }: Part) {
     const { storePath, logStorePath } = options.directory;
     this.store = new DividedStore(pages);
-    this.tables = new LiveTables([storePath, logStorePath]);
+    this.#separated = [separated];
+    this.tables = withValueFiles(new LiveTables([storePath, logStorePath]), this.#separated);
     this.#options = options;
     this.#pages = pages;
     this.#checked = [checked];
   }
 
   static async open(options: StoreFilesOptions): Promise<StoreFiles> {
-    const { storePath } = options.directory;
-    const checked = await checkedStore(storePath, options);
-    return new StoreFiles(options, await openStore(storePath, options.encryptor, checked.unchecked), checked);
+    return new StoreFiles(options, await openPart(options.directory.storePath, options));
   }
 
   /** Divides the store (DividedStore.divide). If the disk lacks the space, a later start tries again. */
@@ -90,11 +104,16 @@ export class StoreFiles {
       );
       return;
     }
-    const checked = await checkedStore(logStorePath, { ...this.#options, isExpected });
-    this.#checked.push(checked);
-    const { encryptor, journalBytes = 0, hasLargeBuffers = true } = this.#options;
+    const { journalBytes = 0, hasLargeBuffers = true } = this.#options;
     const tuning = hasLargeBuffers && journalBytes >= TUNED_FROM_JOURNAL_BYTES ? LOG_STORE : {};
-    this.#log = await openStore(logStorePath, encryptor, checked.unchecked, tuning);
+    const { store, separated, checked } = await openPart(
+      logStorePath,
+      { ...this.#options, isExpected },
+      tuning,
+    );
+    this.#log = store;
+    this.#separated.push(separated);
+    this.#checked.push(checked);
     await this.store.divide(this.#log);
   }
 
@@ -104,6 +123,11 @@ export class StoreFiles {
     if (space === null) return true;
     const { freeBytes } = space;
     return freeBytes >= AMPLE_BYTES || freeBytes >= 2 * (await this.#pages.sizeBytes());
+  }
+
+  /** The layers that have the value files. A division adds one to this list. */
+  get separated(): readonly SeparatedStore[] {
+    return this.#separated;
   }
 
   /** The deferred checks of both parts. */
@@ -134,14 +158,33 @@ export class StoreFiles {
   }
 }
 
-/** Opens a store. Compression is off for an encrypted one, because encrypted data does not compress. */
-async function openStore(
+/** Checks and opens a part. Compression is off for an encrypted one, because encrypted data does not compress. */
+async function openPart(
   path: string,
-  encryptor: Encryptor | null,
-  unchecked: UncheckedTables | null,
+  options: StoreFilesOptions,
   tuning: LevelStoreOptions = {},
-): Promise<FileStore> {
-  const files = await LevelStore.open(path, { isCompressed: encryptor === null, ...tuning });
-  const store = unchecked === null ? files : new ConfirmedStore(files, unchecked);
-  return encryptor === null ? store : new EncryptedStore(store, encryptor);
+): Promise<Part> {
+  const { encryptor, hasValueFiles = () => false, valueFileLimits, logger } = options;
+  const isCompressed = encryptor === null;
+  const checked = await checkedStore(path, options);
+  const tables = await LevelStore.open(path, { isCompressed, ...tuning });
+  const index = checked.unchecked === null ? tables : new ConfirmedStore(tables, checked.unchecked);
+  try {
+    const separation = { isEnabled: hasValueFiles, isCompressed, limits: valueFileLimits };
+    const separated = await SeparatedStore.open(index, `${path}.values`, separation);
+    const lost = await recordLostValues(separated, SuspectRanges.beside(path));
+    for (const finding of lost.findings) logger.log('warn', 'the store has lost values', { finding });
+    return {
+      store: encryptor === null ? separated : new EncryptedStore(separated, encryptor),
+      separated,
+      checked: {
+        ...checked,
+        findings: [...checked.findings, ...lost.findings],
+        suspectRanges: [...checked.suspectRanges, ...lost.suspectRanges],
+      },
+    };
+  } catch (error) {
+    await index.close();
+    throw error;
+  }
 }

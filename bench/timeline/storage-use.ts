@@ -20,7 +20,7 @@ export function storageUse(own: OwnCluster): readonly NodeUse[] {
     nodeId,
     residentBytes: residentBytes(own.pid(nodeId)),
     storeBytes: STORES.reduce(
-      (sum, store) => sum + folderBytes(join(own.directory, 'nodes', nodeId, store)),
+      (sum, store) => sum + partBytes(join(own.directory, 'nodes', nodeId, store)),
       0,
     ),
   }));
@@ -38,6 +38,11 @@ export function mostGrown(
 function residentBytes(pid: number): number {
   const line = /^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'));
   return Number(line?.[1]) * 1_024;
+}
+
+/** Returns the size of one of the STORES, with its value files. */
+function partBytes(path: string): number {
+  return folderBytes(path) + folderBytes(`${path}.values`);
 }
 
 function folderBytes(folder: string): number {

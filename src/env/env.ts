@@ -69,6 +69,8 @@ export interface KvRange {
   readonly lt: Uint8Array;
   /** True if the caller ignores the values. The store may then leave them empty to avoid copying. */
   readonly isKeysOnly?: boolean;
+  /** True if a value's label tells the caller enough. The store may then omit a value that has one. */
+  readonly isLabelEnough?: boolean;
   readonly reverse?: boolean;
   readonly limit?: number;
   /** A soft limit on the bytes of the returned values: the store may stop after the entry that reaches it. */
@@ -78,6 +80,8 @@ export interface KvRange {
 export interface KvEntry {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
+  /** Describes the value if the store has left it empty because of `isLabelEnough`. */
+  readonly omitted?: { readonly label: number; readonly sizeBytes: number };
 }
 
 /** The result of a range query. */
@@ -95,5 +99,11 @@ export function kvEntries(entries: KvEntry[], hasEnded: boolean): KvEntries {
 }
 
 export type KvOp =
-  | { readonly type: 'put'; readonly key: Uint8Array; readonly value: Uint8Array }
+  | {
+      readonly type: 'put';
+      readonly key: Uint8Array;
+      readonly value: Uint8Array;
+      /** A number from 1 to 255 that describes the value. A store may keep it, unencrypted, or ignore it. */
+      readonly label?: number;
+    }
   | { readonly type: 'del'; readonly key: Uint8Array };

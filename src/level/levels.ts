@@ -38,6 +38,8 @@ export const LEVELS = {
   expiry: 6,
   /** Several appends may share a message (src/adapters/grpc/bundles.ts). */
   bundles: 6,
+  /** Storage nodes keep large values in files beside LevelDB (storage-node/adapters/value-files). */
+  valueFiles: 7,
 } as const satisfies Readonly<Record<string, number>>;
 
 export const FIRST_LEVEL: number = LEVELS.first;

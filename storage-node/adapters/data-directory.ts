@@ -11,6 +11,7 @@
  *                                            (leveldb-files/suspect-ranges.ts)
  *     store.unchecked/                       links to tables that are not checked yet, from format 6 on
  *                                            (leveldb-files/table-links.ts)
+ *     store.values/                          large values, from format 7 on (value-files/)
  *     log-store/, log-store.*                the same for the log, from format 3 on (driver/divided-store.ts)
  *     lock/                                  keeps a second process out (store-lock.ts)
  *
@@ -18,9 +19,10 @@
  * refuses the directory. An encrypted directory adds 1000, so that builds without encryption refuse it. The
  * cluster id is in the hard state, because the core decides it.
  */
-import { readFile, readdir } from 'node:fs/promises';
+import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
+import { makeDirectory, replaceFile } from '../../src/adapters/durable-files.ts';
 import type { MasterKeys } from '../../src/adapters/encryption/master-keys.ts';
 import { Vault } from '../../src/adapters/encryption/vault.ts';
 import { fileError } from '../../src/adapters/file-errors.ts';
@@ -28,7 +30,6 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import { FIRST_LEVEL, HIGHEST_LEVEL } from '../../src/level/levels.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import { KEY_FILES, openVault, writeKey } from './directory-keys.ts';
-import { makeDirectory, replaceFile } from '../../src/adapters/durable-files.ts';
 
 /** Older builds read the first file, and the second only if the first is damaged. */
 const IDENTITY_FILES = ['tidemark.json', 'tidemark.copy.json'] as const;

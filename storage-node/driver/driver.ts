@@ -12,17 +12,18 @@
  *    is called once. A failed write or sync is never retried.
  * 5. Faults found in the store's files stay recorded next to them until the core reports that it is intact.
  */
-import type { Logger } from '../../src/adapters/logger.ts';
+
 import type { OutgoingReply, RequestId, ServerHandlers } from '../../src/adapters/grpc/server.ts';
+import type { Logger } from '../../src/adapters/logger.ts';
 import { assertNever } from '../../src/base/assert.ts';
 import { type ErrorCode, TidemarkError } from '../../src/base/errors.ts';
 import { MIB } from '../../src/base/limits.ts';
 import type { Clock, KvOp, KvRange, KvStore, Now, Timer, Timers } from '../../src/env/env.ts';
-import { isShort } from '../../src/messages/shortages.ts';
-import type { StorageNodeClient } from '../../src/messages/transport.ts';
 import { NO_LSN, type NodeId } from '../../src/log/lsn.ts';
 import type { AppendRequest } from '../../src/messages/log.ts';
+import { isShort } from '../../src/messages/shortages.ts';
 import type { OlderProcess } from '../../src/messages/status.ts';
+import type { StorageNodeClient } from '../../src/messages/transport.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import type { Journal } from '../adapters/journal.ts';
 import type {
@@ -38,6 +39,7 @@ import type {
 } from '../core/api/effects.ts';
 import { FairIntake } from './fair-intake.ts';
 import type { Gauges } from './gauges.ts';
+import { Pacer } from './pacer.ts';
 import { Reclaimer } from './reclaimer.ts';
 import { type StoreWriter, sizeOf } from './store-writer.ts';
 
@@ -133,6 +135,10 @@ export class StorageNodeDriver implements ServerHandlers {
   #areFaultsKnown: boolean;
   #freeSpace: DiskFreeSpace = 'enough';
   #isShort = false;
+  readonly #pacer = new Pacer();
+  /** True if a read or an append has arrived in this tick, and in the one before. */
+  #isServing = false;
+  #wasServing = false;
   #ticker: Timer | null = null;
 
   constructor(options: DriverOptions) {
@@ -156,6 +162,7 @@ export class StorageNodeDriver implements ServerHandlers {
   }
 
   onRequest = (id: RequestId, request: NodeRequest): void => {
+    if (request.method === 'append' || request.method === 'readPages') this.#isServing = true;
     // A take-over's own appends never wait, and are accepted on a nearly full disk. They are few, and without
     // them the volume could not even be read once its writer is gone.
     if (request.method === 'append' && !request.body.recovery) {
@@ -230,7 +237,7 @@ export class StorageNodeDriver implements ServerHandlers {
         else this.#options.storeWriter.whenWritten(() => void this.#query(effect.token, effect.queries));
         return;
       case 'pause':
-        this.#options.timers.soon(() => this.#post({ kind: 'resumed', token: effect.token }));
+        this.#pause(effect.token, effect.givesWay === true);
         return;
       case 'reply':
         this.#reply(effect.to, effect.reply);
@@ -256,6 +263,16 @@ export class StorageNodeDriver implements ServerHandlers {
       default:
         assertNever(effect, 'effect');
     }
+  }
+
+  /** Garbage collection rests while the node serves reads or commits, unless the disk is nearly full. */
+  #pause(token: number, givesWay: boolean): void {
+    const { clock, timers } = this.#options;
+    const resume = (): void => this.#post({ kind: 'resumed', token });
+    const hasRivals = (this.#isServing || this.#wasServing) && !this.#isShort;
+    const restMs = givesWay ? this.#pacer.restMs(clock.now().monotonicMs, hasRivals) : 0;
+    if (restMs > 0) timers.after(restMs, resume);
+    else timers.soon(resume);
   }
 
   #noteWritten(ops: readonly KvOp[]): void {
@@ -375,6 +392,8 @@ export class StorageNodeDriver implements ServerHandlers {
   }
 
   #onTick(): void {
+    this.#wasServing = this.#isServing;
+    this.#isServing = false;
     this.#post({ kind: 'tick' });
     this.#intake.release();
     this.#updateBackpressure();

@@ -7,6 +7,8 @@
  * counts as damaged only if it still exists and still fails. LevelDB must not keep using it, so the node
  * restarts in place, which repairs the store (start.ts).
  *
+ * Value files are in the same list, and fail if they are missing or too short (value-files/file-checks.ts).
+ *
  * If the start has deferred the check of the tables, that check comes first, at the same rate.
  *
  * Reads go through the operating system's page cache, so damage under a cached page is found only after that
@@ -108,9 +110,9 @@ export class TableScrub implements TableChecks {
     if (this.#isStopped) return;
     const fault = await this.#faultOf(name);
     if (fault === null || this.#isStopped) return;
-    this.findings.push(`table ${name}: ${fault} damaged`);
+    this.findings.push(`file ${name}: ${fault} damaged`);
     this.#isStopped = true;
-    this.#options.onDamage(new TidemarkError('CORRUPT', `table ${name} of the store: ${fault} damaged`));
+    this.#options.onDamage(new TidemarkError('CORRUPT', `file ${name} of the store: ${fault} damaged`));
   }
 
   async #faultOf(name: string): Promise<string | null> {

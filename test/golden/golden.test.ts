@@ -14,6 +14,7 @@ import { GOLDEN_CASES } from './cases.ts';
 import type { GoldenCase } from './golden-case.ts';
 import { LEVEL_2_CASES, LEVEL_4_CASES, LEVEL_5_CASES, LEVEL_6_CASES } from './register-cases.ts';
 import { level5Cases } from './store-cases.ts';
+import { LEVEL_7_CASES } from './value-file-cases.ts';
 
 interface Level {
   readonly folder: string;
@@ -48,6 +49,7 @@ const LEVELS: readonly Level[] = [
     cases: LEVEL_6_CASES,
     frozen: 'eae46c98992dc749f282f367302a1536c4e3ed44a32bd88b7ff68cea691d2aa9',
   },
+  { folder: 'v7', cases: LEVEL_7_CASES, frozen: null },
 ];
 const BYTES_PER_LINE = 32;
 const isUpdating = process.env.UPDATE_GOLDEN === '1';

@@ -7,28 +7,28 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { openDirectory, type VolumeDirectory } from '../../compute-node/cluster/io/directory.ts';
+import type { SqlValue } from '../../compute-node/engine/api.ts';
+import { ComputeNode } from '../../compute-node/node.ts';
+import type { ComputeNodeOptions } from '../../compute-node/node-options.ts';
 import { type CloneSource, cloneVolume } from '../../compute-node/timelines/clone.ts';
 import type { ComputeContext } from '../../compute-node/timelines/context.ts';
 import { Drops } from '../../compute-node/timelines/drops.ts';
 import { PointInTimeResolver } from '../../compute-node/timelines/point-in-time-resolver.ts';
 import { nodeClock } from '../../src/adapters/clock.ts';
 import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
+import { createLogger } from '../../src/adapters/logger.ts';
 import { nodeRandom } from '../../src/adapters/random.ts';
 import { nodeTimers } from '../../src/adapters/timers.ts';
-import type { StorageNodeClient } from '../../src/messages/transport.ts';
-import type { SqlValue } from '../../compute-node/engine/api.ts';
-import { ComputeNode } from '../../compute-node/node.ts';
-import type { ComputeNodeOptions } from '../../compute-node/node-options.ts';
-import { createLogger } from '../../src/adapters/logger.ts';
+import { scaledDeadlines } from '../../src/base/deadlines.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { MIB } from '../../src/base/limits.ts';
 import type { NodeId, VolumeId } from '../../src/log/lsn.ts';
+import type { StorageNodeClient } from '../../src/messages/transport.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { type RunningStorageNode, startStorageNode } from '../../storage-node/start.ts';
 import { testLimits } from './core-harness.ts';
 import { engineWorkerUrl } from './engine-worker.ts';
 import { freePort } from './free-port.ts';
-import { scaledDeadlines } from '../../src/base/deadlines.ts';
 import { TEST_DEADLINE_FACTOR } from './real-cluster.ts';
 
 const NODE_IDS = ['az1-a', 'az1-b', 'az2-a', 'az2-b', 'az3-a', 'az3-b'];
@@ -70,7 +70,7 @@ export class InProcessCluster {
       nodeId,
       az: node.az,
       listen: node.address,
-      dataDir: join(this.#folder, nodeId),
+      dataDir: this.dataDirectory(nodeId),
       nodes: this.nodes,
       journalBytes: 8 * MIB,
       deadlines,
@@ -82,6 +82,10 @@ export class InProcessCluster {
   async stopStorage(nodeId: NodeId): Promise<void> {
     await this.#storage.get(nodeId)?.close();
     this.#storage.delete(nodeId);
+  }
+
+  dataDirectory(nodeId: NodeId): string {
+    return join(this.#folder, nodeId);
   }
 
   /** Stops the node and deletes its directory. */

@@ -23,11 +23,9 @@ export function takeRange<Key>(
   while (entries.length < limit && bytes < enoughBytes) {
     // Like LevelDB, this notices the end only when it looks for another entry.
     if (entries.length === keys.length) return kvEntries(entries, true);
-    const { key, value } = entryOf(
-      keys.at(query.reverse === true ? -1 - entries.length : entries.length) as Key,
-    );
-    entries.push({ key, value: query.isKeysOnly === true ? new Uint8Array(0) : value });
-    if (query.isKeysOnly !== true) bytes += value.length;
+    const entry = entryOf(keys.at(query.reverse === true ? -1 - entries.length : entries.length) as Key);
+    entries.push(query.isKeysOnly === true ? { key: entry.key, value: new Uint8Array(0) } : entry);
+    if (query.isKeysOnly !== true) bytes += entry.value.length;
   }
   return kvEntries(entries, false);
 }

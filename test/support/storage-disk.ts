@@ -37,6 +37,9 @@ interface Batch {
   readonly isOfLog: boolean;
 }
 
+/** The labels of stored values. A real store keeps them only for the values in files. */
+const LABELS = new WeakMap<Uint8Array, number>();
+
 export class TestDisk {
   private batches: Batch[] = [];
   private readonly synced = new Map<string, Uint8Array>();
@@ -187,6 +190,7 @@ export class TestDisk {
     const ofLog = ops.filter(({ key }) => isOfLog(key));
     if (ofLog.length > 0 && ofLog.length < ops.length) throw new Error('a batch of both parts is not atomic');
     this.batches.push({ ops, isWrite, isOfLog: ofLog.length > 0 });
+    for (const op of ops) if (op.type === 'put' && op.label !== undefined) LABELS.set(op.value, op.label);
     applyTo(this.current, ops);
     this.sortedKeys = null;
   }
@@ -197,10 +201,12 @@ export class TestDisk {
       lowerBound(this.sortedKeys, text(query.gte)),
       lowerBound(this.sortedKeys, text(query.lt)),
     ];
-    return takeRange(query, this.sortedKeys.slice(from, to), (key) => ({
-      key: bytes(key),
-      value: this.current.get(key) as Uint8Array,
-    }));
+    return takeRange(query, this.sortedKeys.slice(from, to), (key) => {
+      const value = this.current.get(key) as Uint8Array;
+      const label = query.isLabelEnough === true ? LABELS.get(value) : undefined;
+      if (label === undefined) return { key: bytes(key), value };
+      return { key: bytes(key), value: new Uint8Array(0), omitted: { label, sizeBytes: value.length } };
+    });
   }
 }
 

@@ -10,13 +10,13 @@ import { assert } from '../../../src/base/assert.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { KvEntries, KvEntry, KvOp, KvRange } from '../../../src/env/env.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
-import { restOf } from './keys.ts';
 import type { CoreEffect, PeerReply, PeerRequest, Token } from './effects.ts';
+import { restOf } from './keys.ts';
 
 export type Wait =
   | { readonly kind: 'query'; readonly queries: readonly KvRange[]; readonly isOfWritten: boolean }
   /** With `isBehindDisk`, the pause lasts until all earlier persists are durable. */
-  | { readonly kind: 'pause'; readonly isBehindDisk: boolean }
+  | { readonly kind: 'pause'; readonly isBehindDisk: boolean; readonly givesWay?: true }
   | { readonly kind: 'write'; readonly ops: readonly KvOp[]; readonly isDurable: boolean }
   /** With `isBehindDisk`, the call waits for earlier persists. Calls that report local state need this. */
   | {
@@ -125,6 +125,12 @@ export function* pause({ isBehindDisk = false } = {}): Coroutine<void> {
   assert(reply.kind === 'resumed', 'a pause must resume with its completion');
 }
 
+/** Like `pause`, but the driver prolongs it while the node serves reads or commits. */
+export function* giveWay(): Coroutine<void> {
+  const reply = yield { kind: 'pause', isBehindDisk: false, givesWay: true };
+  assert(reply.kind === 'resumed', 'a pause must resume with its completion');
+}
+
 /** Waits until everything persisted so far is synced to the journal. */
 export function journaled(): Coroutine<void> {
   return pause({ isBehindDisk: true });
@@ -181,7 +187,11 @@ export class CoroutineRunner {
         this.#emit({ kind: 'query', token, queries: wait.queries, isOfWritten: wait.isOfWritten });
         return;
       case 'pause':
-        this.#emitBehind(wait.isBehindDisk, { kind: 'pause', token });
+        this.#emitBehind(wait.isBehindDisk, {
+          kind: 'pause',
+          token,
+          ...(wait.givesWay && { givesWay: true }),
+        });
         return;
       case 'write':
         this.#emit({ kind: 'write', token, ops: wait.ops, isDurable: wait.isDurable });

@@ -8,8 +8,8 @@
  */
 import type { KvEntries, KvOp, KvRange } from '../../../src/env/env.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
+import type { StorageNodeMethod, StorageNodeMethods, UnaryMethod } from '../../../src/messages/methods.ts';
 import type { ClusterNode } from '../../../src/register/values.ts';
-import type { StorageNodeMethods, StorageNodeMethod, UnaryMethod } from '../../../src/messages/methods.ts';
 
 /** Identifies the request that a reply belongs to. The driver assigns it; it is opaque to the core. */
 export type ReplyTo = number;
@@ -70,8 +70,11 @@ export type CoreEffect =
       readonly queries: readonly KvRange[];
       readonly isOfWritten: boolean;
     }
-  /** Yields between slices of long work. `resumed` follows once pending events have been handled. */
-  | { readonly kind: 'pause'; readonly token: Token }
+  /**
+   * Yields between slices of long work. `resumed` follows once pending events have been handled. With `givesWay`, it
+   * follows later while the node serves reads or commits.
+   */
+  | { readonly kind: 'pause'; readonly token: Token; readonly givesWay?: true }
   | { readonly kind: 'reply'; readonly to: ReplyTo; readonly reply: NodeReply }
   | { readonly kind: 'call'; readonly peer: NodeId; readonly token: Token; readonly request: PeerRequest }
   | {

@@ -3,18 +3,19 @@
  * value's checksum is seeded with its key, so an intact value fails the check if it turns up under another
  * page, LSN or volume. Chunks, manifests and retention values have their own codecs (src/log, src/register).
  */
-import { TidemarkError } from '../../../src/base/errors.ts';
+
+import type { Crc32 } from '../../../src/base/crc32.ts';
 import {
+  checksumInPlace,
+  encodeEnvelope,
   type Format,
   openEnvelope,
-  encodeEnvelope,
-  checksumInPlace,
   payloadOf,
 } from '../../../src/base/envelope.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { MsgpackReader } from '../../../src/base/msgpack-reader.ts';
 import { packStrict, unpackStrict } from '../../../src/base/strict-msgpack.ts';
-import type { Crc32 } from '../../../src/base/crc32.ts';
 import type { Epoch } from '../../../src/log/epoch.ts';
 import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
 import type { PageCursor } from '../../../src/messages/pages.ts';
@@ -32,6 +33,13 @@ const HYDRATION_FORMAT: Format = { what: 'hydration', tag: 0x46, version: 1 };
 const IMAGE_FIELDS = 4;
 const IS_RECORD = 1;
 const IS_KEPT = 2;
+
+/** The labels (KvOp) of images. They differ in every bit, so that damage does not turn one into the other. */
+export const IMAGE_LABELS = { permanent: 0xa5, thinnable: 0x5a } as const;
+
+export function labelOf({ isRecord, isKept }: Pick<PageImage, 'isRecord' | 'isKept'>): number {
+  return isRecord || isKept ? IMAGE_LABELS.permanent : IMAGE_LABELS.thinnable;
+}
 
 /** Consecutive delta records of one page that were coalesced together, oldest first. */
 export interface Bundle {

@@ -27,32 +27,33 @@
  *    newest rounds while the log deletions survive, because the log is in a separate part of the store.
  * 5. No history is deleted before the retention value that releases it is in the journal.
  */
-import { isTidemarkError } from '../../../src/base/errors.ts';
+import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
 import type { KvOp, KvRange } from '../../../src/env/env.ts';
 import { type Lsn, NO_LSN, type NodeId, type PageNumber } from '../../../src/log/lsn.ts';
-import type { RetentionValue } from '../../../src/register/values.ts';
 import type { ReadPoint, Run } from '../../../src/log/run.ts';
+import type { RetentionValue } from '../../../src/register/values.ts';
 import { isRetained } from '../../../src/timeline/retained.ts';
-import { type VisibleStretch, runById, isVisible, visiblePath } from '../../../src/timeline/visibility.ts';
-import { collectChanges } from './change-index.ts';
-import { collectCommits } from './commit-index.ts';
-import { readNeighbours } from './neighbours.ts';
-import { BUNDLE, LAST_PAGE, parseGarbageKey, parsePageKey } from '../api/keys.ts';
-import type { CoreLimits } from '../api/limits.ts';
-import { peersOf } from '../segment/manifests.ts';
+import { isVisible, runById, type VisibleStretch, visiblePath } from '../../../src/timeline/visibility.ts';
 import {
-  type Entries,
-  type Portion,
   type Coroutine,
+  type Entries,
+  giveWay,
   journaled,
+  type Portion,
   readPortion,
   readRange,
   writeStore,
 } from '../api/coroutine.ts';
+import { BUNDLE, LAST_PAGE, parseGarbageKey, parsePageKey } from '../api/keys.ts';
+import type { CoreLimits } from '../api/limits.ts';
+import { IMAGE_LABELS, labelOf, type ValueCodec } from '../api/values.ts';
+import { peersOf } from '../segment/manifests.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { DeletedLog } from '../segment/stored-log.ts';
-import type { ValueCodec } from '../api/values.ts';
+import { collectChanges } from './change-index.ts';
+import { collectCommits } from './commit-index.ts';
+import { readNeighbours } from './neighbours.ts';
 
 export interface CollectEnv {
   readonly nodeId: NodeId;
@@ -229,6 +230,7 @@ function* sweep(env: CollectEnv, segment: Segment, needs: Needs, floor: Lsn): Co
     const pages = candidates.map(({ page }) => page);
     yield* writeStore(yield* collectPages(env, segment, pages, needs, floor));
     collection.sweepFrom = last === undefined ? null : ((last.page + 1) as PageNumber);
+    if (last !== undefined) yield* giveWay();
   }
 }
 
@@ -241,6 +243,7 @@ function* collectMarked(env: CollectEnv, segment: Segment, needs: Needs, floor: 
     for (const { key } of marks) ops.push({ type: 'del', key });
     yield* writeStore(ops);
     range = rest;
+    if (range !== null) yield* giveWay();
   }
 }
 
@@ -290,6 +293,7 @@ function* readExtents(
   const { keys, suspectPages } = segment;
   const intact = pages.filter((page) => !suspectPages.covers(page));
   const extents = new Map<PageNumber, EntryExtent[]>(intact.map((page) => [page, []]));
+  const labels = { isLabelEnough: true };
   const take = (page: PageNumber, entries: Entries): void => {
     try {
       extents.get(page)?.push(...entries.map((entry) => extentOf(env, entry)));
@@ -299,8 +303,11 @@ function* readExtents(
       extents.delete(page);
     }
   };
-  for (const page of yield* readNeighbours(keys, intact, upToLsn, take)) {
-    for (let range: KvRange | null = keys.pageEntries(page, NO_LSN, upToLsn); range !== null; ) {
+  for (const page of yield* readNeighbours(keys, intact, upToLsn, take, labels)) {
+    for (
+      let range: KvRange | null = { ...keys.pageEntries(page, NO_LSN, upToLsn), ...labels };
+      range !== null;
+    ) {
       const { entries, rest }: Portion = yield* readPortion(range, env.limits.collectBatch);
       take(page, entries);
       range = rest;
@@ -309,12 +316,15 @@ function* readExtents(
   return extents;
 }
 
-function extentOf(env: CollectEnv, { key, value }: Entries[number]): EntryExtent {
+function extentOf(env: CollectEnv, { key, value, omitted }: Entries[number]): EntryExtent {
   const { lsn, kind } = parsePageKey(key);
-  const sizeBytes = value.length;
+  const sizeBytes = omitted?.sizeBytes ?? value.length;
   if (kind !== BUNDLE) {
-    const { isRecord, isKept } = env.values.decodeImage(key, value);
-    return { key, firstLsn: lsn, lastLsn: lsn, sizeBytes, isImage: true, isPermanent: isRecord || isKept };
+    const label = omitted?.label ?? labelOf(env.values.decodeImage(key, value));
+    const isPermanent = label === IMAGE_LABELS.permanent;
+    if (!isPermanent && label !== IMAGE_LABELS.thinnable)
+      throw new TidemarkError('CORRUPT', 'malformed image label');
+    return { key, firstLsn: lsn, lastLsn: lsn, sizeBytes, isImage: true, isPermanent };
   }
   const { records } = env.values.decodeBundle(key, value);
   const lastLsn = records[records.length - 1]?.lsn ?? lsn;

@@ -24,13 +24,14 @@ export function* readNeighbours(
   pages: readonly PageNumber[],
   upToLsn: Lsn,
   take: (page: PageNumber, entries: Entries) => void,
+  { isLabelEnough = false } = {},
 ): Coroutine<readonly PageNumber[]> {
   const alone: PageNumber[] = [];
   for (let group of groupsOf(pages)) {
     const limit = group.length * ENTRIES_PER_NEIGHBOUR;
     while (group.length >= MIN_NEIGHBOURS) {
       const [first, last] = [group[0], group.at(-1)] as [PageNumber, PageNumber];
-      const entries = yield* readRange({ ...keys.pagesBetween(first, last), limit });
+      const entries = yield* readRange({ ...keys.pagesBetween(first, last), limit, isLabelEnough });
       const byPage = new Map<PageNumber, Entries[number][]>(group.map((page) => [page, []]));
       let lastRead = first;
       for (const entry of entries) {

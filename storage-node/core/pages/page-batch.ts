@@ -13,10 +13,10 @@ import { type Lsn, NO_LSN, type PageNumber, pgOfPage } from '../../../src/log/ls
 import type { PageCursor, PageEntry } from '../../../src/messages/pages.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
 import { runOf } from '../../../src/timeline/visibility.ts';
-import { COMMIT_INDEX, after, compareKeys } from '../api/keys.ts';
 import { type Coroutine, type Portion, readPortion } from '../api/coroutine.ts';
+import { after, COMMIT_INDEX, compareKeys } from '../api/keys.ts';
+import { labelOf, type ValueCodec } from '../api/values.ts';
 import type { Segment } from '../segment/segment.ts';
-import type { ValueCodec } from '../api/values.ts';
 
 const NOTHING = new Uint8Array(0);
 /** The number of local entries read per step when looking for entries to replace. */
@@ -66,6 +66,7 @@ export class PageBatch {
     if (!this.#isOurs(page) || !isBehind(this.#before, entry))
       throw new TidemarkError('CORRUPT', `page ${page} at ${lsn} is out of order in a page copy`);
     let lastLsn = lsn;
+    let label: number | null = null;
     if (page === COMMIT_INDEX) {
       const commits = this.#values.decodeCommits(key, value);
       if (commits[commits.length - 1]?.lsn !== lsn)
@@ -73,6 +74,7 @@ export class PageBatch {
       for (const commit of commits) this.#admit(commit.lsn);
     } else if (image) {
       const { isRecord, isKept } = this.#values.decodeImage(key, value);
+      label = labelOf({ isRecord, isKept });
       this.#admit(lsn);
       // The page's earlier history may be collectable once the GC horizon passes this image.
       if ((isRecord || isKept) && this.#before?.page === page)
@@ -84,7 +86,7 @@ export class PageBatch {
       for (const record of records) this.#admit(record.lsn);
       lastLsn = records[records.length - 1]?.lsn ?? lsn;
     }
-    this.ops.push({ type: 'put', key, value: new Uint8Array(value) });
+    this.ops.push({ type: 'put', key, value: new Uint8Array(value), ...(label !== null && { label }) });
     this.#keys.add(textOf(key));
     this.bytes += value.length;
     if (page !== COMMIT_INDEX) {

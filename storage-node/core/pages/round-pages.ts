@@ -8,13 +8,14 @@ import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
 import { isAllZeros } from '../../../src/log/page-diff.ts';
 import type { Run } from '../../../src/log/run.ts';
 import { headRun, isVisible, visiblePath } from '../../../src/timeline/visibility.ts';
-import { pause, type Coroutine } from '../api/coroutine.ts';
+import { type Coroutine, pause } from '../api/coroutine.ts';
+import { labelOf } from '../api/values.ts';
 import type { PageRecord } from '../segment/held-log.ts';
 import type { PageHead } from '../segment/page-memory.ts';
 import type { PageStretch } from '../segment/page-stretch.ts';
 import type { Segment } from '../segment/segment.ts';
 import { type CoalesceEnv, levels, noteDamage } from './coalesce-env.ts';
-import { withoutPageCaching, type PageReadEnv, readPages } from './page-read.ts';
+import { type PageReadEnv, readPages, withoutPageCaching } from './page-read.ts';
 import { NO_HEAD } from './stored-heads.ts';
 
 /** One slice is about a millisecond of work, so that requests are handled in between. */
@@ -249,7 +250,7 @@ export class RoundPages {
     const { level, values } = this.#env;
     const isZero = level >= LEVELS.zeroPages && image.isRecord && isAllZeros(image.data);
     const value = isZero ? values.encodeZeroImage(key, image.prevLsn) : values.encodeImage(key, image);
-    ops.push({ type: 'put', key, value });
+    ops.push({ type: 'put', key, value, label: labelOf(image) });
     const hasHistory =
       (this.#heads.get(page) ?? NO_HEAD).newestLsn !== NO_LSN || lsn !== this.#pages.get(page)?.firstLsn;
     if (hasHistory && (image.isRecord || image.isKept))

@@ -26,20 +26,21 @@ import { digestWith } from '../../../src/log/page-digest.ts';
 import type { CheckFillingRequest, FillPagesRequest } from '../../../src/messages/bulk-load.ts';
 import type { Refusal } from '../../../src/messages/refusal.ts';
 import { BULK_LOADED_CONFIG_VERSION, BULK_LOADED_LSN } from '../../../src/register/bulk-loaded.ts';
-import type { DurableOp } from '../api/effects.ts';
-import { IMAGE, LAST_PAGE, parsePageKey } from '../api/keys.ts';
 import {
-  type Portion,
   type Coroutine,
+  type Portion,
   readPortion,
   writeStore,
   writeStoreDurably,
 } from '../api/coroutine.ts';
+import type { DurableOp } from '../api/effects.ts';
+import { IMAGE, LAST_PAGE, parsePageKey } from '../api/keys.ts';
 import { refusal, refusalOf, refuse, stale } from '../api/refusals.ts';
-import type { NodeContext, Request } from '../segment/context.ts';
-import type { Segment } from '../segment/segment.ts';
+import { labelOf } from '../api/values.ts';
 import { whyDropped } from '../members/drops.ts';
 import { openSegment } from '../members/membership.ts';
+import type { NodeContext, Request } from '../segment/context.ts';
+import type { Segment } from '../segment/segment.ts';
 
 /** The number of pages read back in one step. */
 const PAGES_PER_QUERY = 256;
@@ -170,7 +171,8 @@ function imagesOf(
   const image = { isRecord: true, isKept: true, prevLsn: NO_LSN, sinceKeptBytes: 0 };
   const values = ctx.values.encodeImages(keys, image, data);
   bulkLoad.beginWriting(firstPage + count - 1, count * (values[0]?.length ?? 0));
-  return keys.map((key, i) => ({ type: 'put', key, value: values[i] as Uint8Array }));
+  const label = labelOf(image);
+  return keys.map((key, i) => ({ type: 'put', key, value: values[i] as Uint8Array, label }));
 }
 
 /** Flushes the pages, with the progress that startup needs and the commit that points in time resolve to. */

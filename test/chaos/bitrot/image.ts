@@ -1,6 +1,6 @@
 /**
  * An image of a small storage node that was stopped while busy: its real files (journal, hard state, and
- * LevelDB with tables and a write-ahead log), the disks of its five peers at that time, and a record of
+ * LevelDB with tables, a write-ahead log and a value file), the disks of its five peers at that time, and a record of
  * everything that it had acknowledged.
  *
  * The node's core runs in an in-memory cluster, and its disk writes are also applied to the real journal and
@@ -14,12 +14,13 @@ import { KIB } from '../../../src/base/limits.ts';
 import type { KvOp } from '../../../src/env/env.ts';
 import type { Epoch } from '../../../src/log/epoch.ts';
 import { type Lsn, type NodeId, type PgIndex, type RunId, toLsn } from '../../../src/log/lsn.ts';
-import { encodeCluster } from '../../../src/register/codec.ts';
 import type { ReadPoint } from '../../../src/log/run.ts';
+import { encodeCluster } from '../../../src/register/codec.ts';
 import { openDataDirectory } from '../../../storage-node/adapters/data-directory.ts';
-import { FileJournalDisk } from '../../../storage-node/adapters/journal-disk.ts';
 import { Journal } from '../../../storage-node/adapters/journal.ts';
+import { FileJournalDisk } from '../../../storage-node/adapters/journal-disk.ts';
 import { LevelStore } from '../../../storage-node/adapters/level-store.ts';
+import { SeparatedStore } from '../../../storage-node/adapters/value-files/separated-store.ts';
 import type { CoreEffect, DurableOp } from '../../../storage-node/core/api/effects.ts';
 import type { CoreLimits } from '../../../storage-node/core/api/limits.ts';
 import { readMarker, writeMarker } from '../../../storage-node/driver/journal-marker.ts';
@@ -68,6 +69,12 @@ export interface NodeImage {
 
 /** Once appends have stopped, a hard-state file is replaced at most twice. */
 const COPY_ATTEMPTS = 4;
+
+/** The images of a large batch go to a value file, and the others stay in LevelDB. */
+export function withValues(index: LevelStore, storePath: string): Promise<SeparatedStore> {
+  const options = { isEnabled: () => true, isCompressed: true, limits: { blockBytes: 16 * KIB } };
+  return SeparatedStore.open(index, `${storePath}.values`, options);
+}
 
 export async function makeImage(root: string): Promise<NodeImage> {
   const effects: DiskEffect[] = [];
@@ -161,7 +168,7 @@ function clusterValue(): Uint8Array {
 /** Applies the effects to the real journal and store, and copies their files while they are open. */
 async function writeFiles(live: string, copy: string, effects: readonly DiskEffect[]): Promise<void> {
   const { journalPath, storePath } = await openDataDirectory(live, NODE);
-  const store = await LevelStore.open(storePath, { writeBufferBytes: 64 * KIB });
+  const store = await withValues(await LevelStore.open(storePath, { writeBufferBytes: 64 * KIB }), storePath);
   const disk = await FileJournalDisk.open(journalPath, RING_BYTES);
   const failed = (error: Error): void => {
     throw error;

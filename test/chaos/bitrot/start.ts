@@ -10,9 +10,11 @@ import { recoverJournal } from '../../../storage-node/adapters/journal-recovery.
 import { LevelStore } from '../../../storage-node/adapters/level-store.ts';
 import { repairStore } from '../../../storage-node/adapters/leveldb-files/store-repair.ts';
 import { EVERYTHING } from '../../../storage-node/adapters/leveldb-files/store-survey.ts';
+import { SuspectRanges } from '../../../storage-node/adapters/leveldb-files/suspect-ranges.ts';
+import { recordLostValues } from '../../../storage-node/adapters/value-files/file-checks.ts';
 import { readMarker } from '../../../storage-node/driver/journal-marker.ts';
 import type { FoundDisk } from '../../support/storage-cluster.ts';
-import { NODE } from './image.ts';
+import { NODE, withValues } from './image.ts';
 
 export interface Started {
   readonly found: FoundDisk;
@@ -27,15 +29,20 @@ export async function startFromFiles(directory: string): Promise<Started> {
   const disk = await FileJournalDisk.open(journalPath, 0);
   try {
     const repaired = await repairStore(storePath, { isExpected: !disk.isNew });
-    const store = await LevelStore.open(storePath);
+    const store = await withValues(await LevelStore.open(storePath), storePath);
     try {
+      const lost = await recordLostValues(store, SuspectRanges.beside(storePath));
       const state = await recoverJournal(
         { disk, crc32: nodeCrc32, encryptor: null },
         await readMarker(store),
       );
       const entries = await store.range(EVERYTHING);
-      const found = { entries, recovery: state.recovery, suspectRanges: repaired.suspectRanges };
-      const findings = [...repaired.findings, ...state.recovery.findings];
+      const found = {
+        entries,
+        recovery: state.recovery,
+        suspectRanges: [...repaired.suspectRanges, ...lost.suspectRanges],
+      };
+      const findings = [...repaired.findings, ...lost.findings, ...state.recovery.findings];
       return { found, findings, name: nameOf(found) };
     } finally {
       await store.close();

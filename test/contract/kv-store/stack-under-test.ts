@@ -12,6 +12,7 @@ import { SuspectRanges } from '../../../storage-node/adapters/leveldb-files/susp
 import { allOfKind, compareKeys, restOf } from '../../../storage-node/core/api/keys.ts';
 import { StoreFiles } from '../../../storage-node/store-files.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
+import { collectFiles } from '../../support/value-files.ts';
 
 /** What a layer adds to the opening of a store. */
 export interface Layer {
@@ -79,18 +80,19 @@ export class StackUnderTest {
   async restart(): Promise<void> {
     await this.close();
     await this.#expectNewTable();
-    const files = await StoreFiles.open({
-      directory: this.#directory,
-      encryptor: null,
-      isExpected: !this.#isNew,
-      logger: silentLogger,
-      clock: nodeClock,
-      readSpace: async () => ({ freeBytes: 1e9, totalBytes: 1e9 }),
-      onProgress: () => undefined,
-      ...Object.assign({}, ...this.#layers.map(({ options }) => options)),
-    });
-    this.#files = files;
+    let files: StoreFiles;
     try {
+      files = await StoreFiles.open({
+        directory: this.#directory,
+        encryptor: null,
+        isExpected: !this.#isNew,
+        logger: silentLogger,
+        clock: nodeClock,
+        readSpace: async () => ({ freeBytes: 1e9, totalBytes: 1e9 }),
+        onProgress: () => undefined,
+        ...Object.assign({}, ...this.#layers.map(({ options }) => options)),
+      });
+      this.#files = files;
       if (!this.#isNew) for (const { afterOpening } of this.#layers) await afterOpening?.(files);
     } catch (error) {
       return this.#recoverFrom(error);
@@ -130,6 +132,11 @@ export class StackUnderTest {
     if (damage === null) return;
     if (existsSync(damage.path)) await damage.toggle();
     else this.#forgetDamage();
+  }
+
+  /** Frees the space of dead values in files. Its flushes add tables, so it does nothing while a key is damaged. */
+  async collect(): Promise<void> {
+    if (this.#keyDamage === null) await this.use((files) => collectFiles(files, 'short'));
   }
 
   checkKeys(keys: readonly Uint8Array[]): Promise<void> {

@@ -18,6 +18,12 @@ const LAYERS: Record<string, Layer> = {
   encrypted: { options: { encryptor: Vault.create() } },
   divided: { afterOpening: (files) => files.divide() },
   deferred: { options: { deferAboveBytes: 0 } },
+  separated: {
+    options: {
+      hasValueFiles: () => true,
+      valueFileLimits: { pageBytes: 250, chunkBytes: 250, blockBytes: 1, fileBytes: 16_000, openFiles: 2 },
+    },
+  },
 };
 
 const SEEDS_PER_STACK = fullRuns(2);
@@ -53,6 +59,7 @@ class Scenario {
       this.#stack = await original.copyTo(join(home, `copy-${trial}`));
       await this.#readAroundDamage();
       if (trial === 0) await this.#readLargeValues();
+      if (trial === 1) await this.#readCollected();
       await this.close();
     }
   }
@@ -122,6 +129,11 @@ class Scenario {
         await this.#stack.checkRange(query, Number.POSITIVE_INFINITY);
       }
     }
+  }
+
+  async #readCollected(): Promise<void> {
+    await this.#stack.collect();
+    for (const kind of KINDS) await this.#stack.checkRange(allOfKind(kind));
   }
 
   #compact(from: number, to: number): Promise<void> {

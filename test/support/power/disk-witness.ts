@@ -5,12 +5,12 @@
  *
  * It can also make syncs fail.
  */
-import fs, { constants, existsSync, readFileSync, readdirSync } from 'node:fs';
+import fs, { constants, existsSync, readdirSync, readFileSync } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import { basename, join, relative } from 'node:path';
 import { IS_SYNCED_BY_WRITE } from '../../../storage-node/adapters/system-syncs.ts';
-import { type StoreFiles, levelDbSteps } from './leveldb-steps.ts';
+import { levelDbSteps, type StoreFiles } from './leveldb-steps.ts';
 import { type DiskStep, VolatileDisk } from './volatile-disk.ts';
 
 export interface WitnessOptions {
@@ -139,7 +139,8 @@ export class DiskWitness {
           path,
           () => open(path, flags, mode),
           (at, file) => {
-            if (flags === 'w') this.#take({ kind: 'make', path: at });
+            const isNew = flags === 'w' || (typeof flags === 'number' && (flags & constants.O_EXCL) !== 0);
+            if (isNew) this.#take({ kind: 'make', path: at });
             this.#follow(file, at, flags);
           },
         ),
@@ -211,7 +212,14 @@ export class DiskWitness {
       FileHandle['writeFile'],
       FileHandle['close'],
     ];
+    const writev = file.writev.bind(file);
     Object.assign(file, {
+      writev: async (parts: Uint8Array[], offset: number) => {
+        this.look();
+        const result = await writev(parts, offset);
+        this.#wrote(fd, offset, new Uint8Array(Buffer.concat(parts)));
+        return result;
+      },
       sync: async () => {
         this.look();
         await sync();

@@ -3,19 +3,19 @@
  * stops.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { nodeClock } from '../../../../src/adapters/clock.ts';
-import { nodeTimers } from '../../../../src/adapters/timers.ts';
 import { nodeCrc32 } from '../../../../src/adapters/crc32.ts';
 import type { OutgoingReply } from '../../../../src/adapters/grpc/server.ts';
 import { createLogger } from '../../../../src/adapters/logger.ts';
+import { nodeTimers } from '../../../../src/adapters/timers.ts';
 import { AssertionError } from '../../../../src/base/assert.ts';
 import type { KvOp, KvRange, KvStore } from '../../../../src/env/env.ts';
-import type { StorageNodeClient } from '../../../../src/messages/transport.ts';
 import type { NodeId, VolumeId } from '../../../../src/log/lsn.ts';
 import type { DiskSpace } from '../../../../src/messages/status.ts';
-import { type JournalWrites, SECTOR_BYTES } from '../../../../storage-node/adapters/journal-disk.ts';
+import type { StorageNodeClient } from '../../../../src/messages/transport.ts';
 import { Journal } from '../../../../storage-node/adapters/journal.ts';
+import { type JournalWrites, SECTOR_BYTES } from '../../../../storage-node/adapters/journal-disk.ts';
 import type {
   CoreEffect,
   CoreEvent,
@@ -205,6 +205,24 @@ const list = (id: number, driver: StorageNodeDriver): void =>
   driver.onRequest(id, { method: 'registerList', body: { clusterId: '', prefix: '' } });
 
 describe('storage node driver', () => {
+  it('makes garbage collection rest only while appends or reads arrive', async () => {
+    const { core, driver } = await rig();
+    const after = vi.spyOn(nodeTimers, 'after');
+    const restsOf = (effect: CoreEffect): number => {
+      core.script = (event) => (event.kind === 'request' ? [effect] : []);
+      after.mockClear();
+      list(1, driver);
+      core.script = () => [];
+      return after.mock.calls.length;
+    };
+    expect(restsOf({ kind: 'pause', token: 1, givesWay: true })).toBe(0);
+    driver.onRequest(2, { method: 'append', body: appendRequest(1) });
+    expect(restsOf({ kind: 'pause', token: 2 })).toBe(0);
+    expect(restsOf({ kind: 'pause', token: 3, givesWay: true })).toBe(1);
+    after.mockRestore();
+    await expect.poll(() => core.kinds().filter((kind) => kind === 'resumed')).toHaveLength(3);
+  });
+
   it('sends a reply that is attached to a persist only after the entry is synced', async () => {
     const { core, driver, disk, replies } = await rig();
     let release = (): void => {};

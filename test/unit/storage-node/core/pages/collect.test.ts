@@ -1,8 +1,9 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { MIB } from '../../../../../src/base/limits.ts';
+import type { KvEntry } from '../../../../../src/env/env.ts';
 import { LEVELS } from '../../../../../src/level/levels.ts';
 import type { Lsn, NodeId, RunId } from '../../../../../src/log/lsn.ts';
-import { KIND, parsePageKey, trailingLsn } from '../../../../../storage-node/core/api/keys.ts';
+import { IMAGE, KIND, parsePageKey, trailingLsn } from '../../../../../storage-node/core/api/keys.ts';
 import type { CoreLimits } from '../../../../../storage-node/core/api/limits.ts';
 import { StorageCluster, TEST_NODES } from '../../../../support/storage-cluster.ts';
 import { type TestRecord, TestVolume } from '../../../../support/storage-volume.ts';
@@ -54,6 +55,30 @@ function storedBytes(cluster: StorageCluster): number {
 }
 
 describe('garbage collection', () => {
+  test('reads no image whose label the store has', () => {
+    const { cluster, volume, append, raise, pageLsns, isRight } = grown();
+    for (let i = 0; i < 10; i += 1) append(12);
+    const before = pageLsns().length;
+    const query = vi.spyOn(cluster.disk(NODE), 'query');
+    raise(100);
+    const entries = query.mock.results.flatMap(({ value }) => value.flat() as KvEntry[]);
+    const images = entries.filter(({ key }) => key[0] === KIND.page && parsePageKey(key).kind === IMAGE);
+    expect(new Set(images.map(({ value }) => value.length))).toEqual(new Set([0]));
+    expect(pageLsns().length).toBeLessThan(before / 2);
+    for (let lsn = 100; lsn <= volume.lastLsn; lsn += 1) expect(isRight(lsn)).toBe(true);
+  });
+
+  test('deletes nothing of a page with a damaged label, and has it repaired', () => {
+    const { cluster, append, raise, isRight } = grown();
+    for (let i = 0; i < 10; i += 1) append(12);
+    const disk = cluster.disk(NODE);
+    for (const [key, value] of [...disk.entries()])
+      if (key[0] === KIND.page && parsePageKey(key).kind === IMAGE)
+        disk.write([{ type: 'put', key, value: new Uint8Array(value), label: 0xa4 }]);
+    raise(100);
+    expect(isRight(100)).toBe(true);
+  });
+
   test('deletes the log that is in page form regardless of the GC horizon, except what a lost round would need', () => {
     const { cluster, volume, append, chunkLsns, isRight } = grown();
     for (let i = 0; i < 10; i += 1) append(12);

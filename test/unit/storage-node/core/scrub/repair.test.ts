@@ -1,7 +1,6 @@
 /** A node whose disk lost or damaged pages never returns a wrong page, and repairs the pages by itself. */
 import { describe, expect, test } from 'vitest';
 import type { Lsn, NodeId, PageNumber } from '../../../../../src/log/lsn.ts';
-import type { CoreLimits } from '../../../../../storage-node/core/api/limits.ts';
 import {
   after,
   IMAGE,
@@ -9,6 +8,7 @@ import {
   parsePageKey,
   SegmentKeys,
 } from '../../../../../storage-node/core/api/keys.ts';
+import type { CoreLimits } from '../../../../../storage-node/core/api/limits.ts';
 import { StorageCluster } from '../../../../support/storage-cluster.ts';
 import { TestVolume } from '../../../../support/storage-volume.ts';
 
@@ -16,9 +16,9 @@ const NODE = 'az1-a' as NodeId;
 const PAGES = 12;
 const EVERYTHING = { gte: new Uint8Array(0), lt: new Uint8Array(16).fill(0xff) };
 
-function opened(limits: Partial<CoreLimits> = {}) {
+function opened(limits: Partial<CoreLimits> = {}, pgPages = 64) {
   const cluster = new StorageCluster({ limits: { roundRecords: 24, roundAgeMs: 100, ...limits } });
-  const volume = new TestVolume('vol00000', { pgPages: 64 });
+  const volume = new TestVolume('vol00000', { pgPages });
   for (const node of cluster.nodeIds) cluster.ask(node, 'install', volume.install());
   const append = (count: number, pages = PAGES) => {
     const records = volume.writeMany(count, pages);
@@ -267,6 +267,32 @@ describe('scrub', () => {
     expect(reply.findings[0]).toMatch(/differ from the matching copies on .+/);
     expect(reply.pagesInDoubt).toBe(0);
     expect(readAll(world)).toBe(0);
+  });
+
+  test('repairs all of a long stretch of lost pages in one run', () => {
+    const world = opened({}, 512);
+    const { cluster } = world;
+    const disk = cluster.disk(NODE);
+    for (let i = 0; i < 3; i += 1) world.append(400, 400);
+    const pageValues = () => [...disk.entries()].filter(([key]) => parseKey(key)?.kind === 'page');
+    for (const [key, value] of pageValues())
+      if (parsePageKey(key).page % 16 < 8) disk.put(key, new Uint8Array(value.length));
+    // A read has found one of the pages first.
+    cluster.core(NODE)?.markPagesSuspect(segmentOf(world), 2 as PageNumber, 2 as PageNumber, 'a read failed');
+    scrub(world);
+    cluster.advance(5_000);
+    expect(status(cluster)).toMatchObject({ running: false, pagesInDoubt: 0 });
+    expect(pageValues().filter(([, value]) => value[0] === 0).length).toBe(0);
+  });
+
+  test('ends although no peer can repair a suspect page', () => {
+    const world = opened();
+    const { cluster } = world;
+    for (const peer of cluster.nodeIds) if (peer !== NODE) cluster.cut(NODE, peer);
+    cluster.core(NODE)?.markPagesSuspect(segmentOf(world), 2 as PageNumber, 2 as PageNumber, 'a read failed');
+    scrub(world);
+    cluster.advance(20_000);
+    expect(status(cluster)).toMatchObject({ running: false, pagesInDoubt: 1 });
   });
 
   test('leaves nothing of a page that it found wrong in the memory of clones', () => {

@@ -1,0 +1,158 @@
+/**
+ * Frees the space of deleted values, and compresses the others. A pass first deletes the files without live values.
+ * It then rewrites files one at a time, the emptiest first, so it never needs room for more than one.
+ *
+ * Invariants
+ * 1. An estimate only chooses files. Every key that may point to a file is looked up before the file is deleted.
+ * 2. A moved value reads as it did before, damage included. Nothing here computes a value's checksum.
+ */
+import { MIB } from '../../../src/base/limits.ts';
+import type { FileList } from './block-files.ts';
+import { type Compression, WORTHWHILE_SHARE } from './compression.ts';
+import type { Summary } from './format.ts';
+import type { ValueIndex } from './value-index.ts';
+
+/** The state of the node. `short` means that its disk is nearly full. */
+export type Load = 'busy' | 'idle' | 'short';
+
+export interface Conditions {
+  load(): Load;
+  /** The free disk space that a rewrite may use. */
+  spareBytes(): number;
+  /** Called between two steps. It may wait, so that other work comes first. */
+  pause(): Promise<void>;
+}
+
+/** A file is rewritten once this share of it is dead. Under load, each moved byte must free at least one. */
+const DEAD_SHARE: Readonly<Record<Load, number>> = { busy: 1 / 2, idle: 1 / 5, short: 1 / 8 };
+/** A file that still grows is left alone below this size, unless it is dead. Each rewrite costs a flush. */
+const SMALL_BYTES = 1 * MIB;
+/** The most dead files that share one flush of the index. */
+const FILES_PER_FLUSH = 32;
+/** This many values are compressed to find out whether their file is worth it. */
+const SAMPLES = 32;
+
+export class Collector {
+  readonly #values: ValueIndex;
+  readonly #compression: Compression | null;
+  /** Each file's live bytes at the previous pass. */
+  #liveBefore = new Map<number, number>();
+  #running: Promise<unknown> = Promise.resolve();
+  #isStopped = false;
+
+  constructor(values: ValueIndex, compression: Compression | null) {
+    this.#values = values;
+    this.#compression = compression;
+  }
+
+  /** Deletes the files that have no live values. */
+  deleteDead(conditions: Conditions): Promise<void> {
+    return this.#alone(() => this.#deleteDead(conditions));
+  }
+
+  /** Rewrites the files that are sparse or, unless the node is busy, uncompressed. */
+  rewrite(conditions: Conditions): Promise<void> {
+    return this.#alone(() => this.#rewrite(conditions));
+  }
+
+  /** Corrects a file's estimate, which overwritten keys inflate. */
+  async recount(file: number): Promise<void> {
+    const values = this.#values;
+    const before = values.summaries.get(file);
+    if (before === undefined) return;
+    let liveBytes = 0;
+    for await (const keys of values.candidates(file, await values.files.list(file))) {
+      if (this.#isStopped) return;
+      liveBytes += await values.liveBytesOf(file, keys);
+    }
+    // If the summary has changed meanwhile, the count may miss a new block or include a deleted value.
+    if (liveBytes !== before.liveBytes && !this.#isStopped)
+      await values.amend(file, (summary) => (summary === before ? { liveBytes } : {}));
+  }
+
+  /** Ends the running pass after its current step. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await this.#running;
+  }
+
+  #alone(work: () => Promise<void>): Promise<void> {
+    const result = this.#running.then(() => (this.#isStopped ? undefined : work()));
+    this.#running = result.catch(() => undefined);
+    return result;
+  }
+
+  async #deleteDead(conditions: Conditions): Promise<void> {
+    const { files, summaries } = this.#values;
+    // A file whose first block is being written has no summary yet.
+    const isDead = (file: number): boolean =>
+      summaries.has(file) ? summaries.get(file)?.liveBytes === 0 : !files.isGrowing(file);
+    const dead = [...files.sizes.keys()].filter(isDead);
+    for (let at = 0; at < dead.length; at += FILES_PER_FLUSH) {
+      const empty: number[] = [];
+      for (const file of dead.slice(at, at + FILES_PER_FLUSH))
+        if (await this.#moveOut(file, conditions, () => true)) empty.push(file);
+      await this.#values.remove(empty);
+    }
+  }
+
+  async #rewrite(conditions: Conditions): Promise<void> {
+    const { summaries } = this.#values;
+    const before = this.#liveBefore;
+    this.#liveBefore = new Map([...summaries].map(([file, { liveBytes }]) => [file, liveBytes]));
+    const emptiestFirst = [...summaries].sort(([, a], [, b]) => deadShareOf(b) - deadShareOf(a));
+    for (const [file] of emptiestFirst) {
+      const summary = summaries.get(file);
+      if (this.#isStopped) return;
+      if (summary === undefined || summary.liveBytes > conditions.spareBytes()) continue;
+      if (this.#values.files.isGrowing(file) && summary.sizeBytes < SMALL_BYTES) continue;
+      // Values that are being deleted are not worth moving, so a file waits while it loses many.
+      const lostBytes = (before.get(file) ?? Number.POSITIVE_INFINITY) - summary.liveBytes;
+      if (conditions.load() !== 'short' && lostBytes > summary.liveBytes * DEAD_SHARE.short) continue;
+      const isSparse = (): boolean => deadShareOf(summary) >= DEAD_SHARE[conditions.load()];
+      const isWanted = (): boolean => isSparse() || conditions.load() !== 'busy';
+      if (!isWanted() || !(isSparse() || (await this.#isWorthCompressing(file, summary)))) continue;
+      if (!(await this.#moveOut(file, conditions, isWanted))) continue;
+      await this.#values.remove([file]);
+      // Dead files must not wait for the end of a long pass.
+      await this.#deleteDead(conditions);
+    }
+  }
+
+  async #isWorthCompressing(file: number, { isPacked }: Summary): Promise<boolean> {
+    const compression = this.#compression;
+    if (compression === null || isPacked) return false;
+    const { files } = this.#values;
+    const samples = await files.read(samplesOf(await files.list(file)));
+    const packed = samples.map((value) => compression.compress(value));
+    if (bytesOf(packed) <= bytesOf(samples) * WORTHWHILE_SHARE) return true;
+    await this.#values.amend(file, () => ({ isPacked: true }));
+    return false;
+  }
+
+  /** Moves the file's live values while `isWanted` holds. Returns whether the file has none left. */
+  async #moveOut(file: number, { pause }: Conditions, isWanted: () => boolean): Promise<boolean> {
+    const values = this.#values;
+    if (this.#isStopped) return false;
+    await values.seal(file);
+    for await (const keys of values.candidates(file, await values.files.list(file))) {
+      if (this.#isStopped || !isWanted()) return false;
+      await values.move(file, keys, (value) => this.#compression?.compress(value) ?? value);
+      await pause();
+    }
+    return true;
+  }
+}
+
+function deadShareOf({ liveBytes, valueBytes }: Summary): number {
+  return 1 - liveBytes / valueBytes;
+}
+
+function samplesOf({ values }: FileList): FileList['values'] {
+  const step = Math.ceil(values.length / SAMPLES);
+  return values.filter((_, i) => i % step === 0);
+}
+
+function bytesOf(values: readonly Uint8Array[]): number {
+  return values.reduce((sum, { length }) => sum + length, 0);
+}

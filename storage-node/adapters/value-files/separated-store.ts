@@ -1,0 +1,191 @@
+/**
+ * A store that keeps large page entries and log chunks in append-only files, and only a pointer to each in LevelDB.
+ * Compactions then move a few bytes for a page instead of the page. Values that LevelDB already has stay there, so a
+ * store of any release opens as it is.
+ *
+ * This file chooses the values and reads them. value-index.ts writes them, and collector.ts frees their space.
+ */
+import { KIB, MIB } from '../../../src/base/limits.ts';
+import { type KvEntries, type KvEntry, type KvOp, type KvRange, kvEntries } from '../../../src/env/env.ts';
+import { KIND, restOf } from '../../core/api/keys.ts';
+import type { FileStore } from '../encrypted-store.ts';
+import { BlockFiles, type FileLimits } from './block-files.ts';
+import { Collector } from './collector.ts';
+import { Compression } from './compression.ts';
+import { MAX_VALUE_BYTES, type Pointer } from './format.ts';
+import { maySeparate, type Put, pointerOf, ValueIndex } from './value-index.ts';
+
+export interface SeparationLimits extends FileLimits {
+  /** The smallest page entry that goes to a file. */
+  readonly pageBytes: number;
+  /** The smallest chunk that goes to a file. The chunks of ordinary commits are smaller. */
+  readonly chunkBytes: number;
+  /** A batch with fewer bytes in such values is not worth a sync, and stays in LevelDB. */
+  readonly blockBytes: number;
+}
+
+export interface SeparationOptions {
+  /** Returns whether pointers may be written. Once it is true, it must be true at every later start. */
+  readonly isEnabled: () => boolean;
+  /** False if the values are encrypted, and so do not compress. */
+  readonly isCompressed: boolean;
+  readonly limits?: Partial<SeparationLimits> | undefined;
+}
+
+const DEFAULT_LIMITS: SeparationLimits = {
+  pageBytes: 1 * KIB,
+  chunkBytes: 32 * KIB,
+  blockBytes: 64 * KIB,
+  fileBytes: 32 * MIB,
+  openFiles: 128,
+};
+/** LevelDB counts only the pointers' bytes, so a range with a budget of bytes takes this many entries at a time. */
+const ENTRIES_PER_QUERY = 512;
+const NO_VALUE = new Uint8Array(0);
+
+export class SeparatedStore implements FileStore {
+  readonly values: ValueIndex;
+  readonly collector: Collector;
+  /** The number of reads and writes so far, and the bytes of the written values. */
+  readonly activity = { operations: 0, writtenBytes: 0 };
+  readonly #index: FileStore;
+  readonly #isEnabled: () => boolean;
+  readonly #limits: SeparationLimits;
+  readonly #compression = new Compression();
+
+  private constructor(index: FileStore, files: BlockFiles, options: SeparationOptions) {
+    this.#index = index;
+    this.#isEnabled = options.isEnabled;
+    this.#limits = { ...DEFAULT_LIMITS, ...options.limits };
+    this.values = new ValueIndex(index, files);
+    this.collector = new Collector(this.values, options.isCompressed ? this.#compression : null);
+  }
+
+  static async open(
+    index: FileStore,
+    directory: string,
+    options: SeparationOptions,
+  ): Promise<SeparatedStore> {
+    const files = await BlockFiles.open(directory, { ...DEFAULT_LIMITS, ...options.limits });
+    const store = new SeparatedStore(index, files, options);
+    if (options.isEnabled() || files.sizes.size > 0) await store.values.load();
+    return store;
+  }
+
+  async get(key: Uint8Array): Promise<Uint8Array | undefined> {
+    return (await this.getMany([key]))[0];
+  }
+
+  async getMany(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
+    this.activity.operations += 1;
+    const { removals } = this.values;
+    const stored = await this.#index.getMany(keys);
+    const pointers = stored.map((value, i) => pointerOf(keys[i] as Uint8Array, value));
+    const found = await this.#read(
+      pointers.filter((pointer) => pointer !== null),
+      removals,
+    );
+    if (found === null) return this.getMany(keys);
+    let next = 0;
+    return stored.map((value, i) => (pointers[i] === null ? value : found[next++]));
+  }
+
+  async range(query: KvRange): Promise<KvEntries> {
+    this.activity.operations += 1;
+    if (query.isKeysOnly === true) return this.#index.range(query);
+    const { removals } = this.values;
+    const { entries, pointers, hasEnded } = await this.#find(query);
+    if (pointers.size === 0) return kvEntries(entries, hasEnded);
+    const found = await this.#read([...pointers.values()], removals);
+    if (found === null) return this.range(query);
+    let next = 0;
+    for (const at of pointers.keys())
+      entries[at] = { key: (entries[at] as KvEntry).key, value: found[next++] as Uint8Array };
+    return kvEntries(entries, hasEnded);
+  }
+
+  batch(ops: readonly KvOp[], options: { readonly sync: boolean }): Promise<void> {
+    const large: Put[] = [];
+    const replaced: Uint8Array[] = [];
+    let largeBytes = 0;
+    this.activity.operations += 1;
+    for (const op of ops) {
+      this.activity.writtenBytes += op.key.length + (op.type === 'put' ? op.value.length : 0);
+      if (!maySeparate(op.key)) continue;
+      if (op.type === 'del') replaced.push(op.key);
+      else if (this.#isLarge(op)) {
+        large.push(op);
+        largeBytes += op.value.length;
+        // A replay of the journal overwrites chunks. Page entries are rarely overwritten, and too many to look up.
+        if (op.key[0] === KIND.chunk) replaced.push(op.key);
+      }
+    }
+    const isBlock = largeBytes >= this.#limits.blockBytes && this.#isEnabled();
+    return this.values.write(ops, { large: isBlock ? large : [], replaced }, options);
+  }
+
+  flush(): Promise<void> {
+    return this.#index.flush();
+  }
+
+  reclaim(range: Pick<KvRange, 'gte' | 'lt'>): Promise<void> {
+    return this.#index.reclaim(range);
+  }
+
+  async sizeBytes(): Promise<number> {
+    let sizeBytes = await this.#index.sizeBytes();
+    for (const fileBytes of this.values.files.sizes.values()) sizeBytes += fileBytes;
+    return sizeBytes;
+  }
+
+  async close(): Promise<void> {
+    await this.collector.stop();
+    await this.values.close();
+  }
+
+  #isLarge({ key, value: { length } }: Put): boolean {
+    const { pageBytes, chunkBytes } = this.#limits;
+    return length >= (key[0] === KIND.page ? pageBytes : chunkBytes) && length <= MAX_VALUE_BYTES;
+  }
+
+  /** Reads the range from LevelDB. `pointers` has, by position, the entries whose values must be fetched. */
+  async #find(
+    query: KvRange,
+  ): Promise<{ entries: KvEntry[]; pointers: ReadonlyMap<number, Pointer>; hasEnded: boolean }> {
+    const { limit = Number.POSITIVE_INFINITY, enoughBytes = Number.POSITIVE_INFINITY } = query;
+    const hasBudget = Number.isFinite(enoughBytes) && this.values.files.sizes.size > 0;
+    const entries: KvEntry[] = [];
+    const pointers = new Map<number, Pointer>();
+    let bytes = 0;
+    let rest: KvRange | null = query;
+    while (rest !== null && entries.length < limit && bytes < enoughBytes) {
+      const most = Math.min(limit - entries.length, hasBudget ? ENTRIES_PER_QUERY : limit);
+      const some = await this.#index.range({ ...rest, limit: most, enoughBytes: enoughBytes - bytes });
+      for (const entry of some) {
+        if (hasBudget && bytes >= enoughBytes) return { entries, pointers, hasEnded: false };
+        const pointer = pointerOf(entry.key, entry.value);
+        if (pointer !== null && pointer.label !== 0 && query.isLabelEnough === true) {
+          const { label, sizeBytes } = pointer;
+          entries.push({ key: entry.key, value: NO_VALUE, omitted: { label, sizeBytes } });
+          continue;
+        }
+        if (pointer !== null) pointers.set(entries.length, pointer);
+        entries.push(entry);
+        bytes += pointer?.sizeBytes ?? entry.value.length;
+      }
+      rest = restOf(rest, some);
+    }
+    return { entries, pointers, hasEnded: rest === null };
+  }
+
+  /** Returns null if one of the files may have been deleted since the pointers were read. Its values have moved. */
+  async #read(pointers: readonly Pointer[], removals: number): Promise<Uint8Array[] | null> {
+    const { files } = this.values;
+    const stored = await files.read(pointers);
+    if (removals !== this.values.removals && pointers.some(({ file }) => !files.sizes.has(file))) return null;
+    return stored.map((bytes, i) => {
+      const { sizeBytes } = pointers[i] as Pointer;
+      return bytes.length === sizeBytes ? bytes : this.#compression.decompress(bytes, sizeBytes);
+    });
+  }
+}

@@ -1,0 +1,102 @@
+/** Follows the value files of six real storage nodes through a volume's life, and through the loss of files. */
+import { createHash } from 'node:crypto';
+import { existsSync, readdirSync, statSync } from 'node:fs';
+import { mkdtemp, readFile, rm, truncate, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import Database from 'libsql';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import type { ComputeNode } from '../../compute-node/node.ts';
+import { loadDatabase } from '../../compute-node/server/admin/files.ts';
+import { silentLogger } from '../../src/adapters/logger.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
+import { LEVELS } from '../../src/level/levels.ts';
+import type { NodeId } from '../../src/log/lsn.ts';
+import { InProcessCluster, sql } from '../support/in-process-cluster.ts';
+import { until } from '../support/until.ts';
+
+const [DAMAGED, SHORT, LOST, EMPTIED] = ['az1-a', 'az2-a', 'az3-a', 'az1-b'] as [
+  NodeId,
+  NodeId,
+  NodeId,
+  NodeId,
+];
+const ROWS = 'SELECT id || code || note FROM event ORDER BY id';
+const folder = await mkdtemp(join(tmpdir(), 'tidemark-value-files-'));
+const path = join(folder, 'plain.sqlite');
+const plain = new Database(path);
+let cluster: InProcessCluster;
+let node: ComputeNode;
+
+const digestOf = (rows: readonly unknown[]) => createHash('sha1').update(rows.join()).digest('hex');
+const filesOf = (nodeId: NodeId) => {
+  const directory = join(cluster.dataDirectory(nodeId), 'store.values');
+  return (existsSync(directory) ? readdirSync(directory) : []).map((name) => join(directory, name));
+};
+const bytesOf = (nodeId: NodeId) =>
+  filesOf(nodeId).reduce((sum, file) => sum + (statSync(file, { throwIfNoEntry: false })?.size ?? 0), 0);
+const mostBytes = () => Math.max(...cluster.nodes.map(({ nodeId }) => bytesOf(nodeId)));
+
+async function expectRows(volume: string) {
+  await node.closeHere(volume, new TidemarkError('DEPOSED', 'closed by the test'));
+  expect(digestOf(await sql(node, volume, ROWS))).toBe(digestOf(plain.prepare(ROWS).raw().all()));
+}
+
+async function scrub(nodeId: NodeId) {
+  const reports = [];
+  for await (const { nodes } of node.scrub(null, nodeId, () => false)) reports.push(nodes[0]?.scrub);
+  return reports.at(-1);
+}
+
+beforeAll(async () => {
+  plain.exec(`CREATE TABLE event (id INTEGER PRIMARY KEY, code, note);
+    WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 4000)
+    INSERT INTO event SELECT i, hex(randomblob(50)), printf('%.300c', 'n') FROM n`);
+  cluster = await InProcessCluster.start({ pgPages: 1_024 });
+  node = await cluster.openCompute('c1', silentLogger, { isLevelRaised: true });
+  await until(() => node.level.inForce >= LEVELS.valueFiles);
+});
+
+afterAll(async () => {
+  plain.close();
+  await cluster.destroy();
+  await rm(folder, { recursive: true });
+});
+
+it('keeps a bulk load in files, and compresses them once the nodes are idle', async () => {
+  const source = await node.openImport({ path, name: 'plain.sqlite' });
+  const into = { name: 'big', exists: false, foreignKeys: undefined, signal: new AbortController().signal };
+  await loadDatabase(node, into, source, () => undefined).finally(() => source.close());
+  expect(mostBytes()).toBeGreaterThan(0);
+  await expect.poll(mostBytes).toBeLessThan(statSync(path).size / 2);
+  await expectRows('big');
+});
+
+it('repairs a damaged, a short and a lost file with one scrub', async () => {
+  const harms = new Map([
+    [DAMAGED, async (file: string) => writeFile(file, (await readFile(file)).fill(7, 50_000, 150_000))],
+    [SHORT, (file: string) => truncate(file, 100_000)],
+    [LOST, (file: string) => rm(file)],
+  ]);
+  for (const [nodeId, harm] of harms) {
+    if (nodeId === SHORT) await cluster.stopStorage(nodeId);
+    for (const file of filesOf(nodeId)) await harm(file);
+    if (nodeId === SHORT) await cluster.startStorage(nodeId);
+  }
+  await Promise.all([...harms.keys()].map(scrub));
+  for (const nodeId of harms.keys())
+    expect(await scrub(nodeId)).toMatchObject({ damagedPages: 0, pagesInDoubt: 0, findings: [] });
+  await expectRows('big');
+});
+
+it("hydrates an empty node into files, keeps a dropped parent's pages for its clone, and then frees all", async () => {
+  await node.timelines.clone({ name: 'big', pointInTime: null }, 'child', {});
+  await sql(node, 'big', 'UPDATE event SET code = upper(note), note = code');
+  await cluster.loseDisk(EMPTIED);
+  await cluster.startStorage(EMPTIED);
+  await expect.poll(() => bytesOf(EMPTIED)).toBeGreaterThan(0);
+  await node.timelines.drop('big');
+  await expectRows('child');
+  await node.timelines.drop('child');
+  await expect.poll(() => node.timelines.sweep().then(mostBytes)).toBe(0);
+});
