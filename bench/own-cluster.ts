@@ -27,7 +27,7 @@ export async function ownStorageNodes(
   return own;
 }
 
-function notOurs(why: string): TidemarkError {
+export function notOurs(why: string): TidemarkError {
   return new TidemarkError('UNSUPPORTED', why, {
     nextStep: 'Omit --url, so that the benchmark starts its own cluster.',
   });

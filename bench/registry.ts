@@ -31,6 +31,7 @@ const LOADERS: Readonly<Record<string, () => Promise<Suite>>> = {
   start: async () => (await import('./suites/start.ts')).start,
   fill: async () => (await import('./suites/fill.ts')).fill,
   large: async () => (await import('./suites/large.ts')).large,
+  storage: async () => (await import('./suites/storage.ts')).storage,
   drills: async () => (await import('./suites/drills.ts')).drills,
   backup: async () => (await import('./suites/backup.ts')).backup,
   recovery: async () => (await import('./suites/recovery.ts')).recovery,

@@ -105,7 +105,9 @@ export function summaryLine({ suites }: BenchReport): string {
   const failed = suites.filter(({ failure }) => failure !== null).map(({ suite }) => suite);
   const names = suites.map(({ suite }) => suite).join(', ');
   const failures = failed.length === 0 ? '' : `; failed: ${failed.join(', ')}`;
-  return `bench ${names}: ${met} of ${measured.length} targets met${failures}\n`;
+  const hasTargets = suites.some(({ targets }) => targets.length > 0);
+  const verdict = hasTargets ? `${met} of ${measured.length} targets met` : 'no targets judged';
+  return `bench ${names}: ${verdict}${failures}\n`;
 }
 
 export function hasFailure({ suites }: BenchReport): boolean {

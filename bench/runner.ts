@@ -2,7 +2,7 @@
  * Runs suites in sequence and reports their results. Each suite has its own context, and everything that it
  * started is stopped when it ends. A failed suite appears in the report, and the others still run.
  */
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isTidemarkError, messageAlone } from '../src/base/errors.ts';
 import { Ending } from './ending.ts';
@@ -13,8 +13,8 @@ import {
   describeMachine,
   headText,
   judge,
-  type SuiteReport,
   outcomeText,
+  type SuiteReport,
   summaryLine,
   targetsSummary,
 } from './report.ts';
@@ -26,6 +26,7 @@ export interface RunOptions {
   readonly isQuick: boolean;
   readonly load: LoadSettings;
   readonly shortLoad?: ShortLoad | null;
+  readonly isChecked?: boolean;
   readonly peers: SuiteContext['peers'];
   readonly beside: SuiteContext['beside'];
   readonly zoneDelayMs?: number;
@@ -122,6 +123,7 @@ function contextFor(
     isQuick,
     load,
     shortLoad,
+    isChecked: options.isChecked === true,
     scratch,
     peers,
     beside,
@@ -133,6 +135,15 @@ function contextFor(
       const cluster = await stage.clusterApart(shape);
       ending.add(() => cluster.stop());
       return cluster;
+    },
+    withCluster: async (shape, work) => {
+      const cluster = await stage.clusterApart(shape);
+      try {
+        return await work(cluster);
+      } finally {
+        await cluster.stop();
+        if (cluster.own !== null) rmSync(cluster.own.directory, { recursive: true, force: true });
+      }
     },
     keep: (name, make) =>
       stage.keep(name, () => make({ say, closeLater: (close) => stage.ending.add(close) })),

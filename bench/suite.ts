@@ -53,6 +53,8 @@ export interface SuiteContext {
   readonly load: LoadSettings;
   /** Replaces `load` in a suite that has a one-minute form. Null with --quick or --full. */
   readonly shortLoad: ShortLoad | null;
+  /** True with --check, which judges targets even in a run that is too short for a reliable verdict. */
+  readonly isChecked: boolean;
   /** The suite's own directory, which is removed afterwards. */
   readonly scratch: string;
   /** Prints a progress message. */
@@ -64,6 +66,8 @@ export interface SuiteContext {
   found(outcome: SuiteOutcome): void;
   /** Starts the cluster on first use. With --quick, all suites share it (stage.ts). */
   cluster(options?: ClusterOptions): Promise<BenchCluster>;
+  /** Runs `work` on a separate cluster, and then stops the cluster and deletes its data. */
+  withCluster<T>(options: ClusterOptions, work: (cluster: BenchCluster) => Promise<T>): Promise<T>;
   /** Registers a cleanup step. Steps run in reverse order when the suite ends, before the cluster stops. */
   closeLater(close: () => Promise<void> | void): void;
   /** Creates a named resource on first use, and keeps it as long as the cluster. */
@@ -106,6 +110,8 @@ export interface ClusterOptions {
   readonly computeArgs?: readonly string[];
   /** Returns the addresses at which the compute nodes of a separate cluster reach its storage nodes. */
   readonly routeTo?: (nodes: readonly ClusterNode[]) => Promise<readonly ClusterNode[]>;
+  /** A built checkout of another release, which runs a separate cluster in place of this one. */
+  readonly release?: string | null;
   /** Starts a separate cluster, which is never shared and stops when the suite ends. */
   readonly isApart?: boolean;
 }

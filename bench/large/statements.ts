@@ -44,14 +44,20 @@ export interface PlainRun {
   readonly statements: readonly { readonly tookMs: number; readonly digest: string }[];
 }
 
-/** Writes a database of about `bytes` to `path`, and runs the statements on a copy of it. */
-export async function runPlain(path: string, bytes: number, say: (text: string) => void): Promise<PlainRun> {
+/** Writes a database of about `bytes` to `path`, and returns its number of rows. */
+export async function writePlain(path: string, bytes: number): Promise<number> {
   const rows = Math.round(bytes / ROW_BYTES);
   const made = await openPlain(path);
   made.exec(`PRAGMA page_size = 4096; CREATE TABLE event (${COLUMNS});
     WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT ${rows})
     INSERT INTO event SELECT i, hex(randomblob(16)), i % 1000, printf('%.60c%015d', 'n', i * 7919) FROM n`);
   made.close();
+  return rows;
+}
+
+/** Writes a database of about `bytes` to `path`, and runs the statements on a copy of it. */
+export async function runPlain(path: string, bytes: number, say: (text: string) => void): Promise<PlainRun> {
+  await writePlain(path, bytes);
   const copy = `${path}.copy`;
   copyFileSync(path, copy);
   const db = await openPlain(copy);

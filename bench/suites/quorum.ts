@@ -5,8 +5,8 @@
  */
 import { commitTime, commitTimeMs } from '../commit-time/commit-time.ts';
 import {
-  clientsText,
   type Contender,
+  clientsText,
   contest,
   durationText,
   findStanding,
@@ -97,11 +97,9 @@ export const quorum: Suite = {
       context.found(measured);
       throw error;
     }
-    return {
-      tables: [],
-      targets: delays === undefined ? targets(standings, puts) : distantTargets(standings, zoneDelayMs),
-      results: {},
-    };
+    const ratios = delays === undefined ? targets(standings, puts) : distantTargets(standings, zoneDelayMs);
+    const isJudged = shortLoad === null || context.isChecked;
+    return { tables: isJudged ? [] : ratioTables(ratios), targets: isJudged ? ratios : [], results: {} };
   },
 };
 
@@ -159,6 +157,15 @@ function latencyTable(standings: readonly Standing[], { shortLoad, zoneDelayMs }
       ...(shortLoad === null ? [] : [SHORT_NOTE]),
     ].join('\n'),
   };
+}
+
+/** The default form is too short to judge targets, so it only shows the ratios that they are about. */
+function ratioTables(ratios: readonly Target[]): readonly Table[] {
+  const rows = ratios.flatMap(({ name, compares, found }) =>
+    found === null ? [] : [[compares?.join(', relative to ') ?? name, metric(found)]],
+  );
+  const note = 'Add --check to compare these ratios with the targets, and --full for a reliable verdict.';
+  return rows.length === 0 ? [] : [{ title: 'Ratios', head: ['', 'times'], rows, note }];
 }
 
 function putTables(puts: readonly Standing[], peers: readonly Contender[]): readonly Table[] {

@@ -2,19 +2,20 @@
  * `tidemark bench [SUITE…]` measures a cluster. Each suite gets a new cluster of real processes unless --url
  * names one. The measurements are in bench/; this file has the flags and starts the clusters.
  */
-import { resolve } from 'node:path';
+import { join, resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import type { Command } from 'commander';
 import { loadSuites, SUITE_NAMES } from '../../bench/registry.ts';
 import type { BenchHost, StartedCluster } from '../../bench/stage.ts';
 import type { ClusterOptions, LoadSettings, ShortLoad, Suite, SuiteContext } from '../../bench/suite.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
-import { parseTarget } from '../../client/remote/target.ts';
-import type { CliContext } from '../terminal/context.ts';
-import { EXIT_FAILURE, EXIT_INTERRUPTED } from '../terminal/exit.ts';
 import { LocalCluster } from '../../client/local-cluster/cluster.ts';
 import { MIN_STORAGE_NODES } from '../../client/local-cluster/layout.ts';
+import { parseTarget } from '../../client/remote/target.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
 import { wholeNumber } from '../process/settings.ts';
 import { tlsVariables } from '../process/tls-settings.ts';
+import type { CliContext } from '../terminal/context.ts';
+import { EXIT_FAILURE, EXIT_INTERRUPTED } from '../terminal/exit.ts';
 
 interface BenchFlags {
   readonly only?: string;
@@ -67,7 +68,10 @@ export function addBenchCommand(program: Command, context: CliContext): void {
       'compare with PostgreSQL, etcd and dqlite: none, present (those installed) or install',
       'present',
     )
-    .option('--beside <DIR>', 'compare with a built checkout of another release (suites readers and scan)')
+    .option(
+      '--beside <DIR>',
+      'compare with a built checkout of another release (suites readers, scan and storage)',
+    )
     .option('--json <FILE>', 'write all results to this file')
     .option('--report <DIR>', 'write an HTML report with charts to this directory')
     .option('--check', 'exit with code 1 when a target is missed')
@@ -98,6 +102,7 @@ async function runBench(names: readonly string[], flags: BenchFlags, context: Cl
       isQuick: flags.quick === true,
       load: loadSettings(flags, flags.quick === true ? QUICK : FULL),
       shortLoad: shortLoad(flags),
+      isChecked: flags.check === true,
       peers: peersOf(flags.peers),
       beside: flags.beside === undefined ? null : resolve(flags.beside),
       zoneDelayMs,
@@ -136,7 +141,8 @@ class CommandHost implements BenchHost {
     if (flags.url !== undefined) {
       return { target: parseTarget(flags.url, token), own: null, stop: async () => {} };
     }
-    const cluster = await LocalCluster.start(
+    const { Cluster, commandPath } = await releaseAt(options.release ?? null, context);
+    const cluster = await Cluster.start(
       {
         directory,
         host: '127.0.0.1',
@@ -146,7 +152,7 @@ class CommandHost implements BenchHost {
           flags.storageProcesses === undefined
             ? (options.storageProcesses ?? MIN_STORAGE_NODES)
             : number(flags.storageProcesses, '--storage-processes'),
-        commandPath: context.commandPath,
+        commandPath,
         // TLS is off unless the suite enables it, even if the environment configures certificates.
         env: { ...context.env, ...tlsVariables({}), ...options.env },
         withoutCompute: options.withoutCompute === true,
@@ -169,7 +175,7 @@ class CommandHost implements BenchHost {
       own: {
         nodes: cluster.nodes,
         directory,
-        commandPath: context.commandPath,
+        commandPath,
         computeUrls: cluster.urls,
         pid: (name) => pidOf(cluster, name),
         get storagePids() {
@@ -188,6 +194,16 @@ class CommandHost implements BenchHost {
   kill(): void {
     for (const cluster of this.#running) cluster.kill();
   }
+}
+
+/** Another release starts its processes with its own code, because their flags differ between releases. */
+async function releaseAt(
+  root: string | null,
+  context: CliContext,
+): Promise<{ readonly Cluster: typeof LocalCluster; readonly commandPath: string }> {
+  if (root === null) return { Cluster: LocalCluster, commandPath: context.commandPath };
+  const module = await import(pathToFileURL(join(root, 'dist/client/local-cluster/cluster.js')).href);
+  return { Cluster: module.LocalCluster, commandPath: join(root, 'dist/cli/main.js') };
 }
 
 function peersOf(text: string): SuiteContext['peers'] {

@@ -157,6 +157,13 @@ describe('the harness', () => {
       puts: [],
     });
     expect(written).toContain('Baseline (floor): six bare processes');
+    expect(written).toMatch(/p50 at 1 client over WebSocket, relative to the baseline's +\d/);
+    expect(written).not.toMatch(/Met:|Missed:|Not measured:/);
+  });
+
+  it('judges the default quorum run only with --check', async () => {
+    const shortLoad = { ...load, clients: [1], rounds: 1, isTimeLimited: false };
+    await run(await loadSuites(['quorum'], false), { isQuick: false, shortLoad, isChecked: true });
     expect(written).toContain("Tidemark's throughput at 64 clients in process was not compared with etcd's.");
   });
 
