@@ -10,7 +10,9 @@ export class Pacer {
 
   /** Returns how long to rest after the step that has just ended. */
   restMs(nowMs: number, hasRivals: boolean): number {
-    const stepMs = Math.min(Math.max(0, nowMs - this.#resumedMs), MAX_STEP_MS);
+    // Tasks that share a pacer rest together.
+    if (nowMs < this.#resumedMs) return hasRivals ? this.#resumedMs - nowMs : 0;
+    const stepMs = Math.min(nowMs - this.#resumedMs, MAX_STEP_MS);
     const restMs = hasRivals ? stepMs * REST_PER_WORK : 0;
     this.#resumedMs = nowMs + restMs;
     return restMs;

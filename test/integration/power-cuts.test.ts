@@ -11,8 +11,8 @@ import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import { freeSpaceOf } from '../../src/adapters/free-space.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
 import { nodeTimers } from '../../src/adapters/timers.ts';
-import type { NodeId } from '../../src/log/lsn.ts';
 import { LEVELS } from '../../src/level/levels.ts';
+import type { NodeId } from '../../src/log/lsn.ts';
 import {
   type DataDirectory,
   openDataDirectory,
@@ -63,6 +63,8 @@ class NodeFiles {
         directory,
         encryptor: directory.vault,
         isExpected: !disk.isNew,
+        hasValueFiles: () => directory.format >= LEVELS.valueFiles,
+        valueFileLimits: { chunkBytes: VALUE_BYTES, blockBytes: VALUE_BYTES },
         logger: silentLogger,
         clock: nodeClock,
         readSpace: freeSpaceOf(home),
@@ -119,7 +121,9 @@ class NodeFiles {
   async has(): Promise<number> {
     const { entries, hardState } = this.#opened.recovery;
     const stored = await this.#files.store.range({ gte: keyOf(0), lt: keyOf(255) });
-    const homes = new Set([...stored, ...entries.flat()].map(({ key }) => key[1]));
+    const intact = stored.filter(({ key, value }) => value.at(-1) === key[1]);
+    expect(intact.length).toBe(stored.length);
+    const homes = new Set([...intact, ...entries.flat()].map(({ key }) => key[1]));
     let all = 0;
     while (homes.has(all + 1)) all += 1;
     return Math.min(all, hardState.get('newest')?.[0] ?? 0);
@@ -130,7 +134,7 @@ class NodeFiles {
    * will be.
    */
   async divide(): Promise<void> {
-    await raiseFormat(this.#directory, LEVELS.dividedStores);
+    await raiseFormat(this.#directory, LEVELS.valueFiles);
     const { storeWriter } = this.#opened;
     storeWriter.between(() => this.#files.divide());
     await Promise.race([storeWriter.written(), this.#failure]);
@@ -177,7 +181,7 @@ interface Acknowledged {
   readonly number: number;
 }
 
-/** Runs two starts and some writes, or as many as the disk allows. The second start writes in a thread. */
+/** Runs two starts and some writes, or as many as the disk allows. The second start writes in a thread, and to value files. */
 async function live(home: string, witness: DiskWitness): Promise<readonly Acknowledged[]> {
   const acknowledged: Acknowledged[] = [{ from: 0, number: 0 }];
   let number = 0;
@@ -264,6 +268,7 @@ async function emptyHome(): Promise<string> {
 
 it('keeps what it acknowledged, whenever the power is cut', async () => {
   const { steps, numberAt } = await lived();
+  expect(steps.some(({ path }) => path.startsWith('log-store.values/'))).toBe(true);
   await cutPowerAtEach(steps, { phaseOf: numberAt }, (image, taken) => expectKept(image, numberAt(taken)));
 });
 

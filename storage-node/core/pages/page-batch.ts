@@ -38,7 +38,6 @@ export class PageBatch {
   readonly #manifest: ManifestValue;
   readonly #scope: CopyScope;
   readonly #cursor: PageCursor | null;
-  readonly #keys = new Set<string>();
   #before: PageCursor | null;
   #next: PageCursor | null = null;
 
@@ -87,7 +86,6 @@ export class PageBatch {
       lastLsn = records[records.length - 1]?.lsn ?? lsn;
     }
     this.ops.push({ type: 'put', key, value: new Uint8Array(value), ...(label !== null && { label }) });
-    this.#keys.add(textOf(key));
     this.bytes += value.length;
     if (page !== COMMIT_INDEX) {
       this.highestPage = Math.max(this.highestPage, page);
@@ -105,7 +103,10 @@ export class PageBatch {
     this.#next = cursor;
   }
 
-  /** Returns deletions for the local entries that lie in the reply's range but are not in the reply. */
+  /**
+   * Returns deletions for all local entries in the reply's range, which must precede `ops`. The store notices that
+   * a value's space is free when the value is deleted, but not when it is overwritten.
+   */
   *replaced(): Coroutine<KvOp[]> {
     const { keys } = this.#segment;
     const cursor = this.#cursor;
@@ -118,20 +119,26 @@ export class PageBatch {
     const { first, last } = this.#pagesInScope();
     if (!isInCommits && first <= last) {
       const pages = keys.pagesBetween(first, last);
-      yield* this.#others({ gte: from ?? pages.gte, lt: reachesCommits ? pages.lt : (to ?? pages.lt) }, ops);
+      yield* this.#deleteAll(
+        { gte: from ?? pages.gte, lt: reachesCommits ? pages.lt : (to ?? pages.lt) },
+        ops,
+      );
     }
     if (reachesCommits && this.#scope.last === COMMIT_INDEX) {
       const commits = keys.commitsBetween(NO_LSN);
-      yield* this.#others({ gte: (isInCommits ? from : null) ?? commits.gte, lt: to ?? commits.lt }, ops);
+      yield* this.#deleteAll({ gte: (isInCommits ? from : null) ?? commits.gte, lt: to ?? commits.lt }, ops);
     }
     return ops;
   }
 
-  *#others(range: KvRange, ops: KvOp[]): Coroutine<void> {
+  *#deleteAll(range: KvRange, ops: KvOp[]): Coroutine<void> {
     let unread: KvRange | null = range;
     while (unread !== null && compareKeys(unread.gte, unread.lt) < 0) {
-      const { entries, rest }: Portion = yield* readPortion(unread, ENTRIES_PER_QUERY);
-      for (const { key } of entries) if (!this.#keys.has(textOf(key))) ops.push({ type: 'del', key });
+      const { entries, rest }: Portion = yield* readPortion(
+        { ...unread, isKeysOnly: true },
+        ENTRIES_PER_QUERY,
+      );
+      for (const { key } of entries) ops.push({ type: 'del', key });
       unread = rest;
     }
   }
@@ -164,8 +171,4 @@ export class PageBatch {
 function isBehind(cursor: PageCursor | null, next: PageCursor): boolean {
   if (cursor === null || next.page !== cursor.page) return cursor === null || next.page > cursor.page;
   return next.lsn > cursor.lsn || (next.lsn === cursor.lsn && next.image && !cursor.image);
-}
-
-function textOf(key: Uint8Array): string {
-  return String.fromCharCode(...key);
 }

@@ -57,7 +57,8 @@ it('rests three times as long as it works while the store is in use, unless spac
     return after.mock.calls[0]?.[0] ?? 0;
   };
   expect([await step(0), await step(1)]).toEqual([0, 30]);
-  clock.advance(30);
+  expect(await step(1), 'the rest of a pause that has begun').toBe(20);
+  clock.advance(20);
   disk.freeBytes = MIB;
   expect(await step(1)).toBe(0);
 });

@@ -138,7 +138,7 @@ it('keeps plaintext out of the files, and counts it in the sizes of omitted valu
 });
 
 it('gives equal values of two keys a place each', async () => {
-  await open();
+  await open({ valueFileLimits: { ...LIMITS, fileBytes: 1 } });
   const value = contentOf(9);
   await write(upTo(6).map((n) => ({ type: 'put', key: keyOf(n), value })));
   await write(dels(1, 2, 3, 4, 5));
@@ -176,6 +176,11 @@ describe('a power cut', () => {
       await files.close();
       return witness.steps;
     });
+    // Some file systems lose a new name although its file is synced, which the simulated disk does not.
+    const made = steps.flatMap(({ kind, path }, at) =>
+      kind === 'make' && path.endsWith('.values') ? [steps[at + 1]] : [],
+    );
+    expect(made).toEqual(upTo(3).map(() => ({ kind: 'sync', path: 'store.values' })));
     const left = join(root, 'left');
     await cutPowerAtEach(
       steps,

@@ -1,5 +1,5 @@
 /** A node whose disk lost or damaged pages never returns a wrong page, and repairs the pages by itself. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { Lsn, NodeId, PageNumber } from '../../../../../src/log/lsn.ts';
 import {
   after,
@@ -283,6 +283,17 @@ describe('scrub', () => {
     cluster.advance(5_000);
     expect(status(cluster)).toMatchObject({ running: false, pagesInDoubt: 0 });
     expect(pageValues().filter(([, value]) => value[0] === 0).length).toBe(0);
+  });
+
+  test('deletes a damaged value before it writes the copy, so that the store can free its space', () => {
+    const world = opened();
+    const disk = world.cluster.disk(NODE);
+    const key = pageEntries(world, 3)[0]!;
+    disk.put(key, new Uint8Array(100));
+    const write = vi.spyOn(disk, 'write');
+    scrub(world);
+    const ops = write.mock.calls.flat(2).filter((op) => Buffer.compare(op.key, key) === 0);
+    expect(ops.map(({ type }) => type)).toEqual(['del', 'put']);
   });
 
   test('ends although no peer can repair a suspect page', () => {
