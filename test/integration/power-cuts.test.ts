@@ -47,7 +47,7 @@ class NodeFiles {
   /** The problems that a start found. */
   readonly complaints: readonly string[];
   readonly #disk: FileJournalDisk;
-  readonly #directory: DataDirectory;
+  readonly #directory: DataDirectory & { format: number };
   readonly #files: StoreFiles;
   readonly #opened: OpenedJournal;
   /** Rejects when the disk refuses something. */
@@ -55,7 +55,7 @@ class NodeFiles {
 
   /** Starts the node as start.ts does. Rejects when the disk refuses something. */
   static async start(home: string, { mayBlock = true } = {}): Promise<NodeFiles> {
-    const directory = await openDataDirectory(home, NODE);
+    const directory = { ...(await openDataDirectory(home, NODE)) };
     const disk = await FileJournalDisk.open(directory.journalPath, RING_BYTES, { mayBlock });
     let files: StoreFiles | null = null;
     try {
@@ -130,11 +130,12 @@ class NodeFiles {
   }
 
   /**
-   * Divides the store, as when the cluster's level rises. Resolves when that is done, and rejects if it never
-   * will be.
+   * Divides the store and turns value files on, as when the cluster's level rises. Resolves when that is done,
+   * and rejects if it never will be.
    */
   async divide(): Promise<void> {
     await raiseFormat(this.#directory, LEVELS.valueFiles);
+    this.#directory.format = LEVELS.valueFiles;
     const { storeWriter } = this.#opened;
     storeWriter.between(() => this.#files.divide());
     await Promise.race([storeWriter.written(), this.#failure]);
@@ -181,7 +182,7 @@ interface Acknowledged {
   readonly number: number;
 }
 
-/** Runs two starts and some writes, or as many as the disk allows. The second start writes in a thread, and to value files. */
+/** Runs two starts and some writes, or as many as the disk allows. The second start writes in a thread. */
 async function live(home: string, witness: DiskWitness): Promise<readonly Acknowledged[]> {
   const acknowledged: Acknowledged[] = [{ from: 0, number: 0 }];
   let number = 0;

@@ -67,6 +67,7 @@ export class BlockFiles {
   readonly #open: OpenFiles;
   #blockingMs = 0;
   #smallReads = 0;
+  #isClosed = false;
 
   private constructor(directory: string, { fileBytes, openFiles }: FileLimits) {
     this.#directory = directory;
@@ -182,11 +183,13 @@ export class BlockFiles {
   }
 
   async close(): Promise<void> {
+    this.#isClosed = true;
     for (const { file } of [...this.#growing.values()]) await this.seal(file);
     await this.#open.closeAll();
   }
 
   async #create(stream: Stream): Promise<GrowingFile> {
+    if (this.#isClosed) throw new Error('the store is closed');
     let file: number;
     do file = randomInt(2 ** 32);
     while (this.#sizes.has(file));

@@ -11,6 +11,7 @@ export class OpenFiles {
   /** The least recently used file comes first. */
   readonly #files = new Map<string, OpenFile>();
   readonly #waiting: (() => void)[] = [];
+  #isClosed = false;
 
   constructor(maxFiles: number) {
     this.#maxFiles = maxFiles;
@@ -37,11 +38,14 @@ export class OpenFiles {
     await this.#drop(path);
   }
 
+  /** Later uses fail. */
   async closeAll(): Promise<void> {
+    this.#isClosed = true;
     for (const path of [...this.#files.keys()]) await this.close(path);
   }
 
   #take(path: string): OpenFile | null {
+    if (this.#isClosed) throw new Error('the store is closed');
     const file = this.#files.get(path) ?? this.#open(path);
     if (file === null) return null;
     this.#files.delete(path);

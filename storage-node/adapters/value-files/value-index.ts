@@ -173,10 +173,8 @@ export class ValueIndex {
     }
   }
 
-  async close(): Promise<void> {
-    await this.#turn;
-    await this.#index.close();
-    await this.files.close();
+  close(): Promise<void> {
+    return this.#inTurn(() => this.#index.close().finally(() => this.files.close()));
   }
 
   #inTurn<Result>(work: () => Promise<Result>): Promise<Result> {

@@ -160,6 +160,18 @@ it.skipIf(process.platform !== 'linux')('keeps few files open, and none that is 
   expect(openFiles()).toEqual([]);
 });
 
+it('opens no file for a read or a write that comes after it is closed', async () => {
+  await open();
+  await write(puts(1));
+  const [{ values }] = files.separated as [(typeof files.separated)[number]];
+  const [file] = values.files.sizes.keys();
+  const closing = values.close();
+  await expect(write(puts(2))).rejects.toThrow(/closed/);
+  await closing;
+  await expect(values.files.list(file!)).rejects.toThrow(/closed/);
+  expect(diskBytes()).toBe(4_096);
+});
+
 describe('a power cut', () => {
   it('never leaves a pointer to lost bytes, counts as no damage, and keeps what was flushed', async () => {
     let flushedFrom = 0;
