@@ -138,6 +138,7 @@ export interface OwnCluster {
   pid(name: string): number;
   /** The ids of all processes that run storage nodes. */
   readonly storagePids: readonly number[];
+  readonly computePids: readonly number[];
   /** Restarts the compute node on the same storage nodes, which empties its caches. */
   restartCompute(): Promise<void>;
   /** Restarts killed compute nodes immediately. */

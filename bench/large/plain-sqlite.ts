@@ -20,3 +20,8 @@ export async function openPlain(path: string): Promise<PlainDatabase> {
   );
   return new sqlite.DatabaseSync(path);
 }
+
+/** Returns the first value of the query's result, as text. */
+export function valueIn(db: PlainDatabase, sql: string): string {
+  return String(Object.values(db.prepare(sql).get() ?? {})[0]);
+}

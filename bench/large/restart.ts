@@ -21,7 +21,6 @@ export async function timeRestart(own: OwnCluster, node: ClusterNode): Promise<n
 
 /** Stops all storage processes at once, and resolves when their successors vote. */
 export async function restartStorage(own: OwnCluster): Promise<void> {
-  await untilAtRest(own.storagePids);
   const before = own.storagePids;
   for (const pid of before) process.kill(pid, 'SIGTERM');
   while (own.storagePids.some((pid) => before.includes(pid))) await sleep(POLL_MS);

@@ -5,6 +5,7 @@ import { median } from '../contest.ts';
 import { WsConnection } from '../drivers/ws.ts';
 import { restartStorage } from '../large/restart.ts';
 import { ownCluster } from '../own-cluster.ts';
+import { untilAtRest } from '../process-io.ts';
 import type { SuiteContext, SuiteOutcome } from '../suite.ts';
 import { atMost, ratio, type Target } from '../target.ts';
 import { importEvents } from './events.ts';
@@ -46,6 +47,7 @@ export async function measureQueries(context: SuiteContext): Promise<SuiteOutcom
   const { plain, sizeBytes } = await importEvents(context, { ...target, volume: VOLUME }, events);
 
   context.say('Restarting the cluster…');
+  await untilAtRest(own.storagePids);
   await restartStorage(own);
   await own.restartCompute();
   const timings = QUERIES.map((query) => ({ ...query, oursMs: [] as number[], plainMs: [] as number[] }));

@@ -179,7 +179,10 @@ class CommandHost implements BenchHost {
         computeUrls: cluster.urls,
         pid: (name) => pidOf(cluster, name),
         get storagePids() {
-          return [...cluster.pids].flatMap(([name, pid]) => (name.startsWith('compute') ? [] : (pid ?? [])));
+          return pidsOf(cluster, 'storage');
+        },
+        get computePids() {
+          return pidsOf(cluster, 'compute');
         },
         restartCompute: () => cluster.restartCompute(),
         reviveCompute: () => cluster.reviveCompute(),
@@ -231,6 +234,11 @@ function pidOf(cluster: LocalCluster, name: string): number {
   throw new TidemarkError('UNSUPPORTED', `${name} does not run in its own process`, {
     nextStep: 'Omit --storage-processes: this suite needs one process per storage node.',
   });
+}
+
+function pidsOf(cluster: LocalCluster, kind: 'compute' | 'storage'): number[] {
+  const isOfKind = (name: string): boolean => name.startsWith('compute') === (kind === 'compute');
+  return [...cluster.pids].flatMap(([name, pid]) => (isOfKind(name) ? (pid ?? []) : []));
 }
 
 function shortLoad(flags: BenchFlags): ShortLoad | null {

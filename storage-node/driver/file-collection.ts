@@ -15,7 +15,7 @@ const RESERVED_BYTES = 16 * MIB;
 
 interface FileCollectionOptions {
   /** The list grows when the store is divided. */
-  readonly stores: readonly Pick<SeparatedStore, 'activity' | 'collector'>[];
+  readonly stores: readonly Pick<SeparatedStore, 'activity' | 'collector' | 'noteSpareBytes'>[];
   readonly gauges: Pick<Gauges, 'disk'>;
   readonly clock: Clock;
   readonly timers: Timers;
@@ -72,6 +72,7 @@ export class FileCollection implements Conditions {
   async #onTick(): Promise<void> {
     this.#wasQuiet = this.#isQuiet;
     this.#writtenAtTick = this.#total('writtenBytes');
+    for (const store of this.#options.stores) store.noteSpareBytes(this.spareBytes());
     if (this.#isRunning) return;
     this.#isRunning = true;
     try {

@@ -30,8 +30,11 @@ const NEW_FILE =
   constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | (IS_SYNCED_BY_WRITE ? constants.O_DSYNC : 0);
 const ZEROS = new Uint8Array(SECTOR_BYTES);
 
-/** Values that garbage collection has moved live longer than new ones, so the two never share a file. */
-export type Stream = 'new' | 'moved';
+/**
+ * Two streams never share a file. Values that garbage collection has `moved` live longer than `new` ones, and those
+ * that were `packed` as they arrived need no rewrite.
+ */
+export type Stream = 'new' | 'packed' | 'moved';
 
 export interface FileLimits {
   /** A file gets no further block once it has this size. */

@@ -41,6 +41,8 @@ const DEFAULT_LIMITS: SeparationLimits = {
 };
 /** LevelDB counts only the pointers' bytes, so a range with a budget of bytes takes this many entries at a time. */
 const ENTRIES_PER_QUERY = 512;
+/** Uncompressed files may take this share of the free space, which the six nodes of a local cluster have in common. */
+const UNPACKED_SHARE = 1 / 8;
 const NO_VALUE = new Uint8Array(0);
 
 export class SeparatedStore implements FileStore {
@@ -52,11 +54,14 @@ export class SeparatedStore implements FileStore {
   readonly #isEnabled: () => boolean;
   readonly #limits: SeparationLimits;
   readonly #compression = new Compression();
+  readonly #isCompressed: boolean;
+  #isPackedAtOnce = false;
 
   private constructor(index: FileStore, files: BlockFiles, options: SeparationOptions) {
     this.#index = index;
     this.#isEnabled = options.isEnabled;
     this.#limits = { ...DEFAULT_LIMITS, ...options.limits };
+    this.#isCompressed = options.isCompressed;
     this.values = new ValueIndex(index, files);
     this.collector = new Collector(this.values, options.isCompressed ? this.#compression : null);
   }
@@ -121,7 +126,13 @@ export class SeparatedStore implements FileStore {
       }
     }
     const isBlock = largeBytes >= this.#limits.blockBytes && this.#isEnabled();
-    return this.values.write(ops, { large: isBlock ? large : [], replaced }, options);
+    const pack = this.#isPackedAtOnce ? (value: Uint8Array) => this.#compression.compress(value) : null;
+    return this.values.write(ops, { large: isBlock ? large : [], replaced, pack }, options);
+  }
+
+  /** Compression normally waits until the node is idle. If the disk has too little room for that, writes pay for it. */
+  noteSpareBytes(spareBytes: number): void {
+    this.#isPackedAtOnce = this.#isCompressed && this.values.unpackedBytes > spareBytes * UNPACKED_SHARE;
   }
 
   flush(): Promise<void> {

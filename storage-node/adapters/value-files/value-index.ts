@@ -37,6 +37,18 @@ export type Put = Extract<KvOp, { type: 'put' }>;
 /** A value in the form in which a file stores it. */
 interface Stored extends KvEntry, Pick<Pointer, 'sizeBytes' | 'label'> {}
 
+/** Returns the value compressed, or unchanged if that does not pay. */
+type Pack = (value: Uint8Array) => Uint8Array;
+
+/** How a batch concerns the files. */
+interface Separation {
+  /** The puts whose values go to a file, in the batch's order. */
+  readonly large: readonly Put[];
+  /** The keys that may lose a value in a file. */
+  readonly replaced: readonly Uint8Array[];
+  readonly pack: Pack | null;
+}
+
 /** Changed summaries that have yet to be written. */
 type Changes = Map<number, Summary>;
 
@@ -81,10 +93,16 @@ export class ValueIndex {
     return this.#removals;
   }
 
-  /** Writes `ops`, of which `large` go to a file. `replaced` are the keys that may lose a value in a file. */
+  /** The size of the files that compression may still shrink. */
+  get unpackedBytes(): number {
+    let bytes = 0;
+    for (const { isPacked, sizeBytes } of this.#summaries.values()) if (!isPacked) bytes += sizeBytes;
+    return bytes;
+  }
+
   write(
     ops: readonly KvOp[],
-    { large, replaced }: { readonly large: readonly Put[]; readonly replaced: readonly Uint8Array[] },
+    { large, replaced, pack }: Separation,
     options: { readonly sync: boolean },
   ): Promise<void> {
     return this.#inTurn(async () => {
@@ -92,11 +110,11 @@ export class ValueIndex {
       this.#free(changes, await this.#pointersOf(replaced).catch(noneIfCorrupt));
       const stored = large.map(({ key, value, label = 0 }) => ({
         key,
-        value,
+        value: pack?.(value) ?? value,
         label,
         sizeBytes: value.length,
       }));
-      const pointers = await this.#append(changes, 'new', stored);
+      const pointers = await this.#append(changes, pack === null ? 'new' : 'packed', stored);
       let next = 0;
       const all = ops.map((op) => (op === large[next] ? (pointers[next++] as Put) : op));
       await this.#commit(changes, all, options);
@@ -132,7 +150,7 @@ export class ValueIndex {
   }
 
   /** Moves the values that these keys have in the file to another. `pack` may compress those that are not yet. */
-  move(file: number, keys: readonly Uint8Array[], pack: (value: Uint8Array) => Uint8Array): Promise<void> {
+  move(file: number, keys: readonly Uint8Array[], pack: Pack): Promise<void> {
     return this.#inTurn(async () => {
       const pointers = await this.#pointersOf(keys);
       const liveKeys = keys.filter((_, i) => pointers[i]?.file === file);
@@ -216,7 +234,7 @@ export class ValueIndex {
       sizeBytes: this.files.sizes.get(file) as number,
       valueBytes: (before?.valueBytes ?? 0) + addedBytes,
       liveBytes: (before?.liveBytes ?? 0) + addedBytes,
-      isPacked: stream === 'moved',
+      isPacked: stream !== 'new',
       lowestKey: new Uint8Array(lowestKey),
       highestKey: new Uint8Array(highestKey),
     });

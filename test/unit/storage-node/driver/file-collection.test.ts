@@ -9,6 +9,7 @@ function rig() {
   const calls: string[] = [];
   const stores = ['pages', 'log'].map((name) => ({
     activity: { operations: 0, writtenBytes: 0 },
+    noteSpareBytes: vi.fn(),
     collector: {
       deleteDead: async () => void calls.push(`delete ${name}`),
       rewrite: async () => void calls.push(`rewrite ${name}`),
@@ -20,7 +21,7 @@ function rig() {
   const timers = { every, after } as unknown as Timers;
   const collection = new FileCollection({ stores, gauges: { disk }, clock, timers, onError: vi.fn() });
   const tick = () => every.mock.calls[0]![1]();
-  return { collection, calls, activity: stores[1]!.activity, disk, clock, after, tick };
+  return { collection, stores, calls, activity: stores[1]!.activity, disk, clock, after, tick };
 }
 
 it('deletes the dead files of both stores before it rewrites any, and runs one pass at a time', async () => {
@@ -31,7 +32,7 @@ it('deletes the dead files of both stores before it rewrites any, and runs one p
 });
 
 it('is idle after a quiet interval, busy as soon as writes begin, and short of space regardless of both', () => {
-  const { collection, activity, disk, tick } = rig();
+  const { collection, stores, activity, disk, tick } = rig();
   const loads = [collection.load()];
   for (const step of [
     tick,
@@ -44,7 +45,8 @@ it('is idle after a quiet interval, busy as soon as writes begin, and short of s
     loads.push(collection.load());
   }
   expect(loads).toEqual(['busy', 'idle', 'busy', 'busy', 'idle', 'short']);
-  expect(collection.spareBytes()).toBe(4 * MIB);
+  tick();
+  for (const { noteSpareBytes } of stores) expect(noteSpareBytes).toHaveBeenLastCalledWith(4 * MIB);
 });
 
 it('rests three times as long as it works while the store is in use, unless space is short', async () => {

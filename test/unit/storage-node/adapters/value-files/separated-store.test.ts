@@ -333,6 +333,18 @@ describe('garbage collection', () => {
     expect(await contents()).toEqual(intact(...upTo(14)));
   });
 
+  it('compresses values as they arrive while the disk has little room for uncompressed ones', async () => {
+    const grownBy = async (spareBytes: number, pages: number[]) => {
+      const before = diskBytes();
+      files.separated[0]!.noteSpareBytes(spareBytes);
+      await write(puts(...pages));
+      return (diskBytes() - before) / (pages.length * VALUE_BYTES);
+    };
+    expect(await grownBy(4 * diskBytes(), upTo(34, 21))).toBeLessThan(0.6);
+    expect(await grownBy(100 * diskBytes(), upTo(54, 41))).toBeGreaterThan(1);
+    expect(await contents()).toEqual(intact(...upTo(14), ...upTo(34, 21), ...upTo(54, 41)));
+  });
+
   it('does not rewrite a file that would not shrink', async () => {
     await write(dels(...upTo(14)));
     await collectFiles(files, 'busy');
