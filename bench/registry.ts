@@ -1,59 +1,199 @@
 /**
- * Lists all suites in the order in which they run. Each is loaded on demand, so that a dependency that one
- * suite lacks does not affect the others.
+ * Lists and describes all suites, in the order in which they run. Each is loaded on demand, so that the help
+ * loads none, and a dependency that one suite lacks does not affect the others.
  */
 import { TidemarkError } from '../src/base/errors.ts';
-import type { Suite } from './suite.ts';
+import type { DescribedSuite, Suite } from './suite.ts';
 
-const LOADERS: Readonly<Record<string, () => Promise<Suite>>> = {
-  micro: async () => (await import('./suites/micro.ts')).micro,
-  quorum: async () => (await import('./suites/quorum.ts')).quorum,
-  zones: async () => (await import('./suites/zones.ts')).zones,
-  wire: async () => (await import('./suites/wire.ts')).wire,
-  faults: async () => (await import('./suites/faults.ts')).faults,
-  latency: async () => (await import('./suites/latency.ts')).latency,
-  writers: async () => (await import('./suites/writers.ts')).writers,
-  select: async () => (await import('./suites/select.ts')).select,
-  readers: async () => (await import('./suites/readers.ts')).readers,
-  growth: async () => (await import('./suites/growth.ts')).growth,
-  coalescing: async () => (await import('./suites/coalescing.ts')).coalescing,
-  scan: async () => (await import('./suites/scan.ts')).scan,
-  analytics: async () => (await import('./suites/analytics.ts')).analytics,
-  vectors: async () => (await import('./suites/vectors.ts')).vectors,
-  sysbench: async () => (await import('./suites/sysbench.ts')).sysbench,
-  sustained: async () => (await import('./suites/sustained.ts')).sustained,
-  ycsb: async () => (await import('./suites/ycsb.ts')).ycsb,
-  tpcb: async () => (await import('./suites/tpcb.ts')).tpcb,
-  tpcc: async () => (await import('./suites/tpcc.ts')).tpcc,
-  hotrow: async () => (await import('./suites/connections.ts')).hotrow,
-  connections: async () => (await import('./suites/connections.ts')).connections,
-  load: async () => (await import('./suites/load.ts')).load,
-  bulk: async () => (await import('./suites/bulk.ts')).bulk,
-  start: async () => (await import('./suites/start.ts')).start,
-  fill: async () => (await import('./suites/fill.ts')).fill,
-  large: async () => (await import('./suites/large.ts')).large,
-  storage: async () => (await import('./suites/storage.ts')).storage,
-  largest: async () => (await import('./suites/largest.ts')).largest,
-  drills: async () => (await import('./suites/drills.ts')).drills,
-  backup: async () => (await import('./suites/backup.ts')).backup,
-  recovery: async () => (await import('./suites/recovery.ts')).recovery,
-  followers: async () => (await import('./suites/followers.ts')).replicas,
-  changes: async () => (await import('./suites/changes.ts')).changes,
-  deploy: async () => (await import('./suites/deploy.ts')).deploy,
-  global: async () => (await import('./suites/global.ts')).global,
-  replica: async () => (await import('./suites/replica.ts')).replica,
-  failover: async () => (await import('./suites/failover.ts')).failover,
-  watching: async () => (await import('./suites/watching.ts')).watching,
-  insights: async () => (await import('./suites/insights.ts')).insights,
-  tls: async () => (await import('./suites/tls.ts')).tls,
-  migrate: async () => (await import('./suites/migrate.ts')).migrate,
-  idle: async () => (await import('./suites/idle.ts')).idle,
-  capacity: async () => (await import('./suites/capacity.ts')).capacity,
-  memory: async () => (await import('./suites/memory.ts')).memory,
-  timeline: async () => (await import('./suites/timeline.ts')).timeline,
+interface Entry {
+  readonly about: string;
+  readonly load: () => Promise<Suite>;
+}
+
+export const SUITES: Readonly<Record<string, Entry>> = {
+  micro: {
+    about: 'the work per redo record and per acknowledgement, on one core',
+    load: async () => (await import('./suites/micro.ts')).micro,
+  },
+  quorum: {
+    about: 'write-quorum latency: one-row commits, each synced to disk on four of six storage nodes',
+    load: async () => (await import('./suites/quorum.ts')).quorum,
+  },
+  zones: {
+    about: 'updates and write-only transactions with one storage process per zone, compared with PostgreSQL',
+    load: async () => (await import('./suites/zones.ts')).zones,
+  },
+  wire: {
+    about: 'bytes and messages per one-row update, compared with a system that ships pages',
+    load: async () => (await import('./suites/wire.ts')).wire,
+  },
+  faults: {
+    about: 'commit latency with slow and dead storage nodes, 32 clients over WebSocket',
+    load: async () => (await import('./suites/faults.ts')).faults,
+  },
+  latency: {
+    about: 'commits and interactive transactions with added latency to the storage nodes, in process',
+    load: async () => (await import('./suites/latency.ts')).latency,
+  },
+  writers: {
+    about: 'interactive transactions of distant clients, compared with PostgreSQL; writers on many volumes',
+    load: async () => (await import('./suites/writers.ts')).writers,
+  },
+  select: {
+    about: 'point selects of cached rows',
+    load: async () => (await import('./suites/select.ts')).select,
+  },
+  readers: {
+    about: 'selects and commits during long reads; concurrent long reads',
+    load: async () => (await import('./suites/readers.ts')).readers,
+  },
+  growth: {
+    about: 'selects and updates while the data outgrows the page cache, over WebSocket',
+    load: async () => (await import('./suites/growth.ts')).growth,
+  },
+  coalescing: {
+    about: 'the cost of coalescing to commits, and cold reads under write load',
+    load: async () => (await import('./suites/coalescing.ts')).coalescing,
+  },
+  scan: {
+    about: 'reads beyond memory: a cold scan, reports on 1 GB, and one-row statements beside PostgreSQL',
+    load: async () => (await import('./suites/scan.ts')).scan,
+  },
+  analytics: {
+    about: 'tidemark analyze on 1 GB: the first load, reports beside SQLite, and a run after 1,000 commits',
+    load: async () => (await import('./suites/analytics.ts')).analytics,
+  },
+  vectors: {
+    about: 'searching and building a vector index, beside the libsql package',
+    load: async () => (await import('./suites/vectors.ts')).vectors,
+  },
+  sysbench: {
+    about: "sysbench's read-only, read-write and write-only transactions, as batches and interactively",
+    load: async () => (await import('./suites/sysbench.ts')).sysbench,
+  },
+  sustained: {
+    about: 'write-only transactions for three minutes, with one storage process per zone',
+    load: async () => (await import('./suites/sustained.ts')).sustained,
+  },
+  ycsb: {
+    about: 'YCSB A to F: mixes of reads, updates, inserts and scans of rows of 1 KB',
+    load: async () => (await import('./suites/ycsb.ts')).ycsb,
+  },
+  tpcb: {
+    about: "TPC-B's transaction as one batch",
+    load: async () => (await import('./suites/tpcb.ts')).tpcb,
+  },
+  tpcc: {
+    about: "TPC-C's mix of five transactions, interactively, without think time",
+    load: async () => (await import('./suites/tpcc.ts')).tpcc,
+  },
+  hotrow: {
+    about: 'all clients update the same row',
+    load: async () => (await import('./suites/connections.ts')).hotrow,
+  },
+  connections: {
+    about: 'one-row updates over up to 5,000 WebSockets',
+    load: async () => (await import('./suites/connections.ts')).connections,
+  },
+  load: {
+    about: 'loading a table in batches of a thousand rows',
+    load: async () => (await import('./suites/load.ts')).load,
+  },
+  bulk: {
+    about: 'a million rows in one statement, and an index on them, compared with in-memory SQLite',
+    load: async () => (await import('./suites/bulk.ts')).bulk,
+  },
+  start: {
+    about: 'time from `npm start` to the first result in its shell',
+    load: async () => (await import('./suites/start.ts')).start,
+  },
+  fill: {
+    about: 'import of a database file by bulk load and through the log, with all six copies on one disk',
+    load: async () => (await import('./suites/fill.ts')).fill,
+  },
+  large: {
+    about: 'statements that rewrite a database of 1 GB, and of 5 GB with --full, compared with plain SQLite',
+    load: async () => (await import('./suites/large.ts')).large,
+  },
+  storage: {
+    about: 'what an import, a rewrite and a VACUUM of 1 GB cost the storage nodes, and of 5 GB with --full',
+    load: async () => (await import('./suites/storage.ts')).storage,
+  },
+  largest: {
+    about: 'a volume of 11 GB in two protection groups: import, queries, update, clone, backtrack, restart',
+    load: async () => (await import('./suites/largest.ts')).largest,
+  },
+  drills: {
+    about: 'a volume of 1 GB through a rebuild in a deployment, 20 kills during large commits, and a restore',
+    load: async () => (await import('./suites/drills.ts')).drills,
+  },
+  backup: {
+    about: 'commit throughput with continuous backup and with encryption at rest; backup lag; restore speed',
+    load: async () => (await import('./suites/backup.ts')).backup,
+  },
+  recovery: {
+    about: 'time from takeover to the first commit, by log length',
+    load: async () => (await import('./suites/recovery.ts')).recovery,
+  },
+  followers: {
+    about: 'the lag of a read replica and its cost to the primary, compared with a PostgreSQL standby',
+    load: async () => (await import('./suites/followers.ts')).replicas,
+  },
+  changes: {
+    about: "a change stream's cost, delay, catch-up rate and memory; a log search; a mirror through kills",
+    load: async () => (await import('./suites/changes.ts')).changes,
+  },
+  deploy: {
+    about: "a blue/green deployment's cost to writers, its lag, the pause of a switch, and kills",
+    load: async () => (await import('./suites/deploy.ts')).deploy,
+  },
+  global: {
+    about: 'a distant second region: its lag and cost, switchovers with kills, promotions and rejoining',
+    load: async () => (await import('./suites/global.ts')).global,
+  },
+  replica: {
+    about: "libSQL's embedded replicas: the first sync of a large volume, and the sync of a one-row commit",
+    load: async () => (await import('./suites/replica.ts')).replica,
+  },
+  failover: {
+    about: 'the write pause during a failover, for clients of other compute nodes',
+    load: async () => (await import('./suites/failover.ts')).failover,
+  },
+  watching: {
+    about: 'response time of status, live status and metrics under load, and with three nodes stopped',
+    load: async () => (await import('./suites/watching.ts')).watching,
+  },
+  insights: {
+    about: 'the cost of collecting metrics for every statement',
+    load: async () => (await import('./suites/insights.ts')).insights,
+  },
+  tls: {
+    about: 'throughput with TLS on every connection, compared with no TLS',
+    load: async () => (await import('./suites/tls.ts')).tls,
+  },
+  migrate: {
+    about: 'one small migration over a thousand closed volumes: time, memory, and kills',
+    load: async () => (await import('./suites/migrate.ts')).migrate,
+  },
+  idle: {
+    about: 'a thousand volumes, ten of them busy: memory, and the first response of idle ones',
+    load: async () => (await import('./suites/idle.ts')).idle,
+  },
+  capacity: {
+    about: 'many volumes: commits, cache memory, and their balance as compute nodes join and leave',
+    load: async () => (await import('./suites/capacity.ts')).capacity,
+  },
+  memory: {
+    about: 'memory over time, 64 clients over WebSocket at full load',
+    load: async () => (await import('./suites/memory.ts')).memory,
+  },
+  timeline: {
+    about: 'clones, backtracks, diffs and the history window, at 1×, 10× and 100× volume size',
+    load: async () => (await import('./suites/timeline.ts')).timeline,
+  },
 };
 
-export const SUITE_NAMES: readonly string[] = Object.keys(LOADERS);
+export const SUITE_NAMES: readonly string[] = Object.keys(SUITES);
 /**
  * The default suites of --quick, whose targets can be checked in about ten minutes. The last one leaves a
  * large coalescing backlog.
@@ -77,14 +217,15 @@ const QUICK: readonly string[] = [
 ];
 
 /** Loads the named suites in registry order. If `names` is empty, it loads all suites, or the quick ones. */
-export function loadSuites(names: readonly string[], isQuick: boolean): Promise<readonly Suite[]> {
+export function loadSuites(names: readonly string[], isQuick: boolean): Promise<readonly DescribedSuite[]> {
   for (const name of names) {
-    if (Object.hasOwn(LOADERS, name)) continue;
+    if (Object.hasOwn(SUITES, name)) continue;
     throw new TidemarkError('BAD_REQUEST', `there is no benchmark '${name}'`, {
       nextStep: `Choose from: ${SUITE_NAMES.join(', ')}.`,
     });
   }
   const chosen = names.length > 0 ? names : isQuick ? QUICK : SUITE_NAMES;
   const wanted = SUITE_NAMES.filter((name) => chosen.includes(name));
-  return Promise.all(wanted.map((name) => LOADERS[name]!()));
+  const entries = wanted.map((name) => SUITES[name]!);
+  return Promise.all(entries.map(async ({ about, load }) => ({ ...(await load()), about })));
 }

@@ -19,10 +19,10 @@ import {
   targetsSummary,
 } from './report.ts';
 import { type BenchHost, Stage } from './stage.ts';
-import type { LoadSettings, ShortLoad, Suite, SuiteContext, SuiteOutcome } from './suite.ts';
+import type { DescribedSuite, LoadSettings, ShortLoad, SuiteContext, SuiteOutcome } from './suite.ts';
 
 export interface RunOptions {
-  readonly suites: readonly Suite[];
+  readonly suites: readonly DescribedSuite[];
   readonly isQuick: boolean;
   readonly load: LoadSettings;
   readonly shortLoad?: ShortLoad | null;
@@ -66,7 +66,11 @@ export async function runSuites(options: RunOptions): Promise<BenchReport> {
   return report;
 }
 
-async function runSuite(suite: Suite, options: RunOptions, shared: Stage | null): Promise<SuiteReport> {
+async function runSuite(
+  suite: DescribedSuite,
+  options: RunOptions,
+  shared: Stage | null,
+): Promise<SuiteReport> {
   const startedMs = performance.now();
   const stage = shared ?? new Stage(options.host, false);
   const scratch = join(stage.directory, suite.name);

@@ -1,7 +1,7 @@
 /**
- * The interface between the harness and a suite: a name, a description, and a function that returns tables,
- * charts and targets. Each suite is one file under suites/. It starts resources only through its context, so
- * that they are stopped when it ends.
+ * The interface between the harness and a suite: a name, and a function that returns tables, charts and
+ * targets. Each suite is one file under suites/. It starts resources only through its context, so that they
+ * are stopped when it ends.
  */
 import type { ClusterNode } from '../src/register/values.ts';
 import type { WsTarget } from './drivers/ws.ts';
@@ -9,9 +9,12 @@ import type { Target } from './target.ts';
 
 export interface Suite {
   readonly name: string;
-  /** A one-line description for lists and headings. */
-  readonly about: string;
   run(context: SuiteContext): Promise<SuiteOutcome>;
+}
+
+export interface DescribedSuite extends Suite {
+  /** The one-line description in registry.ts, for the help and for headings. */
+  readonly about: string;
 }
 
 export interface SuiteOutcome {

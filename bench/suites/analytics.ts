@@ -45,8 +45,6 @@ interface Comparison extends Run {
 
 export const analytics: Suite = {
   name: 'analytics',
-  about:
-    'tidemark analyze on 1 GB: the first load, reports beside plain SQLite, and a run after 1,000 commits',
   run: async (context) => {
     if (!isInstalled(DUCKDB))
       throw new TidemarkError('UNSUPPORTED', 'this suite needs DuckDB', { nextStep: installAdvice(DUCKDB) });

@@ -31,7 +31,6 @@ const UPDATES = updates('bench_backup', 10_000);
 
 export const backup: Suite = {
   name: 'backup',
-  about: 'commit throughput with continuous backup and with encryption at rest; backup lag; restore speed',
   run: async (context) => {
     const size = context.isQuick ? QUICK : FULL;
     const start = async (env: Readonly<Record<string, string>>) =>

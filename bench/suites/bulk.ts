@@ -41,7 +41,6 @@ type Round = Cost & { readonly job: string; readonly inMemoryMs: number };
 
 export const bulk: Suite = {
   name: 'bulk',
-  about: 'a million rows in one statement, and an index on them, compared with in-memory SQLite',
   run: async (context) => {
     const { own, target } = await ownCluster(context, 'this suite reads the CPU time of local processes', {
       isApart: true,

@@ -8,8 +8,6 @@ import type { Suite, SuiteContext, SuiteOutcome } from '../suite.ts';
 
 export const capacity: Suite = {
   name: 'capacity',
-  about:
-    'many volumes: their commits, the memory of their caches, and their balance as compute nodes join and leave',
   run: async (context) => {
     for (const measure of [measureCommits, measureCacheMemory, measureScaling])
       context.found(await measure(context));

@@ -27,8 +27,6 @@ const STALLED_CONSUMERS = 4;
 
 export const changes: Suite = {
   name: 'changes',
-  about:
-    'the cost, delay, catch-up rate and memory of a change stream, a search of the log, and a mirror through kills and backtracks',
   run: async (context) => {
     const { own, target } = await ownCluster(
       context,

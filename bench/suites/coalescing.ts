@@ -26,7 +26,6 @@ const SLICES = 20;
 
 export const coalescing: Suite = {
   name: 'coalescing',
-  about: 'the cost of coalescing to commits, and cold reads under write load',
   run: async (context) => {
     const own = await ownStorageNodes(context, 'this suite cannot defer coalescing on a cluster at --url');
     const usual = await openEmbedded(context, own.nodes, NAME);

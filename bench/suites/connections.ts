@@ -15,7 +15,6 @@ const LEAST_DURATION_MS = 4_000;
 
 export const connections: Suite = {
   name: 'connections',
-  about: 'one-row updates over up to 5,000 WebSockets',
   run: async (context) => {
     const clients = context.isQuick ? [64, MANY, MOST] : [1, 8, 64, MANY, MOST];
     const standings = await overClients(context, updates('bench_connections', ROWS), clients);
@@ -39,7 +38,6 @@ export const connections: Suite = {
 
 export const hotrow: Suite = {
   name: 'hotrow',
-  about: 'all clients update the same row',
   run: async (context) => {
     const standings = await overClients(
       context,

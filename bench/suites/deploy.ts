@@ -28,8 +28,6 @@ type Form = typeof FULL;
 
 export const deploy: Suite = {
   name: 'deploy',
-  about:
-    "a blue/green deployment's cost to writers, its lag, the pause of a switch beside a migration in place, and kills",
   run: async (context) => {
     const { own, target } = await ownCluster(context, 'this suite needs two compute nodes of its own', {
       isApart: true,

@@ -19,7 +19,6 @@ const RESTORED = 'restored';
 
 export const drills: Suite = {
   name: 'drills',
-  about: 'a volume of 1 GB through a rebuild in a deployment, 20 kills during large commits, and a restore',
   run: async (context) => {
     const { megabytes, kills } = context.isQuick ? QUICK : FULL;
     const { own, target } = await largeCluster(context, megabytes * 1e6, {

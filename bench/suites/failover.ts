@@ -30,7 +30,6 @@ interface Found {
 
 export const failover: Suite = {
   name: 'failover',
-  about: 'the write pause during a failover, for clients of other compute nodes',
   run: async (context) => {
     const { own, target } = await ownCluster(
       context,

@@ -37,7 +37,6 @@ const FAULTS: readonly Fault[] = [
 
 export const faults: Suite = {
   name: 'faults',
-  about: 'commit latency with slow and dead storage nodes, 32 clients over WebSocket',
   run: async (context) => {
     const { own } = await ownCluster(
       context,

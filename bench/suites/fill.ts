@@ -37,7 +37,6 @@ interface Imported {
 
 export const fill: Suite = {
   name: 'fill',
-  about: 'import of a database file by bulk load and through the log, with all six copies on one disk',
   run: async (context) => {
     const { own, target } = await ownCluster(context, 'this suite reads the memory use of local processes', {
       isApart: true,

@@ -43,7 +43,6 @@ interface Replicated {
 
 export const replicas: Suite = {
   name: 'followers',
-  about: 'the lag of a read replica and its cost to the primary, compared with a PostgreSQL standby',
   run: async (context) => {
     const { own, target } = await ownCluster(
       context,

@@ -3,7 +3,7 @@ import { median } from '../contest.ts';
 import { COMMITS_PER_SECOND, measureLag, PACED_WRITERS } from '../deploy/lag.ts';
 import { MigratedVolume, TABLE } from '../deploy/volume.ts';
 import { WsConnection } from '../drivers/ws.ts';
-import { command, type Region, ROUND_TRIP_MS, requireEqual, startRegions } from '../global/regions.ts';
+import { command, type Region, requireEqual, startRegions } from '../global/regions.ts';
 import { measurePromotions, measureSwitchovers } from '../global/role-changes.ts';
 import { atRate } from '../load.ts';
 import { cpuTimeMs } from '../process-io.ts';
@@ -17,7 +17,6 @@ const QUICK = { largeMb: 30, switchovers: 8, promotions: 2, lagMs: 4_000 };
 
 export const global: Suite = {
   name: 'global',
-  about: `a second region ${ROUND_TRIP_MS} ms away: its lag and cost, switchovers with kills, promotions and rejoining`,
   run: async (context) => {
     const form = context.isQuick ? QUICK : FULL;
     const regions = await startRegions(context);

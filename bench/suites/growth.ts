@@ -38,7 +38,6 @@ interface Step {
 
 export const growth: Suite = {
   name: 'growth',
-  about: 'selects and updates while the data outgrows the page cache, over WebSocket',
   run: async (context) => {
     const cacheBytes = context.isQuick ? QUICK_CACHE_BYTES : FULL_CACHE_BYTES;
     const { target } = await ownCluster(

@@ -33,8 +33,6 @@ const SAMPLE_PAUSE_MS = 200;
 
 export const idle: Suite = {
   name: 'idle',
-  about:
-    'a thousand volumes on one compute node, ten of them busy: memory, and the first response of idle ones',
   run: async (context) => {
     const { own, target } = await ownCluster(context, 'this suite reads the memory use of local processes', {
       isApart: true,

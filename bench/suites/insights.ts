@@ -23,7 +23,6 @@ const UPDATE = 'UPDATE bench_insights SET v = v + 1 WHERE id = ?';
 
 export const insights: Suite = {
   name: 'insights',
-  about: 'the cost of collecting metrics for every statement',
   run: async (context) => {
     const own = await ownStorageNodes(context, 'this suite cannot switch insights off in a cluster at --url');
     const list = own.nodes.map(({ nodeId, az, address }) => `${nodeId}=${az}@${address}`).join(',');

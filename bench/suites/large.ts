@@ -45,7 +45,6 @@ interface Sized {
 
 export const large: Suite = {
   name: 'large',
-  about: 'statements that rewrite a database of 1 GB, and of 5 GB with --full, compared with plain SQLite',
   run: async (context) => {
     const isFull = !context.isQuick && context.shortLoad === null;
     const sizes = context.isQuick ? [QUICK_BYTES] : isFull ? [USUAL_BYTES, FULL_BYTES] : [USUAL_BYTES];

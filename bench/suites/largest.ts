@@ -39,7 +39,6 @@ interface Source {
 
 export const largest: Suite = {
   name: 'largest',
-  about: 'a volume of 11 GB in two protection groups: import, queries, an update, a clone, a backtrack and a restart',
   run: async (context) => {
     const { bytes, computeArgs } = context.isQuick ? QUICK : FULL;
     requireFreeSpace(await freeSpaceOf(context.scratch)(), bytes * DISK_FACTOR, context.scratch);

@@ -33,7 +33,6 @@ const WRITERS: readonly number[] = [1, 32];
 
 export const latency: Suite = {
   name: 'latency',
-  about: 'commits and interactive transactions with added latency to the storage nodes, in process',
   run: async (context) => {
     const why = 'this suite can delay only the traffic to local storage nodes';
     // The first compute node registers the storage nodes' addresses, which here are those of the proxy.

@@ -16,7 +16,6 @@ const STATEMENTS_PER_BATCH = 10;
 
 export const load: Suite = {
   name: 'load',
-  about: 'loading a table in batches of a thousand rows',
   run: async (context) => {
     const rows = context.isQuick ? QUICK_ROWS : FULL_ROWS;
     const ways = [

@@ -28,7 +28,6 @@ interface Sample {
 
 export const memory: Suite = {
   name: 'memory',
-  about: 'memory over time, 64 clients over WebSocket at full load',
   run: async (context) => {
     const { own } = await ownCluster(context, 'this suite reads the memory use of local processes');
     const [way] = await openWays(context, ['WebSocket']);

@@ -14,7 +14,6 @@ const FULL_MS = 300;
 
 export const micro: Suite = {
   name: 'micro',
-  about: 'the work per redo record and per acknowledgement, on one core',
   run: async ({ isQuick, say }) => {
     if (!isInstalled('tinybench')) {
       throw new TidemarkError('UNSUPPORTED', 'this suite needs the package tinybench', {

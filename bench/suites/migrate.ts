@@ -34,7 +34,6 @@ const EXPECTED_PRICE = '101';
 
 export const migrate: Suite = {
   name: 'migrate',
-  about: 'one small migration over a thousand closed volumes: time, memory, and kills',
   run: async (context) => {
     const { own, target } = await ownCluster(context, 'this suite kills processes', {
       isApart: true,

@@ -48,7 +48,6 @@ const SHORT_NOTE = 'This was a short run. --full runs longer, with more clients,
 
 export const quorum: Suite = {
   name: 'quorum',
-  about: "Tidemark's write-quorum latency: one-row commits, each synced to disk on four of six storage nodes",
   run: async (given) => {
     const { shortLoad, isQuick, zoneDelayMs, say } = given;
     const deadlineMs = shortLoad?.isTimeLimited === true ? performance.now() + ROUNDS_END_MS : Infinity;

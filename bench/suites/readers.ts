@@ -37,7 +37,6 @@ interface Round {
 
 export const readers: Suite = {
   name: 'readers',
-  about: 'selects and commits during long reads; concurrent long reads',
   run: async (context) => {
     const { target, own } = await ownCluster(context, 'this suite reads the memory use of local processes');
     const loader = new WsClient(await WsConnection.open(target));

@@ -26,7 +26,6 @@ interface Recovery {
 
 export const recovery: Suite = {
   name: 'recovery',
-  about: 'time from takeover to the first commit, by log length',
   run: async (context) => {
     const own = await ownStorageNodes(
       context,

@@ -24,7 +24,6 @@ const SAMPLE_MS = 20;
 
 export const replica: Suite = {
   name: 'replica',
-  about: "libSQL's embedded replicas: the first sync of a large volume, and the sync of a one-row commit",
   run: async (context) => {
     if (!isInstalled('libsql')) {
       const nextStep = installAdvice('libsql');

@@ -25,8 +25,6 @@ interface ScanRound {
 
 export const scan: Suite = {
   name: 'scan',
-  about:
-    'reads beyond memory: a cold scan, reports on 1 GB beside plain SQLite, and one-row statements beside PostgreSQL',
   run: async (context) => {
     context.found(await measureScan(context));
     context.found(await measureQueries(context));

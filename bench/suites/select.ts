@@ -24,7 +24,6 @@ const workload = selects(TABLE, ROWS);
 
 export const select: Suite = {
   name: 'select',
-  about: 'point selects of cached rows',
   run: async (context) => {
     const names = context.isQuick ? (['in process', 'WebSocket', '@libsql/client'] as const) : WAYS;
     const ways = [...(await openWays(context, names)), ...(await openSqlPeers(context))];

@@ -14,7 +14,6 @@ const RESPONSE = 'it answers';
 
 export const start: Suite = {
   name: 'start',
-  about: 'time from `npm start` to the first result in its shell',
   run: async (context) => {
     // An installed package has no build step.
     const [name, command] = existsSync(join(ROOT, 'scripts/compile.mjs'))

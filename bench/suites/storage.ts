@@ -56,7 +56,6 @@ interface Side {
 
 export const storage: Suite = {
   name: 'storage',
-  about: 'what an import, a rewrite and a VACUUM of 1 GB cost the storage nodes, and of 5 GB with --full',
   run: async (context) => {
     const { beside, isQuick, shortLoad, load, scratch } = context;
     const isFull = !isQuick && shortLoad === null;

@@ -29,7 +29,6 @@ interface Phase {
 
 export const sustained: Suite = {
   name: 'sustained',
-  about: 'write-only transactions for three minutes, with one storage process per zone',
   run: async (context) => {
     const options = { storageProcesses: DEFAULT_STORAGE_PROCESSES };
     const phases = await context.withCluster(options, (cluster) => measure(context, cluster));

@@ -25,7 +25,6 @@ const STYLES: readonly Style[] = ['batch', 'interactive'];
 
 export const sysbench: Suite = {
   name: 'sysbench',
-  about: "sysbench's read-only, read-write and write-only transactions, as batches and interactively",
   run: async (context) => {
     const rows = context.isQuick ? QUICK_ROWS : FULL_ROWS;
     const ways = [

@@ -16,7 +16,6 @@ const PARTS: readonly Part[] = [clones, difference, backtracks, depth, window, m
 
 export const timeline: Suite = {
   name: 'timeline',
-  about: 'clones, backtracks, diffs and the history window, at 1×, 10× and 100× volume size',
   run: async (context) => {
     const setting = await prepareSetting(context);
     context.found(volumes(setting));

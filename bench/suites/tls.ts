@@ -24,7 +24,6 @@ const DAY_MS = 86_400_000;
 
 export const tls: Suite = {
   name: 'tls',
-  about: 'throughput with TLS on every connection, compared with no TLS',
   run: async (context) => {
     const ways = await startBoth(context);
     const turns = { clients: CLIENTS, turn: TURN, ...(context.isQuick ? QUICK : FULL) };

@@ -10,7 +10,6 @@ import { prepareWorkload, workloadContender } from '../workloads/workload.ts';
 
 export const tpcb: Suite = {
   name: 'tpcb',
-  about: "TPC-B's transaction as one batch",
   run: async (context) => {
     const bank = context.isQuick ? workload(4, 1_000) : workload(10, 10_000);
     const ways = [

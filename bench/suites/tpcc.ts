@@ -21,7 +21,6 @@ const LEAST_DURATION_MS = 4_000;
 
 export const tpcc: Suite = {
   name: 'tpcc',
-  about: "TPC-C's mix of five transactions, interactively, without think time",
   run: async (context) => {
     const scale = context.isQuick ? QUICK : FULL;
     const ways = [

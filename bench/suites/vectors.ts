@@ -43,7 +43,6 @@ interface Build {
 
 export const vectors: Suite = {
   name: 'vectors',
-  about: 'searching and building a vector index, beside the libsql package',
   run: async (context) => {
     const size = context.isQuick ? QUICK : FULL;
     const ours = await measureTidemark(context, size);

@@ -23,8 +23,6 @@ const WANTED_MS = 100;
 
 export const watching: Suite = {
   name: 'watching',
-  about:
-    'response time of status, live status and metrics under full load, and with three storage nodes stopped',
   run: async (context) => {
     const { own, target } = await ownCluster(
       context,

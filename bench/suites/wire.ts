@@ -25,7 +25,6 @@ const FULL_LARGE_LEAVES = 50_000;
 
 export const wire: Suite = {
   name: 'wire',
-  about: 'bytes and messages per one-row update, compared with a system that ships pages',
   run: async (context) => {
     const { own, target } = await ownCluster(context, 'this suite reads the I/O counters of local processes');
     const admin = new AdminDriver(target);

@@ -13,7 +13,6 @@ import { COMPARISONS, compareTransactions } from '../writers/transactions.ts';
 
 export const writers: Suite = {
   name: 'writers',
-  about: 'interactive transactions of distant clients, compared with PostgreSQL; writers on many volumes',
   run: async (context) => {
     const why = 'this suite cannot read the memory and CPU time of a cluster at --url';
     const options = { isApart: true, storageProcesses: DEFAULT_STORAGE_PROCESSES };

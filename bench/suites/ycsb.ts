@@ -10,7 +10,6 @@ const FULL_ROWS = 100_000;
 
 export const ycsb: Suite = {
   name: 'ycsb',
-  about: 'YCSB A to F: mixes of reads, updates, inserts and scans of rows of 1 KB',
   run: async (context) => {
     const ways = await openWays(context, ['in process', 'WebSocket']);
     const tables = new Map(ways.map((way) => [way, new Ycsb(context.isQuick ? QUICK_ROWS : FULL_ROWS)]));

@@ -24,7 +24,6 @@ const WRITERS = 32;
 
 export const zones: Suite = {
   name: 'zones',
-  about: 'updates and write-only transactions with one storage process per zone, compared with PostgreSQL',
   run: async (context) => {
     const why = 'this suite cannot choose the process layout of a cluster at --url';
     const options = { isApart: true, storageProcesses: DEFAULT_STORAGE_PROCESSES };

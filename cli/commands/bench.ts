@@ -5,7 +5,7 @@
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Command } from 'commander';
-import { loadSuites, SUITE_NAMES } from '../../bench/registry.ts';
+import { loadSuites, SUITE_NAMES, SUITES } from '../../bench/registry.ts';
 import type { BenchHost, StartedCluster } from '../../bench/stage.ts';
 import type { ClusterOptions, LoadSettings, ShortLoad, Suite, SuiteContext } from '../../bench/suite.ts';
 import { LocalCluster } from '../../client/local-cluster/cluster.ts';
@@ -48,7 +48,7 @@ export function addBenchCommand(program: Command, context: CliContext): void {
   program
     .command('bench')
     .description('Benchmark a temporary cluster, or the one at --url. `bench quorum` takes under a minute.')
-    .argument('[suites...]', `any of: ${SUITE_NAMES.join(', ')}; default: all`)
+    .argument('[suites...]', 'any of the suites below; default: all')
     .option('--only <LIST>', 'suites to run, separated by commas')
     .option('--quick', 'use short phases; with no suite named, check the main targets in about 15 minutes')
     .option('--full', 'run quorum with long phases, more clients and every contender, in about 15 minutes')
@@ -75,7 +75,15 @@ export function addBenchCommand(program: Command, context: CliContext): void {
     .option('--json <FILE>', 'write all results to this file')
     .option('--report <DIR>', 'write an HTML report with charts to this directory')
     .option('--check', 'exit with code 1 when a target is missed')
+    .addHelpText('after', ({ command }) => suitesHelp(command))
     .action((suites: string[], flags: BenchFlags) => runBench(suites, flags, context));
+}
+
+function suitesHelp(command: Command): string {
+  const help = command.createHelp();
+  const width = Math.max(...SUITE_NAMES.map((name) => name.length));
+  const items = Object.entries(SUITES).map(([name, { about }]) => help.formatItem(name, width, about, help));
+  return `\nSuites:\n${items.join('\n')}`;
 }
 
 async function runBench(names: readonly string[], flags: BenchFlags, context: CliContext): Promise<void> {

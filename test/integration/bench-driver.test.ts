@@ -9,7 +9,7 @@ import { WsConnection, type WsTarget } from '../../bench/drivers/ws.ts';
 import { loadSuites, SUITE_NAMES } from '../../bench/registry.ts';
 import { hasShortfall, outcomeText, summaryLine } from '../../bench/report.ts';
 import { type RunOptions, runSuites } from '../../bench/runner.ts';
-import type { Suite } from '../../bench/suite.ts';
+import type { DescribedSuite, Suite } from '../../bench/suite.ts';
 import { httpWay } from '../../bench/ways/http.ts';
 import { libsqlWay } from '../../bench/ways/libsql.ts';
 import { wsWay } from '../../bench/ways/ws.ts';
@@ -95,7 +95,7 @@ describe('the harness', () => {
   const load = { clients: [1, 3], durationMs: 100, warmUpMs: 30, rounds: 2 };
   let written = '';
   let stopped = 0;
-  const run = (suites: readonly Suite[], more: Partial<RunOptions> = {}) => {
+  const run = (suites: readonly DescribedSuite[], more: Partial<RunOptions> = {}) => {
     written = '';
     stopped = 0;
     return runSuites({
@@ -170,7 +170,7 @@ describe('the harness', () => {
   it('reports what fell short, what could not be measured and what failed, and continues', async () => {
     const closed: string[] = [];
     const target = { name: 'speed', wanted: 10, is: 'at-least', unit: '/s' } as const;
-    const suite = (name: string, suiteRun: Suite['run']): Suite => ({ name, about: 'a test', run: suiteRun });
+    const suite = (name: string, work: Suite['run']) => ({ name, about: 'a test', run: work });
     const outcome = { tables: [], results: 1 };
     const report = await run([
       suite('failing', async (context) => {
@@ -216,7 +216,7 @@ describe('the harness', () => {
 
   it('runs all suites on one shared setup in quick mode, and on one each otherwise', async () => {
     const events: string[] = [];
-    const suite = (name: string): Suite => ({
+    const suite = (name: string): DescribedSuite => ({
       name,
       about: 'a test',
       run: async (context) => {
@@ -270,7 +270,7 @@ describe('the harness', () => {
   it('writes a self-contained page', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'tidemark-test-'));
     const named = '<b>&"name"';
-    const suite: Suite = {
+    const suite: DescribedSuite = {
       name: 'drawn',
       about: 'a test',
       run: async () => ({
