@@ -1,4 +1,10 @@
-/** Measures `tidemark analyze` on 1 GB: its first load, its reports beside plain SQLite, and a run after new commits. */
+/**
+ * Measures `tidemark analyze` on 1 GB: its first load, its reports beside plain SQLite, and a run after new
+ * commits.
+ *
+ * Each report is the first statement of a new process, so DuckDB's cache is empty. Half of the new commits
+ * are scattered updates and deletes.
+ */
 import { execFile } from 'node:child_process';
 import { statSync } from 'node:fs';
 import { join } from 'node:path';

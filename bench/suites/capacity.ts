@@ -1,4 +1,10 @@
-/** Measures many volumes on one compute node, and how their load spreads when more nodes join. */
+/**
+ * Measures many volumes on one compute node, and how their load spreads when more nodes join.
+ *
+ * The time to balance runs from the new nodes' readiness to the last move. Balanced means that no node has
+ * more than 1.3 times the mean load or number of volumes. A node that stops hands all its volumes to one
+ * other at once, whose threads then start on the same cores, which delays commits.
+ */
 import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
 import { measureCacheMemory } from '../capacity/cache-memory.ts';
 import { measureManyVolumes } from '../capacity/many-volumes.ts';

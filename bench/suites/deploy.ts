@@ -1,4 +1,11 @@
-/** Measures a blue/green deployment: its cost to writers, green's lag, the switch, and its safety. */
+/**
+ * Measures a blue/green deployment: its cost to writers, green's lag, the switch, and its safety.
+ *
+ * During switches and rebuilds, two clients at each of two compute nodes write single statements, and a pause
+ * is the longest that one of them waited. The commit rate and the lag are those of a 10 MB table that green
+ * has rebuilt and follows through a map. The large volume only gains a column; the suite `drills` rebuilds
+ * one.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
 import { measure, median } from '../contest.ts';

@@ -1,4 +1,11 @@
-/** Measures a global database over a long distance: its lag, its cost to the primary region, and role changes. */
+/**
+ * Measures a global database over a long distance: its lag, its cost to the primary region, and role changes.
+ *
+ * Two clients in each region write during a switchover. Its pause is the longest that one of them waited,
+ * including the round trip of a forwarded write. The secondary region competes for the cores, which makes the
+ * primary region's group commits larger. The CPU ratio is therefore too low, and shows only whether the cost
+ * is small.
+ */
 import { median } from '../contest.ts';
 import { COMMITS_PER_SECOND, measureLag, PACED_WRITERS } from '../deploy/lag.ts';
 import { MigratedVolume, TABLE } from '../deploy/volume.ts';

@@ -5,6 +5,9 @@
  *
  * Interactive transactions, with one request per statement, could suffer most, because writers queue for the
  * lock. They are compared with PostgreSQL, which has the same delay to its standbys.
+ *
+ * CPU time covers all processes except the proxy, including the clients, and is divided by the transactions
+ * of a phase.
  */
 import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
 import { contest, findStanding, type Standing, standingsTable, warmUp, withNotes } from '../contest.ts';

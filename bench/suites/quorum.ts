@@ -2,6 +2,16 @@
  * Write-quorum latency: one-row updates of about 100 bytes by primary key, each in its own commit, which four
  * of six storage nodes acknowledge. Tidemark takes turns with the baseline (bench/floor) and with the other
  * systems that are installed. The default form ends within a minute; --full measures every contender.
+ *
+ * On a slow machine, the default form skips later rounds to end on time. --seconds, --warm-up, --rounds and
+ * --clients turn that limit off. So does --peers install, which also adds etcd and dqlite. The p99.9 and the
+ * maximum come from the samples of all rounds together.
+ *
+ * With --zone-delay, each system's writer shares its zone with two of the six copies. The other four are
+ * delayed, so a quorum needs two of those. etcd and dqlite are left out.
+ *
+ * The time breakdown (bench/commit-time) gives means, so that its parts add up. It counts a node's wait for
+ * its previous write as network time, because separating that would need a timestamp in every reply.
  */
 import { commitTime, commitTimeMs } from '../commit-time/commit-time.ts';
 import {

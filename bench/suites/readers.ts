@@ -1,6 +1,9 @@
 /**
  * Measures long reads: their effect on point selects and commits, whether they scale across cores, and the
  * memory of a reader thread. With --beside, it also compares selects, commits and batches with another release.
+ *
+ * In that comparison, a round's result is the median ratio of neighbouring turns. With --quick, rounds differ
+ * by 0.1 or more, so raise --rounds and --seconds to detect a smaller change.
  */
 import { availableParallelism } from 'node:os';
 import { TidemarkError } from '../../src/base/errors.ts';

@@ -2,6 +2,10 @@
  * Measures the I/O of one commit: bytes and messages from the compute node to the six storage nodes, and
  * bytes on their disks. It also computes what a page-shipping system would send for the same commits, with a
  * small table whose pages keep changing in memory, and with a table that is large relative to the changes.
+ *
+ * That system's traffic depends on its checkpoint interval, so the suite reports a range of intervals. The
+ * target uses one checkpoint per second and the large table. With minutes between checkpoints and a small
+ * table, few pages are shipped, and the remaining logs are about twice Tidemark's bytes.
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
