@@ -51,7 +51,9 @@ export class StoredVolume {
   /** The mean over the storage nodes. */
   get writtenBytes(): number {
     const { storagePids, nodes } = this.own;
-    return storagePids.reduce((sum, pid) => sum + (processIo(pid)?.diskBytes ?? Number.NaN), 0) / nodes.length;
+    return (
+      storagePids.reduce((sum, pid) => sum + (processIo(pid)?.diskBytes ?? Number.NaN), 0) / nodes.length
+    );
   }
 
   /** The mean over the storage nodes, without their journals. */

@@ -151,7 +151,11 @@ async function scan(volume: StoredVolume, source: Rewritten): Promise<Figures> {
 
 async function measureCommits(sides: readonly Side[], figure: Figure, rows: number): Promise<void> {
   const connected = await Promise.all(
-    sides.map(async ({ volume, found }) => ({ found, client: await volume.connect(), rates: [] as number[] })),
+    sides.map(async ({ volume, found }) => ({
+      found,
+      client: await volume.connect(),
+      rates: [] as number[],
+    })),
   );
   for (let phase = -COMMITS.warmUpPhases; phase < COMMITS.phases; phase += 1) {
     for (const { client, rates } of inTurn(connected, phase)) {
@@ -185,11 +189,19 @@ async function measureGrowth(context: SuiteContext, usualRate: number | null): P
     await volume.expect(source.digest);
   });
   const table = tableOf(source, [[large]], null);
-  const startRow = ['start to the first vote, ms: empty; full', `${metric(starts.emptyMs)}; ${metric(starts.fullMs)}`];
+  const startRow = [
+    'start to the first vote, ms: empty; full',
+    `${metric(starts.emptyMs)}; ${metric(starts.fullMs)}`,
+  ];
   return {
     tables: [{ ...table, rows: [...table.rows, startRow] }],
     targets: [
-      atMost('time per GB of a rewrite, 5 GB relative to 1 GB', 1.15, '×', ratio(usualRate, large.rewriteRate)),
+      atMost(
+        'time per GB of a rewrite, 5 GB relative to 1 GB',
+        1.15,
+        '×',
+        ratio(usualRate, large.rewriteRate),
+      ),
       atMost(
         "a storage node's start to its first vote at 5 GB, relative to an empty store",
         3,
@@ -261,6 +273,8 @@ function rateOf({ sizeBytes }: Rewritten, tookMs: number): number {
 }
 
 function progressOf(found: Figures): string {
-  const parts = Object.entries(found).map(([figure, value]) => `${FIGURES[figure as Figure]}: ${metric(value)}`);
+  const parts = Object.entries(found).map(
+    ([figure, value]) => `${FIGURES[figure as Figure]}: ${metric(value)}`,
+  );
   return `Found ${parts.join('; ')}.`;
 }

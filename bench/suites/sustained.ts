@@ -78,7 +78,9 @@ async function measure(context: SuiteContext, { own, target }: BenchCluster): Pr
       warmUpMs: 0,
       durationMs: PHASE_MS,
     });
-    const [computeUs = 0, storageUs = 0] = cpuUs().map((us, i) => (us - (before[i] as number)) / allOperations);
+    const [computeUs = 0, storageUs = 0] = cpuUs().map(
+      (us, i) => (us - (before[i] as number)) / allOperations,
+    );
     phases.push({ perSecond, computeUs, storageUs });
     context.say(`Phase ${phases.length} of ${PHASES}: ${metric(perSecond)} a second.`);
   }
