@@ -93,7 +93,7 @@ export interface DriverOptions {
     Gauges,
     'diskBytes' | 'memoryBytes' | 'journalWrites' | 'disk' | 'freeSpace' | 'noteWritten'
   > &
-    Partial<Pick<Gauges, 'masterKey' | 'isKeyUnused'>>;
+    Partial<Pick<Gauges, 'masterKey' | 'isKeyUnused' | 'machine'>>;
   readonly peer: (nodeId: NodeId) => StorageNodeClient | null;
   /** Receives the node addresses from the cluster register. */
   readonly learnNodes: (nodes: readonly ClusterNode[]) => void;
@@ -112,6 +112,8 @@ const TICK_MS = 100;
 const PEER_CALL_TIMEOUT_MS = 2_000;
 /** The node is congested (fair-intake.ts) above this many bytes that wait for the store. */
 const CONGESTED_BYTES = 8 * MIB;
+/** Appends of this size in about a second are bulk writes. */
+const BULK_BYTES = 1 * MIB;
 /** Reading of appends pauses above the first number of queued bytes and resumes below the second. */
 const PAUSE_APPENDS_BYTES = 16 * MIB;
 const RESUME_APPENDS_BYTES = 4 * MIB;
@@ -139,6 +141,8 @@ export class StorageNodeDriver implements ServerHandlers {
   /** True if a read or an append has arrived in this tick, and in the one before. */
   #isServing = false;
   #wasServing = false;
+  /** The size of recent appends. A tenth of it is forgotten in each tick. */
+  #appendedBytes = 0;
   #ticker: Timer | null = null;
 
   constructor(options: DriverOptions) {
@@ -167,6 +171,7 @@ export class StorageNodeDriver implements ServerHandlers {
     // them the volume could not even be read once its writer is gone.
     if (request.method === 'append' && !request.body.recovery) {
       const { body } = request;
+      this.#appendedBytes += body.boxcar.length;
       this.#intake.offer(body.volume, body.boxcar.length, () => this.#onAppend(id, body));
       return;
     }
@@ -265,12 +270,22 @@ export class StorageNodeDriver implements ServerHandlers {
     }
   }
 
-  /** Garbage collection rests while the node serves reads or commits, unless the disk is nearly full. */
+  /**
+   * Returns how long garbage collection should rest after a step. It rests while the node serves reads or commits, and
+   * while the machine has no idle core, because another node on it may be serving. On a nearly full disk it never rests.
+   */
+  restMs(): number {
+    const { clock, gauges } = this.#options;
+    const nowMs = clock.now().monotonicMs;
+    const hasRivals = this.#isServing || this.#wasServing || gauges.machine?.isSaturated(nowMs) === true;
+    if (!hasRivals || this.#isShort) return this.#pacer.restMs(nowMs, 'none');
+    return this.#pacer.restMs(nowMs, this.#appendedBytes >= BULK_BYTES ? 'bulk' : 'some');
+  }
+
   #pause(token: number, givesWay: boolean): void {
-    const { clock, timers } = this.#options;
+    const { timers } = this.#options;
     const resume = (): void => this.#post({ kind: 'resumed', token });
-    const hasRivals = (this.#isServing || this.#wasServing) && !this.#isShort;
-    const restMs = givesWay ? this.#pacer.restMs(clock.now().monotonicMs, hasRivals) : 0;
+    const restMs = givesWay ? this.restMs() : 0;
     if (restMs > 0) timers.after(restMs, resume);
     else timers.soon(resume);
   }
@@ -394,6 +409,7 @@ export class StorageNodeDriver implements ServerHandlers {
   #onTick(): void {
     this.#wasServing = this.#isServing;
     this.#isServing = false;
+    this.#appendedBytes *= 0.9;
     this.#post({ kind: 'tick' });
     this.#intake.release();
     this.#updateBackpressure();

@@ -1,11 +1,10 @@
 /** Runs the collectors of the value files (adapters/value-files/collector.ts), and tells them how busy the node is. */
 import { KIB, MIB } from '../../src/base/limits.ts';
-import type { Clock, Timer, Timers } from '../../src/env/env.ts';
+import type { Timer, Timers } from '../../src/env/env.ts';
 import { isShort } from '../../src/messages/shortages.ts';
 import type { Conditions, Load } from '../adapters/value-files/collector.ts';
 import type { SeparatedStore } from '../adapters/value-files/separated-store.ts';
 import type { Gauges } from './gauges.ts';
-import { Pacer } from './pacer.ts';
 
 const INTERVAL_MS = 5_000;
 /** The node is idle while it writes less than this per interval. */
@@ -15,9 +14,10 @@ const RESERVED_BYTES = 16 * MIB;
 
 interface FileCollectionOptions {
   /** The list grows when the store is divided. */
-  readonly stores: readonly Pick<SeparatedStore, 'activity' | 'collector' | 'noteSpareBytes'>[];
+  readonly stores: readonly Pick<SeparatedStore, 'writtenBytes' | 'collector' | 'noteSpareBytes'>[];
   readonly gauges: Pick<Gauges, 'disk'>;
-  readonly clock: Clock;
+  /** Returns how long to rest after a step. */
+  readonly restMs: () => number;
   readonly timers: Timers;
   readonly onError: (error: Error) => void;
 }
@@ -25,11 +25,9 @@ interface FileCollectionOptions {
 export class FileCollection implements Conditions {
   readonly #options: FileCollectionOptions;
   readonly #ticker: Timer;
-  readonly #pacer = new Pacer();
   #isRunning = false;
   #wasQuiet = false;
   #writtenAtTick = 0;
-  #operationsAtPause = 0;
 
   constructor(options: FileCollectionOptions) {
     this.#options = options;
@@ -51,27 +49,23 @@ export class FileCollection implements Conditions {
     return (this.#options.gauges.disk?.freeBytes ?? Number.POSITIVE_INFINITY) - RESERVED_BYTES;
   }
 
-  /** Rests if the store was used since the last step, unless space is short. */
   readonly pause = async (): Promise<void> => {
-    const { clock, timers } = this.#options;
-    const operations = this.#total('operations');
-    const hasRivals = operations !== this.#operationsAtPause && this.load() !== 'short';
-    this.#operationsAtPause = operations;
-    const restMs = this.#pacer.restMs(clock.now().monotonicMs, hasRivals);
+    const { timers } = this.#options;
+    const restMs = this.#options.restMs();
     if (restMs > 0) await new Promise<void>((resolve) => timers.after(restMs, resolve));
   };
 
   get #isQuiet(): boolean {
-    return this.#total('writtenBytes') - this.#writtenAtTick < QUIET_BYTES;
+    return this.#writtenBytes - this.#writtenAtTick < QUIET_BYTES;
   }
 
-  #total(what: keyof SeparatedStore['activity']): number {
-    return this.#options.stores.reduce((sum, { activity }) => sum + activity[what], 0);
+  get #writtenBytes(): number {
+    return this.#options.stores.reduce((sum, { writtenBytes }) => sum + writtenBytes, 0);
   }
 
   async #onTick(): Promise<void> {
     this.#wasQuiet = this.#isQuiet;
-    this.#writtenAtTick = this.#total('writtenBytes');
+    this.#writtenAtTick = this.#writtenBytes;
     for (const store of this.#options.stores) store.noteSpareBytes(this.spareBytes());
     if (this.#isRunning) return;
     this.#isRunning = true;

@@ -16,6 +16,7 @@ import { MIB } from '../../src/base/limits.ts';
 import type { DiskSpace } from '../../src/messages/status.ts';
 import { isShort } from '../../src/messages/shortages.ts';
 import type { JournalWrites } from '../adapters/journal-disk.ts';
+import { MachineLoad } from '../adapters/machine-load.ts';
 import type { DiskFreeSpace } from '../core/api/effects.ts';
 
 /**
@@ -55,6 +56,7 @@ interface GaugesOptions {
 }
 
 export class Gauges {
+  readonly machine = new MachineLoad();
   readonly #options: GaugesOptions;
   #diskBytes = 0;
   #space: FreeSpace | null = null;

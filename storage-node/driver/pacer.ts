@@ -1,7 +1,10 @@
-/** Makes a background task rest between its steps, in proportion to the time that they take. */
+/** Makes garbage collection rest between its steps, in proportion to the time that they take. */
 
-/** A task that rests gets a quarter of the time. */
-const REST_PER_WORK = 3;
+/** What competes with garbage collection. `bulk` stands for writes that produce garbage quickly. */
+export type Rivals = 'none' | 'some' | 'bulk';
+
+/** With an eighth of the time each, six nodes on one machine take less than a core. A third keeps up with bulk writes. */
+const REST_PER_WORK: Readonly<Record<Rivals, number>> = { none: 0, some: 7, bulk: 2 };
 /** A longer step has mostly waited, or was the first for a while. */
 const MAX_STEP_MS = 50;
 
@@ -9,11 +12,10 @@ export class Pacer {
   #resumedMs = Number.NEGATIVE_INFINITY;
 
   /** Returns how long to rest after the step that has just ended. */
-  restMs(nowMs: number, hasRivals: boolean): number {
+  restMs(nowMs: number, rivals: Rivals): number {
     // Tasks that share a pacer rest together.
-    if (nowMs < this.#resumedMs) return hasRivals ? this.#resumedMs - nowMs : 0;
-    const stepMs = Math.min(nowMs - this.#resumedMs, MAX_STEP_MS);
-    const restMs = hasRivals ? stepMs * REST_PER_WORK : 0;
+    if (nowMs < this.#resumedMs) return rivals === 'none' ? 0 : this.#resumedMs - nowMs;
+    const restMs = Math.min(nowMs - this.#resumedMs, MAX_STEP_MS) * REST_PER_WORK[rivals];
     this.#resumedMs = nowMs + restMs;
     return restMs;
   }

@@ -48,14 +48,13 @@ const NO_VALUE = new Uint8Array(0);
 export class SeparatedStore implements FileStore {
   readonly values: ValueIndex;
   readonly collector: Collector;
-  /** The number of reads and writes so far, and the bytes of the written values. */
-  readonly activity = { operations: 0, writtenBytes: 0 };
   readonly #index: FileStore;
   readonly #isEnabled: () => boolean;
   readonly #limits: SeparationLimits;
   readonly #compression = new Compression();
   readonly #isCompressed: boolean;
   #isPackedAtOnce = false;
+  #writtenBytes = 0;
 
   private constructor(index: FileStore, files: BlockFiles, options: SeparationOptions) {
     this.#index = index;
@@ -77,12 +76,16 @@ export class SeparatedStore implements FileStore {
     return store;
   }
 
+  /** The size of all keys and values that batches have had so far. */
+  get writtenBytes(): number {
+    return this.#writtenBytes;
+  }
+
   async get(key: Uint8Array): Promise<Uint8Array | undefined> {
     return (await this.getMany([key]))[0];
   }
 
   async getMany(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
-    this.activity.operations += 1;
     const { removals } = this.values;
     const stored = await this.#index.getMany(keys);
     const pointers = stored.map((value, i) => pointerOf(keys[i] as Uint8Array, value));
@@ -96,7 +99,6 @@ export class SeparatedStore implements FileStore {
   }
 
   async range(query: KvRange): Promise<KvEntries> {
-    this.activity.operations += 1;
     if (query.isKeysOnly === true) return this.#index.range(query);
     const { removals } = this.values;
     const { entries, pointers, hasEnded } = await this.#find(query);
@@ -113,9 +115,8 @@ export class SeparatedStore implements FileStore {
     const large: Put[] = [];
     const replaced: Uint8Array[] = [];
     let largeBytes = 0;
-    this.activity.operations += 1;
     for (const op of ops) {
-      this.activity.writtenBytes += op.key.length + (op.type === 'put' ? op.value.length : 0);
+      this.#writtenBytes += op.key.length + (op.type === 'put' ? op.value.length : 0);
       if (!maySeparate(op.key)) continue;
       if (op.type === 'del') replaced.push(op.key);
       else if (this.#isLarge(op)) {

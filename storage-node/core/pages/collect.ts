@@ -253,6 +253,8 @@ interface EntryExtent {
   readonly firstLsn: Lsn;
   readonly lastLsn: Lsn;
   readonly sizeBytes: number;
+  /** True if the store had only a pointer to read. */
+  readonly isInFile: boolean;
   readonly isImage: boolean;
   /** True for a permanent image, which is never thinned out. Only such an image can replace history. */
   readonly isPermanent: boolean;
@@ -275,12 +277,16 @@ function* collectPages(
     // A suspect page's marks can be deleted: its repair writes new ones with the copied entries.
     if (segment.suspectPages.covers(page)) continue;
     const gone = unneeded(segment, entries, needs, floor);
-    const goneBytes = gone.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+    const goneBytes = bytesOf(gone);
     segment.storedPages.grow(-goneBytes);
-    if (goneBytes > 0) segment.collection.noteDeleted(page, goneBytes);
+    if (goneBytes > 0) segment.collection.noteDeleted(page, goneBytes, bytesOf(gone.filter(({ isInFile }) => isInFile)));
     for (const { key } of gone) ops.push({ type: 'del', key });
   }
   return ops;
+}
+
+function bytesOf(entries: readonly EntryExtent[]): number {
+  return entries.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
 }
 
 /** Returns each page's entries up to `upToLsn`, oldest first. It leaves out suspect and damaged pages. */
@@ -324,11 +330,11 @@ function extentOf(env: CollectEnv, { key, value, omitted }: Entries[number]): En
     const isPermanent = label === IMAGE_LABELS.permanent;
     if (!isPermanent && label !== IMAGE_LABELS.thinnable)
       throw new TidemarkError('CORRUPT', 'malformed image label');
-    return { key, firstLsn: lsn, lastLsn: lsn, sizeBytes, isImage: true, isPermanent };
+    return { key, firstLsn: lsn, lastLsn: lsn, sizeBytes, isInFile: omitted !== undefined, isImage: true, isPermanent };
   }
   const { records } = env.values.decodeBundle(key, value);
   const lastLsn = records[records.length - 1]?.lsn ?? lsn;
-  return { key, firstLsn: lsn, lastLsn, sizeBytes, isImage: false, isPermanent: false };
+  return { key, firstLsn: lsn, lastLsn, sizeBytes, isInFile: false, isImage: false, isPermanent: false };
 }
 
 function unneeded(

@@ -144,6 +144,7 @@ export class RoundPages {
     for (const [page, records] of this.#pages) {
       const head = this.#nextHeads.get(page);
       if (isHead && head !== undefined) segment.chains.heads.put(page, head);
+      if (this.#made.has(page)) env.cache.letGo(segment.name, page);
       this.#renewCached(run, page, records);
       // The page exceeded this round's limit or was evicted during the round. (A page that failed to
       // materialize waits for its next change.)

@@ -11,6 +11,20 @@ const PAGES_PER_RANGE = 1_024;
 /** A range is compacted once this much of it was deleted. */
 const RECLAIM_BYTES = 1 * MIB;
 
+/** A table holds the pointers of about this many ranges. Compacting them one by one would rewrite it each time. */
+const RANGES_OF_POINTERS = 64;
+
+interface PageRange {
+  readonly first: PageNumber;
+  readonly last: PageNumber;
+}
+
+interface Deleted {
+  readonly bytes: number;
+  /** The part of `bytes` that was in value files. */
+  readonly fileBytes: number;
+}
+
 /** What retains history below the GC horizon, apart from the current pages. */
 export interface Holds {
   readonly pins: readonly Lsn[];
@@ -25,7 +39,7 @@ export class CollectionState {
   sweepFrom: PageNumber | null = null;
   #holds: Holds | null = null;
   #hasAssumedDeleted = false;
-  readonly #deletedBytes = new Map<number, number>();
+  readonly #deleted = new Map<number, Deleted>();
 
   /** Starts a sweep when a hold has ended, and after a restart, when that is unknown. */
   noteHolds(holds: Holds): void {
@@ -37,9 +51,10 @@ export class CollectionState {
     if (!isSame) this.sweepFrom = 0 as PageNumber;
   }
 
-  noteDeleted(page: PageNumber, bytes: number): void {
+  noteDeleted(page: PageNumber, bytes: number, fileBytes = 0): void {
     const range = Math.floor(page / PAGES_PER_RANGE);
-    this.#deletedBytes.set(range, (this.#deletedBytes.get(range) ?? 0) + bytes);
+    const before = this.#deleted.get(range) ?? { bytes: 0, fileBytes: 0 };
+    this.#deleted.set(range, { bytes: before.bytes + bytes, fileBytes: before.fileBytes + fileBytes });
   }
 
   /** Marks all pages once per process start, because earlier deletions may never have been compacted. */
@@ -52,14 +67,20 @@ export class CollectionState {
   }
 
   /** Returns the page ranges that are worth compacting, and forgets them. */
-  takeReclaimable(
-    leastBytes = RECLAIM_BYTES,
-  ): readonly { readonly first: PageNumber; readonly last: PageNumber }[] {
-    const ranges = [...this.#deletedBytes].filter(([, bytes]) => bytes >= leastBytes);
-    for (const [range] of ranges) this.#deletedBytes.delete(range);
-    return ranges.map(([range]) => ({
-      first: (range * PAGES_PER_RANGE) as PageNumber,
-      last: ((range + 1) * PAGES_PER_RANGE - 1) as PageNumber,
+  takeReclaimable(leastBytes = RECLAIM_BYTES): readonly PageRange[] {
+    const due = [...this.#deleted].filter(([, { bytes }]) => bytes >= leastBytes).sort(([a], [b]) => a - b);
+    const groups: { readonly first: number; last: number; readonly isOfPointers: boolean }[] = [];
+    for (const [range, { bytes, fileBytes }] of due) {
+      this.#deleted.delete(range);
+      const isOfPointers = fileBytes > bytes / 2;
+      const group = groups.at(-1);
+      const isNext = group?.last === range - 1 && range - group.first < RANGES_OF_POINTERS;
+      if (isNext && isOfPointers && group.isOfPointers) group.last = range;
+      else groups.push({ first: range, last: range, isOfPointers });
+    }
+    return groups.map(({ first, last }) => ({
+      first: (first * PAGES_PER_RANGE) as PageNumber,
+      last: ((last + 1) * PAGES_PER_RANGE - 1) as PageNumber,
     }));
   }
 }

@@ -67,9 +67,11 @@ export class PageChains {
     }
   }
 
-  /** Queues an evicted page if its chain is long. `chainRecords` is used if its head is unknown. */
-  noteLeftMemory(page: PageNumber, chainRecords: number): void {
-    if ((this.heads.get(page)?.chainRecords ?? chainRecords) > this.#chainRecords) this.leftMemory.add(page);
+  /** Queues an evicted page if its chain is long, and returns whether it did. `chainRecords` is used if its head is unknown. */
+  noteLeftMemory(page: PageNumber, chainRecords: number): boolean {
+    const isLong = (this.heads.get(page)?.chainRecords ?? chainRecords) > this.#chainRecords;
+    if (isLong) this.leftMemory.add(page);
+    return isLong;
   }
 
   /** Resets the tracking after all pages were replaced. */

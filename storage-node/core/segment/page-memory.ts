@@ -42,8 +42,11 @@ function withDeltas(cached: CachedPage, deltas: readonly PageRecord[]): CachedPa
   return { run: cached.run, lsn, data, chainRecords: cached.chainRecords + deltas.length, isOwn: true };
 }
 
-/** Called when a page is evicted. */
-type OnLeft = (segment: string, page: PageNumber, chainRecords: number) => void;
+/** Called when a page is evicted. Returns whether a round is going to write the page's image. */
+type OnLeft = (segment: string, page: PageNumber, chainRecords: number) => boolean;
+
+/** The cache may exceed its size by this share, with pages that are leaving. */
+const LEAVING_SHARE = 1 / 4;
 
 interface Slot {
   readonly segment: string;
@@ -51,21 +54,26 @@ interface Slot {
   cached: CachedPage;
 }
 
-/** The node's LRU cache of page versions. */
+/**
+ * The node's LRU cache of page versions. An evicted page whose image is due is *leaving*: reads still find it, so
+ * that the round need not rebuild it from the store.
+ */
 export class PageCache {
   readonly #maxPages: number;
   readonly #onLeft: OnLeft;
   readonly #segments = new Map<string, Map<PageNumber, Slot>>();
   readonly #byUse = new Set<Slot>();
+  readonly #leaving = new Set<Slot>();
 
-  constructor(maxBytes: number, onLeft: OnLeft = () => {}) {
+  constructor(maxBytes: number, onLeft: OnLeft = () => false) {
     this.#maxPages = Math.max(1, Math.floor(maxBytes / PAGE_SIZE_BYTES));
     this.#onLeft = onLeft;
   }
 
-  /** Like `get`, but does not update the LRU order. */
+  /** Like `get`, but does not update the LRU order, and ignores a page that is leaving. */
   peek(segment: string, page: PageNumber): CachedPage | null {
-    return this.#segments.get(segment)?.get(page)?.cached ?? null;
+    const slot = this.#segments.get(segment)?.get(page);
+    return slot === undefined || this.#leaving.has(slot) ? null : slot.cached;
   }
 
   get(segment: string, page: PageNumber): CachedPage | null {
@@ -73,6 +81,7 @@ export class PageCache {
   }
 
   put(segment: string, page: PageNumber, cached: CachedPage): void {
+    this.letGo(segment, page);
     const known = this.#use(segment, page);
     if (known !== null) {
       known.cached = cached;
@@ -82,12 +91,13 @@ export class PageCache {
     const pages = this.#segments.get(segment) ?? new Map<PageNumber, Slot>();
     this.#segments.set(segment, pages.set(page, slot));
     this.#byUse.add(slot);
-    if (this.#byUse.size <= this.#maxPages) return;
-    for (const oldest of this.#byUse) {
-      this.#forget(oldest);
-      this.#onLeft(oldest.segment, oldest.page, oldest.cached.chainRecords);
-      break;
-    }
+    if (this.#byUse.size > this.#maxPages) this.#evict();
+  }
+
+  /** Drops the page if it is leaving. */
+  letGo(segment: string, page: PageNumber): void {
+    const slot = this.#segments.get(segment)?.get(page);
+    if (slot !== undefined && this.#leaving.has(slot)) this.#forget(slot);
   }
 
   /** Applies the page's next records, all from `run`. If that fails, drops the entry and returns false. */
@@ -112,6 +122,7 @@ export class PageCache {
   clear(): void {
     this.#segments.clear();
     this.#byUse.clear();
+    this.#leaving.clear();
   }
 
   dropSegment(segment: string): void {
@@ -121,9 +132,16 @@ export class PageCache {
   #use(segment: string, page: PageNumber): Slot | null {
     const slot = this.#segments.get(segment)?.get(page);
     if (slot === undefined) return null;
-    this.#byUse.delete(slot);
-    this.#byUse.add(slot);
+    if (this.#byUse.delete(slot)) this.#byUse.add(slot);
     return slot;
+  }
+
+  #evict(): void {
+    const oldest = firstOf(this.#byUse);
+    this.#byUse.delete(oldest);
+    if (this.#onLeft(oldest.segment, oldest.page, oldest.cached.chainRecords)) this.#leaving.add(oldest);
+    else this.#forget(oldest);
+    if (this.#leaving.size > Math.ceil(this.#maxPages * LEAVING_SHARE)) this.#forget(firstOf(this.#leaving));
   }
 
   #forget(slot: Slot): void {
@@ -131,7 +149,12 @@ export class PageCache {
     pages?.delete(slot.page);
     if (pages?.size === 0) this.#segments.delete(slot.segment);
     this.#byUse.delete(slot);
+    this.#leaving.delete(slot);
   }
+}
+
+function firstOf(slots: ReadonlySet<Slot>): Slot {
+  return slots.values().next().value as Slot;
 }
 
 /** The head of a page's stored history, as the head run sees it. */

@@ -223,6 +223,15 @@ describe('storage node driver', () => {
     await expect.poll(() => core.kinds().filter((kind) => kind === 'resumed')).toHaveLength(3);
   });
 
+  it('makes garbage collection rest while the machine is saturated, unless the disk is nearly full', async () => {
+    const { core, driver, gauges } = await rig();
+    Object.assign(gauges, { machine: { isSaturated: () => true } });
+    expect(driver.restMs()).toBeGreaterThan(0);
+    gauges.disk = { path: '', freeBytes: 1, totalBytes: 1e9, neededBytes: 1e6 };
+    await expect.poll(() => core.kinds()).toContain('shortage');
+    expect(driver.restMs()).toBe(0);
+  });
+
   it('sends a reply that is attached to a persist only after the entry is synced', async () => {
     const { core, driver, disk, replies } = await rig();
     let release = (): void => {};

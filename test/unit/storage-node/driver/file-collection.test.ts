@@ -3,12 +3,11 @@ import { MIB } from '../../../../src/base/limits.ts';
 import type { Timers } from '../../../../src/env/env.ts';
 import type { Collector } from '../../../../storage-node/adapters/value-files/collector.ts';
 import { FileCollection } from '../../../../storage-node/driver/file-collection.ts';
-import { ManualClock } from '../../../support/manual-clock.ts';
 
 function rig() {
   const calls: string[] = [];
   const stores = ['pages', 'log'].map((name) => ({
-    activity: { operations: 0, writtenBytes: 0 },
+    writtenBytes: 0,
     noteSpareBytes: vi.fn(),
     collector: {
       deleteDead: async () => void calls.push(`delete ${name}`),
@@ -16,12 +15,12 @@ function rig() {
     } as unknown as Collector,
   }));
   const disk = { path: '', freeBytes: 900 * MIB, totalBytes: 1_000 * MIB, neededBytes: 384 * MIB };
-  const clock = new ManualClock();
+  const restMs = vi.fn(() => 0);
   const [every, after] = [vi.fn(), vi.fn((_: number, run: () => void) => run())];
   const timers = { every, after } as unknown as Timers;
-  const collection = new FileCollection({ stores, gauges: { disk }, clock, timers, onError: vi.fn() });
+  const collection = new FileCollection({ stores, gauges: { disk }, restMs, timers, onError: vi.fn() });
   const tick = () => every.mock.calls[0]![1]();
-  return { collection, stores, calls, activity: stores[1]!.activity, disk, clock, after, tick };
+  return { collection, stores, calls, disk, restMs, after, tick };
 }
 
 it('deletes the dead files of both stores before it rewrites any, and runs one pass at a time', async () => {
@@ -32,11 +31,11 @@ it('deletes the dead files of both stores before it rewrites any, and runs one p
 });
 
 it('is idle after a quiet interval, busy as soon as writes begin, and short of space regardless of both', () => {
-  const { collection, stores, activity, disk, tick } = rig();
+  const { collection, stores, disk, tick } = rig();
   const loads = [collection.load()];
   for (const step of [
     tick,
-    () => (activity.writtenBytes += MIB),
+    () => (stores[1]!.writtenBytes += MIB),
     tick,
     tick,
     () => (disk.freeBytes = 20 * MIB),
@@ -49,18 +48,10 @@ it('is idle after a quiet interval, busy as soon as writes begin, and short of s
   for (const { noteSpareBytes } of stores) expect(noteSpareBytes).toHaveBeenLastCalledWith(4 * MIB);
 });
 
-it('rests three times as long as it works while the store is in use, unless space is short', async () => {
-  const { collection, activity, disk, clock, after } = rig();
-  const step = async (operations: number) => {
-    after.mockClear();
-    clock.advance(10);
-    activity.operations += operations;
-    await collection.pause();
-    return after.mock.calls[0]?.[0] ?? 0;
-  };
-  expect([await step(0), await step(1)]).toEqual([0, 30]);
-  expect(await step(1), 'the rest of a pause that has begun').toBe(20);
-  clock.advance(20);
-  disk.freeBytes = MIB;
-  expect(await step(1)).toBe(0);
+it('rests between two steps for as long as the driver says', async () => {
+  const { collection, restMs, after } = rig();
+  await collection.pause();
+  restMs.mockReturnValue(30);
+  await collection.pause();
+  expect(after.mock.calls.map(([ms]) => ms)).toEqual([30]);
 });

@@ -161,6 +161,16 @@ describe('coalescing', () => {
       expect(chainOf(A)).toBe(0);
     });
 
+    test('the round takes that version from memory, and reads nothing', () => {
+      const { made, change, queried } = busy(4096);
+      change(A, 10);
+      made.length = 0;
+      queried.length = 0;
+      change(B, 10);
+      expect(made).toContain(A);
+      expect(queried).not.toContain(A);
+    });
+
     test('the store also gets it after a restart, when the chain length is known only from the read that cached the page', () => {
       // A starting node requests its peer memory from the other nodes.
       const { made, change, chainOf, restart } = busy(4096, {}, TEST_NODES);
