@@ -14,10 +14,14 @@ export interface StorageMemoryPlan {
 const BASE_BYTES = 96 * MIB;
 /** A node's queues, LevelDB's buffers and caches, and the least backlog with which the node makes progress. */
 const MIN_NODE_BYTES = 64 * MIB;
-/** With this much, a node has the full size of every buffer and cache. */
+/** With this much, a node has the full size of every buffer and of its cache of page heads. */
 const FULL_NODE_BYTES = 256 * MIB;
 /** The share for records that are not coalesced yet. With their index and garbage, they take about twice that. */
 const HELD_SHARE = 1 / 4;
+
+/** The share for pages that change often. A page that stays in memory is never rebuilt from the store. */
+const CACHE_SHARE = 1 / 32;
+const MAX_CACHE_BYTES = 32 * MIB;
 
 /** Returns the smallest memory in which a process with this many storage nodes works. */
 export function minStorageMemoryBytes(nodes: number): number {
@@ -31,7 +35,7 @@ export function planStorageMemory(memoryBytes: number, nodes: number): StorageMe
   return {
     coreLimits: {
       nodeHeldBytes: Math.floor(nodeBytes * HELD_SHARE),
-      pageCacheBytes: Math.floor(DEFAULT_CORE_LIMITS.pageCacheBytes * scale),
+      pageCacheBytes: Math.floor(Math.min(nodeBytes * CACHE_SHARE, MAX_CACHE_BYTES)),
       nodePageHeads: Math.floor(DEFAULT_CORE_LIMITS.nodePageHeads * scale),
     },
     hasLargeBuffers: scale === 1,
@@ -41,7 +45,7 @@ export function planStorageMemory(memoryBytes: number, nodes: number): StorageMe
 /**
  * Limits heap growth, so that six storage nodes on one machine do not need a gigabyte. By default V8 lets a
  * small heap grow to several times its live size before it collects, and a node's live heap is only 20 to 30
- * MiB. The growth limit trades memory against CPU time; docs/internals/performance.md has the measurements.
+ * MiB. The growth limit trades memory against CPU time.
  * (MALLOC_ARENA_MAX=2, which only the parent process can set in the environment, saves the rest.)
  */
 export function keepHeapSmall(): void {

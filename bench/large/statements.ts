@@ -4,6 +4,8 @@ import { openPlain, type PlainDatabase, valueIn } from './plain-sqlite.ts';
 
 /** A row takes about this much of the file, unless a suite asks for longer ones. */
 const ROW_BYTES = 125;
+/** Such rows keep the time of SQLite itself small, in the suites that are about storage. */
+export const LONG_ROW_BYTES = 1_000;
 const COLUMNS = 'id INTEGER PRIMARY KEY, code TEXT NOT NULL, amount INTEGER NOT NULL, note TEXT';
 
 export interface LargeStatement {
@@ -66,7 +68,7 @@ export async function writePlain(path: string, bytes: number, rowBytes = ROW_BYT
 
 /** Writes a database of about `bytes` to `path`, and finds its DIGEST after `sql` on a copy of it. */
 export async function writeRewritten(path: string, bytes: number, sql: string): Promise<Rewritten> {
-  const rows = await writePlain(path, bytes);
+  const rows = await writePlain(path, bytes, LONG_ROW_BYTES);
   const digest = await onCopy(path, (db) => {
     db.exec(`PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; ${sql}`);
     return valueIn(db, DIGEST);

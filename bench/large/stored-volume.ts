@@ -6,7 +6,6 @@ import type { WsTarget } from '../drivers/ws.ts';
 import { notOurs } from '../own-cluster.ts';
 import { cpuTimeMs, processIo } from '../process-io.ts';
 import type { ClusterOptions, OwnCluster, SuiteContext } from '../suite.ts';
-import { timed } from '../timeline/setting.ts';
 import { storageUse } from '../timeline/storage-use.ts';
 import type { SqlClient } from '../ways/way.ts';
 import { wsWay } from '../ways/ws.ts';
@@ -81,10 +80,9 @@ export class StoredVolume {
     if (found !== expected) throw new Error(`volume ${volume} has ${found}, and plain SQLite ${expected}`);
   }
 
-  async coldScanMs(): Promise<number> {
+  async emptyCaches(): Promise<void> {
     await this.own.restartCompute();
     await this.run('SELECT count(*) FROM sqlite_schema');
-    return timed(() => this.run('SELECT count(*) FROM event'));
   }
 
   /** Waits until the storage nodes have used less than a twentieth of a core each for `quietMs`. */

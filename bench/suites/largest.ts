@@ -8,7 +8,7 @@ import { freeSpaceOf, requireFreeSpace } from '../../src/adapters/free-space.ts'
 import { MIB } from '../../src/base/limits.ts';
 import { openPlain, valueIn } from '../large/plain-sqlite.ts';
 import { restartStorage } from '../large/restart.ts';
-import { DIGEST, writePlain } from '../large/statements.ts';
+import { DIGEST, LONG_ROW_BYTES, writePlain } from '../large/statements.ts';
 import { StoredVolume, VOLUME } from '../large/stored-volume.ts';
 import { processHeapBytes } from '../process-io.ts';
 import type { Suite, SuiteContext } from '../suite.ts';
@@ -20,8 +20,6 @@ const FULL = { bytes: 11.2 * GB, computeArgs: [] };
 const QUICK = { bytes: 0.112 * GB, computeArgs: ['--pg-pages=26214'] };
 /** The file, and six copies that are partly compressed. */
 const DISK_FACTOR = 6;
-/** Long rows keep the time of SQLite itself small. */
-const ROW_BYTES = 1_000;
 const SAMPLE_MS = 500;
 /** The update changes one row in this many, all over the volume. */
 const STEP = 1_000;
@@ -62,7 +60,7 @@ export const largest: Suite = {
 };
 
 async function writeSource(path: string, bytes: number): Promise<Source> {
-  const rows = await writePlain(path, bytes, ROW_BYTES);
+  const rows = await writePlain(path, bytes, LONG_ROW_BYTES);
   const everyId = (step: number): string =>
     `id IN (WITH RECURSIVE n(i) AS (SELECT ${rows} UNION ALL SELECT i - ${step} FROM n WHERE i > ${step}) SELECT i FROM n)`;
   const update = `UPDATE event SET amount = amount + 7 WHERE ${everyId(STEP)}`;

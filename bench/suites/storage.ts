@@ -9,7 +9,7 @@ import { freeSpaceOf, requireFreeSpace } from '../../src/adapters/free-space.ts'
 import type { ClusterNode } from '../../src/register/values.ts';
 import { median } from '../contest.ts';
 import { timeRestart } from '../large/restart.ts';
-import { type Rewritten, writeRewritten } from '../large/statements.ts';
+import { DIGEST, type Rewritten, writeRewritten } from '../large/statements.ts';
 import { StoredVolume, VOLUME } from '../large/stored-volume.ts';
 import { runLoad } from '../load.ts';
 import { metric } from '../report.ts';
@@ -32,7 +32,7 @@ const WINDOW_MS = 10_000;
 const QUIET_MS = WINDOW_MS + 10_000;
 /** Phases are short and numerous, because a machine's speed varies from second to second. */
 const COMMITS = { phase: { warmUpMs: 20, durationMs: 200 }, warmUpPhases: 20, phases: 60 };
-const CACHED_ROWS = 1_000;
+const CACHED_ROWS = 200;
 
 const FIGURES = {
   importRate: 'import, MB/s',
@@ -123,7 +123,8 @@ async function takeTurns(
   const [{ volume, found }] = sides as [Side];
   await volume.run('VACUUM');
   await sleep(WINDOW_MS);
-  found.scanSlowdown = (found.scanRate as number) / rateOf(source, await volume.coldScanMs());
+  await volume.emptyCaches();
+  found.scanSlowdown = (found.scanRate as number) / rateOf(source, await timed(() => volume.run(DIGEST)));
 }
 
 async function importSource(volume: StoredVolume, source: Rewritten): Promise<Figures> {
@@ -145,8 +146,8 @@ async function rewrite(volume: StoredVolume, source: Rewritten): Promise<Figures
 }
 
 async function scan(volume: StoredVolume, source: Rewritten): Promise<Figures> {
-  await volume.expect(source.digest);
-  return { scanRate: rateOf(source, await volume.coldScanMs()) };
+  await volume.emptyCaches();
+  return { scanRate: rateOf(source, await timed(() => volume.expect(source.digest))) };
 }
 
 async function measureCommits(sides: readonly Side[], figure: Figure, rows: number): Promise<void> {
@@ -182,10 +183,11 @@ async function measureGrowth(context: SuiteContext, usualRate: number | null): P
     context.say('Importing it…');
     Object.assign(found, await importSource(volume, source));
     rmSync(source.path);
-    context.say(`${progressOf(found)} Rewriting it…`);
-    Object.assign(found, await rewrite(volume, source));
-    context.say(`${progressOf(found)} Restarting a storage node, and comparing the rows…`);
     starts.fullMs = await timeRestart(volume.own, late);
+    await volume.untilQuiet(QUIET_MS);
+    context.say(`${progressOf(found)} A start took ${metric(starts.fullMs)} ms. Rewriting the volume…`);
+    found.rewriteRate = rateOf(source, await timed(() => volume.run(REWRITE)));
+    context.say(`${progressOf(found)} Comparing the rows…`);
     await volume.expect(source.digest);
   });
   const table = tableOf(source, [[large]], null);

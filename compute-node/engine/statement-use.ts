@@ -194,7 +194,7 @@ export class BatchUse {
       sql,
       columns,
       outcome,
-      ...(error?.extendedCode === 'SQLITE_BUSY_SNAPSHOT' ? { isConflict: true } : null),
+      isConflict: error?.extendedCode === 'SQLITE_BUSY_SNAPSHOT',
       elapsedMs,
       storageMs,
       lockMs,

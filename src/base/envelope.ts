@@ -49,8 +49,9 @@ export function payloadOf(format: Format, bytes: Uint8Array, checksum: Checksum)
   if (bytes.length <= ENVELOPE_BYTES) {
     throw new TidemarkError('CORRUPT', `${format.what}: too short (${bytes.length} bytes)`);
   }
-  // No format has version 0, but lost bytes are read as zeros.
-  if (bytes[0] === 0) throw new TidemarkError('CORRUPT', `${format.what}: its first byte is lost or damaged`);
+  // A store reads lost bytes as zeros.
+  if (bytes[0] === 0 && statedChecksum(bytes) === 0)
+    throw new TidemarkError('CORRUPT', `${format.what}: its bytes are lost`);
   if (bytes[0] !== format.version) {
     throw new TidemarkError('WRONG_FORMAT', `${format.what}: format version ${bytes[0]} is not supported`, {
       nextStep: `This build supports version ${format.version}; run the build that wrote the data.`,

@@ -30,10 +30,24 @@ export interface TransactionStatement {
 const OTHER: TransactionStatement = { effect: 'other', name: null, mode: null, isAlone: false };
 const VERB = /^(?:begin|commit|end|rollback|savepoint|release)$/i;
 const MODES = ['deferred', 'immediate', 'exclusive', 'concurrent'];
+/** Every step of a batch is classified, so the most common ones are not parsed, or only once. */
+const DATA_VERB = /^(?:select|insert|update|delete)/i;
+const MAX_KEPT_CHARS = 32;
+const MAX_KEPT = 64;
+const kept = new Map<string, TransactionStatement>();
 const ENDING_WORD = /\b(?:COMMIT|END|RELEASE|ROLLBACK)\b/i;
 
 /** Classifies the first statement of `sql`. */
 export function transactionStatementOf(sql: string): TransactionStatement {
+  if (DATA_VERB.test(sql)) return OTHER;
+  if (sql.length > MAX_KEPT_CHARS) return parse(sql);
+  if (kept.size >= MAX_KEPT) kept.clear();
+  const statement = kept.get(sql) ?? parse(sql);
+  kept.set(sql, statement);
+  return statement;
+}
+
+function parse(sql: string): TransactionStatement {
   const first = firstToken(sql);
   if (!VERB.test(first.text)) return OTHER;
   const reader = new Reader(sql, first);

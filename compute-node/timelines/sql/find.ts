@@ -7,7 +7,7 @@ import { firstWords } from '../../engine/sql/words.ts';
 import type { TimelineStatement } from './statement.ts';
 
 /** Most statements begin with one of these words, and need no closer look. */
-const COMMON_START = /^(?:select|insert|update|delete)/i;
+const COMMON_START = /^(?:select|insert|update|delete|begin|commit|rollback)/i;
 /** A script without any of these words has no timeline statement, so most scripts need no splitting. */
 const SECOND_WORD = /\b(?:clone|snapshots?|volumes?|backtrack)\b/i;
 /** No timeline statement needs to be longer, because names and points in time are short. */

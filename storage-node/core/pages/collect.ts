@@ -279,7 +279,8 @@ function* collectPages(
     const gone = unneeded(segment, entries, needs, floor);
     const goneBytes = bytesOf(gone);
     segment.storedPages.grow(-goneBytes);
-    if (goneBytes > 0) segment.collection.noteDeleted(page, goneBytes, bytesOf(gone.filter(({ isInFile }) => isInFile)));
+    if (goneBytes > 0)
+      segment.collection.noteDeleted(page, goneBytes, bytesOf(gone.filter(({ isInFile }) => isInFile)));
     for (const { key } of gone) ops.push({ type: 'del', key });
   }
   return ops;
@@ -330,7 +331,15 @@ function extentOf(env: CollectEnv, { key, value, omitted }: Entries[number]): En
     const isPermanent = label === IMAGE_LABELS.permanent;
     if (!isPermanent && label !== IMAGE_LABELS.thinnable)
       throw new TidemarkError('CORRUPT', 'malformed image label');
-    return { key, firstLsn: lsn, lastLsn: lsn, sizeBytes, isInFile: omitted !== undefined, isImage: true, isPermanent };
+    return {
+      key,
+      firstLsn: lsn,
+      lastLsn: lsn,
+      sizeBytes,
+      isInFile: omitted !== undefined,
+      isImage: true,
+      isPermanent,
+    };
   }
   const { records } = env.values.decodeBundle(key, value);
   const lastLsn = records[records.length - 1]?.lsn ?? lsn;

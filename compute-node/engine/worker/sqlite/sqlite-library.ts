@@ -176,6 +176,7 @@ export class SqliteLibrary {
   extension: Extension | null = null;
   readonly #memory: { readonly buffer: ArrayBuffer };
   readonly #codeNames = new Map<number, string>();
+  #buffer: ArrayBuffer;
   #heap: Buffer;
   #view: DataView;
 
@@ -187,8 +188,9 @@ export class SqliteLibrary {
     assert(stack !== 0, "could not allocate SQLite's stack");
     this.c._emscripten_stack_restore(stack + STACK_BYTES - (stack % STACK_ALIGNMENT));
     this.#memory = (sqlite3.wasm as unknown as { readonly memory: { readonly buffer: ArrayBuffer } }).memory;
-    this.#heap = Buffer.from(this.#memory.buffer);
-    this.#view = new DataView(this.#memory.buffer);
+    this.#buffer = this.#memory.buffer;
+    this.#heap = Buffer.from(this.#buffer);
+    this.#view = new DataView(this.#buffer);
     this.scratch = this.allocate(SCRATCH_BYTES);
     this.out = this.allocate(16);
     this.freeFunction = sqlite3.capi.SQLITE_WASM_DEALLOC as unknown as Pointer;
@@ -227,17 +229,26 @@ export class SqliteLibrary {
 
   /** The whole WebAssembly memory. Do not keep the buffer across a call into SQLite. */
   get heap(): Buffer {
-    if (this.#heap.buffer !== this.#memory.buffer) this.#heap = Buffer.from(this.#memory.buffer);
+    this.#followGrowth();
     return this.#heap;
   }
 
   get view(): DataView {
-    if (this.#view.buffer !== this.#memory.buffer) this.#view = new DataView(this.#memory.buffer);
+    this.#followGrowth();
     return this.#view;
   }
 
   bytes(at: Pointer, length: number): Uint8Array {
-    return this.heap.subarray(at, at + length);
+    this.#followGrowth();
+    return new Uint8Array(this.#buffer, at, length);
+  }
+
+  /** Growth detaches the old buffer, which empties its views. That is much cheaper to check than the memory's buffer. */
+  #followGrowth(): void {
+    if (this.#heap.length > 0) return;
+    this.#buffer = this.#memory.buffer;
+    this.#heap = Buffer.from(this.#buffer);
+    this.#view = new DataView(this.#buffer);
   }
 
   allocate(bytes: number): Pointer {

@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { Lsn, NodeId, PageNumber, RunId } from '../../../../../src/log/lsn.ts';
 import type { CoreEffect } from '../../../../../storage-node/core/api/effects.ts';
 import { IMAGE, parseKey, parsePageKey } from '../../../../../storage-node/core/api/keys.ts';
@@ -133,7 +133,12 @@ describe('coalescing', () => {
         cluster.restart(NODE);
         cluster.advance(5_000);
       };
-      return { made, change, chainOf, restart };
+      const query = vi.spyOn(cluster.disk(NODE), 'query');
+      const queriedPages = () =>
+        query.mock.calls
+          .flatMap(([ranges]) => ranges)
+          .flatMap(({ gte }) => (parseKey(gte)?.kind === 'page' ? parsePageKey(gte).page : []));
+      return { made, change, chainOf, restart, query, queriedPages };
     }
 
     test('the store gets one version for many records while memory has the newest', () => {
@@ -162,13 +167,13 @@ describe('coalescing', () => {
     });
 
     test('the round takes that version from memory, and reads nothing', () => {
-      const { made, change, queried } = busy(4096);
+      const { made, change, query, queriedPages } = busy(4096);
       change(A, 10);
       made.length = 0;
-      queried.length = 0;
+      query.mockClear();
       change(B, 10);
       expect(made).toContain(A);
-      expect(queried).not.toContain(A);
+      expect(new Set(queriedPages())).toEqual(new Set([B]));
     });
 
     test('the store also gets it after a restart, when the chain length is known only from the read that cached the page', () => {

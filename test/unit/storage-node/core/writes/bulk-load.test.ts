@@ -178,7 +178,7 @@ describe('a bulk-loaded segment', () => {
     cluster.disk(node).write([{ type: 'del', key }]);
     expect(check(node).digest).not.toBe(expectedDigest);
     cluster.disk(node).write([{ type: 'put', key, value: new Uint8Array(100) }]);
-    expect(check(node).refusal?.code).toBe('WRONG_FORMAT');
+    expect(check(node).refusal?.code).toBe('CORRUPT');
   });
 
   test('is deleted with a volume that never had its name', () => {
