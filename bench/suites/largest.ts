@@ -15,9 +15,9 @@ import type { Suite, SuiteContext } from '../suite.ts';
 import { timed } from '../timeline/setting.ts';
 
 const GB = 1e9;
-/** A protection group has 10.74 GB by default. With --quick, it has a hundredth of that. */
-const FULL = { bytes: 11.2 * GB, computeArgs: [] };
-const QUICK = { bytes: 0.112 * GB, computeArgs: ['--pg-pages=26214'] };
+/** The file is 3% larger than `bytes`, and a protection group has 10.74 GB by default. With --quick, it has a hundredth of that. */
+const FULL = { bytes: 10.7 * GB, computeArgs: [] };
+const QUICK = { bytes: 0.107 * GB, computeArgs: ['--pg-pages=26214'] };
 /** The file, and six copies that are partly compressed. */
 const DISK_FACTOR = 6;
 const SAMPLE_MS = 500;
