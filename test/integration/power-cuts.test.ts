@@ -157,10 +157,10 @@ class NodeFiles {
     return Promise.race([isDurable, this.#failure]);
   }
 
-  /** Stops the node cleanly. */
+  /** Stops the node cleanly, and rejects if the disk refuses something meanwhile. */
   async close(): Promise<void> {
-    await this.#opened.journal.close();
-    await this.#opened.storeWriter.written();
+    await Promise.race([this.#opened.journal.close(), this.#failure]);
+    await Promise.race([this.#opened.storeWriter.written(), this.#failure]);
     await this.#files.close();
   }
 
