@@ -1,4 +1,5 @@
 /** Finds out whether the machine's cores are all in use, by whatever process. */
+import { readFileSync } from 'node:fs';
 import { cpus } from 'node:os';
 
 /** The kernel counts in ticks of 10 ms, so a shorter sample would say little. */
@@ -7,14 +8,18 @@ const SAMPLE_MS = 200;
 const STALE_MS = 2_000;
 const IDLE_SHARE = 0.1;
 
+type CoreTimes = Readonly<Record<'user' | 'nice' | 'sys' | 'idle', number>>;
+const NO_TIMES: CoreTimes = { user: 0, nice: 0, sys: 0, idle: 0 };
+
+/** The times of all cores together, in any one unit. */
 interface Times {
-  readonly idleMs: number;
-  readonly totalMs: number;
+  readonly idle: number;
+  readonly total: number;
 }
 
 export class MachineLoad {
   readonly #read: () => Times;
-  #sample: Times & { readonly atMs: number } = { idleMs: 0, totalMs: 0, atMs: Number.NEGATIVE_INFINITY };
+  #sample: Times & { readonly atMs: number } = { idle: 0, total: 0, atMs: Number.NEGATIVE_INFINITY };
   #isSaturated = false;
 
   constructor(read: () => Times = readTimes) {
@@ -25,19 +30,33 @@ export class MachineLoad {
   isSaturated(nowMs: number): boolean {
     const before = this.#sample;
     if (nowMs - before.atMs < SAMPLE_MS) return this.#isSaturated;
-    const { idleMs, totalMs } = this.#read();
-    this.#sample = { idleMs, totalMs, atMs: nowMs };
+    const { idle, total } = this.#read();
+    this.#sample = { idle, total, atMs: nowMs };
     this.#isSaturated =
-      nowMs - before.atMs < STALE_MS && idleMs - before.idleMs < (totalMs - before.totalMs) * IDLE_SHARE;
+      nowMs - before.atMs < STALE_MS && idle - before.idle < (total - before.total) * IDLE_SHARE;
     return this.#isSaturated;
   }
 }
 
+/** Time at a low priority counts as idle, because such work gives way too. */
 function readTimes(): Times {
-  let [idleMs, totalMs] = [0, 0];
-  for (const { times } of cpus()) {
-    idleMs += times.idle;
-    totalMs += times.user + times.nice + times.sys + times.irq + times.idle;
+  // On Linux, `cpus` also reads each core's frequency, which can take many milliseconds.
+  const { user, nice, sys, idle } = process.platform === 'linux' ? linuxTimes() : summedTimes();
+  return { idle: idle + nice, total: user + nice + sys + idle };
+}
+
+function linuxTimes(): CoreTimes {
+  try {
+    const [line = ''] = readFileSync('/proc/stat', 'latin1').split('\n', 1);
+    const [user = 0, nice = 0, sys = 0, idle = 0, waiting = 0] = line.split(/ +/).slice(1).map(Number);
+    return { user, nice, sys, idle: idle + waiting };
+  } catch {
+    return NO_TIMES;
   }
-  return { idleMs, totalMs };
+}
+
+function summedTimes(): CoreTimes {
+  const all = cpus();
+  const sum = (kind: keyof CoreTimes): number => all.reduce((total, { times }) => total + times[kind], 0);
+  return { user: sum('user'), nice: sum('nice'), sys: sum('sys'), idle: sum('idle') };
 }

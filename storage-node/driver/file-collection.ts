@@ -11,10 +11,14 @@ const INTERVAL_MS = 5_000;
 const QUIET_BYTES = 512 * KIB;
 /** A rewrite leaves this much disk space to LevelDB, whose failed write would be fatal. */
 const RESERVED_BYTES = 16 * MIB;
+/** Of the rest, a node counts on this share, because the six nodes of a local cluster have one disk. */
+const OWN_SHARE = 1 / 8;
+
+type Store = Pick<SeparatedStore, 'writtenBytes' | 'collector' | 'noteSpareBytes'>;
 
 interface FileCollectionOptions {
   /** The list grows when the store is divided. */
-  readonly stores: readonly Pick<SeparatedStore, 'writtenBytes' | 'collector' | 'noteSpareBytes'>[];
+  readonly stores: readonly Store[];
   readonly gauges: Pick<Gauges, 'disk'>;
   /** Returns how long to rest after a step. */
   readonly restMs: () => number;
@@ -26,6 +30,7 @@ export class FileCollection implements Conditions {
   readonly #options: FileCollectionOptions;
   readonly #ticker: Timer;
   #isRunning = false;
+  #rewriting: Store['collector'] | null = null;
   #wasQuiet = false;
   #writtenAtTick = 0;
 
@@ -46,7 +51,8 @@ export class FileCollection implements Conditions {
   }
 
   spareBytes(): number {
-    return (this.#options.gauges.disk?.freeBytes ?? Number.POSITIVE_INFINITY) - RESERVED_BYTES;
+    const freeBytes = this.#options.gauges.disk?.freeBytes ?? Number.POSITIVE_INFINITY;
+    return (freeBytes - RESERVED_BYTES) * OWN_SHARE;
   }
 
   readonly pause = async (): Promise<void> => {
@@ -67,14 +73,29 @@ export class FileCollection implements Conditions {
     this.#wasQuiet = this.#isQuiet;
     this.#writtenAtTick = this.#writtenBytes;
     for (const store of this.#options.stores) store.noteSpareBytes(this.spareBytes());
-    if (this.#isRunning) return;
-    this.#isRunning = true;
     try {
-      for (const { collector } of this.#options.stores) await collector.deleteDead(this);
-      for (const { collector } of this.#options.stores) await collector.rewrite(this);
-      this.#isRunning = false;
+      if (!this.#isRunning) await this.#runPass();
+      // One store's rewrites can take minutes, and the other one's dead files must not wait for them.
+      else if (this.#rewriting !== null) await this.#deleteDead();
     } catch (error) {
+      this.stop();
       this.#options.onError(error as Error);
     }
+  }
+
+  async #runPass(): Promise<void> {
+    this.#isRunning = true;
+    await this.#deleteDead();
+    for (const { collector } of this.#options.stores) {
+      this.#rewriting = collector;
+      await collector.rewrite(this);
+    }
+    this.#rewriting = null;
+    this.#isRunning = false;
+  }
+
+  async #deleteDead(): Promise<void> {
+    for (const { collector } of this.#options.stores)
+      if (collector !== this.#rewriting) await collector.deleteDead(this);
   }
 }

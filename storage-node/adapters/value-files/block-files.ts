@@ -146,13 +146,20 @@ export class BlockFiles {
     }
   }
 
-  /** Returns the stored bytes of values, with one read for each run of them. */
-  async read(places: readonly Place[]): Promise<Uint8Array[]> {
+  /** Returns the stored bytes of values, with one read for each run of them. A value that the disk fails to read is zeros. */
+  async read(places: readonly Place[], onUnreadable?: () => void): Promise<Uint8Array[]> {
     const values = new Array<Uint8Array>(places.length);
     const readRun = async ({ file, offset, end, members }: Run): Promise<void> => {
       const bytes = await this.#readAt(file, offset, end - offset);
+      if (bytes === null && members.length > 1) {
+        // A bad sector must not take its neighbours with it.
+        for (const member of members) await readRun(runOf(member));
+        return;
+      }
+      if (bytes === null) onUnreadable?.();
+      const buffer = bytes?.buffer ?? new ArrayBuffer(end - offset);
       for (const { place, index } of members) {
-        const value = new Uint8Array(bytes.buffer, place.offset - offset, place.storedBytes);
+        const value = new Uint8Array(buffer, place.offset - offset, place.storedBytes);
         // A cached view would keep the whole run in memory.
         values[index] = members.length === 1 ? value : value.slice();
       }
@@ -165,9 +172,10 @@ export class BlockFiles {
     const sizeBytes = this.#sizes.get(file) ?? 0;
     const values: (Listed & Place)[] = [];
     for (let offset = 0; offset < sizeBytes; offset = padded(offset)) {
-      const listBytes = listBytesOf(await this.#readAt(file, offset, LIST_HEAD_BYTES));
-      const isInside = offset + listBytes <= sizeBytes;
-      const listed = isInside ? decodeList(await this.#readAt(file, offset, listBytes)) : null;
+      const head = await this.#readAt(file, offset, LIST_HEAD_BYTES);
+      const listBytes = head === null ? 0 : listBytesOf(head);
+      const list = offset + listBytes <= sizeBytes ? await this.#readAt(file, offset, listBytes) : null;
+      const listed = list === null ? null : decodeList(list);
       if (listed === null) return { values, brokenAt: offset };
       offset += listBytes;
       for (const { key, storedBytes } of listed) {
@@ -204,7 +212,8 @@ export class BlockFiles {
     return growing;
   }
 
-  async #readAt(file: number, offset: number, length: number): Promise<Buffer> {
+  /** Returns null after an I/O error, which may pass. */
+  async #readAt(file: number, offset: number, length: number): Promise<Buffer | null> {
     const bytes = Buffer.allocUnsafeSlow(length);
     if (!this.#sizes.has(file)) return bytes.fill(0);
     try {
@@ -218,7 +227,8 @@ export class BlockFiles {
       return bytes.fill(0, bytesRead);
     } catch (cause) {
       const { code } = cause as NodeJS.ErrnoException;
-      if (code === 'EIO' || code === 'ENOENT') return bytes.fill(0);
+      if (code === 'ENOENT') return bytes.fill(0);
+      if (code === 'EIO') return null;
       throw fileError('reading the store failed', this.#directory, cause);
     }
   }
@@ -243,15 +253,20 @@ function runsOf(places: readonly Place[]): Run[] {
   const runs: Run[] = [];
   for (const member of members) {
     const { file, offset, storedBytes } = member.place;
-    let run = runs.at(-1);
+    const run = runs.at(-1);
     if (run?.file !== file || offset > run.end + MAX_GAP_BYTES) {
-      run = { file, offset, end: offset, members: [] };
-      runs.push(run);
+      runs.push(runOf(member));
+      continue;
     }
     run.end = Math.max(run.end, offset + storedBytes);
     run.members.push(member);
   }
   return runs;
+}
+
+function runOf(member: Run['members'][number]): Run {
+  const { file, offset, storedBytes } = member.place;
+  return { file, offset, end: offset + storedBytes, members: [member] };
 }
 
 function padded(offset: number): number {

@@ -17,7 +17,7 @@ export type Load = 'busy' | 'idle' | 'short';
 
 export interface Conditions {
   load(): Load;
-  /** The free disk space that a rewrite may use. */
+  /** The free disk space that this node can count on. */
   spareBytes(): number;
   /** Called between two steps. It may wait, so that other work comes first. */
   pause(): Promise<void>;
@@ -137,7 +137,7 @@ export class Collector {
     await values.seal(file);
     for await (const keys of values.candidates(file, await values.files.list(file))) {
       if (this.#isStopped || !isWanted()) return false;
-      await values.move(file, keys, (value) => this.#compression?.compress(value) ?? value);
+      if (!(await values.move(file, keys, (value) => this.#compression?.compress(value) ?? value))) return false;
       await pause();
     }
     return true;

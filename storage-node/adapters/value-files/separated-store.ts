@@ -41,8 +41,6 @@ const DEFAULT_LIMITS: SeparationLimits = {
 };
 /** LevelDB counts only the pointers' bytes, so a range with a budget of bytes takes this many entries at a time. */
 const ENTRIES_PER_QUERY = 512;
-/** Uncompressed files may take this share of the free space, which the six nodes of a local cluster have in common. */
-const UNPACKED_SHARE = 1 / 8;
 const NO_VALUE = new Uint8Array(0);
 
 export class SeparatedStore implements FileStore {
@@ -133,7 +131,7 @@ export class SeparatedStore implements FileStore {
 
   /** Compression normally waits until the node is idle. If the disk has too little room for that, writes pay for it. */
   noteSpareBytes(spareBytes: number): void {
-    this.#isPackedAtOnce = this.#isCompressed && this.values.unpackedBytes > spareBytes * UNPACKED_SHARE;
+    this.#isPackedAtOnce = this.#isCompressed && this.values.unpackedBytes > spareBytes;
   }
 
   flush(): Promise<void> {

@@ -149,14 +149,22 @@ export class ValueIndex {
     return pointers.reduce((sum, pointer) => sum + (pointer?.file === file ? pointer.storedBytes : 0), 0);
   }
 
-  /** Moves the values that these keys have in the file to another. `pack` may compress those that are not yet. */
-  move(file: number, keys: readonly Uint8Array[], pack: Pack): Promise<void> {
+  /**
+   * Moves the values that these keys have in the file to another. `pack` may compress those that are not yet. If the
+   * disk fails to read one, it moves none and returns false, because the error may pass.
+   */
+  move(file: number, keys: readonly Uint8Array[], pack: Pack): Promise<boolean> {
     return this.#inTurn(async () => {
       const pointers = await this.#pointersOf(keys);
       const liveKeys = keys.filter((_, i) => pointers[i]?.file === file);
       const live = pointers.filter((pointer): pointer is Pointer => pointer?.file === file);
-      if (live.length === 0) return;
-      const stored = (await this.files.read(live)).map((bytes, i): Stored => {
+      if (live.length === 0) return true;
+      let isReadable = true;
+      const values = await this.files.read(live, () => {
+        isReadable = false;
+      });
+      if (!isReadable) return false;
+      const stored = values.map((bytes, i): Stored => {
         const { label, sizeBytes } = live[i] as Pointer;
         const value = bytes.length === sizeBytes ? pack(bytes) : bytes;
         return { key: liveKeys[i] as Uint8Array, value, label, sizeBytes };
@@ -164,6 +172,7 @@ export class ValueIndex {
       const changes: Changes = new Map();
       this.#free(changes, live);
       await this.#commit(changes, await this.#append(changes, 'moved', stored), { sync: false });
+      return true;
     });
   }
 

@@ -41,6 +41,7 @@ import {
   giveWay,
   journaled,
   type Portion,
+  pause,
   readPortion,
   readRange,
   writeStore,
@@ -77,6 +78,8 @@ const RECLAIM_BYTES = 16 * MIB;
 const DROPPED_RECLAIM_BYTES = 1 * MIB;
 /** The most batches of keys swept in one pass. Repairs have to wait for the pass to end. */
 const SWEEP_BATCHES = 128;
+/** A pass over many marks can take minutes, so it also deletes log after every so many steps. */
+const STEPS_PER_LOG = 64;
 /** A pass remembers this many visited pages. Visiting a page again only costs a query. */
 const MAX_VISITED_PAGES = 32_768;
 
@@ -230,21 +233,28 @@ function* sweep(env: CollectEnv, segment: Segment, needs: Needs, floor: Lsn): Co
     const pages = candidates.map(({ page }) => page);
     yield* writeStore(yield* collectPages(env, segment, pages, needs, floor));
     collection.sweepFrom = last === undefined ? null : ((last.page + 1) as PageNumber);
-    if (last !== undefined) yield* giveWay();
+    if (last !== undefined) yield* endStep(segment);
   }
 }
 
 function* collectMarked(env: CollectEnv, segment: Segment, needs: Needs, floor: Lsn): Coroutine<void> {
   // A query from the start of the range would step over every mark that this pass has deleted.
-  for (let range: KvRange | null = segment.keys.garbageBelow(floor); range !== null; ) {
+  let range: KvRange | null = segment.keys.garbageBelow(floor);
+  for (let step = 1; range !== null; step += 1) {
     const { entries: marks, rest }: Portion = yield* readPortion(range, env.limits.collectBatch);
     const pages = marks.map(({ key }) => parseGarbageKey(key).page);
     const ops = yield* collectPages(env, segment, pages, needs, floor);
     for (const { key } of marks) ops.push({ type: 'del', key });
     yield* writeStore(ops);
     range = rest;
-    if (range !== null) yield* giveWay();
+    if (step % STEPS_PER_LOG === 0) yield* collectChunks(env, segment, collectableChunks(env, segment));
+    if (range !== null) yield* endStep(segment);
   }
+}
+
+/** A repair, a hydration and a removal all wait for the pass to end, so it hurries for them. */
+function endStep({ suspectPages, hydration, isInForce }: Segment): Coroutine<void> {
+  return suspectPages.isEmpty && hydration === null && isInForce ? giveWay() : pause();
 }
 
 /** A page entry's key, LSN range and size, without its value. */

@@ -30,6 +30,15 @@ it('deletes the dead files of both stores before it rewrites any, and runs one p
   await expect.poll(() => calls).toEqual(['delete pages', 'delete log', 'rewrite pages', 'rewrite log']);
 });
 
+it("deletes one store's dead files while the other one's are being rewritten", async () => {
+  const { calls, stores, tick } = rig();
+  stores[0]!.collector.rewrite = () => new Promise(() => calls.push('rewrite pages'));
+  tick();
+  await expect.poll(() => calls).toContain('rewrite pages');
+  tick();
+  await expect.poll(() => calls).toEqual(['delete pages', 'delete log', 'rewrite pages', 'delete log']);
+});
+
 it('is idle after a quiet interval, busy as soon as writes begin, and short of space regardless of both', () => {
   const { collection, stores, disk, tick } = rig();
   const loads = [collection.load()];
@@ -45,7 +54,7 @@ it('is idle after a quiet interval, busy as soon as writes begin, and short of s
   }
   expect(loads).toEqual(['busy', 'idle', 'busy', 'busy', 'idle', 'short']);
   tick();
-  for (const { noteSpareBytes } of stores) expect(noteSpareBytes).toHaveBeenLastCalledWith(4 * MIB);
+  for (const { noteSpareBytes } of stores) expect(noteSpareBytes).toHaveBeenLastCalledWith(MIB / 2);
 });
 
 it('rests between two steps for as long as the driver says', async () => {

@@ -13,6 +13,7 @@ import { LevelStore } from '../../../../../storage-node/adapters/level-store.ts'
 import { BlockFiles } from '../../../../../storage-node/adapters/value-files/block-files.ts';
 import { Compression } from '../../../../../storage-node/adapters/value-files/compression.ts';
 import { SUMMARIES } from '../../../../../storage-node/adapters/value-files/format.ts';
+import { OpenFiles } from '../../../../../storage-node/adapters/value-files/open-files.ts';
 import { after, allOfKind, KIND } from '../../../../../storage-node/core/api/keys.ts';
 import { StoreFiles } from '../../../../../storage-node/store-files.ts';
 import { cutPowerAtEach, quickDirectory, writeImage } from '../../../../support/power/cuts.ts';
@@ -320,6 +321,18 @@ describe('garbage collection', () => {
     expect(counts).toEqual([4, 4, 4]);
   });
 
+  it('reads the values of a run one by one after an I/O error, and moves none that it cannot read', async () => {
+    const error = Object.assign(new Error('EIO'), { code: 'EIO' });
+    const use = vi.spyOn(OpenFiles.prototype, 'use').mockRejectedValueOnce(error);
+    expect(await contents()).toEqual(intact(...upTo(14)));
+    await write(dels(...upTo(14, 3)));
+    use.mockRejectedValue(error);
+    await collectFiles(files, 'idle');
+    expect([...(await contents()).values()]).toEqual([LOST, LOST]);
+    use.mockRestore();
+    expect(await contents()).toEqual(intact(1, 2));
+  });
+
   it('compresses a file only while the node is not busy, and only once', async () => {
     const before = diskBytes();
     await collectFiles(files, 'busy');
@@ -340,8 +353,8 @@ describe('garbage collection', () => {
       await write(puts(...pages));
       return (diskBytes() - before) / (pages.length * VALUE_BYTES);
     };
-    expect(await grownBy(4 * diskBytes(), upTo(34, 21))).toBeLessThan(0.6);
-    expect(await grownBy(100 * diskBytes(), upTo(54, 41))).toBeGreaterThan(1);
+    expect(await grownBy(diskBytes() / 2, upTo(34, 21))).toBeLessThan(0.6);
+    expect(await grownBy(diskBytes(), upTo(54, 41))).toBeGreaterThan(1);
     expect(await contents()).toEqual(intact(...upTo(14), ...upTo(34, 21), ...upTo(54, 41)));
   });
 

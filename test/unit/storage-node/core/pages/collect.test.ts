@@ -3,8 +3,10 @@ import { MIB } from '../../../../../src/base/limits.ts';
 import type { KvEntry } from '../../../../../src/env/env.ts';
 import { LEVELS } from '../../../../../src/level/levels.ts';
 import type { Lsn, NodeId, RunId } from '../../../../../src/log/lsn.ts';
+import type { CoreEffect } from '../../../../../storage-node/core/api/effects.ts';
 import { IMAGE, KIND, parsePageKey, trailingLsn } from '../../../../../storage-node/core/api/keys.ts';
 import type { CoreLimits } from '../../../../../storage-node/core/api/limits.ts';
+import { StorageNodeCore } from '../../../../../storage-node/core/node.ts';
 import { StorageCluster, TEST_NODES } from '../../../../support/storage-cluster.ts';
 import { type TestRecord, TestVolume } from '../../../../support/storage-volume.ts';
 
@@ -77,6 +79,23 @@ describe('garbage collection', () => {
         disk.write([{ type: 'put', key, value: new Uint8Array(value), label: 0xa4 }]);
     raise(100);
     expect(isRight(100)).toBe(true);
+  });
+
+  test('gives way between its steps, but not while a repair waits for it', () => {
+    const restsIn = (isDamaged: boolean) => {
+      const { cluster, append, raise } = grown({ collectBatch: 2 });
+      for (let i = 0; i < 10; i += 1) append(12);
+      for (const disk of isDamaged ? cluster.nodeIds.map((node) => cluster.disk(node)) : [])
+        for (const [key] of [...disk.entries()])
+          if (key[0] === KIND.page) disk.write([{ type: 'put', key, value: new Uint8Array(9) }]);
+      const step = vi.spyOn(StorageNodeCore.prototype, 'step');
+      raise(100);
+      const effects = step.mock.results.flatMap(({ value }) => value as CoreEffect[]);
+      step.mockRestore();
+      return effects.filter((effect) => effect.kind === 'pause' && effect.givesWay === true).length;
+    };
+    expect(restsIn(false)).toBeGreaterThan(0);
+    expect(restsIn(true)).toBe(0);
   });
 
   test('deletes the log that is in page form regardless of the GC horizon, except what a lost round would need', () => {
