@@ -59,7 +59,7 @@ export async function writePlain(path: string, bytes: number, rowBytes = ROW_BYT
   const rows = Math.round(bytes / rowBytes);
   const scale = rowBytes / ROW_BYTES;
   const made = await openPlain(path);
-  made.exec(`PRAGMA page_size = 4096; PRAGMA synchronous = OFF; CREATE TABLE event (${COLUMNS});
+  made.exec(`PRAGMA page_size = 4096; CREATE TABLE event (${COLUMNS});
     WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT ${rows})
     INSERT INTO event SELECT i, hex(randomblob(${16 * scale})), i % 1000, printf('%.${75 * scale - 15}c%015d', 'n', i * 7919) FROM n`);
   made.close();

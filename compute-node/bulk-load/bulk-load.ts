@@ -33,7 +33,7 @@ import type { Keepalive } from './keepalive.ts';
  * The pages in one message. Each message is copied twice for each of six nodes, and 64 MiB of such copies
  * trigger a full garbage collection in V8, so the data in flight must stay well below that.
  */
-const BATCH_PAGES = (256 * KIB) / PAGE_SIZE_BYTES;
+const BATCH_PAGES = (768 * KIB) / PAGE_SIZE_BYTES;
 
 interface BulkLoadOptions {
   readonly directory: VolumeDirectory;

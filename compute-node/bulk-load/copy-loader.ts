@@ -9,7 +9,7 @@ import type { Refusal } from '../../src/messages/refusal.ts';
 import type { StorageNodeClient } from '../../src/messages/transport.ts';
 
 /** The limit on batches in flight. It lets five nodes continue while the sixth syncs a LevelDB table. */
-const MAX_IN_FLIGHT = 10;
+const MAX_IN_FLIGHT = 4;
 /** These requests wait only for the journal's next sync. */
 const BEGIN_TIMEOUT_MS = 5_000;
 /** This is long so that a compaction or a slow disk does not force a node to copy everything again. */

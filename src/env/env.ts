@@ -71,6 +71,11 @@ export interface KvRange {
   readonly isKeysOnly?: boolean;
   /** True if a value's label tells the caller enough. The store may then omit a value that has one. */
   readonly isLabelEnough?: boolean;
+  /**
+   * Keys that differ only in this many last bytes are versions of one thing. The store may then omit a value that has a
+   * label, if it returns a later version that has one too. The query must not be reversed.
+   */
+  readonly versionBytes?: number;
   readonly reverse?: boolean;
   readonly limit?: number;
   /** A soft limit on the bytes of the returned values: the store may stop after the entry that reaches it. */
@@ -80,7 +85,7 @@ export interface KvRange {
 export interface KvEntry {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
-  /** Describes the value if the store has left it empty because of `isLabelEnough`. */
+  /** Describes the value if the store has left it empty because of `isLabelEnough` or `versionBytes`. */
   readonly omitted?: { readonly label: number; readonly sizeBytes: number };
 }
 

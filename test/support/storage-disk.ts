@@ -11,7 +11,7 @@ import type {
   JournalRecovery,
   KeyRange,
 } from '../../storage-node/core/api/effects.ts';
-import { after, isOfLog } from '../../storage-node/core/api/keys.ts';
+import { areVersions, after, isOfLog } from '../../storage-node/core/api/keys.ts';
 import { takeRange } from './memory-kv.ts';
 
 type HomeOp = Extract<DurableOp, { kind: 'home' }>;
@@ -201,12 +201,20 @@ export class TestDisk {
       lowerBound(this.sortedKeys, text(query.gte)),
       lowerBound(this.sortedKeys, text(query.lt)),
     ];
-    return takeRange(query, this.sortedKeys.slice(from, to), (key) => {
-      const value = this.current.get(key) as Uint8Array;
-      const label = query.isLabelEnough === true ? LABELS.get(value) : undefined;
-      if (label === undefined) return { key: bytes(key), value };
-      return { key: bytes(key), value: new Uint8Array(0), omitted: { label, sizeBytes: value.length } };
-    });
+    const entries = takeRange(query, this.sortedKeys.slice(from, to), (key) => ({
+      key: bytes(key),
+      value: this.current.get(key) as Uint8Array,
+    }));
+    const { isLabelEnough = false, versionBytes } = query;
+    const labelled = entries.filter(({ value }) => LABELS.has(value));
+    for (const [at, entry] of labelled.entries()) {
+      const next = labelled[at + 1];
+      const isOlder =
+        versionBytes !== undefined && next !== undefined && areVersions(entry.key, next.key, versionBytes);
+      const omitted = { label: LABELS.get(entry.value), sizeBytes: entry.value.length };
+      if (isLabelEnough || isOlder) Object.assign(entry, { value: new Uint8Array(0), omitted });
+    }
+    return entries;
   }
 }
 

@@ -146,7 +146,10 @@ export class BlockFiles {
     }
   }
 
-  /** Returns the stored bytes of values, with one read for each run of them. A value that the disk fails to read is zeros. */
+  /**
+   * Returns the stored bytes of values, with one read for each run of them. A value that the disk fails to read is zeros.
+   * The values of a run are views of one buffer, because a buffer for each would cost more than the read.
+   */
   async read(places: readonly Place[], onUnreadable?: () => void): Promise<Uint8Array[]> {
     const values = new Array<Uint8Array>(places.length);
     const readRun = async ({ file, offset, end, members }: Run): Promise<void> => {
@@ -158,11 +161,8 @@ export class BlockFiles {
       }
       if (bytes === null) onUnreadable?.();
       const buffer = bytes?.buffer ?? new ArrayBuffer(end - offset);
-      for (const { place, index } of members) {
-        const value = new Uint8Array(buffer, place.offset - offset, place.storedBytes);
-        // A cached view would keep the whole run in memory.
-        values[index] = members.length === 1 ? value : value.slice();
-      }
+      for (const { place, index } of members)
+        values[index] = new Uint8Array(buffer, place.offset - offset, place.storedBytes);
     };
     await Promise.all(runsOf(places).map(readRun));
     return values;

@@ -137,7 +137,8 @@ export class Collector {
     await values.seal(file);
     for await (const keys of values.candidates(file, await values.files.list(file))) {
       if (this.#isStopped || !isWanted()) return false;
-      if (!(await values.move(file, keys, (value) => this.#compression?.compress(value) ?? value))) return false;
+      if (!(await values.move(file, keys, (value) => this.#compression?.compress(value) ?? value)))
+        return false;
       await pause();
     }
     return true;

@@ -7,7 +7,7 @@
  */
 import { KIB, MIB } from '../../../src/base/limits.ts';
 import { type KvEntries, type KvEntry, type KvOp, type KvRange, kvEntries } from '../../../src/env/env.ts';
-import { KIND, restOf } from '../../core/api/keys.ts';
+import { areVersions, KIND, restOf } from '../../core/api/keys.ts';
 import type { FileStore } from '../encrypted-store.ts';
 import { BlockFiles, type FileLimits } from './block-files.ts';
 import { Collector } from './collector.ts';
@@ -101,6 +101,7 @@ export class SeparatedStore implements FileStore {
     const { removals } = this.values;
     const { entries, pointers, hasEnded } = await this.#find(query);
     if (pointers.size === 0) return kvEntries(entries, hasEnded);
+    if (query.versionBytes !== undefined) omitOlderVersions(entries, pointers, query.versionBytes);
     const found = await this.#read([...pointers.values()], removals);
     if (found === null) return this.range(query);
     let next = 0;
@@ -161,7 +162,7 @@ export class SeparatedStore implements FileStore {
   /** Reads the range from LevelDB. `pointers` has, by position, the entries whose values must be fetched. */
   async #find(
     query: KvRange,
-  ): Promise<{ entries: KvEntry[]; pointers: ReadonlyMap<number, Pointer>; hasEnded: boolean }> {
+  ): Promise<{ entries: KvEntry[]; pointers: Map<number, Pointer>; hasEnded: boolean }> {
     const { limit = Number.POSITIVE_INFINITY, enoughBytes = Number.POSITIVE_INFINITY } = query;
     const hasBudget = Number.isFinite(enoughBytes) && this.values.files.sizes.size > 0;
     const entries: KvEntry[] = [];
@@ -175,8 +176,7 @@ export class SeparatedStore implements FileStore {
         if (hasBudget && bytes >= enoughBytes) return { entries, pointers, hasEnded: false };
         const pointer = pointerOf(entry.key, entry.value);
         if (pointer !== null && pointer.label !== 0 && query.isLabelEnough === true) {
-          const { label, sizeBytes } = pointer;
-          entries.push({ key: entry.key, value: NO_VALUE, omitted: { label, sizeBytes } });
+          entries.push(omitted(entry, pointer));
           continue;
         }
         if (pointer !== null) pointers.set(entries.length, pointer);
@@ -197,5 +197,23 @@ export class SeparatedStore implements FileStore {
       const { sizeBytes } = pointers[i] as Pointer;
       return bytes.length === sizeBytes ? bytes : this.#compression.decompress(bytes, sizeBytes);
     });
+  }
+}
+
+function omitted({ key }: KvEntry, { label, sizeBytes }: Pointer): KvEntry {
+  return { key, value: NO_VALUE, omitted: { label, sizeBytes } };
+}
+
+/** Omits the entries that `KvRange.versionBytes` allows, and removes them from `pointers`. */
+function omitOlderVersions(entries: KvEntry[], pointers: Map<number, Pointer>, versionBytes: number): void {
+  let olderAt = -1;
+  for (const [at, { label }] of pointers) {
+    if (label === 0) continue;
+    const older = entries[olderAt];
+    if (older !== undefined && areVersions(older.key, (entries[at] as KvEntry).key, versionBytes)) {
+      entries[olderAt] = omitted(older, pointers.get(olderAt) as Pointer);
+      pointers.delete(olderAt);
+    }
+    olderAt = at;
   }
 }

@@ -7,6 +7,7 @@
 import type { Crc32 } from '../../../src/base/crc32.ts';
 import {
   checksumInPlace,
+  ENVELOPE_BYTES,
   encodeEnvelope,
   type Format,
   openEnvelope,
@@ -31,6 +32,9 @@ const CHANGES_FORMAT: Format = { what: 'change index entry', tag: 0x47, version:
 const HYDRATION_FORMAT: Format = { what: 'hydration', tag: 0x46, version: 1 };
 
 const IMAGE_FIELDS = 4;
+/** MessagePack's mark for bytes whose length takes 16 bits. */
+const BIN_16 = 0xc5;
+const IMAGES_PER_BUFFER = 16;
 const IS_RECORD = 1;
 const IS_KEPT = 2;
 
@@ -120,6 +124,8 @@ export interface HydrationProgress {
 }
 
 export class ValueCodec {
+  #shared = new ArrayBuffer(0);
+  #usedBytes = 0;
   readonly #crc32: Crc32;
 
   constructor(crc32: Crc32) {
@@ -152,8 +158,26 @@ export class ValueCodec {
 
   encodeImage(key: Uint8Array, image: PageImage): Uint8Array {
     const flags = (image.isRecord ? IS_RECORD : 0) | (image.isKept ? IS_KEPT : 0);
-    const fields = [flags, image.prevLsn, image.sinceKeptBytes, image.data];
-    return encodeEnvelope(IMAGE_FORMAT, fields, this.#boundTo(key));
+    // The page is left out of the packing, and copied once, behind a header for its length.
+    const head = packStrict([flags, image.prevLsn, image.sinceKeptBytes, 0], ENVELOPE_BYTES);
+    const { data } = image;
+    const dataAt = head.length + 2;
+    const value = this.#allocate(dataAt + data.length);
+    value.set(head);
+    value.set([BIN_16, data.length >>> 8, data.length & 0xff], head.length - 1);
+    value.set(data, dataAt);
+    checksumInPlace(IMAGE_FORMAT, value, this.#boundTo(key));
+    return value;
+  }
+
+  /** Images share buffers, because V8 and malloc take longer for a buffer than the rest of the encoding does. */
+  #allocate(sizeBytes: number): Uint8Array {
+    if (this.#usedBytes + sizeBytes > this.#shared.byteLength) {
+      this.#shared = new ArrayBuffer(IMAGES_PER_BUFFER * sizeBytes);
+      this.#usedBytes = 0;
+    }
+    this.#usedBytes += sizeBytes;
+    return new Uint8Array(this.#shared, this.#usedBytes - sizeBytes, sizeBytes);
   }
 
   /** Encodes an image record of an all-zero page. */

@@ -15,7 +15,7 @@
  *    and the read never waits for writes in flight.
  */
 import { TidemarkError, isTidemarkError } from '../../../src/base/errors.ts';
-import type { KvEntries, KvRange } from '../../../src/env/env.ts';
+import type { KvEntries, KvEntry, KvRange } from '../../../src/env/env.ts';
 import { type Lsn, NO_LSN, type PageNumber, type VolumeId } from '../../../src/log/lsn.ts';
 import { applyChanges } from '../../../src/log/page-diff.ts';
 import type { RecordKind } from '../../../src/log/record.ts';
@@ -27,7 +27,7 @@ import {
   isVisible,
   visiblePathAcross,
 } from '../../../src/timeline/visibility.ts';
-import { BUNDLE, parsePageKey, restOf } from '../api/keys.ts';
+import { BUNDLE, PAGE_VERSION_BYTES, parsePageKey, restOf } from '../api/keys.ts';
 import type { CoreLimits } from '../api/limits.ts';
 import { type CachedPage, type PageCache, pageOf } from '../segment/page-memory.ts';
 import { type Entries, type Coroutine, readRange, readRanges, together } from '../api/coroutine.ts';
@@ -311,8 +311,8 @@ function* searchNeighbours(
   const [first, last] = [searches[0] as Search, searches[searches.length - 1] as Search];
   const limit = Math.ceil(searches.length * MAX_BETWEEN) * ENTRIES_PER_NEIGHBOUR;
   const range = { ...level.segment.keys.pagesBetween(first.page, last.page), limit };
-  const entries = yield* readRange(range, { isOfWritten: true });
-  const byPage = new Map<PageNumber, { key: Uint8Array; value: Uint8Array }[]>();
+  const entries = yield* readNewestImages(level, range, fromLsn);
+  const byPage = new Map<PageNumber, KvEntry[]>();
   for (const entry of entries) {
     const { page, lsn } = parsePageKey(entry.key);
     const list = byPage.get(page) ?? [];
@@ -331,6 +331,19 @@ function* searchNeighbours(
     takeEntries(env, level, search, (byPage.get(search.page) ?? []).reverse(), fromLsn);
   }
   return unread;
+}
+
+/** Reads a range of pages. A read at the head leaves out older images, unless it turns out to need one. */
+function* readNewestImages({ segment, path }: Level, range: KvRange, fromLsn: Lsn): Coroutine<KvEntries> {
+  if (fromLsn >= segment.coalesced) {
+    const entries = yield* readRange({ ...range, versionBytes: PAGE_VERSION_BYTES }, { isOfWritten: true });
+    const isSeen = ({ key }: KvEntry): boolean => {
+      const { lsn, kind } = parsePageKey(key);
+      return kind === BUNDLE || (lsn <= fromLsn && isVisible(path, segment.volume, lsn));
+    };
+    if (entries.every(({ omitted }) => omitted === undefined) || entries.every(isSeen)) return entries;
+  }
+  return yield* readRange(range, { isOfWritten: true });
 }
 
 /** Consumes `entries`, newest first, until it finds a visible image. */

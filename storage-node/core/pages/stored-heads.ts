@@ -8,6 +8,7 @@ import type { Run } from '../../../src/log/run.ts';
 import { isVisible, visiblePath } from '../../../src/timeline/visibility.ts';
 import { BUNDLE, parsePageKey } from '../api/keys.ts';
 import { type Entries, type Coroutine, readRanges } from '../api/coroutine.ts';
+import { IMAGE_LABELS } from '../api/values.ts';
 import type { PageHead } from '../segment/page-memory.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { CoalesceEnv } from './coalesce-env.ts';
@@ -44,7 +45,8 @@ export function* findHeads(
   const path = visiblePath(segment.manifest?.value.runs ?? [], run.id, upToLsn, segment.volume);
   const takeHead = (page: PageNumber, entries: Entries, isCutOff: boolean): void => {
     try {
-      heads.set(page, headFrom(env, segment, path, entries, isCutOff, upToLsn));
+      const head = headFrom(env, segment, path, entries, isCutOff, upToLsn);
+      if (head !== null) heads.set(page, head);
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
       // The repair copies the page's whole history and replaces whatever this round writes for it.
@@ -52,38 +54,45 @@ export function* findHeads(
       heads.set(page, NO_HEAD);
     }
   };
-  const alone = yield* readNeighbours(segment.keys, unknown, upToLsn, (page, entries) =>
-    takeHead(page, entries.toReversed(), false),
-  );
+  const takeWhole = (page: PageNumber, entries: Entries): void => takeHead(page, entries.toReversed(), false);
+  yield* readNeighbours(segment.keys, unknown, upToLsn, takeWhole, { isLabelEnough: true });
   const limit = env.limits.chainRecords + 1;
-  const ranges = alone.map((page) => ({
-    ...segment.keys.pageEntries(page, NO_LSN, upToLsn),
-    reverse: true,
-    limit,
-  }));
-  // Query in batches, because each range can return a full image.
-  for (let at = 0; at < ranges.length; at += limit) {
-    const replies = yield* readRanges(ranges.slice(at, at + limit));
-    for (const [index, entries] of replies.entries()) {
-      takeHead(alone[at + index] as PageNumber, entries, !entries.hasEnded);
+  for (const isLabelEnough of [true, false]) {
+    const alone = unknown.filter((page) => !heads.has(page));
+    // Query in batches, because each range can return a full image.
+    for (let at = 0; at < alone.length; at += limit) {
+      const some = alone.slice(at, at + limit);
+      const replies = yield* readRanges(
+        some.map((page) => ({
+          ...segment.keys.pageEntries(page, NO_LSN, upToLsn),
+          reverse: true,
+          limit,
+          isLabelEnough,
+        })),
+      );
+      for (const [index, entries] of replies.entries())
+        takeHead(some[index] as PageNumber, entries, !entries.hasEnded);
     }
   }
   return heads;
 }
 
-/** Computes a head from `entries`, newest first. `isCutOff` means that older entries may exist. */
+/**
+ * Computes a head from `entries`, newest first. `isCutOff` means that older entries may exist. Returns null if it
+ * needs an image that was omitted. The label of a visible, permanent image says all that it needs.
+ */
 function headFrom(
   env: CoalesceEnv,
   segment: Segment,
   path: ReturnType<typeof visiblePath>,
-  entries: readonly { readonly key: Uint8Array; readonly value: Uint8Array }[],
+  entries: Entries,
   isCutOff: boolean,
   upToLsn: Lsn,
-): PageHead {
+): PageHead | null {
   let newestLsn = NO_LSN;
   let chainRecords = 0;
   let sinceKeptBytes = 0;
-  for (const [index, { key, value }] of entries.entries()) {
+  for (const [index, { key, value, omitted }] of entries.entries()) {
     const { lsn, kind } = parsePageKey(key);
     if (kind === BUNDLE) {
       for (const record of env.values.decodeBundle(key, value).records.toReversed()) {
@@ -93,6 +102,11 @@ function headFrom(
         if (isVisible(path, segment.volume, record.lsn)) chainRecords += 1;
       }
       continue;
+    }
+    if (omitted !== undefined) {
+      if (omitted.label !== IMAGE_LABELS.permanent || !isVisible(path, segment.volume, lsn)) return null;
+      newestLsn = Math.max(newestLsn, lsn) as Lsn;
+      return { newestLsn, chainRecords, chainEntries: index, sinceKeptBytes, thinnableImageLsn: null };
     }
     const image = env.values.decodeImage(key, value);
     if (image.isRecord) newestLsn = Math.max(newestLsn, lsn) as Lsn;

@@ -138,6 +138,28 @@ it('keeps plaintext out of the files, and counts it in the sizes of omitted valu
   expect([second?.omitted, versionOf(second!.value)]).toEqual([undefined, 2]);
 });
 
+it('omits a labelled version only if a later one is returned', async () => {
+  await open();
+  const version = (page: number, n: number, label?: number): KvOp => ({
+    ...put(page, 10 * page + n),
+    key: Uint8Array.of(KIND.page, page, n),
+    ...(label === undefined ? {} : { label }),
+  });
+  await write([
+    version(1, 1, 7),
+    version(1, 2),
+    version(1, 3, 7),
+    version(2, 1, 7),
+    version(2, 2),
+    version(3, 1, 7),
+    version(3, 2, 7),
+  ]);
+  const entries = await files.store.range({ ...PAGES, versionBytes: 1, limit: 6 });
+  expect(entries.map(({ value, omitted }) => omitted?.label ?? versionOf(value))).toEqual([
+    7, 12, 13, 21, 22, 31,
+  ]);
+});
+
 it('gives equal values of two keys a place each', async () => {
   await open({ valueFileLimits: { ...LIMITS, fileBytes: 1 } });
   const value = contentOf(9);
