@@ -5,6 +5,7 @@ import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { KIB, PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import type { Clock } from '../../src/env/env.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
+import { LEVELS } from '../../src/level/levels.ts';
 import type { Epoch } from '../../src/log/epoch.ts';
 import {
   type NodeId,
@@ -220,7 +221,7 @@ export class VolumeBulkLoad implements BulkLoad {
     const copies = members.map(
       (member) => [member, new CopyLoader(member, clients.get(member), of, maxCallMs)] as const,
     );
-    return new GroupLoader(of, new Map(copies), crc32);
+    return new GroupLoader(of, new Map(copies), crc32, directory.level.inForce >= LEVELS.earlyChecks);
   }
 
   #refuseIfAbandoned(): void {

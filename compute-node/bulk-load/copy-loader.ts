@@ -8,8 +8,8 @@ import type { StorageNodeMethods } from '../../src/messages/methods.ts';
 import type { Refusal } from '../../src/messages/refusal.ts';
 import type { StorageNodeClient } from '../../src/messages/transport.ts';
 
-/** The limit on batches in flight. It lets five nodes continue while the sixth syncs a LevelDB table. */
-const MAX_IN_FLIGHT = 4;
+/** The limit on requests in flight. It lets five nodes continue while the sixth syncs a LevelDB table. */
+const MAX_IN_FLIGHT = 5;
 /** These requests wait only for the journal's next sync. */
 const BEGIN_TIMEOUT_MS = 5_000;
 /** This is long so that a compaction or a slow disk does not force a node to copy everything again. */
@@ -60,10 +60,13 @@ export class CopyLoader {
   /** Sends a batch without waiting. All copies get the same object, so that it is serialized only once. */
   send(batch: RequestOf<'fillPages'>): void {
     if (this.#failure !== null) return;
-    const sent = this.#attempt('fillPages', batch, PAGES_TIMEOUT_MS).finally(() =>
-      this.#inFlight.delete(sent),
-    );
-    this.#inFlight.add(sent);
+    this.#track(this.#attempt('fillPages', batch, PAGES_TIMEOUT_MS));
+  }
+
+  /** Verifies a stretch once its batches are stored, without waiting. The node then still has them in its file cache. */
+  checkEarly(stretch: Stretch): void {
+    const request = { ...this.#of, committedAtMicros: 0, isEarly: true };
+    this.#track(this.whenIdle().then(() => this.#check(request, stretch)));
   }
 
   /** Resolves when the copy can accept another batch or has been abandoned. */
@@ -79,17 +82,8 @@ export class CopyLoader {
   /** Makes the node flush all received pages and read them back, and compares the digests. */
   async check(stretches: readonly Stretch[], committedAtMicros: number): Promise<void> {
     const nothing = { firstPage: 0, lastPage: 0, digest: 0 };
-    for (const { firstPage, lastPage, digest } of [nothing, ...stretches]) {
-      if (this.#failure !== null) return;
-      const request = { ...this.#of, committedAtMicros, firstPage, lastPage };
-      await this.#attempt('checkFilling', request, CHECK_TIMEOUT_MS, (reply) => {
-        if (reply.digest === digest) return;
-        throw new TidemarkError(
-          'CORRUPT',
-          `pages ${firstPage} to ${lastPage} on storage node ${this.#node} differ from the pages that were sent`,
-        );
-      });
-    }
+    for (const stretch of [nothing, ...stretches])
+      await this.#check({ ...this.#of, committedAtMicros }, stretch);
   }
 
   /** Installs the volume's first committed manifest. The copy is then complete and counts towards quorums. */
@@ -99,6 +93,24 @@ export class CopyLoader {
       throw new TidemarkError(
         'BEHIND',
         `storage node ${this.#node} is still copying its pages from its peers`,
+      );
+    });
+  }
+
+  #track(request: Promise<void>): void {
+    const tracked = request.finally(() => this.#inFlight.delete(tracked));
+    this.#inFlight.add(tracked);
+  }
+
+  #check(
+    request: Omit<RequestOf<'checkFilling'>, 'firstPage' | 'lastPage'>,
+    { firstPage, lastPage, digest }: Record<keyof Stretch, number>,
+  ): Promise<void> {
+    return this.#attempt('checkFilling', { ...request, firstPage, lastPage }, CHECK_TIMEOUT_MS, (reply) => {
+      if (reply.digest === digest) return;
+      throw new TidemarkError(
+        'CORRUPT',
+        `pages ${firstPage} to ${lastPage} on storage node ${this.#node} differ from the pages that were sent`,
       );
     });
   }

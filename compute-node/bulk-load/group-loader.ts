@@ -17,12 +17,20 @@ export class GroupLoader {
   readonly #of: RequestOf<'beginFilling'>;
   readonly #copies: ReadonlyMap<NodeId, CopyLoader>;
   readonly #crc32: Crc32;
+  readonly #isCheckedEarly: boolean;
+  /** The stretches that have not been checked yet. Only the last one can still grow. */
   readonly #stretches: { -readonly [Field in keyof Stretch]: Stretch[Field] }[] = [];
 
-  constructor(of: RequestOf<'beginFilling'>, copies: ReadonlyMap<NodeId, CopyLoader>, crc32: Crc32) {
+  constructor(
+    of: RequestOf<'beginFilling'>,
+    copies: ReadonlyMap<NodeId, CopyLoader>,
+    crc32: Crc32,
+    isCheckedEarly: boolean,
+  ) {
     this.#of = of;
     this.#copies = copies;
     this.#crc32 = crc32;
+    this.#isCheckedEarly = isCheckedEarly;
   }
 
   get pg(): PgIndex {
@@ -42,8 +50,10 @@ export class GroupLoader {
   async send(firstPage: PageNumber, data: Uint8Array): Promise<void> {
     this.#note(firstPage, data);
     const batch = { ...this.#of, firstPage, data };
+    const whole = this.#isCheckedEarly ? this.#stretches.splice(0, this.#stretches.length - 1) : [];
     await this.#each((copy) => {
       copy.send(batch);
+      for (const stretch of whole) copy.checkEarly(stretch);
       return copy.whenReady();
     });
   }

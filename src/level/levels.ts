@@ -40,6 +40,8 @@ export const LEVELS = {
   bundles: 6,
   /** Storage nodes keep large values in files beside LevelDB (storage-node/adapters/value-files). */
   valueFiles: 7,
+  /** A bulk load may read its pages back before its end (compute-node/bulk-load/group-loader.ts). */
+  earlyChecks: 7,
 } as const satisfies Readonly<Record<string, number>>;
 
 export const FIRST_LEVEL: number = LEVELS.first;

@@ -32,13 +32,15 @@ export interface FillPagesReply {
   readonly refusal: Refusal | null;
 }
 
-/** The first such request ends the load. The node responds once all received pages are durable. */
+/** The first such request that is not early ends the load. The node responds once all received pages are durable. */
 export interface CheckFillingRequest extends BulkLoadRequestBase {
   /** The commit time to record for the loaded pages. */
   readonly committedAtMicros: number;
   /** The first page of the range to read back, or 0 to read none. */
   readonly firstPage: number;
   readonly lastPage: number;
+  /** True if the node only reads the range back, and the load goes on. It needs the level `earlyChecks`. */
+  readonly isEarly?: boolean;
 }
 
 export interface CheckFillingReply {

@@ -6,8 +6,8 @@
  *
  * 1. *Begin.* The hard state marks the segment as incomplete.
  * 2. *Pages.* Each page is sent once, in page order.
- * 3. *Check.* The pages are flushed and then read back range by range. The loader compares them with what it
- *    sent, which also reveals missing pages.
+ * 3. *Check.* The pages are read back range by range, and flushed. The loader compares them with what it sent,
+ *    which also reveals missing pages. All but the last ranges may be read back while the load goes on.
  * 4. *Install.* The volume's first manifest is committed and installed. The segment is now complete, like one
  *    that was created empty (take-over.ts).
  *
@@ -97,8 +97,10 @@ export function onCheckFilling(ctx: NodeContext, { to, body }: Request<'checkFil
 
 function* check(ctx: NodeContext, segment: Segment, { to, body }: Request<'checkFilling'>): Coroutine<void> {
   try {
-    segment.bulkLoad.close();
-    if (!segment.bulkLoad.isFlushed) yield* flush(ctx, segment, body);
+    if (body.isEarly !== true) {
+      segment.bulkLoad.close();
+      if (!segment.bulkLoad.isFlushed) yield* flush(ctx, segment, body);
+    }
     const digest = body.firstPage === 0 ? 0 : yield* digestOfStored(ctx, segment, body);
     ctx.reply(to, { method: 'checkFilling', body: { digest, refusal: null } });
   } catch (error) {

@@ -107,6 +107,17 @@ describe('a bulk-loaded segment', () => {
     expect(read(AWAY)).toBe('right');
   });
 
+  test('takes more pages after an early check, which does not make it complete', () => {
+    const { cluster, send, install } = setUp();
+    const early = { ...of, committedAtMicros: 0, firstPage: 1, lastPage: PAGES, isEarly: true };
+    cluster.ask(LATE, 'beginFilling', of);
+    send(LATE, 1, 25);
+    expect(cluster.ask(LATE, 'checkFilling', early).digest).not.toBe(expectedDigest);
+    expect(send(LATE, 26, 15)).toBe(null);
+    expect(cluster.ask(LATE, 'checkFilling', early)).toEqual({ digest: expectedDigest, refusal: null });
+    expect(install(LATE).hydrated).toBe(false);
+  });
+
   test('knows when what it shows was committed', () => {
     const { cluster, fill, install } = setUp();
     fill(SIX);
