@@ -30,8 +30,8 @@ const REWRITE = 'UPDATE event SET code = upper(note), note = code';
 const WINDOW_MS = 10_000;
 /** Garbage collection and compression each begin within two of their intervals. */
 const QUIET_MS = WINDOW_MS + 10_000;
-/** Phases are short and numerous, because a machine's speed varies from second to second. */
-const COMMITS = { phase: { warmUpMs: 20, durationMs: 200 }, warmUpPhases: 20, phases: 60 };
+/** Phases are short and numerous, because a machine's speed varies from second to second. V8 needs a long warm-up. */
+const COMMITS = { phase: { warmUpMs: 20, durationMs: 200 }, warmUpPhases: 100, phases: 60 };
 const CACHED_ROWS = 200;
 
 const FIGURES = {
