@@ -93,8 +93,9 @@ async function measure(context: SuiteContext, volume: StoredVolume, source: Sour
     const tookMs = await timed(work).finally(() => clearInterval(timer));
     note();
     const memory = [peaks.compute, peaks.storage].map((peak) => (peak / MIB).toFixed(0));
-    rows.push([name, (tookMs / 1_000).toFixed(2), ...memory, (volume.diskBytes / GB).toFixed(2)]);
-    context.say(`It took ${(tookMs / 1_000).toFixed(1)} s.`);
+    const [seconds, diskGb] = [(tookMs / 1_000).toFixed(2), (volume.diskBytes / GB).toFixed(2)];
+    rows.push([name, seconds, ...memory, diskGb]);
+    context.say(`It took ${seconds} s, and ${memory.join(' and ')} MiB. A node has ${diskGb} GB on disk.`);
   };
 
   await step('Import', () => admin.importFile(VOLUME, source.path));
