@@ -3,6 +3,7 @@
  * them.
  */
 import { expect, test, vi } from 'vitest';
+import type { KvEntry } from '../../../../../src/env/env.ts';
 import type { Lsn, NodeId, PageNumber, RunId } from '../../../../../src/log/lsn.ts';
 import { after, parseKey, parsePageKey, SegmentKeys } from '../../../../../storage-node/core/api/keys.ts';
 import type { CoreLimits } from '../../../../../storage-node/core/api/limits.ts';
@@ -53,6 +54,30 @@ function world(limits: Partial<CoreLimits> = {}) {
   };
   return { cluster, open, write, rewind, read, entriesOf };
 }
+
+test('a scan at the head fetches only the newest images, unless a backtrack has rewound them', () => {
+  const { cluster, open, rewind } = world();
+  const volume = open('vol00000');
+  const pages = [1, 2, 3, 4];
+  for (const version of [1, 2]) {
+    const images = pages.map((page) => volume.write(page, version, { image: true }));
+    cluster.ask(NODE, 'append', volume.append(images, { vdl: volume.lastLsn }));
+    cluster.advance(500);
+  }
+  const query = vi.spyOn(cluster.disk(NODE), 'query');
+  const scannedLsns = () =>
+    cluster
+      .ask(NODE, 'readPages', volume.readPages(pages, { lsn: volume.lastLsn }))
+      .pages.map(({ lsn }) => lsn);
+  expect(scannedLsns()).toEqual([5, 6, 7, 8]);
+  const fetched = query.mock.results.flatMap(({ value }) => value.flat() as KvEntry[]);
+  expect(fetched.filter(({ omitted }) => omitted === undefined)).toHaveLength(pages.length);
+
+  rewind(volume, 4);
+  cluster.ask(NODE, 'append', volume.append([volume.write(9, 1, { image: true })], { vdl: volume.lastLsn }));
+  cluster.advance(500);
+  expect(scannedLsns()).toEqual([1, 2, 3, 4]);
+});
 
 test.each([0, 1, 9])('a chain of %i bundles takes one query, which ends at its image', (bundles) => {
   const { cluster, open, write, read, entriesOf } = world();
