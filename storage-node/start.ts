@@ -346,7 +346,7 @@ async function start(
   const collection = new FileCollection({
     stores: storeFiles.separated,
     gauges,
-    restMs: () => driver.restMs(),
+    driver,
     timers: nodeTimers,
     onError: (error) => (isTidemarkError(error, 'CORRUPT') ? driver.failStore(error) : driver.fail(error)),
   });

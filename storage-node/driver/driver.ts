@@ -39,7 +39,8 @@ import type {
 } from '../core/api/effects.ts';
 import { FairIntake } from './fair-intake.ts';
 import type { Gauges } from './gauges.ts';
-import { Pacer } from './pacer.ts';
+import { Idleness } from './idleness.ts';
+import { Pacer, type Rivals } from './pacer.ts';
 import { Reclaimer } from './reclaimer.ts';
 import { type StoreWriter, sizeOf } from './store-writer.ts';
 
@@ -138,6 +139,7 @@ export class StorageNodeDriver implements ServerHandlers {
   #freeSpace: DiskFreeSpace = 'enough';
   #isShort = false;
   readonly #pacer = new Pacer();
+  readonly #idleness = new Idleness();
   /** True if a read or an append has arrived in this tick, and in the one before. */
   #isServing = false;
   #wasServing = false;
@@ -148,7 +150,7 @@ export class StorageNodeDriver implements ServerHandlers {
   constructor(options: DriverOptions) {
     this.#options = options;
     this.#core = options.core;
-    this.#reclaimer = new Reclaimer(options.reclaim, options.storeWriter);
+    this.#reclaimer = new Reclaimer(options.reclaim, options.storeWriter, options.clock);
     this.#intake = new FairIntake(
       () => options.journal.isNearlyFull || options.storeWriter.queuedBytes > CONGESTED_BYTES,
     );
@@ -270,16 +272,26 @@ export class StorageNodeDriver implements ServerHandlers {
     }
   }
 
-  /**
-   * Returns how long garbage collection should rest after a step. It rests while the node serves reads or commits, and
-   * while the machine has no idle core, because another node on it may be serving. On a nearly full disk it never rests.
-   */
+  /** True while the node writes little. */
+  get isIdle(): boolean {
+    return this.#idleness.isIdle;
+  }
+
+  /** Returns how long garbage collection should rest after a step. */
   restMs(): number {
+    return this.#pacer.restMs(this.#options.clock.now().monotonicMs, this.#rivals());
+  }
+
+  /**
+   * Garbage collection rests while the node serves reads or commits, and while the machine has no idle core, because
+   * another node on it may be serving. On a nearly full disk it never rests.
+   */
+  #rivals(): Rivals {
     const { clock, gauges } = this.#options;
-    const nowMs = clock.now().monotonicMs;
-    const hasRivals = this.#isServing || this.#wasServing || gauges.machine?.isSaturated(nowMs) === true;
-    if (!hasRivals || this.#isShort) return this.#pacer.restMs(nowMs, 'none');
-    return this.#pacer.restMs(nowMs, this.#appendedBytes >= BULK_BYTES ? 'bulk' : 'some');
+    const hasRivals =
+      this.#isServing || this.#wasServing || gauges.machine?.isSaturated(clock.now().monotonicMs) === true;
+    if (!hasRivals || this.#isShort) return 'none';
+    return this.#appendedBytes >= BULK_BYTES ? 'bulk' : 'some';
   }
 
   #pause(token: number, givesWay: boolean): void {
@@ -293,7 +305,7 @@ export class StorageNodeDriver implements ServerHandlers {
   #noteWritten(ops: readonly KvOp[]): void {
     const sizeBytes = sizeOf(ops);
     this.#options.gauges.noteWritten(sizeBytes);
-    this.#reclaimer.noteWritten(sizeBytes);
+    this.#idleness.noteWritten(sizeBytes);
   }
 
   #persist(ops: readonly DurableOp[], whenDurable: readonly CoreEffect[]): void {
@@ -415,9 +427,9 @@ export class StorageNodeDriver implements ServerHandlers {
     this.#updateBackpressure();
     this.#forgetHealedFaults();
     this.#reportDisk();
-    this.#reclaimer
-      .onTick(this.#options.clock.now().monotonicMs)
-      .catch((error: Error) => this.failStore(error));
+    this.#idleness.onTick(this.#options.clock.now().monotonicMs);
+    if (this.isIdle)
+      this.#reclaimer.onIdleTick(() => this.#rivals()).catch((error: Error) => this.failStore(error));
   }
 
   #updateBackpressure(): void {

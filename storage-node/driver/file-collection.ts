@@ -1,27 +1,25 @@
 /** Runs the collectors of the value files (adapters/value-files/collector.ts), and tells them how busy the node is. */
-import { KIB, MIB } from '../../src/base/limits.ts';
+import { MIB } from '../../src/base/limits.ts';
 import type { Timer, Timers } from '../../src/env/env.ts';
 import { isShort } from '../../src/messages/shortages.ts';
 import type { Conditions, Load } from '../adapters/value-files/collector.ts';
 import type { SeparatedStore } from '../adapters/value-files/separated-store.ts';
+import type { StorageNodeDriver } from './driver.ts';
 import type { Gauges } from './gauges.ts';
 
 const INTERVAL_MS = 5_000;
-/** The node is idle while it writes less than this per interval. */
-const QUIET_BYTES = 512 * KIB;
 /** A rewrite leaves this much disk space to LevelDB, whose failed write would be fatal. */
 const RESERVED_BYTES = 16 * MIB;
 /** Of the rest, a node counts on this share, because the six nodes of a local cluster have one disk. */
 const OWN_SHARE = 1 / 8;
 
-type Store = Pick<SeparatedStore, 'writtenBytes' | 'collector' | 'noteSpareBytes'>;
+type Store = Pick<SeparatedStore, 'collector' | 'noteSpareBytes'>;
 
 interface FileCollectionOptions {
   /** The list grows when the store is divided. */
   readonly stores: readonly Store[];
   readonly gauges: Pick<Gauges, 'disk'>;
-  /** Returns how long to rest after a step. */
-  readonly restMs: () => number;
+  readonly driver: Pick<StorageNodeDriver, 'isIdle' | 'restMs'>;
   readonly timers: Timers;
   readonly onError: (error: Error) => void;
 }
@@ -31,8 +29,6 @@ export class FileCollection implements Conditions {
   readonly #ticker: Timer;
   #isRunning = false;
   #rewriting: Store['collector'] | null = null;
-  #wasQuiet = false;
-  #writtenAtTick = 0;
 
   constructor(options: FileCollectionOptions) {
     this.#options = options;
@@ -47,7 +43,7 @@ export class FileCollection implements Conditions {
   load(): Load {
     const { disk } = this.#options.gauges;
     if (disk !== null && isShort(disk)) return 'short';
-    return this.#wasQuiet && this.#isQuiet ? 'idle' : 'busy';
+    return this.#options.driver.isIdle ? 'idle' : 'busy';
   }
 
   spareBytes(): number {
@@ -56,22 +52,12 @@ export class FileCollection implements Conditions {
   }
 
   readonly pause = async (): Promise<void> => {
-    const { timers } = this.#options;
-    const restMs = this.#options.restMs();
+    const { driver, timers } = this.#options;
+    const restMs = driver.restMs();
     if (restMs > 0) await new Promise<void>((resolve) => timers.after(restMs, resolve));
   };
 
-  get #isQuiet(): boolean {
-    return this.#writtenBytes - this.#writtenAtTick < QUIET_BYTES;
-  }
-
-  get #writtenBytes(): number {
-    return this.#options.stores.reduce((sum, { writtenBytes }) => sum + writtenBytes, 0);
-  }
-
   async #onTick(): Promise<void> {
-    this.#wasQuiet = this.#isQuiet;
-    this.#writtenAtTick = this.#writtenBytes;
     for (const store of this.#options.stores) store.noteSpareBytes(this.spareBytes());
     try {
       if (!this.#isRunning) await this.#runPass();

@@ -4,7 +4,7 @@
 export type Rivals = 'none' | 'some' | 'bulk';
 
 /** With a twelfth of the time each, six nodes on one machine take half a core. A third keeps up with bulk writes. */
-const REST_PER_WORK: Readonly<Record<Rivals, number>> = { none: 0, some: 11, bulk: 2 };
+export const REST_PER_WORK: Readonly<Record<Rivals, number>> = { none: 0, some: 11, bulk: 2 };
 /** A longer step has mostly waited, or was the first for a while. */
 const MAX_STEP_MS = 50;
 

@@ -5,31 +5,33 @@
  * grow until it stalls writes for many seconds (seen during a large import).
  *
  * The reclaimer therefore compacts one range of a few MiB at a time, and only after an idle period. Writes
- * that arrive meanwhile wait for that range to finish (StoreWriter.whileIdle).
+ * that arrive meanwhile wait for that range to finish (StoreWriter.whileIdle). A range can take a second, so the
+ * reclaimer does not share the pacer of the short steps, but rests in the same proportion.
  */
-import { KIB } from '../../src/base/limits.ts';
-import type { KvRange } from '../../src/env/env.ts';
+import type { Clock, KvRange } from '../../src/env/env.ts';
+import { REST_PER_WORK, type Rivals } from './pacer.ts';
 import type { StoreWriter } from './store-writer.ts';
 
-/** The node is idle if it wrote less than QUIET_BYTES within QUIET_MS. */
-const QUIET_BYTES = 256 * KIB;
-const QUIET_MS = 2_000;
 /** This covers 256 GiB of pages. After a load that long, LevelDB has compacted the oldest ranges anyway. */
 const MAX_RANGES = 65_536;
 
 export class Reclaimer {
   readonly #reclaim: (range: KvRange) => Promise<void>;
   readonly #storeWriter: Pick<StoreWriter, 'whileIdle'>;
+  readonly #clock: Clock;
   /** The pending ranges by their keys, oldest first. A range that is added twice is compacted once. */
   readonly #ranges = new Map<string, KvRange>();
   #isRunning = false;
-  #isQuiet = false;
-  #writtenBytes = 0;
-  #countedSinceMs = 0;
+  #last = { endedMs: Number.NEGATIVE_INFINITY, tookMs: 0 };
 
-  constructor(reclaim: (range: KvRange) => Promise<void>, storeWriter: Pick<StoreWriter, 'whileIdle'>) {
+  constructor(
+    reclaim: (range: KvRange) => Promise<void>,
+    storeWriter: Pick<StoreWriter, 'whileIdle'>,
+    clock: Clock,
+  ) {
     this.#reclaim = reclaim;
     this.#storeWriter = storeWriter;
+    this.#clock = clock;
   }
 
   add(ranges: readonly KvRange[]): void {
@@ -40,25 +42,19 @@ export class Reclaimer {
     }
   }
 
-  noteWritten(sizeBytes: number): void {
-    this.#writtenBytes += sizeBytes;
-    if (this.#writtenBytes >= QUIET_BYTES) this.#isQuiet = false;
-  }
-
-  /** Compacts the next range if the node is idle. Rejects if the store fails. */
-  async onTick(nowMs: number): Promise<void> {
-    if (nowMs - this.#countedSinceMs >= QUIET_MS) {
-      this.#isQuiet = this.#writtenBytes < QUIET_BYTES;
-      this.#writtenBytes = 0;
-      this.#countedSinceMs = nowMs;
-    }
+  /** Compacts the next range, unless it must rest. `rivals` is asked only if one is pending. Rejects if the store fails. */
+  async onIdleTick(rivals: () => Rivals): Promise<void> {
     const [range] = this.#ranges.values();
-    if (range === undefined || !this.#isQuiet || this.#isRunning) return;
+    if (range === undefined || this.#isRunning) return;
+    const startedMs = this.#clock.now().monotonicMs;
+    if (startedMs - this.#last.endedMs < this.#last.tookMs * REST_PER_WORK[rivals()]) return;
     this.#isRunning = true;
     try {
-      await this.#storeWriter.whileIdle(() => {
+      await this.#storeWriter.whileIdle(async () => {
         this.#ranges.delete(nameOf(range));
-        return this.#reclaim(range);
+        await this.#reclaim(range);
+        const endedMs = this.#clock.now().monotonicMs;
+        this.#last = { endedMs, tookMs: endedMs - startedMs };
       });
     } finally {
       this.#isRunning = false;

@@ -52,7 +52,6 @@ export class SeparatedStore implements FileStore {
   readonly #compression = new Compression();
   readonly #isCompressed: boolean;
   #isPackedAtOnce = false;
-  #writtenBytes = 0;
 
   private constructor(index: FileStore, files: BlockFiles, options: SeparationOptions) {
     this.#index = index;
@@ -72,11 +71,6 @@ export class SeparatedStore implements FileStore {
     const store = new SeparatedStore(index, files, options);
     if (options.isEnabled() || files.sizes.size > 0) await store.values.load();
     return store;
-  }
-
-  /** The size of all keys and values that batches have had so far. */
-  get writtenBytes(): number {
-    return this.#writtenBytes;
   }
 
   async get(key: Uint8Array): Promise<Uint8Array | undefined> {
@@ -115,7 +109,6 @@ export class SeparatedStore implements FileStore {
     const replaced: Uint8Array[] = [];
     let largeBytes = 0;
     for (const op of ops) {
-      this.#writtenBytes += op.key.length + (op.type === 'put' ? op.value.length : 0);
       if (!maySeparate(op.key)) continue;
       if (op.type === 'del') replaced.push(op.key);
       else if (this.#isLarge(op)) {

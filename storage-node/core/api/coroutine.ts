@@ -16,7 +16,7 @@ import { restOf } from './keys.ts';
 export type Wait =
   | { readonly kind: 'query'; readonly queries: readonly KvRange[]; readonly isOfWritten: boolean }
   /** With `isBehindDisk`, the pause lasts until all earlier persists are durable. */
-  | { readonly kind: 'pause'; readonly isBehindDisk: boolean; readonly givesWay?: true }
+  | { readonly kind: 'pause'; readonly isBehindDisk: boolean; readonly givesWay: boolean }
   | { readonly kind: 'write'; readonly ops: readonly KvOp[]; readonly isDurable: boolean }
   /** With `isBehindDisk`, the call waits for earlier persists. Calls that report local state need this. */
   | {
@@ -119,15 +119,9 @@ export function* writeStoreDurably(ops: readonly KvOp[]): Coroutine<void> {
   assert(reply.kind === 'written', 'a write must resume with its completion');
 }
 
-/** Yields so that pending events are handled first. */
-export function* pause({ isBehindDisk = false } = {}): Coroutine<void> {
-  const reply = yield { kind: 'pause', isBehindDisk };
-  assert(reply.kind === 'resumed', 'a pause must resume with its completion');
-}
-
-/** Like `pause`, but the driver prolongs it while the node serves reads or commits. */
-export function* giveWay(): Coroutine<void> {
-  const reply = yield { kind: 'pause', isBehindDisk: false, givesWay: true };
+/** Yields so that pending events are handled first. With `givesWay`, it lasts longer while the node is serving. */
+export function* pause({ isBehindDisk = false, givesWay = false } = {}): Coroutine<void> {
+  const reply = yield { kind: 'pause', isBehindDisk, givesWay };
   assert(reply.kind === 'resumed', 'a pause must resume with its completion');
 }
 

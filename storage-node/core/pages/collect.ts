@@ -38,7 +38,6 @@ import { isVisible, runById, type VisibleStretch, visiblePath } from '../../../s
 import {
   type Coroutine,
   type Entries,
-  giveWay,
   journaled,
   type Portion,
   pause,
@@ -254,7 +253,7 @@ function* collectMarked(env: CollectEnv, segment: Segment, needs: Needs, floor: 
 
 /** A repair, a hydration and a removal all wait for the pass to end, so it hurries for them. */
 function endStep({ suspectPages, hydration, isInForce }: Segment): Coroutine<void> {
-  return suspectPages.isEmpty && hydration === null && isInForce ? giveWay() : pause();
+  return pause({ givesWay: suspectPages.isEmpty && hydration === null && isInForce });
 }
 
 /** A page entry's key, LSN range and size, without its value. */
@@ -310,7 +309,6 @@ function* readExtents(
   const { keys, suspectPages } = segment;
   const intact = pages.filter((page) => !suspectPages.covers(page));
   const extents = new Map<PageNumber, EntryExtent[]>(intact.map((page) => [page, []]));
-  const labels = { isLabelEnough: true };
   const take = (page: PageNumber, entries: Entries): void => {
     try {
       extents.get(page)?.push(...entries.map((entry) => extentOf(env, entry)));
@@ -320,9 +318,9 @@ function* readExtents(
       extents.delete(page);
     }
   };
-  for (const page of yield* readNeighbours(keys, intact, upToLsn, take, labels)) {
+  for (const page of yield* readNeighbours(keys, intact, upToLsn, take)) {
     for (
-      let range: KvRange | null = { ...keys.pageEntries(page, NO_LSN, upToLsn), ...labels };
+      let range: KvRange | null = { ...keys.pageEntries(page, NO_LSN, upToLsn), isLabelEnough: true };
       range !== null;
     ) {
       const { entries, rest }: Portion = yield* readPortion(range, env.limits.collectBatch);

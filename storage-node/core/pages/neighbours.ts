@@ -16,22 +16,22 @@ const ENTRIES_PER_NEIGHBOUR = 4;
 const CONTINUE_FROM_SHARE = 1 / 4;
 
 /**
- * Passes `take` all entries of a page whose keys are at or below `upToLsn`, oldest first. Returns the pages that
- * need their own lookup instead, because they have no neighbours or a long history.
+ * Passes `take` all entries of a page whose keys are at or below `upToLsn`, oldest first, with only the label of an
+ * image that is in a file. Returns the pages that need their own lookup instead, because they have no neighbours or a
+ * long history.
  */
 export function* readNeighbours(
   keys: SegmentKeys,
   pages: readonly PageNumber[],
   upToLsn: Lsn,
   take: (page: PageNumber, entries: Entries) => void,
-  { isLabelEnough = false } = {},
 ): Coroutine<readonly PageNumber[]> {
   const alone: PageNumber[] = [];
   for (let group of groupsOf(pages)) {
     const limit = group.length * ENTRIES_PER_NEIGHBOUR;
     while (group.length >= MIN_NEIGHBOURS) {
       const [first, last] = [group[0], group.at(-1)] as [PageNumber, PageNumber];
-      const entries = yield* readRange({ ...keys.pagesBetween(first, last), limit, isLabelEnough });
+      const entries = yield* readRange({ ...keys.pagesBetween(first, last), limit, isLabelEnough: true });
       const byPage = new Map<PageNumber, Entries[number][]>(group.map((page) => [page, []]));
       let lastRead = first;
       for (const entry of entries) {

@@ -55,7 +55,7 @@ export function* findHeads(
     }
   };
   const takeWhole = (page: PageNumber, entries: Entries): void => takeHead(page, entries.toReversed(), false);
-  yield* readNeighbours(segment.keys, unknown, upToLsn, takeWhole, { isLabelEnough: true });
+  yield* readNeighbours(segment.keys, unknown, upToLsn, takeWhole);
   const limit = env.limits.chainRecords + 1;
   for (const isLabelEnough of [true, false]) {
     const alone = unknown.filter((page) => !heads.has(page));

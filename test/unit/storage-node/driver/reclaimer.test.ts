@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { nodeTimers } from '../../../../src/adapters/timers.ts';
-import { MIB } from '../../../../src/base/limits.ts';
 import { Reclaimer } from '../../../../storage-node/driver/reclaimer.ts';
 import { StoreWriter } from '../../../../storage-node/driver/store-writer.ts';
 import { MemoryKv } from '../../../support/memory-kv.ts';
 
 const range = (first: number) => ({ gte: Uint8Array.of(first), lt: Uint8Array.of(first + 1) });
+const alone = () => 'none' as const;
 const put = { type: 'put', key: Uint8Array.of(1), value: Uint8Array.of(1) } as const;
 
 function opened() {
@@ -15,38 +15,40 @@ function opened() {
   });
   const ends: (() => void)[] = [];
   const reclaimed: number[] = [];
-  const reclaimer = new Reclaimer(({ gte }) => {
-    reclaimed.push(gte[0]!);
-    return new Promise((resolve) => ends.push(resolve));
-  }, writer);
-  return { store, writer, reclaimer, reclaimed, ends };
+  const now = { monotonicMs: 0, wallMicros: 0 };
+  const reclaimer = new Reclaimer(
+    ({ gte }) => {
+      reclaimed.push(gte[0]!);
+      return new Promise((resolve) => ends.push(resolve));
+    },
+    writer,
+    { now: () => now, uptimeMs: () => now.monotonicMs },
+  );
+  return { store, writer, reclaimer, reclaimed, ends, now };
 }
 
 describe('space is reclaimed', () => {
-  it('after a short idle period, range by range', async () => {
-    const { reclaimer, reclaimed, ends } = opened();
+  it.each([
+    ['none', 1_000],
+    ['some', 12_000],
+  ] as const)('range by range, and with rivals (%s) after a rest', async (rivals, resumedMs) => {
+    const { reclaimer, reclaimed, ends, now } = opened();
     reclaimer.add([range(1), range(2)]);
-    reclaimer.noteWritten(1 * MIB);
-    void reclaimer.onTick(2_000);
-    void reclaimer.onTick(3_000);
-    expect(reclaimed).toEqual([]);
-    const first = reclaimer.onTick(4_000);
-    void reclaimer.onTick(4_050);
+    const first = reclaimer.onIdleTick(() => rivals);
+    void reclaimer.onIdleTick(() => rivals);
     expect(reclaimed).toEqual([1]);
+    now.monotonicMs = 1_000;
     ends[0]!();
     await first;
-    reclaimer.noteWritten(1 * MIB);
-    void reclaimer.onTick(4_100);
-    expect(reclaimed).toEqual([1]);
-    void reclaimer.onTick(6_000);
-    void reclaimer.onTick(8_000);
-    expect(reclaimed).toEqual([1, 2]);
+    for (; reclaimed.length === 1; now.monotonicMs += 100)
+      await Promise.race([reclaimer.onIdleTick(() => rivals), null]);
+    expect(now.monotonicMs - 100).toBe(resumedMs);
   });
 
   it('while writes wait, and reads do not', async () => {
     const { store, writer, reclaimer, ends } = opened();
     reclaimer.add([range(1)]);
-    const running = reclaimer.onTick(2_000);
+    const running = reclaimer.onIdleTick(alone);
     let isRead = false;
     writer.whenWritten(() => {
       isRead = true;
@@ -65,10 +67,10 @@ describe('space is reclaimed', () => {
     const { writer, reclaimer, reclaimed } = opened();
     reclaimer.add([range(1)]);
     const written = new Promise<void>((resolve) => writer.put([put], resolve));
-    await reclaimer.onTick(2_000);
+    await reclaimer.onIdleTick(alone);
     expect(reclaimed).toEqual([]);
     await written;
-    void reclaimer.onTick(2_050);
+    void reclaimer.onIdleTick(alone);
     expect(reclaimed).toEqual([1]);
   });
 });
