@@ -109,6 +109,8 @@ export interface DriverOptions {
 }
 
 const TICK_MS = 100;
+/** A node counts as serving for this many ticks after a request, because a scan visits the nodes in turn. */
+const SERVING_TICKS = 10;
 /** A live peer responds within this time in any state. The core's own waits are longer. */
 const PEER_CALL_TIMEOUT_MS = 2_000;
 /** The node is congested (fair-intake.ts) above this many bytes that wait for the store. */
@@ -140,9 +142,8 @@ export class StorageNodeDriver implements ServerHandlers {
   #isShort = false;
   readonly #pacer = new Pacer();
   readonly #idleness = new Idleness();
-  /** True if a read or an append has arrived in this tick, and in the one before. */
-  #isServing = false;
-  #wasServing = false;
+  /** The ticks since a read or an append last arrived. */
+  #unservedTicks = SERVING_TICKS;
   /** The size of recent appends. A tenth of it is forgotten in each tick. */
   #appendedBytes = 0;
   #ticker: Timer | null = null;
@@ -168,7 +169,7 @@ export class StorageNodeDriver implements ServerHandlers {
   }
 
   onRequest = (id: RequestId, request: NodeRequest): void => {
-    if (request.method === 'append' || request.method === 'readPages') this.#isServing = true;
+    if (request.method === 'append' || request.method === 'readPages') this.#unservedTicks = 0;
     // A take-over's own appends never wait, and are accepted on a nearly full disk. They are few, and without
     // them the volume could not even be read once its writer is gone.
     if (request.method === 'append' && !request.body.recovery) {
@@ -289,7 +290,7 @@ export class StorageNodeDriver implements ServerHandlers {
   #rivals(): Rivals {
     const { clock, gauges } = this.#options;
     const hasRivals =
-      this.#isServing || this.#wasServing || gauges.machine?.isSaturated(clock.now().monotonicMs) === true;
+      this.#unservedTicks < SERVING_TICKS || gauges.machine?.isSaturated(clock.now().monotonicMs) === true;
     if (!hasRivals || this.#isShort) return 'none';
     return this.#appendedBytes >= BULK_BYTES ? 'bulk' : 'some';
   }
@@ -419,8 +420,7 @@ export class StorageNodeDriver implements ServerHandlers {
   }
 
   #onTick(): void {
-    this.#wasServing = this.#isServing;
-    this.#isServing = false;
+    this.#unservedTicks += 1;
     this.#appendedBytes *= 0.9;
     this.#post({ kind: 'tick' });
     this.#intake.release();
