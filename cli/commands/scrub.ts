@@ -86,9 +86,10 @@ function endText(nodes: readonly NodeScrub[], style: Style): string {
   return `${tableText(head, rows, new Set([2, 3, 4, 5]), style)}${findings.join('')}`;
 }
 
-function outcomeText({ error, scrub }: NodeScrub, style: Style): string {
+function outcomeText({ error, scrub, hasRestarted }: NodeScrub, style: Style): string {
   if (error !== null || scrub === null) return style.red(`not reachable: ${error ?? 'no response'}`);
   if (scrub.unequalRanges > 0) return style.red('copies differ, and no three agree');
   if (scrub.pagesInDoubt > 0) return style.yellow('repair not finished');
-  return scrub.damagedPages > 0 ? style.yellow('repaired') : style.green('intact');
+  if (scrub.damagedPages > 0) return style.yellow('repaired');
+  return hasRestarted ? style.yellow('intact after a restart; see its log') : style.green('intact');
 }

@@ -20,8 +20,10 @@ export interface NodeScrub {
   readonly nodeId: NodeId;
   /** The reason why the node cannot be queried, or null if it responds. */
   readonly error: string | null;
-  /** The node's latest reply. */
+  /** The node's latest reply, with the damage that it had found before any restart. */
   readonly scrub: ScrubReply | null;
+  /** A node restarts to repair a damaged file, and the scrub that follows may then find nothing. */
+  readonly hasRestarted: boolean;
 }
 
 export interface ScrubProgress {
@@ -89,12 +91,21 @@ export async function* scrubNodes(
   yield { done: true, nodes: watches.map((watch) => watch.report) };
 }
 
+function withEarlierDamage(latest: ScrubReply, earlier: ScrubReply): ScrubReply {
+  return {
+    ...latest,
+    damagedPages: earlier.damagedPages + latest.damagedPages,
+    findings: [...earlier.findings, ...latest.findings],
+  };
+}
+
 /** Tracks the scrub of one node. */
 class Watch {
   readonly #options: ScrubOptions;
   readonly #nodeId: NodeId;
   #error: string | null = null;
   #scrub: ScrubReply | null = null;
+  #beforeRestart: ScrubReply | null = null;
   /** The time since which the watch has only been waiting for a response or for repairs. */
   #waitingSinceMs: number | null = null;
 
@@ -104,7 +115,9 @@ class Watch {
   }
 
   get report(): NodeScrub {
-    return { nodeId: this.#nodeId, error: this.#error, scrub: this.#scrub };
+    const [before, latest] = [this.#beforeRestart, this.#scrub];
+    const scrub = before === null || latest === null ? latest : withEarlierDamage(latest, before);
+    return { nodeId: this.#nodeId, error: this.#error, scrub, hasRestarted: before !== null };
   }
 
   get isSilent(): boolean {
@@ -141,7 +154,9 @@ class Watch {
       const reply = await call(start);
       if (reply.refusal !== null) throw new TidemarkError(reply.refusal.code, reply.refusal.message);
       // The node restarted in the meantime to repair its store, so start the scrub again.
-      this.#scrub = reply.startedMicros === 0 ? await call(true) : reply;
+      const again = reply.startedMicros === 0 ? await call(true) : null;
+      if (again !== null) this.#beforeRestart = this.report.scrub;
+      this.#scrub = again ?? reply;
       this.#error = null;
     } catch (error) {
       if (!isTidemarkError(error)) throw error;

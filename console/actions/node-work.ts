@@ -34,5 +34,10 @@ function found({ nodes }: ScrubProgress): string {
   const silent = nodes.filter(({ error }) => error !== null).map(({ nodeId }) => nodeId);
   const repaired = suspect === 0 ? 'all repaired' : `${suspect} still to be repaired`;
   const damage = damaged === 0 ? 'no damage' : `${damaged} damaged pages, ${repaired}`;
-  return silent.length === 0 ? damage : `${damage}; not checked: ${silent.join(', ')}`;
+  const restarted = nodes.filter(({ hasRestarted }) => hasRestarted).map(({ nodeId }) => nodeId);
+  return [
+    damage,
+    ...(restarted.length === 0 ? [] : [`restarted, perhaps to repair a file: ${restarted.join(', ')}`]),
+    ...(silent.length === 0 ? [] : [`not checked: ${silent.join(', ')}`]),
+  ].join('; ');
 }

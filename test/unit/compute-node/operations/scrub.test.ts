@@ -20,14 +20,35 @@ function storageNode(missed: number) {
   };
 }
 
+async function scrub(clients: ReadonlyMap<string, unknown>) {
+  const options = { clusterId: 'c', nodeIds: [...clients.keys()], onlyVolume: null, clients };
+  let last: ScrubProgress | undefined;
+  const all = { ...options, clock: nodeClock, timers: nodeTimers } as unknown as ScrubOptions;
+  for await (const progress of scrubNodes(all, () => false)) last = progress;
+  return last!.nodes;
+}
+
 it('starts the scrub on a node that missed the first request, and does not report its earlier one', async () => {
   const clients = new Map([
     ['az1-a', storageNode(0)],
     ['az1-b', storageNode(1)],
   ]);
-  const options = { clusterId: 'c', nodeIds: [...clients.keys()], onlyVolume: null, clients };
-  let last: ScrubProgress | undefined;
-  const all = { ...options, clock: nodeClock, timers: nodeTimers } as unknown as ScrubOptions;
-  for await (const progress of scrubNodes(all, () => false)) last = progress;
-  expect(last?.nodes.map(({ scrub }) => scrub?.startedMicros)).toEqual([2, 2]);
+  expect((await scrub(clients)).map(({ scrub }) => scrub?.startedMicros)).toEqual([2, 2]);
+});
+
+it('reports a restart during the scrub, and the damage found before it', async () => {
+  const intact = { refusal: null, running: false, pagesInDoubt: 0, damagedPages: 0, findings: [] };
+  const replies = [
+    { ...intact, startedMicros: 1, running: true, damagedPages: 3, findings: ['a bad page'] },
+    { ...intact, startedMicros: 0 },
+    { ...intact, startedMicros: 2 },
+  ];
+  const clients = new Map<string, unknown>([
+    ['az1-a', { call: async () => replies.shift() }],
+    ['az1-b', storageNode(0)],
+  ]);
+  expect(await scrub(clients)).toMatchObject([
+    { hasRestarted: true, scrub: { startedMicros: 2, damagedPages: 3, findings: ['a bad page'] } },
+    { hasRestarted: false },
+  ]);
 });
