@@ -8,12 +8,13 @@
  */
 import { LEVELS } from '../../../../src/level/levels.ts';
 import type { Extension, Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
+import type { TableFunction } from '../sqlite/table-function.ts';
 import { conversionTo, distance, extraction, indexExpression } from './functions.ts';
 import { INDEX_FUNCTION } from './index-definition.ts';
 import { type Kernel, loadKernel, type SqlFunction } from './kernel.ts';
 import { type Scan, SEARCH_FUNCTIONS, type SearchEnvironment } from './search.ts';
 import { resultError } from './sql-values.ts';
-import { TopKTable } from './top-k-table.ts';
+import { topKTable } from './top-k-table.ts';
 
 const UTF8 = 1;
 const DETERMINISTIC = 0x800;
@@ -59,7 +60,7 @@ class VectorExtension implements Extension, SearchEnvironment {
   scan: Scan | null = null;
   readonly #table: FunctionTable;
   readonly #functions: readonly RegisteredFunction[];
-  readonly #topK: TopKTable;
+  readonly #topK: TableFunction;
   readonly #topKName: Pointer;
   #kernel: Kernel | null = null;
 
@@ -78,7 +79,7 @@ class VectorExtension implements Extension, SearchEnvironment {
       // A function of the kernel gets a pointer of its own, which leads to the dispatcher until it is loaded.
       pointer: typeof body === 'string' ? this.#table.grow(1, this.#table.get(dispatcher)) : dispatcher,
     }));
-    this.#topK = new TopKTable(this);
+    this.#topK = topKTable(this);
     this.#topKName = lib.ownedString('vector_top_k');
   }
 

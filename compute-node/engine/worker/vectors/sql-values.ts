@@ -1,4 +1,4 @@
-/** Reads the arguments of the vector functions from SQLite's memory, and passes back results and errors. */
+/** Reads the arguments of SQL functions from SQLite's memory, and passes back results and errors. */
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import { SqlFailure } from '../../api.ts';
 import { CODE_NO_MEMORY } from '../sqlite/sql-errors.ts';
