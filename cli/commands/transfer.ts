@@ -2,14 +2,14 @@
 import { type FileHandle, stat } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
 import type { Command } from 'commander';
-import { installDatabaseFile } from '../../src/adapters/durable-files.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
-import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
 import { DatabaseFile } from '../../client/remote/database-file.ts';
 import { checkVolume, DEFAULT_VOLUME } from '../../client/remote/target.ts';
-import type { CliContext } from '../terminal/context.ts';
+import { installDatabaseFile } from '../../src/adapters/durable-files.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
+import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
+import type { CliContext } from '../terminal/context.ts';
 import { formatDuration, ProgressBar } from '../terminal/progress.ts';
 import { printable, printableJson } from '../terminal/width.ts';
 import { writeWhole } from '../text/write-file.ts';
@@ -75,7 +75,9 @@ export function addExportCommand(program: Command, context: CliContext): void {
       const path = resolve(file);
       if (flags.force !== true) await refuseExisting(path);
       const startedMs = performance.now();
-      const { body, sizeBytes, lsn } = await new AdminClient(targetOf(flags, context)).exportDatabase(volume);
+      const { body, sizeBytes, lsn, sqleanFunctions } = await new AdminClient(
+        targetOf(flags, context),
+      ).exportDatabase(volume);
       const bar = new ProgressBar(context.stderr, `Exporting ${volume}`, 'bytes');
       let bytes = 0;
       try {
@@ -86,8 +88,13 @@ export function addExportCommand(program: Command, context: CliContext): void {
       const elapsedMs = performance.now() - startedMs;
       context.stdout.write(
         flags.json === true
-          ? `${printableJson({ volume, file, bytes, lsn, elapsedMs: Math.round(elapsedMs) })}\n`
+          ? `${printableJson({ volume, file, bytes, lsn, sqleanFunctions, elapsedMs: Math.round(elapsedMs) })}\n`
           : `${formatBytes(bytes)} into ${printable(file)} in ${formatDuration(elapsedMs)}${lsn === null ? '' : ` (LSN ${lsn})`}\n`,
+      );
+      if (flags.json === true || sqleanFunctions.length === 0) return;
+      const calls = printable(sqleanFunctions.map((name) => `${name}()`).join(', '));
+      context.stderr.write(
+        `Note: the schema calls ${calls}. Load the SQLean extension in programs that use this file.\n`,
       );
     });
 }

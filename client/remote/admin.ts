@@ -2,7 +2,7 @@
  * A client for the compute node's admin API under /-/. It uses plain HTTP requests, so that `status` works
  * when SQL does not.
  */
-import { type IncomingMessage, request as httpRequest } from 'node:http';
+import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { Readable } from 'node:stream';
 import {
@@ -239,13 +239,20 @@ export class AdminClient {
     readonly body: AsyncIterable<Buffer>;
     readonly sizeBytes: number | null;
     readonly lsn: number | null;
+    /** Those of SQLean's functions that the schema calls. */
+    readonly sqleanFunctions: readonly string[];
   }> {
     const response = await this.#request('GET /-/volumes/NAME/database', { names: [volume] }, null);
-    const { 'content-length': length, 'tidemark-lsn': lsn } = response.headers;
+    const {
+      'content-length': length,
+      'tidemark-lsn': lsn,
+      'tidemark-sqlean-functions': functions,
+    } = response.headers;
     return {
       body: response as AsyncIterable<Buffer>,
       sizeBytes: length === undefined ? null : Number(length),
       lsn: lsn === undefined ? null : Number(lsn),
+      sqleanFunctions: functions === undefined ? [] : String(functions).split(','),
     };
   }
 

@@ -19,6 +19,7 @@ import {
   SCHEMA_COOKIE_AT,
   u32,
 } from '../engine/database-file/sqlite-header.ts';
+import { sqleanCallsIn } from '../engine/worker/sqlean/catalog.ts';
 import type { PastLog } from '../log/read/io/past-log.ts';
 import type { ComputeContext } from '../timelines/context.ts';
 import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
@@ -30,6 +31,8 @@ export const PAGES_PER_READ = 64;
 const HOLD_MS = 10 * 60_000;
 
 const MAX_CHECKED_SCHEMAS = 1_000;
+const NEEDS_SQLEAN =
+  "an embedded replica receives a schema that calls SQLean's functions; its local reads that need them fail unless it loads that extension";
 
 /** The refusal for each schema that was checked, or null if replicas can read it. */
 export type CheckedSchemas = Map<string, TidemarkError | null>;
@@ -69,7 +72,7 @@ export async function openPageUpdate(
   try {
     hold(HOLD_MS);
     const [first, earlier] = await Promise.all([firstPage(log), earlierState(context, current, sinceLsn)]);
-    if (first !== null) await checkSchema(checked, current, first, read);
+    if (first !== null) await checkSchema(context, checked, current, first, read);
     const size = sizeOf(first);
     const { count, pages } = pagesToSend(earlier, size);
     return { databasePages: size, pageCount: count, read: () => readAhead(pages(), read), close };
@@ -81,8 +84,9 @@ export async function openPageUpdate(
 
 /** Applies invariant 3. After a backtrack, which starts a run, one cookie can stand for another schema. */
 async function checkSchema(
+  { logger }: ComputeContext,
   checked: CheckedSchemas,
-  { point }: ResolvedPoint,
+  { name, point }: ResolvedPoint,
   first: Uint8Array,
   read: (pages: readonly PageNumber[]) => Promise<readonly Page[]>,
 ): Promise<void> {
@@ -91,7 +95,12 @@ async function checkSchema(
   if (refusal === undefined) {
     const readPages = async (pages: readonly number[]): Promise<(Uint8Array | null)[]> =>
       (await read(pages.map(toPageNumber))).map(({ data }) => (data.length === 0 ? null : data));
-    refusal = refusalOf(await readEntries({ readPages }));
+    const entries = await readEntries({ readPages });
+    refusal = refusalOf(entries);
+    // The protocol has no warnings, and a replica may never read what needs a function.
+    const functions = sqleanCallsIn(entries.map(({ sql }) => sql));
+    if (functions.length > 0)
+      logger.log('warn', NEEDS_SQLEAN, { volume: name, functions: functions.join(', ') });
     if (checked.size >= MAX_CHECKED_SCHEMAS) checked.clear();
     checked.set(key, refusal);
   }

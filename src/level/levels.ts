@@ -42,6 +42,8 @@ export const LEVELS = {
   valueFiles: 7,
   /** A bulk load may read its pages back before its end (compute-node/bulk-load/group-loader.ts). */
   earlyChecks: 7,
+  /** Schemas can use SQLean's functions (compute-node/engine/worker/sqlean). */
+  sqlean: 7,
 } as const satisfies Readonly<Record<string, number>>;
 
 export const FIRST_LEVEL: number = LEVELS.first;

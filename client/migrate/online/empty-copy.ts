@@ -15,6 +15,7 @@ import { alterColumn } from '../../../compute-node/engine/worker/handle/alter-co
 import { parseColumnChange } from '../../../compute-node/engine/worker/handle/column-change.ts';
 import { createVectorIndex } from '../../../compute-node/engine/worker/handle/create-vector-index.ts';
 import type { SchemaEditor } from '../../../compute-node/engine/worker/handle/schema-editor.ts';
+import { enableSqlean } from '../../../compute-node/engine/worker/sqlean/extension.ts';
 import { PlainDatabase } from '../../../compute-node/engine/worker/sqlite/plain-database.ts';
 import { type Pointer, SqliteLibrary } from '../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import { enableVectors } from '../../../compute-node/engine/worker/vectors/extension.ts';
@@ -63,6 +64,7 @@ let recorded: Access[] | null = null;
 async function load(): Promise<{ readonly lib: SqliteLibrary; readonly authorizer: Pointer }> {
   const lib = await SqliteLibrary.load();
   enableVectors(lib, LEVELS.vectors);
+  enableSqlean(lib, LEVELS.sqlean);
   const authorizer = lib.callback('i(pipppp)', (_: Pointer, action: number, ...texts: Pointer[]) => {
     const kind = KINDS[action];
     if (kind === undefined || recorded === null) return 0;

@@ -32,6 +32,7 @@ import { beginImport } from './import-lock.ts';
 import type { LongReads } from './long-reads.ts';
 import { loseTransaction } from './lost-transactions.ts';
 import { Scheduler } from './scheduler.ts';
+import { enableSqlean } from './sqlean/extension.ts';
 import type { SqliteLibrary } from './sqlite/sqlite-library.ts';
 import { transactionLimits } from './transaction-limits.ts';
 import { enableVectors } from './vectors/extension.ts';
@@ -185,6 +186,7 @@ export class EngineCore {
     const options = this.#options;
     const { limits } = options;
     enableVectors(lib, this.#level);
+    enableSqlean(lib, this.#level);
     this.#tempFiles?.close();
     const tempFiles = new TempFiles(lib, this.#scratch, limits.transactionMemoryBytes);
     this.#tempFiles = tempFiles;
@@ -344,6 +346,7 @@ export class EngineCore {
       case 'level':
         this.#level = message.level;
         enableVectors(this.#lib, message.level);
+        enableSqlean(this.#lib, message.level);
         return;
       case 'obstacle':
         this.#obstacle = message.obstacle;

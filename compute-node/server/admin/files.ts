@@ -9,12 +9,13 @@ import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
+import { bulkLoadDatabase } from '../../bulk-load/load-database.ts';
 import { checkVolumeName } from '../../cluster/io/directory.ts';
+import { runQueries } from '../../diff/engine-side.ts';
 import type { Engine, ImportSource, TransferProgress } from '../../engine/api.ts';
 import { makeTempFolder } from '../../engine/scratch/temp-folder.ts';
+import { sqleanCallsIn } from '../../engine/worker/sqlean/catalog.ts';
 import type { ComputeNode } from '../../node.ts';
-import { runQueries } from '../../diff/engine-side.ts';
-import { bulkLoadDatabase } from '../../bulk-load/load-database.ts';
 import type { RunningOperation } from '../../operations/running-operations.ts';
 import { drained, errorBody, flagParameter } from './http.ts';
 import { route, Streamed } from './route.ts';
@@ -57,12 +58,14 @@ export const FILE_ROUTES = {
 async function exportDatabase(node: ComputeNode, name: string, response: ServerResponse): Promise<void> {
   const { engine, lsn, release } = await exportSource(node, name);
   try {
+    const functions = await calledFunctions(engine);
     // The headers go out with the first chunk, so an export that fails before it gets an error response.
     const begin = (length: number): void => {
       response.writeHead(200, {
         'content-type': 'application/vnd.sqlite3',
         'content-length': length,
         'tidemark-lsn': String(lsn),
+        ...(functions.length === 0 ? {} : { 'tidemark-sqlean-functions': functions.join(',') }),
       });
     };
     for await (const chunk of engine.exportDatabase()) {
@@ -75,6 +78,18 @@ async function exportDatabase(node: ComputeNode, name: string, response: ServerR
     response.end();
   } finally {
     release();
+  }
+}
+
+/** Returns those of SQLean's functions that the schema calls, and that a program which opens the file may need. */
+async function calledFunctions(engine: Engine): Promise<readonly string[]> {
+  const connection = await engine.connect({ readonly: true, isInternal: true });
+  try {
+    const sql = 'SELECT CAST(sql AS BLOB) FROM sqlite_schema WHERE sql IS NOT NULL';
+    const [rows = []] = await runQueries(connection, [{ sql, args: [] }]);
+    return sqleanCallsIn(rows.map(([bytes]) => Buffer.from(bytes as Uint8Array).toString()));
+  } finally {
+    await connection.close();
   }
 }
 

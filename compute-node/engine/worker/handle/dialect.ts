@@ -3,6 +3,8 @@
  * dump's entries for virtual tables. When SQLite refuses a statement, each rule may prepare it in another way.
  */
 import type { SqlFailure, SqlRole, SqlValue } from '../../api.ts';
+import { hasKeyword } from '../../sql/syntax.ts';
+import { SERIES_NAMES } from '../sqlean/series.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
 import { mayCreateVectorIndex } from '../vectors/index-definition.ts';
@@ -62,6 +64,7 @@ export class Dialect {
   readonly #rules: readonly Rule[] = [
     (refused) => this.#beginConcurrent(refused),
     (refused) => this.#skipFillingOfGraph(refused),
+    (refused) => this.#skipDropOfSeries(refused),
     (refused) => this.#alterColumn(refused),
     (refused) => this.#writeDumpedEntry(refused),
   ];
@@ -140,6 +143,18 @@ export class Dialect {
     // SQLite looks for the table only when it has read the whole statement.
     const tail = lib.pointer(lib.out + 4);
     if (!fillsGraphTable(this.#query, lib.text(refused.at, tail - refused.at), table)) throw refused.error;
+    const statement = refused.preparePlaceholder();
+    this.#restoreText(refused);
+    return { statement, tail };
+  }
+
+  /** SQLite takes the function for a table that exists, whereas a script means a table or a view of its own. */
+  #skipDropOfSeries(refused: Refused): Prepared | null {
+    const { lib } = this.#env;
+    if (!SERIES_NAMES.some((name) => refused.error.message === `table ${name} may not be dropped`))
+      return null;
+    const tail = lib.pointer(lib.out + 4);
+    if (!hasKeyword(lib.text(refused.at, tail - refused.at), 'EXISTS')) return null;
     const statement = refused.preparePlaceholder();
     this.#restoreText(refused);
     return { statement, tail };

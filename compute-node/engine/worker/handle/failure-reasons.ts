@@ -6,11 +6,12 @@ import type { TidemarkError } from '../../../../src/base/errors.ts';
 import { sizeText } from '../../../../src/base/limits.ts';
 import type { SqlFailure, SqlRole } from '../../api.ts';
 import { missingModelsAdvice } from '../../model-calls.ts';
-import { type Denial, roleFailure } from './policy.ts';
+import { missingSqleanAdvice } from '../sqlean/extension.ts';
 import { CODE_IO, CODE_NO_MEMORY, failure, noMemory } from '../sqlite/sql-errors.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { missingVectorsAdvice } from '../vectors/extension.ts';
 import type { Vfs } from '../vfs/vfs.ts';
+import { type Denial, roleFailure } from './policy.ts';
 
 const CODE_READONLY = 8;
 const CODE_INTERRUPT = 9;
@@ -81,7 +82,10 @@ export class FailureReasons {
     if (base === CODE_READONLY && this.#role === 'read') return roleFailure('write', this.#role);
     const offset = c.sqlite3_error_offset(database);
     const message = this.#lib.string(c.sqlite3_errmsg(database)) ?? code;
-    const advice = missingVectorsAdvice(this.#lib, message) ?? missingModelsAdvice(message);
+    const advice =
+      missingVectorsAdvice(this.#lib, message) ??
+      missingSqleanAdvice(this.#lib, message) ??
+      missingModelsAdvice(message);
     return failure(code, message, {
       ...(advice === null ? {} : { nextStep: advice }),
       ...extendedCode,

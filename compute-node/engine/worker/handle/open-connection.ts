@@ -3,7 +3,7 @@ import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import type { EngineLimits } from '../../api.ts';
 import type { ThreadRole } from '../../worker-messages.ts';
 import { MAX_HEAP_BYTES, type Pointer, type SqliteLibrary } from '../sqlite/sqlite-library.ts';
-import { type Vfs, VFS_NAME, type VfsClient } from '../vfs/vfs.ts';
+import { VFS_NAME, type Vfs, type VfsClient } from '../vfs/vfs.ts';
 
 /**
  * The size of SQLite's own cache per connection; the main cache is PageCache. A transaction that exceeds it
@@ -58,7 +58,7 @@ export function openConnection(
   const database = lib.pointer(lib.out);
   if (rc !== 0) return database;
   c.sqlite3_extended_result_codes(database, 1);
-  capi.sqlite3_db_config(database, DBCONFIG_LOOKASIDE as never, 0, LOOKASIDE_BYTES, LOOKASIDE_SLOTS);
+  capi.sqlite3_db_config(database, DBCONFIG_LOOKASIDE as never, 0, 0, 0);
   capi.sqlite3_db_config(database, DBCONFIG_DQS_DML as never, 1, 0);
   capi.sqlite3_db_config(database, DBCONFIG_DQS_DDL as never, 1, 0);
   c.sqlite3_set_authorizer(database, authorizerCallback, client.id);
@@ -76,6 +76,17 @@ export function openConnection(
  */
 export function connectionSettings(thread: ThreadRole): string {
   return `PRAGMA hard_heap_limit=${MAX_HEAP_BYTES}; PRAGMA page_size=${PAGE_SIZE_BYTES}; PRAGMA journal_mode=TRUNCATE; PRAGMA synchronous=OFF; PRAGMA temp_store=FILE; PRAGMA cache_size=-${SQLITE_CACHE_KIB[thread]}`;
+}
+
+/** Call it after the functions are defined, because their definitions would occupy the whole pool. */
+export function enableLookaside(lib: SqliteLibrary, database: Pointer): void {
+  lib.sqlite3.capi.sqlite3_db_config(
+    database,
+    DBCONFIG_LOOKASIDE as never,
+    0,
+    LOOKASIDE_BYTES,
+    LOOKASIDE_SLOTS,
+  );
 }
 
 /** Switches defensive mode. Enable it only after the settings, or SQLite would ignore their journal_mode. */

@@ -15,6 +15,7 @@ import type { ClientMemory } from '../../client-memory.ts';
 import type { RowFates } from '../../database-file/row-fates.ts';
 import type { ConnectionOptions, ThreadRole } from '../../worker-messages.ts';
 import { FateRecorder } from '../fates/fate-recorder.ts';
+import { ConnectionFunctions } from '../sqlite/connection-functions.ts';
 import type { PragmaResult, PragmaSettings } from '../sqlite/pragmas.ts';
 import { RegexpFunctions } from '../sqlite/regexp-functions.ts';
 import { CODE_NO_MEMORY, explainChangesetFailure, failure, noMemory } from '../sqlite/sql-errors.ts';
@@ -35,6 +36,7 @@ import {
   type ConnectionSetup,
   configureForApplier,
   connectionSettings,
+  enableLookaside,
   openConnection,
   setDefensive,
 } from './open-connection.ts';
@@ -94,6 +96,8 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   readonly settings: PragmaSettings;
   /** Counts the calls of the progress handler, as a measure of the work done. */
   progressCalls = 0;
+  /** SQLean's functions, while the handle is open. */
+  functions: ConnectionFunctions | null = null;
   readonly #env: HandleEnvironment;
   readonly #reasons: FailureReasons;
   readonly #schema: CachedSchema;
@@ -478,6 +482,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     this.#statements.close();
     this.#fates.close();
     if (this.#db !== 0) this.#env.lib.c.sqlite3_close_v2(this.#db);
+    this.functions?.close();
     this.#db = 0;
     this.file.unlockTo(LOCK.none);
   }
@@ -569,10 +574,14 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   #open(): void {
     this.#db = openConnection(this.#env, this);
     if (this.#env.lib.c.sqlite3_extended_errcode(this.#db) !== 0) throw this.lastError();
-    if (!RegexpFunctions.of(this.#env.lib).addTo(this.#db, () => this.onProgress() !== 0))
-      throw noMemory(this.#env.lib);
-    this.execute(connectionSettings(this.#env.thread));
-    setDefensive(this.#env.lib, this.#db, true);
+    const { lib, thread } = this.#env;
+    const mustStop = (): boolean => this.onProgress() !== 0;
+    if (!RegexpFunctions.of(lib).addTo(this.#db, mustStop)) throw noMemory(lib);
+    this.functions = new ConnectionFunctions(lib, this.#db, mustStop);
+    this.functions.define();
+    enableLookaside(lib, this.#db);
+    this.functions.retrying(() => this.execute(connectionSettings(thread)));
+    setDefensive(lib, this.#db, true);
     this.#authorizer.isBypassed = false;
   }
 

@@ -7,6 +7,7 @@ import type { Lsn } from '../../../../src/log/lsn.ts';
 import type { SqlFailure, SqlRole, SqlValue } from '../../api.ts';
 import { isPragmaQuery, kindOf, type StatementKind } from '../../sql/text.ts';
 import { isBlank } from '../../sql/words.ts';
+import type { ConnectionFunctions } from '../sqlite/connection-functions.ts';
 import {
   evaluatePragma,
   type PragmaResult,
@@ -29,6 +30,7 @@ import type { SchemaEditor } from './schema-editor.ts';
 import type { CachedSchema } from './schema-versions.ts';
 
 const PREPARE_PERSISTENT = 1;
+const CODE_CORRUPT = 11;
 const CODE_TOO_BIG = 18;
 /** A statement counts as a script's last if at most this many bytes of blanks and comments follow it. */
 const MAX_TRAILING_BYTES = 1_024;
@@ -46,6 +48,7 @@ interface OwningHandle extends SchemaEditor {
   readonly file: VolumeFile;
   readonly settings: PragmaSettings;
   readonly seenLsn: Lsn;
+  readonly functions: ConnectionFunctions | null;
   nextReadPoint(): Lsn;
   dataVersion(): number;
   queryNumber(sql: string, args?: readonly SqlValue[]): number;
@@ -142,6 +145,8 @@ export class StatementPreparer {
     this.#authorizer.queriesPragma = false;
     this.#authorizer.showsStatements = false;
     this.#dialect.finish(statement);
+    if (statement.kind === 'schema' && !this.#authorizer.isBypassed)
+      this.#handle.functions?.noteSchemaChange();
   }
 
   /**
@@ -207,7 +212,9 @@ export class StatementPreparer {
         lib.out,
         lib.out + 4,
       );
-    const code = this.#falseShadows.prepare(prepare);
+    let code = this.#falseShadows.prepare(prepare);
+    if (code === CODE_CORRUPT && this.#handle.functions?.withdrawAfter(this.#handle.lastError()))
+      code = this.#falseShadows.prepare(prepare);
     if (code === 0) return this.#takePrepared(at, sql);
     return this.#dialect.prepareRefused({
       at,
@@ -266,7 +273,11 @@ export class StatementPreparer {
     if (!this.#hasExtension) this.#addExtension();
     const isReading = this.#handle.file.lock !== LOCK.none;
     const isStale = this.#schema.isStale(isReading, () => this.#handle.nextReadPoint());
-    if (!this.#dialect.dumpedTables.takeUpdates() && !isStale) return;
+    const { functions } = this.#handle;
+    if (isStale) functions?.noteSchemaChange();
+    // Only loading the schema shows whether it can do with functions that are new on this connection.
+    const hasNewFunctions = functions?.define() === true;
+    if (!this.#dialect.dumpedTables.takeUpdates() && !isStale && !hasNewFunctions) return;
     this.#statements.forgetAll();
     // This takes no lock, even in a transaction, so it does not fix the transaction's read point.
     this.#authorizer.bypass(() => this.#handle.execute('PRAGMA writable_schema=RESET'));

@@ -7,28 +7,30 @@ import { isTidemarkError } from '../../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import { HIGHEST_LEVEL } from '../../../../src/level/levels.ts';
 import { SqlFailure, type SqlValue } from '../../api.ts';
-import type { MemoryShare } from '../../wasm/memory-budget.ts';
 import type { Patches } from '../../database-file/patches.ts';
 import { quoted } from '../../sql/names.ts';
+import type { MemoryShare } from '../../wasm/memory-budget.ts';
 import type { CheckResult, CheckSetup } from '../../worker-messages.ts';
+import { enableSqlean } from '../sqlean/extension.ts';
+import { PlainDatabase } from '../sqlite/plain-database.ts';
+import { SqliteLibrary } from '../sqlite/sqlite-library.ts';
+import { enableVectors } from '../vectors/extension.ts';
+import type { PlainFile } from '../vfs/plain-file.ts';
+import { installVfs, VFS_NAME, type Vfs } from '../vfs/vfs.ts';
+import { rebuildForeignIndexes } from './foreign-indexes.ts';
+import { checkIntegrity } from './integrity-check.ts';
 import {
   missingModules,
   missingTokenizers,
   omitVirtualTables,
-  StandIns,
   reportMissingExtensions,
+  StandIns,
 } from './missing-extensions.ts';
-import { checkIntegrity } from './integrity-check.ts';
 import { NewFile } from './new-file.ts';
 import type { PatchedFile } from './patched-file.ts';
-import { PlainDatabase } from '../sqlite/plain-database.ts';
 import { openRecovered } from './recovered-file.ts';
-import { SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { relabelAsUtf8, type Utf16, Utf16Rebuild } from './utf16-database.ts';
 import { rebuildVectorIndexes } from './vector-indexes.ts';
-import { enableVectors } from '../vectors/extension.ts';
-import type { PlainFile } from '../vfs/plain-file.ts';
-import { installVfs, type Vfs, VFS_NAME } from '../vfs/vfs.ts';
 
 /** VACUUM INTO takes the page size from the PRAGMA and the reserved bytes from the target's name. */
 const CONVERT = `PRAGMA page_size=${PAGE_SIZE_BYTES}; VACUUM INTO 'file:converted?reserve=0'`;
@@ -58,6 +60,7 @@ export async function checkDatabase(
 ): Promise<CheckResult> {
   const lib = await SqliteLibrary.load(null, share);
   enableVectors(lib, setup.level ?? HIGHEST_LEVEL);
+  enableSqlean(lib, setup.level ?? HIGHEST_LEVEL);
   const bugs: unknown[] = [];
   const vfs = installVfs(lib, (error) => bugs.push(error));
   try {
@@ -99,6 +102,7 @@ class Check {
           ...this.#leaveOutModules(db),
           ...this.#rebuildVectors(db),
           ...reportMissingExtensions(db),
+          ...this.#rebuildForeignIndexes(db),
         ];
         const unsearched = missingTokenizers(db);
         for (const { table, because } of unsearched)
@@ -164,7 +168,7 @@ class Check {
 
   #refuseUnread(db: PlainDatabase): void {
     try {
-      db.query('SELECT count(*) FROM sqlite_schema');
+      db.functions.retrying(() => db.query('SELECT count(*) FROM sqlite_schema'));
     } catch (error) {
       if (!isAboutFile(error)) throw error;
       const [, name, why] = UNREAD_ENTRY.exec(error.message) ?? [];
@@ -185,6 +189,19 @@ class Check {
     } catch (error) {
       if (!isAboutFile(error)) throw error;
       throw new Refused('CORRUPT', `has a vector index that cannot be rebuilt: ${error.message}`, RECOVER);
+    }
+  }
+
+  #rebuildForeignIndexes(db: PlainDatabase): readonly string[] {
+    try {
+      return rebuildForeignIndexes(db);
+    } catch (error) {
+      if (!isAboutFile(error)) throw error;
+      throw new Refused(
+        'UNSUPPORTED',
+        `has an index that cannot be rebuilt with SQLean's function of the same name: ${error.message}`,
+        'Drop the index from a copy, using the program that created the file, and import the copy.',
+      );
     }
   }
 

@@ -9,6 +9,7 @@ import { SqlFailure } from '../../api.ts';
 import { foldName, quoted } from '../../sql/names.ts';
 import { namesIn } from '../../sql/syntax.ts';
 import { tokensOf } from '../../sql/tokens.ts';
+import { argumentCountsOf } from '../sqlean/catalog.ts';
 import type { PlainDatabase } from '../sqlite/plain-database.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { INDEX_FUNCTION } from '../vectors/index-definition.ts';
@@ -214,11 +215,15 @@ export class StandIns {
     const { c } = this.#lib;
     const { pointer } = this.#db;
     const flags = UTF8 | DETERMINISTIC | INNOCUOUS;
-    const rc = this.#lib.withString(name, (at) =>
+    // SQLite keeps the entry of a withdrawn function, and prefers it to one that takes any number of arguments.
+    const counts = [-1, ...argumentCountsOf(foldName(name))];
+    return this.#lib.withString(name, (at) =>
       kind === 'function'
-        ? c.sqlite3_create_function_v2(pointer, at, -1, flags, 0, this.#response, 0, 0, 0)
-        : c.sqlite3_create_collation_v2(pointer, at, UTF8, 0, this.#compare, 0),
+        ? counts.every(
+            (count) =>
+              c.sqlite3_create_function_v2(pointer, at, count, flags, 0, this.#response, 0, 0, 0) === 0,
+          )
+        : c.sqlite3_create_collation_v2(pointer, at, UTF8, 0, this.#compare, 0) === 0,
     );
-    return rc === 0;
   }
 }

@@ -3,9 +3,10 @@
  * databases before they enter a volume. Failures are thrown as SqlFailure.
  */
 import type { SqlValue, Statement } from '../../api.ts';
-import { failure, noMemory } from './sql-errors.ts';
 import { kindOf } from '../../sql/text.ts';
+import { ConnectionFunctions } from './connection-functions.ts';
 import { RegexpFunctions } from './regexp-functions.ts';
+import { failure, noMemory } from './sql-errors.ts';
 import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
 import { PreparedStatement } from './statement.ts';
 
@@ -18,11 +19,13 @@ const DONE = 101;
 
 export class PlainDatabase {
   readonly pointer: Pointer;
+  readonly functions: ConnectionFunctions;
   readonly #lib: SqliteLibrary;
 
   private constructor(lib: SqliteLibrary, pointer: Pointer) {
     this.#lib = lib;
     this.pointer = pointer;
+    this.functions = new ConnectionFunctions(lib, pointer);
   }
 
   /** Opens a database. A null `vfs` selects SQLite's default, which `:memory:` never uses. */
@@ -45,6 +48,7 @@ export class PlainDatabase {
       database.close();
       throw noMemory(lib);
     }
+    database.functions.define();
     const { capi } = lib.sqlite3;
     // Accept double-quoted strings, which old schemas contain.
     for (const option of [DBCONFIG_DQS_DML, DBCONFIG_DQS_DDL])
@@ -91,6 +95,7 @@ export class PlainDatabase {
 
   close(): void {
     this.#lib.c.sqlite3_close_v2(this.pointer);
+    this.functions.close();
   }
 
   error(): ReturnType<typeof failure> {

@@ -75,6 +75,7 @@ export interface SqliteExports {
   malloc(bytes: number): Pointer;
   _emscripten_stack_restore(top: Pointer): void;
   sqlite3_malloc(bytes: number): Pointer;
+  sqlite3_realloc64(pointer: Pointer, bytes: bigint): Pointer;
   sqlite3_free(pointer: Pointer): void;
   sqlite3changeset_apply_v2_strm(
     db: Pointer,
@@ -99,6 +100,7 @@ export interface SqliteExports {
   sqlite3changeset_new(change: Pointer, column: number, out: Pointer): number;
   sqlite3changeset_conflict(change: Pointer, column: number, out: Pointer): number;
   sqlite3_value_type(value: Pointer): number;
+  sqlite3_value_numeric_type(value: Pointer): number;
   sqlite3_value_int64(value: Pointer): bigint;
   sqlite3_value_double(value: Pointer): number;
   sqlite3_value_text(value: Pointer): Pointer;
@@ -122,6 +124,9 @@ export interface SqliteExports {
   sqlite3_result_error(context: Pointer, message: Pointer, length: number): void;
   sqlite3_result_error_code(context: Pointer, code: number): void;
   sqlite3_result_error_nomem(context: Pointer): void;
+  sqlite3_result_error_toobig(context: Pointer): void;
+  sqlite3_aggregate_context(context: Pointer, bytes: number): Pointer;
+  sqlite3_context_db_handle(context: Pointer): Pointer;
   sqlite3_commit_hook(db: Pointer, hook: Pointer, data: Pointer): Pointer;
   sqlite3_preupdate_hook(db: Pointer, hook: Pointer, data: Pointer): Pointer;
   sqlite3_preupdate_count(db: Pointer): number;
@@ -149,6 +154,13 @@ export interface Extension {
   addTo(db: Pointer): boolean;
 }
 
+/** `addTo` and `removeFrom` return false if a running statement prevents the change, and throw if memory has run out. */
+export interface RemovableExtension {
+  addTo(db: Pointer, mustStop: () => boolean): boolean;
+  removeFrom(db: Pointer): boolean;
+  forget(closedDb: Pointer): void;
+}
+
 /** The size of a scratch buffer that holds small strings and values, to avoid allocations. */
 const SCRATCH_BYTES = 64 * 1024;
 /**
@@ -174,6 +186,8 @@ export class SqliteLibrary {
   readonly freeFunction: Pointer;
   /** What every connection of this instance must register. It is set at most once. */
   extension: Extension | null = null;
+  /** SQLean's functions, once the cluster's level allows them. */
+  sqlean: RemovableExtension | null = null;
   readonly #memory: { readonly buffer: ArrayBuffer };
   readonly #codeNames = new Map<number, string>();
   #buffer: ArrayBuffer;
