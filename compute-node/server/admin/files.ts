@@ -11,7 +11,7 @@ import type { Lsn } from '../../../src/log/lsn.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import { bulkLoadDatabase } from '../../bulk-load/load-database.ts';
 import { checkVolumeName } from '../../cluster/io/directory.ts';
-import { runQueries } from '../../diff/engine-side.ts';
+import { runQueries, tryQueries } from '../../diff/engine-side.ts';
 import type { Engine, ImportSource, TransferProgress } from '../../engine/api.ts';
 import { makeTempFolder } from '../../engine/scratch/temp-folder.ts';
 import { sqleanCallsIn } from '../../engine/worker/sqlean/catalog.ts';
@@ -58,7 +58,7 @@ export const FILE_ROUTES = {
 async function exportDatabase(node: ComputeNode, name: string, response: ServerResponse): Promise<void> {
   const { engine, lsn, release } = await exportSource(node, name);
   try {
-    const functions = await calledFunctions(engine);
+    let functions: readonly string[] = [];
     // The headers go out with the first chunk, so an export that fails before it gets an error response.
     const begin = (length: number): void => {
       response.writeHead(200, {
@@ -69,6 +69,8 @@ async function exportDatabase(node: ComputeNode, name: string, response: ServerR
       });
     };
     for await (const chunk of engine.exportDatabase()) {
+      // Waiting for this before the export has taken its read point would make `lsn` too old.
+      if (!response.headersSent) functions = await calledFunctions(engine);
       if (response.destroyed)
         throw new TidemarkError('INTERRUPTED', 'the client disconnected during the export');
       if (!response.headersSent) begin(databaseBytes(chunk));
@@ -86,7 +88,9 @@ async function calledFunctions(engine: Engine): Promise<readonly string[]> {
   const connection = await engine.connect({ readonly: true, isInternal: true });
   try {
     const sql = 'SELECT CAST(sql AS BLOB) FROM sqlite_schema WHERE sql IS NOT NULL';
-    const [rows = []] = await runQueries(connection, [{ sql, args: [] }]);
+    // A schema that SQLite cannot read gives no rows, and is still exported.
+    const [result] = await tryQueries(connection, [{ sql, args: [] }], 'strong');
+    const rows = result?.rows ?? [];
     return sqleanCallsIn(rows.map(([bytes]) => Buffer.from(bytes as Uint8Array).toString()));
   } finally {
     await connection.close();
