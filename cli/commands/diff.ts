@@ -1,20 +1,22 @@
-/** `tidemark diff` compares two points in time and outputs text, JSON or a SQLite changeset. */
+/** `tidemark diff` compares two points in time and outputs text, JSON, Markdown or a SQLite changeset. */
 import { existsSync } from 'node:fs';
-import type { Command } from 'commander';
-import { TidemarkError } from '../../src/base/errors.ts';
-import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
+import { type Command, Option } from 'commander';
 import { type Compared, DifferencesClient } from '../../client/remote/differences.ts';
 import { checkVolume } from '../../client/remote/target.ts';
-import { type CliContext, paced } from '../terminal/context.ts';
-import { DiffText } from '../reports/differences-report.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
+import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
+import { DiffText } from '../reports/differences-report.ts';
+import { diffMarkdown } from '../reports/markdown-report.ts';
+import { type CliContext, paced } from '../terminal/context.ts';
+import { printable, printableJson } from '../terminal/width.ts';
 import { writeWhole } from '../text/write-file.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
-import { printable, printableJson } from '../terminal/width.ts';
 
 interface DiffFlags extends TargetFlags {
   readonly table?: string;
   readonly json?: boolean;
+  readonly markdown?: boolean;
   readonly changeset?: string;
   readonly force?: boolean;
 }
@@ -29,13 +31,21 @@ export function addDiffCommand(program: Command, context: CliContext): void {
     .argument('<TO[@WHEN]>', 'the same volume, a clone of it, or the volume that it was cloned from')
     .option('--table <NAME>', 'compare only this table')
     .option('--json', 'print one JSON object per line')
+    .addOption(
+      new Option('--markdown', 'print a summary for a comment, without the values of rows').conflicts([
+        'json',
+        'changeset',
+      ]),
+    )
     .option('--changeset <FILE>', 'write a changeset in the format of SQLite’s session extension')
     .option('--force', 'overwrite the file if it exists')
     .action(async (from: string, to: string, flags: DiffFlags) => {
       for (const text of [from, to]) checkVolume(splitPointInTime(text).name);
       const compared: Compared = { from, to, ...(flags.table === undefined ? {} : { table: flags.table }) };
       const client = new DifferencesClient(targetOf(flags, context));
-      if (flags.changeset === undefined) await show(client, compared, flags.json === true, context);
+      if (flags.markdown === true)
+        context.stdout.write(diffMarkdown(from, to, await client.summary(compared)));
+      else if (flags.changeset === undefined) await show(client, compared, flags.json === true, context);
       else await save(client, compared, flags.changeset, flags, context);
     });
 }

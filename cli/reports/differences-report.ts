@@ -97,7 +97,7 @@ function withoutCommonStart(old: ValueJson, now: ValueJson): readonly ValueJson[
   return [old, now].map((text) => `…${text.slice(same - CONTEXT_CHARS).toWellFormed()}`);
 }
 
-function numberText({ name, table, before, after }: NumberJson): string {
+export function numberText({ name, table, before, after }: NumberJson): string {
   const what = table === null ? name : `highest key assigned in ${printableLine(table)}`;
   return `${what} ${before === null ? 'none' : valueText(before)} → ${after === null ? 'none' : valueText(after)}`;
 }

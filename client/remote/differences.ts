@@ -1,6 +1,7 @@
 /** A client for the diff, merge and restore-rows routes of the admin API. */
-import type { BodyOf, MergeJson, RestoreJson } from '../../compute-node/server/admin/api.ts';
+
 import type { DiffEventJson } from '../../compute-node/diff/json.ts';
+import type { BodyOf, LineOf, MergeJson, RestoreJson } from '../../compute-node/server/admin/api.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { AdminClient } from './admin.ts';
 import type { Target } from './target.ts';
@@ -10,6 +11,8 @@ const RESPONSE_TIMEOUT_MS = 600_000;
 
 /** The two sides of a diff. Each is VOLUME or VOLUME@WHEN. */
 export type Compared = Pick<BodyOf<'POST /-/diff'>, 'from' | 'to' | 'table'>;
+
+export type SummaryEvent = LineOf<'POST /-/diff'>;
 
 interface Changeset {
   readonly bytes: Buffer;
@@ -26,10 +29,20 @@ export class DifferencesClient {
     this.#admin = new AdminClient(target);
   }
 
-  async *diff(compared: Compared): AsyncGenerator<DiffEventJson> {
-    for await (const line of this.#admin.lines('POST /-/diff', { body: compared })) {
-      // Only a request with `rowsPerTable` gets other lines.
-      const event = line as DiffEventJson;
+  diff(compared: Compared): AsyncGenerator<DiffEventJson> {
+    // Only a request with `rowsPerTable` gets other lines.
+    return this.#lines(compared) as AsyncGenerator<DiffEventJson>;
+  }
+
+  /** Returns a diff in which the rows of each table are only counted. */
+  async summary(compared: Compared): Promise<readonly SummaryEvent[]> {
+    const events: SummaryEvent[] = [];
+    for await (const event of this.#lines({ ...compared, rowsPerTable: 0 })) events.push(event);
+    return events;
+  }
+
+  async *#lines(body: BodyOf<'POST /-/diff'>): AsyncGenerator<SummaryEvent> {
+    for await (const event of this.#admin.lines('POST /-/diff', { body })) {
       yield event;
       if (event.kind === 'end') return;
     }
