@@ -6,13 +6,14 @@
  * This file gives the assembly (assembly.ts) the real clock, network and SQL engine, adds the parts that only a
  * real node has, and closes all of them in order. Its methods delegate to the parts.
  */
-import { prepareTempDirectory } from './engine/scratch/temp-directory.ts';
+
 import { nodeClock } from '../src/adapters/clock.ts';
 import { nodeCrc32 } from '../src/adapters/crc32.ts';
 import { GrpcStorageNodeClient } from '../src/adapters/grpc/client.ts';
 import { nodeRandom } from '../src/adapters/random.ts';
 import { nodeTimers } from '../src/adapters/timers.ts';
 import { PeerAgents } from '../src/adapters/tls/agents.ts';
+import { DEFAULT_DEADLINES, type Deadlines } from '../src/base/deadlines.ts';
 import type { TidemarkError } from '../src/base/errors.ts';
 import { ProcessLevel } from '../src/level/process-level.ts';
 import type { NodeId } from '../src/log/lsn.ts';
@@ -24,15 +25,18 @@ import type { BackupDestination } from './backup/destination.ts';
 import { balancedNode } from './balance/balanced-node.ts';
 import { Balancer } from './balance/balancer.ts';
 import type { MoveOffer } from './balance/plan.ts';
+import type { NodeBulkLoader } from './bulk-load/bulk-loader.ts';
 import { historyOf, openCacheFiles } from './cache-setup.ts';
 import type { ChangeStreams } from './changes/change-streams.ts';
 import { newIncarnation } from './cluster/incarnation.ts';
-import type { Credentials, NodeRequest } from './cluster/io/compute-node-request.ts';
 import type { ClusterLevel } from './cluster/io/cluster-level.ts';
 import { cachedClusterSecret } from './cluster/io/cluster-secret.ts';
+import type { Credentials, NodeRequest } from './cluster/io/compute-node-request.ts';
 import { openDirectory, type VolumeDirectory } from './cluster/io/directory.ts';
 import { NodeClients } from './cluster/io/node-clients.ts';
 import { bootstrapSix } from './cluster/placement.ts';
+import type { Deployments } from './deploy/deployments.ts';
+import { Differences } from './diff/differences.ts';
 import type { ReplicaSource } from './embedded-replicas/api.ts';
 import { ReplicaSourceOnNode } from './embedded-replicas/source.ts';
 import type { EngineConnection, ImportFile, ImportSource } from './engine/api.ts';
@@ -40,33 +44,31 @@ import type { CacheFiles } from './engine/cache/cache-files.ts';
 import { openImport } from './engine/import-database.ts';
 import type { RunningBatches } from './engine/running-batches.ts';
 import { ScratchSpace } from './engine/scratch/scratch-space.ts';
+import { prepareTempDirectory } from './engine/scratch/temp-directory.ts';
 import { mainThreadSlot } from './engine/wasm/memory-budget.ts';
 import type { GlobalDatabases } from './global/global-databases.ts';
 import { Insights } from './insights/insights.ts';
 import { slowLog } from './insights/slow-log.ts';
+import { Monitor } from './monitoring/monitor.ts';
 import type { ComputeNodeOptions } from './node-options.ts';
 import { httpMembers } from './operations/members-access.ts';
 import type { NodeOperations } from './operations/nodes.ts';
-import { scrubCluster, type ScrubProgress } from './operations/scrub.ts';
 import { RunningOperations } from './operations/running-operations.ts';
+import { type ScrubProgress, scrubCluster } from './operations/scrub.ts';
 import type { MembersAccess } from './operations/segment-mover.ts';
-import { Monitor } from './monitoring/monitor.ts';
 import type { LinkAcceptor } from './peers/link-acceptor.ts';
 import { PeerUnreachable } from './peers/links.ts';
 import { peerHeaders } from './peers/peer-key.ts';
-import type { Deployments } from './deploy/deployments.ts';
-import { Differences } from './diff/differences.ts';
+import { Previews } from './previews/previews.ts';
+import { PageEraser } from './timelines/page-eraser.ts';
+import { httpPrimaryAccess } from './timelines/primary-access.ts';
+import type { TimelinesOnNode } from './timelines/timelines.ts';
 import type { CatalogEntry, NewVolumeSettings } from './volumes/catalog.ts';
 import { SqlEngines } from './volumes/engines.ts';
-import type { NodeBulkLoader } from './bulk-load/bulk-loader.ts';
 import type { VolumeModes } from './volumes/modes.ts';
-import type { MovedVolume } from './volumes/routing/planned-failovers.ts';
 import type { OpenedPast, OpenedVolume } from './volumes/registry.ts';
-import { type RoutingOptions, localLocator, RoutedConnection } from './volumes/routing/routed-connection.ts';
-import { httpPrimaryAccess } from './timelines/primary-access.ts';
-import { PageEraser } from './timelines/page-eraser.ts';
-import type { TimelinesOnNode } from './timelines/timelines.ts';
-import { DEFAULT_DEADLINES, type Deadlines } from '../src/base/deadlines.ts';
+import type { MovedVolume } from './volumes/routing/planned-failovers.ts';
+import { localLocator, RoutedConnection, type RoutingOptions } from './volumes/routing/routed-connection.ts';
 
 /** The idle timeout of HTTP connections to other compute nodes. It is far shorter than the server's. */
 const IDLE_CONNECTION_MS = 4_000;
@@ -101,6 +103,8 @@ export class ComputeNode {
   readonly bulkLoader: NodeBulkLoader;
   /** Runs diffs and merges, and restores rows. */
   readonly differences: Differences;
+  /** Resets clones, and makes masked copies. */
+  readonly previews: Previews;
   readonly changes: ChangeStreams;
   readonly deployments: Deployments;
   readonly global: GlobalDatabases;
@@ -263,6 +267,15 @@ export class ComputeNode {
     this.#eraser = new PageEraser(context);
     this.replicaSource = new ReplicaSourceOnNode(context, this.timelines);
     this.differences = new Differences(context, this.timelines);
+    const { tempDirectory, tempBytes } = options.engineLimits;
+    this.previews = new Previews(
+      { ...context, timelines: this.timelines, modes: this.modes },
+      {
+        bulkLoader: this.bulkLoader,
+        workerUrl: options.workerUrl,
+        scratchLimits: { tempDirectory, tempBytes },
+      },
+    );
   }
 
   /** Gives access to the volume's membership at its primary. Opens the volume here if it has no primary. */
@@ -439,7 +452,7 @@ export class ComputeNode {
     this.global.stop();
     await this.deployments.close();
     await this.changes.close();
-    await this.bulkLoader.close();
+    await Promise.all([this.previews.close(), this.bulkLoader.close()]);
     await Promise.all([this.timelines.close(), this.#parts.computeNodes.leave()]);
     await this.backup?.volumes.stop(LAST_UPLOADS_MS);
     await this.#parts.volumes.close();

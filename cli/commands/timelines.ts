@@ -3,18 +3,35 @@
  * time, and set how much history they keep.
  */
 import type { Command } from 'commander';
-import { parsePointInTime, splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { checkVolume, DEFAULT_URL, type Target, targetUrl, withVolume } from '../../client/remote/target.ts';
 import { ignoredByOlderRelease, TimelinesClient } from '../../client/remote/timelines.ts';
+import { readScript } from '../../client/text/text-file.ts';
+import type { Preview } from '../../compute-node/previews/previews.ts';
+import type { Clone } from '../../compute-node/timelines/api.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
+import { formatBytes } from '../../src/base/format-bytes.ts';
+import { KIB } from '../../src/base/limits.ts';
+import { parsePointInTime, splitPointInTime } from '../../src/timeline/point-in-time.ts';
+import { expiryText, renderWindow } from '../reports/timelines-report.ts';
 import { isConfirmed } from '../terminal/confirm.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { durationMs, lifetimeMs, pointInTimeText } from '../terminal/points-in-time.ts';
-import { expiryText, renderWindow } from '../reports/timelines-report.ts';
+import { ProgressBar } from '../terminal/progress.ts';
+import { printableJson, printableLine } from '../terminal/width.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 
 interface TimelineFlags extends TargetFlags {
   readonly json?: boolean;
 }
+
+interface CloneFlags extends TimelineFlags {
+  readonly expiresIn?: string;
+  readonly reset?: boolean;
+  readonly mask?: string;
+}
+
+/** The mask is a field of a request whose body may have 64 KiB. */
+const MAX_MASK_BYTES = 60 * KIB;
 
 export function addTimelineCommands(program: Command, context: CliContext): void {
   addTargetOptions(
@@ -28,27 +45,10 @@ export function addTimelineCommands(program: Command, context: CliContext): void
       '--expires-in <DURATION>',
       'drop the clone after this long, such as 2h or 7d, unless it has clones or snapshots',
     )
+    .option('--reset', 'if NEW exists and was made from SOURCE, replace it under the same URL')
+    .option('--mask <FILE>', 'make a full copy instead, and run this SQL on it before any client can connect')
     .option('--json', 'print JSON')
-    .action(async (source: string, name: string, flags: TimelineFlags & { readonly expiresIn?: string }) => {
-      checkVolume(splitPointInTime(source).name);
-      checkVolume(name);
-      const target = targetOf(flags, context);
-      const expiresInMs = lifetimeMs(flags.expiresIn ?? 'never') ?? undefined;
-      const clone = await new TimelinesClient(target).clone(source, name, expiresInMs);
-      const { from, expiresAtMicros } = clone;
-      if (expiresInMs !== undefined && expiresAtMicros === undefined)
-        throw ignoredByOlderRelease(
-          `volume ${name} was created without an expiry, which this compute node does not support`,
-        );
-      print(
-        context,
-        flags,
-        clone,
-        `Volume ${clone.name} is a clone of ${from.name} at ${pointInTimeText(from.point.lsn, from.committedAtMicros)}.\n` +
-          `Its URL is ${targetUrl(withVolume(target, clone.name))}, and it shares unchanged data with ${from.name}.\n` +
-          (expiresAtMicros === undefined ? '' : `It ${expiryText(expiresAtMicros)}.\n`),
-      );
-    });
+    .action((source: string, name: string, flags: CloneFlags) => clone(source, name, flags, context));
 
   addTargetOptions(
     program
@@ -119,8 +119,71 @@ export function addTimelineCommands(program: Command, context: CliContext): void
     });
 }
 
+async function clone(source: string, name: string, flags: CloneFlags, context: CliContext): Promise<void> {
+  checkVolume(splitPointInTime(source).name);
+  checkVolume(name);
+  const target = targetOf(flags, context);
+  const client = new TimelinesClient(target);
+  const expiresInMs = flags.expiresIn === undefined ? undefined : lifetimeMs(flags.expiresIn);
+  const body = { source, name, expiresInMs };
+  const made: Clone & Partial<Preview> =
+    flags.mask !== undefined
+      ? await maskedClone(client, { ...body, reset: flags.reset, mask: await readMask(flags.mask) }, context)
+      : await (flags.reset === true
+          ? client.reset(body)
+          : client.clone(source, name, expiresInMs ?? undefined));
+  const { from, expiresAtMicros } = made;
+  if (expiresInMs != null && expiresAtMicros === undefined)
+    throw ignoredByOlderRelease(
+      `volume ${name} was created without an expiry, which this compute node does not support`,
+    );
+  const [kind, sharing] =
+    flags.mask === undefined
+      ? ['a clone', `shares unchanged data with ${from.name}`]
+      : ['a masked copy', `cannot be merged into ${from.name}`];
+  print(
+    context,
+    flags,
+    made,
+    `Volume ${name} ${made.wasReset === true ? 'was reset, and is' : 'is'} ${kind} of ${from.name} at ${pointInTimeText(from.point.lsn, from.committedAtMicros)}.\n` +
+      `Its URL is ${targetUrl(withVolume(target, name))}, and it ${sharing}.\n` +
+      (expiresAtMicros === undefined ? '' : `It ${expiryText(expiresAtMicros)}.\n`),
+  );
+  for (const warning of made.warnings ?? []) context.stderr.write(`Warning: ${printableLine(warning)}\n`);
+}
+
+async function readMask(path: string): Promise<string> {
+  let sql = '';
+  for await (const text of readScript(path, null)) {
+    sql += text;
+    if (Buffer.byteLength(JSON.stringify(sql)) <= MAX_MASK_BYTES) continue;
+    throw new TidemarkError(
+      'TOO_LARGE',
+      `${path} exceeds the ${formatBytes(MAX_MASK_BYTES)} that a mask may have`,
+      {
+        nextStep: 'Compute the replacements in SQL instead of listing them.',
+      },
+    );
+  }
+  return sql;
+}
+
+function maskedClone(
+  client: TimelinesClient,
+  body: Parameters<TimelinesClient['mask']>[0],
+  { stderr }: CliContext,
+): Promise<Preview> {
+  const barOf = (phase: string) => new ProgressBar(stderr, `${phase} ${body.name}`, 'bytes');
+  const bars = { reading: barOf('Copying to'), masking: barOf('Masking'), loading: barOf('Loading') };
+  return client
+    .mask(body, ({ phase, doneBytes, totalBytes }) => bars[phase].update(doneBytes, totalBytes))
+    .finally(() => {
+      for (const bar of Object.values(bars)) bar.clear();
+    });
+}
+
 function print(context: CliContext, flags: TimelineFlags, result: object, text: string): void {
-  context.stdout.write(flags.json === true ? `${JSON.stringify(result)}\n` : text);
+  context.stdout.write(flags.json === true ? `${printableJson(result)}\n` : text);
 }
 
 /** Returns the `--url` option that a printed command needs to reach the same compute node. */

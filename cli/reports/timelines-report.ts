@@ -1,10 +1,10 @@
 /** Formats volumes, clones, snapshots and history windows for display. */
 import type { HistoryWindow, Snapshot, VolumeNode } from '../../compute-node/timelines/api.ts';
-import { formatTime } from '../../src/timeline/point-in-time.ts';
-import { tableText } from './status-report.ts';
-import { formatWindow, pointInTimeText } from '../terminal/points-in-time.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
+import { formatTime } from '../../src/timeline/point-in-time.ts';
+import { formatWindow, pointInTimeText } from '../terminal/points-in-time.ts';
 import type { Style } from '../terminal/style.ts';
+import { tableText } from './status-report.ts';
 
 /**
  * Renders the volumes as a tree with each clone below its parent. A dropped parent appears as a placeholder.
@@ -30,7 +30,7 @@ export function renderVolumes(volumes: readonly VolumeNode[], style: Style): str
           node.parent === null ? '' : bytesText(node.sharedBytes),
           formatWindow(node.windowMs),
           node.snapshots === 0 ? '' : String(node.snapshots),
-          node.parent === null ? '' : `lsn:${node.parent.lsn}`,
+          node.parent !== null ? `lsn:${node.parent.lsn}` : node.isMasked ? '(masked copy)' : '',
           ...(hasKeyless ? [node.foreignKeys ? '' : 'off'] : []),
           ...(hasConcurrent ? [node.concurrentTransactions ? 'on' : ''] : []),
           ...(hasLimit ? [node.maxBytes == null ? '' : formatBytes(node.maxBytes)] : []),

@@ -1,4 +1,6 @@
 /** A client for the timeline routes of the admin API: clones, snapshots, backtracks and history windows. */
+import type { MaskProgress } from '../../compute-node/previews/masked-copies.ts';
+import type { Preview } from '../../compute-node/previews/previews.ts';
 import type { AdminRequest, AdminRoute, BodyOf, ResponseOf } from '../../compute-node/server/admin/api.ts';
 import type {
   Backtracked,
@@ -36,6 +38,31 @@ export class TimelinesClient {
   /** Creates the clone `name` from `source`, which is VOLUME or VOLUME@WHEN. */
   clone(source: string, name: string, expiresInMs?: number): Promise<Clone> {
     return this.#change('POST /-/clones', { body: { source, name, expiresInMs } });
+  }
+
+  /** Creates a clone or resets it. */
+  reset(body: Omit<BodyOf<'POST /-/clones'>, 'reset'>): Promise<Preview> {
+    return this.#change('POST /-/clones', { body: { ...body, reset: true } });
+  }
+
+  async mask(
+    body: BodyOf<'POST /-/masked-clones'>,
+    onProgress: (progress: MaskProgress) => void,
+  ): Promise<Preview> {
+    for await (const line of this.#admin.lines('POST /-/masked-clones', { body })) {
+      if (line.kind === 'progress') onProgress(line);
+      else {
+        const { kind: _, ...preview } = line;
+        return preview;
+      }
+    }
+    throw new TidemarkError(
+      'OUTCOME_UNKNOWN',
+      'the response from the compute node ended before the copy was complete',
+      {
+        nextStep: 'Run the command again with --reset.',
+      },
+    );
   }
 
   changeExpiry(

@@ -27,6 +27,8 @@ export interface BulkLoadSettings {
   readonly foreignKeys?: boolean;
   /** The volume's first mode, which is committed before the name. */
   readonly mode?: VolumeMode;
+  /** If true, the name may be in use, and the caller assigns it right after `finish`. */
+  readonly isUnnamed?: boolean;
 }
 
 export interface BulkLoader {

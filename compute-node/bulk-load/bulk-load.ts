@@ -1,22 +1,23 @@
 /** Runs one bulk load, from the first page to assigning the name. bulk-loader.ts lists the invariants. */
-import type { Crc32 } from '../../src/base/crc32.ts';
+
+import type { Logger } from '../../src/adapters/logger.ts';
 import { assert } from '../../src/base/assert.ts';
+import type { Crc32 } from '../../src/base/crc32.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { KIB, PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import type { Clock } from '../../src/env/env.ts';
-import type { Logger } from '../../src/adapters/logger.ts';
 import { LEVELS } from '../../src/level/levels.ts';
 import type { Epoch } from '../../src/log/epoch.ts';
 import {
   type NodeId,
   type PageNumber,
-  pgOfPage,
   type PgIndex,
+  pgOfPage,
   toPageNumber,
   type VolumeId,
 } from '../../src/log/lsn.ts';
-import { decodeRetention, encodeManifest } from '../../src/register/codec.ts';
 import { BULK_LOADED_LSN } from '../../src/register/bulk-loaded.ts';
+import { decodeRetention, encodeManifest } from '../../src/register/codec.ts';
 import type { VolumeMode } from '../../src/register/mode.ts';
 import { placeOf } from '../../src/register/place.ts';
 import { FIRST_CONFIG_VERSION } from '../../src/register/values.ts';
@@ -24,10 +25,10 @@ import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
 import { creationTimedOut } from '../cluster/io/volume-records.ts';
 import { checkPgFits, planPgs } from '../log/write/writer-growth.ts';
-import type { BulkLoadedVolume, BulkLoad } from './api.ts';
+import type { BulkLoad, BulkLoadedVolume } from './api.ts';
 import { CopyLoader } from './copy-loader.ts';
-import { GroupLoader } from './group-loader.ts';
 import { bulkLoadedManifest } from './first-values.ts';
+import { GroupLoader } from './group-loader.ts';
 import type { Keepalive } from './keepalive.ts';
 
 /**
@@ -48,6 +49,7 @@ interface BulkLoadOptions {
   readonly committedAtMicros: number;
   readonly foreignKeys: boolean;
   readonly mode?: VolumeMode | undefined;
+  readonly isUnnamed?: boolean | undefined;
   readonly keepalive: Keepalive;
   /** See BulkLoaderOptions. */
   readonly maxCallMs?: number;
@@ -153,7 +155,7 @@ export class VolumeBulkLoad implements BulkLoad {
     const retention = await this.#retention();
     for (const group of this.#groups) await group.install({ manifest, retention });
     this.#refuseIfAbandoned();
-    await directory.giveName(named);
+    if (this.#options.isUnnamed !== true) await directory.giveName(named);
     // Check again: a node that mistook the volume for an orphan may have been deleting it until now.
     await this.#retention();
   }

@@ -27,7 +27,7 @@ import {
 } from '../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
 import { placeSix } from '../cluster/placement.ts';
-import type { BulkLoad, BulkLoadSettings, BulkLoader } from './api.ts';
+import type { BulkLoad, BulkLoader, BulkLoadSettings } from './api.ts';
 import { VolumeBulkLoad } from './bulk-load.ts';
 import { bulkLoadedRetention } from './first-values.ts';
 import { Keepalive } from './keepalive.ts';
@@ -70,7 +70,7 @@ export class NodeBulkLoader implements BulkLoader {
     const { directory, random, clock, timers, keepaliveMs = KEEPALIVE_MS } = this.#options;
     checkVolumeName(name);
     if (!this.isPossible) throw notUpgraded();
-    if ((await directory.lookup(name)) !== null) throw volumeExists(name);
+    if (settings.isUnnamed !== true && (await directory.lookup(name)) !== null) throw volumeExists(name);
     const { nodes } = await directory.view.refresh();
     const named: NamedVolume = {
       format: REGISTER_FORMAT,
@@ -94,6 +94,7 @@ export class NodeBulkLoader implements BulkLoader {
       committedAtMicros: settings.committedAtMicros ?? clock.now().wallMicros,
       foreignKeys: settings.foreignKeys ?? true,
       mode: settings.mode,
+      isUnnamed: settings.isUnnamed,
       keepalive,
       onEnded: () => this.#open.delete(bulkLoad),
     });

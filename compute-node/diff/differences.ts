@@ -7,7 +7,7 @@ import type { ComputeContext } from '../timelines/context.ts';
 import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
 import type { TimelinesOnNode } from '../timelines/timelines.ts';
 import type { Comparer } from './comparer.ts';
-import { type DiffEvent, type Projections, diff } from './diff.ts';
+import { type DiffEvent, diff, type Projections } from './diff.ts';
 import { EngineSide } from './engine-side.ts';
 import { Lineage } from './lineage.ts';
 import { pagesBetween } from './point-pages.ts';
@@ -21,18 +21,24 @@ export interface DiffOptions {
   readonly table: string | null;
 }
 
+type Timelines = Pick<TimelinesOnNode, 'resolve' | 'resolveKept' | 'openPoint'>;
+
 export class Differences implements Comparer {
   readonly context: ComputeContext;
-  readonly #timelines: Pick<TimelinesOnNode, 'resolve' | 'openPoint'>;
+  readonly #timelines: Timelines;
 
-  constructor(context: ComputeContext, timelines: Pick<TimelinesOnNode, 'resolve' | 'openPoint'>) {
+  constructor(context: ComputeContext, timelines: Timelines) {
     this.context = context;
     this.#timelines = timelines;
   }
 
   /** Yields the changes that turn `from` into `to`. Rejects with the same errors as Timelines.resolve. */
   async *compare({ from, to, table }: DiffOptions): AsyncGenerator<DiffEvent> {
-    const [left, right] = await Promise.all([this.resolve(from), this.resolve(to)]);
+    const resolve = (text: string): Promise<ResolvedPoint> => {
+      const { name, pointInTime } = splitPointInTime(text);
+      return this.#timelines.resolveKept(name, pointInTime);
+    };
+    const [left, right] = await Promise.all([resolve(from), resolve(to)]);
     yield* this.comparePoints(new Lineage(this.context.directory), left, right, table);
   }
 

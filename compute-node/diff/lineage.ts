@@ -38,6 +38,16 @@ export class Lineage {
     );
   }
 
+  /** Returns the point's oldest ancestor, which is its own volume unless that is a clone. */
+  async rootOf(point: ResolvedPoint): Promise<VolumeId> {
+    await this.pathOf(point);
+    for (let { volume } = point.point; ; ) {
+      const parent = this.#runs.get(volume)?.[0]?.parent?.volume ?? volume;
+      if (parent === volume) return volume;
+      volume = parent;
+    }
+  }
+
   /** Returns the path of a point in a volume whose runs `pathOf` or `learn` has read, or else an empty path. */
   pathAt(point: ReadPoint): readonly VisibleStretch[] {
     return visiblePathAcross((volume) => this.#runs.get(volume) ?? null, point) ?? [];

@@ -117,6 +117,29 @@ export type CheckResult =
       readonly nextStep: string;
     };
 
+/** The setup of a thread that masks a database, and then exits. */
+export interface MaskSetup {
+  readonly kind: 'mask';
+  /** The scratch file with the database, which the mask changes. */
+  readonly original: ScratchKey & { readonly path: string };
+  /** The scratch file for the result. */
+  readonly masked: { readonly path: string; readonly key: Uint8Array };
+  readonly sql: string;
+  readonly foreignKeys: boolean;
+  readonly level: number;
+  readonly scratchLimits: Pick<EngineLimits, 'tempDirectory' | 'tempBytes'>;
+}
+
+/** That thread's only response. */
+export type MaskResult =
+  | { readonly kind: 'masked'; readonly pages: number; readonly warnings: readonly string[] }
+  | {
+      readonly kind: 'refused';
+      readonly code: ErrorCode;
+      readonly message: string;
+      readonly nextStep: string;
+    };
+
 /** A connection's options (api.ts), with the role that matters to SQL and the models that it may call. */
 export interface ConnectionOptions extends ConnectOptions {
   readonly role: SqlRole;

@@ -10,6 +10,7 @@ export type OperationKind =
   | 'replace'
   | 'import'
   | 'restore'
+  | 'mask'
   | `deploy-${'follow' | 'verify' | 'switch' | 'rollback'}`
   | `global-${'add' | 'verify'}`;
 

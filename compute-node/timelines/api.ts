@@ -4,9 +4,9 @@
  * the registers, or changes nothing and rejects with a specific error code.
  */
 import type { Lsn, RunId, VolumeId } from '../../src/log/lsn.ts';
-import type { PointInTime } from '../../src/timeline/point-in-time.ts';
 import type { ReadPoint } from '../../src/log/run.ts';
 import type { SettingsChange, SqlSettings, StoredSettings } from '../../src/register/settings.ts';
+import type { PointInTime } from '../../src/timeline/point-in-time.ts';
 import type { Engine } from '../engine/api.ts';
 
 /** A resolved point in time. Its content never changes. */
@@ -92,6 +92,8 @@ export interface VolumeNode extends StoredSettings {
   readonly expiresAtMicros?: number;
   /** Present if the expiry has passed, and a snapshot, a clone, a deployment or another region keeps the volume. */
   readonly isOverdue?: true;
+  /** Present if the volume is a masked copy, which has no parent. */
+  readonly isMasked?: true;
   /** Present if clients cannot write to the volume. It completes "the volume …". */
   readonly readOnlyReason?: string;
 }

@@ -12,22 +12,24 @@
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Now, Random } from '../../src/env/env.ts';
 import type { Epoch } from '../../src/log/epoch.ts';
-import type { NodeId, VolumeId } from '../../src/log/lsn.ts';
+import { type NodeId, toRunId, type VolumeId } from '../../src/log/lsn.ts';
 import { encodeManifest, encodeRetention } from '../../src/register/codec.ts';
 import type { VolumeMode } from '../../src/register/mode.ts';
 import { placeOf } from '../../src/register/place.ts';
 import { REGISTER_FORMAT, type RetentionValue } from '../../src/register/values.ts';
 import type { PointInTime } from '../../src/timeline/point-in-time.ts';
+import { SNAPSHOT_PIN_PREFIX } from '../../src/timeline/resolve-point-in-time.ts';
 import { checkVolumeName, type NamedVolume, volumeExists } from '../cluster/io/directory.ts';
 import { creationTimedOut } from '../cluster/io/volume-records.ts';
+import { readRetention } from '../cluster/io/volume-registers.ts';
 import { cloneManifest } from '../cluster/manifests.ts';
 import { placeSix } from '../cluster/placement.ts';
 import type { Clone } from './api.ts';
 import { expiryAfter } from './clone-expiry.ts';
 import type { ComputeContext } from './context.ts';
-import type { PointInTimeResolver, ResolvedPoint } from './point-in-time-resolver.ts';
+import { modeWithOrigin } from './origin.ts';
 import { clonePin, pinPoint } from './pins.ts';
-import { readRetention } from '../cluster/io/volume-registers.ts';
+import type { PointInTimeResolver, ResolvedPoint } from './point-in-time-resolver.ts';
 
 const ID_CHARS = 16;
 /** A clone this young cannot have been cleaned up as an orphan, because that takes minutes (drops.ts). */
@@ -49,6 +51,10 @@ export interface ManagedClone {
 export interface CloneChoices extends Partial<ManagedClone> {
   /** The clone is dropped after this long. It never inherits its parent's expiry. */
   readonly expiresInMs?: number | undefined;
+  /** The name of a snapshot that the clone has from the start, at its first point in time. */
+  readonly snapshot?: string;
+  /** If true, the caller gives the clone its name, before the sweep takes it for an orphan. */
+  readonly isUnnamed?: boolean;
 }
 
 interface CloneOptions extends CloneChoices {
@@ -62,19 +68,28 @@ export function newVolumeId(random: Random): VolumeId {
   return random.id(ID_CHARS) as VolumeId;
 }
 
+export function refuseCycle(source: CloneSource, name: string): void {
+  if (name !== source.name) return;
+  throw new TidemarkError('CYCLE', `'${name}' cannot be a clone of itself`, {
+    nextStep: 'Choose another name. To rewind a volume in place, use a backtrack.',
+  });
+}
+
 export async function cloneVolume(options: CloneOptions, source: CloneSource, name: string): Promise<Clone> {
-  const { context, resolver, mode, expiresInMs } = options;
-  const { directory, random } = context;
   checkVolumeName(name);
-  if (name === source.name) {
-    throw new TidemarkError('CYCLE', `'${name}' cannot be a clone of itself`, {
-      nextStep: 'Choose another name. To rewind a volume in place, use a backtrack.',
-    });
-  }
-  const resolving = resolver.resolve(source.name, source.pointInTime);
+  refuseCycle(source, name);
+  const resolving = options.resolver.resolveKept(source.name, source.pointInTime);
   resolving.catch(() => undefined);
-  if ((await directory.lookup(name)) !== null) throw volumeExists(name);
-  const from = await resolving;
+  if ((await options.context.directory.lookup(name)) !== null) throw volumeExists(name);
+  return cloneAt(options, await resolving, name);
+}
+
+export async function cloneAt(options: CloneOptions, from: ResolvedPoint, name: string): Promise<Clone> {
+  const { context, expiresInMs, snapshot, isUnnamed = false } = options;
+  const { directory, random } = context;
+  const mode =
+    options.mode ??
+    (expiresInMs === undefined ? undefined : modeWithOrigin(context, { lifetimeMs: expiresInMs }));
   const settings = directory.settings.read(from.named.volume);
   settings.catch(() => undefined);
   const expiry =
@@ -94,13 +109,13 @@ export async function cloneVolume(options: CloneOptions, source: CloneSource, na
     // Each write waits for the previous one, but runs its prepare phase concurrently.
     const entered = settled([
       directory.records.enter(child),
-      ...firstValues(context, child, epoch, from, expiry),
+      ...firstValues(context, child, epoch, from, expiry, snapshot),
       settings.then(({ mode: _, ...ofParent }) =>
         directory.settings.create(child.volume, { ...ofParent, ...(mode && { mode }) }),
       ),
     ]);
     const pinned = pinPoint(directory.registers, from.named, from.manifest, pin, entered);
-    await directory.giveName(child, pinned);
+    await (isUnnamed ? pinned : directory.giveName(child, pinned));
     const isQuick = elapsedMs(startedAt, context.clock.now()) < ORPHANS_ARE_OLDER_MS;
     if (!isQuick && (await readRetention(directory.registers, child)).dropped) throw creationTimedOut(name);
   } catch (error) {
@@ -110,8 +125,8 @@ export async function cloneVolume(options: CloneOptions, source: CloneSource, na
     });
     throw error;
   }
-  context.volumes.noteClone({ named: child, epoch });
-  context.logger.log('info', 'cloned a volume', { from: source.name, lsn: from.point.lsn, name });
+  if (!isUnnamed) context.volumes.noteClone({ named: child, epoch });
+  context.logger.log('info', 'cloned a volume', { from: from.name, lsn: from.point.lsn, name });
   return { name, volume: child.volume, from, ...expiry };
 }
 
@@ -142,16 +157,18 @@ function firstValues(
   epoch: Epoch,
   { point, manifest, retention, committedAtMicros }: ResolvedPoint,
   expiry: Pick<RetentionValue, 'expiresAtMicros'>,
+  snapshot: string | undefined,
 ): readonly Promise<unknown>[] {
   const { volume } = child;
   const { registers } = directory;
+  const start = { volume, run: toRunId(0), lsn: point.lsn };
   const first: RetentionValue = {
     format: REGISTER_FORMAT,
     volume,
     floor: point.lsn,
     windowMs: retention.windowMs,
     dropped: false,
-    pins: [],
+    pins: snapshot === undefined ? [] : [{ name: SNAPSHOT_PIN_PREFIX + snapshot, point: start }],
     ...expiry,
   };
   const origin = cloneManifest({

@@ -25,13 +25,14 @@ import { modeRefusal } from '../../src/register/mode.ts';
 import { placeOf } from '../../src/register/place.ts';
 import { REGISTER_FORMAT, type RetentionValue } from '../../src/register/values.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
-import type { VolumePrimary } from '../cluster/io/primary-survey.ts';
 import { pause } from '../cluster/io/pause.ts';
+import type { VolumePrimary } from '../cluster/io/primary-survey.ts';
+import { retryWhileMoving } from '../cluster/io/retry-while-moving.ts';
 import { readRetention } from '../cluster/io/volume-registers.ts';
 import { volumeDropped } from '../log/write/writer-errors.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
-import { retryWhileMoving } from '../cluster/io/retry-while-moving.ts';
 import type { ComputeContext } from './context.ts';
+import { keptSnapshots } from './keepers.ts';
 import { isKeptByDeployment } from './name-history.ts';
 import { keyPrefix } from './open-points-in-time.ts';
 import { changeRetention, childOf, clonePin, isClonePin, isSnapshotPin, type Pin, unpin } from './pins.ts';
@@ -117,6 +118,7 @@ export class Drops {
     if (isDue(retention)) {
       const { kind, manager } = await directory.settings.readMode(volume);
       if (kind !== 'writable' || manager !== null) return;
+      if ((await keptSnapshots(this.#context, named)).length > 0) return;
       const isBackedUp = (await backups?.catchUpAnywhere(name)) ?? true;
       // Several nodes may get here at once. Only the one that makes the mark reports the drop.
       let isMarkedHere = false;
@@ -310,18 +312,7 @@ export class Drops {
     const { registers } = this.#context.directory;
     const { content } = await registers.changeVolume('retention', named.volume, placeOf(named), (bytes) => {
       const current = bytes === null ? null : decodeRetention(bytes);
-      if (current?.dropped === true) return null;
-      const pins = current?.pins.filter(isClonePin) ?? [];
-      const windowMs = current?.windowMs ?? 0;
-      const { volume } = named;
-      return encodeRetention({
-        format: REGISTER_FORMAT,
-        volume,
-        floor: END_OF_HISTORY,
-        windowMs,
-        dropped: true,
-        pins,
-      });
+      return current?.dropped === true ? null : encodeRetention(asDropped(named.volume, current));
     });
     const bytes = content.value as Uint8Array;
     return { bytes, value: decodeRetention(bytes) };
@@ -370,6 +361,13 @@ export class Drops {
     });
     return new Map(await Promise.all(kept));
   }
+}
+
+/** Returns the retention value of a volume once it is dropped. */
+export function asDropped(volume: VolumeId, current: RetentionValue | null): RetentionValue {
+  const pins = current?.pins.filter(isClonePin) ?? [];
+  const windowMs = current?.windowMs ?? 0;
+  return { format: REGISTER_FORMAT, volume, floor: END_OF_HISTORY, windowMs, dropped: true, pins };
 }
 
 function inUse(name: string, why: string): TidemarkError {

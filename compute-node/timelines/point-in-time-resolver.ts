@@ -12,6 +12,7 @@ import { Deposed } from '../../src/base/deposed.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { MOVED_OR_UNAVAILABLE } from '../../src/base/retry-codes.ts';
 import type { Lsn, PgIndex, VolumeId } from '../../src/log/lsn.ts';
+import type { ReadPoint } from '../../src/log/run.ts';
 import {
   type ManifestValue,
   REGISTER_FORMAT,
@@ -19,7 +20,6 @@ import {
   type SkewedPeriod,
 } from '../../src/register/values.ts';
 import { clockBehindError, skewedTimeError, stampLeadMicros } from '../../src/timeline/clock-skew.ts';
-import { isRetained } from '../../src/timeline/retained.ts';
 import type { PointInTime } from '../../src/timeline/point-in-time.ts';
 import {
   type AgoFrom,
@@ -32,19 +32,20 @@ import {
   requireRetained,
   timeAgo,
 } from '../../src/timeline/resolve-point-in-time.ts';
-import type { ReadPoint } from '../../src/log/run.ts';
+import { isRetained } from '../../src/timeline/retained.ts';
 import { closingTail, headRun, runById } from '../../src/timeline/visibility.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
-import { type FoundCommit, type CommitBounds, findCommit, stateAt } from '../log/read/io/find-commit.ts';
-import { isOrigin } from '../cluster/manifests.ts';
-import type { OpenedVolume } from '../volumes/registry.ts';
 import { retryWhileMoving } from '../cluster/io/retry-while-moving.ts';
+import { readManifest, readRetention } from '../cluster/io/volume-registers.ts';
+import { isOrigin } from '../cluster/manifests.ts';
+import { type CommitBounds, type FoundCommit, findCommit, stateAt } from '../log/read/io/find-commit.ts';
+import type { OpenedVolume } from '../volumes/registry.ts';
 import type { ResolvedPointInTime } from './api.ts';
 import type { ComputeContext } from './context.ts';
+import { refuseKeptSnapshot, SnapshotIsKept } from './keepers.ts';
 import { isLiveSide, sinceSwitch } from './name-history.ts';
-import type { PointInTimeJson } from './primary-access.ts';
 import { droppedMeanwhile } from './pins.ts';
-import { readManifest, readRetention } from '../cluster/io/volume-registers.ts';
+import type { PointInTimeJson } from './primary-access.ts';
 
 /** A resolved point in time, with the values of the volume's registers at resolution. */
 export interface ResolvedPoint extends ResolvedPointInTime {
@@ -86,10 +87,31 @@ export class PointInTimeResolver {
     pointInTime: PointInTime | null,
     agoFrom: AgoFrom = 'instant',
   ): Promise<ResolvedPoint> {
-    return retryWhileMoving(this.#context, MOVED_OR_UNAVAILABLE, async () => {
-      const opening = this.#context.volumes.peek(name);
-      if (opening !== null) return this.#fromWriter(await opening, pointInTime, agoFrom);
-      return this.#fromRegisters(name, pointInTime, agoFrom);
+    const attempt = (): Promise<ResolvedPoint> =>
+      retryWhileMoving(this.#context, MOVED_OR_UNAVAILABLE, async () => {
+        const opening = this.#context.volumes.peek(name);
+        if (opening !== null) return this.#fromWriter(await opening, pointInTime, agoFrom);
+        return this.#fromRegisters(name, pointInTime, agoFrom);
+      });
+    try {
+      return await attempt();
+    } catch (error) {
+      if (!isTidemarkError(error, 'VOLUME_DROPPED') && !isTidemarkError(error, 'SNAPSHOT_NOT_FOUND'))
+        throw error;
+      const named = await this.#context.directory.lookup(name);
+      if (named?.move === undefined) throw error;
+      // A reset may have given the name to another volume, during the attempt or after the snapshot was taken.
+      if (pointInTime?.kind === 'snapshot') await refuseKeptSnapshot(this.#context, named, pointInTime.name);
+      if (error.code === 'VOLUME_DROPPED') return attempt();
+      throw error;
+    }
+  }
+
+  /** Works like `resolve`, but resolves a snapshot from before a reset in its keeper (keepers.ts). */
+  resolveKept(name: string, pointInTime: PointInTime | null, agoFrom?: AgoFrom): Promise<ResolvedPoint> {
+    return this.resolve(name, pointInTime, agoFrom).catch((error: unknown) => {
+      if (error instanceof SnapshotIsKept) return this.resolve(error.keeper, pointInTime);
+      throw error;
     });
   }
 

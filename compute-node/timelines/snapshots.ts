@@ -7,11 +7,12 @@ import { VOLUME_NAME_PATTERN } from '../../src/base/limits.ts';
 import { type PointInTime, parsePointInTime } from '../../src/timeline/point-in-time.ts';
 import { SNAPSHOT_PIN_PREFIX } from '../../src/timeline/resolve-point-in-time.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
+import { readRetention } from '../cluster/io/volume-registers.ts';
 import type { Snapshot } from './api.ts';
 import type { ComputeContext } from './context.ts';
-import type { PointInTimeResolver, ResolvedPoint } from './point-in-time-resolver.ts';
+import { keptSnapshots } from './keepers.ts';
 import { changeRetention, type Pin, pinPoint, samePoint } from './pins.ts';
-import { readRetention } from '../cluster/io/volume-registers.ts';
+import type { PointInTimeResolver, ResolvedPoint } from './point-in-time-resolver.ts';
 
 /** The number of timestamps that a listing looks up concurrently. */
 const LIST_CONCURRENCY = 8;
@@ -35,8 +36,11 @@ export class Snapshots {
   async create(volume: string, snapshot: string, pointInTime: PointInTime | null): Promise<Snapshot> {
     checkSnapshotName(snapshot);
     const { registers } = this.#context.directory;
-    const known = await readRetention(registers, await this.#context.volumes.lookup(volume));
+    const current = await this.#context.volumes.lookup(volume);
+    const known = await readRetention(registers, current);
     if (known.pins.some(({ name }) => name === SNAPSHOT_PIN_PREFIX + snapshot))
+      throw exists(volume, snapshot);
+    if ((await keptSnapshots(this.#context, current)).some(({ name }) => name === snapshot))
       throw exists(volume, snapshot);
     const resolved = await this.#resolver.resolve(volume, pointInTime);
     const { named, manifest, point } = resolved;
@@ -48,7 +52,7 @@ export class Snapshots {
   }
 
   async drop(volume: string, snapshot: string): Promise<Snapshot> {
-    const resolved = await this.#resolver.resolve(volume, { kind: 'snapshot', name: snapshot });
+    const resolved = await this.#resolver.resolveKept(volume, { kind: 'snapshot', name: snapshot });
     await changeRetention(this.#context.directory.registers, resolved.named, (current) => {
       const pins = current.pins.filter(
         ({ name, point }) => name !== SNAPSHOT_PIN_PREFIX + snapshot || !samePoint(point, resolved.point),
@@ -66,7 +70,9 @@ export class Snapshots {
     const names = pins.flatMap(({ name }) =>
       name.startsWith(SNAPSHOT_PIN_PREFIX) ? [name.slice(SNAPSHOT_PIN_PREFIX.length)] : [],
     );
-    const snapshots: Snapshot[] = [];
+    const snapshots: Snapshot[] = (await keptSnapshots(this.#context, named)).map(
+      ({ name, lsn, committedAtMicros }) => ({ name, volume, lsn, committedAtMicros }),
+    );
     for (let at = 0; at < names.length; at += LIST_CONCURRENCY) {
       const some = names.slice(at, at + LIST_CONCURRENCY).map((name) => this.#describe(volume, name));
       snapshots.push(...(await Promise.all(some)).filter((snapshot) => snapshot !== null));

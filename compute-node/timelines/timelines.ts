@@ -2,6 +2,7 @@
 import type { SettingsChange } from '../../src/register/settings.ts';
 import type { PointInTime } from '../../src/timeline/point-in-time.ts';
 import type { AgoFrom } from '../../src/timeline/resolve-point-in-time.ts';
+import type { NamedVolume } from '../cluster/io/directory.ts';
 import type {
   Backtracked,
   BacktrackOptions,
@@ -13,20 +14,20 @@ import type {
   VolumeNode,
   VolumeSettings,
 } from './api.ts';
-import type { NamedVolume } from '../cluster/io/directory.ts';
 import { Backtracks } from './backtrack.ts';
 import { ClockWatch } from './clock-watch.ts';
-import { type CloneChoices, type CloneSource, cloneVolume } from './clone.ts';
+import { type CloneChoices, type CloneSource, cloneAt, cloneVolume } from './clone.ts';
 import { changeExpiry, findExpired } from './clone-expiry.ts';
 import type { ComputeContext } from './context.ts';
 import { Drops } from './drops.ts';
 import { type Commits, type CommitsOptions, Histories, type Timeline } from './history.ts';
 import { HistoryExpiry } from './history-expiry.ts';
 import { HistoryWindows } from './history-window.ts';
-import { PeriodicTask } from './periodic-task.ts';
-import type { PointInTimeJson } from './primary-access.ts';
-import { PointInTimeResolver, type ResolvedPoint } from './point-in-time-resolver.ts';
+import { releaseIfAbandoned } from './keepers.ts';
 import { type OpenedPoint, OpenPointsInTime } from './open-points-in-time.ts';
+import { PeriodicTask } from './periodic-task.ts';
+import { PointInTimeResolver, type ResolvedPoint } from './point-in-time-resolver.ts';
+import type { PointInTimeJson } from './primary-access.ts';
 import { RecentPointsInTime } from './recent-points-in-time.ts';
 import { SettingsOfVolumes } from './settings.ts';
 import { Snapshots } from './snapshots.ts';
@@ -75,6 +76,11 @@ export class TimelinesOnNode implements Timelines {
     return this.#resolver.resolve(name, pointInTime);
   }
 
+  /** Works like `resolve`, and also finds the snapshots from before a reset. Those are points of other volumes. */
+  resolveKept(name: string, pointInTime: PointInTime | null): Promise<ResolvedPoint> {
+    return this.#resolver.resolveKept(name, pointInTime);
+  }
+
   async open(name: string, pointInTime: PointInTime): Promise<OpenedPointInTime> {
     return this.#pointsInTime.open(
       this.#recent.get(name, pointInTime) ?? (await this.#resolveAndNote(name, pointInTime)),
@@ -94,6 +100,12 @@ export class TimelinesOnNode implements Timelines {
       newName,
     );
     return this.#backedUp(newName, cloning);
+  }
+
+  /** Clones a point in time that is already resolved. */
+  cloneAt(from: ResolvedPoint, newName: string, choices: CloneChoices): Promise<Clone> {
+    const giveUp = this.#drops.clearAway.bind(this.#drops);
+    return cloneAt({ context: this.#context, resolver: this.#resolver, giveUp, ...choices }, from, newName);
   }
 
   drop(name: string, options?: { readonly force?: boolean }): Promise<{ readonly name: string }> {
@@ -191,6 +203,7 @@ export class TimelinesOnNode implements Timelines {
     if (this.#sweeps.isStopped) return;
     for (const { named, nowMicros } of await findExpired(this.#context, names)) {
       if (this.#sweeps.isStopped) return;
+      await this.#sweeps.attempt(() => releaseIfAbandoned(this.#context, named));
       await this.#sweeps.attempt(() => this.#drops.expire(named, nowMicros));
       this.#recent.forget(named.name);
     }
@@ -203,7 +216,7 @@ export class TimelinesOnNode implements Timelines {
   }
 
   async #resolveAndNote(name: string, pointInTime: PointInTime): Promise<ResolvedPoint> {
-    const resolved = await this.#resolver.resolve(name, pointInTime, 'second');
+    const resolved = await this.#resolver.resolveKept(name, pointInTime, 'second');
     this.#recent.note(pointInTime, resolved);
     return resolved;
   }

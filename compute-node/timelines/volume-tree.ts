@@ -8,16 +8,18 @@
 import { type Grant, roleAt } from '../../src/access/roles.ts';
 import { isTidemarkError } from '../../src/base/errors.ts';
 import type { VolumeId } from '../../src/log/lsn.ts';
+import type { RunParent } from '../../src/log/run.ts';
 import type { SegmentStatus } from '../../src/messages/status.ts';
 import { WRITE_QUORUM } from '../../src/quorum/quorum.ts';
 import { decodeManifest, decodeRetention } from '../../src/register/codec.ts';
 import { decodeMoved, placeOf, registerKey, type VolumeRegister } from '../../src/register/place.ts';
-import type { RunParent } from '../../src/log/run.ts';
 import { sqlSettingsOf } from '../../src/register/settings.ts';
+import { SNAPSHOT_PIN_PREFIX } from '../../src/timeline/resolve-point-in-time.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import { scanRegisters } from '../cluster/io/register-scan.ts';
 import type { VolumeNode } from './api.ts';
 import type { ComputeContext } from './context.ts';
+import { originOf } from './origin.ts';
 import { isClonePin, isSnapshotPin } from './pins.ts';
 
 const STATUS_TIMEOUT_MS = 1_500;
@@ -46,7 +48,15 @@ export async function volumeTree(context: ComputeContext): Promise<readonly Volu
     const ancestors = ancestorsOf(volume, parents);
     const mode = settings.get(volume)?.mode;
     const isReadOnly = mode?.kind === 'following' || mode?.kind === 'secondary';
-    const isKept = mode?.manager != null || pins.some((pin) => isClonePin(pin) || isSnapshotPin(pin));
+    const origin = originOf(mode);
+    const earlier = (origin.snapshots ?? []).filter(({ name, keeper }) => {
+      const ofKeeper = retentions.get(keeper);
+      return (
+        ofKeeper && decodeRetention(ofKeeper).pins.some((pin) => pin.name === SNAPSHOT_PIN_PREFIX + name)
+      );
+    });
+    const snapshots = earlier.length + pins.filter(isSnapshotPin).length;
+    const isKept = mode?.manager != null || snapshots > 0 || pins.some(isClonePin);
     const isOverdue = isKept && expiresAtMicros !== undefined && expiresAtMicros <= wallMicros;
     return [
       {
@@ -56,10 +66,11 @@ export async function volumeTree(context: ComputeContext): Promise<readonly Volu
         ownBytes: bytes && (bytes.get(volume) ?? 0),
         sharedBytes: bytes && ancestors.reduce((sum, ancestor) => sum + (bytes.get(ancestor) ?? 0), 0),
         windowMs,
-        snapshots: pins.filter(isSnapshotPin).length,
+        snapshots,
         ...sqlSettingsOf(settings.get(volume) ?? {}),
         ...(expiresAtMicros !== undefined && { expiresAtMicros }),
         ...(isOverdue && { isOverdue }),
+        ...(origin.isMasked === true && { isMasked: true as const }),
         ...(isReadOnly && { readOnlyReason: mode.manager?.role ?? `is ${mode.kind}` }),
       },
     ];

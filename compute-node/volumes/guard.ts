@@ -8,7 +8,7 @@ import type { TakenOver } from '../log/take-over/taken-over.ts';
 import type { Peer } from '../peers/messages.ts';
 import type { TakeOverHow, VolumeOpener } from './opener.ts';
 import type { OpenedVolume, VolumeRegistry } from './registry.ts';
-import type { VolumeSlot, SlotTurn } from './slot.ts';
+import type { SlotTurn, VolumeSlot } from './slot.ts';
 import { REOPENING } from './transitions.ts';
 
 export interface Reopening extends Pick<TakeOverHow, 'force' | 'rewindTo' | 'openAboveLsn'> {
@@ -85,7 +85,10 @@ export class SlotGuard {
     const takeOver = async (): Promise<TakenOver> => {
       const named = await find();
       const ownLastEpoch = (await previous)?.log.volume === named.volume ? lastEpoch() : null;
-      const takenOver = await opener.takeOver(named, { ...how, ownLastEpoch });
+      let takenOver = await opener.takeOver(named, { ...how, ownLastEpoch });
+      // A clone's first run continues its parent's LSNs, so only its second can open above a given one.
+      if (how.openAboveLsn !== undefined && takenOver.manifest.runs.length === 1)
+        takenOver = await opener.takeOver(named, { ...how, ownLastEpoch: takenOver.epoch });
       await beforeOpening?.(takenOver);
       return takenOver;
     };

@@ -6,10 +6,10 @@
 import { isTidemarkError } from '../../src/base/errors.ts';
 import type { Clock } from '../../src/env/env.ts';
 import type { Epoch } from '../../src/log/epoch.ts';
-import type { TakenOver } from '../log/take-over/taken-over.ts';
-import { elapsedMs } from '../log/write/lease.ts';
 import { type ClockReading, readClocks } from '../cluster/clock-readings.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
+import type { TakenOver } from '../log/take-over/taken-over.ts';
+import { elapsedMs } from '../log/write/lease.ts';
 
 /** After this time, another node may well have opened the clone. */
 const RECENT_MS = 1_000;
@@ -49,7 +49,17 @@ export class RecentClones {
         if (!isTidemarkError(error, 'VOLUME_DROPPED')) throw error;
       }
     }
-    return takeOver(await find(), null);
+    for (let named = await find(); ; ) {
+      try {
+        return await takeOver(named, null);
+      } catch (error) {
+        if (!isTidemarkError(error, 'VOLUME_DROPPED')) throw error;
+        // A reset may have given the name to another volume since the lookup.
+        const dropped = named;
+        named = await find().catch(() => dropped);
+        if (named.volume === dropped.volume) throw error;
+      }
+    }
   }
 
   /** Returns each clone only once, because another node may hold it before it is opened again. */

@@ -7,7 +7,7 @@ import type { Peer } from '../peers/messages.ts';
 
 export type Transition =
   | 'failover' // drains and closes the volume, so that another node can take it over
-  | 'mode' // drains the volume, commits a new mode and reopens it
+  | 'mode' // drains the volume, commits a new mode and reopens it, or opens its successor in a reset
   | 'backtrack' // reopens the volume at an older point
   | 'adopt' // opens another volume under the name, for a deployment
   | 'update' // commits new fields of the mode, while the volume stays open

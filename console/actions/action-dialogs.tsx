@@ -4,13 +4,13 @@ import { admin } from '../api/admin.ts';
 import { Command, quoted } from '../design/command.tsx';
 import { ActionDialog, Dialog } from '../design/dialog.tsx';
 import { lazy } from '../frame/lazy.tsx';
-import { useRequest } from '../state/use-request.ts';
-import { action, closeAction, openAction, type Action } from '../state/actions.ts';
+import { type Action, action, closeAction, openAction } from '../state/actions.ts';
 import { refreshVolumes, volumes } from '../state/cluster.ts';
-import { notify } from '../state/notices.ts';
+import { notify, notifyEnd, sentence } from '../state/notices.ts';
 import { go, place } from '../state/place.ts';
 import { reloadData } from '../state/revision.ts';
 import { useStore } from '../state/store.ts';
+import { useRequest } from '../state/use-request.ts';
 import { ChangesView } from './changes-view.tsx';
 import { ConnectDialog } from './connect-dialog.tsx';
 import { MergeDialog } from './merge-dialog.tsx';
@@ -115,28 +115,52 @@ function CreateVolume() {
   );
 }
 
-function CloneVolume({ volume, at }: Of<'clone'>) {
-  const [name, setName] = useState('');
+function CloneVolume({ volume, at, reset: toReset }: Of<'clone'>) {
+  const [name, setName] = useState(toReset ?? '');
+  const [reset, setReset] = useState(toReset !== undefined);
+  const [mask, setMask] = useState('');
+  const isMasked = mask.trim() !== '';
+  const isReplacing = reset && volumes.value?.all.some((known) => known.name === name) === true;
   const source = at === null ? volume : `${volume}@${at}`;
   return (
     <ActionDialog
-      title={`Clone ${volume}`}
-      verb="Clone"
+      title={isReplacing ? `Reset ${name} from ${volume}` : `Clone ${volume}`}
+      verb={isReplacing ? 'Reset' : 'Clone'}
       isReady={NAME.test(name)}
-      command={`tidemark clone ${quoted(source)} ${name || 'NAME'}`}
+      isDangerous={isReplacing}
+      nameToType={isReplacing ? name : undefined}
+      command={`tidemark clone ${quoted(source)} ${name || 'NAME'}${reset ? ' --reset' : ''}${isMasked ? ' --mask mask.sql' : ''}`}
       onClose={closeAction}
       act={async () => {
-        await admin.clone(source, name);
+        const body = { source, name, reset };
+        const made = await (isMasked ? admin.maskedClone({ ...body, mask }) : admin.clone(body));
         await refreshVolumes();
-        notify(`Cloned ${name} from ${source}`);
+        reloadData();
+        notify(`${made.wasReset ? 'Reset' : 'Cloned'} ${name} from ${source}`);
+        if (isMasked && made.warnings.length > 0)
+          notifyEnd(`Warning: ${made.warnings.map(sentence).join(' ')}`);
         go({ volume: name, pointInTime: null, screen: place.value.screen });
       }}
     >
       <p class="soft">
-        Creates a writable copy of the volume as of {at === null ? 'now' : at}. Cloning is instant at any
-        size. Later writes to one volume do not affect the other.
+        Creates a writable copy of the volume as of {at === null ? 'now' : at}. Without a mask, cloning is
+        instant at any size. Later writes to one volume do not affect the other.
       </p>
       <NameField label="Name of the clone" value={name} onInput={setName} />
+      <label class="row">
+        <input type="checkbox" checked={reset} onChange={(event) => setReset(event.currentTarget.checked)} />
+        Reset it if it exists, and discard its changes and history
+      </label>
+      <label class="labelled">
+        Mask (optional): SQL that removes private values
+        <textarea
+          class="field"
+          rows={3}
+          spellcheck={false}
+          value={mask}
+          onInput={(event) => setMask(event.currentTarget.value)}
+        />
+      </label>
     </ActionDialog>
   );
 }

@@ -1,11 +1,13 @@
 /** The administration of the compute node. */
 import type { BackupStatus } from '../../compute-node/backup/status.ts';
 import type { LogEntry } from '../../compute-node/changes/log/entries.ts';
+import type { DiffEventJson } from '../../compute-node/diff/json.ts';
 import type { InsightsReport, StatementReport } from '../../compute-node/insights/report.ts';
-import type { NodeSummary, OperationProgress } from '../../compute-node/operations/nodes.ts';
-import type { ScrubProgress } from '../../compute-node/operations/scrub.ts';
-import type { OperationStatus } from '../../compute-node/operations/running-operations.ts';
 import type { LiveStatus } from '../../compute-node/monitoring/live-status.ts';
+import type { Topology, TopologyNode } from '../../compute-node/monitoring/topology.ts';
+import type { NodeSummary, OperationProgress } from '../../compute-node/operations/nodes.ts';
+import type { OperationStatus } from '../../compute-node/operations/running-operations.ts';
+import type { ScrubProgress } from '../../compute-node/operations/scrub.ts';
 import {
   type AdminRequest,
   type AdminRoute,
@@ -13,12 +15,10 @@ import {
   type ClusterReport,
   encodeRequest,
   type LineOf,
-  type ResponseOf,
   type MergeJson,
+  type ResponseOf,
   type RestoreJson,
 } from '../../compute-node/server/admin/api.ts';
-import type { Topology, TopologyNode } from '../../compute-node/monitoring/topology.ts';
-import type { DiffEventJson } from '../../compute-node/diff/json.ts';
 import type { Backtracked, HistoryWindow, Snapshot, VolumeNode } from '../../compute-node/timelines/api.ts';
 import type { Commits, Timeline } from '../../compute-node/timelines/history.ts';
 import { requestJson, requestLines } from './request.ts';
@@ -26,20 +26,20 @@ import { requestJson, requestLines } from './request.ts';
 export type {
   Backtracked,
   ClusterReport,
+  DiffEventJson,
   HistoryWindow,
   InsightsReport,
+  LiveStatus,
+  LogEntry,
+  MergeJson,
   NodeSummary,
   OperationProgress,
   OperationStatus,
-  LiveStatus,
-  LogEntry,
+  RestoreJson,
   ScrubProgress,
   Snapshot,
   StatementReport,
   Timeline,
-  DiffEventJson,
-  MergeJson,
-  RestoreJson,
   TopologyNode,
   VolumeNode,
 };
@@ -87,7 +87,11 @@ export const admin = {
 
   createVolume: (name: string) => call('POST /-/volumes', { body: { name } }),
   dropVolume: (name: string) => call('DELETE /-/volumes/NAME', { names: [name], query: { force: true } }),
-  clone: (source: string, name: string) => call('POST /-/clones', { body: { source, name } }),
+  clone: (body: BodyOf<'POST /-/clones'>) => call('POST /-/clones', { body }),
+  async maskedClone(body: BodyOf<'POST /-/masked-clones'>) {
+    for await (const line of lines('POST /-/masked-clones', { body })) if (line.kind === 'end') return line;
+    throw new Error('The response ended before the copy was complete.');
+  },
   backtrack: (name: string, to: string) =>
     call('POST /-/volumes/NAME/backtrack', { names: [name], body: { to } }),
   snapshots: async (name: string) =>

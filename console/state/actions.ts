@@ -10,8 +10,8 @@ export type Action =
   | { readonly kind: 'create' }
   | { readonly kind: 'connect' }
   | { readonly kind: 'import'; readonly volume: string }
-  /** `at` is a point in time as users write it, or null for now. */
-  | { readonly kind: 'clone'; readonly volume: string; readonly at: string | null }
+  /** `at` is a point in time as users write it, or null for now. `reset` names a clone to reset. */
+  | { readonly kind: 'clone'; readonly volume: string; readonly at: string | null; readonly reset?: string }
   | { readonly kind: 'snapshot'; readonly volume: string; readonly at: string | null }
   | { readonly kind: 'backtrack'; readonly volume: string; readonly to: string; readonly isForward?: boolean }
   | { readonly kind: 'drop-snapshot'; readonly volume: string; readonly name: string }

@@ -10,7 +10,7 @@ export type DeposedCause =
   | 'idle' // the volume was closed because nothing used it
   | 'evicted' // the volume was closed to make room for another
   | 'mode' // the volume was reopened, or its mode has changed
-  | 'renamed' // a deployment's switch has moved the name
+  | 'renamed' // a deployment's switch or a reset has moved the name
   | 'region' // the volume follows another region, or may have to
   | 'large-commit' // a large commit was abandoned, which only a takeover can undo
   | 'feed-ended' // a read replica has lost its primary

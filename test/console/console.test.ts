@@ -193,6 +193,23 @@ describe.skipIf(isSkipped)('the console', () => {
     expect(await cluster.sql('SELECT count(*) FROM city', 'dev/')).toEqual([[3]]);
   });
 
+  it('resets a clone, and masks it', async () => {
+    await cluster.admin('POST', 'clones', { source: 'main', name: 'preview' });
+    await cluster.sql('DELETE FROM city', 'preview/');
+    const page = await open('#/preview/history');
+    await page.getByRole('button', { name: 'More', exact: true }).click();
+    await page.getByRole('button', { name: 'Reset from main' }).click();
+    await page.getByLabel(/^Mask/).fill("UPDATE city SET name = 'City ' || id");
+    await page.getByLabel('Type preview to confirm').fill('preview');
+    await page.getByRole('button', { name: 'Reset', exact: true }).click();
+    await page
+      .getByText('Reset preview from main', { exact: true })
+      .and(page.locator(':not(dialog *)'))
+      .waitFor();
+    expect(await cluster.sql('SELECT min(name) FROM city', 'preview/')).toEqual([['City 1']]);
+    await cluster.admin('DELETE', 'volumes/preview?force=true');
+  });
+
   it('says what each commit did, finds a delete and shows changed columns first', async () => {
     await cluster.admin('POST', 'clones', { source: 'main', name: 'logged' });
     const sql = (text: string) => cluster.sql(text, 'logged/');

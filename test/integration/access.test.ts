@@ -2,16 +2,17 @@
  * Tests authorization. Everything in the route table and in src/access/needs.ts is requested with every role,
  * with none, and with invalid tokens. Exactly what is not allowed must be refused.
  */
-import { json } from 'node:stream/consumers';
+
 import { appendFile, rename, writeFile } from 'node:fs/promises';
+import { json } from 'node:stream/consumers';
 import { type Client, createClient } from '@libsql/client';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { JWTPayload } from 'jose';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
-import { adminHandler } from '../../compute-node/server/admin/handler.ts';
-import { PeerServer } from '../../compute-node/server/peer-server.ts';
-import { readStaticFiles } from '../../compute-node/server/console/static-files.ts';
 import type { ComputeNode } from '../../compute-node/node.ts';
+import { adminHandler } from '../../compute-node/server/admin/handler.ts';
+import { readStaticFiles } from '../../compute-node/server/console/static-files.ts';
+import { PeerServer } from '../../compute-node/server/peer-server.ts';
 import { sessionsOf } from '../../compute-node/timelines/sql/sessions.ts';
 import {
   STATEMENTS,
@@ -19,7 +20,7 @@ import {
   TIMELINE_STATEMENTS,
   type TimelineEntry,
 } from '../../src/access/needs.ts';
-import { covers, type Grant, type Role, ROLES } from '../../src/access/roles.ts';
+import { covers, type Grant, ROLES, type Role } from '../../src/access/roles.ts';
 import { postJson, RawWs, startTestServer, type TestServer } from '../support/hrana-server.ts';
 import { InProcessCluster } from '../support/in-process-cluster.ts';
 import { ALL_ROUTES } from '../support/routes.ts';
@@ -69,6 +70,7 @@ interface Reply {
 const BODIES: Readonly<Record<string, object>> = {
   'POST /-/volumes': { name: NOWHERE, pgPages: -1 },
   'POST /-/clones': { source: NOWHERE, name: NOWHERE },
+  'POST /-/masked-clones': { source: NOWHERE, name: NOWHERE, mask: 'SELECT 1' },
   'POST /-/diff': { from: NOWHERE, to: NOWHERE },
   'POST /-/merge': { from: NOWHERE, into: NOWHERE, base: NOWHERE },
   'POST /-/restore-rows': { from: `${NOWHERE}@-1s`, select: 'SELECT 1' },

@@ -1,5 +1,5 @@
 /**
- * Moves names between the two volumes of a deployment, and orders drops with the start of a deployment or of a
+ * Moves names between the two volumes of a deployment or a reset, and orders drops with the start of a deployment or of a
  * global database.
  *
  * Invariants

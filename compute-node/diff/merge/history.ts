@@ -4,6 +4,7 @@ import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
 import { readMarkedSteps, readSchemaHistory, type SchemaHistory } from '../identity/history.ts';
 import type { Lineage } from '../lineage.ts';
 import { type MigrationSteps, migrationMark } from '../migration/migrated-rows.ts';
+import { refuseMasked } from './divergence.ts';
 import { EarlierMerges } from './earlier-merges.ts';
 import { type RecordedCommit, recordIntention } from './recorded-commit.ts';
 
@@ -29,6 +30,7 @@ export async function readMergeHistory(
   lineage: Lineage,
   { theirs, ours, base: chosen }: MergePoints,
 ): Promise<MergeHistory> {
+  await refuseMasked(context, lineage, chosen === null ? [theirs, ours] : [theirs, ours, chosen]);
   const earlier = await EarlierMerges.read(context, lineage, theirs, ours);
   const base = chosen ?? (await earlier.base());
   const points = await earlier.mergedPoints(base);

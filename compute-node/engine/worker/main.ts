@@ -9,29 +9,31 @@ import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from '
 import { freeNow } from '../../../src/adapters/garbage.ts';
 import { assert } from '../../../src/base/assert.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { type BudgetSlot, MemoryShare } from '../wasm/memory-budget.ts';
 import { type Posted, postMessages, receivedMessages } from '../message-packing.ts';
 import { SharedState } from '../shared-state.ts';
+import { type BudgetSlot, MemoryShare } from '../wasm/memory-budget.ts';
 import { compileSqlite } from '../wasm/sqlite-module.ts';
 import type {
   CheckSetup,
   EngineStart,
   FromWorker,
   Loaded,
+  MaskSetup,
   PageResponse,
   ToWorker,
   WorkerSetup,
 } from '../worker-messages.ts';
-import { checkDatabase } from './import/check-database.ts';
 import { openCacheView } from './cache-view.ts';
 import { type CoreStatistics, EngineCore } from './core.ts';
 import { failThread } from './fail-thread.ts';
 import { HeapRenewal } from './heap-renewal.ts';
-import type { Host } from './vfs/host.ts';
+import { checkDatabase } from './import/check-database.ts';
 import { LongReads } from './long-reads.ts';
+import { maskDatabase } from './mask/mask-database.ts';
 import { SqliteLibrary } from './sqlite/sqlite-library.ts';
-import { lowerThreadPriority } from './thread-priority.ts';
 import { warmUp } from './sqlite/warm-up.ts';
+import { lowerThreadPriority } from './thread-priority.ts';
+import type { Host } from './vfs/host.ts';
 
 /**
  * Buffered responses are posted after this long, so that the main thread can process them in parallel. Each
@@ -271,11 +273,13 @@ function publish(statistics: CoreStatistics, shared: SharedState): void {
 
 assert(parentPort !== null, 'the SQL worker must run in a worker thread');
 const starter = parentPort;
-const start = workerData as (EngineStart | CheckSetup) & { readonly memory: BudgetSlot };
+const start = workerData as (EngineStart | CheckSetup | MaskSetup) & { readonly memory: BudgetSlot };
 const memoryShare = new MemoryShare(start.memory);
 // No top-level await: on Node.js 22 and 24, terminating a thread during one can abort the whole process.
 const started =
   start.kind === 'engine'
     ? awaitEngine(starter, start, memoryShare)
-    : checkDatabase(start, memoryShare).then((result) => starter.postMessage(result));
+    : (start.kind === 'mask' ? maskDatabase(start, memoryShare) : checkDatabase(start, memoryShare)).then(
+        (result) => starter.postMessage(result),
+      );
 started.catch(failThread);

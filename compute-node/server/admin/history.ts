@@ -70,7 +70,7 @@ async function readPointInTime(
       pointInTime,
       search.get('ago-from') === 'second' ? 'second' : 'instant',
     );
-  const { point, committedAtMicros, requiredScls } = await timelines.resolve(volume, pointInTime);
+  const { point, committedAtMicros, requiredScls } = await timelines.resolveKept(volume, pointInTime);
   return { ...point, committedAtMicros, requiredScls };
 }
 

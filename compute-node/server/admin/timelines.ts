@@ -4,9 +4,14 @@
  */
 import * as v from 'valibot';
 import { parsePointInTime, splitPointInTime } from '../../../src/timeline/point-in-time.ts';
+import type { MaskObserver, MaskProgress } from '../../previews/masked-copies.ts';
+import type { Preview } from '../../previews/previews.ts';
+import type { PreviewChoices } from '../../previews/reset-plan.ts';
 import type { ResolvedPointInTime } from '../../timelines/api.ts';
+import { requireVolume } from '../access/require.ts';
 import { count, offByDefault, text } from './body.ts';
-import { route } from './route.ts';
+import { withProgress } from './progress-lines.ts';
+import { type RouteContext, route } from './route.ts';
 
 const TEN_YEARS_MS = 3_650 * 86_400_000;
 const LIFETIME = 'must be a whole number of milliseconds, between one second and ten years';
@@ -17,17 +22,43 @@ const lifetime = v.pipe(
   v.maxValue(TEN_YEARS_MS, LIFETIME),
 );
 
+const CLONE = { source: text, name: text, reset: offByDefault, expiresInMs: v.nullish(lifetime) };
+
 export const TIMELINE_ROUTES = {
   'POST /-/clones': route({
-    what: 'creates a clone',
+    what: 'creates a clone, or [resets](previews.md#roles) one',
     need: { body: { source: 'read', name: 'branch' } },
-    body: v.object({ source: text, name: text, expiresInMs: v.optional(lifetime) }),
+    body: v.object({ ...CLONE, mask: v.optional(v.never('belongs in a request to POST /-/masked-clones')) }),
     status: 201,
-    handle: async ({ node, body }) => {
-      const { expiresInMs } = body;
-      const clone = await node.timelines.clone(splitPointInTime(body.source), body.name, { expiresInMs });
-      return { ...clone, from: pointInTimeBody(clone.from) };
+    forward: 'primary',
+    handle: async (context): Promise<Preview> => {
+      const { source, name, reset, expiresInMs } = context.body;
+      if (reset) return makePreview(context);
+      const choices = { expiresInMs: expiresInMs ?? undefined };
+      const clone = await context.node.timelines.clone(splitPointInTime(source), name, choices);
+      const from = pointInTimeBody(clone.from);
+      return { ...clone, from, startLsn: from.point.lsn, wasReset: false, warnings: [] };
     },
+  }),
+  // A mask has its own route, because an older release would ignore the field and clone the original values.
+  'POST /-/masked-clones': route({
+    what: 'creates a masked copy, or [resets](previews.md#roles) one',
+    need: { body: { source: 'read', name: 'branch' } },
+    body: v.object({ ...CLONE, mask: text }),
+    forward: 'primary',
+    handle: (context) =>
+      withProgress<MaskProgress, Preview>(
+        {
+          operations: context.node.runningOperations,
+          kind: 'mask',
+          target: context.body.name,
+          amountOf: ({ phase, doneBytes, totalBytes }) =>
+            totalBytes === null
+              ? null
+              : { done: doneBytes + (phase === 'reading' ? 0 : totalBytes), total: 2 * totalBytes },
+        },
+        (watch) => makePreview(context, watch),
+      ),
   }),
   'PUT /-/volumes/NAME/expiry': route({
     what: 'changes or removes the expiry of a clone',
@@ -86,6 +117,25 @@ export const TIMELINE_ROUTES = {
     handle: ({ node, name, body }) => node.timelines.setWindow(name, body.windowMs),
   }),
 };
+
+async function makePreview(
+  {
+    node,
+    client,
+    body,
+  }: RouteContext<Omit<PreviewChoices, 'requireAdmin'> & Record<'source' | 'name', string>>,
+  watch?: MaskObserver,
+): Promise<Preview> {
+  const { source, name, ...choices } = body;
+  const requireAdmin = (): void => requireVolume(client, 'admin', name);
+  const preview = await node.previews.make(
+    splitPointInTime(source),
+    name,
+    { ...choices, requireAdmin },
+    watch,
+  );
+  return { ...preview, from: pointInTimeBody(preview.from) };
+}
 
 /** Copies only the public fields, so that clients cannot come to depend on internal ones. */
 function pointInTimeBody({ name, point, committedAtMicros }: ResolvedPointInTime): ResolvedPointInTime {

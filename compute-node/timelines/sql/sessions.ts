@@ -6,16 +6,16 @@
 import { type Role, roleAt } from '../../../src/access/roles.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import type { EngineConnection } from '../../engine/api.ts';
+import { volumeDropped } from '../../log/write/writer-errors.ts';
+import { noRole } from '../../session/errors.ts';
 import {
   EMBEDDED_CONNECT_OPTIONS,
   type VolumeConnectOptions,
   type VolumeSessions,
 } from '../../session/volume-sessions.ts';
-import { noRole } from '../../session/errors.ts';
-import { volumeDropped } from '../../log/write/writer-errors.ts';
 import type { OpenedPointInTime } from '../api.ts';
-import { TimelineConnection } from './connection.ts';
 import type { TimelinesOnNode } from '../timelines.ts';
+import { TimelineConnection } from './connection.ts';
 
 interface SessionSource {
   readonly timelines: TimelinesOnNode;
@@ -44,10 +44,11 @@ export async function sessionsOf(
     };
   }
   let held: OpenedPointInTime | null = await timelines.open(name, pointInTime);
-  const { point } = held;
+  // A snapshot from before a reset is in a volume of another name.
+  const { point, name: holder } = held;
   const resolved = { kind: 'lsn', lsn: point.lsn } as const;
   const connectHere = async (): Promise<EngineConnection> => {
-    const opened = held ?? (await timelines.open(name, resolved));
+    const opened = held ?? (await timelines.open(holder, resolved));
     held = null;
     try {
       if (opened.point.volume !== point.volume) throw volumeDropped(name);

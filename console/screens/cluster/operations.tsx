@@ -1,6 +1,6 @@
 /** Shows the long-running operations of the whole cluster, including those started elsewhere. */
 import { admin, type OperationStatus } from '../../api/admin.ts';
-import { useRequest, useRepeated } from '../../state/use-request.ts';
+import { useRepeated, useRequest } from '../../state/use-request.ts';
 
 const AGAIN_MS = 2_000;
 
@@ -10,6 +10,7 @@ const WORDS: Readonly<Record<OperationStatus['kind'], string>> = {
   replace: 'Replacing',
   import: 'Importing into',
   restore: 'Restoring',
+  mask: 'Masking',
   'deploy-follow': 'Catching up with',
   'deploy-verify': 'Verifying the deployment of',
   'deploy-switch': 'Switching',

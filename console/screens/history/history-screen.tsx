@@ -1,16 +1,16 @@
 /** The History screen, which selects a point in time and offers actions on it. */
 import { useState } from 'preact/hooks';
-import { Icon } from '../../design/icon.tsx';
 import { ErrorNotice } from '../../design/error-notice.tsx';
+import { Icon } from '../../design/icon.tsx';
 import { openAction } from '../../state/actions.ts';
-import { useRequest } from '../../state/use-request.ts';
 import { volumes } from '../../state/cluster.ts';
-import { agoText, look, stamps, timeText } from '../../state/point-in-time.ts';
 import { notifyFailure } from '../../state/notices.ts';
 import { go, type Place } from '../../state/place.ts';
+import { agoText, look, stamps, timeText } from '../../state/point-in-time.ts';
 import { revision } from '../../state/revision.ts';
 import { CLUSTER, useRights } from '../../state/rights.ts';
 import { useStore } from '../../state/store.ts';
+import { useRequest } from '../../state/use-request.ts';
 import { Axis, type Span } from './axis.tsx';
 import { Commits } from './commits.tsx';
 import { Deployment } from './deployment.tsx';
@@ -220,7 +220,11 @@ function CompareWith({ volume, source }: { readonly volume: string; readonly sou
 }
 
 function VolumeMenu({ volume }: { readonly volume: string }) {
+  const parent = volumes.value?.all.find(({ name }) => name === volume)?.parent?.name;
   const choices = [
+    ...(parent == null
+      ? []
+      : ([[`Reset from ${parent}`, { kind: 'clone', volume: parent, at: null, reset: volume }]] as const)),
     ['Change the history window', { kind: 'window', volume }],
     [`Drop ${volume}`, { kind: 'drop', volume }],
   ] as const;

@@ -120,8 +120,8 @@ export class ScratchFile {
     return new ScratchFile(openSync(path, 'w+', 0o600), { key, sizeBytes: 0 });
   }
 
-  static open(path: string, key: ScratchKey): ScratchFile {
-    return new ScratchFile(openSync(path, 'r'), key);
+  static open(path: string, key: ScratchKey, flags: 'r' | 'r+' = 'r'): ScratchFile {
+    return new ScratchFile(openSync(path, flags), key);
   }
 
   get sizeBytes(): number {

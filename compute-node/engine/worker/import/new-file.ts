@@ -8,9 +8,12 @@ export class NewFile implements PlainFile {
   /** The cause of a failed write, which SQLite's own error does not include. */
   failure: TidemarkError | null = null;
 
-  /** Creates the file, replacing any file at `path`. */
-  constructor(path: string, key: Uint8Array) {
-    this.#file = ScratchFile.create(path, key);
+  /** Creates the file, replacing any file at `path`. With `sizeBytes`, it continues the file that is there. */
+  constructor(path: string, key: Uint8Array, sizeBytes?: number) {
+    this.#file =
+      sizeBytes === undefined
+        ? ScratchFile.create(path, key)
+        : ScratchFile.open(path, { key, sizeBytes }, 'r+');
   }
 
   get sizeBytes(): number {

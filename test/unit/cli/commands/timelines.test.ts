@@ -78,6 +78,9 @@ describe('commands', () => {
     expect(await json('clone', 'dev', 'dev-2')).toEqual({
       name: 'dev-2',
       volume: 'volume3',
+      startLsn: 60,
+      wasReset: false,
+      warnings: [],
       from: {
         name: 'dev',
         point: { volume: 'volume2', run: 0, lsn: 60 },

@@ -1,0 +1,60 @@
+/** Removes the old values that SQLite keeps in live rows of its own after the rows that they came from have changed. */
+import { TidemarkError } from '../../../../src/base/errors.ts';
+import { SqlFailure } from '../../api.ts';
+import { quoted } from '../../sql/names.ts';
+import { VIRTUAL_TABLES, virtualTableOf } from '../../sql/virtual-table-definition.ts';
+import type { PlainDatabase } from '../sqlite/plain-database.ts';
+
+/** These tables hold samples of index keys. `sqlite_stat1` has only counts. */
+const SAMPLE_TABLES =
+  "SELECT name FROM sqlite_schema WHERE type = 'table' AND name IN ('sqlite_stat2', 'sqlite_stat3', 'sqlite_stat4')";
+/** An R-tree node has a header that ends with its number of cells, and each cell has a rowid and the coordinates. */
+const NODE = { headerBytes: 4, countAt: 2, rowidBytes: 8, coordinateBytes: 4 } as const;
+
+/** Returns warnings about what it had to remove. */
+export function scrubDerivedData(db: PlainDatabase): readonly string[] {
+  const warnings: string[] = [];
+  for (const [table] of db.query(SAMPLE_TABLES)) db.execute(`DELETE FROM ${table}`);
+  for (const [name, sql] of db.query(VIRTUAL_TABLES).map((row) => row.map(String) as [string, string])) {
+    const { module, options, shadowSuffixes } = virtualTableOf(sql);
+    if (shadowSuffixes.includes('node')) clearUnusedCells(db, name);
+    if (module !== 'fts5') continue;
+    // An index keeps the words of changed rows until it merges its segments, and for ever if no trigger updates it.
+    const isContentless = options.content === '';
+    runCommand(db, name, isContentless ? 'delete-all' : 'rebuild');
+    if (isContentless)
+      warnings.push(`the full-text index ${name} was emptied, because it has no content to rebuild it from`);
+  }
+  return warnings;
+}
+
+function runCommand(db: PlainDatabase, index: string, command: string): void {
+  try {
+    db.query(`INSERT INTO ${quoted(index)}(${quoted(index)}) VALUES (?1)`, [command]);
+  } catch (error) {
+    if (!(error instanceof SqlFailure) || error.error.code !== 'SQLITE_ERROR') throw error;
+    throw new TidemarkError(
+      'BAD_REQUEST',
+      `the full-text index ${index} cannot be rebuilt: ${error.message}`,
+      {
+        nextStep: 'Make the mask drop that index, which would otherwise keep the original words.',
+      },
+    );
+  }
+}
+
+/** An R-tree leaves a removed cell's bytes behind the cells that remain in its node. */
+function clearUnusedCells(db: PlainDatabase, tree: string): void {
+  const columnsOf = (table: string): number =>
+    db.query('SELECT 1 FROM pragma_table_info(?1)', [table]).length;
+  // The table of rowids has two columns of its own, and then the auxiliary ones.
+  const coordinates = columnsOf(tree) - 1 - (columnsOf(`${tree}_rowid`) - 2);
+  const cellBytes = NODE.rowidBytes + coordinates * NODE.coordinateBytes;
+  const nodes = quoted(`${tree}_node`);
+  for (const [number = null, data] of db.rows(`SELECT nodeno, data FROM ${nodes}`)) {
+    const node = Buffer.from(data as Uint8Array);
+    node.fill(0, Math.min(node.length, NODE.headerBytes + node.readUInt16BE(NODE.countAt) * cellBytes));
+    if (!node.equals(data as Uint8Array))
+      db.query(`UPDATE ${nodes} SET data = ?1 WHERE nodeno = ?2`, [node, number]);
+  }
+}

@@ -1,0 +1,174 @@
+/**
+ * Runs a mask on a scratch copy of a database, and rewrites the result into a second file. It has its own thread and
+ * WebAssembly instance.
+ *
+ * Invariant: the second file has only what a query of the masked database can return. VACUUM INTO writes it from the
+ * live rows, so it has no free pages and no remains of old cells. Unlike VACUUM, that statement keeps every rowid.
+ */
+import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
+import { MIB, PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
+import { SqlFailure } from '../../api.ts';
+import { ScratchSpace } from '../../scratch/scratch-space.ts';
+import { foldName } from '../../sql/names.ts';
+import { statementsIn } from '../../sql/script.ts';
+import { firstWords } from '../../sql/words.ts';
+import type { MemoryShare } from '../../wasm/memory-budget.ts';
+import type { MaskResult, MaskSetup } from '../../worker-messages.ts';
+import { authorize, PRAGMA } from '../handle/policy.ts';
+import { StandIns } from '../import/missing-extensions.ts';
+import { NewFile } from '../import/new-file.ts';
+import { rebuildVectorIndexes } from '../import/vector-indexes.ts';
+import { PlainDatabase } from '../sqlite/plain-database.ts';
+import { type Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
+import { enableVectors } from '../vectors/extension.ts';
+import { TempFiles } from '../vfs/temp-files.ts';
+import { installVfs, VFS_NAME, type Vfs } from '../vfs/vfs.ts';
+import { scrubDerivedData } from './derived-data.ts';
+import { Leftovers } from './leftovers.ts';
+
+/** A larger journal or sort moves to a scratch file. */
+const TEMP_MEMORY_BYTES = 8 * MIB;
+const SETTINGS = `PRAGMA page_size=${PAGE_SIZE_BYTES}; PRAGMA journal_mode=TRUNCATE; PRAGMA temp_store=FILE; PRAGMA cache_size=-16384`;
+const DENY = 1;
+const IGNORE = 2;
+/** These PRAGMAs have no effect in a mask. A volume ignores them too, or protects its schema against them. */
+const IGNORED_PRAGMAS: ReadonlySet<string> = new Set([
+  'journal_mode',
+  'locking_mode',
+  'page_size',
+  'writable_schema',
+]);
+const RAW_PAGES = 'sqlite_dbpage';
+const UNCHANGED = 'No volume was created or changed.';
+
+export async function maskDatabase(setup: MaskSetup, share: MemoryShare | null = null): Promise<MaskResult> {
+  const lib = await SqliteLibrary.load(null, share);
+  enableVectors(lib, setup.level);
+  const bugs: unknown[] = [];
+  const tempFiles = new TempFiles(lib, new ScratchSpace(setup.scratchLimits, share?.slot), TEMP_MEMORY_BYTES);
+  const vfs = installVfs(
+    lib,
+    (error) => bugs.push(error),
+    () => tempFiles.open(),
+  );
+  try {
+    return new Masking(lib, vfs, setup).run();
+  } catch (error) {
+    if (bugs.length > 0) throw bugs[0];
+    if (!isTidemarkError(error)) throw error;
+    return {
+      kind: 'refused',
+      code: error.code,
+      message: error.message,
+      nextStep: error.nextStep ?? UNCHANGED,
+    };
+  }
+}
+
+class Masking {
+  readonly #lib: SqliteLibrary;
+  readonly #vfs: Vfs;
+  readonly #setup: MaskSetup;
+  /** The reason why the authorizer has refused the current statement. */
+  #denial: string | null = null;
+
+  constructor(lib: SqliteLibrary, vfs: Vfs, setup: MaskSetup) {
+    this.#lib = lib;
+    this.#vfs = vfs;
+    this.#setup = setup;
+  }
+
+  run(): MaskResult {
+    const { original, masked } = this.#setup;
+    const file = new NewFile(original.path, original.key, original.sizeBytes);
+    const target = new NewFile(masked.path, masked.key);
+    try {
+      const leftovers = this.#connected(file, (db) => this.#runMask(db));
+      // The second connection has none of the mask's settings and temporary objects.
+      const warnings = this.#connected(file, (db) => {
+        const notes = this.#lib.extension === null ? [] : rebuildVectorIndexes(db);
+        const warnings = [...notes, ...scrubDerivedData(db), ...leftovers.warnings(db)];
+        this.#rewrite(db, target);
+        return warnings;
+      });
+      return { kind: 'masked', pages: target.sizeBytes / PAGE_SIZE_BYTES, warnings };
+    } finally {
+      target.close();
+      file.close();
+    }
+  }
+
+  #connected<T>(file: NewFile, work: (db: PlainDatabase) => T): T {
+    this.#vfs.expectPlain(file);
+    const db = PlainDatabase.open(this.#lib, 'original', VFS_NAME);
+    try {
+      db.execute(SETTINGS);
+      return work(db);
+    } catch (error) {
+      throw this.#explained(error, 'the masked copy cannot be written', UNCHANGED);
+    } finally {
+      db.close();
+    }
+  }
+
+  #runMask(db: PlainDatabase): Leftovers {
+    const lib = this.#lib;
+    const { sql, foreignKeys } = this.#setup;
+    db.execute(`PRAGMA foreign_keys=${foreignKeys}`);
+    const leftovers = new Leftovers(lib, db);
+    const authorizer = lib.callback(
+      'i(pipppp)',
+      (_: Pointer, action: number, first: Pointer, second: Pointer) => {
+        const names = [lib.string(first), lib.string(second)] as const;
+        leftovers.noteAction(action, ...names);
+        return this.#authorize(action, ...names);
+      },
+    );
+    lib.c.sqlite3_set_authorizer(db.pointer, authorizer, 0);
+    for (const statement of statementsIn(sql)) {
+      // The rewrite takes the place of a VACUUM, which would renumber rowids.
+      if (firstWords(statement.sql, 1)[0] === 'VACUUM') continue;
+      try {
+        leftovers.during(() => db.execute(statement.sql));
+      } catch (error) {
+        const line = sql.slice(0, statement.at).split(/\r\n?|\n/).length;
+        throw this.#explained(error, `the mask failed at line ${line}`, `Correct the mask. ${UNCHANGED}`);
+      }
+    }
+    if (lib.c.sqlite3_get_autocommit(db.pointer) !== 0) return leftovers;
+    throw new TidemarkError('BAD_REQUEST', 'the mask leaves a transaction open', {
+      nextStep: `End it with COMMIT. ${UNCHANGED}`,
+    });
+  }
+
+  /** Allows what the role `schema` may do on a volume. */
+  #authorize(action: number, first: string | null, second: string | null): number {
+    if (action === PRAGMA && second !== null && IGNORED_PRAGMAS.has(foldName(first ?? ''))) return IGNORE;
+    const verdict = authorize(action, first, second, { isVacuuming: false, role: 'schema' });
+    if (verdict.kind === 'denied') this.#denial = verdict.reason;
+    else if ([first, second].some((name) => foldName(name ?? '') === RAW_PAGES))
+      this.#denial = `${RAW_PAGES} is not available in a mask`;
+    else return 0;
+    return DENY;
+  }
+
+  #rewrite(db: PlainDatabase, target: NewFile): void {
+    const standIns = new StandIns(this.#lib, db);
+    standIns.during(() => {
+      target.truncate(0);
+      this.#vfs.expectPlain(target);
+      db.execute("VACUUM INTO 'file:masked'");
+    });
+    if (standIns.calls === 0) return;
+    throw new TidemarkError('UNSUPPORTED', 'the masked copy needs a function that Tidemark does not have', {
+      nextStep: `Make the mask drop the objects that use it. ${UNCHANGED}`,
+    });
+  }
+
+  #explained(error: unknown, what: string, nextStep: string): unknown {
+    if (!(error instanceof SqlFailure)) return error;
+    if (this.#vfs.plainFailure !== null) return this.#vfs.plainFailure;
+    if (error.error.code === 'SQLITE_NOMEM') return this.#lib.outOfMemory();
+    return new TidemarkError('BAD_REQUEST', `${what}: ${this.#denial ?? error.message}`, { nextStep });
+  }
+}

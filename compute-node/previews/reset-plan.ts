@@ -1,0 +1,128 @@
+/** Decides whether a reset may replace a volume, and what the name keeps. */
+import { TidemarkError } from '../../src/base/errors.ts';
+import type { VolumeId } from '../../src/log/lsn.ts';
+import { deploymentOf } from '../../src/register/deployment.ts';
+import { modeRefusal } from '../../src/register/mode.ts';
+import { readManifest, readRetention } from '../cluster/io/volume-registers.ts';
+import { expiryAfter } from '../timelines/clone-expiry.ts';
+import type { ComputeContext } from '../timelines/context.ts';
+import { keptSnapshots } from '../timelines/keepers.ts';
+import { type NameLineage, readNameLineage, type VolumeOrigin } from '../timelines/origin.ts';
+import { isSnapshotPin, type Pin } from '../timelines/pins.ts';
+import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
+import { modeOf } from '../volumes/modes.ts';
+import type { ReplacedVolume } from './replace-volume.ts';
+
+export interface PreviewChoices {
+  readonly reset: boolean;
+  /** The SQL that masks the copy. If absent, the preview is a clone. */
+  readonly mask?: string | undefined;
+  /** Null means no expiry. If absent, a reset renews the expiry that the volume has. */
+  readonly expiresInMs?: number | null | undefined;
+  /** Throws unless the client has the role `admin` on the name. */
+  readonly requireAdmin: () => void;
+}
+
+export interface PreviewPlan {
+  readonly origin: VolumeOrigin;
+  readonly expiresAtMicros: number | undefined;
+  /** The snapshots of the replaced volume itself, which need keepers. */
+  readonly snapshots: readonly Pin[];
+  /** True if a masked copy replaces a volume that had the original values. */
+  readonly isNewlyMasked: boolean;
+}
+
+/** `old` is null if the name is free. Rejects with VOLUME_EXISTS, WRONG_MODE or BAD_REQUEST. */
+export async function planPreview(
+  context: ComputeContext,
+  from: ResolvedPoint,
+  old: ReplacedVolume | null,
+  { reset, mask, expiresInMs, requireAdmin }: PreviewChoices,
+): Promise<PreviewPlan> {
+  const isMasked = mask !== undefined;
+  const own = { source: from.point.volume, isMasked, isResettable: reset };
+  const expiryIn = async (ms: number | undefined) => ms && (await expiryAfter(context, from.named, ms));
+  if (old === null) {
+    const lifetimeMs = expiresInMs ?? undefined;
+    const expiresAtMicros = await expiryIn(lifetimeMs);
+    return { origin: { ...own, lifetimeMs }, expiresAtMicros, snapshots: [], isNewlyMasked: false };
+  }
+
+  const { name, volume } = old.named;
+  const [lineage, retention, kept] = await Promise.all([
+    readNameLineage(context, volume),
+    readRetention(context.directory.registers, old.named),
+    keptSnapshots(context, old.named),
+  ]);
+  const { origin } = lineage;
+  requireUnmanaged(old, origin);
+  if (!(await isMadeFrom(context, lineage, from.point.volume)))
+    throw refusal(name, `it was not made from '${from.name}'`, 'Name its source, or drop it first.');
+  if (origin.isMasked === true && !isMasked)
+    throw refusal(name, 'it is masked, and would get the original values', 'Pass --mask, or drop it first.');
+  const snapshots = retention.pins.filter(isSnapshotPin);
+  const isNewlyMasked = isMasked && origin.isMasked !== true;
+  if (isNewlyMasked && snapshots.length + kept.length > 0)
+    throw refusal(name, 'its snapshots have the original values', 'Drop those snapshots first.');
+
+  const before = retention.expiresAtMicros;
+  const expires = expiresInMs === undefined ? before !== undefined : expiresInMs !== null;
+  // A reset destroys history as a drop does, unless the volume was declared disposable.
+  const isDisposable = origin.isResettable === true || before !== undefined;
+  if (!isDisposable || expires !== (before !== undefined)) requireAdmin();
+  const lifetimeMs = expires ? (expiresInMs ?? origin.lifetimeMs) : undefined;
+  if (expires && lifetimeMs === undefined) {
+    throw new TidemarkError('BAD_REQUEST', `volume '${name}' expires, and its lifetime was not recorded`, {
+      nextStep: 'Pass --expires-in with the reset.',
+    });
+  }
+  const renewed = await expiryIn(lifetimeMs);
+  return {
+    origin: { ...own, first: origin.first ?? lineage.original, lifetimeMs, snapshots: kept },
+    // An expiry that was extended since is not shortened unless the request says so.
+    expiresAtMicros: renewed && expiresInMs === undefined ? Math.max(renewed, before ?? 0) : renewed,
+    snapshots,
+    isNewlyMasked,
+  };
+}
+
+function requireUnmanaged({ opened }: ReplacedVolume, { keeps }: VolumeOrigin): void {
+  const { name } = opened;
+  const mode = modeOf(opened);
+  if (mode.kind !== 'writable' || mode.manager !== null) throw modeRefusal(name, mode, 'be reset');
+  if (deploymentOf(mode) !== null)
+    throw refusal(name, 'it is the green side of a deployment', 'Finish that deployment first.');
+  if (keeps !== undefined)
+    throw refusal(name, 'it keeps a snapshot of another volume', 'Choose another name.');
+}
+
+/** Returns true if the volume was made from `source`, or from one whose name went on to `source`. */
+async function isMadeFrom(
+  context: ComputeContext,
+  { original, origin }: NameLineage,
+  source: VolumeId,
+): Promise<boolean> {
+  const madeFrom = origin.source ?? (await parentOf(context, original));
+  if (madeFrom === null) return false;
+  const [then, now] = await Promise.all([
+    readNameLineage(context, madeFrom),
+    readNameLineage(context, source),
+  ]);
+  return [...then.volumes].some((volume) => now.volumes.has(volume));
+}
+
+async function parentOf({ directory }: ComputeContext, volume: VolumeId): Promise<VolumeId | null> {
+  const record = await directory.records.read(volume);
+  const parent = record && (await readManifest(directory.registers, record)).runs[0]?.parent?.volume;
+  return parent === volume ? null : (parent ?? null);
+}
+
+function refusal(name: string, because: string, nextStep: string): TidemarkError {
+  return new TidemarkError(
+    'VOLUME_EXISTS',
+    `volume '${name}' exists and cannot be reset, because ${because}`,
+    {
+      nextStep,
+    },
+  );
+}

@@ -1,0 +1,61 @@
+/**
+ * Records where a preview came from, in its mode (src/register/mode.ts). A reset (compute-node/previews) gives a name
+ * to a new volume, and that volume's origin carries what the name keeps. Earlier releases preserve the record and
+ * ignore it.
+ */
+import type { Lsn, VolumeId } from '../../src/log/lsn.ts';
+import { namingOf } from '../../src/register/deployment.ts';
+import { DEFAULT_MODE, type VolumeMode } from '../../src/register/mode.ts';
+import type { ComputeContext } from './context.ts';
+
+const MODE_ID_CHARS = 12;
+
+/** A snapshot from before a reset, and the clone that holds it (keepers.ts). */
+export interface KeptSnapshot {
+  readonly name: string;
+  readonly keeper: VolumeId;
+  readonly lsn: Lsn;
+  readonly committedAtMicros: number | null;
+}
+
+export interface VolumeOrigin {
+  /** The volume that this one was made from. If absent, that is the parent in its manifest. */
+  readonly source?: VolumeId;
+  /** The volume that had the name before the first reset. */
+  readonly first?: VolumeId;
+  readonly isMasked?: boolean;
+  /** True if the volume was made with `--reset`, which declares it disposable. */
+  readonly isResettable?: boolean;
+  /** The duration by which a reset renews the expiry. */
+  readonly lifetimeMs?: number;
+  readonly snapshots?: readonly KeptSnapshot[];
+  /** Present in a keeper: the snapshot that it holds, and the volume that its reset gave the name to. */
+  readonly keeps?: { readonly name: string; readonly snapshot: string; readonly successor: VolumeId };
+}
+
+/** What is known about the volumes that have had one name, through resets and deployments. */
+export interface NameLineage {
+  /** The ids by which the name is recognized. Two volumes have had the same name if they share one. */
+  readonly volumes: ReadonlySet<VolumeId>;
+  /** The volume that had the name before any deployment, and its origin. */
+  readonly original: VolumeId;
+  readonly origin: VolumeOrigin;
+}
+
+export function originOf(mode: VolumeMode | undefined): VolumeOrigin {
+  return (mode?.features.origin as VolumeOrigin | undefined) ?? {};
+}
+
+/** Returns the first mode of a volume. */
+export function modeWithOrigin({ random }: Pick<ComputeContext, 'random'>, origin: VolumeOrigin): VolumeMode {
+  return { ...DEFAULT_MODE, id: random.id(MODE_ID_CHARS), features: { origin } };
+}
+
+/** The volume may have been dropped, because its mode outlives it. */
+export async function readNameLineage({ readMode }: ComputeContext, volume: VolumeId): Promise<NameLineage> {
+  const mode = await readMode?.(volume);
+  const switched = namingOf(mode)?.switches.flatMap(({ from, to }) => [from, to]) ?? [];
+  const [original = volume] = switched;
+  const origin = originOf(original === volume ? mode : await readMode?.(original));
+  return { volumes: new Set([volume, ...switched, origin.first ?? original]), original, origin };
+}

@@ -1,0 +1,158 @@
+/** Masks databases that libSQL's SQLite has written, and compares the result with the same mask run by that SQLite. */
+import { createReadStream, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import Database from 'libsql';
+import { afterAll, expect, it } from 'vitest';
+import { openPages } from '../../../../compute-node/engine/import-database.ts';
+import { maskDatabase } from '../../../../compute-node/engine/worker/mask/mask-database.ts';
+import { newScratchKey, receiveScratch } from '../../../../src/adapters/encryption/scratch-file.ts';
+import { HIGHEST_LEVEL } from '../../../../src/level/levels.ts';
+
+const folder = mkdtempSync(join(tmpdir(), 'tidemark-masks-'));
+let files = 0;
+afterAll(() => rmSync(folder, { recursive: true }));
+
+const numbers = (count: number) => `WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ${count})`;
+
+/** Returns the masked copy, and the source after the same mask in the other SQLite. */
+async function mask(schema: string, sql: string, foreignKeys = true) {
+  const path = join(folder, `${files++}.db`);
+  const plain = new Database(path);
+  plain.exec(`PRAGMA secure_delete=OFF; ${schema}`);
+  const original = { path: `${path}.in`, ...(await receiveScratch(createReadStream(path), `${path}.in`)) };
+  const masked = { path: `${path}.out`, key: newScratchKey() };
+  const scratchLimits = { tempDirectory: folder, tempBytes: null };
+  const setup = {
+    kind: 'mask',
+    original,
+    masked,
+    sql,
+    foreignKeys,
+    level: HIGHEST_LEVEL,
+    scratchLimits,
+  } as const;
+  const result = await maskDatabase(setup);
+  if (result.kind === 'refused') throw new Error(`${result.code}: ${result.message}`);
+  const pages = await openPages(masked.path, masked.key);
+  const bytes = Buffer.from(await pages.read(1, result.pages));
+  await pages.close();
+  writeFileSync(`${path}.copy`, bytes);
+  plain.exec(`PRAGMA foreign_keys=${foreignKeys}; ${sql.replace('VACUUM;', '')}`);
+  const copy = new Database(`${path}.copy`);
+  const rows = (db: typeof copy, query: string) => db.prepare(query).raw().all();
+  expect(rows(copy, 'PRAGMA integrity_check')).toEqual([['ok']]);
+  return {
+    bytes,
+    plainBytes: readFileSync(path),
+    warnings: result.warnings,
+    rows: (query: string) => rows(copy, query),
+    expectSame: (query: string) => expect(rows(copy, query), query).toEqual(rows(plain, query)),
+  };
+}
+
+it('keeps every row and rowid, in tables of every kind, and no byte of a masked value', async () => {
+  const tables = {
+    keyed: '(id INTEGER PRIMARY KEY AUTOINCREMENT, a, v)',
+    'no "key"': '(a, v)',
+    texts: "(a TEXT PRIMARY KEY COLLATE NOCASE, v UNIQUE CHECK (v <> ''))",
+    clustered: '(a, v, PRIMARY KEY (v, a)) WITHOUT ROWID',
+    computed: '(a, short AS (substr(v, 1, 9)), v, loud AS (upper(v)) STORED)',
+    child: '(a, v REFERENCES texts(v) ON UPDATE CASCADE)',
+  };
+  const names = Object.keys(tables).map((name) => `"${name.replaceAll('"', '""')}"`);
+  const values = `${numbers(300)} SELECT i, 'secret' || i || iif(i % 50, '', replace(hex(zeroblob(900)), '0', 'secret')) FROM n`;
+  const schema = Object.values(tables).map(
+    (columns, at) => `CREATE TABLE ${names[at]}${columns}; INSERT INTO ${names[at]}(a, v) ${values};`,
+  );
+  const gaps = names.toReversed().map((name) => `DELETE FROM ${name} WHERE a % 3 = 1;`);
+  const updates = names.slice(0, -1).map((name) => `UPDATE ${name} SET v = iif(a = 2, x'00', 'm' || a);`);
+  const copy = await mask(
+    `PRAGMA auto_vacuum=INCREMENTAL; PRAGMA user_version=7; ${schema.join('')} ${gaps.join('')} CREATE INDEX i ON keyed(lower(v))`,
+    `BEGIN; ${updates.join('\n')} COMMIT; VACUUM;`,
+  );
+  for (const name of names)
+    copy.expectSame(`SELECT ${name === '"clustered"' ? '' : 'rowid, '}* FROM ${name}`);
+  for (const pragma of ['auto_vacuum', 'user_version']) copy.expectSame(`PRAGMA ${pragma}`);
+  copy.expectSame('SELECT * FROM sqlite_sequence');
+  expect([/secret/i.test(copy.bytes.toString('latin1')), copy.plainBytes.includes('secret')]).toEqual([
+    false,
+    true,
+  ]);
+  expect(copy.warnings).toEqual([]);
+});
+
+it('removes old words from full-text indexes of every kind', async () => {
+  const copy = await mask(
+    `CREATE TABLE pages_content(id INTEGER PRIMARY KEY, body); INSERT INTO pages_content VALUES (5, 'quokka');
+     CREATE VIRTUAL TABLE pages USING fts5(body, content=pages_content, content_rowid=id);
+     CREATE VIRTUAL TABLE "o wn" USING fts5(body, prefix=5); CREATE VIRTUAL TABLE bare USING fts5(body, content='');
+     INSERT INTO pages(pages) VALUES ('rebuild'); INSERT INTO "o wn" VALUES ('wombat'); INSERT INTO bare VALUES ('numbat')`,
+    `UPDATE pages_content SET body = 'hidden'; UPDATE "o wn" SET body = 'hidden'`,
+  );
+  for (const word of ['quokka', 'womba', 'numbat'])
+    expect([word, copy.bytes.includes(word), copy.plainBytes.includes(word)]).toEqual([word, false, true]);
+  expect(copy.rows(`SELECT rowid FROM pages('hidden') UNION ALL SELECT rowid FROM "o wn"('hidden')`)).toEqual(
+    [[5], [1]],
+  );
+  expect(copy.warnings).toEqual([expect.stringContaining('index bare was emptied')]);
+});
+
+it('removes samples of index keys, and the remains of cells in R-trees', async () => {
+  const coordinate = Buffer.alloc(4);
+  coordinate.writeFloatBE(4711.25);
+  const copy = await mask(
+    `CREATE TABLE t(v); CREATE INDEX i ON t(v); INSERT INTO t ${numbers(99)} SELECT 'secret' || i FROM n; ANALYZE;
+     CREATE VIRTUAL TABLE r USING rtree(id, x0, x1, +label);
+     INSERT INTO r VALUES (1, 1, 2, 'a'), (2, 3, 4, 'b'), (3, 4711.25, 4711.25, 'c');
+     PRAGMA writable_schema=ON; CREATE TABLE IF NOT EXISTS sqlite_stat4(tbl, idx, neq, nlt, ndlt, sample);
+     INSERT INTO sqlite_stat4 VALUES ('t', 'i', '1 1', '0 0', '0 0', CAST('secret1' AS BLOB))`,
+    "UPDATE t SET v = 'm'; DELETE FROM r WHERE id = 3",
+  );
+  for (const value of ['secret', coordinate])
+    expect([copy.bytes.includes(value), copy.plainBytes.includes(value)]).toEqual([false, true]);
+  copy.expectSame('SELECT * FROM r');
+  copy.expectSame('SELECT * FROM sqlite_stat1');
+});
+
+const USERS = `CREATE TABLE users(id INTEGER PRIMARY KEY, email); CREATE TABLE other(v);
+  INSERT INTO users VALUES (1, 'ann@example.org');`;
+const HIDE = "UPDATE users SET email = 'nobody';";
+const onUpdate = (body: string, when = 'AFTER') =>
+  `CREATE TRIGGER t ${when} UPDATE ON users BEGIN ${body}; END`;
+const TRIGGER = expect.stringContaining('trigger t copies values of users to other');
+const remains = (place: string) => expect.stringContaining(`table ${place} still has values`);
+
+it.each([
+  [onUpdate("INSERT INTO other VALUES (json_object('e', OLD.email))"), HIDE, [TRIGGER]],
+  [onUpdate('INSERT INTO other VALUES (old."EMAIL")'), HIDE, [TRIGGER, remains('other (v)')]],
+  [onUpdate("INSERT INTO other SELECT '>' || email FROM users", 'BEFORE'), HIDE, [TRIGGER]],
+  [onUpdate('INSERT INTO other VALUES (old.email)'), `${HIDE} DELETE FROM other`, []],
+  [onUpdate('INSERT INTO other VALUES (old.id)'), HIDE, []],
+  [
+    `INSERT INTO other SELECT email FROM users; ${onUpdate('UPDATE other SET v = new.email WHERE v = old.email')}`,
+    HIDE,
+    [],
+  ],
+  [
+    'CREATE TRIGGER t AFTER DELETE ON users BEGIN INSERT INTO other VALUES (old.email); END',
+    'DELETE FROM users',
+    [TRIGGER],
+  ],
+  ['CREATE VIRTUAL TABLE f USING fts5(v); INSERT INTO f SELECT email FROM users', HIDE, [remains('f')]],
+])('warns of copies: %s; %s', async (schema, sql, warnings) => {
+  expect((await mask(USERS + schema, sql)).warnings).toEqual(warnings);
+});
+
+it.each([
+  [`${HIDE}\n-- a comment\nUPDATE user SET email = 1`, 'the mask failed at line 3: no such table: user'],
+  [`BEGIN; ${HIDE}`, 'leaves a transaction open'],
+  ["ATTACH 'file' AS other", 'ATTACH is not available'],
+  ['PRAGMA writable_schema=ON; DELETE FROM sqlite_schema', 'may not be modified'],
+])('refuses %s', async (sql, message) => {
+  await expect(mask(USERS, sql)).rejects.toThrow(new RegExp(`^BAD_REQUEST: .*${message}`));
+});
+
+it('masks an empty database', async () => {
+  expect((await mask('', 'SELECT 1')).bytes.length).toBe(4_096);
+});
