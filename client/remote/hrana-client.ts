@@ -6,11 +6,13 @@
  * and the session state is gone. If a transaction was lost without the user noticing, the next run throws
  * TRANSACTION_LOST instead of running its statements outside the transaction.
  */
-import type { Column, BatchEvent, SqlError, SqlValue } from '../../compute-node/engine/api.ts';
+
+import type { OnEvent, SqlClient, SqlRunOptions, SqlStatement } from '../../compute-node/dump/sql-client.ts';
+import type { BatchEvent, Column, SqlError, SqlValue } from '../../compute-node/engine/api.ts';
+import type { Role } from '../../src/access/roles.ts';
 import { messageAlone, TidemarkError } from '../../src/base/errors.ts';
 import { type HranaError, HranaResponseError, HranaSocket, toError } from './hrana-socket.ts';
-import { fromHrana, toHrana, type HranaValue } from './hrana-values.ts';
-import type { OnEvent, SqlRunOptions, SqlClient, SqlStatement } from '../../compute-node/dump/sql-client.ts';
+import { fromHrana, type HranaValue, toHrana } from './hrana-values.ts';
 import type { Target } from './target.ts';
 
 /** The number of entries requested per fetch. The server may return fewer, because it also limits bytes. */
@@ -38,6 +40,7 @@ interface HranaColumn {
 
 export class HranaSqlClient implements SqlClient {
   readonly #target: Target;
+  readonly #maxRole: Role | undefined;
   #socket: HranaSocket | null = null;
   #nextCursorId = 1;
   #autocommit = true;
@@ -45,13 +48,17 @@ export class HranaSqlClient implements SqlClient {
   #stopRequested = false;
   #mustEnd = false;
 
-  private constructor(target: Target) {
+  private constructor(target: Target, maxRole: Role | undefined) {
     this.#target = target;
+    this.#maxRole = maxRole;
   }
 
-  /** Connects immediately, so that a wrong URL or volume is reported at once. */
-  static async open(target: Target): Promise<HranaSqlClient> {
-    const client = new HranaSqlClient(target);
+  /**
+   * Connects immediately, so that a wrong URL or volume is reported at once. With `maxRole`, the client has at
+   * most that role on its volume and none on others, whatever its token grants.
+   */
+  static async open(target: Target, maxRole?: Role): Promise<HranaSqlClient> {
+    const client = new HranaSqlClient(target, maxRole);
     await client.#connected();
     return client;
   }
@@ -110,8 +117,13 @@ export class HranaSqlClient implements SqlClient {
         },
       );
     }
-    const socket = await HranaSocket.open(this.#target);
-    await unwrap(socket.request({ type: 'open_stream', stream_id: STREAM_ID }));
+    const socket = await HranaSocket.open(this.#target, this.#maxRole);
+    try {
+      await unwrap(socket.request({ type: 'open_stream', stream_id: STREAM_ID }));
+    } catch (error) {
+      socket.close();
+      throw error;
+    }
     this.#socket = socket;
     return socket;
   }

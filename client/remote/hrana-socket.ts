@@ -2,7 +2,8 @@
  * A WebSocket that speaks Hrana 3 and matches responses to numbered requests. It handles messages, not SQL. A
  * closed socket cannot be reopened; the caller must open a new one.
  */
-import { WebSocket, type RawData } from 'ws';
+import { type RawData, WebSocket } from 'ws';
+import type { Role } from '../../src/access/roles.ts';
 import { type ErrorCode, messageAlone, TidemarkError } from '../../src/base/errors.ts';
 import { agentOf, type Target } from './target.ts';
 import { unreachable } from './unreachable.ts';
@@ -36,7 +37,7 @@ interface Waiting {
 }
 
 type ServerMessage =
-  | { readonly type: 'hello_ok' }
+  | { readonly type: 'hello_ok'; readonly max_role?: Role }
   | { readonly type: 'hello_error'; readonly error: HranaError }
   | { readonly type: 'response_ok'; readonly request_id: number; readonly response: Record<string, unknown> }
   | { readonly type: 'response_error'; readonly request_id: number; readonly error: HranaError };
@@ -47,17 +48,20 @@ export class HranaSocket {
   readonly #waiting = new Map<number, Waiting>();
   #nextRequestId = 1;
   #closedBy: Error | null = null;
-  #ready: { readonly resolve: () => void; readonly reject: (error: Error) => void } | null = null;
+  #ready: {
+    readonly resolve: (maxRole: Role | undefined) => void;
+    readonly reject: (error: Error) => void;
+  } | null = null;
 
   private constructor(socket: WebSocket, where: string) {
     this.#socket = socket;
     this.#where = where;
   }
 
-  static async open(target: Target, params: Readonly<Record<string, string>> = {}): Promise<HranaSocket> {
-    const query = new URLSearchParams(params).toString();
+  /** With `maxRole`, rejects unless the compute node limits the connection to that role on its volume. */
+  static async open(target: Target, maxRole?: Role): Promise<HranaSocket> {
     const path = target.volume === 'main' ? '/' : `/${encodeURIComponent(target.volume)}`;
-    const socket = new WebSocket(`${target.wsOrigin}${path}${query === '' ? '' : `?${query}`}`, ['hrana3'], {
+    const socket = new WebSocket(`${target.wsOrigin}${path}`, ['hrana3'], {
       agent: agentOf(target),
       perMessageDeflate: false,
       maxPayload: MAX_RESPONSE_BYTES,
@@ -65,8 +69,14 @@ export class HranaSocket {
       ...(target.authToken === null ? {} : { headers: { authorization: `Bearer ${target.authToken}` } }),
     });
     const opened = new HranaSocket(socket, target.httpOrigin);
-    await opened.#handshake(target.authToken);
-    return opened;
+    const confirmed = await opened.#handshake(target.authToken, maxRole);
+    if (confirmed === maxRole) return opened;
+    opened.close();
+    throw new TidemarkError(
+      'UNSUPPORTED',
+      `the compute node at ${target.httpOrigin} cannot limit a connection to the role '${maxRole}', so no SQL was sent`,
+      { nextStep: 'Update the compute node to Tidemark 0.5.0 or later.' },
+    );
   }
 
   get isOpen(): boolean {
@@ -97,16 +107,19 @@ export class HranaSocket {
     this.#socket.terminate();
   }
 
-  async #handshake(authToken: string | null): Promise<void> {
+  /** Returns the `max_role` that the compute node has confirmed. */
+  async #handshake(authToken: string | null, maxRole: Role | undefined): Promise<Role | undefined> {
     const socket = this.#socket;
     const timer = setTimeout(
       () => this.abort(this.#unreachable(`no response within ${CONNECT_TIMEOUT_MS / 1000} s`)),
       CONNECT_TIMEOUT_MS,
     );
     try {
-      await new Promise<void>((resolve, reject) => {
+      return await new Promise((resolve, reject) => {
         this.#ready = { resolve, reject };
-        socket.on('open', () => socket.send(JSON.stringify({ type: 'hello', jwt: authToken })));
+        socket.on('open', () =>
+          socket.send(JSON.stringify({ type: 'hello', jwt: authToken, max_role: maxRole })),
+        );
         socket.on('message', (data) => this.#onMessage(data));
         socket.on('error', (error) => this.#end(this.#unreachable(error.message, error)));
         socket.on('unexpected-response', (_request, response) => void this.#onRefused(response));
@@ -129,7 +142,7 @@ export class HranaSocket {
     }
     switch (message.type) {
       case 'hello_ok':
-        this.#ready?.resolve();
+        this.#ready?.resolve(message.max_role);
         this.#ready = null;
         return;
       case 'hello_error':

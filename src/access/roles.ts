@@ -49,6 +49,12 @@ export function roleAt(grants: readonly Grant[], volume: string): Role | null {
   return highest;
 }
 
+/** Returns grants that cover only `volume`, with `maxRole` or with the lower role that `grants` give there. */
+export function narrowGrants(grants: readonly Grant[], volume: string, maxRole: Role): readonly Grant[] {
+  const role = roleAt(grants, volume);
+  return role === null ? [] : [{ volumes: volume, role: covers(role, maxRole) ? maxRole : role }];
+}
+
 export function matchesVolume(pattern: string, name: string): boolean {
   if (pattern === EVERY_VOLUME) return true;
   const [first = '', ...rest] = pattern.split('*');

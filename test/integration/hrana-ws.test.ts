@@ -3,7 +3,7 @@ import { request } from 'node:http';
 import type { Socket } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
-import { ManualTimers } from '../support/manual-timers.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
 import {
   NO_IDLE_TIMEOUT,
   RawWs,
@@ -11,6 +11,7 @@ import {
   startTestServer,
   type TestServer,
 } from '../support/hrana-server.ts';
+import { ManualTimers } from '../support/manual-timers.ts';
 
 let test: TestServer;
 
@@ -164,6 +165,40 @@ describe('hello', () => {
     const taken = await RawWs.open(own.wsUrl, ['hrana3'], { jwt: 'secret' });
     expect(await taken.ask({ type: 'open_stream', stream_id: 1 })).toMatchObject({ type: 'response_ok' });
     await own.close();
+  });
+});
+
+describe('max_role', () => {
+  it('limits a client of a server without tokens, and no later hello lifts it', async ({
+    onTestFinished,
+  }) => {
+    const given: unknown[] = [];
+    const server = await startTestServer({
+      resolveVolume: (name, { grants }) => {
+        given.push(grants);
+        return Promise.reject(new TidemarkError('VOLUME_NOT_FOUND', `there is no volume ${name}`));
+      },
+    });
+    onTestFinished(() => server.close());
+    const raw = await RawWs.open(`${server.wsUrl}/dev@-1m`, ['hrana3'], null);
+    const hello = (fields: object) => {
+      raw.send({ type: 'hello', jwt: null, ...fields });
+      return raw.next();
+    };
+    expect(await hello({ max_role: 'read' })).toEqual({ type: 'hello_ok', max_role: 'read' });
+    expect(await hello({})).toEqual({ type: 'hello_ok', max_role: 'read' });
+    await raw.ask({ type: 'open_stream', stream_id: 0 });
+    expect(given).toEqual([[{ volumes: 'dev', role: 'read' }]]);
+    expect(await hello({ max_role: 'admin' })).toMatchObject({
+      type: 'hello_error',
+      error: { code: 'FORBIDDEN' },
+    });
+  });
+
+  it.each(['reader', '', 0, false])('refuses %j', async (role) => {
+    const raw = await RawWs.open(test.wsUrl, ['hrana3'], null);
+    raw.send({ type: 'hello', jwt: null, max_role: role });
+    expect(await raw.next()).toMatchObject({ type: 'hello_error' });
   });
 });
 

@@ -2,8 +2,9 @@
  * One interface for Hrana's two encodings, JSON and Protobuf. A request handler produces an `Reply`, and an
  * `Encoding` turns it into a `Part`. Both encodings decode requests into the objects of the JSON form.
  */
+import type { Role } from '../../../src/access/roles.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
-import type { Column, BatchEvent, SqlValue, StatementDescription, StepEnd } from '../../engine/api.ts';
+import type { BatchEvent, Column, SqlValue, StatementDescription, StepEnd } from '../../engine/api.ts';
 import type { ErrorReport } from '../../session/errors.ts';
 import type { JsonObject } from './json-read.ts';
 import type { WaitingEntries } from './waiting-entries.ts';
@@ -74,7 +75,8 @@ export interface WsEncoding<T extends Part> extends ResultEncoding<T> {
   readonly isBinary: boolean;
   /** Decodes a client's message. Throws BAD_REQUEST. */
   readMessage(data: Buffer): JsonObject;
-  helloOk(): string | Uint8Array;
+  /** Only JSON has the field `max_role`. */
+  helloOk(maxRole: Role | null): string | Uint8Array;
   helloError(error: ErrorReport): string | Uint8Array;
   responseOk(requestId: number, response: Reply<T>, lsn: Lsn): Body;
   responseError(requestId: number, error: ErrorReport): string | Uint8Array;

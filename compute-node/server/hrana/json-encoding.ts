@@ -9,7 +9,7 @@ import {
   encodeStmtResult,
 } from './encode-result.ts';
 import { encodeRow } from './encode-value.ts';
-import type { Reply, Encoding, ResultWriter } from './encoding.ts';
+import type { Encoding, Reply, ResultWriter } from './encoding.ts';
 import { parseJsonBytes } from './json-read.ts';
 import { joined, type Text, TextWriter, text } from './long-text.ts';
 import { ListedEntries, PackedEntries } from './waiting-entries.ts';
@@ -94,7 +94,7 @@ export const JSON_ENCODING: Encoding<Text> = {
 
   isBinary: false,
   readMessage: (data) => parseJsonBytes(data),
-  helloOk: () => '{"type":"hello_ok"}',
+  helloOk: (maxRole) => JSON.stringify({ type: 'hello_ok', max_role: maxRole ?? undefined }),
   helloError: (error) => `{"type":"hello_error","error":${encodeError(error)}}`,
   responseOk: (requestId, response, lsn) => {
     const tail = lsn === NO_LSN ? '}' : `,"lsn":${lsn}}`;

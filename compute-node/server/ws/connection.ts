@@ -9,12 +9,16 @@
  *    stays bounded.
  * 4. The connection ends when its token expires, unless the client has presented a newer one with the same
  *    subject and rights. It also ends when the key that signed the token is removed.
+ * 5. The first hello fixes the connection's rights. With `max_role`, they are at most that role on the
+ *    connection's volume, and none on others. The response confirms it, because older releases ignore it.
  */
 import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
 import { ROUTES } from '../../../src/access/needs.ts';
+import { isRole, narrowGrants, ROLES, type Role } from '../../../src/access/roles.ts';
 import type { Timer } from '../../../src/env/env.ts';
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
+import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import type { EngineConnection } from '../../engine/api.ts';
 import { type Consistency, parseConsistency } from '../../session/consistency.ts';
 import { reportError, SessionError } from '../../session/errors.ts';
@@ -97,6 +101,7 @@ export class WsConnection<T extends Part> {
   readonly #flow: WsFlow;
   /** The authenticated client, or null before its hello. */
   #client: AccessClient | null = null;
+  #maxRole: Role | null = null;
   /** All streams share this, so the first one pins the point in time and the client sees a single state. */
   #connect: () => Promise<EngineConnection> = () =>
     Promise.reject(new ProtocolError('no hello message was received'));
@@ -241,13 +246,17 @@ export class WsConnection<T extends Part> {
     for (const { data, isBinary } of held) this.#onMessage(data, isBinary);
   }
 
-  #greet(client: AccessClient, { consistency, min_lsn: minLsn }: JsonObject): void {
+  #greet(client: AccessClient, { consistency, min_lsn: minLsn, max_role: maxRole = null }: JsonObject): void {
     const { volume, place } = this.#options;
+    if (maxRole !== null && !isRole(maxRole))
+      throw new MalformedError(`max_role must be one of ${ROLES.join(', ')}`);
     if (this.#client === null) {
       requireVolume(client, ROUTES['WebSocket /VOLUME/'].volume, volume);
+      const { name } = splitPointInTime(volume);
+      this.#maxRole = maxRole;
       this.#connect = connector(this.#context.resolveVolume, volume, {
         isNearby: place !== null,
-        grants: client.grants,
+        grants: maxRole === null ? client.grants : narrowGrants(client.grants, name, maxRole),
         client: { name: client.name, from: this.#options.from },
       });
     } else if (client.subject !== this.#client.subject) {
@@ -256,6 +265,8 @@ export class WsConnection<T extends Part> {
         'the new token has a different subject or different permissions than the token that opened this WebSocket',
         'open a new WebSocket with that token',
       );
+    } else if (maxRole !== null && maxRole !== this.#maxRole) {
+      throw new SessionError('FORBIDDEN', 'only the first hello can set max_role', 'open a new WebSocket');
     }
     if (consistency != null || minLsn != null) this.#consistency = parseConsistency(consistency, minLsn);
     this.#stopWatchingKey?.();
@@ -264,7 +275,7 @@ export class WsConnection<T extends Part> {
     this.#watchExpiry(client);
     this.#status = 'greeted';
     this.#helloTimer.cancel();
-    this.#send(this.#encoding.helloOk());
+    this.#send(this.#encoding.helloOk(this.#maxRole));
   }
 
   #refuseHello(error: unknown): void {
