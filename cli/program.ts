@@ -23,6 +23,7 @@ const COMMANDS: readonly CommandModule[] = [
   { names: ['sql'], load: async () => (await import('./commands/sql.ts')).addSqlCommand },
   { names: ['analyze'], load: async () => (await import('./commands/analyze.ts')).addAnalyzeCommand },
   { names: ['console'], load: async () => (await import('./commands/console.ts')).addConsoleCommand },
+  { names: ['mcp'], load: async () => (await import('./commands/mcp.ts')).addMcpCommand },
   { names: ['status'], load: async () => (await import('./commands/status.ts')).addStatusCommand },
   { names: ['failover'], load: async () => (await import('./commands/failover.ts')).addFailoverCommand },
   { names: ['insights'], load: async () => (await import('./commands/insights.ts')).addInsightsCommand },

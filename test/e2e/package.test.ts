@@ -2,20 +2,12 @@
  * Tests the package as users get it: what npm packs, and that it can be imported and required by its name.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
-import {
-  cpSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join, relative, resolve } from 'node:path';
 import { expect, it } from 'vitest';
+import { installPackage } from '../support/installed-package.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 
@@ -38,19 +30,15 @@ it('packs the command, the module, its types, the console and the protocol defin
   expect(paths.filter((path) => /^dist\/\.|\.ts$/.test(path) && !path.endsWith('.d.ts'))).toEqual([]);
 });
 
-it('needs DuckDB only for tidemark analyze, which says how to install it', ({ onTestFinished }) => {
+it('needs DuckDB and the MCP SDK only for their commands, which say how to install them', ({
+  onTestFinished,
+}) => {
   const folder = mkdtempSync(join(tmpdir(), 'tidemark-installed-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
-  const isPacked = (path: string): boolean => !relative(ROOT, path).startsWith('dist/.');
-  for (const name of ['package.json', 'dist'])
-    cpSync(join(ROOT, name), join(folder, name), { recursive: true, filter: isPacked });
-  mkdirSync(join(folder, 'node_modules'));
-  const install = (name: string) =>
-    symlinkSync(join(ROOT, 'node_modules', name), join(folder, 'node_modules', name));
-  for (const name of readdirSync(join(ROOT, 'node_modules'))) if (name !== '@duckdb') install(name);
+  const { main, install } = installPackage(folder);
   const env = { ...process.env, NODE_PATH: '', XDG_CACHE_HOME: folder };
   const run = (...args: string[]) =>
-    spawnSync(process.execPath, [join(folder, 'dist/cli/main.js'), ...args], {
+    spawnSync(process.execPath, [main, ...args], {
       env,
       encoding: 'utf8',
       input: '',
@@ -60,7 +48,14 @@ it('needs DuckDB only for tidemark analyze, which says how to install it', ({ on
     status: 1,
     stderr: expect.stringContaining('npm install @duckdb/node-api'),
   });
-  install('@duckdb');
+  expect(run('mcp')).toMatchObject({
+    status: 1,
+    stdout: '',
+    stderr: expect.stringContaining('npm install @modelcontextprotocol/server'),
+  });
+  install('@modelcontextprotocol/server');
+  expect(run('mcp')).toMatchObject({ status: 0, stdout: '', stderr: '' });
+  install('@duckdb/node-api');
   expect(run('analyze', '--url', '127.0.0.1:1').stderr).toContain('cannot reach a compute node');
 });
 

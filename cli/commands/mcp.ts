@@ -1,0 +1,74 @@
+/** `tidemark mcp` lets a coding agent read volumes and try changes on clones (docs/mcp.md). */
+import type { Command } from 'commander';
+import { isVolumePattern } from '../../src/access/roles.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
+import { KIB } from '../../src/base/limits.ts';
+import { MIN_RESULT_BYTES } from '../mcp/budget.ts';
+import { Sandbox } from '../mcp/sandbox.ts';
+import { serveMcp } from '../mcp/server.ts';
+import { byteCount, wholeNumber } from '../process/settings.ts';
+import type { CliContext } from '../terminal/context.ts';
+import { durationMs } from '../terminal/points-in-time.ts';
+import { collect } from './repeated-option.ts';
+import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+
+interface McpFlags extends TargetFlags {
+  readonly allowWrites?: readonly string[];
+  readonly expiresIn: string;
+  readonly maxRows?: number;
+  readonly maxBytes?: number;
+  readonly timeout: string;
+}
+
+const DEFAULT_MAX_ROWS = 200;
+/** This is about 16,000 tokens, which leaves an agent most of its context. */
+const DEFAULT_MAX_BYTES = 64 * KIB;
+/** A timer cannot be set for much longer than three weeks. */
+const MAX_TIMEOUT = '1d';
+const MAX_LIFETIME = '3650d';
+
+export function addMcpCommand(program: Command, context: CliContext): void {
+  addTargetOptions(
+    program
+      .command('mcp')
+      .description(
+        'Let a coding agent read volumes and try changes on clones, over the Model Context Protocol.',
+      ),
+  )
+    .option(
+      '--allow-writes <VOLUME>',
+      'also allow writes to this volume, or to a pattern such as dev-*; may be repeated',
+      collect,
+    )
+    .option('--expires-in <DURATION>', 'lifetime of the clones that the agent creates', '2h')
+    .option('--max-rows <N>', `most rows in a result (default ${DEFAULT_MAX_ROWS})`, wholeNumber(1))
+    .option('--max-bytes <SIZE>', `largest result (default ${DEFAULT_MAX_BYTES / KIB}KiB)`, byteCount())
+    .option('--timeout <DURATION>', 'stop a call after this long', '30s')
+    .action(async (flags: McpFlags) => {
+      const { allowWrites = [], maxRows = DEFAULT_MAX_ROWS, maxBytes = DEFAULT_MAX_BYTES } = flags;
+      const target = targetOf(flags, context);
+      if (target.volume.includes('@'))
+        throw bad('the URL must not name a point in time, because each call chooses its own');
+      for (const pattern of allowWrites)
+        if (!isVolumePattern(pattern))
+          throw bad(`--allow-writes ${pattern} is not a volume name or a pattern such as dev-*`);
+      if (maxBytes < MIN_RESULT_BYTES) throw bad(`--max-bytes must be at least ${MIN_RESULT_BYTES / KIB}KiB`);
+      const cloneLifetimeMs = boundedMs('--expires-in', flags.expiresIn, MAX_LIFETIME);
+      const timeoutMs = boundedMs('--timeout', flags.timeout, MAX_TIMEOUT);
+      await serveMcp(
+        new Sandbox({ target, allowWrites, cloneLifetimeMs }),
+        { maxRows, maxBytes, timeoutMs },
+        context,
+      );
+    });
+}
+
+function boundedMs(flag: string, text: string, maximum: string): number {
+  const ms = durationMs(text);
+  if (ms === 0 || ms > durationMs(maximum)) throw bad(`${flag} must be between 1s and ${maximum}`);
+  return ms;
+}
+
+function bad(message: string): TidemarkError {
+  return new TidemarkError('BAD_REQUEST', message);
+}
