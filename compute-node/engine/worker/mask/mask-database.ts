@@ -18,6 +18,7 @@ import { authorize, PRAGMA } from '../handle/policy.ts';
 import { StandIns } from '../import/missing-extensions.ts';
 import { NewFile } from '../import/new-file.ts';
 import { rebuildVectorIndexes } from '../import/vector-indexes.ts';
+import { enableSqlean } from '../sqlean/extension.ts';
 import { PlainDatabase } from '../sqlite/plain-database.ts';
 import { type Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { enableVectors } from '../vectors/extension.ts';
@@ -44,6 +45,7 @@ const UNCHANGED = 'No volume was created or changed.';
 export async function maskDatabase(setup: MaskSetup, share: MemoryShare | null = null): Promise<MaskResult> {
   const lib = await SqliteLibrary.load(null, share);
   enableVectors(lib, setup.level);
+  enableSqlean(lib, setup.level);
   const bugs: unknown[] = [];
   const tempFiles = new TempFiles(lib, new ScratchSpace(setup.scratchLimits, share?.slot), TEMP_MEMORY_BYTES);
   const vfs = installVfs(
