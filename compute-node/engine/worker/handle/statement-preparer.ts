@@ -275,8 +275,9 @@ export class StatementPreparer {
     const isStale = this.#schema.isStale(isReading, () => this.#handle.nextReadPoint());
     const { functions } = this.#handle;
     if (isStale) functions?.noteSchemaChange();
-    // Only loading the schema shows whether it can do with functions that are new on this connection.
-    const hasNewFunctions = functions?.define() === true;
+    // Only loading the schema shows whether it can do with functions that are new on this connection. Inside a
+    // transaction it would not, because a rollback can bring back a definition that clashes with them.
+    const hasNewFunctions = this.#handle.isAutocommit && functions?.define() === true;
     if (!this.#dialect.dumpedTables.takeUpdates() && !isStale && !hasNewFunctions) return;
     this.#statements.forgetAll();
     // This takes no lock, even in a transaction, so it does not fix the transaction's read point.

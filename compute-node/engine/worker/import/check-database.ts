@@ -11,13 +11,13 @@ import type { Patches } from '../../database-file/patches.ts';
 import { quoted } from '../../sql/names.ts';
 import type { MemoryShare } from '../../wasm/memory-budget.ts';
 import type { CheckResult, CheckSetup } from '../../worker-messages.ts';
-import { enableSqlean } from '../sqlean/extension.ts';
+import { enableSqlean, isSqleanError } from '../sqlean/extension.ts';
 import { PlainDatabase } from '../sqlite/plain-database.ts';
 import { SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { enableVectors } from '../vectors/extension.ts';
 import type { PlainFile } from '../vfs/plain-file.ts';
 import { installVfs, VFS_NAME, type Vfs } from '../vfs/vfs.ts';
-import { rebuildForeignIndexes } from './foreign-indexes.ts';
+import { foreignFunctionNote, rebuildForeignIndexes } from './foreign-indexes.ts';
 import { checkIntegrity } from './integrity-check.ts';
 import {
   missingModules,
@@ -116,7 +116,7 @@ class Check {
           ? this.#convert(db, standIns, convertTo)
           : Number(db.query('PRAGMA page_count')[0]?.[0]);
         const patches = convertTo === null ? { byOffset: file.byOffset } : NO_PATCHES;
-        return { kind: 'fits', pages, patches, notes, rowWarnings };
+        return { kind: 'fits', pages, patches, notes: [...new Set(notes)], rowWarnings };
       } finally {
         db.close();
       }
@@ -143,6 +143,8 @@ class Check {
   #rebuild(file: PatchedFile, utf16: Utf16, target: NewFile): readonly string[] {
     const db = this.#open(target);
     try {
+      // The rebuild computes stored columns again, and their functions may only share a name with SQLean's.
+      db.functions.withdraw();
       // The source's schema cannot be parsed yet, which writable_schema tolerates.
       db.execute(`PRAGMA page_size=${PAGE_SIZE_BYTES}; PRAGMA writable_schema=ON`);
       this.#vfs.expectPlain(file);
@@ -197,11 +199,8 @@ class Check {
       return rebuildForeignIndexes(db);
     } catch (error) {
       if (!isAboutFile(error)) throw error;
-      throw new Refused(
-        'UNSUPPORTED',
-        `has an index that cannot be rebuilt with SQLean's function of the same name: ${error.message}`,
-        'Drop the index from a copy, using the program that created the file, and import the copy.',
-      );
+      db.functions.withdraw();
+      return [foreignFunctionNote(error.message), ...reportMissingExtensions(db)];
     }
   }
 
@@ -227,15 +226,19 @@ class Check {
     const warnings: string[] = [];
     for (const table of tables) {
       if (except.has(String(table))) continue;
-      const reason = resultOrError(() =>
+      const verify = (): string =>
         standIns.during(() => {
           // A stub cannot verify an index, which is ordered by the real collation or function.
           const check = this.#setup.isThorough && !standIns.isAnyNeeded ? 'integrity_check' : 'quick_check';
           const report = checkIntegrity(db, check, table === null ? null : quoted(String(table)));
           warnings.push(...report.warnings);
           return report.damage ?? 'ok';
-        }),
-      );
+        });
+      let reason = resultOrError(verify);
+      if (isSqleanError(reason) && db.functions.withdraw()) {
+        warnings.push(foreignFunctionNote(reason));
+        reason = resultOrError(verify);
+      }
       if (reason !== 'ok') throw new Refused('CORRUPT', `fails SQLite's integrity check: ${reason}`, RECOVER);
     }
     return warnings;

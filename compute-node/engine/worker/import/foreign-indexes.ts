@@ -13,6 +13,11 @@ const INDEXES = `
     FROM sqlite_schema AS t, pragma_index_list(t.name) AS l JOIN sqlite_schema AS i ON i.name = l.name AND i.type = 'index'
    WHERE t.type = 'table' AND t.rootpage > 0`;
 
+/** Returns the note for a file whose rows have made one of SQLean's functions fail with this message. */
+export function foreignFunctionNote(message: string): string {
+  return `the schema calls a function that only shares its name with one of SQLean's (${message}): drop the indexes and columns that call it before you use their tables`;
+}
+
 /** Returns notes for the user. Throws if an index cannot be rebuilt. */
 export function rebuildForeignIndexes(db: PlainDatabase): readonly string[] {
   const notes: string[] = [];

@@ -104,7 +104,7 @@ class Masking {
     this.#vfs.expectPlain(file);
     const db = PlainDatabase.open(this.#lib, 'original', VFS_NAME);
     try {
-      db.execute(SETTINGS);
+      db.functions.retrying(() => db.execute(SETTINGS));
       return work(db);
     } catch (error) {
       throw this.#explained(error, 'the masked copy cannot be written', UNCHANGED);

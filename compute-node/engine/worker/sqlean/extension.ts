@@ -48,6 +48,11 @@ export function missingSqleanAdvice(lib: SqliteLibrary, message: string): string
     : `SQLean's functions need level ${LEVELS.sqlean}. Once every process runs this release, run \`tidemark upgrade\`.`;
 }
 
+/** Returns true if one of the functions has failed with this message. */
+export function isSqleanError(message: string): boolean {
+  return isSqleanName(/^(\w+)\(\): /.exec(message)?.[1] ?? '');
+}
+
 class SqleanExtension implements RemovableExtension {
   readonly #builtIns: BuiltIns;
   /** The connections, by their `sqlite3*`. */

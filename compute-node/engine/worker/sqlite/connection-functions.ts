@@ -34,8 +34,12 @@ export class ConnectionFunctions {
 
   /** Returns true if the functions have caused this error and are now withdrawn, so that the caller can try again. */
   withdrawAfter({ error }: SqlFailure): boolean {
-    if (this.#state !== 'defined' || !CLASH.test(error.message)) return false;
-    if (this.#lib.sqlean?.removeFrom(this.#database) !== true) return false;
+    return CLASH.test(error.message) && this.withdraw();
+  }
+
+  /** Returns true if the functions were defined and are now withdrawn. */
+  withdraw(): boolean {
+    if (this.#state !== 'defined' || this.#lib.sqlean?.removeFrom(this.#database) !== true) return false;
     this.#state = 'withdrawn';
     return true;
   }

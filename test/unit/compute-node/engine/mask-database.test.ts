@@ -156,3 +156,17 @@ it.each([
 it('masks an empty database', async () => {
   expect((await mask('', 'SELECT 1')).bytes.length).toBe(4_096);
 });
+
+it("calls SQLean's functions, and draws other UUIDs each time", async () => {
+  const draw = async () =>
+    (await mask('CREATE TABLE t (a); INSERT INTO t VALUES (1)', 'UPDATE t SET a = uuid()')).rows(
+      'SELECT a FROM t',
+    );
+  expect(await draw()).not.toEqual(await draw());
+});
+
+it("masks a database that has an application's own function with one of SQLean's names", async () => {
+  const schema = `CREATE TABLE t (a); INSERT INTO t VALUES (1); CREATE TABLE own (a, b AS (upper(a)) STORED);
+    PRAGMA writable_schema = ON; UPDATE sqlite_schema SET sql = replace(sql, 'upper', 'math_pi')`;
+  (await mask(schema, 'UPDATE t SET a = 2')).expectSame('SELECT a FROM t');
+});
