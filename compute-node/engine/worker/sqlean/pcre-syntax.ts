@@ -14,8 +14,10 @@ export type PatternAnchor =
   | 'boundary'
   | 'noBoundary';
 
+type CharacterTest = (code: number) => boolean;
+
 export type PatternNode =
-  | { readonly kind: 'character'; readonly accepts: (code: number) => boolean }
+  | { readonly kind: 'character'; readonly accepts: CharacterTest }
   | { readonly kind: 'anchor'; readonly anchor: PatternAnchor }
   /** `number` is null for a group that captures nothing. */
   | {
@@ -33,6 +35,8 @@ export type PatternNode =
 
 /** This is PCRE2's limit. */
 const MAX_DEPTH = 250;
+/** The work of compiling a set of characters. */
+const COMPILE_STEPS = 1_000;
 const WORD = String.raw`\p{L}\p{N}_`;
 const VERTICAL = String.raw`\n-\r\x85\u2028\u2029`;
 const HORIZONTAL = String.raw`\t\p{Zs}\u180e`;
@@ -57,15 +61,21 @@ const ANCHORS: Readonly<Record<string, PatternAnchor>> = {
 export const CONTROL_ESCAPES: Readonly<Record<string, number>> = { a: 7, e: 27, f: 12, n: 10, r: 13, t: 9 };
 const NOT_LINEAR = /\(\?(?:<?[=!]|[>(&R]|P[=>]|[-+]?\d)|\\[1-9gk]/y;
 
-let isWord: ((code: number) => boolean) | undefined;
+/** JavaScript takes a while to compile a class, so the patterns share them. There are only as many as Unicode has names. */
+const classTests = new Map<string, CharacterTest>();
 
 export function isWordCharacter(code: number): boolean {
-  isWord ??= testOf(WORD);
-  return isWord(code);
+  return classTest(WORD)(code);
+}
+
+function classTest(members: string): CharacterTest {
+  const test = classTests.get(members) ?? testOf(members);
+  classTests.set(members, test);
+  return test;
 }
 
 /** Returns a test for the members of a JavaScript class. */
-function testOf(members: string, flags = ''): (code: number) => boolean {
+function testOf(members: string, flags = ''): CharacterTest {
   const expression = new RegExp(`[${members}]`, `v${flags}`);
   /** For each ASCII character: 0 if it is not known yet, 1 if it is no member, and 2 if it is one. */
   const known: number[] = [];
@@ -163,10 +173,8 @@ export class Parser {
     if (any !== undefined) return { kind: 'character', accepts: (code) => takesLineFeed || code !== 10 };
     const anchor = ANCHORS[this.#take(/\\([AzZbB])/y)?.[1] ?? ''];
     if (anchor !== undefined) return { kind: 'anchor', anchor };
-    const members = this.#class();
-    return members === null
-      ? this.#literal(this.#escapedCode())
-      : { kind: 'character', accepts: testOf(members) };
+    const accepts = this.#class();
+    return accepts === null ? this.#literal(this.#escapedCode()) : { kind: 'character', accepts };
   }
 
   #parenthesized(depth: number): PatternNode | null {
@@ -191,7 +199,8 @@ export class Parser {
   /** The flag i applies to the characters and ranges in brackets, but not to classes. */
   #bracket(): PatternNode {
     const isNegated = this.#take(/\^/y) !== null;
-    let [ranges, classes] = ['', ''];
+    const classes = new Set<CharacterTest>();
+    let ranges = '';
     const member = (): number => (this.#take(/\\b/y) ? 8 : this.#escapedCode());
     do {
       const members = this.#class();
@@ -201,27 +210,27 @@ export class Parser {
       const last = isRange ? member() : first;
       if (last < first) throw invalid('has a range that is out of order');
       if (members === null) ranges += `\\u{${first.toString(16)}}-\\u{${last.toString(16)}}`;
-      else classes += members;
+      else classes.add(members);
     } while (!this.#take(/\]/y));
-    const [inRanges, inClasses] = [testOf(ranges, this.#has('i') ? 'i' : ''), testOf(classes)];
-    return { kind: 'character', accepts: (code) => (inRanges(code) || inClasses(code)) !== isNegated };
+    this.#spend(COMPILE_STEPS);
+    const tests = [testOf(ranges, this.#has('i') ? 'i' : ''), ...classes];
+    return { kind: 'character', accepts: (code) => tests.some((test) => test(code)) !== isNegated };
   }
 
-  /** Reads a named class, and returns its members in JavaScript's syntax. */
-  #class(): string | null {
+  /** Reads a named class. */
+  #class(): CharacterTest | null {
     const start = this.#at;
     const [, letter] = this.#take(/\\([dswhv])/iy) ?? [];
     const [, caret, posix] = (letter === undefined && this.#take(/\[:(\^?)(\w+):\]/y)) || [];
     const [, p, negation, long, short] =
       (this.#at === start && this.#take(/\\(p)(?:\{(\^?)([\w&]+)\}|(\w))/iy)) || [];
     if (this.#at === start) return null;
-    // Each class takes JavaScript a while to compile.
-    this.#spend(1_000);
+    this.#spend(COMPILE_STEPS);
     const members =
       p === undefined ? CLASSES.get(posix ?? letter?.toLowerCase() ?? '') : propertyOf(long ?? short ?? '');
     if (members === undefined) throw invalid(`has the unknown class ${this.#pattern.slice(start, this.#at)}`);
     const isNegated = /[A-Z]/.test(letter ?? p ?? '') !== ((caret ?? negation) === '^');
-    return `[${isNegated ? '^' : ''}${members}]`;
+    return classTest(`[${isNegated ? '^' : ''}${members}]`);
   }
 
   #literal(code: number): PatternNode {
@@ -271,7 +280,7 @@ export class Parser {
 function propertyOf(name: string): string | undefined {
   return [`\\p{${name === 'L&' ? 'LC' : name}}`, `\\p{Script_Extensions=${name}}`].find((members) => {
     try {
-      return testOf(members) !== null;
+      return classTest(members) !== null;
     } catch {
       return false;
     }

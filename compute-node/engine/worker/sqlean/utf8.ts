@@ -1,6 +1,10 @@
-/** Reads and writes the characters of byte strings (call.ts). A character ends before the next lead byte. */
+/**
+ * Reads and writes the characters of byte strings (call.ts). A character ends before the next lead byte. Even an invalid
+ * one has at most four bytes, so each step through a text takes constant time.
+ */
 import type { ResultBuffer } from './call.ts';
 
+const MAX_BYTES = 4;
 const REPLACEMENT = 0xfffd;
 const LEAD_BITS = [0, 0, 0xc0, 0xe0, 0xf0];
 
@@ -15,14 +19,14 @@ function isContinuation(text: string, at: number): boolean {
 /** Returns the position of the character after the one at `at`. */
 export function after(text: string, at: number): number {
   let next = at + 1;
-  while (isContinuation(text, next)) next += 1;
+  while (next < at + MAX_BYTES && isContinuation(text, next)) next += 1;
   return next;
 }
 
 /** Returns the position of the character that ends at `at`. */
 export function before(text: string, at: number): number {
   let previous = at - 1;
-  while (previous > 0 && isContinuation(text, previous)) previous -= 1;
+  while (previous > Math.max(0, at - MAX_BYTES) && isContinuation(text, previous)) previous -= 1;
   return previous;
 }
 
@@ -46,7 +50,7 @@ export function codeAt(text: string, at: number): number {
   const lead = text.charCodeAt(at);
   if (lead < 0x80) return lead;
   const size = Math.clz32(~lead << 24);
-  if (size < 2 || size > 4 || after(text, at) !== at + size) return REPLACEMENT;
+  if (size < 2 || size > MAX_BYTES || after(text, at) !== at + size) return REPLACEMENT;
   let code = lead & (0x7f >> size);
   for (let i = 1; i < size; i += 1) code = (code << 6) | (text.charCodeAt(at + i) & 0x3f);
   return code > 0x10_ffff ? REPLACEMENT : code;

@@ -30,15 +30,16 @@ function draw({ caller: { lib } }: Call, version: number): Buffer {
   return uuid;
 }
 
-/** The optional argument is a Unix time in seconds. */
+/** The optional argument is a Unix time in whole seconds. */
 function timeOrdered(call: Call): string | null {
-  const { caller } = call;
+  const { builtIns, lib } = call.caller;
+  if (call.count === 1 && lib.c.sqlite3_value_numeric_type(call.value(0)) !== VALUE.INTEGER) return null;
   const seconds =
     call.count === 0
-      ? caller.builtIns.evaluate("unixepoch('subsec')", [])
-      : caller.builtIns.evaluate('CAST(? AS INTEGER)', [call.value(0)]);
+      ? builtIns.evaluate("unixepoch('subsec')", [])
+      : lib.c.sqlite3_value_int64(call.value(0));
   const timeMs = Math.round(Number(seconds) * 1_000);
-  if (seconds === null || timeMs < 0 || timeMs >= 2 ** (8 * TIME_BYTES)) return null;
+  if (timeMs < 0 || timeMs >= 2 ** (8 * TIME_BYTES)) return null;
   const uuid = draw(call, 7);
   uuid.writeUIntBE(timeMs, 0, TIME_BYTES);
   return format(uuid);

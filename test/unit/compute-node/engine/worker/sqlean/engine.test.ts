@@ -3,10 +3,12 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { EmptyCopy } from '../../../../../../client/migrate/online/empty-copy.ts';
 import { RANDOM_FUNCTIONS } from '../../../../../../compute-node/deploy/plan/volatile.ts';
 import { applyPatches } from '../../../../../../compute-node/engine/database-file/patches.ts';
 import { checkDatabase } from '../../../../../../compute-node/engine/worker/import/check-database.ts';
 import { DEFINITIONS, sqleanCallsIn } from '../../../../../../compute-node/engine/worker/sqlean/catalog.ts';
+import { newScratchKey } from '../../../../../../src/adapters/encryption/scratch-file.ts';
 import { MIB, PAGE_SIZE_BYTES } from '../../../../../../src/base/limits.ts';
 import { LEVELS } from '../../../../../../src/level/levels.ts';
 import { toPageNumber } from '../../../../../../src/log/lsn.ts';
@@ -73,6 +75,12 @@ describe('a schema', () => {
     ).toEqual([[2n]]);
   });
 
+  it('can be copied for an online migration', async () => {
+    const copy = await EmptyCopy.open([{ name: 't', sql: 'CREATE TABLE t (a, b AS (soundex(a)))' }]);
+    onTestFinished(() => copy.close());
+    expect(copy.scannedBy('UPDATE t SET a = uuid7() WHERE 0 IN (SELECT b FROM t)')).toContain('main.t');
+  });
+
   it('is searched for calls, not for tables and columns of the same names', () => {
     const definitions = [
       'CREATE TABLE reverse (md5, id DEFAULT (UUID4()) REFERENCES uuid (id))',
@@ -88,15 +96,25 @@ describe("an application's own function with one of the names", () => {
   afterAll(() => rmSync(folder, { recursive: true }));
   let files = 0;
 
-  /** Imports a file whose schema calls `own` where SQLite has run `upper`. */
-  async function imported(definitions: string, own: string, level: number = LEVELS.sqlean) {
-    const filePath = writeDatabase(
+  const CHECK = {
+    kind: 'check',
+    scratch: null,
+    isReadWhole: true,
+    isThorough: true,
+    isPartial: false,
+  } as const;
+
+  /** Writes a file whose schema calls `own` where SQLite has run `upper`. */
+  const fileOf = (definitions: string, own: string): string =>
+    writeDatabase(
       join(folder, `${++files}.db`),
       `${definitions}; INSERT INTO t (a) VALUES ('x'), ('y'); CREATE TABLE other (a);
        PRAGMA writable_schema = ON; UPDATE sqlite_schema SET sql = replace(sql, 'upper', '${own}')`,
     );
-    const setup = { scratch: null, convertTo: null, isReadWhole: true, isThorough: true, isPartial: false };
-    const result = await checkDatabase({ kind: 'check', filePath, level, ...setup });
+
+  async function imported(definitions: string, own: string, level: number = LEVELS.sqlean) {
+    const filePath = fileOf(definitions, own);
+    const result = await checkDatabase({ ...CHECK, filePath, level, convertTo: null });
     if (result.kind !== 'fits') throw new Error(result.why);
     const bytes = new Uint8Array(result.pages * PAGE_SIZE_BYTES);
     bytes.set(readFileSync(filePath).subarray(0, bytes.length));
@@ -123,6 +141,8 @@ describe("an application's own function with one of the names", () => {
       h.ok(a, 'INSERT INTO other VALUES (1)', 'CREATE TABLE more (a)', 'DROP TABLE more');
       expect(h.rows(b, 'SELECT a FROM t')).toEqual([['x'], ['y']]);
       expect(h.errorOf(a, 'SELECT md5(a) FROM t')?.nextStep).toContain('one of their names');
+      h.ok(a, 'BEGIN', 'DROP TABLE t', 'SELECT a FROM other', 'ROLLBACK');
+      h.ok(a, 'SELECT a FROM other');
       h.ok(a, 'DROP TABLE t', 'SELECT md5(a) FROM other');
       h.ok(b, 'SELECT md5(a) FROM other');
     }
@@ -134,6 +154,24 @@ describe("an application's own function with one of the names", () => {
     const { h, a, notes } = await imported(definitions, 'md5');
     expect(notes).toEqual([expect.stringContaining('index i of table t was rebuilt')]);
     expect(h.rows(a, "SELECT a FROM t INDEXED BY i WHERE md5(a) = md5('y')")).toEqual([['y']]);
+  });
+
+  it.each([
+    ['soundex', "CREATE TABLE t (a); CREATE INDEX i ON t (upper(a || 'é'))"],
+    ['text_length', 'CREATE TABLE t (a); CREATE UNIQUE INDEX i ON t (upper(a))'],
+    ['soundex', "CREATE TABLE t (a, b TEXT AS (upper(a || 'é')))"],
+  ])("is imported with a note if SQLean's fails on its rows: %s in %s", async (own, definitions) => {
+    const { h, a, notes } = await imported(definitions, own);
+    expect(notes[0]).toContain('only shares its name');
+    expect(h.rows(a, 'SELECT a FROM t')).toEqual([['x'], ['y']]);
+  });
+
+  it("keeps its stored results from being replaced with SQLean's in a conversion from UTF-16", async () => {
+    const filePath = fileOf("PRAGMA encoding = 'UTF-16'; CREATE TABLE t (a, b AS (upper(a)) STORED)", 'md5');
+    const convertTo = { path: `${filePath}.out`, key: newScratchKey() };
+    expect(await checkDatabase({ ...CHECK, filePath, convertTo })).toMatchObject({
+      why: expect.stringContaining('cannot be converted'),
+    });
   });
 });
 
@@ -156,6 +194,12 @@ describe('random functions', () => {
     expect(h.rows(b, 'SELECT DISTINCT uuid7_timestamp_ms(c), uuid7_timestamp_ms(uuid7(5)) FROM t')).toEqual([
       [1_700_000_000_123n, 5_000n],
     ]);
+  });
+
+  it('make no UUID for a time that is not a whole number in range', async () => {
+    const { h, a } = await connected();
+    for (const time of ["'2026-01-01'", "''", '1.5', '-1', 'NULL', '281474976711'])
+      expect(h.rows(a, `SELECT uuid7(${time})`), time).toEqual([[null]]);
   });
 
   it('are known to deployments', () => {
@@ -189,6 +233,31 @@ describe('a costly call', () => {
     h.tickMs = 1;
     const sql = "SELECT regexp_like(?1, '^(0+)+(0|00)*1'), length(regexp_replace(?1, '0*1|0', 'xy'))";
     expect(h.rows(a, sql, '0'.repeat(20_000))).toEqual([[0n, 40_000n]]);
+  });
+
+  it('compiles a class once, however many patterns have it', async () => {
+    const { h, a } = await connected();
+    const sql = "SELECT regexp_like('я', '[' || repeat('\\w\\p{Lu}', ?) || ']')";
+    h.rows(a, sql, 1n);
+    const sources: string[] = [];
+    const construct = (target: RegExpConstructor, [source, flags]: string[]) => {
+      sources.push(String(source));
+      return new target(String(source), flags);
+    };
+    vi.stubGlobal('RegExp', new Proxy(RegExp, { construct }));
+    onTestFinished(() => void vi.unstubAllGlobals());
+    expect(h.rows(a, sql, 50n)).toEqual([[1n]]);
+    expect(sources.join()).not.toContain('\\p');
+  });
+
+  it('never takes a long run of invalid bytes in one step', async () => {
+    const { h, a } = await connected();
+    expect(
+      h.rows(
+        a,
+        "SELECT text_length(b), text_size(text_rtrim('a' || b, x'80808080')) FROM (SELECT repeat(x'80', 400) AS b)",
+      ),
+    ).toEqual([[100n, 1n]]);
   });
 
   it('keeps to the limits of a value and of memory, and gives its memory back', async () => {

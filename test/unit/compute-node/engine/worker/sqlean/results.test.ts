@@ -47,7 +47,7 @@ const ARGUMENTS: Readonly<Record<string, () => string>> = {
   i: orStray(() => String(random.below(19) - 7)),
   w: orStray(() => textOf(SYLLABLES, 6)),
   d: orStray(() => textOf([...'abcd'], 7)),
-  f: () => `${textOf([...'abcd'], 7)} || 'f'`,
+  l: orStray(() => textOf([...'aAÉé__'], 3)),
   n: orStray(() => random.pick(NUMBERS)),
   b: orStray(
     () =>
@@ -68,13 +68,13 @@ const ARGUMENTS: Readonly<Record<string, () => string>> = {
 /** Each letter stands for a kind of argument. All names of a function are tried. */
 const SIGNATURES = words(`
   text_substring:ti text_substring:tii text_slice:ti text_slice:tii text_left:ti text_right:ti text_index:ts
-  text_last_index:ts text_contains:ts text_has_prefix:ts text_has_suffix:ts text_count:ts text_split:tsi text_like:dd
+  text_last_index:ts text_contains:ts text_has_prefix:ts text_has_suffix:ts text_count:ts text_split:tsi text_like:ll
   text_join:s text_join:stt text_concat: text_concat:tst text_repeat:si text_ltrim:t text_ltrim:tt text_rtrim:tt text_trim:t
   text_trim:tt text_lpad:ti text_lpad:sit text_rpad:sis text_upper:t text_lower:t text_title:t text_casefold:t
   text_replace:tss text_replace:tssi text_translate:tts text_reverse:t text_length:t text_size:t text_bitsize:t
   uuid_str:u uuid_blob:u uuid7_timestamp_ms:u
   crypto_md5:b crypto_sha1:b crypto_sha256:t crypto_sha384:b crypto_sha512:b crypto_blake3:b
-  fuzzy_leven:dd fuzzy_leven:ss fuzzy_damlev:dd fuzzy_hamming:dd fuzzy_jarowin:df fuzzy_jarowin:wf
+  fuzzy_leven:dd fuzzy_leven:ss fuzzy_damlev:dd fuzzy_hamming:dd
   fuzzy_editdist:ww fuzzy_editdist:ss fuzzy_soundex:w fuzzy_rsoundex:w fuzzy_caver:w fuzzy_phonetic:w fuzzy_phonetic:t
   fuzzy_translit:t fuzzy_script:s`);
 
@@ -139,6 +139,15 @@ describe('equal to SQLean', () => {
     expectSame(generated(150, () => shown(`${random.pick(namesOf(name))}(${argumentsOf(kinds)})`)));
   });
 
+  it('jaro_winkler', () => {
+    const pairs = generated(300, () => argumentsOf(random.pick(['dd', 'ww'])));
+    // SQLean is wrong about two equal texts of one character.
+    const kept = pairs.filter(
+      (pair) => !/^('.'), \1$/.test(pair.replaceAll("''''", "'q'").replaceAll("'a'||char(0)||'b'", "'a'")),
+    );
+    expectSame(kept.map((pair) => shown(`${random.pick(namesOf('fuzzy_jarowin'))}(${pair})`)));
+  });
+
   it('math', () => {
     const functions = DEFINITIONS.filter(({ names }) => names.startsWith('math_'));
     expectSame(
@@ -157,8 +166,8 @@ describe('equal to SQLean', () => {
         ours.query(`SELECT decode(${encoded(value)}, '${name}') IS CAST(${value} AS BLOB)`),
         value,
       ).toEqual([[1n]]);
-    // SQLean mishandles zeros in two encodings, and in Base85 it reads and writes past an incomplete group.
-    const mishandled = { url: /00|char/, base85: /00000000|^(?!x'(\w{8})*')/ }[name];
+    // SQLean ends a URL at a zero byte. In Base85, it mishandles a group of zeros, and reads past an incomplete group.
+    const mishandled = { url: /^x'(..)*00|char/, base85: /00000000|^(?!x'(\w{8})*')/ }[name];
     const kept = values.filter((value) => mishandled?.test(value) !== true);
     expectSame(kept.map((value) => shown(encoded(value))));
     if (name === 'hex' || name === 'url')
@@ -260,8 +269,8 @@ describe('where SQLean has a fault', () => {
   it.each([
     ["text_upper('straße ıſ') || text_lower('İẞȺ')", 'STRAßE ISißⱥ'],
     ["jaro_winkler('a', 'a')", 1],
-    ["encode('sure.', 'base85')", 'F*2M7/c'],
-    ["osa_distance('abb', 'cbba')", 2n],
+    ["encode('ς Σ', 'base85')", 'c[m:bUA'],
+    ["osa_distance('ab', 'ba')", 1n],
     ["length(regexp_replace('abc', 'b', hex(zeroblob(1000))))", 2_002n],
     ["encode(x'610062', 'url') || encode(zeroblob(6), 'base85')", 'a%00bz!!!'],
     ['count(*) FROM generate_series(8, 6, -5)', 0n],
@@ -316,6 +325,8 @@ function resizedAmong(codes: string): string {
     (to) => `text_size(text_${to}(char(value))) <> text_size(char(value))`,
   );
   return ours
-    .query(`SELECT value FROM (${codes}) WHERE instr('ßὒὔὖ' || char(8026, 8028, 8030), char(value)) OR ${isResized.join(' OR ')}`)
+    .query(
+      `SELECT value FROM (${codes}) WHERE instr('ßὒὔὖ' || char(8026, 8028, 8030), char(value)) OR ${isResized.join(' OR ')}`,
+    )
     .join();
 }
