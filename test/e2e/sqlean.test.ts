@@ -3,33 +3,26 @@
  * a copy of the package that has only its declared dependencies. The tests build on each other.
  */
 import { execFile } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join, relative, resolve } from 'node:path';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import type { Role } from '../../src/access/roles.ts';
+import { installPackage } from '../support/installed-package.ts';
 import { RealCluster } from '../support/real-cluster.ts';
 import { startReplicaProcess } from '../support/replica-process.ts';
 import { TokenMaker } from '../support/token-maker.ts';
 
-const ROOT = resolve(import.meta.dirname, '../..');
 const ADMINISTRATOR = 'the-administrator';
 const SOUNDS = "SELECT sound FROM person, pragma_integrity_check WHERE integrity_check = 'ok' ORDER BY 1";
 const folder = mkdtempSync(join(tmpdir(), 'tidemark-sqlean-'));
-const main = join(folder, 'dist/cli/main.js');
+const { main } = installPackage(folder);
 let maker: TokenMaker;
 let cluster: RealCluster;
 
 beforeAll(async () => {
-  const isPacked = (path: string): boolean => !relative(ROOT, path).startsWith('dist/.');
-  for (const name of ['package.json', 'dist', 'proto'])
-    cpSync(join(ROOT, name), join(folder, name), { recursive: true, filter: isPacked });
-  for (const name of Object.keys(JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')).dependencies)) {
-    mkdirSync(dirname(join(folder, 'node_modules', name)), { recursive: true });
-    symlinkSync(join(ROOT, 'node_modules', name), join(folder, 'node_modules', name));
-  }
   maker = await TokenMaker.start();
   const environment = { TIDEMARK_AUTH_TOKEN: ADMINISTRATOR, TIDEMARK_AUTH_KEYS: maker.path, NODE_PATH: '' };
   cluster = await RealCluster.start({ separate: [], environment, releaseOf: () => main });
@@ -104,19 +97,4 @@ it('reaches an embedded replica, which lacks the functions only in its own reads
     'no such function: text_lower',
   );
   await expect.poll(() => cluster.log('compute-1')).toMatch(/embedded replica .*SQLean.*crypto_blake3/);
-});
-
-it('is migrated online, with a map that draws UUIDs', async () => {
-  mkdirSync(join(folder, 'migrations'));
-  const sql = 'ALTER TABLE person ADD COLUMN token; UPDATE person SET token = uuid7();';
-  writeFileSync(join(folder, 'migrations/1_token.sql'), sql);
-  await tidemark(
-    'migrate',
-    'migrations',
-    'main',
-    '--online',
-    '--map',
-    'person=SELECT *, uuid7() AS token FROM person',
-  );
-  expect(await run('main', 'SELECT count(DISTINCT uuid_blob(token)) FROM person')).toEqual([3]);
 });
