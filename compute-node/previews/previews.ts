@@ -14,6 +14,7 @@ import { KeyedMutex } from '../cluster/io/keyed-mutex.ts';
 import { creationTimedOut } from '../cluster/io/volume-records.ts';
 import type { Clone } from '../timelines/api.ts';
 import { type CloneSource, refuseCycle } from '../timelines/clone.ts';
+import { despiteReset } from '../timelines/despite-reset.ts';
 import { type KeptSnapshot, modeWithOrigin } from '../timelines/origin.ts';
 import { changeRetention } from '../timelines/pins.ts';
 import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
@@ -27,7 +28,7 @@ import {
   type ReplacedVolume,
   resetWatcher,
 } from './replace-volume.ts';
-import { type PreviewChoices, type PreviewPlan, planPreview } from './reset-plan.ts';
+import { type PreviewChoices, type PreviewPlan, planPreview, requireAsPlanned } from './reset-plan.ts';
 
 const EARLIER_VOLUME_WARNING =
   'the volume that had this name was not masked, so its clones and backups still have the original values';
@@ -65,10 +66,10 @@ export class Previews {
     const { directory, volumes } = this.#context;
     checkVolumeName(name);
     refuseCycle(source, name);
-    directory.settings.requireLevel(LEVELS.deployments, 'a reset or a mask');
-    return this.#mutex.take(name, () =>
-      volumes.keepOpen(name, () => this.#make(source, name, choices, watch)),
-    );
+    directory.settings.requireLevel(LEVELS.previews, 'a reset or a mask');
+    const attempt = (): Promise<Preview> =>
+      volumes.keepOpen(name, () => this.#make(source, name, choices, watch));
+    return this.#mutex.take(name, () => despiteReset(this.#context, source.name, attempt));
   }
 
   /** Aborts the masked copies in progress, and resolves when they have been cleaned up. */
@@ -103,20 +104,15 @@ export class Previews {
       }
       await this.#prepare(named, from, plan, keepers);
       if (watch?.signal.aborted === true) throw interrupted();
-      await (old === null ? this.#giveName(named, choices) : moveName(context, old, named));
+      if (old === null) await this.#giveName(named, choices);
+      else await moveName(context, old, named, requireAsPlanned.bind(null, context, old, plan));
     } catch (error) {
       if (!isTidemarkError(error, 'OUTCOME_UNKNOWN'))
         await this.#cleanUp([...keepers.map(({ keeper }) => keeper), volume]);
       throw error;
     }
     const { origin, expiresAtMicros, isNewlyMasked } = plan;
-    if (old !== null)
-      await dropReplaced(
-        context,
-        old.named,
-        named,
-        isNewlyMasked ? null : [...(origin.snapshots ?? []), ...keepers],
-      );
+    if (old !== null) await dropReplaced(context, old.named);
     context.backups?.onChanged(name);
     const event = old === null ? 'made a preview' : 'reset a volume';
     context.logger.log('info', event, { name, volume, from: source.name, isMasked: origin.isMasked });
@@ -161,8 +157,8 @@ export class Previews {
     const listed = plan.snapshots.length === 0 ? [] : await context.timelines.snapshots(named.name);
     for (const pin of plan.snapshots) {
       const snapshot = listed.find(({ name }) => SNAPSHOT_PIN_PREFIX + name === pin.name);
-      if (snapshot !== undefined)
-        keepers.push(await keepSnapshot(context, named, pin, snapshot.committedAtMicros));
+      if (snapshot === undefined) throw changedDuringReset(named.name);
+      keepers.push(await keepSnapshot(context, named, pin, snapshot.committedAtMicros));
     }
     const mode = modeWithOrigin(context, { ...origin, snapshots: [...(origin.snapshots ?? []), ...keepers] });
     const inherited = sqlSettingsOf(await settings.read(from.point.volume));

@@ -6,7 +6,7 @@
  * 1. One change of the name register decides. A crash leaves either volume without a name, and the sweep drops it.
  * 2. The old volume acknowledges no write after that change. It is closed here first. Its mode announces the reset,
  *    so a node that opens it anyway claims the name, and either the claim or the change fails (`resetWatcher`).
- * 3. The old volume is marked as dropped only while each of its snapshots has a keeper (timelines/keepers.ts).
+ * 3. The name moves only if each acknowledged snapshot has a keeper (timelines/keepers.ts, despite-reset.ts).
  * 4. The new volume is cleaned up only when it is certain that it cannot get the name.
  * 5. The new volume's LSNs continue above the old one's, so session tokens stay valid.
  */
@@ -14,18 +14,16 @@ import { deadlinesOf } from '../../src/base/deadlines.ts';
 import { Deposed } from '../../src/base/deposed.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { toLsn } from '../../src/log/lsn.ts';
-import { deploymentOf } from '../../src/register/deployment.ts';
-import type { RetentionValue } from '../../src/register/values.ts';
 import { SNAPSHOT_PIN_PREFIX } from '../../src/timeline/resolve-point-in-time.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import { Lineage } from '../diff/lineage.ts';
 import { newVolumeId } from '../timelines/clone.ts';
 import type { ComputeContext } from '../timelines/context.ts';
-import { asDropped } from '../timelines/drops.ts';
+import { keepName } from '../timelines/despite-reset.ts';
 import { keeperName } from '../timelines/keepers.ts';
 import { keyPrefix } from '../timelines/open-points-in-time.ts';
-import { type KeptSnapshot, modeWithOrigin, originOf } from '../timelines/origin.ts';
-import { changeRetention, isSnapshotPin, type Pin } from '../timelines/pins.ts';
+import { type KeptSnapshot, modeWithOrigin } from '../timelines/origin.ts';
+import type { Pin } from '../timelines/pins.ts';
 import type { TimelinesOnNode } from '../timelines/timelines.ts';
 import { modeOf, type VolumeModes } from '../volumes/modes.ts';
 import type { VolumeWatcher } from '../volumes/opener.ts';
@@ -55,14 +53,12 @@ export function changedDuringReset(name: string): TidemarkError {
   });
 }
 
-/** Applies invariant 2 to every opening. A deployment has made a later claim of its own. */
-export function resetWatcher({ directory }: ComputeContext): VolumeWatcher {
+/** Applies invariant 2 to every opening. */
+export function resetWatcher(context: ComputeContext): VolumeWatcher {
   return {
     needs: () => false,
     async onMode({ name, log, mode }) {
-      const generation = mode?.features.resetGeneration;
-      if (typeof generation !== 'number' || deploymentOf(mode) !== null) return;
-      if (!(await directory.names.claim(name, log.volume, generation + 1))) throw wasReset(name);
+      if (!(await keepName(context, { name, volume: log.volume }, mode))) throw wasReset(name);
     },
   };
 }
@@ -72,7 +68,7 @@ export async function keepSnapshot(
   context: PreviewContext,
   successor: NamedVolume,
   { name: pinName, point }: Pin,
-  committedAtMicros: number | null = null,
+  committedAtMicros: number | null,
 ): Promise<KeptSnapshot> {
   const { name } = successor;
   const snapshot = pinName.slice(SNAPSHOT_PIN_PREFIX.length);
@@ -84,11 +80,15 @@ export async function keepSnapshot(
   return { name: snapshot, keeper, lsn: point.lsn, committedAtMicros };
 }
 
-/** Moves the name. After any error but OUTCOME_UNKNOWN, `successor` will never get it. */
+/**
+ * Moves the name, unless `check` rejects once the reset is announced. After any error but OUTCOME_UNKNOWN, `successor`
+ * will never get it.
+ */
 export async function moveName(
   context: PreviewContext,
   { named, opened }: ReplacedVolume,
   successor: NamedVolume,
+  check: () => Promise<void>,
 ): Promise<void> {
   const { directory, volumes, modes, timers, backups } = context;
   const { name } = named;
@@ -97,6 +97,7 @@ export async function moveName(
   const announced = modeOf(opened);
   await backups?.beforeDrop(name);
   try {
+    await check();
     // A node that took the volume over before the announcement has not read it.
     await opened.log.confirmReadable();
     await volumes.transition(name, 'mode', async (guard) => {
@@ -136,37 +137,12 @@ async function hasMoved(
   }
 }
 
-/**
- * Drops the volume that has lost its name. `kept` are its snapshots that have keepers, or null if none may be kept.
- * The sweep continues after a failure.
- */
-export async function dropReplaced(
-  context: PreviewContext,
-  old: NamedVolume,
-  successor: NamedVolume,
-  kept: readonly KeptSnapshot[] | null,
-): Promise<void> {
-  const { directory, volumes, modes, timelines, backups, logger } = context;
+/** Drops the volume that has lost its name. The sweep continues after a failure. */
+export async function dropReplaced(context: PreviewContext, old: NamedVolume): Promise<void> {
+  const { volumes, timelines, backups, logger } = context;
   const { name, volume } = old;
-  const known = [...(kept ?? [])];
-  const hasKeeper = ({ name, point }: Pin): boolean =>
-    known.some((one) => SNAPSHOT_PIN_PREFIX + one.name === name && one.lsn === point.lsn);
-  const lateSnapshot = ({ pins }: RetentionValue): Pin | undefined =>
-    kept === null ? undefined : pins.find((pin) => isSnapshotPin(pin) && !hasKeeper(pin));
   timelines.forgetName(name);
   try {
-    for (;;) {
-      const retention = await changeRetention(directory.registers, old, (current) =>
-        current.dropped || lateSnapshot(current) !== undefined ? null : asDropped(volume, current),
-      );
-      const pin = lateSnapshot(retention);
-      if (pin === undefined) break;
-      known.push(await keepSnapshot(context, successor, pin));
-      const opened = await volumes.get(name);
-      const mode = modeOf(opened);
-      const origin = { ...originOf(mode), snapshots: known };
-      await modes.update(opened, { features: { ...mode.features, origin } });
-    }
     await volumes.endPointsInTime(keyPrefix(volume), wasReset(name));
     await timelines.giveUp(old);
   } catch (error) {

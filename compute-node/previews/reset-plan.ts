@@ -1,4 +1,5 @@
 /** Decides whether a reset may replace a volume, and what the name keeps. */
+import { isDeepStrictEqual } from 'node:util';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { VolumeId } from '../../src/log/lsn.ts';
 import { deploymentOf } from '../../src/register/deployment.ts';
@@ -7,11 +8,11 @@ import { readManifest, readRetention } from '../cluster/io/volume-registers.ts';
 import { expiryAfter } from '../timelines/clone-expiry.ts';
 import type { ComputeContext } from '../timelines/context.ts';
 import { keptSnapshots } from '../timelines/keepers.ts';
-import { type NameLineage, readNameLineage, type VolumeOrigin } from '../timelines/origin.ts';
+import { type NameLineage, originOf, readNameLineage, type VolumeOrigin } from '../timelines/origin.ts';
 import { isSnapshotPin, type Pin } from '../timelines/pins.ts';
 import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
 import { modeOf } from '../volumes/modes.ts';
-import type { ReplacedVolume } from './replace-volume.ts';
+import { changedDuringReset, type ReplacedVolume } from './replace-volume.ts';
 
 export interface PreviewChoices {
   readonly reset: boolean;
@@ -28,6 +29,8 @@ export interface PreviewPlan {
   readonly expiresAtMicros: number | undefined;
   /** The snapshots of the replaced volume itself, which need keepers. */
   readonly snapshots: readonly Pin[];
+  /** The expiry that the replaced volume had. */
+  readonly expiryBefore?: number | undefined;
   /** True if a masked copy replaces a volume that had the original values. */
   readonly isNewlyMasked: boolean;
 }
@@ -82,8 +85,21 @@ export async function planPreview(
     // An expiry that was extended since is not shortened unless the request says so.
     expiresAtMicros: renewed && expiresInMs === undefined ? Math.max(renewed, before ?? 0) : renewed,
     snapshots,
+    expiryBefore: before,
     isNewlyMasked,
   };
+}
+
+/** Rejects if the volume's snapshots, expiry or manager have changed since the plan was made. */
+export async function requireAsPlanned(
+  { directory }: ComputeContext,
+  old: ReplacedVolume,
+  plan: PreviewPlan,
+): Promise<void> {
+  requireUnmanaged(old, plan.origin);
+  const { pins, expiresAtMicros } = await readRetention(directory.registers, old.named);
+  if (expiresAtMicros !== plan.expiryBefore || !isDeepStrictEqual(pins.filter(isSnapshotPin), plan.snapshots))
+    throw changedDuringReset(old.named.name);
 }
 
 function requireUnmanaged({ opened }: ReplacedVolume, { keeps }: VolumeOrigin): void {
@@ -104,10 +120,10 @@ async function isMadeFrom(
 ): Promise<boolean> {
   const madeFrom = origin.source ?? (await parentOf(context, original));
   if (madeFrom === null) return false;
-  const [then, now] = await Promise.all([
-    readNameLineage(context, madeFrom),
-    readNameLineage(context, source),
-  ]);
+  // A keeper stands for the name whose snapshot it holds.
+  const lineageOf = async (volume: VolumeId): Promise<NameLineage> =>
+    readNameLineage(context, originOf(await context.readMode?.(volume)).keeps?.successor ?? volume);
+  const [then, now] = await Promise.all([lineageOf(madeFrom), lineageOf(source)]);
   return [...then.volumes].some((volume) => now.volumes.has(volume));
 }
 

@@ -17,6 +17,7 @@ import { modeRefusal } from '../../src/register/mode.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import { readRetention } from '../cluster/io/volume-registers.ts';
 import type { ComputeContext } from './context.ts';
+import { confirmChange } from './despite-reset.ts';
 import { changeRetention, droppedMeanwhile } from './pins.ts';
 import { readAll } from './volume-tree.ts';
 
@@ -72,6 +73,7 @@ export async function changeExpiry(
         'Only `tidemark clone --expires-in` gives a volume one. To drop the volume, use `tidemark drop`.',
     });
   });
+  await confirmChange(context, named);
   return wanted;
 }
 

@@ -11,6 +11,7 @@
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Now, Random } from '../../src/env/env.ts';
+import { LEVELS } from '../../src/level/levels.ts';
 import type { Epoch } from '../../src/log/epoch.ts';
 import { type NodeId, toRunId, type VolumeId } from '../../src/log/lsn.ts';
 import { encodeManifest, encodeRetention } from '../../src/register/codec.ts';
@@ -87,9 +88,9 @@ export async function cloneVolume(options: CloneOptions, source: CloneSource, na
 export async function cloneAt(options: CloneOptions, from: ResolvedPoint, name: string): Promise<Clone> {
   const { context, expiresInMs, snapshot, isUnnamed = false } = options;
   const { directory, random } = context;
+  const hasLifetime = expiresInMs !== undefined && directory.level.inForce >= LEVELS.previews;
   const mode =
-    options.mode ??
-    (expiresInMs === undefined ? undefined : modeWithOrigin(context, { lifetimeMs: expiresInMs }));
+    options.mode ?? (hasLifetime ? modeWithOrigin(context, { lifetimeMs: expiresInMs }) : undefined);
   const settings = directory.settings.read(from.named.volume);
   settings.catch(() => undefined);
   const expiry =

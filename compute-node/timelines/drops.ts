@@ -364,7 +364,7 @@ export class Drops {
 }
 
 /** Returns the retention value of a volume once it is dropped. */
-export function asDropped(volume: VolumeId, current: RetentionValue | null): RetentionValue {
+function asDropped(volume: VolumeId, current: RetentionValue | null): RetentionValue {
   const pins = current?.pins.filter(isClonePin) ?? [];
   const windowMs = current?.windowMs ?? 0;
   return { format: REGISTER_FORMAT, volume, floor: END_OF_HISTORY, windowMs, dropped: true, pins };

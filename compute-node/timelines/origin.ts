@@ -1,7 +1,6 @@
 /**
  * Records where a preview came from, in its mode (src/register/mode.ts). A reset (compute-node/previews) gives a name
- * to a new volume, and that volume's origin carries what the name keeps. Earlier releases preserve the record and
- * ignore it.
+ * to a new volume, and that volume's origin carries what the name keeps.
  */
 import type { Lsn, VolumeId } from '../../src/log/lsn.ts';
 import { namingOf } from '../../src/register/deployment.ts';

@@ -10,8 +10,9 @@ import type { NamedVolume } from '../cluster/io/directory.ts';
 import { readRetention } from '../cluster/io/volume-registers.ts';
 import type { Snapshot } from './api.ts';
 import type { ComputeContext } from './context.ts';
+import { confirmChange } from './despite-reset.ts';
 import { keptSnapshots } from './keepers.ts';
-import { changeRetention, type Pin, pinPoint, samePoint } from './pins.ts';
+import { changeRetention, droppedMeanwhile, type Pin, pinPoint, samePoint } from './pins.ts';
 import type { PointInTimeResolver, ResolvedPoint } from './point-in-time-resolver.ts';
 
 /** The number of timestamps that a listing looks up concurrently. */
@@ -40,14 +41,15 @@ export class Snapshots {
     const known = await readRetention(registers, current);
     if (known.pins.some(({ name }) => name === SNAPSHOT_PIN_PREFIX + snapshot))
       throw exists(volume, snapshot);
-    if ((await keptSnapshots(this.#context, current)).some(({ name }) => name === snapshot))
-      throw exists(volume, snapshot);
     const resolved = await this.#resolver.resolve(volume, pointInTime);
     const { named, manifest, point } = resolved;
+    if ((await keptSnapshots(this.#context, named)).some(({ name }) => name === snapshot))
+      throw exists(volume, snapshot);
     const pin: Pin = { name: SNAPSHOT_PIN_PREFIX + snapshot, point };
     const { pins } = await pinPoint(registers, named, manifest, pin);
     const kept = pins.find(({ name }) => name === pin.name);
     if (kept === undefined || !samePoint(kept.point, point)) throw exists(volume, snapshot);
+    await confirmChange(this.#context, named);
     return described(volume, snapshot, resolved);
   }
 
@@ -59,6 +61,7 @@ export class Snapshots {
       );
       return pins.length === current.pins.length ? null : { ...current, pins };
     });
+    await confirmChange(this.#context, resolved.named);
     this.#onReleased(resolved.named);
     return described(volume, snapshot, resolved);
   }
@@ -66,7 +69,8 @@ export class Snapshots {
   /** Returns the snapshots in LSN order. */
   async list(volume: string): Promise<readonly Snapshot[]> {
     const named = await this.#context.volumes.lookup(volume);
-    const { pins } = await readRetention(this.#context.directory.registers, named);
+    const { pins, dropped } = await readRetention(this.#context.directory.registers, named);
+    if (dropped) throw droppedMeanwhile(named);
     const names = pins.flatMap(({ name }) =>
       name.startsWith(SNAPSHOT_PIN_PREFIX) ? [name.slice(SNAPSHOT_PIN_PREFIX.length)] : [],
     );
@@ -83,7 +87,7 @@ export class Snapshots {
   /** Returns null if the snapshot was dropped meanwhile. */
   async #describe(volume: string, name: string): Promise<Snapshot | null> {
     try {
-      return described(volume, name, await this.#resolver.resolve(volume, { kind: 'snapshot', name }));
+      return described(volume, name, await this.#resolver.resolveKept(volume, { kind: 'snapshot', name }));
     } catch (error) {
       if (error instanceof TidemarkError && error.code === 'SNAPSHOT_NOT_FOUND') return null;
       throw error;

@@ -19,6 +19,7 @@ import { ClockWatch } from './clock-watch.ts';
 import { type CloneChoices, type CloneSource, cloneAt, cloneVolume } from './clone.ts';
 import { changeExpiry, findExpired } from './clone-expiry.ts';
 import type { ComputeContext } from './context.ts';
+import { despiteReset } from './despite-reset.ts';
 import { Drops } from './drops.ts';
 import { type Commits, type CommitsOptions, Histories, type Timeline } from './history.ts';
 import { HistoryExpiry } from './history-expiry.ts';
@@ -94,11 +95,11 @@ export class TimelinesOnNode implements Timelines {
 
   clone(source: CloneSource, newName: string, choices?: CloneChoices): Promise<Clone> {
     const giveUp = this.#drops.clearAway.bind(this.#drops);
-    const cloning = cloneVolume(
-      { context: this.#context, resolver: this.#resolver, giveUp, ...choices },
-      source,
-      newName,
-    );
+    const options = { context: this.#context, resolver: this.#resolver, giveUp, ...choices };
+    const attempt = (): Promise<Clone> => cloneVolume(options, source, newName);
+    // An id that was chosen in advance serves only one attempt.
+    const cloning =
+      choices?.volume === undefined ? despiteReset(this.#context, source.name, attempt) : attempt();
     return this.#backedUp(newName, cloning);
   }
 
@@ -116,7 +117,7 @@ export class TimelinesOnNode implements Timelines {
 
   /** Moves a clone's expiry to `afterMs` from now, or removes it for null. Returns the new expiry. */
   changeExpiry(name: string, afterMs: number | null): Promise<number | null> {
-    return changeExpiry(this.#context, name, afterMs);
+    return despiteReset(this.#context, name, () => changeExpiry(this.#context, name, afterMs));
   }
 
   /** Forgets the recently resolved points in time of a name that now leads to another volume. */
@@ -139,15 +140,17 @@ export class TimelinesOnNode implements Timelines {
   }
 
   createSnapshot(name: string, snapshot: string, pointInTime: PointInTime | null): Promise<Snapshot> {
-    return this.#backedUp(name, this.#snapshots.create(name, snapshot, pointInTime));
+    const create = (): Promise<Snapshot> => this.#snapshots.create(name, snapshot, pointInTime);
+    return this.#backedUp(name, despiteReset(this.#context, name, create));
   }
 
   dropSnapshot(name: string, snapshot: string): Promise<Snapshot> {
-    return this.#backedUp(name, this.#snapshots.drop(name, snapshot));
+    const drop = (): Promise<Snapshot> => this.#snapshots.drop(name, snapshot);
+    return this.#backedUp(name, despiteReset(this.#context, name, drop));
   }
 
   snapshots(name: string): Promise<readonly Snapshot[]> {
-    return this.#snapshots.list(name);
+    return despiteReset(this.#context, name, () => this.#snapshots.list(name));
   }
 
   settings(name: string): Promise<VolumeSettings> {

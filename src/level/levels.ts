@@ -44,6 +44,8 @@ export const LEVELS = {
   earlyChecks: 7,
   /** Schemas can use SQLean's functions (compute-node/engine/worker/sqlean). */
   sqlean: 7,
+  /** A volume's mode may hold its origin and announce a reset, which every node must heed (compute-node/previews). */
+  previews: 7,
 } as const satisfies Readonly<Record<string, number>>;
 
 export const FIRST_LEVEL: number = LEVELS.first;

@@ -3,12 +3,13 @@
  * the volumes' primary. The workflow is the one in docs/previews.md.
  */
 import { execFile, spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join, relative, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { installPackage } from '../support/installed-package.ts';
 import { RealCluster } from '../support/real-cluster.ts';
 import { type ReplicaProcess, startReplicaProcess } from '../support/replica-process.ts';
 import { TokenMaker } from '../support/token-maker.ts';
@@ -19,8 +20,6 @@ const SECRET = 'zq7secret';
 const page = readFileSync(join(ROOT, 'docs/previews.md'), 'utf8');
 const blockOf = (language: string) => page.split(`\`\`\`${language}\n`)[1]!.split('```')[0]!;
 const folder = mkdtempSync(join(tmpdir(), 'tidemark-previews-'));
-const installed = join(folder, 'node_modules/tidemark');
-const main = join(installed, 'dist/cli/main.js');
 let maker: TokenMaker;
 let cluster: RealCluster;
 let replicas: ReplicaProcess;
@@ -32,10 +31,7 @@ function save(path: string, text: string) {
 }
 
 beforeAll(async () => {
-  const filter = (path: string) => !relative(ROOT, path).startsWith('dist/.');
-  for (const name of ['package.json', 'dist'])
-    cpSync(join(ROOT, name), join(installed, name), { recursive: true, filter });
-  symlinkSync(join(ROOT, 'node_modules'), join(installed, 'node_modules'));
+  const { main } = installPackage(join(folder, 'node_modules/tidemark'));
   save('bin/tidemark', `#!/bin/sh\nexec "${process.execPath}" "${main}" "$@"\n`);
   save('bin/npx', '#!/bin/sh\nexec "$@"\n');
   save('bin/gh', '#!/bin/sh\necho "$@" > gh.txt\n');

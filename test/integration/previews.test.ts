@@ -6,13 +6,17 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { NameMoves } from '../../compute-node/cluster/io/name-moves.ts';
 import { readRetention } from '../../compute-node/cluster/io/volume-registers.ts';
+import { VolumeSettingsRegisters } from '../../compute-node/cluster/io/volume-settings.ts';
 import { merge } from '../../compute-node/diff/merge/merge.ts';
 import type { ComputeNode } from '../../compute-node/node.ts';
 import type { PreviewChoices } from '../../compute-node/previews/reset-plan.ts';
-import { changeRetention } from '../../compute-node/timelines/pins.ts';
+import { PointInTimeResolver } from '../../compute-node/timelines/point-in-time-resolver.ts';
+import { VolumeModes } from '../../compute-node/volumes/modes.ts';
 import { VolumeOpener } from '../../compute-node/volumes/opener.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
+import { LEVELS } from '../../src/level/levels.ts';
+import { ProcessLevel } from '../../src/level/process-level.ts';
 import { parsePointInTime, splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { testLimits } from '../support/core-harness.ts';
 import { InProcessCluster, type MortalTimelines, runOn, sql } from '../support/in-process-cluster.ts';
@@ -32,7 +36,7 @@ beforeAll(async () => {
   const engineLimits = { ...testLimits, tempDirectory };
   node = await cluster.openCompute('c1', silentLogger, { isLevelRaised: true, engineLimits });
   heir = await cluster.openMortal(node, 10_000);
-  await until(() => node.level.inForce >= 6);
+  await until(() => node.level.inForce >= LEVELS.previews);
   await create('main');
 });
 afterAll(async () => {
@@ -123,23 +127,15 @@ it('keeps the old state for clones and snapshots, until they are dropped', async
   const first = await node.timelines.createSnapshot('kept', 'first', null);
   await write('kept', 'two');
   await clone('kept', 'child');
-  const { bind } = NameMoves.prototype;
-  // This snapshot comes after the reset has listed them.
-  const { named, point } = await node.timelines.resolve('kept', null);
-  vi.spyOn(NameMoves.prototype, 'bind').mockImplementationOnce(async function (this: NameMoves, ...args) {
-    await changeRetention(heir.directory.registers, named, (current) => ({
-      ...current,
-      pins: [...current.pins, { name: 'snapshot:late', point }],
-    }));
-    return bind.apply(this, args);
-  });
+  await node.timelines.createSnapshot('kept', 'second', null);
   await reset('main', 'kept');
   await reset('main', 'kept');
   await node.timelines.sweep();
-  await clone('kept@first', 'rescued');
-  const sources = ['kept', 'kept@first', 'kept@late', 'child', 'rescued'];
+  await reset('kept', 'rescued');
+  await reset('kept@first', 'rescued');
+  const sources = ['kept', 'kept@first', 'kept@second', 'child', 'rescued'];
   expect(await Promise.all(sources.map(read))).toEqual(['original', 'one', 'two', 'two', 'one']);
-  expect(await node.timelines.snapshots('kept')).toMatchObject([first, { name: 'late' }]);
+  expect(await node.timelines.snapshots('kept')).toMatchObject([first, { name: 'second' }]);
   await expect(node.timelines.createSnapshot('kept', 'first', null)).rejects.toMatchObject({
     code: 'SNAPSHOT_EXISTS',
   });
@@ -153,6 +149,78 @@ it('keeps the old state for clones and snapshots, until they are dropped', async
   await node.timelines.drop('kept', { force: true });
   await node.timelines.sweep();
   expect([await names('kept'), await read('child')]).toEqual([[], 'two']);
+});
+
+/** Runs `work` before the next call of a method. */
+function before(prototype: object, method: string, work: () => Promise<unknown>) {
+  const methods = prototype as Record<string, (...args: unknown[]) => Promise<unknown>>;
+  const original = methods[method]!;
+  const spy = vi.spyOn(methods, method).mockImplementationOnce(async function (this: object, ...args) {
+    spy.mockRestore();
+    await work();
+    return original.apply(this, args);
+  });
+}
+
+it('gives way to a change of the snapshots or the expiry, before and after its announcement', async () => {
+  await reset('main', 'late', { expiresInMs: HOUR_MS });
+  await write('late', 'old');
+  // A request that has resolved its point does not wait for the reset.
+  const resolved = await node.timelines.resolve('late', null);
+  const ahead = () => {
+    vi.spyOn(PointInTimeResolver.prototype, 'resolve').mockResolvedValueOnce(resolved);
+    return node.timelines;
+  };
+  for (const [prototype, method] of [
+    [VolumeModes.prototype, 'update'],
+    [NameMoves.prototype, 'bind'],
+  ] as const) {
+    for (const change of [
+      () => ahead().createSnapshot('late', 'state', null),
+      () => node.timelines.changeExpiry('late', 9 * HOUR_MS),
+      () => ahead().dropSnapshot('late', 'state'),
+    ]) {
+      before(prototype, method, change);
+      await expect(reset('main', 'late'), `${method}: ${change}`).rejects.toThrow('during its reset');
+    }
+  }
+  expect([await read('late'), await undropped('late')]).toEqual(['old', [expect.anything()]]);
+});
+
+it('repeats a snapshot or a clone whose volume is reset under it', async () => {
+  await reset('main', 'moving');
+  const { resolve } = PointInTimeResolver.prototype;
+  // The first reset stops after the name has moved, as in a crash, so the old volume still takes the pin.
+  vi.spyOn(node.timelines, 'giveUp').mockRejectedValueOnce(lost());
+  for (const request of [
+    () => node.timelines.createSnapshot('moving', 'state', null),
+    () => clone('moving', 'moved'),
+    () => reset('moving', 'moved'),
+  ]) {
+    await write('moving', 'old');
+    vi.spyOn(PointInTimeResolver.prototype, 'resolve').mockImplementationOnce(async function (
+      this: PointInTimeResolver,
+      ...args
+    ) {
+      const resolved = await resolve.apply(this, args);
+      await reset('main', 'moving');
+      return resolved;
+    });
+    await request();
+  }
+  expect([await read('moving@state'), await read('moved')]).toEqual(['original', 'original']);
+});
+
+it('does not replace a volume whose deployment begins meanwhile', async () => {
+  await reset('main', 'deployed');
+  before(VolumeSettingsRegisters.prototype, 'swapMode', () => node.deployments.create('deployed'));
+  await expect(reset('main', 'deployed')).rejects.toMatchObject({ code: 'WRONG_MODE' });
+});
+
+it('refuses resets and masks while a node of an earlier release may run', async () => {
+  vi.spyOn(ProcessLevel.prototype, 'inForce', 'get').mockReturnValue(6);
+  for (const choices of [{}, { reset: false, mask: MASK }])
+    await expect(reset('main', 'early', choices)).rejects.toThrow('needs level 7');
 });
 
 it('renews an expiry, which does not end a volume that has a kept snapshot', async () => {
