@@ -25,6 +25,9 @@ export const PRIMARY_GONE = codes('DEPOSED', 'UNAVAILABLE');
 /** A session's engine has ended, and its connection with it. */
 export const ENGINE_ENDED = codes('DEPOSED', 'UNAVAILABLE', 'BACKTRACKED', 'VOLUME_DROPPED');
 
+/** What a read meets if a reset gives the name to another volume meanwhile. It is repeated once. */
+export const RESET_UNDER_READ = codes('VOLUME_DROPPED', 'CUT');
+
 /** Errors of a read replica that the primary may not have, so the read is retried there. */
 export const REPLICA_ERRORS = codes(
   'GONE',

@@ -1,15 +1,19 @@
 /** The rules of resets and masked copies: what a reset may replace, what it keeps, and what a failure leaves. */
+import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { NameMoves } from '../../compute-node/cluster/io/name-moves.ts';
 import { readRetention } from '../../compute-node/cluster/io/volume-registers.ts';
 import { VolumeSettingsRegisters } from '../../compute-node/cluster/io/volume-settings.ts';
 import { merge } from '../../compute-node/diff/merge/merge.ts';
 import type { ComputeNode } from '../../compute-node/node.ts';
 import type { PreviewChoices } from '../../compute-node/previews/reset-plan.ts';
+import { adminHandler } from '../../compute-node/server/admin/handler.ts';
 import { PointInTimeResolver } from '../../compute-node/timelines/point-in-time-resolver.ts';
 import { VolumeModes } from '../../compute-node/volumes/modes.ts';
 import { VolumeOpener } from '../../compute-node/volumes/opener.ts';
@@ -187,7 +191,14 @@ it('gives way to a change of the snapshots or the expiry, before and after its a
   expect([await read('late'), await undropped('late')]).toEqual(['old', [expect.anything()]]);
 });
 
-it('repeats a snapshot or a clone whose volume is reset under it', async () => {
+it('repeats a request whose volume is reset under it', async () => {
+  const handle = adminHandler(node, { computeId: 'c1', version: '', url: '', uptimeMs: 0 });
+  const server = createServer((request, response) => {
+    handle(request, response).catch(({ message }) => response.end(message));
+  });
+  onTestFinished(() => void server.close());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const log = `http://127.0.0.1:${(server.address() as AddressInfo).port}/-/volumes/moving/log`;
   await reset('main', 'moving');
   const { resolve } = PointInTimeResolver.prototype;
   // The first reset stops after the name has moved, as in a crash, so the old volume still takes the pin.
@@ -196,6 +207,7 @@ it('repeats a snapshot or a clone whose volume is reset under it', async () => {
     () => node.timelines.createSnapshot('moving', 'state', null),
     () => clone('moving', 'moved'),
     () => reset('moving', 'moved'),
+    async () => expect(await (await fetch(log)).text()).toContain('"kind":"end"'),
   ]) {
     await write('moving', 'old');
     vi.spyOn(PointInTimeResolver.prototype, 'resolve').mockImplementationOnce(async function (

@@ -4,6 +4,7 @@
  * error-codes.ts.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { hasCodeIn, RESET_UNDER_READ } from '../../../src/base/retry-codes.ts';
 import { requireRecipient } from '../../cluster/io/compute-node-request.ts';
 import type { ComputeNode } from '../../node.ts';
 import { type AccessClient, ANONYMOUS_CLIENT } from '../access/caller.ts';
@@ -28,7 +29,7 @@ type AdminHandler = (
 export function adminHandler(node: ComputeNode, identity: Identity): AdminHandler {
   return async (request, response, proxy = null, client = ANONYMOUS_CLIENT) => {
     requireRecipient(request, node.incarnation);
-    const { declaration, name, part, search } = readCall(request);
+    const { route, declaration, name, part, search } = readCall(request);
     await requireRoles(client, declaration.need, { name, search, request });
 
     const schema = declaration.body === 'raw' ? undefined : declaration.body;
@@ -41,7 +42,7 @@ export function adminHandler(node: ComputeNode, identity: Identity): AdminHandle
     const body = schema === undefined || json === null ? undefined : parseBody(schema, json);
 
     const isOwn = search.get('own') === 'true';
-    const respond = async (): Promise<void> => {
+    const attempt = async (): Promise<void> => {
       const result = await declaration.handle({
         node,
         identity,
@@ -56,6 +57,12 @@ export function adminHandler(node: ComputeNode, identity: Identity): AdminHandle
       if (result instanceof Streamed) await result.send(response);
       else sendJson(response, declaration.status ?? 200, result);
     };
+    const isRead = request.method === 'GET' || route === 'POST /-/diff';
+    const respond = (): Promise<void> =>
+      attempt().catch((error: unknown) => {
+        if (!isRead || response.headersSent || !hasCodeIn(error, RESET_UNDER_READ)) throw error;
+        return attempt();
+      });
     if (declaration.forward !== 'primary') return respond();
     // The primary gets the body as the client sent it, since a newer release may know more fields.
     const isEmptyPost = request.method === 'POST' && declaration.body === undefined;
