@@ -1,9 +1,22 @@
 /** Defines what merges and row restores need in order to read and compare points in time. */
 import type { ComputeContext } from '../timelines/context.ts';
 import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
-import type { DiffEvent, Projections } from './diff.ts';
+import type { DiffEvent, OldNames, Projections } from './diff.ts';
 import type { EngineSide } from './engine-side.ts';
 import type { Lineage } from './lineage.ts';
+import type { SchemaOnSide } from './schema.ts';
+
+export interface ComparedPoint extends SchemaOnSide {
+  readonly point: ResolvedPoint;
+}
+
+/** Finds the renamed columns of one table or, if `table` is null, of all (identity/renames.ts). */
+export type OldNameFinder = (
+  comparer: Comparer,
+  lineage: Lineage,
+  points: readonly [ComparedPoint, ComparedPoint],
+  table: string | null,
+) => Promise<ReadonlyMap<string, OldNames>>;
 
 export interface Comparer {
   readonly context: ComputeContext;

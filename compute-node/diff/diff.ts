@@ -4,7 +4,7 @@
  */
 import { scaledToMemory } from '../../src/adapters/process-memory.ts';
 import type { SqlValue } from '../engine/api.ts';
-import { isInternalName, isSameName } from '../engine/sql/names.ts';
+import { isInternalName, isSameName, quoted } from '../engine/sql/names.ts';
 import {
   type ChangedKeys,
   type FindOptions,
@@ -21,6 +21,7 @@ import { type ComparedTable, type RowChange, changedRows } from './rows.ts';
 import {
   type Schema,
   type SchemaChange,
+  type SchemaOnSide,
   type TableShape,
   readIndexes,
   readSchema,
@@ -54,7 +55,12 @@ export interface DiffRequest {
   /** The memory limit for rows that were found in changed pages and have not been queried yet. */
   readonly maxHeldBytes?: number;
   readonly projections?: Projections;
+  /** Returns the tables whose columns are not simply matched by name. */
+  readonly findOldNames?: (left: SchemaOnSide, right: SchemaOnSide) => Promise<ReadonlyMap<string, OldNames>>;
 }
+
+/** Maps each column of a table on the right side to its name on the left side. New columns are absent. */
+export type OldNames = ReadonlyMap<string, string>;
 
 /** Maps table names to another way of comparing their rows, or to null if their rows are to be skipped. */
 export type Projections = ReadonlyMap<string, ComparedTable | null>;
@@ -66,6 +72,7 @@ export async function* diff({
   maxKeys = MAX_CHANGED_KEYS,
   maxHeldBytes = scaledToMemory(MAX_HELD_BYTES),
   projections,
+  findOldNames,
 }: DiffRequest): AsyncGenerator<DiffEvent> {
   const pages = new PagePair(sides, changedPages);
   const comparedInFull: string[] = [];
@@ -79,7 +86,11 @@ export async function* diff({
     for (const change of await numberChanges(sides, [left, right])) {
       if (only === null || (change.table !== null && wanted(change.table))) yield { kind: 'number', change };
     }
-    const tables = await comparedTables(sides, left, right);
+    const oldNames = await findOldNames?.(
+      { side: sides[0], schema: left },
+      { side: sides[1], schema: right },
+    );
+    const tables = await comparedTables(sides, left, right, oldNames);
     const keys = await keysOf(sides, pages, [left, right], tables, { maxKeys, maxHeldBytes });
     for (const [index, plain] of tables.entries()) {
       const projected = projections?.get(plain.name);
@@ -88,7 +99,9 @@ export async function* diff({
       if (projected !== undefined && plain.shapes[1] === null) continue;
       const table = projected ?? plain;
       const isScanned =
-        projected !== undefined && (plain.shapes[0] === null || projected.pairing !== 'pages');
+        projected === undefined
+          ? plain.pairing === 'ordered'
+          : plain.shapes[0] === null || projected.pairing !== 'pages';
       const changed = isScanned ? 'all' : (keys[index] ?? 'all');
       if (changed === 'all') comparedInFull.push(table.name);
       let isFirst = true;
@@ -155,6 +168,7 @@ async function comparedTables(
   sides: readonly [DiffSide, DiffSide],
   left: Schema,
   right: Schema,
+  altered: ReadonlyMap<string, OldNames> = new Map(),
 ): Promise<readonly ComparedTable[]> {
   const tables: ComparedTable[] = [];
   const single = (shape: TableShape, side: SideIndex): ComparedTable => ({
@@ -168,7 +182,9 @@ async function comparedTables(
     if (isInternalName(name)) continue;
     const before = left.tables.get(name);
     const after = right.tables.get(name);
-    if (before === undefined || after === undefined || !areAlike(before, after)) {
+    const oldNames =
+      altered.get(name) ?? new Map(before?.columns.map((column) => [column.name, column.name]));
+    if (before === undefined || after === undefined || !areAlike(before, after, oldNames)) {
       if (before !== undefined) tables.push(single(before, 0));
       if (after !== undefined) tables.push(single(after, 1));
       continue;
@@ -178,27 +194,47 @@ async function comparedTables(
       shapes: [before, after],
       columns: after.columns.map((column) => column.name),
       keyColumns: after.keyColumns,
-      defaults: await defaultsOf(sides[1], before, after),
+      defaults: await defaultsOf(sides[1], after, oldNames),
+      ...(altered.has(name) && matching(before, after, oldNames)),
     });
   }
   return tables;
 }
 
-function areAlike(before: TableShape, after: TableShape): boolean {
-  const form = ({ tree, keyColumns }: TableShape) =>
-    JSON.stringify([tree.kind, keyColumns, tree.kind === 'key' ? tree.columns : null]);
-  return form(before) === form(after);
+function areAlike(before: TableShape, after: TableShape, oldNames: OldNames): boolean {
+  const form = ({ tree, keyColumns }: TableShape, nameOf: (name: string) => string | undefined) =>
+    JSON.stringify([
+      tree.kind,
+      keyColumns.map(nameOf),
+      tree.kind === 'key' ? tree.columns.map((column) => ({ ...column, name: nameOf(column.name) })) : null,
+    ]);
+  return form(before, (name) => name) === form(after, (name) => oldNames.get(name));
+}
+
+/** A row with unchanged bytes is unchanged only if every column has kept its position. Otherwise all are compared. */
+function matching(
+  before: TableShape,
+  after: TableShape,
+  oldNames: OldNames,
+): Pick<ComparedTable, 'expressions' | 'pairing'> {
+  const sources = after.columns.map(({ name }) => oldNames.get(name));
+  return {
+    expressions: [
+      sources.map((name) => (name === undefined ? null : quoted(name))),
+      after.columns.map(({ name }) => quoted(name)),
+    ],
+    pairing: sources.every((name, at) => name === before.columns[at]?.name) ? 'pages' : 'ordered',
+  };
 }
 
 async function defaultsOf(
   side: DiffSide,
-  before: TableShape,
   after: TableShape,
+  oldNames: OldNames,
 ): Promise<ReadonlyMap<string, SqlValue>> {
-  const known = new Set(before.columns.map(({ name }) => name));
   const defaults = new Map<string, SqlValue>();
   for (const column of after.columns) {
-    if (!known.has(column.name)) defaults.set(column.name, await defaultOf(side, after, column));
+    if (!oldNames.has(column.name)) defaults.set(column.name, await defaultOf(side, after, column));
   }
   return defaults;
 }

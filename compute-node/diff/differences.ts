@@ -6,8 +6,8 @@ import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import type { ComputeContext } from '../timelines/context.ts';
 import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
 import type { TimelinesOnNode } from '../timelines/timelines.ts';
-import type { Comparer } from './comparer.ts';
-import { type DiffEvent, diff, type Projections } from './diff.ts';
+import type { Comparer, OldNameFinder } from './comparer.ts';
+import { type DiffEvent, type DiffRequest, diff, type Projections } from './diff.ts';
 import { EngineSide } from './engine-side.ts';
 import { Lineage } from './lineage.ts';
 import { pagesBetween } from './point-pages.ts';
@@ -33,13 +33,26 @@ export class Differences implements Comparer {
   }
 
   /** Yields the changes that turn `from` into `to`. Rejects with the same errors as Timelines.resolve. */
-  async *compare({ from, to, table }: DiffOptions): AsyncGenerator<DiffEvent> {
+  async *compare({ from, to, table }: DiffOptions, findOldNames: OldNameFinder): AsyncGenerator<DiffEvent> {
     const resolve = (text: string): Promise<ResolvedPoint> => {
       const { name, pointInTime } = splitPointInTime(text);
       return this.#timelines.resolveKept(name, pointInTime);
     };
     const [left, right] = await Promise.all([resolve(from), resolve(to)]);
-    yield* this.comparePoints(new Lineage(this.context.directory), left, right, table);
+    const lineage = new Lineage(this.context.directory);
+    yield* this.#diff(lineage, left, right, {
+      table,
+      findOldNames: (before, after) =>
+        findOldNames(
+          this,
+          lineage,
+          [
+            { ...before, point: left },
+            { ...after, point: right },
+          ],
+          table,
+        ),
+    });
   }
 
   async resolve(text: string): Promise<ResolvedPoint> {
@@ -47,12 +60,21 @@ export class Differences implements Comparer {
     return this.#timelines.resolve(name, pointInTime);
   }
 
-  async *comparePoints(
+  comparePoints(
     lineage: Lineage,
     left: ResolvedPoint,
     right: ResolvedPoint,
     table: string | null,
     projections: Projections = new Map(),
+  ): AsyncGenerator<DiffEvent> {
+    return this.#diff(lineage, left, right, { table, projections });
+  }
+
+  async *#diff(
+    lineage: Lineage,
+    left: ResolvedPoint,
+    right: ResolvedPoint,
+    request: Omit<DiffRequest, 'sides' | 'changedPages'>,
   ): AsyncGenerator<DiffEvent> {
     const points = [left, right] as const;
     const [pages, ...opened] = await Promise.all([
@@ -62,7 +84,7 @@ export class Differences implements Comparer {
     const [a, b] = opened;
     if (a === undefined || b === undefined) return;
     try {
-      yield* diff({ sides: [a.side, b.side], changedPages: pages, table, projections });
+      yield* diff({ sides: [a.side, b.side], changedPages: pages, ...request });
     } finally {
       await Promise.all(opened.map(({ close }) => close()));
     }

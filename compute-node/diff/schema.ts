@@ -61,6 +61,11 @@ export interface Schema {
   readonly objects: readonly SchemaObject[];
 }
 
+export interface SchemaOnSide {
+  readonly side: DiffSide;
+  readonly schema: Schema;
+}
+
 export type SchemaChange =
   | { readonly kind: 'created'; readonly object: SchemaObject }
   | { readonly kind: 'dropped'; readonly object: SchemaObject }

@@ -159,6 +159,87 @@ describe('the diff of two points in time', () => {
   });
 });
 
+describe('the diff of a migrated table', () => {
+  const ROWS = "values (1, 'a1', 'b1'), (2, 'a2', 'b2'), (3, 'a3', 'b3')";
+  /** The columns, the old clone's migration, the new clone's, and the names that `id` and `a` then have. */
+  const RENAMES = {
+    column: ['(id integer primary key, a, b)', '', 'alter table T rename a to "c ""d"', 'id', '"c ""d"'],
+    capitals: ['(id integer primary key, a, b)', '', 'alter table T rename a to A', 'id', 'A'],
+    keyless: ['(id, a, b)', '', 'alter table T rename a to c; vacuum', 'id', 'c'],
+    rowid: ['(id integer primary key, a, b)', '', 'alter table T rename id to k', 'k', 'a'],
+    clustered: ['(id primary key, a, b) without rowid', '', 'alter table T rename id to k', 'k', 'a'],
+    swapped: [
+      '(id integer primary key, a, b)',
+      '',
+      'alter table T rename a to x; alter table T rename b to a; alter table T rename x to b',
+      'id',
+      'b',
+    ],
+    diverged: [
+      '(id primary key, a, b)',
+      'alter table T rename b to y',
+      'alter table T rename a to c',
+      'id',
+      'c',
+    ],
+  } as const;
+
+  const changes = async (from: string, to: string, table: string) =>
+    (await diff(from, to, table)).filter((line) => 'key' in line).map(({ before, after }) => [before, after]);
+
+  beforeAll(async () => {
+    await post('volumes', { name: 'shapes' });
+    const cases = Object.entries(RENAMES).map(([name, parts]) => ({ table: `t_${name}`, parts }));
+    const script = (sqlOf: (parts: (typeof cases)[number]['parts']) => string) =>
+      cases.map(({ table, parts }) => sqlOf(parts).replaceAll(/\bT\b/g, table)).join(';');
+    const [shapes, old, now] = [client('shapes'), client('old'), client('now')];
+    await shapes.executeMultiple(`begin; ${script(([columns]) => `create table T ${columns}; insert into T ${ROWS}`)};
+      create table mixed (id integer primary key, a, b); insert into mixed ${ROWS};
+      create table reused (id integer primary key, a, b); insert into reused ${ROWS}; commit;
+      create clone old; create clone now`);
+    await old.executeMultiple(script(([, migration]) => migration));
+    await now.executeMultiple(`${script(
+      ([, , migration, id, a]) =>
+        `${migration}; update T set ${a} = null where ${id} = 2; delete from T where ${id} = 3`,
+    )};
+      alter table reused rename b to c; alter table reused add b; update reused set b = 'new' where id = 1;
+      begin; create table n (id integer primary key, b, a); insert into n select * from mixed;
+      drop table mixed; alter table n rename to mixed; commit`);
+    for (const one of [shapes, old, now]) one.close();
+  });
+
+  it.each(Object.keys(RENAMES))('follows a rename, in both directions: %s', async (name) => {
+    const expected = [
+      [
+        [2, 'a2', 'b2'],
+        [2, null, 'b2'],
+      ],
+      [[3, 'a3', 'b3'], null],
+    ];
+    const from = name === 'diverged' ? 'old' : 'shapes';
+    expect(await changes(from, 'now', `t_${name}`)).toEqual(expected);
+    expect(await changes('now', from, `t_${name}`)).toEqual(expected.map((pair) => pair.toReversed()));
+  });
+
+  it('tells a renamed column from a new one that has its name', async () => {
+    expect(await changes('shapes', 'now', 'reused')).toEqual([
+      [
+        [1, 'a1', 'b1', null],
+        [1, 'a1', 'b1', 'new'],
+      ],
+    ]);
+  });
+
+  it('shows the values that a rebuild has put into the wrong columns', async () => {
+    expect(await changes('shapes', 'now', 'mixed')).toEqual(
+      [1, 2, 3].map((id) => [
+        [id, `b${id}`, `a${id}`],
+        [id, `a${id}`, `b${id}`],
+      ]),
+    );
+  });
+});
+
 describe('restored rows', () => {
   it('are there again, and the rest is as it was', async () => {
     const before = await lsnNow();

@@ -64,6 +64,17 @@ export async function readSchemaHistory(
   return { steps: [search.step(first, last)], direction: 'none' };
 }
 
+/** Returns the state at which two points diverged, which may be one of them, or null if none is retained. */
+export async function readCommonPoint(
+  context: ComputeContext,
+  lineage: Lineage,
+  from: ResolvedPoint,
+  to: ResolvedPoint,
+): Promise<ResolvedPoint | null> {
+  const { common } = await new StepSearch(context, lineage, schemaCookie).ends(from, to);
+  return common?.point ?? null;
+}
+
 /**
  * Returns the commits that changed the mark on the way to `to`, since the two points diverged. If `to` is an ancestor
  * of `from`, it returns those between them. `isDirect` is true if either point is an ancestor of the other.

@@ -4,8 +4,7 @@
  * it lists them all, and the caller must refuse unless they give the same result.
  */
 import { foldName, isSameName } from '../../engine/sql/names.ts';
-import type { Schema, TableShape } from '../schema.ts';
-import type { DiffSide } from '../side.ts';
+import type { Schema, SchemaOnSide, TableShape } from '../schema.ts';
 import { type ColumnPair, columnsOf, pairsByName } from './alterations.ts';
 import {
   type Declarations,
@@ -32,11 +31,6 @@ export interface TableIdentity {
   readonly movedTo: string | null;
   /** The names that its columns have had after any of the commits, in lower case. */
   readonly usedNames: ReadonlySet<string>;
-}
-
-export interface SchemaOnSide {
-  readonly side: DiffSide;
-  readonly schema: Schema;
 }
 
 /** Returns the identity of each table that both schemas have. Rejects with BAD_REQUEST if a declaration is wrong. */

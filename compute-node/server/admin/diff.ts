@@ -8,6 +8,7 @@ import * as v from 'valibot';
 import { ChangesetWriter } from '../../diff/changeset.ts';
 import type { DiffOptions } from '../../diff/differences.ts';
 import { firstRows, type RestOfTable } from '../../diff/first-rows.ts';
+import { findOldNames } from '../../diff/identity/renames.ts';
 import {
   type DiffEventJson,
   diffEventToJson,
@@ -103,7 +104,7 @@ async function* eventsToJson(
   rowsPerTable: number,
   isAbandoned: () => boolean,
 ): AsyncGenerator<DiffEventJson | RestOfTable> {
-  for await (const event of firstRows(node.differences.compare(options), rowsPerTable)) {
+  for await (const event of firstRows(node.differences.compare(options, findOldNames), rowsPerTable)) {
     if (isAbandoned()) return;
     yield event.kind === 'rest' ? event : diffEventToJson(event);
   }
@@ -121,7 +122,7 @@ async function sendChangeset(
   const writer = new ChangesetWriter();
   let schemaChanges = 0;
   let rows = 0;
-  for await (const event of node.differences.compare(options)) {
+  for await (const event of node.differences.compare(options, findOldNames)) {
     if (event.kind === 'schema') schemaChanges += 1;
     // The rows of a dropped table need no changes of their own.
     if (event.kind !== 'row' || event.table.shapes[1] === null) continue;
