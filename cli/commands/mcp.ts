@@ -2,9 +2,9 @@
 import type { Command } from 'commander';
 import { isVolumePattern } from '../../src/access/roles.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { KIB } from '../../src/base/limits.ts';
+import { KIB, VOLUME_NAME_PATTERN } from '../../src/base/limits.ts';
 import { MIN_RESULT_BYTES } from '../mcp/budget.ts';
-import { Sandbox } from '../mcp/sandbox.ts';
+import { cloneName, Sandbox } from '../mcp/sandbox.ts';
 import { serveMcp } from '../mcp/server.ts';
 import { byteCount, wholeNumber } from '../process/settings.ts';
 import type { CliContext } from '../terminal/context.ts';
@@ -14,6 +14,7 @@ import { addTargetOptions, type TargetFlags, targetOf } from './target-options.t
 
 interface McpFlags extends TargetFlags {
   readonly allowWrites?: readonly string[];
+  readonly clonePrefix: string;
   readonly expiresIn: string;
   readonly maxRows?: number;
   readonly maxBytes?: number;
@@ -40,23 +41,33 @@ export function addMcpCommand(program: Command, context: CliContext): void {
       'also allow writes to this volume, or to a pattern such as dev-*; may be repeated',
       collect,
     )
+    .option('--clone-prefix <TEXT>', 'how the names of the clones that the agent creates begin', 'mcp-')
     .option('--expires-in <DURATION>', 'lifetime of the clones that the agent creates', '2h')
     .option('--max-rows <N>', `most rows in a result (default ${DEFAULT_MAX_ROWS})`, wholeNumber(1))
     .option('--max-bytes <SIZE>', `largest result (default ${DEFAULT_MAX_BYTES / KIB}KiB)`, byteCount())
     .option('--timeout <DURATION>', 'stop a call after this long', '30s')
     .action(async (flags: McpFlags) => {
-      const { allowWrites = [], maxRows = DEFAULT_MAX_ROWS, maxBytes = DEFAULT_MAX_BYTES } = flags;
+      const {
+        allowWrites = [],
+        clonePrefix,
+        maxRows = DEFAULT_MAX_ROWS,
+        maxBytes = DEFAULT_MAX_BYTES,
+      } = flags;
       const target = targetOf(flags, context);
       if (target.volume.includes('@'))
         throw bad('the URL must not name a point in time, because each call chooses its own');
       for (const pattern of allowWrites)
         if (!isVolumePattern(pattern))
           throw bad(`--allow-writes ${pattern} is not a volume name or a pattern such as dev-*`);
+      if (!VOLUME_NAME_PATTERN.test(cloneName(clonePrefix)))
+        throw bad(
+          '--clone-prefix must have at most 53 characters from a–z, 0–9 and "-", and not begin with "-"',
+        );
       if (maxBytes < MIN_RESULT_BYTES) throw bad(`--max-bytes must be at least ${MIN_RESULT_BYTES / KIB}KiB`);
       const cloneLifetimeMs = boundedMs('--expires-in', flags.expiresIn, MAX_LIFETIME);
       const timeoutMs = boundedMs('--timeout', flags.timeout, MAX_TIMEOUT);
       await serveMcp(
-        new Sandbox({ target, allowWrites, cloneLifetimeMs }),
+        new Sandbox({ target, allowWrites, cloneLifetimeMs, clonePrefix }),
         { maxRows, maxBytes, timeoutMs },
         context,
       );

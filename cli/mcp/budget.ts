@@ -70,7 +70,11 @@ export class Budget {
   }
 }
 
-function shorten(_key: string, value: unknown): unknown {
+function shorten(key: string, value: unknown): unknown {
   if (typeof value !== 'string' || value.length <= START_CHARS) return value;
-  return { start: value.slice(0, START_CHARS).toWellFormed(), totalBytes: Buffer.byteLength(value) };
+  return {
+    // The cut may fall inside a surrogate pair.
+    start: value.slice(0, START_CHARS).replace(/\p{Surrogate}$/u, ''),
+    totalBytes: Buffer.byteLength(value, key === 'blob' ? 'base64' : 'utf8'),
+  };
 }

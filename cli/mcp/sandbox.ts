@@ -25,6 +25,7 @@ export interface SandboxOptions {
   /** The names and patterns of the volumes that may be written to, besides the own clones. */
   readonly allowWrites: readonly string[];
   readonly cloneLifetimeMs: number;
+  readonly clonePrefix: string;
 }
 
 /** Runs work on a connection of its own, which is closed afterwards. */
@@ -32,7 +33,6 @@ type Work<T> = (client: HranaSqlClient) => Promise<T>;
 
 /** Each clone retains history in its parent, so an agent in a loop must not create them without end. */
 export const MAX_CLONES = 20;
-const CLONE_PREFIX = 'mcp-';
 /**
  * A connection normally follows a name to its next volume. One with a temporary table fails instead
  * (docs/availability.md#session-state).
@@ -63,11 +63,17 @@ export class Sandbox {
     return this.#isAllowed(node.name) || this.#isOwn(node);
   }
 
-  /** Creates one clone at a time, so that concurrent calls cannot exceed the limit. */
+  /**
+   * Creates one clone at a time, so that concurrent calls cannot exceed the limit. A creation outlives an aborted
+   * call, so that its clone is still counted.
+   */
   createClone(volume: string, at: string | undefined, signal: AbortSignal): Promise<Clone> {
     const creation = this.#lastCreation.then(() => this.#createClone(volume, at, signal));
     this.#lastCreation = creation.catch(() => undefined);
-    return creation;
+    return new Promise((resolve, reject) => {
+      signal.addEventListener('abort', () => reject(signal.reason), { once: true });
+      creation.then(resolve, reject);
+    });
   }
 
   read<T>(volume: string, at: string | undefined, signal: AbortSignal, work: Work<T>): Promise<T> {
@@ -111,7 +117,7 @@ export class Sandbox {
   }
 
   async #createClone(volume: string, at: string | undefined, signal: AbortSignal): Promise<Clone> {
-    const { target, cloneLifetimeMs } = this.#options;
+    const { target, cloneLifetimeMs, clonePrefix } = this.#options;
     // This refuses an older compute node, at which the clone would be of no use.
     await this.read(volume, at, signal, async () => undefined);
     if (
@@ -122,7 +128,7 @@ export class Sandbox {
         nextStep: 'Use one of them, or wait until one expires. list_volumes shows them.',
       });
     }
-    const name = CLONE_PREFIX + randomBytes(5).toString('hex');
+    const name = cloneName(clonePrefix);
     const source = at === undefined ? volume : `${volume}@${at}`;
     const clone = await new TimelinesClient(target).clone(source, name, cloneLifetimeMs);
     if (clone.expiresAtMicros === undefined)
@@ -133,18 +139,18 @@ export class Sandbox {
     return clone;
   }
 
-  async #connected<T>(volume: string, role: Role, signal: AbortSignal, work: Work<T>): Promise<T> {
-    const client = await HranaSqlClient.open({ ...this.#options.target, volume }, role);
-    const interrupt = (): unknown => client.interrupt();
-    signal.addEventListener('abort', interrupt);
+  async #connected<T>(volume: string, maxRole: Role, signal: AbortSignal, work: Work<T>): Promise<T> {
+    const client = await HranaSqlClient.open({ ...this.#options.target, volume }, { maxRole, signal });
     try {
-      signal.throwIfAborted();
       return await work(client);
     } finally {
-      signal.removeEventListener('abort', interrupt);
       client.close();
     }
   }
+}
+
+export function cloneName(prefix: string): string {
+  return prefix + randomBytes(5).toString('hex');
 }
 
 function refusal(volume: string, why: string): TidemarkError {

@@ -1,8 +1,9 @@
 /** The tools that run SQL. */
-import { valueToJson } from '../../compute-node/diff/json.ts';
+import { untypedToJson, type ValueJson, valueToJson } from '../../compute-node/diff/json.ts';
 import { type SqlStatement, StatementError } from '../../compute-node/dump/sql-client.ts';
-import type { BatchEvent, SqlError } from '../../compute-node/engine/api.ts';
+import type { BatchEvent, Column, SqlError, SqlValue } from '../../compute-node/engine/api.ts';
 import { statementsIn } from '../../compute-node/engine/sql/script.ts';
+import { affinityOf } from '../../compute-node/engine/worker/sqlite/table-layout.ts';
 import { onlyDisablesForeignKeys } from '../../compute-node/session/lone-pragma.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { PLACE, type Place, type ToolCall, textParameter, tool } from './tool.ts';
@@ -23,12 +24,19 @@ export const SQL_TOOLS = {
     description: 'Returns the CREATE statements of the tables, views, indexes and triggers of a volume.',
     parameters: { ...PLACE, table: textParameter('Only this table or view, with its indexes and triggers.') },
     effect: 'reads',
-    run: ({ table = null, ...place }, call) => readRows({ sql: SCHEMA, args: [table] }, place, call),
+    run: async ({ table = null, ...place }, call) => {
+      const result = await readRows({ sql: SCHEMA, args: [table] }, place, call);
+      if (table === null || result.rows?.length !== 0 || call.budget.cut !== false) return result;
+      throw new TidemarkError('BAD_REQUEST', `there is no table or view '${table}'`, {
+        nextStep: 'Call describe_schema without "table" to list them.',
+      });
+    },
   }),
   query: tool<Place & { readonly sql: string }>({
     description:
       'Runs one SQLite statement that only reads, on a volume as it is now or as it was at a past time. ' +
-      'A blob is returned as {"blob": BASE64}, and an integer beyond 2^53 as {"integer": DIGITS}.',
+      'A blob is returned as {"blob": BASE64}, an integer beyond 2^53 as {"integer": DIGITS}, and a whole real ' +
+      'outside a REAL column as {"real": "5.0"}.',
     parameters: { sql: textParameter('One statement, such as a SELECT.'), ...PLACE },
     required: ['sql'],
     effect: 'reads',
@@ -45,7 +53,8 @@ export const SQL_TOOLS = {
     description:
       'Runs SQLite statements that change rows or the schema, on a clone from create_clone or another volume that ' +
       'list_volumes marks as writable. They run in order until one fails, and each commits on its own unless it is ' +
-      'between BEGIN and COMMIT. Transactions, temporary tables and PRAGMA settings end with the call.',
+      'between BEGIN and COMMIT. Transactions, temporary tables and PRAGMA settings end with the call. ' +
+      '"rowsChanged" also counts changes that the script itself rolled back.',
     parameters: {
       volume: textParameter('The name of the volume to change.'),
       sql: textParameter('One or more statements, separated by semicolons.'),
@@ -57,10 +66,15 @@ export const SQL_TOOLS = {
 };
 
 /** Runs one statement with the role `read`, and stops it at the first row that does not fit. */
-async function readRows(statement: SqlStatement, { volume, at }: Place, call: ToolCall): Promise<object> {
+async function readRows(
+  statement: SqlStatement,
+  { volume, at }: Place,
+  call: ToolCall,
+): Promise<{ readonly rows?: readonly unknown[] }> {
   const { sandbox, budget, signal } = call;
   const results: object[] = [];
   let rows: unknown[] | null = null;
+  let toJson = rowWriter([]);
   const isFull = new Error('the result is full');
   const onEvent = (event: BatchEvent): void => {
     if (event.kind === 'step-error')
@@ -68,10 +82,12 @@ async function readRows(statement: SqlStatement, { volume, at }: Place, call: To
         event.error,
         'This tool only reads. To try a change, call create_clone and then execute.',
       );
-    if (event.kind === 'step-begin')
+    if (event.kind === 'step-begin') {
       rows = budget.addTable(results, { columns: event.columns.map(({ name }) => name) });
+      toJson = rowWriter(event.columns);
+    }
     if (event.kind !== 'rows') return;
-    for (const row of event.rows) if (rows === null || !budget.add(rows, row.map(valueToJson))) throw isFull;
+    for (const row of event.rows) if (rows === null || !budget.add(rows, toJson(row))) throw isFull;
   };
   try {
     await sandbox.read(volume ?? sandbox.defaultVolume, at, signal, (client) =>
@@ -98,18 +114,20 @@ async function runScript(
   const results: object[] = [];
   const errors: Error[] = [];
   let rows: unknown[] | null = null;
+  let toJson = rowWriter([]);
   let rowsChanged = 0;
   // Step 0 is the sandbox's guard, so the script's statements count from 1.
   const onEvent = (event: BatchEvent): void => {
     if (event.kind === 'step-error') errors.push(scriptFailure(event.error, event.step, statements.length));
     if (event.kind === 'step-end') rowsChanged += event.affectedRows;
-    if (event.kind === 'step-begin' && event.step > 0 && event.columns.length > 0)
+    if (event.kind === 'step-begin' && event.step > 0 && event.columns.length > 0) {
       rows = budget.addTable(results, {
         statement: event.step,
         columns: event.columns.map(({ name }) => name),
       });
-    if (event.kind === 'rows' && rows !== null)
-      for (const row of event.rows) budget.add(rows, row.map(valueToJson));
+      toJson = rowWriter(event.columns);
+    }
+    if (event.kind === 'rows' && rows !== null) for (const row of event.rows) budget.add(rows, toJson(row));
   };
   await sandbox.write(volume, signal, (client, guard) => {
     const batch = [guard, ...statements, ...REQUIRE_AUTOCOMMIT].map((sql) => ({ sql }));
@@ -120,6 +138,12 @@ async function runScript(
   });
   if (errors.length > 0) throw errors[0];
   return { statements: statements.length, rowsChanged, results };
+}
+
+/** JSON writes 5.0 as 5, so a whole real is marked unless its column's declaration says that it is one. */
+function rowWriter(columns: readonly Column[]): (row: readonly SqlValue[]) => readonly ValueJson[] {
+  const isReal = columns.map(({ declaredType }) => affinityOf(declaredType ?? '', false) === 'real');
+  return (row) => row.map((value, at) => (isReal[at] ? valueToJson(value) : untypedToJson(value)));
 }
 
 function scriptFailure(error: SqlError, step: number, count: number): Error {

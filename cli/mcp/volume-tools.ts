@@ -9,6 +9,9 @@ import { countParameter, PLACE, type Place, type ToolCall, textParameter, tool }
 
 const DEFAULT_LIMIT = 20;
 const MAX_LIMIT = 200;
+/** This is fewer than a compute node reports, so the tool can tell whether there are more. */
+const MAX_STATEMENTS = 100;
+const INSIGHTS_KEPT = '1h';
 /** A commit that changes every table must still fit into a result. */
 const MAX_DETAILS = 10;
 /** The rows of a diff may fill this much of a result. The rest is kept for the counts of later tables. */
@@ -55,14 +58,22 @@ export const VOLUME_TOOLS = {
       'Lists the statements that took the most time on a volume, by pattern and without their values, with what they waited for.',
     parameters: {
       volume: PLACE.volume,
-      last: textParameter('The period to report, up to 1h. The default is 15m.'),
-      limit: countParameter(`The number of statements. The default is ${DEFAULT_LIMIT}.`, MAX_LIMIT),
+      last: textParameter(`The period to report, up to ${INSIGHTS_KEPT}. The default is 15m.`),
+      limit: countParameter(`The number of statements. The default is ${DEFAULT_LIMIT}.`, MAX_STATEMENTS),
     },
     effect: 'reads',
     run: async ({ volume, last = '15m', limit = DEFAULT_LIMIT }, call) => {
       const { sandbox, budget, signal } = call;
-      const query = { volume: nameOf(volume, call), from: Math.max(0, Date.now() - durationMs(last)) };
-      const report = (await sandbox.admin(signal).call('GET /-/insights', { query })) as InsightsReport;
+      if (durationMs(last) > durationMs(INSIGHTS_KEPT))
+        throw new TidemarkError(
+          'BAD_REQUEST',
+          `"last" must be at most ${INSIGHTS_KEPT}, because older statements are not kept`,
+        );
+      const [admin, name] = [sandbox.admin(signal), nameOf(volume, call)];
+      const query = { volume: name, from: Date.now() - durationMs(last) };
+      const report = (await admin.call('GET /-/insights', { query })) as InsightsReport;
+      // A misspelled name must not look like an idle volume. This route fails if there is no such volume.
+      if (report.statements.length === 0) await admin.call('GET /-/volumes/NAME/settings', { names: [name] });
       const statements: object[] = [];
       for (const statement of report.statements.slice(0, limit)) budget.add(statements, statement);
       if (report.statements.length > limit) budget.note(`Only the first ${limit} statements are listed.`);

@@ -9,9 +9,14 @@
 
 import type { OnEvent, SqlClient, SqlRunOptions, SqlStatement } from '../../compute-node/dump/sql-client.ts';
 import type { BatchEvent, Column, SqlError, SqlValue } from '../../compute-node/engine/api.ts';
-import type { Role } from '../../src/access/roles.ts';
 import { messageAlone, TidemarkError } from '../../src/base/errors.ts';
-import { type HranaError, HranaResponseError, HranaSocket, toError } from './hrana-socket.ts';
+import {
+  type HranaError,
+  HranaResponseError,
+  HranaSocket,
+  type SocketOptions,
+  toError,
+} from './hrana-socket.ts';
 import { fromHrana, type HranaValue, toHrana } from './hrana-values.ts';
 import type { Target } from './target.ts';
 
@@ -40,7 +45,7 @@ interface HranaColumn {
 
 export class HranaSqlClient implements SqlClient {
   readonly #target: Target;
-  readonly #maxRole: Role | undefined;
+  readonly #options: SocketOptions;
   #socket: HranaSocket | null = null;
   #nextCursorId = 1;
   #autocommit = true;
@@ -48,17 +53,14 @@ export class HranaSqlClient implements SqlClient {
   #stopRequested = false;
   #mustEnd = false;
 
-  private constructor(target: Target, maxRole: Role | undefined) {
+  private constructor(target: Target, options: SocketOptions) {
     this.#target = target;
-    this.#maxRole = maxRole;
+    this.#options = options;
   }
 
-  /**
-   * Connects immediately, so that a wrong URL or volume is reported at once. With `maxRole`, the client has at
-   * most that role on its volume and none on others, whatever its token grants.
-   */
-  static async open(target: Target, maxRole?: Role): Promise<HranaSqlClient> {
-    const client = new HranaSqlClient(target, maxRole);
+  /** Connects immediately, so that a wrong URL or volume is reported at once. */
+  static async open(target: Target, options: SocketOptions = {}): Promise<HranaSqlClient> {
+    const client = new HranaSqlClient(target, options);
     await client.#connected();
     return client;
   }
@@ -117,7 +119,7 @@ export class HranaSqlClient implements SqlClient {
         },
       );
     }
-    const socket = await HranaSocket.open(this.#target, this.#maxRole);
+    const socket = await HranaSocket.open(this.#target, this.#options);
     try {
       await unwrap(socket.request({ type: 'open_stream', stream_id: STREAM_ID }));
     } catch (error) {

@@ -31,6 +31,13 @@ export class HranaResponseError extends Error {
   }
 }
 
+export interface SocketOptions {
+  /** The connection has at most this role on its volume and none on others, whatever its token grants. */
+  readonly maxRole?: Role;
+  /** Terminates the connection at any stage. Its requests reject with the signal's reason. */
+  readonly signal?: AbortSignal;
+}
+
 interface Waiting {
   readonly resolve: (response: Record<string, unknown>) => void;
   readonly reject: (error: Error) => void;
@@ -59,7 +66,8 @@ export class HranaSocket {
   }
 
   /** With `maxRole`, rejects unless the compute node limits the connection to that role on its volume. */
-  static async open(target: Target, maxRole?: Role): Promise<HranaSocket> {
+  static async open(target: Target, { maxRole, signal }: SocketOptions = {}): Promise<HranaSocket> {
+    signal?.throwIfAborted();
     const path = target.volume === 'main' ? '/' : `/${encodeURIComponent(target.volume)}`;
     const socket = new WebSocket(`${target.wsOrigin}${path}`, ['hrana3'], {
       agent: agentOf(target),
@@ -69,6 +77,7 @@ export class HranaSocket {
       ...(target.authToken === null ? {} : { headers: { authorization: `Bearer ${target.authToken}` } }),
     });
     const opened = new HranaSocket(socket, target.httpOrigin);
+    signal?.addEventListener('abort', () => opened.abort(signal.reason), { once: true });
     const confirmed = await opened.#handshake(target.authToken, maxRole);
     if (confirmed === maxRole) return opened;
     opened.close();

@@ -3,6 +3,7 @@
  * server talks to a compute node that is not the primary of `main`.
  */
 import { once } from 'node:events';
+import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { Client } from '@modelcontextprotocol/client';
@@ -38,7 +39,8 @@ const clients: Client[] = [];
 const targetOf = (volume = 'main', node = 'compute-1') =>
   parseTarget(`${cluster.url(node)}/${volume}`, ADMIN);
 
-const sandboxAt = (target: Target) => new Sandbox({ target, allowWrites: [], cloneLifetimeMs: 3_600_000 });
+const sandboxAt = (target: Target) =>
+  new Sandbox({ target, allowWrites: [], cloneLifetimeMs: 3_600_000, clonePrefix: 'mcp-' });
 
 async function sql(volume: string, ...statements: string[]) {
   const client = await HranaSqlClient.open(targetOf(volume));
@@ -128,6 +130,7 @@ describe('exploring', () => {
       (await agent.call('describe_schema', input)).rows.map((row: string[]) => row[1]);
     expect(await names()).toEqual(['city', 'notes', 'by_people']);
     expect(await names({ table: 'CITY' })).toEqual(['city', 'by_people']);
+    expect(await agent.text('describe_schema', { table: 'town' })).toContain("no table or view 'town'");
   });
 
   it('reads the present and the past, with exact values', async () => {
@@ -136,10 +139,18 @@ describe('exploring', () => {
     expect((await agent.call('query', { sql: count, at: 'whole' })).rows).toEqual([[3]]);
     expect(await agent.text('query', { sql: count, when: 'whole' })).toMatch(/validation/i);
     const { rows } = await agent.call('query', {
-      sql: "SELECT 9007199254740993, x'00ff', 1e999, 0.5, NULL, 'é\"'",
+      sql: "SELECT 9007199254740993, x'00ff', 1e999, 0.5, 5.0, NULL, 'é\"' || char(0)",
     });
     expect(rows).toEqual([
-      [{ integer: '9007199254740993' }, { blob: 'AP8=' }, { real: 'Infinity' }, 0.5, null, 'é"'],
+      [
+        { integer: '9007199254740993' },
+        { blob: 'AP8=' },
+        { real: 'Infinity' },
+        0.5,
+        { real: '5.0' },
+        null,
+        'é"\0',
+      ],
     ]);
   });
 
@@ -152,7 +163,7 @@ describe('exploring', () => {
   });
 
   it('lists the top statements', async () => {
-    const { statements } = await agent.call('top_statements', { limit: 200 });
+    const { statements } = await agent.call('top_statements', { limit: 100 });
     expect(statements).toContainEqual(
       expect.objectContaining({ sql: expect.stringMatching(/^DELETE FROM city WHERE name/), calls: 1 }),
     );
@@ -160,6 +171,13 @@ describe('exploring', () => {
       cut: expect.any(String),
       statements: [{}],
     });
+  });
+
+  it.each([
+    [{ volume: 'mian' }, 'VOLUME_NOT_FOUND'],
+    [{ last: '1d' }, 'BAD_REQUEST'],
+  ])('refuses the top statements of %o', async (input, code) => {
+    expect(await agent.call('top_statements', input)).toHaveProperty('error.code', code);
   });
 
   it('finds the commit that deleted a row, and shows the row', async () => {
@@ -277,9 +295,9 @@ describe('trying a change', () => {
   it('works with a token that may only read main and branch its clones', async () => {
     const token = await tokens.token([
       { volumes: 'main', role: 'read' },
-      { volumes: 'mcp-*', role: 'branch' },
+      { volumes: 'own-*', role: 'branch' },
     ]);
-    const { call } = await startAgent(token, '--allow-writes', 'main');
+    const { call } = await startAgent(token, '--allow-writes', 'main', '--clone-prefix', 'own-');
     const clone = await call('create_clone', { at: 'whole' });
     expect(Date.parse(clone.expiresAt)).toBeGreaterThan(Date.now());
     const script = `BEGIN; CREATE TABLE log (name);
@@ -304,9 +322,8 @@ describe('trying a change', () => {
     expect(await call('execute', { volume: 'main', sql: 'DELETE FROM city' })).toMatchObject({
       error: { code: 'SQLITE_AUTH' },
     });
-    expect(await call('query', { volume: 'other', sql: 'SELECT 1' })).toMatchObject({
-      error: { code: 'FORBIDDEN' },
-    });
+    for (const volume of ['other', scratch])
+      expect(await call('query', { volume, sql: 'SELECT 1' })).toHaveProperty('error.code', 'FORBIDDEN');
     expect(await sql('main', 'SELECT sum(people) FROM city')).toEqual([[776_000n]]);
   });
 
@@ -385,4 +402,36 @@ it('sends no SQL to a compute node that ignores the limit on its role', async ({
   await expect(reading).rejects.toHaveProperty('code', 'UNSUPPORTED');
   await expect(sandbox.createClone('main', undefined, NEVER)).rejects.toHaveProperty('code', 'UNSUPPORTED');
   expect(received).toEqual(['hello', 'hello']);
+});
+
+it('ends a call whose compute node does not open the volume', async ({ onTestFinished }) => {
+  const stuck = new WebSocketServer({ host: '127.0.0.1', port: 0 });
+  onTestFinished(() => stuck.close());
+  const stopper = new AbortController();
+  stuck.on('connection', (socket) =>
+    socket.on('message', (data) => {
+      if (JSON.parse(String(data)).type === 'hello') socket.send('{"type":"hello_ok","max_role":"read"}');
+      else stopper.abort(new Error('time is up'));
+    }),
+  );
+  await once(stuck, 'listening');
+  const sandbox = sandboxAt(parseTarget(`127.0.0.1:${(stuck.address() as AddressInfo).port}`, null));
+  await expect(sandbox.read('main', undefined, stopper.signal, async () => {})).rejects.toThrow('time is up');
+});
+
+it('ends a call whose compute node does not finish the clone', async ({ onTestFinished }) => {
+  const stopper = new AbortController();
+  const server = createServer(() => stopper.abort(new Error('time is up'))).listen(0, '127.0.0.1');
+  onTestFinished(() => server.close().closeAllConnections());
+  new WebSocketServer({ server }).on('connection', (socket) =>
+    socket.on('message', (data) => {
+      const { type, request_id } = JSON.parse(String(data));
+      const reply =
+        type === 'hello' ? { type: 'hello_ok', max_role: 'read' } : { type: 'response_ok', request_id };
+      socket.send(JSON.stringify(reply));
+    }),
+  );
+  await once(server, 'listening');
+  const sandbox = sandboxAt(parseTarget(`127.0.0.1:${(server.address() as AddressInfo).port}`, null));
+  await expect(sandbox.createClone('main', undefined, stopper.signal)).rejects.toThrow('time is up');
 });

@@ -25,3 +25,15 @@ it('keeps the first rows within both limits, and says so exactly if anything is 
   );
   fc.assert(property);
 });
+
+it('gives the true start and size of a shortened text or blob', () => {
+  const rows: unknown[] = [];
+  const row = [`a${'😀'.repeat(2_000)}`, { blob: Buffer.alloc(9_001).toString('base64') }];
+  new Budget({ maxRows: 1, maxBytes: MIN_RESULT_BYTES }).add(rows, row);
+  expect(rows).toEqual([
+    [
+      { start: `a${'😀'.repeat(99)}`, totalBytes: 8_001 },
+      { blob: { start: 'A'.repeat(200), totalBytes: 9_001 } },
+    ],
+  ]);
+});
