@@ -79,6 +79,7 @@ class Volumes {
       learn: async (volume: string) => learn(volume),
       resolve,
       asBranchOf: () => null,
+      rootOf: async () => 'v0',
     };
     const read = (volume: string) =>
       this.#registers.has(volume) ? decodeMerges(this.#registers.get(volume)!) : NO_MERGES;
