@@ -58,7 +58,7 @@ export interface CloneChoices extends Partial<ManagedClone> {
   readonly isUnnamed?: boolean;
 }
 
-interface CloneOptions extends CloneChoices {
+export interface CloneOptions extends CloneChoices {
   readonly context: ComputeContext;
   readonly resolver: PointInTimeResolver;
   /** Cleans up the remains of a clone whose creation failed. */

@@ -16,7 +16,7 @@ import type {
 } from './api.ts';
 import { Backtracks } from './backtrack.ts';
 import { ClockWatch } from './clock-watch.ts';
-import { type CloneChoices, type CloneSource, cloneAt, cloneVolume } from './clone.ts';
+import { type CloneChoices, type CloneOptions, type CloneSource, cloneAt, cloneVolume } from './clone.ts';
 import { changeExpiry, findExpired } from './clone-expiry.ts';
 import type { ComputeContext } from './context.ts';
 import { despiteReset } from './despite-reset.ts';
@@ -94,9 +94,7 @@ export class TimelinesOnNode implements Timelines {
   }
 
   clone(source: CloneSource, newName: string, choices?: CloneChoices): Promise<Clone> {
-    const giveUp = this.#drops.clearAway.bind(this.#drops);
-    const options = { context: this.#context, resolver: this.#resolver, giveUp, ...choices };
-    const attempt = (): Promise<Clone> => cloneVolume(options, source, newName);
+    const attempt = (): Promise<Clone> => cloneVolume(this.#cloneOptions(choices), source, newName);
     // An id that was chosen in advance serves only one attempt.
     const cloning =
       choices?.volume === undefined ? despiteReset(this.#context, source.name, attempt) : attempt();
@@ -105,8 +103,7 @@ export class TimelinesOnNode implements Timelines {
 
   /** Clones a point in time that is already resolved. */
   cloneAt(from: ResolvedPoint, newName: string, choices: CloneChoices): Promise<Clone> {
-    const giveUp = this.#drops.clearAway.bind(this.#drops);
-    return cloneAt({ context: this.#context, resolver: this.#resolver, giveUp, ...choices }, from, newName);
+    return cloneAt(this.#cloneOptions(choices), from, newName);
   }
 
   drop(name: string, options?: { readonly force?: boolean }): Promise<{ readonly name: string }> {
@@ -216,6 +213,11 @@ export class TimelinesOnNode implements Timelines {
     const changed = await changing;
     this.#context.backups?.onChanged(name);
     return changed;
+  }
+
+  #cloneOptions(choices?: CloneChoices): CloneOptions {
+    const giveUp = this.#drops.clearAway.bind(this.#drops);
+    return { context: this.#context, resolver: this.#resolver, giveUp, ...choices };
   }
 
   async #resolveAndNote(name: string, pointInTime: PointInTime): Promise<ResolvedPoint> {

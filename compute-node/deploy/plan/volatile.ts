@@ -2,15 +2,9 @@
 import { foldName } from '../../engine/sql/names.ts';
 import { isName, keywordOf, listAt } from '../../engine/sql/syntax.ts';
 import { type Token, tokensOf } from '../../engine/sql/tokens.ts';
+import { RANDOM_NAMES } from '../../engine/worker/sqlean/catalog.ts';
 
-export const RANDOM_FUNCTIONS: readonly string[] = [
-  'random',
-  'randomblob',
-  'uuid',
-  'uuid4',
-  'uuid7',
-  'gen_random_uuid',
-];
+export const RANDOM_FUNCTIONS: readonly string[] = ['random', 'randomblob', ...RANDOM_NAMES];
 
 /** The keywords that read the clock, with the function that gives the same text for any time. */
 const CLOCK_KEYWORDS: ReadonlyMap<string, string> = new Map([

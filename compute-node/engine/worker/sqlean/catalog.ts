@@ -20,6 +20,10 @@ export const DEFINITIONS: readonly Definition[] = [
   ...[DISTANCES, PHONETICS, SPELLING, TRANSLITERATION],
 ].flat();
 
+export const RANDOM_NAMES: readonly string[] = DEFINITIONS.flatMap(({ names, isRandom }) =>
+  isRandom === true ? names.split(' ') : [],
+);
+
 const NAMES: ReadonlySet<string> = new Set([
   ...DEFINITIONS.flatMap(({ names }) => names.split(' ')),
   ...SERIES_NAMES,
