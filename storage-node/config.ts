@@ -3,16 +3,16 @@ import { containerMemoryBytes } from '../src/adapters/container-memory.ts';
 import type { KeySource } from '../src/adapters/encryption/key-source.ts';
 import type { StartProgress } from '../src/adapters/grpc/starting-server.ts';
 import type { Logger } from '../src/adapters/logger.ts';
+import type { Tls } from '../src/adapters/tls/tls.ts';
+import { DEFAULT_DEADLINES, type Deadlines } from '../src/base/deadlines.ts';
 import { TidemarkError } from '../src/base/errors.ts';
 import { DEFAULT_LEASE_TERM_MS, MIB } from '../src/base/limits.ts';
-import { parseAz, parseHostPort, parseNodeId } from '../src/register/node-list.ts';
 import type { NodeId } from '../src/log/lsn.ts';
 import type { DiskSpace } from '../src/messages/status.ts';
+import { parseAz, parseHostPort, parseNodeId } from '../src/register/node-list.ts';
 import type { ClusterNode } from '../src/register/values.ts';
 import { DEFAULT_JOURNAL_BYTES } from './adapters/journal.ts';
 import type { CoreLimits } from './core/api/limits.ts';
-import type { Tls } from '../src/adapters/tls/tls.ts';
-import { DEFAULT_DEADLINES, type Deadlines } from '../src/base/deadlines.ts';
 
 export interface StorageNodeConfig {
   readonly nodeId: NodeId | string;
@@ -29,6 +29,8 @@ export interface StorageNodeConfig {
   /** The bootstrap nodes of the cluster, this one included. */
   readonly nodes: readonly ClusterNode[];
   readonly journalBytes?: number;
+  /** Whether new page images go to value files from level 7 on (default false). Existing files are read either way. */
+  readonly hasValueFiles?: boolean;
   /** The memory of the whole process. The default is that of the container or the machine. */
   readonly memoryBytes?: number;
   /** How many nodes share this process (default 1). Each gets and reports an equal share of its memory. */
@@ -104,6 +106,7 @@ export function checkConfig(config: StorageNodeConfig): CheckedConfig {
     tls: config.tls ?? null,
     nodes: config.nodes,
     journalBytes,
+    hasValueFiles: config.hasValueFiles ?? false,
     deferChecksAboveBytes: config.deferChecksAboveBytes ?? DEFER_CHECKS_ABOVE_BYTES,
     memoryBytes: config.memoryBytes ?? containerMemoryBytes(),
     processNodes: config.processNodes ?? 1,

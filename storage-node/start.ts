@@ -264,7 +264,7 @@ async function start(
     deferAboveBytes: config.deferChecksAboveBytes,
     journalBytes: disk.ringBytes,
     hasLargeBuffers: plan.hasLargeBuffers,
-    hasValueFiles: () => level.inForce >= LEVELS.valueFiles,
+    hasValueFiles: () => config.hasValueFiles && level.inForce >= LEVELS.valueFiles,
     logger,
     clock: nodeClock,
     onProgress: (doneBytes, totalBytes) => {

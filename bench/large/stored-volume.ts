@@ -35,6 +35,7 @@ export class StoredVolume {
       computeArgs: [`--temp-dir=${context.scratch}`, ...computeArgs],
       env: {
         TIDEMARK_JOURNAL_BYTES: String(DEFAULT_JOURNAL_BYTES),
+        TIDEMARK_VALUE_FILES: 'yes',
         // A cache file would keep reads from the storage nodes.
         TIDEMARK_CACHE_DISK_BYTES: '0',
         ...env,

@@ -1,5 +1,5 @@
 /**
- * Measures what bulk writes cost the storage nodes. With --beside, each release has a cluster, and the two take turns
+ * Measures what bulk writes cost storage nodes with value files. With --beside, each release has a cluster, and the two take turns
  * at every step while the other one is idle. With --full, this release then repeats the rewrite at five times the size.
  */
 import { rmSync } from 'node:fs';

@@ -1,20 +1,22 @@
 /** `tidemark storage-node` runs one storage node, or several of one zone, in this process. */
 import { join } from 'node:path';
-import { MEMORY_SETTINGS } from '../process/memory-settings.ts';
 import type { Command } from 'commander';
+import { notifyParent } from '../../client/local-cluster/notices.ts';
+import { keySourceOf } from '../../src/adapters/encryption/key-source.ts';
+import type { StartProgress } from '../../src/adapters/grpc/starting-server.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
+import type { Tls } from '../../src/adapters/tls/tls.ts';
+import { scaledDeadlines } from '../../src/base/deadlines.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
-import type { ClusterNode } from '../../src/register/values.ts';
-import type { HostedNodeEvent } from '../../storage-node/host.ts';
-import type { StorageNodeConfig } from '../../storage-node/config.ts';
 import { parseAz, parseHostPort, parseNodeId, parseNodeList } from '../../src/register/node-list.ts';
-import { notifyParent } from '../../client/local-cluster/notices.ts';
-import type { StartProgress } from '../../src/adapters/grpc/starting-server.ts';
-import type { CliContext } from '../terminal/context.ts';
-import { keySourceOf } from '../../src/adapters/encryption/key-source.ts';
+import type { ClusterNode } from '../../src/register/values.ts';
+import type { StorageNodeConfig } from '../../storage-node/config.ts';
+import type { HostedNodeEvent } from '../../storage-node/host.ts';
+import { DEADLINE_SETTINGS } from '../process/deadline-settings.ts';
 import { ENCRYPTION_SETTINGS } from '../process/encryption-settings.ts';
 import { LOG_SETTINGS, loggerOf } from '../process/log-settings.ts';
+import { MEMORY_SETTINGS } from '../process/memory-settings.ts';
 import { type Served, serve } from '../process/serve.ts';
 import {
   addFlags,
@@ -24,13 +26,12 @@ import {
   resolveSettings,
   type Settings,
   text,
+  yesOrNo,
 } from '../process/settings.ts';
-import { errorBody } from '../terminal/exit.ts';
-import type { Tls } from '../../src/adapters/tls/tls.ts';
 import { openMutualTls, TLS_SETTINGS } from '../process/tls-settings.ts';
+import type { CliContext } from '../terminal/context.ts';
+import { errorBody } from '../terminal/exit.ts';
 import { targetOf } from './target-options.ts';
-import { scaledDeadlines } from '../../src/base/deadlines.ts';
-import { DEADLINE_SETTINGS } from '../process/deadline-settings.ts';
 
 const SETTINGS = {
   nodeId: {
@@ -81,6 +82,12 @@ const SETTINGS = {
     placeholder: 'BYTES',
     help: 'size of the journal ring; default 64MiB',
     parse: byteCount(),
+  },
+  valueFiles: {
+    key: 'valueFiles',
+    placeholder: 'yes|no',
+    help: 'keep new page images in files beside LevelDB, which makes large writes faster; default no',
+    parse: yesOrNo(),
   },
   metricsListen: {
     key: 'metricsListen',
@@ -239,6 +246,7 @@ function configOf(
     nodes,
     keySource: keySourceOf(settings),
     tls: settings.tls,
+    hasValueFiles: settings.valueFiles === true,
     deadlines: scaledDeadlines(settings.deadlineFactor),
     logger,
     onProgress: reportProgress(nodeId),

@@ -89,6 +89,23 @@ it('repairs a damaged, a short and a lost file with one scrub', async () => {
   await expectRows('big');
 });
 
+it('keeps reading its files after the setting is turned off, and puts new pages into LevelDB', async () => {
+  const restartAll = async (hasValueFiles: boolean) => {
+    for (const { nodeId } of cluster.nodes) {
+      await cluster.stopStorage(nodeId);
+      await cluster.startStorage(nodeId, { hasValueFiles });
+    }
+  };
+  await restartAll(false);
+  const before = mostBytes();
+  await sql(node, 'big', 'VACUUM');
+  await expectRows('big');
+  expect(before).toBeGreaterThan(0);
+  expect(mostBytes()).toBeLessThanOrEqual(before);
+  await restartAll(true);
+  await expectRows('big');
+});
+
 it("hydrates an empty node into files, keeps a dropped parent's pages for its clone, and then frees all", async () => {
   await node.timelines.clone({ name: 'big', pointInTime: null }, 'child', {});
   await sql(node, 'big', 'UPDATE event SET code = upper(note), note = code');

@@ -64,7 +64,8 @@ export class InProcessCluster {
     this.#pgPages = pgPages;
   }
 
-  async startStorage(nodeId: NodeId): Promise<void> {
+  /** Clusters of processes have no value files by default, so the tests cover both kinds of store. */
+  async startStorage(nodeId: NodeId, { hasValueFiles = true } = {}): Promise<void> {
     const node = this.nodes.find((known) => known.nodeId === nodeId) as ClusterNode;
     const running = await startStorageNode({
       nodeId,
@@ -73,6 +74,7 @@ export class InProcessCluster {
       dataDir: this.dataDirectory(nodeId),
       nodes: this.nodes,
       journalBytes: 8 * MIB,
+      hasValueFiles,
       deadlines,
       logger,
     });

@@ -69,7 +69,8 @@ export class SeparatedStore implements FileStore {
   ): Promise<SeparatedStore> {
     const files = await BlockFiles.open(directory, { ...DEFAULT_LIMITS, ...options.limits });
     const store = new SeparatedStore(index, files, options);
-    if (options.isEnabled() || files.sizes.size > 0) await store.values.load();
+    // Even a store that writes no files now may have lost some.
+    await store.values.load();
     return store;
   }
 

@@ -53,7 +53,11 @@ export async function runDisks(context: CommandContext, rounds: number): Promise
           roundsPerTrial: ROUNDS_PER_TRIAL,
           trial: {
             cluster: {
-              environment: { TIDEMARK_JOURNAL_BYTES: '8MiB', TIDEMARK_WINDOW_MS: '500' },
+              environment: {
+                TIDEMARK_JOURNAL_BYTES: '8MiB',
+                TIDEMARK_WINDOW_MS: '500',
+                TIDEMARK_VALUE_FILES: 'yes',
+              },
               placeOf: (name) => {
                 const node = STORAGE_NODES.find((known) => known === name);
                 return node === undefined ? {} : { dataDirectory: disks.directoryOf(node) };

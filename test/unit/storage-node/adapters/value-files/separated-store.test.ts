@@ -126,6 +126,15 @@ it('writes no pointer before its level, and then leaves the old values where the
   expect(await contents()).toEqual(intact(1, 2, 3, 4));
 });
 
+it('notices that all its files are lost, although the setting has been turned off', async () => {
+  await open();
+  await write(puts(1, 2));
+  await files.close();
+  await rm(valuesPath, { recursive: true });
+  await open({ hasValueFiles: () => false });
+  expect(files.faults.findings).toEqual([expect.stringContaining('missing')]);
+});
+
 it('keeps plaintext out of the files, and counts it in the sizes of omitted values', async () => {
   await open({ encryptor: Vault.create() });
   await write([{ type: 'put', key: keyOf(1), value: contentOf(1), label: 7 }, ...puts(2, 3, 4, 5, 6)]);
