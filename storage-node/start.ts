@@ -264,7 +264,8 @@ async function start(
     deferAboveBytes: config.deferChecksAboveBytes,
     journalBytes: disk.ringBytes,
     hasLargeBuffers: plan.hasLargeBuffers,
-    hasValueFiles: () => config.hasValueFiles && level.inForce >= LEVELS.valueFiles,
+    hasValueFiles: () => level.inForce >= LEVELS.valueFiles,
+    addsValueFiles: config.hasValueFiles,
     logger,
     clock: nodeClock,
     onProgress: (doneBytes, totalBytes) => {

@@ -27,6 +27,8 @@ export interface SeparationLimits extends FileLimits {
 export interface SeparationOptions {
   /** Returns whether pointers may be written. Once it is true, it must be true at every later start. */
   readonly isEnabled: () => boolean;
+  /** If false, new values stay in LevelDB. The store still reads its files, and notices their loss. */
+  readonly addsFiles?: boolean | undefined;
   /** False if the values are encrypted, and so do not compress. */
   readonly isCompressed: boolean;
   readonly limits?: Partial<SeparationLimits> | undefined;
@@ -55,7 +57,7 @@ export class SeparatedStore implements FileStore {
 
   private constructor(index: FileStore, files: BlockFiles, options: SeparationOptions) {
     this.#index = index;
-    this.#isEnabled = options.isEnabled;
+    this.#isEnabled = options.addsFiles === false ? () => false : options.isEnabled;
     this.#limits = { ...DEFAULT_LIMITS, ...options.limits };
     this.#isCompressed = options.isCompressed;
     this.values = new ValueIndex(index, files);
@@ -69,8 +71,7 @@ export class SeparatedStore implements FileStore {
   ): Promise<SeparatedStore> {
     const files = await BlockFiles.open(directory, { ...DEFAULT_LIMITS, ...options.limits });
     const store = new SeparatedStore(index, files, options);
-    // Even a store that writes no files now may have lost some.
-    await store.values.load();
+    if (options.isEnabled() || files.sizes.size > 0) await store.values.load();
     return store;
   }
 

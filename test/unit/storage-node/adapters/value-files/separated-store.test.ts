@@ -131,8 +131,10 @@ it('notices that all its files are lost, although the setting has been turned of
   await write(puts(1, 2));
   await files.close();
   await rm(valuesPath, { recursive: true });
-  await open({ hasValueFiles: () => false });
+  await open({ addsValueFiles: false });
   expect(files.faults.findings).toEqual([expect.stringContaining('missing')]);
+  await write(puts(3, 4));
+  expect(paths()).toEqual([]);
 });
 
 it('keeps plaintext out of the files, and counts it in the sizes of omitted values', async () => {
