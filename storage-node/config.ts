@@ -30,7 +30,7 @@ export interface StorageNodeConfig {
   readonly nodes: readonly ClusterNode[];
   readonly journalBytes?: number;
   /** Whether new page images go to value files from level 7 on (default false). Existing files are read either way. */
-  readonly hasValueFiles?: boolean;
+  readonly addsValueFiles?: boolean;
   /** The memory of the whole process. The default is that of the container or the machine. */
   readonly memoryBytes?: number;
   /** How many nodes share this process (default 1). Each gets and reports an equal share of its memory. */
@@ -106,7 +106,7 @@ export function checkConfig(config: StorageNodeConfig): CheckedConfig {
     tls: config.tls ?? null,
     nodes: config.nodes,
     journalBytes,
-    hasValueFiles: config.hasValueFiles ?? false,
+    addsValueFiles: config.addsValueFiles ?? false,
     deferChecksAboveBytes: config.deferChecksAboveBytes ?? DEFER_CHECKS_ABOVE_BYTES,
     memoryBytes: config.memoryBytes ?? containerMemoryBytes(),
     processNodes: config.processNodes ?? 1,

@@ -265,7 +265,7 @@ async function start(
     journalBytes: disk.ringBytes,
     hasLargeBuffers: plan.hasLargeBuffers,
     hasValueFiles: () => level.inForce >= LEVELS.valueFiles,
-    addsValueFiles: config.hasValueFiles,
+    addsValueFiles: config.addsValueFiles,
     logger,
     clock: nodeClock,
     onProgress: (doneBytes, totalBytes) => {

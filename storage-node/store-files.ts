@@ -166,19 +166,13 @@ async function openPart(
   options: StoreFilesOptions,
   tuning: LevelStoreOptions = {},
 ): Promise<Part> {
-  const {
-    encryptor,
-    hasValueFiles = () => false,
-    addsValueFiles: addsFiles,
-    valueFileLimits,
-    logger,
-  } = options;
+  const { encryptor, hasValueFiles = () => false, addsValueFiles, valueFileLimits, logger } = options;
   const isCompressed = encryptor === null;
   const checked = await checkedStore(path, options);
   const tables = await LevelStore.open(path, { isCompressed, ...tuning });
   const index = checked.unchecked === null ? tables : new ConfirmedStore(tables, checked.unchecked);
   try {
-    const separation = { isEnabled: hasValueFiles, addsFiles, isCompressed, limits: valueFileLimits };
+    const separation = { isEnabled: hasValueFiles, addsValueFiles, isCompressed, limits: valueFileLimits };
     const separated = await SeparatedStore.open(index, `${path}.values`, separation);
     const lost = await recordLostValues(separated, SuspectRanges.beside(path));
     for (const finding of lost.findings) logger.log('warn', 'the store has lost values', { finding });

@@ -246,7 +246,7 @@ function configOf(
     nodes,
     keySource: keySourceOf(settings),
     tls: settings.tls,
-    hasValueFiles: settings.valueFiles === true,
+    addsValueFiles: settings.valueFiles === true,
     deadlines: scaledDeadlines(settings.deadlineFactor),
     logger,
     onProgress: reportProgress(nodeId),

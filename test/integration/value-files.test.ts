@@ -90,10 +90,10 @@ it('repairs a damaged, a short and a lost file with one scrub', async () => {
 });
 
 it('keeps reading its files after the setting is turned off, and puts new pages into LevelDB', async () => {
-  const restartAll = async (hasValueFiles: boolean) => {
+  const restartAll = async (addsValueFiles: boolean) => {
     for (const { nodeId } of cluster.nodes) {
       await cluster.stopStorage(nodeId);
-      await cluster.startStorage(nodeId, { hasValueFiles });
+      await cluster.startStorage(nodeId, { addsValueFiles });
     }
   };
   await restartAll(false);

@@ -28,7 +28,7 @@ export interface SeparationOptions {
   /** Returns whether pointers may be written. Once it is true, it must be true at every later start. */
   readonly isEnabled: () => boolean;
   /** If false, new values stay in LevelDB. The store still reads its files, and notices their loss. */
-  readonly addsFiles?: boolean | undefined;
+  readonly addsValueFiles?: boolean | undefined;
   /** False if the values are encrypted, and so do not compress. */
   readonly isCompressed: boolean;
   readonly limits?: Partial<SeparationLimits> | undefined;
@@ -57,7 +57,7 @@ export class SeparatedStore implements FileStore {
 
   private constructor(index: FileStore, files: BlockFiles, options: SeparationOptions) {
     this.#index = index;
-    this.#isEnabled = options.addsFiles === false ? () => false : options.isEnabled;
+    this.#isEnabled = options.addsValueFiles === false ? () => false : options.isEnabled;
     this.#limits = { ...DEFAULT_LIMITS, ...options.limits };
     this.#isCompressed = options.isCompressed;
     this.values = new ValueIndex(index, files);
