@@ -1,15 +1,12 @@
 /** What the routes of a global database take and return. docs/global-database.md describes it for users. */
 
-export interface GlobalStatus {
-  readonly name: string;
-  /** The region that responds. */
+/** How one secondary region follows the primary region, as far as the region that responds knows. */
+export interface SecondaryStatus {
   readonly region: string;
-  readonly role: 'primary' | 'secondary';
-  readonly otherRegion: string;
   /**
    * - copying: the first copy is on its way.
    * - replicating: the secondary region follows the primary region.
-   * - disconnected: the other region has not responded for several seconds, or does not follow.
+   * - disconnected: a region has not responded for several seconds, or does not follow.
    * - switching, promoting, rejoining: the regions are changing roles.
    * - stale: the copy cannot follow any longer, and `problem` has the reason.
    */
@@ -23,7 +20,10 @@ export interface GlobalStatus {
     | 'stale';
   /** The age of the oldest commit that the secondary region may lack. */
   readonly lagMs: number;
-  /** The time since the other region's last message, or null if none has come since the volume was opened. */
+  /**
+   * The time since the region's last message, or null if none has come since the volume was opened. The region that
+   * responds reports its contact with the primary region.
+   */
   readonly lastContactMs: number | null;
   readonly maxLagMs: number | null;
   /** True if the primary region is known to enforce `maxLagMs`. */
@@ -34,10 +34,36 @@ export interface GlobalStatus {
   /** True if the copy is stale, and may hold acknowledged commits that the primary region lacks. */
   readonly isDiverged: boolean;
   /**
-   * The snapshots that keep the unreplicated commits from this region's last rejoin. `tail` is null once `snapshot`
+   * The snapshots that keep the unreplicated commits from the region's last rejoin. `tail` is null once `snapshot`
    * is dropped, and `base` is null if only the base snapshot was dropped.
    */
   readonly tail: { readonly snapshot: string; readonly base: string | null } | null;
+}
+
+/**
+ * In a secondary region, the inherited fields describe that region. In the primary region, they describe the secondary
+ * region that is worst off, except for `tail`, which is always that of the region that responds.
+ */
+export interface GlobalStatus extends SecondaryStatus {
+  readonly name: string;
+  /** The region that responds. */
+  readonly region: string;
+  readonly role: 'primary' | 'secondary';
+  /** The primary region, or in that region the secondary region that the inherited fields describe. */
+  readonly otherRegion: string;
+  /** Compute nodes before 0.5.0 do not send it. */
+  readonly secondaries?: readonly SecondaryStatus[];
+}
+
+/** Returns every secondary region, also from the status of an older compute node. */
+export function secondariesOf(status: GlobalStatus): readonly SecondaryStatus[] {
+  const { secondaries, role, otherRegion } = status;
+  return secondaries ?? [role === 'primary' ? { ...status, region: otherRegion, tail: null } : status];
+}
+
+export interface Promoted extends GlobalStatus {
+  /** Each names a region that may still accept writes. Compute nodes before 0.5.0 do not send them. */
+  readonly warnings?: readonly string[];
 }
 
 export interface AddRequest {
@@ -48,7 +74,7 @@ export interface AddRequest {
 export interface PromoteRequest {
   /** If false, the promotion is a switchover, and needs the primary region. */
   readonly allowDataLoss: boolean;
-  /** Promotes even if the other region may go on writing despite `maxLagMs`. */
+  /** Promotes even if the primary region may go on writing despite `maxLagMs`, or another region has more commits. */
   readonly force: boolean;
   readonly keyGap: number;
 }
@@ -64,8 +90,9 @@ export interface PageObserver {
   readonly signal: AbortSignal;
 }
 
-export interface Verified {
-  readonly name: string;
+/** The result of comparing the region that responds with one other. */
+export interface RegionComparison {
+  readonly region: string;
   /** The compared state, in the LSNs of the region that responds. */
   readonly lsn: number;
   readonly pages: number;
@@ -74,9 +101,19 @@ export interface Verified {
   readonly examples: readonly number[];
 }
 
+/** The inherited fields are those of the comparison with the most differing pages. */
+export interface Verified extends Omit<RegionComparison, 'region'> {
+  readonly name: string;
+  /** Compute nodes before 0.5.0 do not send it. */
+  readonly regions?: readonly RegionComparison[];
+}
+
 export interface Detached {
   readonly name: string;
+  /** The region that had to confirm: the detached one, or another if the region that responds was detached. */
   readonly otherRegion: string;
-  /** False if the other region did not confirm, so the command must be run there too. */
+  /** False if that region did not confirm, so the command must be run there too. */
   readonly isOtherDetached: boolean;
+  /** The regions that still replicate the volume. It is absent if the replication has ended. */
+  readonly remaining?: readonly string[];
 }

@@ -1,7 +1,7 @@
 /** Limits the number of global volumes. They stay open, and one compute node may become the primary of them all. */
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { GlobalContext } from './link/context.ts';
-import { globalStateOf } from './link/state.ts';
+import { globalStateOf } from './link/mode.ts';
 
 /** Returns the names of all global volumes of the cluster. */
 export async function globalNames({ directory }: GlobalContext): Promise<readonly string[]> {

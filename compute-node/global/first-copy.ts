@@ -9,6 +9,7 @@
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
+import { LEVELS } from '../../src/level/levels.ts';
 import { BULK_LOADED_LSN } from '../../src/register/bulk-loaded.ts';
 import { DEFAULT_MODE } from '../../src/register/mode.ts';
 import type { BulkLoad } from '../bulk-load/api.ts';
@@ -17,12 +18,17 @@ import { RetainedState } from '../timelines/retained-state.ts';
 import { namedOf, readRetention } from '../cluster/io/volume-registers.ts';
 import type { PageProgress } from './api.ts';
 import { requireRoom } from './capacity.ts';
-import { type GlobalContext, requireAddressee, unknownRegion } from './link/context.ts';
+import { type GlobalContext, requireAddressee, requireAddresses } from './link/context.ts';
 import type { RegionLink } from './link/link.ts';
 import { dataLsnOf, headState } from './link/history.ts';
-import { LOG_READER } from './log/source.ts';
+import { logReaderOf } from './log/source.ts';
 import type { CopyFrame } from './link/messages.ts';
-import { firstState, modeWith } from './link/state.ts';
+import { positionAt } from './link/anchors.ts';
+import { dataAt } from './link/global-lsns.ts';
+import { modeWith } from './link/mode.ts';
+import { type Copy, firstIdOf, firstRoster, idOf, merged, regionOf } from './link/roster.ts';
+import { firstState } from './link/state.ts';
+import { successionOf } from './link/succession.ts';
 
 const FRAME_PAGES = 256;
 
@@ -30,24 +36,33 @@ type Header = Extract<CopyFrame, { kind: 'header' }>;
 
 export async function sendCopy(
   link: RegionLink,
+  to: Copy,
   onProgress: (progress: PageProgress) => void,
   signal: AbortSignal,
 ): Promise<void> {
   const { context, log, name, state } = link;
   const { directory } = context;
-  const { lsn, settings } = await link.view();
+  const copy = idOf(to);
+  const { lsn, settings } = await link.view(copy, null);
+  const joining = {
+    ...successionOf(state),
+    copy,
+    roster: merged(state.roster, [to]),
+    data: dataAt(link, lsn),
+  };
   const { manifest } = log.past;
   const header: Header = {
     ...settings,
     kind: 'header',
-    to: state.otherRegion,
-    from: state.region,
+    to: to.region,
+    from: regionOf(state.copy),
     pair: state.pair,
     state: headState(manifest, lsn),
     dataLsn: dataLsnOf(manifest, lsn),
     lal: directory.cluster.constants.lal,
     windowMs: (await readRetention(directory.registers, namedOf(log))).windowMs,
-    maxLagMs: state.maxLagMs,
+    maxLagMs: to.maxLagMs,
+    ...(state.hasPairFormat ? null : { joining }),
   };
   const source = await RetainedState.open(context, log, lsn, 'first copy');
   async function* frames(): AsyncGenerator<CopyFrame> {
@@ -69,11 +84,11 @@ export async function sendCopy(
     yield { kind: 'end' };
   }
   // Hold the GC horizon here: the other region pulls the log from this state once its copy is complete.
-  const hold = (): void => log.past.holdReadPoint(LOG_READER, lsn, READER_EXPIRY_MS);
+  const hold = (): void => log.past.holdReadPoint(logReaderOf(copy), lsn, READER_EXPIRY_MS);
   const holding = context.timers.every(READER_EXPIRY_MS / 3, hold);
   hold();
   try {
-    await context.regions.upload(state.otherRegion, name, frames());
+    await context.regions.upload(to.region, name, frames());
   } finally {
     holding.cancel();
     await source.close();
@@ -139,21 +154,32 @@ export function nameTaken(name: string, region: string): TidemarkError {
 
 async function beginLoad(context: GlobalContext, name: string, header: Header): Promise<BulkLoad> {
   const { directory, regions, modes, bulkLoader } = context;
-  const { to, from, pair, state, dataLsn, maxLagMs, foreignKeys, windowMs } = header;
+  const { to, from, pair, state, dataLsn, maxLagMs, foreignKeys, windowMs, joining } = header;
   requireAddressee(regions, to);
-  if (!regions.peers.includes(from)) throw unknownRegion(from, 'BAD_REQUEST');
+  requireAddresses(regions, [from]);
   directory.settings.requireModes();
+  if (joining !== undefined) directory.settings.requireLevel(LEVELS.manyRegions, 'a third region');
   if (header.lal !== directory.cluster.constants.lal)
     throw new TidemarkError('UNSUPPORTED', 'the two clusters have different LSN allocation limits');
-  // Both LSNs show the same data. `dataLsn` needs an anchor too, because a backtrack's target is sent as its last
+  const { data, ...roles } = joining ?? {
+    copy: firstIdOf(to),
+    primary: firstIdOf(from),
+    roster: firstRoster([from, to], maxLagMs),
+    data: { ...state, copy: firstIdOf(from), lsn: dataLsn },
+  };
+  // Both LSNs show the same data. `data` needs an anchor too, because a backtrack's target is sent as its last
   // visible record.
-  const anchors = [dataLsn, state.lsn].map((other) => ({
-    own: BULK_LOADED_LSN,
-    other,
-    micros: state.micros,
+  const anchors = [data, { ...state, copy: roles.primary }].map((other) => ({
+    ...positionAt(BULK_LOADED_LSN, other),
     length: 0,
   }));
-  const first = firstState({ pair, region: to, otherRegion: from, phase: 'secondary', maxLagMs, anchors });
+  const first = firstState({
+    ...roles,
+    pair,
+    hasPairFormat: joining === undefined,
+    phase: 'secondary',
+    anchors,
+  });
   return bulkLoader.open(name, {
     foreignKeys,
     windowMs,

@@ -1,9 +1,9 @@
 /**
- * Makes this region the secondary region after the other was promoted.
+ * Makes this region follow a higher tenure.
  *
  * Invariants
- * 1. The fork is compared with the volume's end only while the volume is frozen. It is compared even if this region
- *    offered a switchover, because the other region may have been promoted without receiving the offer.
+ * 1. The fork is compared with the volume's end only while nothing is written or applied. It is compared even if this
+ *    region offered a switchover, because another region may have been promoted without receiving the offer.
  * 2. Commits after the fork are pinned by a snapshot before the volume is backtracked. If the fork is no longer in
  *    the volume's history, the volume stays frozen and unchanged.
  */
@@ -15,56 +15,95 @@ import { pinPoint } from '../timelines/pins.ts';
 import { pointOf } from '../timelines/retained-state.ts';
 import { namedOf, readRetention } from '../cluster/io/volume-registers.ts';
 import type { RegionLink } from './link/link.ts';
-import { withAnchor } from './link/anchors.ts';
-import { hasShown, isSameData } from './link/history.ts';
-import { pinTarget } from './log/rewind.ts';
+import { anchoredAt, lastReceived, lsnOfState } from './link/global-lsns.ts';
+import { isSameData } from './link/history.ts';
+import { pinTarget, showPosition } from './log/rewind.ts';
 import type { View } from './link/messages.ts';
-import type { GlobalState, Promotion, Tail } from './link/state.ts';
+import { regionOf } from './link/roster.ts';
+import { type GlobalState, type Tail, withRoster } from './link/state.ts';
+import {
+  endOf,
+  type GlobalLsn,
+  indexOf,
+  lastCommonState,
+  type Succession,
+  startAfter,
+  successionOf,
+} from './link/succession.ts';
+import { abandonForwarded } from './sql/forwarding-engine.ts';
 
-export async function demote(link: RegionLink, { number, promotion }: View): Promise<void> {
-  await removeExpiry(link.context, namedOf(link.log));
-  await link.change((state) => {
-    const demoted = { ...state, phase: 'demoted', number, promotion, isArmed: false, keyGap: 0 } as const;
-    // A completed switchover leaves no tail. Skipping the phase `demoted` saves clients one reopening.
-    return state.phase === 'offering' && endsAt(link, promotion) ? following(demoted) : demoted;
-  });
-  link.context.logger.log('info', 'the other region is now the primary region', { name: link.name });
+/** The last state that this region shares with the new primary region. */
+interface Fork {
+  readonly own: Lsn;
+  /** The state from which this region then pulls the log. */
+  readonly next: GlobalLsn;
 }
 
-export async function rejoin(link: RegionLink): Promise<void> {
-  const { log, state } = link;
-  link.prepareEngine();
-  if (!endsAt(link, state.promotion)) {
-    const fork = state.promotion?.fork;
-    const isKept =
-      fork !== undefined && hasShown(log.past.manifest, log.vdl, fork) && (await keepTail(link, fork.lsn));
-    if (!isKept) {
-      const stale = 'the other region was promoted from a point in time that this region no longer has';
-      return link.update(() => ({ stale }));
-    }
+/** Accepts the tenure of `successor`. In a secondary region, the applier must be at rest. */
+export async function follow(link: RegionLink, successor: View & Succession): Promise<void> {
+  const { context, name, state } = link;
+  const demoted = (current: GlobalState): GlobalState => {
+    const informed = link.informed(current, successor);
+    return {
+      ...withRoster({ ...informed, armed: successor.armed }, informed.roster),
+      ...successionOf(successor),
+      phase: 'demoted',
+      former: current.former ?? successionOf(current),
+      offeredTo: null,
+      keyGap: 0,
+      stale: null,
+    };
+  };
+  const fork = findFork(link, demoted(state));
+  // Without a tail, the phase `demoted` is skipped. That saves clients a reopening, or both in a secondary region.
+  const hasNoTail = fork !== null && endsAt(link, fork.own);
+  if (state.phase === 'secondary' && hasNoTail) {
+    await link.update((current) => following(link, demoted(current), fork));
+  } else {
+    abandonForwarded(link);
+    await removeExpiry(context, namedOf(link.log));
+    await link.change((current) =>
+      state.phase === 'offering' && hasNoTail ? following(link, demoted(current), fork) : demoted(current),
+    );
   }
-  await link.change(following);
+  context.logger.log('info', 'another region is now the primary region', {
+    name,
+    region: regionOf(successor.primary),
+  });
 }
 
-function endsAt({ log }: RegionLink, promotion: Promotion | null): boolean {
-  const { manifest } = log.past;
-  return (
-    promotion !== null &&
-    hasShown(manifest, log.vdl, promotion.fork) &&
-    isSameData(manifest, promotion.fork.lsn, log.vdl)
+/** Ends the phase `demoted`. */
+export async function rejoin(link: RegionLink): Promise<void> {
+  link.prepareEngine();
+  if (link.state.former?.primary !== link.state.copy) await showPosition(link);
+  const fork = findFork(link, link.state);
+  if (fork !== null && (endsAt(link, fork.own) || (await keepTail(link, fork.own))))
+    return link.change((state) => following(link, state, fork));
+  const stale = `region '${link.primary.region}' was promoted from a point in time that region '${regionOf(link.state.copy)}' does not have`;
+  await link.update(() => ({ stale }));
+}
+
+/** Returns null if this region does not have the fork. */
+function findFork(link: RegionLink, demoted: GlobalState): Fork | null {
+  const former = demoted.former as Succession;
+  const common = lastCommonState(
+    former,
+    former.primary === demoted.copy ? null : lastReceived(link),
+    demoted,
   );
+  const own = common && lsnOfState(link, common);
+  if (common === null || own === null) return null;
+  const index = indexOf(demoted, common);
+  return { own, next: common.lsn === endOf(demoted, index)?.lsn ? startAfter(demoted, index) : common };
+}
+
+function endsAt({ log }: RegionLink, lsn: Lsn): boolean {
+  return isSameData(log.past.manifest, lsn, log.vdl);
 }
 
 /** The applier backtracks the volume to the new anchor if necessary. */
-function following(state: GlobalState): GlobalState {
-  const { fork, start } = state.promotion as Promotion;
-  const anchors = withAnchor(state.anchors, {
-    own: fork.lsn,
-    other: start.lsn,
-    micros: start.micros,
-    length: 0,
-  });
-  return { ...state, phase: 'secondary', anchors };
+function following(link: RegionLink, state: GlobalState, { own, next }: Fork): GlobalState {
+  return { ...state, phase: 'secondary', former: null, anchors: anchoredAt(link, own, next) };
 }
 
 /** Creates the snapshots of the fork and the end. Returns false if the fork has left the history window. */
@@ -74,7 +113,8 @@ async function keepTail(link: RegionLink, forkLsn: Lsn): Promise<boolean> {
     await pinTarget(link, forkLsn);
     for (;;) {
       const { tail, number } = link.state;
-      const isChosen = tail?.number === number;
+      // Two tenures can have the same number, and each can leave a tail here.
+      const isChosen = tail?.number === number && endsAt(link, tail.lsn);
       if (isChosen && (await pin(link, tail.base, forkLsn)) && (await pin(link, tail.snapshot, tail.lsn)))
         break;
       // The names are recorded first, so that a retry creates no second pair of snapshots.

@@ -1,21 +1,25 @@
-/** Handles the other region's requests, at the volume's primary. */
+/** Handles the other regions' requests, at the volume's primary. */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { LEVELS } from '../../src/level/levels.ts';
 import { requireRoom } from './capacity.ts';
-import { type GlobalContext, notReady, requireAddressee, unknownRegion } from './link/context.ts';
-import type { RegionLink } from './link/link.ts';
+import { respondToDetach } from './detach.ts';
+import { type GlobalContext, requireAddressee, requireAddresses } from './link/context.ts';
 import {
   EMPTY_REPLY,
+  type Pull,
   type Question,
   type RegionReply,
   type RegionRequest,
   type View,
 } from './link/messages.ts';
 import { whyNotRepeatable } from './log/backtrack-check.ts';
-import { unpinTargets } from './log/rewind.ts';
+import { LogSource } from './log/source.ts';
 import { dropIfUnused } from './replace-unused.ts';
-import { globalStateOf, isSource } from './link/state.ts';
+import { globalStateOf } from './link/mode.ts';
+import { isSource, otherCopies } from './link/state.ts';
+import { isInTenure, isSameTenure } from './link/succession.ts';
 import type { GlobalSupervisor, VolumeParts } from './supervisor.ts';
-import { switchOver } from './switchover.ts';
+import { alreadyChanging, switchOver } from './switchover.ts';
 import { digestsAt } from './verify.ts';
 
 /** How long a request for the log waits for a commit. */
@@ -30,14 +34,16 @@ export async function respond(
   { to, view, question }: RegionRequest,
 ): Promise<RegionReply> {
   requireAddressee(context.regions, to);
+  const level = context.directory.level.inForce;
   try {
-    if (question.kind === 'prepare') return await prepare(context, supervisor, name, question.from);
+    if (question.kind === 'prepare')
+      return { ...(await prepare(context, supervisor, name, question)), level };
     for (;;) {
       const parts = await supervisor.partsOf(name);
-      if (parts === null || view?.pair !== parts.link.state.pair) return EMPTY_REPLY;
-      parts.link.hear(view);
+      const sender = parts?.link.hear(view) ?? null;
+      if (parts === null || sender === null) return EMPTY_REPLY;
       try {
-        return await handle(supervisor, parts, view, question);
+        return await handle(supervisor, parts, sender, question);
       } catch (error) {
         // If the volume was reopened on this node, retry on the new link at once. That shortens a switchover's
         // pause.
@@ -46,7 +52,7 @@ export async function respond(
       }
     }
   } catch (error) {
-    if (isTidemarkError(error, 'VOLUME_NOT_FOUND')) return { ...EMPTY_REPLY, hasVolume: false };
+    if (isTidemarkError(error, 'VOLUME_NOT_FOUND')) return { ...EMPTY_REPLY, hasVolume: false, level };
     throw error;
   }
 }
@@ -55,10 +61,11 @@ async function prepare(
   context: GlobalContext,
   supervisor: GlobalSupervisor,
   name: string,
-  from: string,
+  { from, others = [] }: Extract<Question, { kind: 'prepare' }>,
 ): Promise<RegionReply> {
-  if (!context.regions.peers.includes(from)) throw unknownRegion(from, 'BAD_REQUEST');
+  requireAddresses(context.regions, [from, ...others]);
   context.directory.settings.requireModes();
+  if (others.length > 0) context.directory.settings.requireLevel(LEVELS.manyRegions, 'a third region');
   await requireRoom(context, name);
   const own = context.regions.own as string;
   const freeName = async (): Promise<RegionReply> => {
@@ -76,56 +83,44 @@ async function prepare(
 
 async function handle(
   supervisor: GlobalSupervisor,
-  { link, source }: VolumeParts,
+  parts: VolumeParts,
   sender: View,
   question: Question,
 ): Promise<RegionReply> {
-  const isPartner = (): boolean => sender.number === link.state.number;
+  const { link } = parts;
+  const { state } = link;
+  const isAgreed = isSameTenure(sender, state);
   let reply = EMPTY_REPLY;
-  if (question.kind === 'pull' && isPartner() && isSource(link.state.phase)) {
-    const { after } = question;
-    await source.waitBeyond(after.lsn, sender.position?.other === after.lsn ? PULL_WAIT_MS : CONFIRM_WAIT_MS);
-    link.requireOpen();
-    reply = { ...reply, ...(await source.read(after)) };
+  if (question.kind === 'pull' && isAgreed && (isSource(state.phase) || state.phase === 'secondary')) {
+    reply = await pull(parts, sender, question);
   } else if (question.kind === 'backtrack') {
     reply = { ...reply, gone: await whyNotRepeatable(link, question.target) };
   } else if (question.kind === 'digest') {
-    reply = { ...reply, bytes: await digestsAt(link, question.lsn, question.pages) };
-  } else if (question.kind === 'switchover' && isPartner() && isSource(link.state.phase)) {
-    await switchOver(supervisor, link);
-    return { ...reply, view: (await (await supervisor.partsOf(link.name))?.link.view()) ?? null };
+    reply = { ...reply, bytes: await digestsAt(link, sender.copy, question.lsn, question.pages) };
+  } else if (question.kind === 'introduce') {
+    requireAddresses(link.context.regions, [question.region]);
+  } else if (question.kind === 'switchover' && isAgreed && isSource(state.phase)) {
+    const to = question.copy ?? sender.copy;
+    if (!otherCopies(state).includes(to)) throw alreadyChanging(link.name);
+    await switchOver(supervisor, link, link.contact(to));
+    return {
+      ...reply,
+      view: (await (await supervisor.partsOf(link.name))?.link.view(sender.copy, sender)) ?? null,
+    };
   } else if (question.kind === 'detach') {
-    const view = await link.view({ isLast: true });
-    await detachHere(link, sender.number, sender);
+    const view = await link.view(sender.copy, sender, { isLast: true });
+    await respondToDetach(link, sender, question.copy ?? sender.copy);
     return { ...reply, view };
   }
-  return { ...reply, view: await link.view() };
+  return { ...reply, view: await link.view(sender.copy, sender) };
 }
 
-/**
- * Makes the volume an ordinary one, unless the regions are changing roles and clients could lose writes. A secondary
- * region first takes the settings from `lastView`, the other region's.
- */
-export async function detachHere(
-  link: RegionLink,
-  agreedNumber: number | null,
-  lastView: View | null,
-): Promise<void> {
-  const { phase, number } = link.state;
-  if (phase === 'secondary' && lastView?.number === number && isSource(lastView.phase))
-    await link.storeSettings(lastView.settings);
-  await link.change(() => {
-    if (agreedNumber !== null) requireAtRest(link, agreedNumber);
-    return null;
-  });
-  await unpinTargets(link);
-}
-
-export function requireAtRest({ name, state }: RegionLink, agreedNumber: number): void {
-  const isAtRest = state.stale !== null || ['adding', 'primary', 'secondary'].includes(state.phase);
-  if (isAtRest && state.number === agreedNumber) return;
-  throw notReady(
-    `the regions of volume '${name}' are changing their roles`,
-    'Retry shortly, or add --force.',
-  );
+async function pull({ link, sources }: VolumeParts, sender: View, question: Pull): Promise<RegionReply> {
+  const { after } = question;
+  const source = sources.get(sender.copy) ?? new LogSource(link, sender.copy);
+  sources.set(sender.copy, source);
+  if (isInTenure(link.state, { copy: link.state.primary, ...after }))
+    await source.waitBeyond(after.lsn, sender.position?.other === after.lsn ? PULL_WAIT_MS : CONFIRM_WAIT_MS);
+  link.requireOpen();
+  return { ...EMPTY_REPLY, ...(await source.read(question)) };
 }

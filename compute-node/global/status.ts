@@ -1,11 +1,11 @@
 /** Describes a global volume from what its compute node already knows, without any request. */
-import type { GlobalStatus } from './api.ts';
+import type { GlobalStatus, SecondaryStatus } from './api.ts';
+import { PrimaryGate } from './gate.ts';
 import type { RegionLink } from './link/link.ts';
 import { ROLLED_BACK } from './link/messages.ts';
+import { attached, type CopyId, idOf, maxLagOf, regionOf } from './link/roster.ts';
 import { isSource, type Phase } from './link/state.ts';
-
-/** A region counts as disconnected after this much silence. The regions exchange views at least every second. */
-const SILENT_MS = 3_000;
+import { isInTenure } from './link/succession.ts';
 
 const TRANSITIONS: Partial<Record<Phase, GlobalStatus['state']>> = {
   adding: 'copying',
@@ -14,40 +14,74 @@ const TRANSITIONS: Partial<Record<Phase, GlobalStatus['state']>> = {
   promoting: 'promoting',
 };
 
-export function statusOf(link: RegionLink): GlobalStatus {
-  const { name, state, partner, heardAtMs, openedAtMs, nowMs } = link;
-  const { region, otherRegion, phase, maxLagMs, isArmed, tail } = state;
-  const isPrimary = isSource(phase);
-  const stale = state.stale ?? (isPrimary ? (partner?.stale ?? null) : null);
-  const silentMs = nowMs - (heardAtMs ?? openedAtMs);
-  const hasContact = partner !== null && silentMs < SILENT_MS;
-  // Requests can fail in only one direction, for example if only one region's token is refused.
-  const stalled = isPrimary ? (hasContact ? (partner.stalled ?? null) : null) : link.stalled;
-  const atRest = stalled === null ? 'replicating' : 'disconnected';
-  const problem =
-    isPrimary && stalled !== null
-      ? `region '${otherRegion}' cannot follow: ${stalled}`
-      : (stalled ?? [...link.problems.values()][0]?.message);
-  const isDemoted = (isPrimary ? partner?.phase : phase) === 'demoted';
-  const knownLagMs = nowMs - Math.max(openedAtMs, link.lag.oldestMs ?? nowMs);
-  const otherState = partner === null ? undefined : TRANSITIONS[partner.phase];
+/** In the primary region, `about` chooses the secondary region that the summary describes. */
+export function statusOf(link: RegionLink, about?: string): GlobalStatus {
+  const { name, state, tail } = link;
+  const region = regionOf(state.copy);
+  const isPrimary = isSource(state.phase);
+  const secondaries = attached(state.roster)
+    .map(idOf)
+    .filter((copy) => copy !== state.primary)
+    .map((copy) => secondaryStatusOf(link, copy));
+  const summary =
+    secondaries.find((one) => one.region === (isPrimary ? about : region)) ?? secondaries.reduce(worseOf);
+  const otherRegion = isPrimary ? summary.region : link.primary.region;
   return {
     name,
+    ...summary,
     region,
     role: isPrimary ? 'primary' : 'secondary',
     otherRegion,
-    state:
-      stale !== null
-        ? 'stale'
-        : (TRANSITIONS[phase] ?? (hasContact ? (otherState ?? atRest) : 'disconnected')),
-    // A secondary region without contact cannot know what it lacks.
-    lagMs: Math.round(isPrimary || hasContact ? knownLagMs : Math.max(knownLagMs, silentMs)),
-    lastContactMs: heardAtMs === null ? null : Math.round(silentMs),
-    maxLagMs,
+    tail,
+    secondaries,
+  };
+}
+
+function worseOf(one: SecondaryStatus, other: SecondaryStatus): SecondaryStatus {
+  const urgencyOf = ({ isBlocked, state }: SecondaryStatus): number =>
+    [state !== 'replicating', state === 'stale', isBlocked].lastIndexOf(true);
+  return (urgencyOf(other) - urgencyOf(one) || other.lagMs - one.lagMs) > 0 ? other : one;
+}
+
+function secondaryStatusOf(link: RegionLink, copy: CopyId): SecondaryStatus {
+  const { state, nowMs } = link;
+  const { gate } = link.opened;
+  const isHere = copy === state.copy;
+  const isPrimary = isSource(state.phase);
+  const contact = isHere ? link.primary : link.contact(copy);
+  const view = link.agreedView(contact);
+  const hasContact = view !== null && !contact.isSilent(nowMs);
+  // What the secondary region says about itself.
+  const report = isHere ? { ...state, stalled: link.stalled, end: link.newest, tail: link.tail } : view;
+  const stale = report?.stale ?? null;
+  // Requests can fail in only one direction, for example if only one region's token is refused.
+  const stalled = isHere || hasContact ? (report?.stalled ?? null) : null;
+  const isInvolved = isHere || isPrimary;
+  const stateOf = (): SecondaryStatus['state'] => {
+    if (stale !== null) return 'stale';
+    const transition = (isInvolved && TRANSITIONS[state.phase]) || (hasContact && TRANSITIONS[view.phase]);
+    if (transition) return transition;
+    if (!hasContact || stalled !== null) return 'disconnected';
+    return report?.end == null || isInTenure(state, report.end) ? 'replicating' : 'rejoining';
+  };
+  const isRelevant = (task: string): boolean =>
+    task === contact.task || (isInvolved && link.contacts.every((other) => other.task !== task));
+  const failure = [...link.problems].find(([task]) => isRelevant(task))?.[1].message ?? null;
+  const reportedLagMs = isHere ? link.lagMs : (view?.lagMs ?? 0) + (hasContact ? 0 : contact.silentMs(nowMs));
+  const isArmed = state.armed.includes(copy);
+  return {
+    region: regionOf(copy),
+    state: stateOf(),
+    lagMs: Math.round(isPrimary ? contact.lagMs(nowMs) : reportedLagMs),
+    lastContactMs: contact.heardAtMs === null ? null : Math.round(contact.silentMs(nowMs)),
+    maxLagMs: maxLagOf(state.roster, copy),
     isMaxLagEnforced: isArmed,
-    isBlocked: isArmed && link.opened.gate?.isOpen === false,
-    problem: stale ?? problem ?? null,
-    isDiverged: stale !== null && (isDemoted || stale === ROLLED_BACK),
-    tail: tail === null ? null : { snapshot: tail.snapshot, base: link.isForkDropped ? null : tail.base },
+    isBlocked: isArmed && gate instanceof PrimaryGate && !gate.isWithinLimit(copy),
+    problem:
+      stale ??
+      (stalled === null || isHere ? stalled : `region '${contact.region}' cannot follow: ${stalled}`) ??
+      failure,
+    isDiverged: stale !== null && (report?.phase === 'demoted' || stale === ROLLED_BACK),
+    tail: report?.tail ?? null,
   };
 }

@@ -1,6 +1,7 @@
 /**
  * Runs the global volumes that are open on this node. Whenever one is opened, the supervisor wraps its engine,
- * exchanges views with the other region, applies that region's log, and takes the steps that are due (steps.ts).
+ * exchanges views with the other regions, applies the primary region's log, and takes the steps that are due
+ * (steps.ts).
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { VolumeMode } from '../../src/register/mode.ts';
@@ -15,12 +16,17 @@ import type { GlobalContext } from './link/context.ts';
 import { PrimaryGate } from './gate.ts';
 import { FOLLOW_TASK, RegionLink } from './link/link.ts';
 import { LogApplier } from './log/applier.ts';
-import { LogSource } from './log/source.ts';
+import type { LogSource } from './log/source.ts';
 import { isBeingReplaced, settleReplaced } from './replace-unused.ts';
 import { ForwardingEngine } from './sql/forwarding-engine.ts';
 import { GatedEngine } from './sql/gated-engine.ts';
 import { SqlLinks } from './sql/sql-links.ts';
-import { globalStateOf } from './link/state.ts';
+import type { Contact } from './link/contact.ts';
+import { STEP_TIMEOUT_MS } from './link/limits.ts';
+import { globalStateOf } from './link/mode.ts';
+import { type CopyId, isAttached, maxLagOf, regionOf } from './link/roster.ts';
+import { detachCommand, type GlobalState, otherCopies } from './link/state.ts';
+import { follow } from './rejoin.ts';
 import { nextStep, type StepParts } from './steps.ts';
 import { checkTail } from './tail.ts';
 
@@ -32,15 +38,16 @@ const REST_MS = 1_000;
 const TAIL_CHECK_INTERVAL_MS = 2_000;
 
 export interface VolumeParts extends StepParts {
-  readonly source: LogSource;
+  /** One for each region that pulls, so that a slow one delays no other. */
+  readonly sources: Map<CopyId, LogSource>;
 }
 
 export class GlobalSupervisor implements VolumeWatcher {
   /** The volumes whose first copy this node is sending. */
   readonly copying = new Set<string>();
-  /** The volumes that `detach --force` is working on. This node may open them without the other region's address. */
+  /** The volumes that `detach --force` is working on. This node may open them without another region's address. */
   readonly detaching = new Set<string>();
-  /** Serializes the first steps of `global add` on this node with the other region's `prepare` requests. */
+  /** Serializes the first steps of `global add` on this node with other regions' `prepare` requests. */
   readonly adding = new KeyedMutex();
   readonly #context: GlobalContext;
   readonly #sqlLinks: SqlLinks;
@@ -67,7 +74,7 @@ export class GlobalSupervisor implements VolumeWatcher {
     if (mode?.kind === 'secondary')
       link.opened = { ...opened, engine: new ForwardingEngine(link, this.#sqlLinks) };
     const isCopying = (): boolean => this.copying.has(name);
-    this.#parts.set(link.opened, { link, gate, engine, isCopying, source: new LogSource(link) });
+    this.#parts.set(link.opened, { link, gate, engine, isCopying, sources: new Map() });
     opened.log.onEnded(() => this.#parts.delete(link.opened));
     return link.opened;
   }
@@ -93,7 +100,7 @@ export class GlobalSupervisor implements VolumeWatcher {
   /** Opens the volume if it has no primary. Rejects with VOLUME_HELD or DEPOSED if it is elsewhere. */
   async open(name: string): Promise<OpenedVolume> {
     if (this.#isStopped) throw new TidemarkError('UNAVAILABLE', 'this compute node is stopping');
-    // During a planned failover, the other region's frequent requests must not make this node reopen the volume.
+    // During a planned failover, the other regions' frequent requests must not make this node reopen the volume.
     if (successorIn(this.#context.volumes.stateOf(name)) !== null) throw modeChanged(name);
     return this.#context.volumes.get(name);
   }
@@ -108,6 +115,28 @@ export class GlobalSupervisor implements VolumeWatcher {
     }
   }
 
+  /** Works like `open`. Rejects with GLOBAL_NOT_FOUND. */
+  async linkOf(name: string): Promise<RegionLink> {
+    const parts = await this.partsOf(name);
+    if (parts !== null) return parts.link;
+    throw new TidemarkError('GLOBAL_NOT_FOUND', `volume '${name}' is not replicated to another region`, {
+      nextStep: `Add a region with \`tidemark global add ${name} --to REGION\`.`,
+    });
+  }
+
+  /**
+   * Waits until the condition holds, even if the volume is reopened, and returns false at the timeout. The
+   * condition gets null if the volume is not global.
+   */
+  async until(name: string, condition: (link: RegionLink | null) => boolean, extraMs = 0): Promise<boolean> {
+    const untilMs = this.#context.clock.now().monotonicMs + STEP_TIMEOUT_MS + extraMs;
+    for (;;) {
+      const link = (await this.partsOf(name))?.link ?? null;
+      if (link === null || link.nowMs >= untilMs) return condition(link);
+      if (await link.until(() => condition(link), untilMs - link.nowMs)) return true;
+    }
+  }
+
   /** Refuses new requests. The open volumes keep replicating, so that their clients can finish. */
   stop(): void {
     this.#isStopped = true;
@@ -119,33 +148,34 @@ export class GlobalSupervisor implements VolumeWatcher {
   }
 
   /**
-   * Returns why this node must not be the volume's primary, or null. Without the other region's address, it would
-   * neither replicate nor learn of a promotion.
+   * Returns why this node must not be the volume's primary, or null. Without another region's address, it would
+   * neither replicate nor learn of a promotion. One address is enough, so that adding a region stops no other.
    */
   #refusalOf(name: string, mode: VolumeMode): Ineligible | null {
     const state = globalStateOf(mode);
     if (state === null || this.detaching.has(name)) return null;
-    const { region, otherRegion } = state;
+    const region = regionOf(state.copy);
+    const others = otherCopies(state).map(regionOf);
     const { own, peers } = this.#context.regions;
-    if (own === region && peers.includes(otherRegion)) return null;
+    if (own === region && others.some((other) => peers.includes(other))) return null;
     return new Ineligible(
-      `volume '${name}' is global, so only a compute node that knows both regions can be its primary`,
-      `Start one with --region ${region} and --peer-region ${otherRegion}=URL, or end the replication with \`tidemark global detach ${name} --force\`.`,
+      `volume '${name}' is global, so only a compute node that knows its regions can be its primary`,
+      `Start one with --region ${region} and --peer-region ${others.map((other) => `${other}=URL`).join()}, or end the replication with \`${detachCommand(name, state, state.copy)} --force\`.`,
     );
   }
 
   async #run(parts: VolumeParts): Promise<void> {
     const { link } = parts;
-    const { phase, tail } = link.state;
+    const { phase, tail, offeredTo } = link.state;
     const applier = phase === 'secondary' ? new LogApplier(link) : null;
-    if (phase === 'offering') {
-      this.#sqlLinks.prepare(link.name, link.state);
+    if (offeredTo !== null) {
+      this.#sqlLinks.prepare(link.name, link.state, offeredTo);
       link.prepareEngine();
     }
     await Promise.all([
-      link.repeat('reach the other region', () => exchange(parts)),
+      keepInContact(parts),
       link.repeat('change the role of a region', () => takeStep(parts)),
-      applier && link.repeat(FOLLOW_TASK, () => applier.step()),
+      applier && link.repeat(FOLLOW_TASK, () => replicate(link, applier)),
       tail &&
         link.repeat('look for the snapshots of the tail', () =>
           checkTail(link).then(() => link.pause(TAIL_CHECK_INTERVAL_MS)),
@@ -154,24 +184,54 @@ export class GlobalSupervisor implements VolumeWatcher {
   }
 }
 
-async function exchange({ link, gate }: VolumeParts): Promise<void> {
+/** Exchanges views with each region of the roster, in a task of its own. */
+async function keepInContact(parts: VolumeParts): Promise<void> {
+  const { link } = parts;
+  const started = new Set<Contact>();
+  while (!link.hasEnded) {
+    const { state, contacts } = link;
+    for (const contact of contacts.filter((one) => !started.has(one))) {
+      started.add(contact);
+      void link.repeat(
+        contact.task,
+        () => exchange(parts, contact),
+        () => isAttached(link.state.roster, contact.copy),
+      );
+    }
+    await link.until(() => link.state !== state, REST_MS);
+  }
+}
+
+async function exchange({ link, gate }: VolumeParts, contact: Contact): Promise<void> {
   const { state } = link;
   const sentAt = readClocks(link.context.clock);
   const question = { kind: 'exchange' } as const;
-  const { view } = await (state.phase === 'adding' ? link.call(question) : link.callCopy(question));
-  gate?.onResponse(view, sentAt);
-  const limitMs = gate === null ? Number.POSITIVE_INFINITY : (state.maxLagMs ?? Number.POSITIVE_INFINITY);
-  const dueAtMs = sentAt.monotonicMs + Math.min(EXCHANGE_INTERVAL_MS, limitMs / EXCHANGES_PER_LIMIT);
-  const hasNews = (): boolean => {
-    const { phase, lastOffer, isArmed, stale } = link.state;
-    return (
-      phase !== state.phase ||
-      lastOffer !== state.lastOffer ||
-      isArmed !== state.isArmed ||
-      stale !== state.stale
-    );
-  };
-  await link.until(hasNews, dueAtMs - link.nowMs);
+  const { view } = await (state.phase === 'adding'
+    ? link.call(contact, question)
+    : link.callCopy(contact, question));
+  gate?.onResponse(contact.copy, view, sentAt);
+  const limitMs = gate && maxLagOf(state.roster, contact.copy);
+  const intervalMs = Math.min(
+    EXCHANGE_INTERVAL_MS,
+    (limitMs ?? Number.POSITIVE_INFINITY) / EXCHANGES_PER_LIMIT,
+  );
+  // The gate needs a response from a region that has begun to follow.
+  const wasFollowing = link.agreedView(contact)?.position != null;
+  const hasBegun = (): boolean =>
+    limitMs !== null && !wasFollowing && link.agreedView(contact)?.position != null;
+  const hasNews = (): boolean => link.state !== state && newsIn(link.state) !== newsIn(state);
+  await link.until(() => hasNews() || hasBegun(), sentAt.monotonicMs + intervalMs - link.nowMs);
+}
+
+/** Returns the fields that the other regions should hear of at once. */
+function newsIn({ phase, number, lastOffer, armed, stale, roster }: GlobalState): string {
+  return JSON.stringify([phase, number, lastOffer, armed, stale, roster]);
+}
+
+async function replicate(link: RegionLink, applier: LogApplier): Promise<void> {
+  if (link.successor === null) return applier.step();
+  await applier.settle();
+  if (link.successor !== null) await follow(link, link.successor);
 }
 
 async function takeStep(parts: VolumeParts): Promise<void> {

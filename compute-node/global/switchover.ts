@@ -3,7 +3,9 @@ import { deadlinesOf } from '../../src/base/deadlines.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { notReady } from './link/context.ts';
 import type { RegionLink } from './link/link.ts';
-import { isSource } from './link/state.ts';
+import type { Contact } from './link/contact.ts';
+import { detachCommand } from './link/state.ts';
+import { isSameTenure } from './link/succession.ts';
 import type { GlobalSupervisor } from './supervisor.ts';
 
 /** The time that the secondary region gets to take over, once it has the last commit. */
@@ -14,54 +16,63 @@ export function responseTimeoutMs({ context }: RegionLink): number {
   return deadlinesOf(context.timers).catchUpMs + RESPONSE_MARGIN_MS;
 }
 
-/** Freezes the volume, and resolves once the other region is the primary region. */
-export async function switchOver(supervisor: GlobalSupervisor, link: RegionLink): Promise<void> {
-  const { name } = link;
-  const { number, otherRegion } = link.state;
-  if (link.state.phase === 'primary') await offer(link);
-  else if (link.state.phase === 'adding')
+export function alreadyChanging(name: string): TidemarkError {
+  return notReady(
+    `the regions of volume '${name}' are already changing their roles`,
+    'Retry when that has ended.',
+  );
+}
+
+/** Freezes the volume, and resolves once the region `to` has become the primary region. */
+export async function switchOver(supervisor: GlobalSupervisor, link: RegionLink, to: Contact): Promise<void> {
+  const { name, state } = link;
+  if (state.phase === 'offering' && state.offeredTo !== to.copy) throw alreadyChanging(name);
+  if (state.phase === 'primary') await offer(link, to);
+  else if (state.phase === 'adding')
     throw notReady(`volume '${name}' is still being copied`, 'Retry when `tidemark global add` has ended.');
   const untilMs = link.nowMs + responseTimeoutMs(link);
   while (link.nowMs < untilMs) {
     const current = (await supervisor.partsOf(name))?.link;
     if (current === undefined) break;
-    if (current.state.number > number || !isSource(current.state.phase)) return;
+    if (current.state.primary === to.copy) return;
+    if (!isSameTenure(current.state, state)) throw alreadyChanging(name);
     if (current.state.phase === 'primary')
       throw notReady(
-        `region '${otherRegion}' did not apply the last commits in time, so it refused the switchover`,
+        `region '${to.region}' did not apply the last commits in time, so it refused the switchover`,
         'Nothing was changed. Retry when there are fewer writes.',
       );
     await current.pause(untilMs - link.nowMs);
   }
   throw new TidemarkError(
     'OUTCOME_UNKNOWN',
-    `region '${otherRegion}' has not answered the switchover, so volume '${name}' stays frozen here`,
+    `region '${to.region}' has not answered the switchover, so volume '${name}' stays frozen here`,
     {
-      nextStep: `The switchover ends by itself once the regions have contact. If '${otherRegion}' is lost, run \`tidemark global detach ${name} --force\`.`,
+      nextStep: `The switchover ends by itself once the regions have contact. If '${to.region}' is lost, run \`${detachCommand(name, state, to.copy)} --force\`.`,
     },
   );
 }
 
-async function offer(link: RegionLink): Promise<void> {
-  const { name, log, state } = link;
+async function offer(link: RegionLink, to: Contact): Promise<void> {
+  const { name, log } = link;
   const { vdl } = log;
   const ready = link.context.volumes.whenReady();
-  await link.callCopy({ kind: 'exchange' });
-  const hasCaughtUp = (): boolean => (link.partner?.position?.other ?? -1) >= vdl;
+  await link.callCopy(to, { kind: 'exchange' });
+  const hasCaughtUp = (): boolean =>
+    link.state.keyGap === 0 && (link.agreedView(to)?.position?.other ?? -1) >= vdl;
   // The volume is not frozen yet, so clients continue during this wait.
   const { catchUpMs } = deadlinesOf(link.context.timers);
-  await link.until(() => hasCaughtUp() || link.partner?.stale != null, catchUpMs);
+  await link.until(() => hasCaughtUp() || link.agreedView(to)?.stale != null, catchUpMs);
   if (!hasCaughtUp()) {
     link.requireOpen();
-    const why = link.partner?.stale ?? `it is more than ${catchUpMs} ms behind`;
+    const why = link.agreedView(to)?.stale ?? `it is more than ${catchUpMs} ms behind`;
     throw notReady(
-      `region '${state.otherRegion}' cannot take over, because ${why}`,
+      `region '${to.region}' cannot take over, because ${why}`,
       `Nothing was changed. See \`tidemark global status ${name}\`.`,
     );
   }
   await ready;
   await link.change((current) => {
-    const lastOffer = Math.max(current.number, current.lastOffer, link.partner?.lastOffer ?? 0) + 1;
-    return { ...current, phase: 'offering', lastOffer };
+    const lastOffer = Math.max(current.number, current.lastOffer, link.agreedView(to)?.lastOffer ?? 0) + 1;
+    return { ...current, phase: 'offering', lastOffer, offeredTo: to.copy };
   });
 }

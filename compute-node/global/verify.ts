@@ -1,5 +1,5 @@
 /**
- * Compares the pages of both regions at one state, by their digests. It blocks neither region. If the volume is
+ * Compares this region's pages with those of other regions, by their digests. It blocks no region. If the volume is
  * closed meanwhile, it rejects with DEPOSED, so that the request is repeated.
  */
 import { createHash } from 'node:crypto';
@@ -8,19 +8,48 @@ import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import type { Lsn, PageNumber } from '../../src/log/lsn.ts';
 import { READER_EXPIRY_MS } from '../log/write/io/floor-keeper.ts';
 import { RetainedState } from '../timelines/retained-state.ts';
-import type { PageObserver, Verified } from './api.ts';
+import type { RegionComparison, PageObserver, Verified } from './api.ts';
 import { notReady } from './link/context.ts';
 import type { RegionLink } from './link/link.ts';
+import type { Contact } from './link/contact.ts';
+import { lsnOfState } from './link/global-lsns.ts';
 import { DIGEST_PAGES } from './link/messages.ts';
+import type { CopyId } from './link/roster.ts';
+import { isSource } from './link/state.ts';
+import { hasReached } from './link/succession.ts';
 
 const DIGEST_BYTES = 16;
 const MAX_EXAMPLES = 10;
 const DIGEST_TIMEOUT_MS = 60_000;
 const NEVER_WRITTEN = new Uint8Array(PAGE_SIZE_BYTES);
 
-export async function verify(link: RegionLink, { onProgress, signal }: PageObserver): Promise<Verified> {
-  const { context, log, name } = link;
-  const { lsn, otherLsn } = await commonState(link);
+/** Rejects unless every one of the regions was compared. */
+export async function verify(
+  link: RegionLink,
+  contacts: readonly Contact[],
+  { onProgress, signal }: PageObserver,
+): Promise<Verified> {
+  const regions: RegionComparison[] = [];
+  for (const [index, contact] of contacts.entries()) {
+    const onPart: PageObserver['onProgress'] = ({ kind, donePages, totalPages }) =>
+      onProgress({
+        kind,
+        donePages: index * totalPages + donePages,
+        totalPages: contacts.length * totalPages,
+      });
+    regions.push(await compare(link, contact, { onProgress: onPart, signal }));
+  }
+  const { region: _, ...worst } = regions.reduce((a, b) => (b.differingPages > a.differingPages ? b : a));
+  return { name: link.name, ...worst, regions };
+}
+
+async function compare(
+  link: RegionLink,
+  contact: Contact,
+  { onProgress, signal }: PageObserver,
+): Promise<RegionComparison> {
+  const { context, log } = link;
+  const { lsn, otherLsn } = await commonState(link, contact);
   const state = await RetainedState.open(context, log, lsn, `verification at ${lsn}`);
   try {
     const list = await state.all();
@@ -31,7 +60,7 @@ export async function verify(link: RegionLink, { onProgress, signal }: PageObser
       const pages = list.slice(donePages, DIGEST_PAGES);
       const [ours, { bytes: theirs }] = await Promise.all([
         digestsOf(state, pages),
-        link.callCopy({ kind: 'digest', lsn: otherLsn, pages }, DIGEST_TIMEOUT_MS),
+        link.callCopy(contact, { kind: 'digest', lsn: otherLsn, pages }, DIGEST_TIMEOUT_MS),
       ]);
       const digestAt = (bytes: Uint8Array, index: number): Uint8Array =>
         bytes.subarray(index * DIGEST_BYTES, (index + 1) * DIGEST_BYTES);
@@ -43,7 +72,7 @@ export async function verify(link: RegionLink, { onProgress, signal }: PageObser
       // Until its first line of progress, the request can be repeated at the volume's next primary.
       onProgress({ kind: 'progress', donePages: donePages + pages.length, totalPages: list.length });
     }
-    return { name, lsn, pages: list.length, differingPages, examples };
+    return { region: contact.region, lsn, pages: list.length, differingPages, examples };
   } catch (error) {
     link.requireOpen();
     throw error;
@@ -52,15 +81,16 @@ export async function verify(link: RegionLink, { onProgress, signal }: PageObser
   }
 }
 
-/** Handles the other region's request for digests. */
+/** Handles another region's request for digests. */
 export async function digestsAt(
   link: RegionLink,
+  sender: CopyId,
   lsn: Lsn,
   pages: readonly PageNumber[],
 ): Promise<Uint8Array> {
   const { context, log, name } = link;
   if (lsn > log.vdl) throw new TidemarkError('BAD_REQUEST', `volume '${name}' has no LSN ${lsn}`);
-  const reader = 'verification by the other region';
+  const reader = `verification by ${sender}`;
   const state = await RetainedState.open(context, log, lsn, reader);
   try {
     return await digestsOf(state, pages);
@@ -83,23 +113,32 @@ async function digestsOf(state: RetainedState, pages: readonly PageNumber[]): Pr
   return Buffer.concat(digests);
 }
 
-/** Returns a state that both regions have, and that includes every commit from before the call. */
-async function commonState(link: RegionLink): Promise<{ readonly lsn: Lsn; readonly otherLsn: Lsn }> {
-  const { vdl } = link.log;
-  const { view } = await link.callCopy({ kind: 'exchange' });
+/** Returns a state that both regions have, and that includes every commit that either had before the call. */
+async function commonState(
+  link: RegionLink,
+  contact: Contact,
+): Promise<{ readonly lsn: Lsn; readonly otherLsn: Lsn }> {
+  const { newest } = link;
+  const { view } = await link.callCopy(contact, { kind: 'exchange' });
   const find = (): { lsn: Lsn; otherLsn: Lsn } | null => {
-    const { position: own, partner } = link;
-    const theirs = partner?.position ?? null;
-    if (own !== null && own.other >= view.lsn) return { lsn: own.own, otherLsn: own.other };
-    return theirs !== null && theirs.other >= vdl ? { lsn: theirs.other, otherLsn: theirs.own } : null;
+    const { position: own, state } = link;
+    if (state.primary === contact.copy)
+      return own !== null && own.other >= view.lsn ? { lsn: own.own, otherLsn: own.other } : null;
+    const { position, end } = link.agreedView(contact) ?? {};
+    if (position == null || newest === null) return null;
+    const theirs = { copy: state.primary, lsn: position.other };
+    if (!hasReached(state, theirs, newest)) return null;
+    if (isSource(state.phase)) return { lsn: theirs.lsn, otherLsn: position.own };
+    const lsn = end != null && link.hasApplied(end) ? lsnOfState(link, end) : null;
+    return lsn === null ? null : { lsn, otherLsn: position.own };
   };
-  const stale = (): string | null => link.state.stale ?? link.partner?.stale ?? null;
+  const stale = (): string | null => link.state.stale ?? link.agreedView(contact)?.stale ?? null;
   await link.until(() => find() !== null || stale() !== null, link.context.commitTimeoutMs);
   const found = find();
   if (found !== null) return found;
   link.requireOpen();
   throw notReady(
-    `volume '${link.name}' cannot be verified, because ${stale() ?? 'the secondary region has not caught up'}`,
+    `volume '${link.name}' cannot be verified with region '${contact.region}', because ${stale() ?? 'the secondary region has not caught up'}`,
     `See \`tidemark global status ${link.name}\`.`,
   );
 }

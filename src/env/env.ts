@@ -10,7 +10,7 @@ import type { Deadlines } from '../base/deadlines.ts';
 export interface Now {
   /** This process's monotonic clock in fractional milliseconds. Timeouts and leases use it. */
   readonly monotonicMs: number;
-  /** The wall clock in whole microseconds since the Unix epoch. Only commit timestamps use it. */
+  /** The wall clock in whole microseconds since the Unix epoch. No timeout or lease depends on it. */
   readonly wallMicros: number;
 }
 

@@ -46,6 +46,8 @@ export const LEVELS = {
   sqlean: 7,
   /** A volume's mode may hold its origin and announce a reset, which every node must heed (compute-node/previews). */
   previews: 7,
+  /** A global volume's mode may list more than two regions (compute-node/global/link/pair-format.ts). */
+  manyRegions: 7,
 } as const satisfies Readonly<Record<string, number>>;
 
 export const FIRST_LEVEL: number = LEVELS.first;

@@ -7,7 +7,7 @@
  *     -- determinism --seeds N [--from S]                     each seed twice; events must match
  *     -- … --more KIND=TIMES,…                                draws those faults TIMES as often
  *     -- coverage [--seeds N] [--from S]                      how often each kind of fault occurred
- *     -- regions [--seeds N] [--from S] [--trace]             two regions (cli/story.ts)
+ *     -- regions [--seeds N] [--from S] [--trace]             several regions (cli/story.ts)
  *     -- deployments [--seeds N] [--from S] [--trace]         a deployment (cli/story.ts)
  *     -- mutants [--only NAME…] [--sample N] [--seeds 200]    removes rules one by one (mutants/run.ts)
  */

@@ -13,7 +13,7 @@ describe('the simulator', { timeout: SIM_TIMEOUT_MS }, () => {
   it(`finds nothing wrong in seeds ${FIRST} to ${LAST}`, () =>
     sim('--from', String(FIRST), '--seeds', String(LAST - FIRST + 1)));
 
-  it(`finds nothing wrong in ${REGION_SEEDS} seeds of two regions`, () =>
+  it(`finds nothing wrong in ${REGION_SEEDS} seeds of several regions`, () =>
     sim('regions', '--seeds', String(REGION_SEEDS), '--from', String(sampleSeed() + (isDeep ? 2 : 0))));
 
   if (isDeep) it('finds nothing wrong in 2 seeds of a deployment', () => sim('deployments', '--seeds', '2'));

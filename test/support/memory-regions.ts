@@ -4,7 +4,8 @@ import { StorageLinks } from '../../compute-node/cluster/io/storage-links.ts';
 import { GlobalDatabases } from '../../compute-node/global/global-databases.ts';
 import { type GlobalContext, NO_REGIONS } from '../../compute-node/global/link/context.ts';
 import type { Question, Regions, View } from '../../compute-node/global/link/messages.ts';
-import { type GlobalState, globalStateOf } from '../../compute-node/global/link/state.ts';
+import { globalStateOf } from '../../compute-node/global/link/mode.ts';
+import type { GlobalState } from '../../compute-node/global/link/state.ts';
 import { VolumeModes } from '../../compute-node/volumes/modes.ts';
 import { OpenVolumes } from '../../compute-node/volumes/open.ts';
 import { nodeClock } from '../../src/adapters/clock.ts';
@@ -84,7 +85,16 @@ export function computeNode(
   return { context, volumes, global, close };
 }
 
-async function region(own: string, peer: string, other: () => GlobalDatabases, lal: number) {
+interface Network {
+  /** Fails the requests that this region sends. */
+  isCut: boolean;
+  /** Fails the requests to and from these regions. */
+  readonly separated: string[];
+}
+
+type Reachable = Record<string, { readonly global: GlobalDatabases; readonly network: Network }>;
+
+async function region(own: string, peers: readonly string[], all: Reachable, lal: number) {
   const transport = new MemoryTransport();
   const settings = { defaultPgPages: 100, lal };
   const directory = await openDirectory({
@@ -93,15 +103,18 @@ async function region(own: string, peer: string, other: () => GlobalDatabases, l
     nodes: TEST_NODES,
     settings,
   });
-  const network = { isCut: false };
-  const cross = async <T>(message: T): Promise<T> =>
-    network.isCut ? Promise.reject(new TidemarkError('UNAVAILABLE', 'cut')) : message;
+  const network: Network = { isCut: false, separated: [] };
+  const cross = async <T>(to: string, message: T): Promise<T> =>
+    network.isCut || network.separated.includes(to) || all[to]!.network.separated.includes(own)
+      ? Promise.reject(new TidemarkError('UNAVAILABLE', 'cut'))
+      : message;
   const regions: Regions = {
     ...NO_REGIONS,
     own,
-    peers: [peer],
-    call: async (name, request) => cross(await other().respond(name, await cross(request))),
-    upload: (_region, name, frames) => other().receiveCopy(name, frames),
+    peers,
+    call: async (name, request) =>
+      cross(request.to, await all[request.to]!.global.respond(name, await cross(request.to, request))),
+    upload: (to, name, frames) => all[to]!.global.receiveCopy(name, frames),
   };
   const nodes: ReturnType<typeof computeNode>[] = [];
   /** Starts a compute node of this cluster, which knows the given regions. */
@@ -119,16 +132,31 @@ async function region(own: string, peer: string, other: () => GlobalDatabases, l
   await directory.createVolume('main', { foreignKeys: own === 'eu' });
   const open = () => volumes.get('main');
   const state = async () => globalStateOf((await open()).mode) as GlobalState;
-  return { context, directory, volumes, global, regions, network, open, state, startNode };
+  return { name: own, context, directory, volumes, global, regions, network, open, state, startNode };
 }
 
 export type Region = Awaited<ReturnType<typeof region>>;
 
 /** Each region has a volume `main`, which was never written to. */
-export async function unusedRegions(secondLal = 1_000) {
-  const us: Region = await region('us', 'eu', (): GlobalDatabases => eu.global, 1_000);
-  const eu: Region = await region('eu', 'us', (): GlobalDatabases => us.global, secondLal);
-  return { us, eu };
+export async function startRegions<Name extends string>(names: readonly Name[], secondLal = 1_000) {
+  const all = {} as Record<Name, Region>;
+  for (const name of names)
+    all[name] = await region(
+      name,
+      names.filter((other) => other !== name),
+      all,
+      name === names[1] ? secondLal : 1_000,
+    );
+  return all;
+}
+
+export const unusedRegions = (secondLal?: number) => startRegions(['us', 'eu'], secondLal);
+
+/** Returns a view with the region's stored state. */
+export async function viewOf({ state, directory }: Region): Promise<View> {
+  const settings = { foreignKeys: false, concurrentTransactions: false, maxBytes: null };
+  const live = { lsn: toLsn(1), position: null, end: null, isArmed: false, isCurrent: false, lagMs: 0 };
+  return { ...(await state()), ...live, settings, level: directory.level.inForce };
 }
 
 export async function twoRegions(secondLal = 1_000) {
@@ -137,8 +165,7 @@ export async function twoRegions(secondLal = 1_000) {
   const add = (maxLagMs: number | null = null) => us.global.add('main', { to: 'eu', maxLagMs }, UNOBSERVED);
   /** Sends a request to `us` as if `eu` had this view. */
   const ask = async (question: Question, fields: Partial<View> = {}) => {
-    const settings = { foreignKeys: false, concurrentTransactions: false, maxBytes: null };
-    const view = { ...(await eu.state()), lsn: toLsn(1), position: null, settings, ...fields };
+    const view = { ...(await viewOf(eu)), ...fields };
     return us.global.respond('main', { to: 'us', view, question });
   };
   return { us, eu, add, ask };
@@ -163,3 +190,13 @@ export function cut(...sides: Region[]): () => void {
     for (const { network } of sides) network.isCut = false;
   };
 }
+
+/** Fails the requests between a region and some others, in both directions. Returns the function that undoes this. */
+export function separate({ network: { separated } }: Region, ...others: Pick<Region, 'name'>[]): () => void {
+  separated.push(...others.map(({ name }) => name));
+  return () => {
+    for (const { name } of others) separated.splice(separated.indexOf(name), 1);
+  };
+}
+
+export const isolate = (one: Region) => separate(one, ...one.regions.peers.map((name) => ({ name })));

@@ -5,6 +5,7 @@ import type { Lsn } from '../../../src/log/lsn.ts';
 import { isSealed, lastStateOf } from '../../../src/log/run.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
 import { headRun, newestVisibleLsn, visiblePath } from '../../../src/timeline/visibility.ts';
+import { UNKNOWN_MICROS } from './succession.ts';
 
 type Runs = Pick<ManifestValue, 'volume' | 'runs'>;
 
@@ -20,6 +21,7 @@ export function headState({ runs }: Runs, lsn: Lsn): State {
 export function hasShown({ runs }: Runs, vdl: Lsn, { lsn, micros }: State): boolean {
   const { run, next } = runsAround(runs, lsn);
   if (run === undefined) return false;
+  if (micros === UNKNOWN_MICROS) return isSealed(run) || lsn <= (lastStateOf(run) ?? vdl);
   // Merged runs keep only the time of their first opening.
   if (isSealed(run)) return micros >= run.openedAtMicros && micros < (next?.openedAtMicros ?? 0);
   return micros === run.openedAtMicros && lsn <= (lastStateOf(run) ?? vdl);

@@ -1,5 +1,5 @@
 /**
- * A region link: this region's state of a global volume, and what it knows about the other region. The link lasts
+ * A region link: this region's state of a global volume, and what it knows about the other regions. The link lasts
  * while the volume is open on its primary. Every change of the mode's kind reopens the volume, and so begins a new
  * link.
  *
@@ -7,66 +7,76 @@
  * 1. The node reads a view, then confirms its epoch, and only then sends the view. A deposed primary therefore
  *    reports nothing that its successor does not know.
  * 2. The state changes one step at a time, and each step is computed from the state before it.
+ * 3. Nothing that a detached copy sends has any effect, and neither has a tenure of such a copy.
  */
+import { deadlinesOf } from '../../../src/base/deadlines.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import type { Lsn } from '../../../src/log/lsn.ts';
-import { LEVELS } from '../../../src/level/levels.ts';
-import { areSameSettings, type SqlSettings, sqlSettingsOf } from '../../../src/register/settings.ts';
 import { KeyedMutex } from '../../cluster/io/keyed-mutex.ts';
 import type { AdministeredLog } from '../../log/volume-log.ts';
-import { type ModeChangeOptions, modeChanged, modeOf } from '../../volumes/modes.ts';
+import { type ModeChangeOptions, modeOf } from '../../volumes/modes.ts';
 import type { OpenedVolume } from '../../volumes/registry.ts';
-import type { GlobalContext } from './context.ts';
-import { type Position, positionOf } from './anchors.ts';
-import { LagMeter } from './lag-meter.ts';
-import { MAX_REASON_CHARS, type Question, type RegionReply, type View } from './messages.ts';
-import { type GlobalState, globalStateOf, isSource, modeWith } from './state.ts';
+import { globalLsnOf, type Position } from './anchors.ts';
+import { Contact } from './contact.ts';
+import { allowsManyRegions, type GlobalContext } from './context.ts';
+import { dataAt, lastPosition, lastReceived } from './global-lsns.ts';
+import { headState } from './history.ts';
+import { MAX_REASON_CHARS, type PairView, type Question, type RegionReply, type View } from './messages.ts';
+import { globalStateOf, modeWith } from './mode.ts';
+import { fromPairView } from './pair-format.ts';
+import { type CopyId, isAttached, merged } from './roster.ts';
+import { ReplicatedSettings } from './settings.ts';
+import {
+  detachCommand,
+  type GlobalState,
+  hasTwoRegions,
+  isSource,
+  otherCopies,
+  withRoster,
+} from './state.ts';
+import {
+  type GlobalLsn,
+  hasReached,
+  isInTenure,
+  isSameTenure,
+  outranks,
+  type Rank,
+  type StateWithData,
+  type Succession,
+} from './succession.ts';
+import { Tasks } from './tasks.ts';
 
 /** The background task in which a secondary region pulls and applies the log. */
 export const FOLLOW_TASK = 'apply the commits of the primary region';
 /** Pulls fail briefly at every takeover, so a region reports itself as stalled only after this long. */
 const STALLED_AFTER_MS = 3_000;
 const CALL_TIMEOUT_MS = 5_000;
-/** How long the volume's settings are cached for views. */
-const SETTINGS_AGE_MS = 1_000;
-/** The pause after a failure doubles from the first of these to the second. */
-const FIRST_RETRY_MS = 50;
-const LAST_RETRY_MS = 1_000;
 
-export class RegionLink {
-  readonly context: GlobalContext;
-  readonly name: string;
+export type HeardReply<Sender = View> = Omit<RegionReply, 'view'> & { readonly view: Sender };
+
+export class RegionLink extends Tasks {
   readonly log: AdministeredLog;
   readonly openedAtMs: number;
-  readonly lag = new LagMeter();
+  readonly settings: ReplicatedSettings;
   /** The open volume that clients use. The supervisor replaces it once it has wrapped the engine. */
   opened: OpenedVolume;
-  /** The other region's latest view, or null before the first. */
-  other: View | null = null;
-  heardAtMs: number | null = null;
   /** True once a secondary region has committed an anchor for its current run, so that its position is known. */
   isAnchored = false;
   /** True if the operator has dropped the snapshot of the tail's fork. */
   isForkDropped = false;
-  /** The latest failure of each background task that is failing, and when its first failed attempt began. */
-  readonly problems = new Map<string, { readonly message: string; readonly sinceMs: number }>();
-  readonly #ending = new AbortController();
-  readonly #waiters = new Set<() => void>();
+  /** It includes copies that the stored roster does not have yet, or has detached. */
+  readonly #contacts = new Map<CopyId, Contact>();
   readonly #mutex = new KeyedMutex();
-  #settings: { readonly value: SqlSettings; readonly atMs: number } | null = null;
 
   constructor(context: GlobalContext, opened: OpenedVolume) {
     const { name, log } = opened;
-    this.context = context;
+    super(context, name);
     this.opened = opened;
-    this.name = name;
     this.log = log;
     this.openedAtMs = this.nowMs;
+    this.settings = new ReplicatedSettings(context, name, log.volume);
     const isSourceHere = isSource(this.state.phase);
-    // The age of commits from before this opening is unknown.
-    if (isSourceHere) this.lag.note(log.vdl, Number.NEGATIVE_INFINITY);
     log.onVdl((vdl) => {
-      if (isSourceHere) this.lag.note(vdl, this.nowMs);
+      if (isSourceHere) for (const { lag } of this.#contacts.values()) lag.note(vdl, this.nowMs);
       else this.notify();
     });
     log.onEnded(() => this.end());
@@ -76,34 +86,68 @@ export class RegionLink {
     return globalStateOf(this.opened.mode) as GlobalState;
   }
 
-  get nowMs(): number {
-    return this.context.clock.now().monotonicMs;
+  /** The other regions of the roster. */
+  get contacts(): readonly Contact[] {
+    return otherCopies(this.state).map((copy) => this.contact(copy));
   }
 
-  get hasEnded(): boolean {
-    return this.#ending.signal.aborted;
+  /** The primary region, which must be another than this one. */
+  get primary(): Contact {
+    return this.contact(this.state.primary);
   }
 
-  /** The newest durable state of a secondary region that is following. Otherwise null. */
+  /** The newest durable state of a secondary region that follows in the current tenure. Otherwise null. */
   get position(): Position | null {
-    const { anchors, stale } = this.state;
-    if (!this.isAnchored || stale !== null) return null;
-    return positionOf(anchors, this.log.past.manifest.runs, this.log.vdl);
+    const position = this.#applied;
+    return position !== null && isInTenure(this.state, globalLsnOf(position)) ? position : null;
   }
 
-  /** The other region's view, if that region agrees on the promotion number. */
-  get partner(): View | null {
-    return this.other?.number === this.state.number ? this.other : null;
+  /** This region's newest durable state, or null while that may be outside the current history. */
+  get newest(): StateWithData | null {
+    const { state, log } = this;
+    if (!isSource(state.phase)) return state.phase === 'demoted' ? null : lastReceived(this);
+    return { ...headState(log.past.manifest, log.vdl), copy: state.copy, data: dataAt(this, log.vdl) };
   }
 
-  /** True if the other region has been promoted since this one was. */
-  get isOutranked(): boolean {
-    return this.other !== null && this.other.number > this.state.number && isSource(this.other.phase);
+  /** The latest view of each other region that is not detached. */
+  get views(): readonly View[] {
+    return [...this.#contacts.values()].flatMap(({ view }) =>
+      view !== null && this.#counts(view) ? [view] : [],
+    );
   }
 
-  /** True if the primary region has frozen for a switchover that this region has not refused. */
-  get hasOffer(): boolean {
-    return this.partner?.phase === 'offering' && this.partner.lastOffer > this.state.lastOffer;
+  /** The view with the highest tenure that outranks this region's, or null. Any region may report it. */
+  get successor(): (View & Succession) | null {
+    const { state } = this;
+    let best: (View & Succession) | null = null;
+    for (const { view } of this.#contacts.values()) {
+      if (view?.earlier == null || !outranks(view, best ?? state) || view.primary === state.copy) continue;
+      if (this.#counts(view) && isAttached(merged(state.roster, view.roster), view.primary))
+        best = view as View & Succession;
+    }
+    return best;
+  }
+
+  /** The view of a primary region that has frozen for a switchover, unless this region has refused that. */
+  get offer(): View | null {
+    const { copy, lastOffer } = this.state;
+    const view = this.agreedView(this.primary);
+    return view?.phase === 'offering' && (view.offeredTo !== copy || view.lastOffer > lastOffer)
+      ? view
+      : null;
+  }
+
+  /** The age of the oldest commit that this region may lack. Without contact, it cannot know what it lacks. */
+  get lagMs(): number {
+    if (isSource(this.state.phase)) return 0;
+    const { primary, nowMs } = this;
+    const hasContact = this.agreedView(primary) !== null && !primary.isSilent(nowMs);
+    return Math.round(Math.max(primary.lagMs(nowMs), hasContact ? 0 : primary.silentMs(nowMs)));
+  }
+
+  get tail(): View['tail'] {
+    const { tail } = this.state;
+    return tail === null ? null : { snapshot: tail.snapshot, base: this.isForkDropped ? null : tail.base };
   }
 
   /** The reason why this secondary region has been failing to follow for a while, or null. */
@@ -113,74 +157,121 @@ export class RegionLink {
     return problem.message.slice(0, MAX_REASON_CHARS);
   }
 
-  hasApplied(lsn: Lsn): boolean {
-    return (this.position?.other ?? -1) >= lsn;
+  contact(copy: CopyId): Contact {
+    const known = this.#contacts.get(copy);
+    if (known !== undefined) return known;
+    const contact = new Contact(copy, this.nowMs);
+    // The age of the commits so far is unknown.
+    if (isSource(this.state.phase)) contact.lag.note(this.log.vdl, Number.NEGATIVE_INFINITY);
+    this.#contacts.set(copy, contact);
+    return contact;
   }
 
-  end(): void {
-    this.#ending.abort();
-    this.notify();
+  /** Returns a region's latest view, if that region agrees on the tenure. */
+  agreedView({ view }: Contact): View | null {
+    return view !== null && isSameTenure(view, this.state) ? view : null;
   }
 
-  /** With `isLast`, no later view can bring a change of the settings, so they are not taken from the cache. */
-  async view({ isLast = false } = {}): Promise<View> {
-    const settings = await this.#recentSettings(isLast ? 0 : SETTINGS_AGE_MS);
-    const { pair, phase, number, promotion, lastOffer, isArmed, stale } = this.state;
-    const { position, stalled, log } = this;
+  hasApplied(state: Pick<GlobalLsn, 'copy' | 'lsn'>): boolean {
+    const position = this.#applied;
+    return position !== null && hasReached(this.state, globalLsnOf(position), state);
+  }
+
+  /**
+   * Returns the view for the copy `to`, whose tenure is `theirs` if that is known. With `isLast`, no later view can
+   * bring a change of the settings, so they are not taken from the cache.
+   */
+  async view(to: CopyId, theirs: Rank | null, { isLast = false } = {}): Promise<View> {
+    const settings = await this.settings.read(isLast ? 0 : undefined);
+    const { state, position, stalled, lagMs, tail, log } = this;
+    const { pair, copy, roster, phase, number, primary, promotion, lastOffer, offeredTo, armed, stale } =
+      state;
     const view = {
-      pair,
-      phase,
-      number,
-      promotion,
-      lastOffer,
-      isArmed,
-      stale,
-      stalled,
+      ...{ pair, copy, roster, phase, number, primary, promotion, lastOffer, offeredTo, armed, stale },
+      ...{ position, stalled, lagMs, tail, settings },
+      earlier: theirs !== null && isSameTenure(theirs, state) ? null : state.earlier,
+      isArmed: armed.length > 0,
+      level: this.context.directory.level.inForce,
       lsn: log.vdl,
-      position,
-      settings,
+      end: this.newest,
+      isCurrent: this.#isCurrentFor(to),
     };
     await log.confirmReadable();
     return view;
   }
 
-  hear(view: View): void {
-    if (view.pair !== this.state.pair || view.number < (this.other?.number ?? 0)) return;
-    this.other = view;
-    this.heardAtMs = this.nowMs;
-    if (view.number === this.state.number) {
-      if (isSource(view.phase)) this.lag.note(view.lsn, this.heardAtMs);
-      else if (view.position !== null) this.lag.confirm(view.position.other);
-    }
+  /** Records a view, and returns it. Returns null if its sender is not a copy of this volume. */
+  hear(sent: View | PairView | null): View | null {
+    const { state } = this;
+    if (sent?.pair !== state.pair) return null;
+    const view = 'copy' in sent ? sent : fromPairView(sent, state);
+    if (view === null || !this.#counts(view)) return null;
+    const contact = this.contact(view.copy);
+    if (contact.view !== null && outranks(contact.view, view)) return view;
+    if (outranks(view, this.successor ?? state) && outranks(view, contact.view ?? state)) this.retryNow();
+    contact.view = view;
+    contact.heardAtMs = this.nowMs;
+    if (isSource(view.phase) && !isSource(state.phase)) contact.lag.note(view.lsn, contact.heardAtMs);
+    else if (isSource(state.phase) && isSameTenure(view, state) && view.position !== null)
+      contact.lag.confirm(view.position.other);
     this.notify();
+    return view;
   }
 
-  async call(question: Question, timeoutMs = CALL_TIMEOUT_MS): Promise<RegionReply> {
-    const view = await this.view({ isLast: question.kind === 'detach' });
-    const request = { to: this.state.otherRegion, view, question };
+  /** Adds what a view says about the roster and the format. Returns `state` itself if that is nothing new. */
+  informed(state: GlobalState, view: View): GlobalState {
+    if (state.hasPairFormat && !allowsManyRegions(this.context, view.level)) return state;
+    const roster = merged(state.roster, view.roster);
+    return roster === state.roster && !state.hasPairFormat
+      ? state
+      : { ...withRoster(state, roster), hasPairFormat: false };
+  }
+
+  /** The response has no view if the region no longer has that copy, or has detached this one. */
+  async call(to: Contact, question: Question, timeoutMs = CALL_TIMEOUT_MS): Promise<HeardReply<View | null>> {
+    const own = await this.view(to.copy, to.view, { isLast: question.kind === 'detach' });
     // A switchover or a detach can end this link before its response arrives, so the end must not abort it.
     const outlasts = question.kind === 'switchover' || question.kind === 'detach';
+    const request = { to: to.region, view: own, question };
     const reply = await this.context.regions.call(
       this.name,
       request,
       timeoutMs,
-      outlasts ? undefined : this.#ending.signal,
+      outlasts ? undefined : this.signal,
     );
-    if (reply.view !== null) this.hear(reply.view);
-    return reply;
+    const view = this.hear(reply.view);
+    return { ...reply, view: view?.copy === to.copy ? view : null };
   }
 
-  /** Works like `call`, but rejects with UNAVAILABLE if the other region has no copy. */
-  async callCopy(question: Question, timeoutMs?: number): Promise<RegionReply & { readonly view: View }> {
-    const reply = await this.call(question, timeoutMs);
-    if (reply.view !== null) return { ...reply, view: reply.view };
+  /** Works like `call`, but rejects with UNAVAILABLE if the response has no view. */
+  async callCopy(to: Contact, question: Question, timeoutMs?: number): Promise<HeardReply> {
+    const { view, ...reply } = await this.call(to, question, timeoutMs);
+    if (view !== null) return { ...reply, view };
+    const { name, state } = this;
     throw new TidemarkError(
       'UNAVAILABLE',
-      `region '${this.state.otherRegion}' no longer has the other copy of volume '${this.name}'`,
+      `region '${to.region}' no longer shares volume '${name}' with this region`,
       {
-        nextStep: `If it was detached there, run \`tidemark global detach ${this.name}\` here too.`,
+        nextStep: `If one of the two was detached there, run \`${detachCommand(name, state, null)}\` here too.`,
       },
     );
+  }
+
+  /** Asks the regions at once, and returns the views of those that respond soon. */
+  async survey(
+    contacts: readonly Contact[],
+    question: Question = { kind: 'exchange' },
+  ): Promise<readonly View[]> {
+    const { catchUpMs } = deadlinesOf(this.context.timers);
+    const ask = (contact: Contact): Promise<View | null> =>
+      this.call(contact, question, catchUpMs).then(
+        ({ view }) => view,
+        (error: unknown) => {
+          const isRefusal = question.kind === 'introduce' && isTidemarkError(error, 'BAD_REQUEST');
+          return isTidemarkError(error) && !isRefusal ? null : Promise.reject(error);
+        },
+      );
+    return (await Promise.all(contacts.map(ask))).filter((view) => view !== null);
   }
 
   /** Commits fields without reopening the volume. The mode's kind must stay the same. */
@@ -203,103 +294,32 @@ export class RegionLink {
     });
   }
 
-  hasSettings(settings: SqlSettings): boolean {
-    return this.#settings !== null && areSameSettings(this.#settings.value, this.#storable(settings));
-  }
-
-  async storeSettings(settings: SqlSettings): Promise<void> {
-    const value = this.#storable(settings);
-    await this.#recentSettings();
-    if (this.hasSettings(value)) return;
-    await this.context.directory.settings.change(this.log.volume, value);
-    await this.context.followSettings(this.name);
-    this.context.backups?.onChanged(this.name);
-    this.#settings = { value, atMs: this.nowMs };
-  }
-
   /** Starts an SQL thread before the volume is reopened, so that clients need not wait for one. */
   prepareEngine(): void {
     void this.context.volumes.whenReady();
   }
 
-  /** Makes `until` check its conditions again. */
-  notify(): void {
+  override notify(): void {
     const { position } = this;
-    if (position !== null) this.lag.confirm(position.other);
-    for (const check of this.#waiters) check();
+    if (position !== null) this.primary.lag.confirm(position.other);
+    super.notify();
   }
 
-  /** Resolves with true once the condition holds, and with false on a timeout, an abort or the end of the link. */
-  until(condition: () => boolean, timeoutMs: number, signal?: AbortSignal): Promise<boolean> {
-    const isOver = (): boolean => this.hasEnded || signal?.aborted === true;
-    if (condition()) return Promise.resolve(true);
-    if (isOver()) return Promise.resolve(false);
-    return new Promise((resolve) => {
-      const settle = (): void => {
-        timer.cancel();
-        this.#waiters.delete(check);
-        signal?.removeEventListener('abort', settle);
-        resolve(condition());
-      };
-      const check = (): void => {
-        if (condition() || isOver()) settle();
-      };
-      const timer = this.context.timers.after(Math.max(0, timeoutMs), settle);
-      this.#waiters.add(check);
-      signal?.addEventListener('abort', settle, { once: true });
-    });
+  get #applied(): Position | null {
+    return this.isAnchored && this.state.stale === null ? lastPosition(this) : null;
   }
 
-  async pause(delayMs: number): Promise<void> {
-    await this.until(() => false, delayMs);
+  /** Returns true unless one of the two regions knows that either is detached. */
+  #counts(view: View): boolean {
+    const { copy, roster } = this.state;
+    const both = merged(roster, view.roster);
+    return view.copy !== copy && isAttached(both, view.copy) && isAttached(both, copy);
   }
 
-  /** Throws DEPOSED if the link has ended, so that the request is retried on the reopened volume. */
-  requireOpen(): void {
-    if (this.hasEnded) throw modeChanged(this.name);
-  }
-
-  /** Runs `work` in a loop until the link ends. After a failure, it records the error in `problems` and backs off. */
-  async repeat(task: string, work: () => Promise<void>): Promise<void> {
-    for (let retryMs = FIRST_RETRY_MS; !this.hasEnded; ) {
-      const beganAtMs = this.nowMs;
-      try {
-        await work();
-        this.problems.delete(task);
-        retryMs = FIRST_RETRY_MS;
-      } catch (error) {
-        if (!this.hasEnded) this.#noteProblem(task, error, beganAtMs);
-        await this.pause(retryMs);
-        retryMs = Math.min(LAST_RETRY_MS, 2 * retryMs);
-      }
-    }
-  }
-
-  #noteProblem(task: string, error: unknown, beganAtMs: number): void {
-    const message = error instanceof Error ? error.message : String(error);
-    const known = this.problems.get(task);
-    this.problems.set(task, { message, sinceMs: known?.sinceMs ?? beganAtMs });
-    if (known === undefined || !isTidemarkError(error))
-      this.context.logger.log(isTidemarkError(error) ? 'warn' : 'error', `could not ${task}; will retry`, {
-        name: this.name,
-        region: this.state.otherRegion,
-        error,
-      });
-  }
-
-  /** The other region may be at a higher level than this one. */
-  #storable(settings: SqlSettings): SqlSettings {
-    return this.context.directory.level.inForce >= LEVELS.maxSize
-      ? settings
-      : { ...settings, maxBytes: null };
-  }
-
-  async #recentSettings(maxAgeMs = SETTINGS_AGE_MS): Promise<SqlSettings> {
-    const atMs = this.nowMs;
-    if (this.#settings === null || atMs - this.#settings.atMs >= maxAgeMs) {
-      const stored = await this.context.directory.settings.read(this.log.volume);
-      this.#settings = { value: sqlSettingsOf(stored), atMs };
-    }
-    return this.#settings.value;
+  /** While this region holds its own strong reads, a third region may be writing, so the reader must wait too. */
+  #isCurrentFor(reader: CopyId): boolean {
+    const { state, opened } = this;
+    if (state.phase === 'offering') return [state.offeredTo, ...state.armed].every((copy) => copy === reader);
+    return isSource(state.phase) && (hasTwoRegions(state) || opened.gate?.isOpen === true);
   }
 }

@@ -1,16 +1,19 @@
 /**
- * The messages between two regions. Each request and response carries the sender's view, so a region learns of a
- * promotion from any message. All requests can be repeated, and may arrive late or out of order.
+ * The messages between regions. Each request and response carries the sender's view, so a region learns of a
+ * promotion from any message. All requests can be repeated, and may arrive late or out of order. Releases before
+ * 0.5.0 neither send nor read the optional fields, unless a comment says otherwise.
  */
 import * as v from 'valibot';
 import type { State } from '../../../src/backup/piece.ts';
-import { MAX_WINDOW_MS, PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
+import { MAX_WINDOW_MS, PAGE_SIZE_BYTES, VOLUME_NAME_PATTERN } from '../../../src/base/limits.ts';
 import type { Lsn, PageNumber } from '../../../src/log/lsn.ts';
 import type { SqlSettings } from '../../../src/register/settings.ts';
 import type { FromPrimary, PeerChannel, ToPrimary } from '../../peers/messages.ts';
-import { MAX_MAX_LAG_MS, MIN_MAX_LAG_MS } from './limits.ts';
+import { MAX_EARLIER_TENURES, MAX_MAX_LAG_MS, MAX_REGIONS, MIN_MAX_LAG_MS } from './limits.ts';
 import type { Position } from './anchors.ts';
+import type { CopyId } from './roster.ts';
 import { PHASES, type GlobalState } from './state.ts';
+import type { GlobalLsn, StateWithData, Succession, Tenure } from './succession.ts';
 
 /** The most pages in one request for digests. */
 export const DIGEST_PAGES = 2_048;
@@ -19,31 +22,66 @@ export const MAX_REASON_CHARS = 1_000;
 export const ROLLED_BACK =
   'the primary region never had the state of the copy; its disks may have been rolled back';
 
-/** What a region has durably committed, as confirmed by its volume's current primary. */
-export interface View
-  extends Pick<GlobalState, 'pair' | 'phase' | 'number' | 'promotion' | 'lastOffer' | 'isArmed' | 'stale'> {
-  /** The reason why a secondary region keeps failing to follow, or null. Release 0.3.0 does not send it. */
+/** The part of a view that releases before 0.5.0 send and read. */
+export interface PairView
+  extends Pick<GlobalState, 'pair' | 'phase' | 'number' | 'promotion' | 'lastOffer' | 'stale'> {
+  readonly isArmed: boolean;
+  /** The reason why a secondary region keeps failing to follow, or null. Release 0.4.0 sends it too. */
   readonly stalled?: string | null;
   /** The sender's VDL. */
   readonly lsn: Lsn;
-  /** The newest durable state of a secondary region that is following. Otherwise null. */
-  readonly position: Position | null;
+  /** The newest durable state of a secondary region that follows in the current tenure. Otherwise null. */
+  readonly position: Omit<Position, 'copy'> | null;
   readonly settings: SqlSettings;
 }
 
-/** The target of a backtrack: in the primary region's LSNs and, if known, in the secondary region's. */
+/** What a region has durably committed, as confirmed by its volume's current primary. */
+export interface View
+  extends PairView,
+    Pick<GlobalState, 'copy' | 'primary' | 'roster' | 'offeredTo' | 'armed'> {
+  /** Null if the receiver is known to have the same succession. */
+  readonly earlier: readonly Tenure[] | null;
+  /** The level of the sender's cluster. */
+  readonly level: number;
+  /** The sender's newest state, or null while it is demoted. */
+  readonly end: StateWithData | null;
+  /** True if the receiver may serve a strong read once it has `lsn`. */
+  readonly isCurrent: boolean;
+  /** A secondary region's lag, as far as it knows. */
+  readonly lagMs: number;
+  readonly tail: { readonly snapshot: string; readonly base: string | null } | null;
+}
+
+/** The last record that is visible after a backtrack. */
 export interface BacktrackTarget {
+  /** Its LSN in the sender's log. */
   readonly lsn: Lsn;
+  /** For releases before 0.5.0: its LSN in the receiver's log, if it was written there. */
   readonly yours: Lsn | null;
+  readonly data?: GlobalLsn;
+}
+
+/** Requests the log after a state. If there is none yet, the receiver waits briefly for a commit. */
+export interface Pull {
+  readonly kind: 'pull';
+  readonly after: State & { readonly copy?: CopyId };
+  /** The last record that is visible in the sender's copy. */
+  readonly data?: GlobalLsn;
 }
 
 export type Question =
-  | { readonly kind: 'exchange' | 'switchover' | 'detach' }
-  /** Checks that the name is free for a first copy. The receiver drops a volume that was never written to. */
-  | { readonly kind: 'prepare'; readonly from: string }
-  /** Requests the log after a state. If there is none yet, the receiver waits briefly for a commit. */
-  | { readonly kind: 'pull'; readonly after: State }
-  /** Checks that the secondary region could repeat a backtrack. */
+  | { readonly kind: 'exchange' }
+  /** Without `copy`, the subject is the sender. */
+  | { readonly kind: 'switchover' | 'detach'; readonly copy?: CopyId }
+  /**
+   * Checks that the name is free for a first copy, and that the receiver has the addresses of the regions. The
+   * receiver drops a volume that was never written to.
+   */
+  | { readonly kind: 'prepare'; readonly from: string; readonly others?: readonly string[] }
+  /** Checks that the receiver has the address of a region that is about to be added. */
+  | { readonly kind: 'introduce'; readonly region: string }
+  | Pull
+  /** Checks that a secondary region could repeat a backtrack. */
   | { readonly kind: 'backtrack'; readonly target: BacktrackTarget }
   | { readonly kind: 'digest'; readonly lsn: Lsn; readonly pages: readonly PageNumber[] };
 
@@ -51,19 +89,23 @@ export interface RegionRequest {
   /** The region that the sender wants to reach. */
   readonly to: string;
   /** Null before the volume is global. */
-  readonly view: View | null;
+  readonly view: View | PairView | null;
   readonly question: Question;
 }
 
-/** The start of a run in the primary region. */
+/** The start of a run or of a tenure. */
 export interface Opening extends State {
-  /** If the run began with a backtrack, its target. */
+  /** The copy whose log continues from here, if that may be another than before. */
+  readonly copy?: CopyId;
+  /** Null if the data is known to be the same as before. */
   readonly backtrack: BacktrackTarget | null;
 }
 
 export interface RegionReply {
-  /** Null if the volume is missing, or does not have the sender's pair id. */
-  readonly view: View | null;
+  /** Null if the volume is missing, or does not count the sender's copy as one of its own. */
+  readonly view: View | PairView | null;
+  /** In the response to `prepare`, the level of the cluster. */
+  readonly level?: number;
   readonly hasVolume: boolean;
   /** Records (src/log/history-records.ts) or digests. */
   readonly bytes: Uint8Array;
@@ -94,6 +136,8 @@ export type CopyFrame =
       readonly lal: number;
       readonly windowMs: number;
       readonly maxLagMs: number | null;
+      /** Absent in the pair format. */
+      readonly joining?: Succession & Pick<GlobalState, 'copy' | 'roster'> & { readonly data: GlobalLsn };
     })
   | { readonly kind: 'pages'; readonly pages: readonly PageNumber[]; readonly bytes: Uint8Array }
   | { readonly kind: 'end' };
@@ -106,8 +150,8 @@ export interface Regions {
   call(name: string, request: RegionRequest, timeoutMs: number, signal?: AbortSignal): Promise<RegionReply>;
   /** Resolves once the volume exists in the region. */
   upload(region: string, name: string, frames: AsyncIterable<CopyFrame>): Promise<void>;
-  /** Opens a channel for forwarded SQL to the volume's primary in the region. */
-  dial(region: string, name: string, pair: string): Promise<PeerChannel<ToPrimary, FromPrimary>>;
+  /** Opens a channel for forwarded SQL to the volume's primary in the region. sql/link-id.ts makes the id. */
+  dial(region: string, name: string, linkId: string): Promise<PeerChannel<ToPrimary, FromPrimary>>;
   close(): void;
 }
 
@@ -119,7 +163,27 @@ const lsn = v.pipe(
 const word = v.pipe(v.string(), v.maxLength(63));
 const reason = v.nullable(v.pipe(v.string(), v.maxLength(MAX_REASON_CHARS)));
 const state = v.object({ lsn, micros: count });
-const target = v.object({ lsn, yours: v.nullable(lsn) });
+const copy = v.pipe(
+  v.string(),
+  v.regex(/^[a-z0-9-]{1,63}(?:@\d{1,16})?$/),
+  v.transform((value) => value as CopyId),
+);
+const globalLsn = v.object({ ...state.entries, copy });
+const data = v.exactOptional(globalLsn);
+const target = v.object({ lsn, yours: v.nullable(lsn), data });
+const promotion = v.nullable(v.object({ fork: state, start: state, data }));
+const tenure = v.object({ number: count, primary: copy, promotion });
+const earlier = v.pipe(v.array(tenure), v.maxLength(MAX_EARLIER_TENURES));
+const maxLagMs = v.nullable(v.pipe(count, v.minValue(MIN_MAX_LAG_MS), v.maxValue(MAX_MAX_LAG_MS)));
+const roster = v.array(
+  v.object({
+    region: v.pipe(word, v.regex(VOLUME_NAME_PATTERN)),
+    generation: count,
+    slot: v.pipe(count, v.ltValue(MAX_REGIONS)),
+    maxLagMs,
+    isDetached: v.boolean(),
+  }),
+);
 const settings = {
   foreignKeys: v.boolean(),
   concurrentTransactions: v.boolean(),
@@ -135,29 +199,52 @@ const page = v.pipe(
 const pages = v.pipe(v.array(page), v.maxLength(DIGEST_PAGES));
 const bytes = v.instance(Uint8Array);
 
+const pairView = {
+  pair: word,
+  phase: v.picklist(PHASES),
+  number: count,
+  promotion,
+  lastOffer: count,
+  isArmed: v.boolean(),
+  stale: reason,
+  stalled: v.optional(reason, null),
+  lsn,
+  position: v.nullable(v.object({ own: lsn, other: lsn, micros: count })),
+  settings: v.object(settings),
+};
 const view = v.nullable(
-  v.object({
-    pair: word,
-    phase: v.picklist(PHASES),
-    number: count,
-    promotion: v.nullable(v.object({ fork: state, start: state })),
-    lastOffer: count,
-    isArmed: v.boolean(),
-    stale: reason,
-    stalled: v.optional(reason, null),
-    lsn,
-    position: v.nullable(v.object({ own: lsn, other: lsn, micros: count })),
-    settings: v.object(settings),
-  }),
+  v.union([
+    v.object({
+      ...pairView,
+      copy,
+      primary: copy,
+      roster,
+      offeredTo: v.nullable(copy),
+      armed: v.array(copy),
+      earlier: v.nullable(earlier),
+      level: count,
+      end: v.nullable(v.object({ ...globalLsn.entries, data: globalLsn })),
+      isCurrent: v.boolean(),
+      lagMs: count,
+      tail: v.nullable(v.object({ snapshot: word, base: v.nullable(word) })),
+    }),
+    v.strictObject(pairView),
+  ]),
 );
 
 export const REGION_REQUEST: v.GenericSchema<unknown, RegionRequest> = v.object({
   to: word,
   view,
   question: v.variant('kind', [
-    v.object({ kind: v.picklist(['exchange', 'switchover', 'detach']) }),
-    v.object({ kind: v.literal('prepare'), from: word }),
-    v.object({ kind: v.literal('pull'), after: state }),
+    v.object({ kind: v.literal('exchange') }),
+    v.object({ kind: v.picklist(['switchover', 'detach']), copy: v.exactOptional(copy) }),
+    v.object({ kind: v.literal('prepare'), from: word, others: v.exactOptional(v.array(word)) }),
+    v.object({ kind: v.literal('introduce'), region: word }),
+    v.object({
+      kind: v.literal('pull'),
+      after: v.object({ ...state.entries, copy: v.exactOptional(copy) }),
+      data,
+    }),
     v.object({ kind: v.literal('backtrack'), target }),
     v.object({ kind: v.literal('digest'), lsn, pages }),
   ]),
@@ -165,9 +252,12 @@ export const REGION_REQUEST: v.GenericSchema<unknown, RegionRequest> = v.object(
 
 export const REGION_REPLY: v.GenericSchema<unknown, RegionReply> = v.object({
   view,
+  level: v.exactOptional(count),
   hasVolume: v.boolean(),
   bytes,
-  openings: v.array(v.object({ ...state.entries, backtrack: v.nullable(target) })),
+  openings: v.array(
+    v.object({ ...state.entries, copy: v.exactOptional(copy), backtrack: v.nullable(target) }),
+  ),
   gone: reason,
 });
 
@@ -181,7 +271,8 @@ export const COPY_FRAME: v.GenericSchema<unknown, CopyFrame> = v.union([
     dataLsn: lsn,
     lal: count,
     windowMs: v.pipe(count, v.maxValue(MAX_WINDOW_MS)),
-    maxLagMs: v.nullable(v.pipe(count, v.minValue(MIN_MAX_LAG_MS), v.maxValue(MAX_MAX_LAG_MS))),
+    maxLagMs,
+    joining: v.exactOptional(v.object({ ...tenure.entries, earlier, copy, roster, data: globalLsn })),
     ...settings,
   }),
   v.pipe(

@@ -2,33 +2,22 @@
  * The state that a region keeps in the mode of a global volume. docs/internals/global-database.md has the
  * protocol that changes it.
  */
-import type { State } from '../../../src/backup/piece.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
-import type { ModeKind, VolumeMode } from '../../../src/register/mode.ts';
-import type { NextMode } from '../../volumes/modes.ts';
 import type { Anchor } from './anchors.ts';
+import { attached, type CopyId, copyIn, idOf, isAttached, type Roster, regionOf } from './roster.ts';
+import type { Succession } from './succession.ts';
 
 /**
- * - adding: primary, and the other region may not have its first copy yet.
+ * - adding: primary, and the first secondary region may not have its copy yet.
  * - primary: clients write here.
- * - offering: frozen, until the other region accepts or refuses a switchover.
- * - demoted: frozen, because the other region was promoted. It becomes the secondary next.
- * - secondary: follows the other region.
- * - promoting: frozen, and becomes the primary next without the other region's consent.
+ * - offering: frozen, until another region accepts or refuses a switchover.
+ * - demoted: frozen, because it may have commits that the new primary region lacks. It becomes a secondary next.
+ * - secondary: follows the primary region.
+ * - promoting: frozen, and becomes the primary next without the consent of the others.
  */
 export const PHASES = ['adding', 'primary', 'offering', 'demoted', 'secondary', 'promoting'] as const;
 export type Phase = (typeof PHASES)[number];
-
-/**
- * Where a promotion happened in each region's log. Both states have the same data, and their `micros` is the time
- * at which their run was opened.
- */
-export interface Promotion {
-  /** The last state of the old primary region that the new one had. */
-  readonly fork: State;
-  /** The first state of the new primary region. */
-  readonly start: State;
-}
 
 /** The snapshots that keep a demoted region's unreplicated commits. */
 export interface Tail {
@@ -39,21 +28,24 @@ export interface Tail {
   readonly lsn: Lsn;
 }
 
-export interface GlobalState {
-  /** A random id that both copies share. Messages with another id are about another database. */
+/** The inherited fields describe the highest tenure that this region has accepted. */
+export interface GlobalState extends Succession {
+  /** A random id that all copies share. Messages with another id are about another database. */
   readonly pair: string;
-  readonly region: string;
-  readonly otherRegion: string;
+  /** This region's copy. */
+  readonly copy: CopyId;
+  readonly roster: Roster;
+  /** True while a release before 0.5.0 may have to read the state, or may run the other region. */
+  readonly hasPairFormat: boolean;
   readonly phase: Phase;
-  /** The promotion number. It rises whenever the regions swap roles, and the higher one wins. */
-  readonly number: number;
-  /** The promotion that led to the current `number`, or null before the first. */
-  readonly promotion: Promotion | null;
+  /** In the phase `demoted`, the succession that the volume's data still follows. Otherwise null. */
+  readonly former: Succession | null;
   /** The highest promotion number that this region has offered or refused in a switchover. */
   readonly lastOffer: number;
-  readonly maxLagMs: number | null;
-  /** True once the current primary region is known to enforce `maxLagMs`. Every change of roles resets it. */
-  readonly isArmed: boolean;
+  /** In the phase `offering`, the copy that may accept. Otherwise null. */
+  readonly offeredTo: CopyId | null;
+  /** The copies whose `maxLagMs` the current primary region is known to enforce. */
+  readonly armed: readonly CopyId[];
   /** The amount by which AUTOINCREMENT counters must still be advanced. */
   readonly keyGap: number;
   readonly anchors: readonly Anchor[];
@@ -62,59 +54,62 @@ export interface GlobalState {
   readonly tail: Tail | null;
 }
 
-const KINDS: Readonly<Record<Phase, ModeKind>> = {
-  adding: 'writable',
-  primary: 'writable',
-  offering: 'frozen',
-  demoted: 'frozen',
-  secondary: 'secondary',
-  promoting: 'frozen',
-};
-
-export function globalStateOf(mode: VolumeMode | undefined): GlobalState | null {
-  return (mode?.features.global as GlobalState | undefined) ?? null;
-}
-
-/** Returns true if a region in this phase acts as the primary region, from which the other pulls the log. */
+/** Returns true if a region in this phase acts as the primary region, from which the others pull the log. */
 export function isSource(phase: Phase): boolean {
   return phase === 'adding' || phase === 'primary' || phase === 'offering';
 }
 
 export function firstState(
-  fields: Pick<GlobalState, 'pair' | 'region' | 'otherRegion' | 'phase' | 'maxLagMs' | 'anchors'>,
+  fields: Pick<GlobalState, 'pair' | 'copy' | 'primary' | 'roster' | 'hasPairFormat' | 'phase' | 'anchors'> &
+    Partial<Succession>,
 ): GlobalState {
   return {
-    ...fields,
     number: 1,
     promotion: null,
+    earlier: [],
+    ...fields,
+    former: null,
     lastOffer: 0,
-    isArmed: false,
+    offeredTo: null,
+    armed: [],
     keyGap: 0,
     stale: null,
     tail: null,
   };
 }
 
-/** Returns the mode that holds `state`. Null makes the volume an ordinary one again. */
-export function modeWith(name: string, { features }: VolumeMode, state: GlobalState | null): NextMode {
-  const { global: _, ...others } = features;
-  if (state === null) return { kind: 'writable', manager: null, features: others };
-  const { phase, otherRegion } = state;
-  const roles: Readonly<Record<Phase, string>> = {
-    adding: `is being copied to region '${otherRegion}'`,
-    primary: `is replicated to region '${otherRegion}'`,
-    offering: `is waiting for region '${otherRegion}' to answer a switchover`,
-    demoted: `has lost the primary role to region '${otherRegion}'`,
-    secondary: `is a copy of the volume in region '${otherRegion}'`,
-    promoting: 'is being promoted',
-  };
-  const nextStep =
-    KINDS[phase] === 'frozen'
-      ? `See \`tidemark global status ${name}\`.`
-      : `${phase === 'secondary' ? `Backtracks, merges, imports and settings work in region '${otherRegion}'. For anything else, end` : 'End'} the replication first with \`tidemark global detach ${name}\`.`;
-  return {
-    kind: KINDS[phase],
-    manager: { role: roles[phase], nextStep },
-    features: { ...others, global: state },
-  };
+export function withRoster(state: GlobalState, roster: Roster): GlobalState {
+  return { ...state, roster, armed: state.armed.filter((copy) => isAttached(roster, copy)) };
+}
+
+export function otherCopies({ roster, copy }: GlobalState): readonly CopyId[] {
+  return attached(roster)
+    .map(idOf)
+    .filter((other) => other !== copy);
+}
+
+export function hasTwoRegions({ roster }: GlobalState): boolean {
+  return attached(roster).length <= 2;
+}
+
+/** Returns the copy in a region that an operator has named. Throws BAD_REQUEST if there is none. */
+export function requireCopyIn(name: string, state: GlobalState, region: string): CopyId {
+  const copy = copyIn(state.roster, region);
+  if (copy !== null) return copy;
+  const regions = regionsText([state.copy, ...otherCopies(state)]);
+  throw new TidemarkError('BAD_REQUEST', `volume '${name}' is in ${regions}, not in '${region}'`);
+}
+
+/** Returns "region 'us'", or "the regions 'us', 'eu' and 'asia'". */
+export function regionsText(copies: readonly CopyId[]): string {
+  const names = copies.map((copy) => `'${regionOf(copy)}'`);
+  return names.length === 1
+    ? `region ${names[0]}`
+    : `the regions ${names.slice(0, -1).join(', ')} and ${names.at(-1)}`;
+}
+
+/** Returns the command that detaches a copy, for messages. With null, the reader chooses the region. */
+export function detachCommand(name: string, state: GlobalState, copy: CopyId | null): string {
+  const option = hasTwoRegions(state) ? '' : ` --region ${copy === null ? 'REGION' : regionOf(copy)}`;
+  return `tidemark global detach ${name}${option}`;
 }

@@ -6,7 +6,7 @@ import { backtrackPin, changeRetention, pinPoint, unpin } from '../../timelines/
 import { pointOf } from '../../timelines/retained-state.ts';
 import { namedOf } from '../../cluster/io/volume-registers.ts';
 import type { RegionLink } from '../link/link.ts';
-import { positionOf } from '../link/anchors.ts';
+import { lastPosition } from '../link/global-lsns.ts';
 import { isSameData } from '../link/history.ts';
 
 const PIN_PREFIX = backtrackPin('global-');
@@ -26,7 +26,7 @@ export async function pinTarget({ context, log }: RegionLink, lsn: Lsn): Promise
 export async function showPosition(link: RegionLink): Promise<void> {
   const { context, log, name } = link;
   const { manifest } = log.past;
-  const { own } = positionOf(link.state.anchors, manifest.runs, log.vdl);
+  const { own } = lastPosition(link);
   if (isSameData(manifest, own, log.vdl)) {
     await unpin(context.directory.registers, namedOf(log), pinName(own));
     return;

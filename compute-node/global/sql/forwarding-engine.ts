@@ -1,5 +1,5 @@
 /**
- * The engine of a volume in its secondary region. Plain reads run on the local copy. Everything else is
+ * The engine of a volume in a secondary region. Plain reads run on the local copy. Everything else is
  * forwarded to the primary region, with the client's role.
  *
  * Invariants
@@ -8,6 +8,7 @@
  * 2. DEPOSED means that nothing was committed, so the batch can be retried. A batch that may have committed
  *    ends with OUTCOME_UNKNOWN.
  * 3. A transaction that could not deliver a result is rolled back.
+ * 4. No batch goes to a region that is known to have lost the primary role.
  */
 import type { Role } from '../../../src/access/roles.ts';
 import { Deposed } from '../../../src/base/deposed.ts';
@@ -32,6 +33,7 @@ import { FROZEN_TIMEOUT_MS } from '../../volumes/restricted-engine.ts';
 import { WrappedEngine } from '../../volumes/wrapped-engine.ts';
 import type { RegionLink } from '../link/link.ts';
 import { translate } from '../link/anchors.ts';
+import { isSameTenure } from '../link/succession.ts';
 import { PrimaryRegion } from './primary-region.ts';
 import type { ForwardedConnection, SqlLinks } from './sql-links.ts';
 
@@ -86,6 +88,11 @@ export class ForwardingEngine extends WrappedEngine {
   }
 }
 
+/** Keeps a secondary region that is about to freeze from waiting for a primary region that may be lost. */
+export function abandonForwarded({ opened: { engine } }: RegionLink): void {
+  if (engine instanceof ForwardingEngine) engine.abandonForwarded();
+}
+
 class ForwardingConnection implements EngineConnection {
   readonly #engine: ForwardingEngine;
   readonly #local: EngineConnection;
@@ -136,7 +143,7 @@ class ForwardingConnection implements EngineConnection {
     let chunks = 0;
     const release = async (): Promise<void> => {
       chunks = 0;
-      for (const event of held.splice(0)) await options.onEvent(withOwnLsn(link, event));
+      for (const event of held.splice(0)) await options.onEvent(withOwnLsn(link, this.#remote, event));
     };
     const onEvent = (event: BatchEvent): void | Promise<void> => {
       held.push(event);
@@ -161,7 +168,7 @@ class ForwardingConnection implements EngineConnection {
         if (!(error instanceof SqlFailure)) throw error;
       }
     }
-    const remote = await this.#connected(undefined);
+    const { connection: remote } = await this.#connected(undefined);
     return remote.describe(sql).catch((error: unknown) => Promise.reject(this.#failure(error)));
   }
 
@@ -199,7 +206,7 @@ class ForwardingConnection implements EngineConnection {
     release?: () => Promise<void>,
   ): Promise<BatchResult> {
     const { primary, link } = this.#engine;
-    const remote = await this.#connected(signal);
+    const { connection: remote, tenure } = await this.#connected(signal);
     const wasAutocommit = this.isAutocommit;
     const afterRun = (error: unknown): Promise<never> =>
       Promise.reject(mayCommit(batch, wasAutocommit) ? outcomeUnknown(error) : error);
@@ -210,7 +217,9 @@ class ForwardingConnection implements EngineConnection {
         if (error instanceof SqlFailure) await this.#orRollBack(primary.catchUp(signal)).catch(afterRun);
         throw this.#failure(error);
       });
-      await this.#orRollBack(primary.whenApplied(lsn, signal)).then(release).catch(afterRun);
+      await this.#orRollBack(primary.whenApplied({ ...tenure, lsn }, signal))
+        .then(release)
+        .catch(afterRun);
       return { lsn: link.log.vdl, isAutocommit };
     } finally {
       this.#isForwarding = false;
@@ -218,16 +227,20 @@ class ForwardingConnection implements EngineConnection {
     }
   }
 
-  async #connected(signal: AbortSignal | undefined): Promise<EngineConnection> {
+  async #connected(signal: AbortSignal | undefined): Promise<ForwardedConnection> {
     const engine = this.#engine;
     const { link, primary } = engine;
     if (this.#remote === null && !this.hasEnded) this.#remote = await primary.connect(this.#role, signal);
     // The volume is reopened after a switchover, and may be while the copy has no position. A batch that was
     // forwarded by then would end with an unknown outcome.
     const isSettled = (): boolean =>
-      !link.hasOffer && !engine.isDraining && (link.isAnchored || link.state.stale !== null);
+      link.offer === null &&
+      link.successor === null &&
+      !engine.isDraining &&
+      (link.isAnchored || link.state.stale !== null);
     if (this.isAutocommit) await link.until(isSettled, FROZEN_TIMEOUT_MS, signal);
-    if (this.#remote !== null && !this.hasEnded) return this.#remote.connection;
+    const remote = this.#remote;
+    if (remote !== null && !this.hasEnded && isSameTenure(remote.tenure, link.state)) return remote;
     this.abandonRemote();
     throw notStarted('the connection to the primary region has ended');
   }
@@ -256,10 +269,14 @@ function strong(signal: AbortSignal | undefined): ScriptOptions {
   return { consistency: 'strong', ...(signal === undefined ? null : { signal }) };
 }
 
-function withOwnLsn({ state }: RegionLink, event: BatchEvent): BatchEvent {
+function withOwnLsn(
+  { state }: RegionLink,
+  remote: ForwardedConnection | null,
+  event: BatchEvent,
+): BatchEvent {
   if (event.kind !== 'step-end' || event.commitLsn === undefined) return event;
   const { commitLsn, ...rest } = event;
-  const own: Lsn | null = translate(state.anchors, 'other', commitLsn);
+  const own: Lsn | null = remote && translate(state.anchors, remote.tenure.primary, commitLsn);
   return own === null ? rest : { ...rest, commitLsn: own };
 }
 

@@ -5,19 +5,23 @@ import type { Lsn } from '../../../src/log/lsn.ts';
 import { interrupted } from '../../engine/outcome.ts';
 import type { RegionLink } from '../link/link.ts';
 import { isSource } from '../link/state.ts';
+import { indexOf, isSameTenure, type Rank } from '../link/succession.ts';
 import type { ForwardedConnection, SqlLinks } from './sql-links.ts';
 
 /** Strong reads that arrive within this time share one request for the primary region's VDL. */
 const REQUEST_INTERVAL_MS = 10;
 const RETRY_MS = 100;
 
+/** An LSN that the primary region of a tenure has reported. */
+type ReportedLsn = Rank & { readonly lsn: Lsn };
+
 export class PrimaryRegion {
   readonly #link: RegionLink;
   readonly #sqlLinks: SqlLinks;
   /** The result of the next request for the VDL. Reads can share that request until it is sent. */
-  #next: Promise<Lsn> | null = null;
+  #next: Promise<ReportedLsn> | null = null;
   #sentAtMs = Number.NEGATIVE_INFINITY;
-  #latest: { readonly lsn: Lsn; readonly sentAtMs: number } | null = null;
+  #latest: { readonly vdl: ReportedLsn; readonly sentAtMs: number } | null = null;
 
   constructor(link: RegionLink, sqlLinks: SqlLinks) {
     this.#link = link;
@@ -33,22 +37,32 @@ export class PrimaryRegion {
   /** Resolves once this region has every commit that was acknowledged `maxStalenessMs` before the call. */
   async catchUp(signal: AbortSignal | undefined, maxStalenessMs = 0): Promise<void> {
     const latest = this.#latest;
-    const isRecent = latest !== null && this.#link.nowMs - latest.sentAtMs < maxStalenessMs;
+    const link = this.#link;
+    const isRecent =
+      latest !== null &&
+      isSameTenure(latest.vdl, link.state) &&
+      link.nowMs - latest.sentAtMs < maxStalenessMs;
     await this.whenApplied(
-      isRecent ? latest.lsn : await this.#withRetries(() => this.#requestVdl(), signal),
+      isRecent ? latest.vdl : await this.#withRetries(() => this.#requestVdl(), signal),
       signal,
     );
   }
 
-  /** Resolves once the primary region's state `lsn` is durable here. */
-  async whenApplied(lsn: Lsn, signal: AbortSignal | undefined): Promise<void> {
+  /** Resolves once the state is durable here. That can be after a change of roles between two other regions. */
+  async whenApplied({ primary, lsn }: ReportedLsn, signal: AbortSignal | undefined): Promise<void> {
     const link = this.#link;
+    const wanted = { copy: primary, lsn };
+    const isLeftBehind = (): boolean => indexOf(link.state, wanted) < 0;
     await link.until(
-      () => link.hasApplied(lsn) || link.state.stale !== null,
+      () => link.hasApplied(wanted) || isLeftBehind() || link.state.stale !== null,
       link.context.commitTimeoutMs,
       signal,
     );
-    if (!link.hasApplied(lsn)) throw this.#failure(signal, 'replication has not caught up with it');
+    if (link.hasApplied(wanted)) return;
+    throw this.#failure(
+      signal,
+      isLeftBehind() ? 'it was promoted during the request' : 'replication has not caught up with it',
+    );
   }
 
   /**
@@ -64,17 +78,14 @@ export class PrimaryRegion {
     const link = this.#link;
     const { commitTimeoutMs } = link.context;
     const deadlineMs = link.nowMs + commitTimeoutMs;
-    const retryUntilMs = (link.heardAtMs ?? link.openedAtMs) + commitTimeoutMs;
+    const retryUntilMs = deadlineMs - link.primary.silentMs(link.nowMs);
     while (link.state.stale === null) {
+      const { state } = link;
+      const hasNewPrimary = (): boolean => !isSameTenure(state, link.state);
       const attempt = work();
-      let isSettled = false;
-      const onSettled = (): void => {
-        isSettled = true;
-        link.notify();
-      };
-      attempt.then(onSettled, onSettled);
-      if (!(await link.until(() => isSettled, deadlineMs - link.nowMs, signal))) {
+      if (!(await link.untilSettled(attempt, hasNewPrimary, deadlineMs - link.nowMs, signal))) {
         attempt.then(discard, () => undefined);
+        if (hasNewPrimary()) continue;
         break;
       }
       try {
@@ -83,24 +94,25 @@ export class PrimaryRegion {
         if (!isTidemarkError(error)) throw error;
         if (link.nowMs >= retryUntilMs) throw this.#failure(signal, error.message);
       }
-      await link.pause(RETRY_MS);
+      await link.until(hasNewPrimary, RETRY_MS);
       link.requireOpen();
     }
     throw this.#failure(signal, 'it did not respond in time');
   }
 
-  #requestVdl(): Promise<Lsn> {
+  #requestVdl(): Promise<ReportedLsn> {
     const link = this.#link;
     this.#next ??= link.pause(this.#sentAtMs + REQUEST_INTERVAL_MS - link.nowMs).then(async () => {
       const sentAtMs = link.nowMs;
       this.#next = null;
       this.#sentAtMs = sentAtMs;
-      const { view } = await link.callCopy({ kind: 'exchange' });
-      if (view.number !== link.state.number || !isSource(view.phase))
+      const { view } = await link.callCopy(link.primary, { kind: 'exchange' });
+      if (!isSameTenure(view, link.state) || !isSource(view.phase))
         throw new TidemarkError('UNAVAILABLE', 'the regions are swapping their roles');
+      if (!view.isCurrent) throw new TidemarkError('UNAVAILABLE', 'it is waiting for another region');
       if (sentAtMs > (this.#latest?.sentAtMs ?? Number.NEGATIVE_INFINITY))
-        this.#latest = { lsn: view.lsn, sentAtMs };
-      return view.lsn;
+        this.#latest = { vdl: view, sentAtMs };
+      return view;
     });
     return this.#next;
   }
@@ -109,10 +121,10 @@ export class PrimaryRegion {
     const link = this.#link;
     if (signal?.aborted === true) return interrupted();
     link.requireOpen();
-    const { otherRegion, stale } = link.state;
+    const { stale } = link.state;
     return new TidemarkError(
       'UNAVAILABLE',
-      `writes and strong reads of volume '${link.name}' need its primary region '${otherRegion}', but ${stale ?? why}`,
+      `writes and strong reads of volume '${link.name}' need its primary region '${link.primary.region}', but ${stale ?? why}`,
       {
         nextStep: `Reads with the consistency \`session\` or \`snapshot\` still work here. See \`tidemark global status ${link.name}\`.`,
       },

@@ -13,7 +13,8 @@ import { ServedFeeds, ServedLink } from '../../peers/served-link.ts';
 import type { OpenedVolume } from '../../volumes/registry.ts';
 import type { GlobalContext } from '../link/context.ts';
 import { SQL_SILENT_AFTER_MS } from '../link/limits.ts';
-import { globalStateOf } from '../link/state.ts';
+import { globalStateOf } from '../link/mode.ts';
+import { admitsLink } from './link-id.ts';
 
 const id = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const value = v.union([v.null(), v.bigint(), v.string(), v.number(), v.nan(), v.instance(Uint8Array)]);
@@ -62,7 +63,7 @@ type Channel = PeerChannel<FromPrimary, ToPrimary>;
 export function serveSql(
   context: GlobalContext,
   name: string,
-  pair: string,
+  linkId: string,
   channel: Channel,
   onClosed: () => void,
 ): ServedLink {
@@ -70,13 +71,18 @@ export function serveSql(
   // A frozen volume refuses forwarded batches at once. If they waited here, the other region could not drain its
   // connections to complete the switchover.
   const ifWritable = (opened: OpenedVolume): OpenedVolume => {
-    if (opened.mode?.kind !== 'writable' || globalStateOf(opened.mode)?.pair !== pair)
+    if (opened.mode?.kind !== 'writable' || !admitsLink(globalStateOf(opened.mode), linkId))
       throw notOpenHere(name);
     return opened;
   };
+  // A region that is detached loses the connections that it has already opened, too.
+  const isDetached = (): boolean =>
+    volumes
+      .opened()
+      .some((opened) => opened.name === name && !admitsLink(globalStateOf(opened.mode), linkId));
   return new ServedLink({
     id: 'region',
-    channel: filtered(channel),
+    channel: filtered(channel, isDetached),
     volumes: {
       peek: () => volumes.peek(name)?.then(ifWritable) ?? null,
       takeFrom: () => Promise.reject(notOpenHere(name)),
@@ -90,12 +96,12 @@ export function serveSql(
   });
 }
 
-function filtered(channel: Channel): Channel {
+function filtered(channel: Channel, isDetached: () => boolean): Channel {
   let isClosed = false;
   return {
     set onMessages(listener: Channel['onMessages']) {
       channel.onMessages = (messages) => {
-        isClosed ||= !v.is(MESSAGES, messages);
+        isClosed ||= !v.is(MESSAGES, messages) || isDetached();
         if (isClosed) channel.close();
         else listener(messages);
       };

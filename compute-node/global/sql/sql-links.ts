@@ -1,17 +1,22 @@
-/** The links over which a secondary region forwards SQL: one per volume, opened on demand. */
+/** The links over which a secondary region forwards SQL: one per volume and primary region, opened on demand. */
 import type { Role } from '../../../src/access/roles.ts';
 import type { Timer, Timers } from '../../../src/env/env.ts';
 import type { EngineConnection } from '../../engine/api.ts';
 import { PeerLink } from '../../peers/link.ts';
 import { SQL_SILENT_AFTER_MS } from '../link/limits.ts';
 import type { Regions } from '../link/messages.ts';
+import { type CopyId, regionOf } from '../link/roster.ts';
 import type { GlobalState } from '../link/state.ts';
+import type { Rank } from '../link/succession.ts';
+import { linkIdOf } from './link-id.ts';
 
 /** A link is closed once two consecutive checks, at this interval, find it without connections. */
 const IDLE_CHECK_MS = 30_000;
 
 export interface ForwardedConnection {
   readonly connection: EngineConnection;
+  /** The tenure for which it was opened. Its results have the LSNs of that tenure's primary region. */
+  readonly tenure: Rank;
   /** Makes later connections use a new link, because this one no longer leads to the volume's primary. */
   retireLink(): void;
 }
@@ -19,7 +24,7 @@ export interface ForwardedConnection {
 export class SqlLinks {
   readonly #regions: Regions;
   readonly #timers: Timers;
-  /** The links for new connections, by pair. */
+  /** The links for new connections, by their ids. */
   readonly #current = new Map<string, Promise<PeerLink>>();
   readonly #open = new Set<PeerLink>();
   #isClosed = false;
@@ -31,14 +36,19 @@ export class SqlLinks {
 
   /** Rejects with UNAVAILABLE or the other region's error. */
   async connect(name: string, state: GlobalState, role: Role): Promise<ForwardedConnection> {
-    const opening = this.#linkTo(name, state);
+    const { pair, copy, number, primary } = state;
+    const opening = this.#linkTo(name, state, primary);
     const connection = (await opening).connect(name, role);
-    return { connection, retireLink: () => this.#forget(state.pair, opening) };
+    return {
+      connection,
+      tenure: { number, primary },
+      retireLink: () => this.#forget(linkIdOf(pair, copy, primary), opening),
+    };
   }
 
   /** Opens the link ahead of a switchover, so that its handshake does not lengthen the pause. */
-  prepare(name: string, state: GlobalState): void {
-    this.#linkTo(name, state).catch(() => undefined);
+  prepare(name: string, state: GlobalState, to: CopyId): void {
+    this.#linkTo(name, state, to).catch(() => undefined);
   }
 
   close(): void {
@@ -46,10 +56,11 @@ export class SqlLinks {
     for (const link of [...this.#open]) link.close();
   }
 
-  #linkTo(name: string, { otherRegion, pair }: GlobalState): Promise<PeerLink> {
-    const known = this.#current.get(pair);
+  #linkTo(name: string, { pair, copy }: GlobalState, to: CopyId): Promise<PeerLink> {
+    const id = linkIdOf(pair, copy, to);
+    const known = this.#current.get(id);
     if (known !== undefined) return known;
-    const opening: Promise<PeerLink> = this.#regions.dial(otherRegion, name, pair).then((channel) => {
+    const opening: Promise<PeerLink> = this.#regions.dial(regionOf(to), name, id).then((channel) => {
       let wasIdle = false;
       const idleCheck: Timer = this.#timers.every(IDLE_CHECK_MS, () => {
         const isIdle = link.running.length === 0;
@@ -59,7 +70,7 @@ export class SqlLinks {
       const onClosed = (): void => {
         idleCheck.cancel();
         this.#open.delete(link);
-        this.#forget(pair, opening);
+        this.#forget(id, opening);
       };
       const link: PeerLink = new PeerLink({
         channel,
@@ -71,12 +82,12 @@ export class SqlLinks {
       if (this.#isClosed) link.close();
       return link;
     });
-    this.#current.set(pair, opening);
-    opening.catch(() => this.#forget(pair, opening));
+    this.#current.set(id, opening);
+    opening.catch(() => this.#forget(id, opening));
     return opening;
   }
 
-  #forget(pair: string, opening: Promise<PeerLink>): void {
-    if (this.#current.get(pair) === opening) this.#current.delete(pair);
+  #forget(id: string, opening: Promise<PeerLink>): void {
+    if (this.#current.get(id) === opening) this.#current.delete(id);
   }
 }

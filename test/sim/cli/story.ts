@@ -1,5 +1,5 @@
 /**
- * A story is a simulated run with its own clients, operator, faults and checks: two regions, or a deployment.
+ * A story is a simulated run with its own clients, operator, faults and checks: several regions, or a deployment.
  * `npm run sim -- regions|deployments [--seeds N] [--from S] [--bias JSON] [--trace]` runs seeds of one, and
  * reports how often a fault hit each step. `--bias` overrides fields of the scenario.
  */

@@ -46,7 +46,8 @@ export type SeedBias = Pick<SeedOptions, 'weights' | 'faultCount' | 'scenario'>;
  * - staleness: the age of a read replica's reads while its primary is slow (arenas/staleness.ts).
  * - levels: processes of several releases while the cluster's level rises (arenas/levels.ts).
  * - deployment-cases: fixed cases of deployments between plain databases (arenas/deployment-cases.ts).
- * - regions: two whole clusters with a global database (test/sim/regions).
+ * - region-cases: fixed cases of three or more regions in memory (arenas/region-cases.ts).
+ * - regions: two to four whole clusters with a global database (test/sim/regions).
  * - deployments: a whole cluster with a deployment that switches and rolls back (test/sim/deployments).
  */
 export type ArenaName =
@@ -74,6 +75,7 @@ export type ArenaName =
   | 'staleness'
   | 'levels'
   | 'deployment-cases'
+  | 'region-cases'
   | 'regions'
   | 'deployments';
 
@@ -83,8 +85,12 @@ export interface Mutant {
   readonly rule: string;
   readonly arena: ArenaName;
   readonly edits: readonly Edit[];
-  /** Biases the simulator's scenario so that it exercises the rule often. */
-  readonly hint?: SeedBias | Partial<RegionScenario> | Partial<DeploymentScenario>;
+  /** Biases the simulator's scenario so that it exercises the rule often, or selects a fixed case. */
+  readonly hint?:
+    | SeedBias
+    | Partial<RegionScenario>
+    | Partial<DeploymentScenario>
+    | { readonly title: string };
 }
 
 /** Applies one file's edits to `source`. Throws unless each `find` text occurs exactly once. */

@@ -7,6 +7,7 @@ import { CONCURRENT_MUTANTS } from './table/concurrent.ts';
 import { DEPLOYMENT_APPLY_MUTANTS } from './table/deployment-apply.ts';
 import { DEPLOYMENT_SWITCH_MUTANTS } from './table/deployment-switch.ts';
 import { GLOBAL_MUTANTS } from './table/global.ts';
+import { MANY_REGION_MUTANTS } from './table/global-many.ts';
 import { LEVELS } from './table/levels.ts';
 import { MEMBERS } from './table/members.ts';
 import { MISS_MUTANTS } from './table/misses.ts';
@@ -44,4 +45,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...DEPLOYMENT_APPLY_MUTANTS,
   ...DEPLOYMENT_SWITCH_MUTANTS,
   ...GLOBAL_MUTANTS,
+  ...MANY_REGION_MUTANTS,
 ];

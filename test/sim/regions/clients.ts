@@ -1,4 +1,4 @@
-/** The clients of both regions. They append elements, read their own writes back, and read strongly. */
+/** The clients of all regions. They append elements, read their own writes back, and read strongly. */
 import { pause } from '../../../compute-node/cluster/io/pause.ts';
 import { isTidemarkError, type TidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
@@ -30,7 +30,8 @@ export interface SeenState {
   readonly volume: VolumeId;
   readonly lsn: Lsn;
   readonly elements: readonly number[];
-  readonly wasPaired: boolean;
+  /** True if every region had its copy by then. */
+  readonly wasEverywhere: boolean;
 }
 
 interface Client {
@@ -118,12 +119,13 @@ export class Clients {
   async #read(client: Client): Promise<boolean> {
     const { region, name } = client;
     const look = this.#ledger.look(region);
+    const wasEverywhere = this.#ledger.hasAllCopies;
     const result = await this.#send(client, 'a strong read', READ);
     if (typeof result === 'string') return false;
     const elements = elementsIn(result.operations);
     this.#ledger.onSeen(look, elements, `a strong read of ${name}`);
     this.#ledger.onAcknowledged(elements);
-    const state = { volume: result.volume, lsn: result.lsn, elements, wasPaired: look.pair !== null };
+    const state = { volume: result.volume, lsn: result.lsn, elements, wasEverywhere };
     this.seen.set(region, [...(this.seen.get(region) ?? []), state]);
     return true;
   }

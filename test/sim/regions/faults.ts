@@ -1,5 +1,5 @@
 /**
- * Faults between and inside two regions. Most are aimed: they strike when a step of the protocol commits, or
+ * Faults between and inside regions. Most are aimed: they strike when a step of the protocol commits, or
  * just before a compute node writes a register, and so they hit windows that last only milliseconds.
  */
 import type { GlobalState } from '../../../compute-node/global/link/state.ts';
@@ -29,7 +29,7 @@ const WRITE_SHARE = 0.015;
 const RUN_SHARE = 0.3;
 
 export interface FaultShape {
-  /** The probability that a change of the phase is hit. */
+  /** The probability that a change of the phase is hit, with two regions. More regions share the same rate. */
   readonly aim: number;
   readonly faults: readonly FaultKind[];
 }
@@ -59,9 +59,19 @@ export class RegionFaults implements RegionWatcher {
 
   onState(region: Region, before: GlobalState | null): void {
     const after = region.state;
-    const changed = (['tail', 'stale', 'keyGap', 'isArmed', 'lastOffer', 'anchors'] as const).find(
-      (field) => JSON.stringify(before?.[field]) !== JSON.stringify(after?.[field]),
-    );
+    const changed = (
+      [
+        'primary',
+        'roster',
+        'hasPairFormat',
+        'tail',
+        'stale',
+        'keyGap',
+        'armed',
+        'lastOffer',
+        'anchors',
+      ] as const
+    ).find((field) => JSON.stringify(before?.[field]) !== JSON.stringify(after?.[field]));
     const [from, to] = [before?.phase ?? 'none', after?.phase ?? 'none'];
     if (from !== to) this.#aim(region, `${from} -> ${to}`, 1);
     else this.#aim(region, `${to} commits ${changed}`, changed === 'anchors' ? RUN_SHARE : 1);
@@ -71,10 +81,20 @@ export class RegionFaults implements RegionWatcher {
     this.#aim(region, `${region.state?.phase ?? 'none'} opens a run`, RUN_SHARE);
   }
 
-  /** Cuts both directions between the regions, or only the one from `from`. */
-  partition(lastsMs: number, from?: Region): void {
-    const links = this.#between(from === undefined ? this.#regions : [from]);
-    this.#impair(links, 'cuts', 1, lastsMs);
+  /** Cuts a region off from some others, by default from all. With `isOneWay`, only one direction fails. */
+  partition(lastsMs: number, region: Region, others = this.#regions, isOneWay = false): void {
+    const ways = this.#ways(region, others);
+    this.#world.note(
+      'fault',
+      () => `cuts ${region.name} from ${others.map(({ name }) => name)} for ${lastsMs} ms`,
+    );
+    this.#impair(isOneWay ? this.#chance.pick(ways) : ways.flat(), 'cuts', 1, lastsMs);
+  }
+
+  /** Kills every compute node of a region. */
+  blackOut(lastsMs: number, { cluster, name }: Region): void {
+    this.#world.note('fault', () => `${name} is down for ${lastsMs} ms`);
+    for (const compute of cluster.computes) this.#kill(compute, lastsMs);
   }
 
   start(): void {
@@ -108,7 +128,7 @@ export class RegionFaults implements RegionWatcher {
   #aim(region: Region, step: string, share: number, compute = this.#writers.get(region)): void {
     if (!this.#isOn || compute === undefined) return;
     this.#count(`step ${step}`);
-    if (!this.#chance.chance(this.#shape.aim * share)) return;
+    if (!this.#chance.chance((this.#shape.aim * share * 2) / this.#regions.length)) return;
     this.#count(`hit ${step}`);
     const kind = this.#chance.pick(this.#shape.faults);
     // A delay moves the fault into the work that follows the step.
@@ -120,14 +140,14 @@ export class RegionFaults implements RegionWatcher {
     const lastsMs = this.#chance.pick(LASTS_MS);
     const { process } = compute;
     this.#world.note('fault', () => `${kind} at ${compute.computeId} for ${lastsMs} ms`);
-    if (kind === 'partition') this.partition(2 * lastsMs);
-    else if (kind === 'one-way') this.partition(2 * lastsMs, this.#chance.pick(this.#regions));
-    else if (kind === 'loss') this.#impair(this.#between(this.#regions), 'loss', 0.25, 2 * lastsMs);
-    else if (kind === 'kill') {
-      compute.kill();
-      this.#undoAfter(lastsMs, () => compute.start());
-    } else if (kind === 'takeover' || kind === 'isolate') {
-      // An isolated primary does not hear that it was deposed, and the other region still reaches it.
+    const others = this.#regions.filter((other) => other !== region);
+    const some = this.#chance.some(others, this.#chance.integer(1, others.length));
+    if (kind === 'partition' || kind === 'one-way')
+      this.partition(2 * lastsMs, region, some, kind === 'one-way');
+    else if (kind === 'loss') this.#impair(this.#ways(region, some).flat(), 'loss', 0.25, 2 * lastsMs);
+    else if (kind === 'kill') this.#kill(compute, lastsMs);
+    else if (kind === 'takeover' || kind === 'isolate') {
+      // An isolated primary does not hear that it was deposed, and the other regions still reach it.
       const { links, nodes } = region.cluster;
       const toStorage = nodes.flatMap(({ nodeId }) => [
         links.between(process.name, nodeId),
@@ -143,8 +163,18 @@ export class RegionFaults implements RegionWatcher {
     }
   }
 
-  #between(sources: readonly Region[]): Link[] {
-    return sources.flatMap((from) => linksBetween(from, this.#regions.find((to) => to !== from) as Region));
+  #kill(compute: SimComputeNode, lastsMs: number): void {
+    compute.kill();
+    this.#undoAfter(lastsMs, () => compute.start());
+  }
+
+  /** Returns the links out of a region, and those into it. */
+  #ways(region: Region, regions: readonly Region[]): Link[][] {
+    const others = regions.filter((other) => other !== region);
+    return [
+      others.flatMap((to) => linksBetween(region, to)),
+      others.flatMap((from) => linksBetween(from, region)),
+    ];
   }
 
   #impair(impaired: readonly Link[], field: 'cuts' | 'loss', amount: number, lastsMs: number): void {

@@ -1,11 +1,12 @@
 /**
- * Checks what the clients of two regions saw. An element that was acknowledged or read must be in every later
- * strong read of either region, and in the end in a volume or a tail. The only exceptions are:
+ * Checks what the clients of all regions saw. An element that was acknowledged or read must be in every later
+ * strong read of any region, and in the end in a volume or a tail. The only exceptions are:
  * - An operator's backtrack undid it.
- * - The promoted region lacked it. It must then be in the old primary region's tail.
- * - It was written after a promotion without an armed limit, and the old primary region has not rejoined.
- * - The volumes are not a pair, and it was committed in the other region.
+ * - A promoted region lacked it. It must then be in a tail.
+ * - It was written after a promotion without an armed limit, of which the reader's region had not heard.
+ * - It was committed in another region, and one of the two is detached, or any was detached by force.
  */
+import { idOf } from '../../../compute-node/global/link/roster.ts';
 import type { GlobalState } from '../../../compute-node/global/link/state.ts';
 import { CLOCK_RATE_ERROR } from '../../../src/base/limits.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
@@ -13,10 +14,16 @@ import type { ManifestValue } from '../../../src/register/values.ts';
 import { headRun } from '../../../src/timeline/visibility.ts';
 import type { World } from '../world/world.ts';
 import type { Region, RegionWatcher } from './region.ts';
+import { isStoppedBy, mayLack, nameOf, Tenures, type TrueTenure } from './tenures.ts';
 
 interface Write {
   /** Where it was committed, and that region's state then. */
-  commit: { readonly region: Region; readonly state: GlobalState | null } | null;
+  commit: {
+    readonly region: Region;
+    readonly state: GlobalState | null;
+    readonly tenure: TrueTenure;
+    readonly isShared: boolean;
+  } | null;
   durableAtMs: number | null;
   releasedAtMs: number | null;
   isRefused: boolean;
@@ -24,27 +31,24 @@ interface Write {
   isUndone: boolean;
 }
 
-interface Promotion {
-  readonly number: number;
-  readonly atMs: number;
-  /** The limit on the lag, or null if none was armed. */
-  readonly limitMs: number | null;
-  readonly elements: ReadonlySet<number>;
-  /** When the other region began to follow. */
-  rejoinedAtMs: number;
-}
-
 /** A read that has begun. */
 export interface Look {
   readonly region: Region;
   readonly atMs: number;
-  /** The pair id, or null if the volumes were not a pair. */
-  readonly pair: string | null;
+  readonly wasJoined: boolean;
+  /** The number of tenures that the region had left behind. */
+  readonly pastTenures: number;
   readonly required: readonly number[];
 }
 
 export class Ledger implements RegionWatcher {
-  readonly promotions: Promotion[] = [];
+  readonly tenures = new Tenures();
+  /** True once a copy may have been detached by force, which allows two writers. */
+  wasForced = false;
+  /** The elements of each region's first copy. */
+  readonly #copied = new Map<Region, readonly number[]>();
+  /** The regions that have been detached, at least in one roster. */
+  readonly #left = new Set<Region>();
   readonly #world: World;
   readonly #regions: readonly Region[];
   readonly #writes: Write[] = [];
@@ -61,15 +65,42 @@ export class Ledger implements RegionWatcher {
     for (const region of regions) region.watchers.push(this);
   }
 
-  get pair(): string | null {
-    const [one, other] = this.#regions.map(({ state }) => state?.pair);
-    return one === other ? (one ?? null) : null;
+  /** The regions that share the volume. */
+  get joined(): readonly Region[] {
+    const attached = this.#regions.filter((region) => region.state !== null && !this.#left.has(region));
+    return attached.filter((one) =>
+      attached.some((other) => other !== one && other.state?.pair === one.state?.pair),
+    );
   }
 
-  /** True if one region is the primary region, and the other follows it. */
+  get hasAllCopies(): boolean {
+    return this.#copied.size === this.#regions.length - 1;
+  }
+
+  /** True if the joined regions agree on the primary region, and follow it. */
   get isAtRest(): boolean {
-    const [one, other] = this.#regions.map(({ state }) => state);
-    return one?.number === other?.number && [one?.phase, other?.phase].sort().join() === 'primary,secondary';
+    const states = this.joined.map(({ state }) => state as GlobalState);
+    return (
+      new Set(states.map(nameOf)).size <= 1 &&
+      states.every(({ phase }) => ['primary', 'secondary'].includes(phase))
+    );
+  }
+
+  hasHadCopy(region: Region): boolean {
+    return this.#copied.has(region);
+  }
+
+  isUndone(element: number): boolean {
+    return this.#of(element).isUndone;
+  }
+
+  /** Returns true if a promotion went back before the region's first copy, or the log that it needs was detached. */
+  mayLackHistory(region: Region): boolean {
+    const copied = this.#copied.get(region) ?? [];
+    const isTooNew = this.tenures.promoted.some(({ promotion }) =>
+      copied.some((one) => !promotion.elements.has(one)),
+    );
+    return this.#regions.length > 2 && (isTooNew || this.#left.has(this.#regions[0] as Region));
   }
 
   get knownCount(): number {
@@ -84,7 +115,10 @@ export class Ledger implements RegionWatcher {
 
   onCommit(element: number, volume: VolumeId): void {
     const region = this.#regions.find((one) => one.volume === volume);
-    if (region !== undefined) this.#of(element).commit = { region, state: region.state };
+    if (region === undefined) return;
+    const { state } = region;
+    const isShared = !this.#left.has(region) && (region === this.#regions[0] || this.joined.includes(region));
+    this.#of(element).commit = { region, state, tenure: this.tenures.currentIn(region), isShared };
   }
 
   onProgress(element: number, stage: 'durable' | 'released'): void {
@@ -93,12 +127,17 @@ export class Ledger implements RegionWatcher {
     if (stage === 'durable') return;
     if ((write.commit?.state?.keyGap ?? 0) > 0)
       this.#world.violate('keys', `element ${element} was committed before the counters were advanced`);
-    const next = this.promotions.find(({ number }) => number > this.#numberOf(element));
-    if (this.pair !== null && next?.limitMs != null && !next.elements.has(element))
-      this.#world.violate(
-        'two-writers',
-        `element ${element} was acknowledged after promotion ${next.number}`,
-      );
+    const { commit } = write;
+    if (commit === null || !commit.isShared || this.wasForced) return;
+    const copies = this.joined.map(({ state }) => state?.copy);
+    for (const next of this.tenures.promoted) {
+      const { elements, state } = next.promotion;
+      if (isStoppedBy(commit.tenure, next) && copies.includes(state.copy) && !elements.has(element))
+        this.#world.violate(
+          'two-writers',
+          `element ${element} was acknowledged after promotion ${next.name}`,
+        );
+    }
   }
 
   onAcknowledged(elements: readonly number[]): void {
@@ -118,7 +157,14 @@ export class Ledger implements RegionWatcher {
 
   /** By default, the read must return everything that is known by now. */
   look(region: Region, required: readonly number[] = [...this.#known]): Look {
-    return { region, atMs: this.#world.nowMs, pair: this.pair, required };
+    const pastTenures = this.tenures.heldBy(region).length - 1;
+    return {
+      region,
+      atMs: this.#world.nowMs,
+      wasJoined: this.joined.includes(region),
+      pastTenures,
+      required,
+    };
   }
 
   onSeen(look: Look, elements: readonly number[], who: string): void {
@@ -133,21 +179,13 @@ export class Ledger implements RegionWatcher {
 
   onState(region: Region, before: GlobalState | null): void {
     const { state } = region;
-    const atMs = this.#world.nowMs;
-    if (before?.phase === 'promoting' && state?.phase === 'primary') {
-      const elements = new Set(region.elementsAt(region.end));
-      const limitMs = before.isArmed ? before.maxLagMs : null;
-      this.promotions.push({
-        number: state.number,
-        atMs,
-        limitMs,
-        elements,
-        rejoinedAtMs: Number.POSITIVE_INFINITY,
-      });
-    }
-    if (state?.phase !== 'secondary') return;
-    for (const promotion of this.promotions)
-      if (promotion.number <= state.number) promotion.rejoinedAtMs = Math.min(promotion.rejoinedAtMs, atMs);
+    this.tenures.onState(region, before, this.#world.nowMs);
+    if (before === null && state?.phase === 'secondary')
+      this.#copied.set(region, region.elementsAt(region.end));
+    if (state === null && before?.phase !== 'adding') this.#left.add(region);
+    for (const other of this.#regions)
+      if (state?.roster.some((copy) => copy.isDetached && idOf(copy) === other.state?.copy))
+        this.#left.add(other);
   }
 
   onRun(region: Region, { volume, runs }: ManifestValue): void {
@@ -173,17 +211,16 @@ export class Ledger implements RegionWatcher {
           kept.add(element);
     const lost = this.#known.find((element) => !kept.has(element) && !this.#of(element).isUndone);
     if (lost !== undefined) this.#world.violate('lost', `element ${lost} is in no volume and no tail`);
-    for (const promotion of this.promotions) this.#checkLoss(promotion);
+    for (const tenure of this.tenures.promoted) this.#checkLoss(tenure);
   }
 
-  /** No commit may have been acknowledged while the other region lacked one that was older than the limit. */
-  #checkLoss({ number, atMs, limitMs, elements }: Promotion): void {
-    const numbers = this.#writes.map((_, index) => this.#numberOf(index + 1));
-    const previous = Math.max(...numbers.filter((other) => other < number));
+  /** No commit may have been acknowledged while the promoted region lacked one that was older than the limit. */
+  #checkLoss({ name, parent, promotion }: Tenures['promoted'][number]): void {
+    const { state, atMs, limitMs, elements } = promotion;
     const missing = this.#writes.filter(
       ({ commit, isUndone, releasedAtMs }, index) =>
-        commit?.state?.isArmed === true &&
-        commit.state.number === previous &&
+        commit?.state?.armed.includes(state.copy) === true &&
+        commit.tenure === parent &&
         (releasedAtMs ?? atMs) < atMs &&
         !isUndone &&
         !elements.has(index + 1),
@@ -192,17 +229,18 @@ export class Ledger implements RegionWatcher {
       Math.max(...missing.map(({ releasedAtMs }) => releasedAtMs as number)) -
       Math.min(...missing.map(({ durableAtMs }) => durableAtMs as number));
     if (limitMs !== null && spanMs > limitMs * (1 + 2 * CLOCK_RATE_ERROR) + this.suspendedMs)
-      this.#world.violate('max-lag', `promotion ${number} lacks ${Math.round(spanMs)} ms of commits`);
+      this.#world.violate('max-lag', `promotion ${name} lacks ${Math.round(spanMs)} ms of commits`);
   }
 
-  #mayLack({ region, atMs, pair }: Look, element: number): boolean {
+  #mayLack({ region, wasJoined, pastTenures }: Look, element: number): boolean {
     const { commit, isUndone } = this.#of(element);
-    if (isUndone || (commit?.region !== region && (pair === null || pair !== this.pair))) return true;
-    return this.promotions.some(({ number, elements, limitMs, rejoinedAtMs }) =>
-      number > this.#numberOf(element)
-        ? !elements.has(element)
-        : limitMs === null && commit?.region !== region && atMs < rejoinedAtMs,
-    );
+    if (commit === null || isUndone) return true;
+    const isShared = wasJoined && this.joined.includes(region) && commit.isShared && !this.wasForced;
+    if (commit.region !== region && !isShared) return true;
+    return this.tenures
+      .heldBy(region)
+      .slice(pastTenures)
+      .some((tenure) => mayLack(tenure, commit.tenure, element));
   }
 
   #checked(elements: readonly number[], who: string): ReadonlySet<number> {
@@ -211,10 +249,6 @@ export class Ledger implements RegionWatcher {
     const invented = elements.find((element) => this.#writes[element - 1]?.isRefused !== false);
     if (invented !== undefined) this.#world.violate('refused', `${who} has element ${invented}`);
     return distinct;
-  }
-
-  #numberOf(element: number): number {
-    return this.#of(element).commit?.state?.number ?? 1;
   }
 
   #of(element: number): Write {

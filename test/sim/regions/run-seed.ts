@@ -1,5 +1,4 @@
-/** One run of two regions: draws a scenario from a seed, plays it with faults, and checks the result. */
-import { Buffer } from 'node:buffer';
+/** One run of two to four regions: draws a scenario from a seed, plays it with faults, and checks the result. */
 import { pause } from '../../../compute-node/cluster/io/pause.ts';
 import { CLOCK_RATE_ERROR } from '../../../src/base/limits.ts';
 import { playSeed, type StoryResult } from '../cli/story.ts';
@@ -9,22 +8,27 @@ import { Links } from '../world/links.ts';
 import { SimProcess } from '../world/process.ts';
 import { type TraceLine, World } from '../world/world.ts';
 import { Clients } from './clients.ts';
+import { Ending } from './ending.ts';
 import { FAULT_KINDS, type FaultShape, linksBetween, RegionFaults } from './faults.ts';
 import { Ledger } from './ledger.ts';
-import { type Action, Operator, UNOBSERVED } from './operator.ts';
+import { type Action, Operator } from './operator.ts';
 import { Region, VOLUME } from './region.ts';
-import { SimRegions } from './transport.ts';
+import { SimRegions, type TransportShape } from './transport.ts';
 
-export interface RegionScenario extends FaultShape {
+export interface RegionScenario extends FaultShape, TransportShape {
+  readonly regions: number;
   readonly actions: readonly Action[];
-  readonly maxLagMs: number | null;
+  /** The limit of each added region. */
+  readonly maxLagsMs: readonly (number | null)[];
+  /** If true, the regions after the second are added among the other commands. */
+  readonly isAddedLate: boolean;
+  /** How far the second region's wall clocks are ahead. Later promotions then take equal numbers. */
+  readonly skewMs: number;
   readonly windowMs: number;
   /** If false, the faults begin only when the copy exists. */
   readonly isAddHit: boolean;
   /** The typical delay of a message between the regions. */
   readonly distanceMs: number;
-  /** The fraction of requests between the regions that arrive again later. */
-  readonly repeats: number;
   /** The mean pause between two requests of a client. */
   readonly pauseMs: number;
   /** The fraction of requests that write. */
@@ -36,6 +40,7 @@ export interface RegionScenario extends FaultShape {
 const CHAOS_MS = 12_000;
 const CALM_LIMIT_MS = 90_000;
 const LONG_WINDOW_MS = 600_000;
+const NAMES = ['us', 'eu', 'asia', 'africa'];
 const ACTIONS = [
   'switchover',
   'switchover',
@@ -47,6 +52,7 @@ const ACTIONS = [
   'failover',
   'takeover',
 ] as const;
+const ACTIONS_OF_MANY = [...ACTIONS, 'uneven-outage', 'double-promotion', 'absence', 'absence'] as const;
 
 export function runRegionSeed(
   seed: number,
@@ -56,23 +62,23 @@ export function runRegionSeed(
   const world = new World(seed, trace);
   return playSeed(
     world,
-    new TwoRegions(world, { ...drawScenario(world), ...bias }),
+    new RegionStory(world, { ...drawScenario(world, bias.regions), ...bias }),
     CHAOS_MS + CALM_LIMIT_MS,
   );
 }
 
-class TwoRegions {
+class RegionStory {
   readonly counts = new Map<string, number>();
-  awaited = 'the volumes';
   readonly #world: World;
   readonly #scenario: RegionScenario;
   /** The machine of the clients and the operator. */
   readonly #process: SimProcess;
-  readonly #regions: readonly [Region, Region];
+  readonly #regions: readonly Region[];
   readonly #ledger: Ledger;
   readonly #clients: Clients;
   readonly #faults: RegionFaults;
   readonly #operator: Operator;
+  readonly #ending: Ending;
 
   constructor(world: World, scenario: RegionScenario) {
     const process = new SimProcess(world, 'clients');
@@ -89,13 +95,19 @@ class TwoRegions {
     this.#ledger = ledger;
     this.#clients = clients;
     this.#faults = faults;
-    this.#operator = new Operator({ ...scenario, process, regions, ledger, clients, faults, count });
+    const parts = { ...scenario, process, regions, ledger, clients, faults, count };
+    this.#operator = new Operator(parts);
+    this.#ending = new Ending(parts, this.#operator, scenario.windowMs < LONG_WINDOW_MS);
     world.note('world', () => JSON.stringify(scenario));
   }
 
+  get awaited(): string {
+    return this.#ending.awaited;
+  }
+
   async play(): Promise<void> {
-    const [first, second] = this.#regions;
-    const { namesake, pauseMs, isAddHit } = this.#scenario;
+    const [first, second, ...later] = this.#regions as [Region, Region, ...Region[]];
+    const { namesake, pauseMs, isAddHit, isAddedLate } = this.#scenario;
     for (const { cluster } of this.#regions) cluster.start();
     await pause(this.#process, 50);
     for (const { cluster } of namesake === 'none' ? [first] : this.#regions)
@@ -107,9 +119,11 @@ class TwoRegions {
       this.#process.after(this.#world.chance('race').next() * 300, () =>
         this.#clients.start(second, pauseMs),
       );
-    void this.#operator.add().then(() => {
-      this.#faults.start();
+    void this.#operator.add(second).then(async () => {
       if (namesake === 'unused') this.#clients.start(second, pauseMs);
+      const adding = this.#addAll(later);
+      if (!isAddedLate) await adding;
+      this.#faults.start();
       return this.#operator.keepWorking();
     });
     await pause(this.#process, CHAOS_MS);
@@ -117,69 +131,19 @@ class TwoRegions {
     this.#operator.stop();
     this.#clients.stop();
     this.#faults.end();
-    await this.#settle();
+    await this.#ending.settle();
     this.#ledger.judge();
     this.#count('done acknowledged commits', this.#ledger.knownCount);
     this.#count('done tails', this.#regions.flatMap(({ tails }) => tails).length);
   }
 
-  /** The pair may turn out to be stale, or be detached by a late request, during any of these steps. */
-  async #settle(): Promise<void> {
-    await this.#until("the operator's commands", () => this.#operator.running === 0);
-    await this.#until('one primary and one secondary region', () => this.#ledger.isAtRest || this.#isBroken);
-    await this.#serve(() => this.#isBroken);
-    await this.#compare();
-    if (this.#isBroken) await this.#separate();
-    else this.#count('done runs that end as a pair');
-  }
-
-  get #isBroken(): boolean {
-    return this.#ledger.pair === null || this.#regions.some(({ state }) => state?.stale != null);
-  }
-
-  /** Follows the manual: a stale or half-detached pair is detached. */
-  async #separate(): Promise<void> {
-    const stale = this.#regions.map(({ state }) => state?.stale).find((reason) => reason != null);
-    const mayBeStale = this.#scenario.windowMs < LONG_WINDOW_MS || this.#operator.hasRiskedStaleCopy;
-    if (stale !== undefined && !mayBeStale) this.#world.violate('stale', stale);
-    this.#count(`done runs that end ${stale === undefined ? 'unpaired' : 'stale'}`);
-    this.awaited = 'the detach';
-    for (const region of this.#regions)
-      while (region.state !== null) {
-        await this.#operator.command('last detach', region, (all) => all.detach(VOLUME, true));
-        await pause(this.#process, 100);
-      }
-    await this.#serve(() => false);
-  }
-
-  async #serve(isInVain: () => boolean): Promise<void> {
-    for (const kind of ['write', 'read'] as const)
-      for (const region of this.#regions) {
-        this.awaited = `a ${kind} in ${region.name}`;
-        await this.#clients.until(kind, region, () => region.volume === null || isInVain());
-      }
-  }
-
-  async #compare(): Promise<void> {
-    const [first, second] = this.#regions;
-    this.awaited = 'equal pages';
-    const pages = this.#regions.flatMap(({ cluster, volume }) =>
-      volume === null ? [] : cluster.oracle.pagesOf(volume),
-    );
-    const isEqual = (page: number): boolean =>
-      Buffer.compare(first.pageAt(first.end, page), second.pageAt(second.end, page)) === 0;
-    while (!this.#isBroken) {
-      const verified = await this.#operator.command('verify', first, (all) => all.verify(VOLUME, UNOBSERVED));
-      if (verified !== null && verified.differingPages > 0)
-        this.#world.violate('copy', `the pages ${verified.examples} differ`);
-      if (verified !== null && pages.every(isEqual)) return;
-      await pause(this.#process, 500);
+  async #addAll(regions: readonly Region[]): Promise<void> {
+    const { isAddedLate, pauseMs } = this.#scenario;
+    for (const region of regions) {
+      if (isAddedLate) await pause(this.#process, this.#world.chance(`add of ${region.name}`).next() * 3_000);
+      await this.#operator.add(region);
+      this.#clients.start(region, pauseMs);
     }
-  }
-
-  async #until(awaited: string, condition: () => boolean): Promise<void> {
-    this.awaited = awaited;
-    while (!condition()) await pause(this.#process, 50);
   }
 
   #count(what: string, times = 1): void {
@@ -187,7 +151,8 @@ class TwoRegions {
   }
 }
 
-function makeRegions(world: World, { windowMs, distanceMs, repeats }: RegionScenario): [Region, Region] {
+function makeRegions(world: World, shape: RegionScenario): Region[] {
+  const { windowMs, distanceMs, skewMs } = shape;
   const chance = world.chance('clusters of regions');
   const network = chance.pick([
     { typicalMs: 0.15, longestMs: 5 },
@@ -196,7 +161,7 @@ function makeRegions(world: World, { windowMs, distanceMs, repeats }: RegionScen
   const shared = { links: new Links(world, network), batches: new Batches() };
   const lal = chance.pick([200, 1_000]);
   const largeCommits = world.chance('scenario of large commits').pick([0, 0.2]);
-  const make = (name: string, other: () => Region): Region => {
+  const make = (name: string): Region => {
     const scenario: Scenario = {
       ...{ storageNodes: 6, spareNodes: 0, computeNodes: 2, volumes: 0, maxOpenVolumes: 12 },
       ...{ lal, windowMs, network, slowestDisk: 1, backups: null, peerMessageBytes: 100 },
@@ -212,29 +177,46 @@ function makeRegions(world: World, { windowMs, distanceMs, repeats }: RegionScen
     const cluster = new SimCluster(world, scenario, {
       ...shared,
       prefix: `${name}-`,
-      regionsOf: ({ process }) => new SimRegions(name, process, other(), repeats),
+      regionsOf: ({ process }) =>
+        new SimRegions(
+          name,
+          process,
+          regions.filter((other) => other.name !== name),
+          shape,
+        ),
     });
     for (const { process } of cluster.computes)
       process.setRate(1 + CLOCK_RATE_ERROR * chance.between(-0.9, 0.9));
     return new Region(name, cluster);
   };
-  const us: Region = make('us', () => eu);
-  const eu: Region = make('eu', () => us);
-  for (const link of [...linksBetween(us, eu), ...linksBetween(eu, us)]) link.slownessMs = distanceMs;
-  return [us, eu];
+  const regions: Region[] = NAMES.slice(0, shape.regions).map(make);
+  for (const { process } of regions[1]?.cluster.computes ?? []) process.wallSkewMs = skewMs;
+  for (const from of regions)
+    for (const to of regions)
+      for (const link of from === to ? [] : linksBetween(from, to)) link.slownessMs = distanceMs;
+  return regions;
 }
 
-function drawScenario(world: World): RegionScenario {
+function drawScenario(world: World, wanted?: number): RegionScenario {
   const chance = world.chance('scenario of regions');
+  const drawn = chance.pick([2, 3, 4]);
+  const regions = wanted ?? drawn;
+  const actions = regions === 2 ? ACTIONS : ACTIONS_OF_MANY;
+  const upgradeAtMs = chance.chance(0.2) ? chance.between(1_000, regions === 2 ? 2 * CHAOS_MS : 5_000) : 0;
+  const limits = chance.pick([[null], [null], [1_000], [null, 1_000]]);
   return {
+    regions,
     actions: chance.chance(0.15)
-      ? [...ACTIONS, 'detach']
-      : chance.some(ACTIONS, chance.integer(4, ACTIONS.length)),
-    maxLagMs: chance.pick([null, 1_000]),
+      ? [...actions, 'detach']
+      : chance.some(actions, chance.integer(4, actions.length)),
+    maxLagsMs: NAMES.slice(1).map(() => chance.pick(limits)),
+    upgradeAtMs,
+    isAddedLate: upgradeAtMs > 0 || chance.chance(0.2),
+    skewMs: chance.pick([0, 3_600_000]),
     windowMs: chance.chance(0.1) ? 1_500 : LONG_WINDOW_MS,
     distanceMs: chance.pick([1, 10, 25]),
     repeats: chance.pick([0, 0.05, 0.2]),
-    pauseMs: chance.pick([60, 200]),
+    pauseMs: chance.pick([30, 100]) * regions,
     namesake: chance.pick([
       'none',
       'none',
@@ -245,7 +227,7 @@ function drawScenario(world: World): RegionScenario {
       'unused',
       'unused',
       'unused',
-      'contested',
+      regions === 2 ? 'contested' : 'unused',
     ] as const),
     aim: chance.pick([0.1, 0.25, 0.5]),
     faults: FAULT_KINDS,

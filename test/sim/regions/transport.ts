@@ -1,6 +1,6 @@
 /**
- * Requests to a region over the simulated network. They may be lost in either direction, and those of the
- * other region may arrive again much later.
+ * Requests to a region over the simulated network. They may be lost in either direction, and those of
+ * another region may arrive again much later.
  */
 import { VolumeHeld } from '../../../compute-node/cluster/io/primary-survey.ts';
 import type {
@@ -12,6 +12,7 @@ import type {
 import type { FromPrimary, PeerChannel, ToPrimary } from '../../../compute-node/peers/messages.ts';
 import { KEPT_CODES } from '../../../compute-node/server/regions/http-regions.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import { pairReply, pairRequest } from '../../support/pair-messages.ts';
 import type { SimComputeNode } from '../cluster/compute-node.ts';
 import { dialPeer } from '../cluster/dial.ts';
 import { exchangeBetween } from '../cluster/exchange.ts';
@@ -74,35 +75,49 @@ function computeAt({ cluster }: Caller['region'], url: string): SimComputeNode {
   return cluster.compute(new URL(url).host);
 }
 
+export interface TransportShape {
+  /** The fraction of requests between the regions that arrive again later. */
+  readonly repeats: number;
+  /** Until this time, the messages are those of release 0.4.0. */
+  readonly upgradeAtMs: number;
+}
+
 /** The simulated counterpart of server/regions/http-regions.ts. */
 export class SimRegions implements Regions {
   readonly own: string;
   readonly peers: readonly string[];
   readonly #process: SimProcess;
-  readonly #other: Region;
+  readonly #others: ReadonlyMap<string, { readonly region: Region; address: number }>;
   readonly #chance: Chance;
-  readonly #repeats: number;
-  #address: number;
+  readonly #shape: TransportShape;
 
-  /** `repeats` is the fraction of requests that arrive a second time. */
-  constructor(own: string, process: SimProcess, other: Region, repeats: number) {
+  constructor(own: string, process: SimProcess, others: readonly Region[], shape: TransportShape) {
+    const chance = process.world.chance(`regions of ${process.name} ${process.lives}`);
     this.own = own;
-    this.peers = [other.name];
+    this.peers = others.map(({ name }) => name);
     this.#process = process;
-    this.#other = other;
-    this.#repeats = repeats;
-    this.#chance = process.world.chance(`regions of ${process.name} ${process.lives}`);
-    this.#address = this.#chance.below(other.cluster.computes.length);
+    this.#others = new Map(
+      others.map((region) => [
+        region.name,
+        { region, address: chance.below(region.cluster.computes.length) },
+      ]),
+    );
+    this.#shape = shape;
+    this.#chance = chance;
   }
 
   call(name: string, message: RegionRequest, timeoutMs: number, signal?: AbortSignal): Promise<RegionReply> {
+    const isOld = this.#process.world.nowMs < this.#shape.upgradeAtMs;
     const send = (caller: Caller): Promise<RegionReply> =>
-      requestAtPrimary(caller, async (compute) => (await compute.global()).respond(name, message));
+      requestAtPrimary(caller, async (compute) => {
+        const reply = await (await compute.global()).respond(name, isOld ? pairRequest(message) : message);
+        return isOld ? pairReply(reply) : reply;
+      });
     return new Promise((resolve, reject) => {
       const abort = (): void => reject(new TidemarkError('INTERRUPTED', 'the request was cancelled'));
       signal?.addEventListener('abort', abort);
-      this.#at(Math.min(timeoutMs, MAX_TIMEOUT_MS), (caller) => {
-        if (this.#chance.chance(this.#repeats))
+      this.#at(message.to, Math.min(timeoutMs, MAX_TIMEOUT_MS), (caller) => {
+        if (this.#chance.chance(this.#shape.repeats))
           this.#process.after(this.#chance.next() * LATEST_REPEAT_MS, () => send(caller).catch(() => null));
         return send(caller);
       })
@@ -111,11 +126,11 @@ export class SimRegions implements Regions {
     });
   }
 
-  upload(_region: string, name: string, frames: AsyncIterable<CopyFrame>): Promise<void> {
-    const { links } = this.#other.cluster;
+  upload(region: string, name: string, frames: AsyncIterable<CopyFrame>): Promise<void> {
     const sent = frames[Symbol.asyncIterator]();
-    return this.#at(MAX_TIMEOUT_MS, async (caller) => {
+    return this.#at(region, MAX_TIMEOUT_MS, async (caller) => {
       const { compute } = caller;
+      const { links } = caller.region.cluster;
       const way = { links, asker: compute.process, asked: this.#process, timeoutMs: MAX_TIMEOUT_MS };
       const received = {
         [Symbol.asyncIterator]: () => ({ next: () => exchangeBetween(way, () => sent.next()) }),
@@ -131,24 +146,24 @@ export class SimRegions implements Regions {
     });
   }
 
-  dial(_region: string, name: string, pair: string): Promise<PeerChannel<ToPrimary, FromPrimary>> {
-    return this.#at(MAX_TIMEOUT_MS, async (caller) => {
+  dial(region: string, name: string, linkId: string): Promise<PeerChannel<ToPrimary, FromPrimary>> {
+    return this.#at(region, MAX_TIMEOUT_MS, async (caller) => {
       const find = async (compute: SimComputeNode) => {
         const global = await compute.global();
-        const primary = await global.findSqlServer(name, pair);
+        const primary = await global.findSqlServer(name, linkId);
         if (primary !== null) throw new VolumeHeld(name, { ...primary, ageMs: 0 });
         return { compute, global, computeId: compute.incarnation ?? '' };
       };
       const { compute, global, computeId } = await requestAtPrimary(caller, find);
       return dialPeer({
-        links: this.#other.cluster.links,
+        links: caller.region.cluster.links,
         caller: this.#process,
         door: {
           process: compute.process,
           get incarnation() {
             return compute.incarnation;
           },
-          serve: (channel) => global.serveSql(name, pair, channel),
+          serve: (channel) => global.serveSql(name, linkId, channel),
         },
         peer: { computeId, url: compute.computeId },
         weight: PEER_MESSAGE_BYTES,
@@ -158,16 +173,17 @@ export class SimRegions implements Regions {
 
   close(): void {}
 
-  async #at<T>(timeoutMs: number, send: (caller: Caller) => Promise<T>): Promise<T> {
-    const address = this.#address;
-    const { computes } = this.#other.cluster;
+  async #at<T>(name: string, timeoutMs: number, send: (caller: Caller) => Promise<T>): Promise<T> {
+    const other = this.#others.get(name)!;
+    const { region, address } = other;
+    const { computes } = region.cluster;
     const compute = computes[address % computes.length] as SimComputeNode;
     try {
-      return await send({ process: this.#process, region: this.#other, compute, timeoutMs });
+      return await send({ process: this.#process, region, compute, timeoutMs });
     } catch (error) {
       if (!isTidemarkError(error) || KEPT_CODES.includes(error.code)) throw error;
-      if (this.#address === address) this.#address += 1;
-      throw new TidemarkError('UNAVAILABLE', `region '${this.#other.name}' responds: ${error.message}`);
+      if (other.address === address) other.address += 1;
+      throw new TidemarkError('UNAVAILABLE', `region '${name}' responds: ${error.message}`);
     }
   }
 }

@@ -50,6 +50,8 @@ export async function arenaOf(name: ArenaName, hint: Readonly<Record<string, unk
       return (await import('./levels.ts')).levels;
     case 'deployment-cases':
       return (await import('./deployment-cases.ts')).deploymentCases;
+    case 'region-cases':
+      return (await import('./region-cases.ts')).regionCases(hint);
     case 'regions':
       return (await import('./regions.ts')).regions(hint);
     case 'deployments':

@@ -1,4 +1,4 @@
-/** Two regions in the simulator: test/sim/regions/run-seed.ts. */
+/** Several regions in the simulator: test/sim/regions/run-seed.ts. */
 import { inMacrotask } from '../../cli/macrotask.ts';
 import { runRegionSeed } from '../../regions/run-seed.ts';
 import type { Arena } from './arena.ts';

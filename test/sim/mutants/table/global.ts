@@ -5,6 +5,9 @@ import type { Edit, Mutant } from '../mutant.ts';
 type Bias = Partial<RegionScenario>;
 
 const USUAL: Bias = {
+  regions: 2,
+  upgradeAtMs: 0,
+  isAddedLate: false,
   writes: 0.5,
   namesake: 'none',
   isAddHit: false,
@@ -12,18 +15,18 @@ const USUAL: Bias = {
   distanceMs: 25,
   pauseMs: 60,
 };
-const CALM: Bias = { ...USUAL, aim: 0, maxLagMs: null };
+export const CALM: Bias = { ...USUAL, aim: 0, maxLagsMs: [] };
 const SWITCHOVERS: Bias = { ...CALM, actions: ['switchover'] };
 const HIT_SWITCHOVERS: Bias = { ...SWITCHOVERS, aim: 0.4, faults: ['one-way', 'partition'] };
 const TAKEOVERS: Bias = { ...CALM, actions: ['takeover', 'failover', 'backtrack'] };
 const OUTAGES: Bias = { ...CALM, actions: ['outage'] };
-const LIMITED_OUTAGES: Bias = { ...OUTAGES, maxLagMs: 1_000 };
+const LIMITED_OUTAGES: Bias = { ...OUTAGES, maxLagsMs: [1_000] };
 
-function edit(file: string, find: string, replace: string): Edit {
+export function edit(file: string, find: string, replace: string): Edit {
   return { file: `compute-node/global/${file}`, find, replace };
 }
 
-function mutant(name: string, rule: string, hint: Bias, ...edits: Edit[]): Mutant {
+export function mutant(name: string, rule: string, hint: Bias, ...edits: Edit[]): Mutant {
   return { name: `global-${name}`, rule, arena: 'regions', hint, edits };
 }
 
@@ -40,8 +43,8 @@ export const GLOBAL_MUTANTS: readonly Mutant[] = [
     TAKEOVERS,
     edit(
       'log/applier.ts',
-      'if (opening.backtrack === null) await this.#skipTo(opening);',
-      'if (opening.backtrack === null) link.notify();',
+      'if (backtrack === null) await this.#skipTo(received);',
+      'if (backtrack === null) link.notify();',
     ),
   ),
   mutant(
@@ -50,8 +53,8 @@ export const GLOBAL_MUTANTS: readonly Mutant[] = [
     TAKEOVERS,
     edit(
       'log/applier.ts',
-      'await this.#skipTo({ lsn, micros });',
-      'if (link.state.anchors.at(-1)?.length === 0) await this.#skipTo({ lsn, micros }); link.isAnchored = true;',
+      'await this.#skipTo(end);',
+      'if (link.state.anchors.at(-1)?.length === 0) await this.#skipTo(end); link.isAnchored = true;',
     ),
   ),
   mutant(
@@ -72,8 +75,8 @@ export const GLOBAL_MUTANTS: readonly Mutant[] = [
     TAKEOVERS,
     edit(
       'link/link.ts',
-      'this.log.past.manifest.runs, this.log.vdl)',
-      'this.log.past.manifest.runs, this.log.headLsn)',
+      'lastPosition(this)',
+      'lastPosition({ state: this.state, log: { past: this.log.past, vdl: this.log.headLsn } })',
     ),
   ),
   mutant(
@@ -82,15 +85,15 @@ export const GLOBAL_MUTANTS: readonly Mutant[] = [
     TAKEOVERS,
     edit(
       'log/applier.ts',
-      'else await this.#backtrack(opening, opening.backtrack);',
-      'else await this.#skipTo(opening);',
+      'else await this.#backtrack(received, backtrack);',
+      'else await this.#skipTo(received);',
     ),
   ),
   mutant(
     'forwarded-result-early',
     'A forwarded result is released only once the local copy has what the batch wrote.',
     SWITCHOVERS,
-    edit('sql/forwarding-engine.ts', 'primary.whenApplied(lsn, signal)', 'Promise.resolve()'),
+    edit('sql/forwarding-engine.ts', 'primary.whenApplied({ ...tenure, lsn }, signal)', 'Promise.resolve()'),
   ),
   mutant(
     'forwarded-commit-refused',
@@ -118,44 +121,40 @@ export const GLOBAL_MUTANTS: readonly Mutant[] = [
     HIT_SWITCHOVERS,
     edit(
       'steps.ts',
-      'await link.until(() => link.hasApplied(lsn) || link.state.stale !== null, catchUpMs);',
+      'await link.until(() => link.hasApplied(offer) || link.state.stale !== null, catchUpMs);',
       '',
     ),
-    edit('steps.ts', 'if (!link.hasApplied(lsn)) return link.update(() => ({ lastOffer }));', ''),
+    edit('steps.ts', 'if (!link.hasApplied(offer)) return link.update(() => ({ lastOffer }));', ''),
   ),
   mutant(
     'thaws-without-refusal',
     'A frozen region becomes writable again only after the other has durably refused its offer.',
     SWITCHOVERS,
-    edit('steps.ts', ' && partner.lastOffer >= state.lastOffer', ''),
+    edit('steps.ts', ' && view.lastOffer >= lastOffer', ''),
   ),
   mutant(
     'promotion-keeps-number',
     'A promotion takes a number above every one that the region has seen.',
     OUTAGES,
-    edit('steps.ts', 'Math.max(state.number, state.lastOffer) + 1', 'state.number'),
+    edit('steps.ts', 'promotionNumber(link)', 'state.number'),
   ),
   mutant(
     'outranked-region-stays',
     'A region that hears of a higher promotion number freezes.',
     OUTAGES,
-    edit(
-      'steps.ts',
-      'if (isSource(state.phase) && link.isOutranked)',
-      "if (state.phase === 'offering' && link.isOutranked)",
-    ),
+    edit('steps.ts', 'if (successor !== null)', "if (state.phase === 'offering' && successor !== null)"),
   ),
   mutant(
     'offer-skips-the-fork',
     'A demoted region compares the fork with its own end, even if it offered that number.',
     { ...CALM, actions: ['cut-switchover'] },
-    edit('rejoin.ts', "state.phase === 'offering' && endsAt(link, promotion)", "state.phase === 'offering'"),
+    edit('rejoin.ts', "state.phase === 'offering' && hasNoTail", "state.phase === 'offering'"),
   ),
   mutant(
     'rejoins-without-tail',
     'Commits after the fork are pinned by a snapshot before the volume is backtracked.',
     OUTAGES,
-    edit('rejoin.ts', ' && (await keepTail(link, fork.lsn))', ''),
+    edit('rejoin.ts', 'await keepTail(link, fork.own)', 'true'),
   ),
   mutant(
     'writes-before-key-gap',
@@ -167,7 +166,7 @@ export const GLOBAL_MUTANTS: readonly Mutant[] = [
     'limit-without-question',
     'With a limit, the gate is open only while a request sent within the limit has had a response.',
     { ...LIMITED_OUTAGES, writes: 0.015 },
-    edit('gate.ts', 'sinceSentMs < state.maxLagMs && ', ''),
+    edit('gate.ts', 'sinceSentMs < maxLagMs && ', ''),
   ),
   mutant(
     'promotion-does-not-wait',
@@ -183,7 +182,7 @@ export const GLOBAL_MUTANTS: readonly Mutant[] = [
     'follows-while-promoting',
     'A promotion freezes the copy, which then no longer confirms anything to the old primary region.',
     { ...LIMITED_OUTAGES, actions: ['promote'] },
-    edit('link/state.ts', "promoting: 'frozen',", "promoting: 'secondary',"),
+    edit('link/mode.ts', "promoting: 'frozen',", "promoting: 'secondary',"),
     edit('supervisor.ts', "phase === 'secondary' ? new", "['secondary', 'promoting'].includes(phase) ? new"),
   ),
   mutant(
@@ -192,8 +191,8 @@ export const GLOBAL_MUTANTS: readonly Mutant[] = [
     { ...LIMITED_OUTAGES, aim: 0.5, faults: ['partition'], actions: ['promote', 'switchover'] },
     edit(
       'steps.ts',
-      'if (partner.isArmed && !state.isArmed)',
-      'if (state.maxLagMs !== null && !state.isArmed)',
+      'view.armed.includes(copy)',
+      'copy === state.copy && maxLagOf(state.roster, copy) !== null',
     ),
   ),
 ];

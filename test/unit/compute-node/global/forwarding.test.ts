@@ -11,6 +11,7 @@ import { MemoryEngine } from '../../../support/memory-engine.ts';
 
 /** The secondary region's LSNs are this much above the primary region's. */
 const OFFSET = 1_000;
+const TENURE = { number: 1, primary: 'us' };
 const MANY_ROWS =
   'WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < 3000) SELECT i FROM n';
 
@@ -22,20 +23,29 @@ async function forwarding() {
   const link = {
     name: 'main',
     opened: { engine: local },
-    state: { number: 1, stale: null, anchors: [{ own: OFFSET, other: 0, micros: 0, length: null }] },
+    state: {
+      ...TENURE,
+      earlier: [],
+      stale: null,
+      anchors: [{ own: OFFSET, copy: 'us', other: 0, micros: 0, length: null }],
+    },
     context: { commitTimeoutMs: 0 },
     log: { vdl: OFFSET + 7 },
     nowMs: 0,
     isAnchored: true,
+    offer: null,
+    successor: null,
+    primary: { region: 'us', silentMs: () => 0 },
     hasApplied: () => !copy.isBehind,
-    callCopy: async () => ({ view: { number: 1, phase: 'primary', lsn: primary.lsn } }),
+    callCopy: async () => ({ view: { ...TENURE, isCurrent: true, phase: 'primary', lsn: primary.lsn } }),
     // Every wait times out after one turn of the event loop.
     until: (condition: () => boolean) => turn().then(condition),
+    untilSettled: (promise: Promise<unknown>) => promise.then(() => true),
     pause: async () => {},
     notify: () => {},
     requireOpen: () => {},
   };
-  const sqlLinks = { connect: async () => ({ connection: remote, retireLink: () => {} }) };
+  const sqlLinks = { connect: async () => ({ connection: remote, tenure: TENURE, retireLink: () => {} }) };
   const engine = new ForwardingEngine(link as unknown as RegionLink, sqlLinks as unknown as SqlLinks);
   const connection = await engine.connect({ readonly: false });
   await run(connection, 'CREATE TABLE t (v)');
@@ -70,6 +80,14 @@ describe('a forwarded batch', () => {
       if (!condition()) await engine.close();
       return condition();
     };
+    const batches = primary.runs.length;
+    await expect(run(connection, 'INSERT INTO t VALUES (1)')).rejects.toMatchObject({ code: 'DEPOSED' });
+    expect(primary.runs).toHaveLength(batches);
+  });
+
+  it('is not sent to a region that has lost the primary role', async () => {
+    const { connection, primary, link } = await forwarding();
+    Object.assign(link.state, { number: 2, primary: 'asia' });
     const batches = primary.runs.length;
     await expect(run(connection, 'INSERT INTO t VALUES (1)')).rejects.toMatchObject({ code: 'DEPOSED' });
     expect(primary.runs).toHaveLength(batches);

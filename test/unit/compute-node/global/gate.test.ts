@@ -7,6 +7,7 @@ import { PrimaryGate } from '../../../../compute-node/global/gate.ts';
 import { LagMeter } from '../../../../compute-node/global/link/lag-meter.ts';
 import type { RegionLink } from '../../../../compute-node/global/link/link.ts';
 import type { View } from '../../../../compute-node/global/link/messages.ts';
+import { firstIdOf, firstRoster } from '../../../../compute-node/global/link/roster.ts';
 import { GatedEngine } from '../../../../compute-node/global/sql/gated-engine.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { toLsn } from '../../../../src/log/lsn.ts';
@@ -16,17 +17,31 @@ const FOLLOWING = { number: 1, position: { own: 1, other: 1, micros: 1 } } as Vi
 
 function gateWith(maxLagMs: number | null) {
   const now = { monotonicMs: 0, uptimeMs: 0, wallMs: 0 };
+  const lag = new LagMeter();
   const link = {
-    state: { number: 1, promotion: null, keyGap: 0, maxLagMs, isArmed: maxLagMs !== null },
+    state: {
+      number: 1,
+      promotion: null,
+      keyGap: 0,
+      copy: 'us',
+      roster: firstRoster(['us', 'eu'], maxLagMs),
+      armed: maxLagMs === null ? [] : ['eu'],
+    },
     log: { past: { manifest: { runs: [] } } },
     context: { clock: { now: () => now, uptimeMs: () => now.uptimeMs } },
-    lag: new LagMeter(),
-    isOutranked: false,
+    lag,
+    contact: () => ({ lag }),
+    successor: null as object | null,
     pause: () => new Promise(() => {}),
     notify: () => {},
   };
   const gate = new PrimaryGate(link as unknown as RegionLink);
-  return { gate, link, now, answer: (view = FOLLOWING) => gate.onResponse(view, { ...now }) };
+  return {
+    gate,
+    link,
+    now,
+    answer: (view = FOLLOWING) => gate.onResponse(firstIdOf('eu'), view, { ...now }),
+  };
 }
 
 describe('the gate', () => {
@@ -40,7 +55,7 @@ describe('the gate', () => {
   it('closes as soon as the other region is known to be promoted', () => {
     const { gate, link, answer } = gateWith(null);
     answer();
-    link.isOutranked = true;
+    link.successor = { number: 2 };
     expect(gate.isOpen).toBe(false);
   });
 

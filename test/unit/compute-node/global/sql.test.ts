@@ -3,11 +3,15 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { runQueries } from '../../../../compute-node/diff/engine-side.ts';
 import type { GlobalContext } from '../../../../compute-node/global/link/context.ts';
+import { firstIdOf, firstRoster } from '../../../../compute-node/global/link/roster.ts';
 import { advanceKeys } from '../../../../compute-node/global/sql/advance-keys.ts';
 import { serveSql } from '../../../../compute-node/global/sql/served-sql.ts';
 import type { ToPrimary } from '../../../../compute-node/peers/messages.ts';
 import { silentLogger } from '../../../../src/adapters/logger.ts';
 import { MemoryEngine } from '../../../support/memory-engine.ts';
+
+const PAIR = { copy: firstIdOf('us'), roster: firstRoster(['us', 'eu'], null) };
+const PROMOTED = { ...PAIR, keyGap: 1_000, tail: null };
 
 let engine: MemoryEngine;
 
@@ -21,14 +25,22 @@ describe('the link for forwarded SQL', () => {
   const CONNECT = { kind: 'connect', connection: 1, volume: 'other', role: 'admin' };
 
   /** Returns the volumes that the messages reached, and whether they ended the link. */
-  async function send(messages: readonly object[], { kind = 'writable', pair = 'ours' } = {}) {
+  async function send(
+    messages: readonly object[],
+    { kind = 'writable', pair = 'ours', roster = PAIR.roster } = {},
+  ) {
     const result = { reached: [] as string[], isClosed: false };
+    const mode = { kind, features: { global: { ...PAIR, pair, roster } } };
     const peek = async (name: string) => {
       result.reached.push(name);
-      return { name, engine, log: { onEnded: () => {} }, mode: { kind, features: { global: { pair } } } };
+      return { name, engine, log: { onEnded: () => {} }, mode };
     };
     const timer = () => ({ cancel: () => {} });
-    const context = { volumes: { peek }, timers: { every: timer, after: timer }, logger: silentLogger };
+    const context = {
+      volumes: { peek, opened: () => [{ name: 'main', mode }] },
+      timers: { every: timer, after: timer },
+      logger: silentLogger,
+    };
     const channel = {
       onMessages: (_: readonly ToPrimary[]): void => {},
       onClosed: () => {},
@@ -56,6 +68,11 @@ describe('the link for forwarded SQL', () => {
       expect(engine.connects).toBe(0);
     },
   );
+
+  it('ends at the next message once its region is detached', async () => {
+    const roster = PAIR.roster.map((copy) => ({ ...copy, isDetached: copy.region === 'eu' }));
+    expect(await send([CONNECT], { roster })).toEqual({ reached: [], isClosed: true });
+  });
 
   it.each([
     { kind: 'follow', feed: 1, volume: 'main' },
@@ -88,18 +105,18 @@ describe('the key gap of a promotion', () => {
 
   it('advances the counters of used and of empty tables', async () => {
     await rowsOf(create('used'), create('empty'), insert('used'));
-    await advanceKeys(engine, 1_000);
+    await advanceKeys(engine, PROMOTED);
     expect([await rowsOf(insert('used')), await rowsOf(insert('empty'))]).toEqual([[1_002n], [1_001n]]);
   });
 
   it('leaves room in a counter that is nearly exhausted', async () => {
     await rowsOf(create('t'), 'INSERT INTO t VALUES (9223372036854775800)');
-    await advanceKeys(engine, 1_000);
+    await advanceKeys(engine, PROMOTED);
     expect(await rowsOf(insert('t'))).toEqual([9223372036854775801n]);
   });
 
   it('changes nothing in a database without counters', async () => {
-    await advanceKeys(engine, 1_000);
+    await advanceKeys(engine, PROMOTED);
     expect(engine.lsn).toBe(0);
   });
 });

@@ -4,7 +4,8 @@ import { headState } from '../../../../compute-node/global/link/history.ts';
 import type { RegionLink } from '../../../../compute-node/global/link/link.ts';
 import type { View } from '../../../../compute-node/global/link/messages.ts';
 import type { GlobalState } from '../../../../compute-node/global/link/state.ts';
-import { LOG_READER, LogSource } from '../../../../compute-node/global/log/source.ts';
+import { firstIdOf } from '../../../../compute-node/global/link/roster.ts';
+import { LogSource, logReaderOf } from '../../../../compute-node/global/log/source.ts';
 import { HistoryPuller } from '../../../../compute-node/log/read/io/pull-history.ts';
 import { READER_EXPIRY_MS } from '../../../../compute-node/log/write/io/floor-keeper.ts';
 import { SlotGuard } from '../../../../compute-node/volumes/guard.ts';
@@ -29,7 +30,10 @@ import {
   UNOBSERVED,
   write,
 } from '../../../support/memory-regions.ts';
+import { setWallClock } from '../../../support/region-cases/steps.ts';
 import { untilTruthy } from '../../../support/until.ts';
+
+const [US, EU] = [firstIdOf('us'), firstIdOf('eu')];
 
 afterEach(async () => {
   vi.restoreAllMocks();
@@ -91,7 +95,7 @@ describe("the primary region's GC horizon", () => {
     const hold = past.holdReadPoint.bind(past);
     const held: number[] = [];
     past.holdReadPoint = (reader, lsn, forMs) => {
-      if (reader === LOG_READER && forMs === READER_EXPIRY_MS) held.push(lsn);
+      if (reader === logReaderOf(EU) && forMs === READER_EXPIRY_MS) held.push(lsn);
       hold(reader, lsn, forMs);
     };
     return held;
@@ -103,9 +107,10 @@ describe("the primary region's GC horizon", () => {
     const first = log.vdl;
     for (const byte of [1, 2]) await write(us, 2, byte);
     const held = await watchHolds(us);
-    const source = new LogSource({ log, context: us.context } as RegionLink);
+    const state = { copy: US, primary: US, earlier: [] };
+    const source = new LogSource({ log, state, context: us.context } as unknown as RegionLink, EU);
     for (const applied of [0, 0, 1, 0, 1, 2, 2])
-      await source.read(headState(log.past.manifest, toLsn(first + applied)));
+      await source.read({ kind: 'pull', after: headState(log.past.manifest, toLsn(first + applied)) });
     expect(held.map((lsn) => lsn - first)).toEqual([0, 1, 2, 2]);
   });
 
@@ -197,8 +202,9 @@ describe('a pair of regions', () => {
       { phase: 'primary', number: 1, lastOffer: 2 },
       { phase: 'secondary', number: 1, lastOffer: 2 },
     ]);
+    setWallClock(eu, 0);
     await eu.global.promote('main', { allowDataLoss: true, force: false, keyGap: 0 });
-    expect(await eu.state()).toMatchObject({ phase: 'primary', number: 3 });
+    expect(await eu.state()).toMatchObject({ phase: 'primary', number: 1_002 });
   });
 
   it('switches over to a region that has not yet heard of a promotion', async () => {
@@ -206,9 +212,10 @@ describe('a pair of regions', () => {
     await add();
     const heal = cut(us, eu);
     await eu.global.promote('main', { allowDataLoss: true, force: false, keyGap: 0 });
+    const { number } = await eu.state();
     heal();
     await us.global.switchover('main', 'us');
-    expect(await us.state()).toMatchObject({ phase: 'primary', number: 3 });
+    expect(await us.state()).toMatchObject({ phase: 'primary', number: number + 1 });
   });
 
   it('ignores the requests of another pair', async () => {
@@ -310,7 +317,16 @@ describe('a pair of regions', () => {
     await add();
     await write(us, 2, 1);
     const fork = { lsn: toLsn(1), micros: 1 };
-    await ask({ kind: 'exchange' }, { phase: 'primary', number: 2, promotion: { fork, start: fork } });
+    await ask(
+      { kind: 'exchange' },
+      {
+        phase: 'primary',
+        number: 2,
+        primary: EU,
+        earlier: [await us.state()],
+        promotion: { fork, start: fork },
+      },
+    );
     const isSettled = ({ stale, phase }: GlobalState): boolean => stale !== null || phase === 'secondary';
     await untilTruthy(() => us.state().then(isSettled, () => false), POLLING);
     expect([(await us.state()).phase, await read(us, 2)]).toEqual(['demoted', 1]);

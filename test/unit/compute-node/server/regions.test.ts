@@ -1,8 +1,12 @@
 /** The frames between regions, and the settings that name regions. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { COPY_FRAME } from '../../../../compute-node/global/link/messages.ts';
 import { checkRegions, parsePeerRegions } from '../../../../compute-node/server/regions/config.ts';
+import { RegionTokens } from '../../../../compute-node/server/regions/tokens.ts';
 import { encodeFrame, readFrames } from '../../../../compute-node/server/regions/wire.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 
@@ -66,5 +70,35 @@ describe('the settings of regions', () => {
     const warningFor = (text: string) => checkRegions({ region: 'us', peerRegion: parsePeerRegions(text) });
     expect(warningFor('eu=http://a.example.com')).toMatch(/without TLS/);
     expect(warningFor('eu=http://127.0.0.1:1,eu=http://[::1]:1,eu=https://a.example.com')).toBeNull();
+  });
+});
+
+describe('the file of tokens', () => {
+  function tokensIn(content: string | Buffer): string[] {
+    const folder = mkdtempSync(join(tmpdir(), 'tidemark-tokens-'));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    writeFileSync(join(folder, 'tokens'), content);
+    const tokens = new RegionTokens(join(folder, 'tokens'), ['eu', 'asia']);
+    return [tokens.of('eu'), tokens.of('asia')];
+  }
+
+  it('gives a single token to every region', () => {
+    expect(tokensIn('eu=a.b\n')).toEqual(['eu=a.b', 'eu=a.b']);
+  });
+
+  it.each(['utf8', 'utf16le'] as const)(
+    'gives each region its own, as an editor saves them in %s',
+    (encoding) => {
+      expect(tokensIn(Buffer.from('\uFEFFasia\ttwo \r\n\r\n eu  one\r\n', encoding))).toEqual(['one', 'two']);
+    },
+  );
+
+  it.each([
+    ['eu one', /no token for region 'asia'/],
+    ['one\ntwo', /one line "REGION TOKEN"/],
+    ['eu one\neu two\nasia three', /one line "REGION TOKEN"/],
+    ['', /must contain one token/],
+  ])('is refused with %j', (content, message) => {
+    expect(() => tokensIn(content)).toThrow(message);
   });
 });

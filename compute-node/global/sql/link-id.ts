@@ -1,0 +1,17 @@
+/**
+ * Names a link for forwarded SQL by the pair id and the copies at both ends. A detached copy therefore cannot write,
+ * and a result never has the LSNs of another copy in the same region.
+ */
+import { type CopyId, firstIdOf, regionOf } from '../link/roster.ts';
+import { type GlobalState, otherCopies } from '../link/state.ts';
+
+export function linkIdOf(pair: string, from: CopyId, to: CopyId): string {
+  // Releases before 0.5.0 know only the first two copies, and use the pair id alone.
+  return [from, to].every((copy) => copy === firstIdOf(regionOf(copy))) ? pair : `${pair}:${from}:${to}`;
+}
+
+export function admitsLink(state: GlobalState | null, linkId: string): boolean {
+  return (
+    state !== null && otherCopies(state).some((from) => linkIdOf(state.pair, from, state.copy) === linkId)
+  );
+}
