@@ -1,4 +1,4 @@
-/** `tidemark global` replicates a volume to a second region, and changes which region is its primary. */
+/** `tidemark global` replicates a volume to other regions, and changes which region is its primary. */
 import type { Command } from 'commander';
 import type { GlobalStatus, PageProgress } from '../../compute-node/global/api.ts';
 import { MAX_MAX_LAG_MS, MIN_MAX_LAG_MS } from '../../compute-node/global/link/limits.ts';
@@ -7,7 +7,7 @@ import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
 import { checkVolume, DEFAULT_VOLUME } from '../../client/remote/target.ts';
 import { wholeNumber } from '../process/settings.ts';
-import { globalText, primaryRegionOf, verifiedText } from '../reports/global-report.ts';
+import { detachedText, globalText, primaryRegionOf, verifiedText } from '../reports/global-report.ts';
 import { isConfirmed } from '../terminal/confirm.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';
@@ -19,7 +19,9 @@ import { addTargetOptions, type TargetFlags, targetOf } from './target-options.t
 interface GlobalFlags extends TargetFlags {
   readonly json?: boolean;
   readonly yes?: boolean;
-  readonly to?: string;
+  /** One region for `switchover`, and any number for `add`. */
+  readonly to?: string | readonly string[];
+  readonly region?: string;
   readonly maxLag?: string;
   readonly allowDataLoss?: boolean;
   readonly keyGap?: string;
@@ -36,12 +38,12 @@ const YES = ['-y, --yes', 'do not ask for confirmation'] as const;
 export function addGlobalCommand(program: Command, context: CliContext): void {
   const global = program
     .command('global')
-    .description('Replicate a volume to a second region; switch over to it, or promote it after an outage.');
+    .description('Replicate a volume to other regions; switch over to one, or promote one after an outage.');
   const command = (word: string, description: string): Command =>
     addTargetOptions(global.command(word)).description(description).option('--json', 'print JSON');
   const sub = (word: string, description: string, action: Action): Command =>
     command(word, description)
-      .argument('[VOLUME]', 'name of the volume, which is the same in both regions', DEFAULT_VOLUME)
+      .argument('[VOLUME]', 'name of the volume, which is the same in every region', DEFAULT_VOLUME)
       .action(async (name: string, flags: GlobalFlags) => {
         checkVolume(name);
         context.finishWithoutReader();
@@ -58,24 +60,30 @@ export function addGlobalCommand(program: Command, context: CliContext): void {
   const primaryText = (status: GlobalStatus): string =>
     `Region ${primaryRegionOf(status)} is the primary region of ${status.name}.\n`;
 
-  sub('add', 'Copy the volume to another region, and keep that copy current.', async (admin, name, flags) => {
-    const body = {
-      to: flags.to as string,
-      maxLagMs: flags.maxLag === undefined ? null : maxLagOf(flags.maxLag),
-    };
-    const status = await resultOf(
-      context,
-      `Copying ${name}`,
-      admin.lines('POST /-/global/NAME', { names: [name], body }),
+  sub(
+    'add',
+    'Copy the volume to other regions, and keep those copies current.',
+    async (admin, name, flags) => {
+      const maxLagMs = flags.maxLag === undefined ? null : maxLagOf(flags.maxLag);
+      const regions = [...new Set(flags.to)];
+      for (const to of regions) {
+        const lines = admin.lines('POST /-/global/NAME', { names: [name], body: { to, maxLagMs } });
+        const status = await resultOf(context, printableLine(`Copying ${name} to ${to}`), lines);
+        // The last status lists every region, so the JSON is one document.
+        if (flags.json !== true || to === regions.at(-1))
+          print(flags, status, () => `Region ${to} now follows ${name}, and serves its clients.\n`);
+      }
+    },
+  )
+    .requiredOption(
+      '--to <REGION>',
+      'a secondary region, as named in --peer-region; can be repeated',
+      (region: string, earlier: readonly string[] = []) => [...earlier, region],
+    )
+    .option(
+      '--max-lag <DURATION>',
+      'stop writes while one of these regions is further behind than this, such as 5s',
     );
-    print(
-      flags,
-      status,
-      ({ otherRegion }) => `Region ${otherRegion} now follows ${name}, and serves its clients.\n`,
-    );
-  })
-    .requiredOption('--to <REGION>', 'the secondary region, as named in --peer-region')
-    .option('--max-lag <DURATION>', 'stop writes while that region is further behind than this, such as 5s');
 
   command('status', 'Show the roles, the lag and the last contact.')
     .argument('[VOLUME]', 'show only this volume')
@@ -93,23 +101,19 @@ export function addGlobalCommand(program: Command, context: CliContext): void {
       );
     });
 
-  sub(
-    'verify',
-    'Compare every page of both regions, without blocking either.',
-    async (admin, name, flags) => {
-      const result = await resultOf(
-        context,
-        `Verifying ${name}`,
-        admin.lines('POST /-/global/NAME/verify', { names: [name] }),
-      );
-      print(flags, result, verifiedText);
-      if (result.differingPages > 0) context.setExitCode(EXIT_FAILURE);
-    },
-  );
+  sub('verify', 'Compare every page of all regions, without blocking any.', async (admin, name, flags) => {
+    const result = await resultOf(
+      context,
+      `Verifying ${name}`,
+      admin.lines('POST /-/global/NAME/verify', { names: [name], body: { region: flags.region ?? null } }),
+    );
+    print(flags, result, verifiedText);
+    if (result.differingPages > 0) context.setExitCode(EXIT_FAILURE);
+  }).option('--region <REGION>', 'compare this region only with that one');
 
   sub(
     'switchover',
-    'Make the other region the primary region, without losing a commit.',
+    'Make another region the primary region, without losing a commit.',
     async (admin, name, flags) => {
       const to = flags.to as string;
       if (!(await isWanted(flags, `Make ${to} the primary region of ${name}?`))) return;
@@ -125,7 +129,7 @@ export function addGlobalCommand(program: Command, context: CliContext): void {
 
   sub(
     'promote',
-    'Make this region the primary region, even if the other one is lost.',
+    'Make this region the primary region, even if the current one is lost.',
     async (admin, name, flags) => {
       const keyGap = flags.keyGap === undefined ? {} : { keyGap: wholeNumber(0)(flags.keyGap) };
       const body = { allowDataLoss: flags.allowDataLoss === true, force: flags.force === true, ...keyGap };
@@ -140,13 +144,11 @@ export function addGlobalCommand(program: Command, context: CliContext): void {
         );
       if (body.allowDataLoss && maxLagMs !== null && role === 'secondary')
         context.stderr.write(
-          `Waiting about ${Math.ceil(maxLagMs / 1_000)} s, until the other region must have stopped writing (--max-lag).\n`,
+          `Waiting about ${Math.ceil(maxLagMs / 1_000)} s, until the old primary region must have stopped writing (--max-lag).\n`,
         );
-      print(
-        flags,
-        await admin.call('POST /-/global/NAME/promote', { names: [name], body }, NO_TIMEOUT),
-        primaryText,
-      );
+      const result = await admin.call('POST /-/global/NAME/promote', { names: [name], body }, NO_TIMEOUT);
+      for (const warning of result.warnings ?? []) context.stderr.write(`${printableLine(warning)}\n`);
+      print(flags, result, primaryText);
     },
   )
     .option(
@@ -154,26 +156,32 @@ export function addGlobalCommand(program: Command, context: CliContext): void {
       'do not wait for the primary region; without this flag, the command is a switchover',
     )
     .option('--key-gap <N>', 'advance every AUTOINCREMENT counter by this much; default 1000000')
-    .option('--force', 'promote even if the other region may not enforce --max-lag yet')
+    .option(
+      '--force',
+      'promote even if another region has more commits, or --max-lag may not be enforced yet',
+    )
     .option(...YES);
 
   sub(
     'detach',
-    'End the replication. Both copies become independent volumes.',
+    'End the replication to a region. Its copy becomes an independent volume.',
     async (admin, name, flags) => {
-      if (!(await isWanted(flags, `End the replication of ${name}, and make both copies writable?`))) return;
-      const body = { force: flags.force === true };
+      const { region = null } = flags;
+      const question =
+        region === null
+          ? `End the replication of ${name}, and make both copies writable?`
+          : `Detach region ${region} from ${name}, and make its copy an independent, writable volume?`;
+      if (!(await isWanted(flags, question))) return;
+      const body = { force: flags.force === true, region };
       print(
         flags,
         await admin.call('POST /-/global/NAME/detach', { names: [name], body }, NO_TIMEOUT),
-        ({ otherRegion, isOtherDetached }) =>
-          isOtherDetached
-            ? `Detached ${name}. Its copies here and in region ${otherRegion} are now independent.\n`
-            : `Detached ${name} here. Region ${otherRegion} did not confirm; run this command there too.\n`,
+        (result) => detachedText(result, region),
       );
     },
   )
-    .option('--force', 'detach this region even without contact to the other; both may then accept writes')
+    .option('--region <REGION>', 'the region to detach; required if the volume is in more than two')
+    .option('--force', 'detach even without contact; two regions may then accept writes')
     .option(...YES);
 }
 

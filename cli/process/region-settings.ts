@@ -12,13 +12,14 @@ export const REGION_SETTINGS = {
   peerRegion: {
     key: 'peerRegion',
     placeholder: 'NAME=URL',
-    help: 'another region and its address; separate several regions or addresses with commas',
+    help: 'another region and its address; for several regions or addresses, repeat the flag or separate them with commas',
+    isRepeatable: true,
     parse: parsePeerRegions,
   },
   peerRegionTokenFile: {
     key: 'peerRegionTokenFile',
     placeholder: 'FILE',
-    help: 'file with the token that the other regions accept; reloaded when it changes',
+    help: 'file with the token that the other regions accept, or a line "REGION TOKEN" for each; reloaded when it changes',
     parse: text(),
   },
   peerRegionCa: {

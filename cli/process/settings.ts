@@ -17,6 +17,8 @@ interface SettingDefinition<T> {
   readonly flag?: string;
   readonly placeholder: string;
   readonly help: string;
+  /** If true, the flag can be repeated, and `parse` gets its values separated by commas. */
+  readonly isRepeatable?: boolean;
   readonly parse: (text: string) => T;
 }
 
@@ -89,6 +91,8 @@ export function addSharedFlags(command: Command, definitions: Definitions): void
     command.option(
       `--${flagOf(definition)} <${definition.placeholder}>`,
       `${definition.help} (${variableOf(definition)})`,
+      (value: string, earlier?: string) =>
+        definition.isRepeatable && earlier ? `${earlier},${value}` : value,
     );
   }
 }

@@ -1,5 +1,11 @@
 /** Renders the output of `tidemark global`. */
-import type { GlobalStatus, Verified } from '../../compute-node/global/api.ts';
+import {
+  type Detached,
+  type GlobalStatus,
+  type SecondaryStatus,
+  secondariesOf,
+  type Verified,
+} from '../../compute-node/global/api.ts';
 import { formatDuration } from '../terminal/progress.ts';
 import type { Style } from '../terminal/style.ts';
 import { tableText } from './status-report.ts';
@@ -9,21 +15,22 @@ export function primaryRegionOf({ role, region, otherRegion }: GlobalStatus): st
 }
 
 export function globalText(statuses: readonly GlobalStatus[], style: Style): string {
-  const rows = statuses.map((status) => {
-    const { name, role, region, otherRegion, state, lagMs, lastContactMs, maxLagMs, isMaxLagEnforced } =
-      status;
-    const [here, there] = [`${region} (here)`, otherRegion];
-    return [
-      name,
-      ...(role === 'primary' ? [here, there] : [there, here]),
-      state,
-      formatDuration(lagMs),
-      lastContactMs === null ? 'none' : `${formatDuration(lastContactMs)} ago`,
-      maxLagMs === null
-        ? 'none'
-        : `${formatDuration(maxLagMs)}${isMaxLagEnforced ? '' : ' (not enforced yet)'}`,
-    ];
-  });
+  const rows = statuses.flatMap((status) =>
+    secondariesOf(status).map((secondary) => {
+      const { state, lagMs, lastContactMs, maxLagMs, isMaxLagEnforced } = secondary;
+      const regions = [primaryRegionOf(status), secondary.region];
+      return [
+        status.name,
+        ...regions.map((region) => (region === status.region ? `${region} (here)` : region)),
+        state,
+        formatDuration(lagMs),
+        lastContactMs === null ? 'none' : `${formatDuration(lastContactMs)} ago`,
+        maxLagMs === null
+          ? 'none'
+          : `${formatDuration(maxLagMs)}${isMaxLagEnforced ? '' : ' (not enforced yet)'}`,
+      ];
+    }),
+  );
   const heads = ['volume', 'primary', 'secondary', 'state', 'lag', 'last contact', 'max lag'];
   return (
     tableText(heads, rows, new Set(), style) + statuses.map((status) => notesText(status, style)).join('')
@@ -31,20 +38,33 @@ export function globalText(statuses: readonly GlobalStatus[], style: Style): str
 }
 
 function notesText(status: GlobalStatus, style: Style): string {
-  const { name, state, problem, isBlocked, otherRegion, tail } = status;
-  const notes = [
-    isBlocked &&
-      style.red(`${name} accepts no writes until region '${otherRegion}' has caught up (--max-lag).`),
-    problem !== null && style.yellow(`${name}: ${problem}.`),
-    state === 'stale' && staleText(status, style),
-    tail !== null && tailText(name, tail),
-  ];
-  return notes.flatMap((note) => (note === false ? [] : [`${note}\n`])).join('');
+  const { name, tail } = status;
+  const notes = secondariesOf(status).flatMap((secondary) => {
+    const { region, state, problem, isBlocked } = secondary;
+    const subject = secondariesOf(status).length > 1 ? `${name} in region '${region}'` : name;
+    return [
+      isBlocked && style.red(`${name} accepts no writes until region '${region}' has caught up (--max-lag).`),
+      problem !== null && style.yellow(`${subject}: ${problem}.`),
+      state === 'stale' && staleText(status, secondary, style),
+      region !== status.region &&
+        secondary.tail !== null &&
+        `Region '${region}' keeps commits that a promotion left behind, in ${name}@${secondary.tail.snapshot}. Run this command there for the next steps.`,
+    ];
+  });
+  return [...notes, tail !== null && tailText(name, tail)]
+    .flatMap((note) => (note === false ? [] : [`${note}\n`]))
+    .join('');
 }
 
-function staleText({ name, role, region, otherRegion, isDiverged }: GlobalStatus, style: Style): string {
-  const [primary, copy] = role === 'primary' ? [region, otherRegion] : [otherRegion, region];
-  const resume = `run \`tidemark global detach ${name}\`, drop the copy in region '${copy}', and add the region again`;
+function staleText(
+  status: GlobalStatus,
+  { region: copy, isDiverged }: SecondaryStatus,
+  style: Style,
+): string {
+  const { name } = status;
+  const primary = primaryRegionOf(status);
+  const option = secondariesOf(status).length > 1 ? ` --region ${copy}` : '';
+  const resume = `run \`tidemark global detach ${name}${option}\`, drop the copy in region '${copy}', and add the region again`;
   if (!isDiverged)
     return `To resume, ${resume}. The drop also removes that copy's snapshots, such as an unmerged tail.`;
   return (
@@ -64,11 +84,37 @@ function tailText(name: string, { snapshot, base }: NonNullable<GlobalStatus['ta
   );
 }
 
-export function verifiedText({ name, lsn, pages, differingPages, examples }: Verified): string {
+export function verifiedText(verified: Verified): string {
+  const { name, regions = [] } = verified;
+  const lines =
+    regions.length > 1
+      ? regions.map((comparison) => `${comparison.region}: ${comparisonText({ ...comparison, name })}`)
+      : [comparisonText(verified)];
+  if (verified.differingPages > 0)
+    lines.push(
+      'Run `tidemark scrub` in both regions. If they still differ, detach the secondary region and add it again.',
+    );
+  return `${lines.join('\n')}\n`;
+}
+
+function comparisonText({ name, lsn, pages, differingPages, examples }: Verified): string {
   const total = pages.toLocaleString('en');
-  if (differingPages === 0) return `Both regions have the same ${total} pages of ${name}, at lsn:${lsn}.\n`;
-  return (
-    `${differingPages.toLocaleString('en')} of the ${total} pages of ${name} differ at lsn:${lsn}, such as ${examples.join(', ')}.\n` +
-    'Run `tidemark scrub` in both regions. If they still differ, detach the volume and add the region again.\n'
-  );
+  if (differingPages === 0) return `Both regions have the same ${total} pages of ${name}, at lsn:${lsn}.`;
+  return `${differingPages.toLocaleString('en')} of the ${total} pages of ${name} differ at lsn:${lsn}, such as ${examples.join(', ')}.`;
+}
+
+export function detachedText(
+  { name, otherRegion, isOtherDetached, remaining }: Detached,
+  region: string | null,
+): string {
+  const unconfirmed = `Region ${otherRegion} did not confirm; run this command there too.\n`;
+  if (remaining !== undefined) {
+    const detached = `Detached ${region === null ? 'the copy' : `region ${region}`} from ${name}, which stays in ${remaining.join(', ')}.`;
+    return isOtherDetached
+      ? `${detached} The detached copy is now independent.\n`
+      : `${detached} ${unconfirmed}`;
+  }
+  return isOtherDetached
+    ? `Detached ${name}. Its copies here and in region ${otherRegion} are now independent.\n`
+    : `Detached ${name} here. ${unconfirmed}`;
 }

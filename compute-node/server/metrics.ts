@@ -5,7 +5,7 @@ import type { VolumeBackup } from '../backup/upload/volume-backup.ts';
 import type { VolumeInsights } from '../insights/insights.ts';
 import type { EngineStatus } from '../engine/api.ts';
 import type { CacheFilesStatus } from '../engine/cache/cache-files.ts';
-import type { GlobalStatus } from '../global/api.ts';
+import { type GlobalStatus, secondariesOf } from '../global/api.ts';
 import type { ComputeNode } from '../node.ts';
 import type { StorageProbe } from '../monitoring/storage-probe.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
@@ -43,10 +43,13 @@ export function metricsText(
   const perBackup = (pick: (backup: VolumeBackup) => number): readonly Sample[] =>
     node.backup?.volumes.held.map((backup) => [{ volume: backup.log.name }, pick(backup)]) ?? [];
   const perGlobal = (pick: (status: GlobalStatus) => number): readonly Sample[] =>
-    node.global.held.map((status) => [
-      { volume: status.name, region: status.region, other_region: status.otherRegion },
-      pick(status),
-    ]);
+    node.global.held.flatMap((status) =>
+      secondariesOf(status).map((secondary): Sample => {
+        const { name, region, otherRegion } = status;
+        const other = secondary.region === region ? otherRegion : secondary.region;
+        return [{ volume: name, region, other_region: other }, pick({ ...status, ...secondary })];
+      }),
+    );
   const files = node.cacheFiles?.status;
   const ofFiles = (field: keyof CacheFilesStatus): readonly Sample[] =>
     files === undefined ? [] : [[{}, files[field]]];
@@ -221,12 +224,12 @@ export function metricsText(
     ),
     gauge(
       'global_primary',
-      '1 if this is the primary region of a global volume, 0 if it is the secondary region.',
+      '1 if this is the primary region of a global volume, 0 if it is a secondary region.',
       perGlobal(({ role }) => (role === 'primary' ? 1 : 0)),
     ),
     gauge(
       'global_lag_seconds',
-      'Age of the oldest commit that the secondary region may lack.',
+      'Age of the oldest commit that a secondary region may lack: other_region, or this region if other_region is the primary region.',
       perGlobal(({ lagMs }) => lagMs / 1000),
     ),
     gauge(
@@ -236,7 +239,7 @@ export function metricsText(
     ),
     gauge(
       'global_blocked',
-      '1 while --max-lag stops writes in the primary region.',
+      '1 while the --max-lag of other_region stops writes in the primary region.',
       perGlobal(({ isBlocked }) => (isBlocked ? 1 : 0)),
     ),
     gauge(

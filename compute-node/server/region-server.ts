@@ -49,13 +49,13 @@ export async function acceptRegionSql(
   else await authorize(context, name, request, socket);
   const databases = globalDatabases?.();
   if (databases === undefined) throw new TidemarkError('UNSUPPORTED', 'this server has no global databases');
-  const pair = queryOf(request.url ?? '').get('pair') ?? '';
-  const primary = await databases.findSqlServer(name, pair);
+  const linkId = queryOf(request.url ?? '').get('pair') ?? '';
+  const primary = await databases.findSqlServer(name, linkId);
   if (primary === null) {
     server.handleUpgrade(request, socket, head, (webSocket) => {
       const channel = new SocketChannel<FromPrimary, ToPrimary>(webSocket, context.logger);
       channel.transport = socket;
-      databases.serveSql(name, pair, channel);
+      databases.serveSql(name, linkId, channel);
     });
     return;
   }

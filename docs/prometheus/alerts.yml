@@ -128,7 +128,7 @@ groups:
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: 'The secondary region of volume {{ $labels.volume }} is more than 30 seconds behind'
+          summary: 'Volume {{ $labels.volume }} lags by more than 30 seconds between {{ $labels.region }} and {{ $labels.other_region }}'
           description: 'A promotion would lack those commits. Check the network between the regions, and the storage nodes of the secondary region.'
 
       - alert: TidemarkRegionNotReplicating
@@ -137,7 +137,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: 'Volume {{ $labels.volume }} is not replicating between {{ $labels.region }} and {{ $labels.other_region }}'
-          description: '`tidemark global status` shows the cause. If the primary region is lost, run `tidemark global promote` in the secondary region.'
+          description: '`tidemark global status` shows the cause. If the primary region is lost, run `tidemark global promote` in a secondary region.'
 
       - alert: TidemarkRegionBlocksWrites
         expr: tidemark_global_blocked == 1
@@ -145,7 +145,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: 'Volume {{ $labels.volume }} accepts no writes, because {{ $labels.other_region }} is beyond --max-lag'
-          description: 'Restore that region. If it is lost and was not promoted, run `tidemark global detach --force`.'
+          description: 'Restore that region. If it is lost and was not promoted, run `tidemark global detach --region {{ $labels.other_region }} --force`.'
 
       - alert: TidemarkSlowStatements
         expr: histogram_quantile(0.99, sum by (volume, le) (rate(tidemark_statement_seconds_bucket[5m]))) > 1

@@ -1,4 +1,4 @@
-/** The admin routes of global databases, including the two that the other region calls. */
+/** The admin routes of global databases, including the two that the other regions call. */
 import * as v from 'valibot';
 import type { PageProgress } from '../../global/api.ts';
 import { MAX_MAX_LAG_MS, MIN_MAX_LAG_MS } from '../../global/link/limits.ts';
@@ -21,6 +21,7 @@ const maxLagMs = v.nullish(
   v.pipe(count, v.minValue(MIN_MAX_LAG_MS, LAG_RANGE), v.maxValue(MAX_MAX_LAG_MS, LAG_RANGE)),
   null,
 );
+const region = v.nullish(text, null);
 
 export const GLOBAL_ROUTES = {
   'GET /-/global': route({
@@ -48,13 +49,17 @@ export const GLOBAL_ROUTES = {
   }),
   'POST /-/global/NAME/verify': route({
     ...AT_PRIMARY,
-    what: 'compares the pages of both regions',
-    handle: ({ node, name }) =>
-      withProgress(listing(node, 'global-verify', name), (observer) => node.global.verify(name, observer)),
+    what: 'compares the pages of the regions',
+    body: v.object({ region }),
+    isBodyOptional: true,
+    handle: ({ node, name, body }) =>
+      withProgress(listing(node, 'global-verify', name), (observer) =>
+        node.global.verify(name, observer, body.region),
+      ),
   }),
   'POST /-/global/NAME/switchover': route({
     ...AT_PRIMARY,
-    what: 'swaps the roles of the regions',
+    what: 'moves the primary role to another region',
     body: v.object({ to: text }),
     handle: ({ node, name, body }) => node.global.switchover(name, body.to),
   }),
@@ -70,13 +75,13 @@ export const GLOBAL_ROUTES = {
   }),
   'POST /-/global/NAME/detach': route({
     ...AT_PRIMARY,
-    what: 'ends the replication',
-    body: v.object({ force: offByDefault }),
-    handle: ({ node, name, body }) => node.global.detach(name, body.force),
+    what: 'ends the replication to a region',
+    body: v.object({ force: offByDefault, region }),
+    handle: ({ node, name, body }) => node.global.detach(name, body.force, body.region),
   }),
   'POST /-/global/NAME/link': route({
     ...AT_PRIMARY,
-    what: 'answers a request of the other region',
+    what: 'answers a request of another region',
     // The regions call it many times a second. Commands are audited in the region that receives them.
     audit: false,
     body: REGION_REQUEST,

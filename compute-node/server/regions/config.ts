@@ -14,7 +14,7 @@ export interface RegionsConfig {
   readonly region?: string;
   /** The other regions. A region may be listed with several addresses, which are tried in turn. */
   readonly peerRegion?: readonly PeerRegion[];
-  /** The file with the token that the other regions accept. It is read again when it changes. */
+  /** The file with the tokens that the other regions accept. It is read again when it changes. */
   readonly peerRegionTokenFile?: string;
   /** A CA to trust for the other regions' certificates, besides the system's and the cluster's own. */
   readonly peerRegionCa?: string;

@@ -1,5 +1,4 @@
 /** Reaches other regions as any client does: over HTTP and WebSocket, with a token, at any compute node. */
-import { readFileSync } from 'node:fs';
 import { Agent, type ClientRequest, type IncomingMessage, request as httpRequest } from 'node:http';
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
 import { json } from 'node:stream/consumers';
@@ -21,6 +20,7 @@ import {
 import type { FromPrimary, PeerChannel, ToPrimary } from '../../peers/messages.ts';
 import { MAX_PEER_MESSAGE_BYTES, SocketChannel } from '../peers/socket-channel.ts';
 import type { RegionsConfig } from './config.ts';
+import { RegionTokens } from './tokens.ts';
 import { encodeFrame, FRAMES_TYPE, readFrames } from './wire.ts';
 
 /** It is far shorter than the time after which a server closes an idle connection. */
@@ -28,7 +28,6 @@ const IDLE_CONNECTION_MS = 4_000;
 const HANDSHAKE_TIMEOUT_MS = 3_000;
 /** The first copy fails after this long without traffic. Checking a large copy on disk takes long. */
 const UPLOAD_SILENCE_MS = 600_000;
-const TOKEN_AGE_MS = 1_000;
 /** The other region's errors that mean the same here. Any other would be taken for one of this region. */
 export const KEPT_CODES: readonly ErrorCode[] = [
   'BAD_REQUEST',
@@ -42,17 +41,15 @@ export const KEPT_CODES: readonly ErrorCode[] = [
 export class HttpRegions implements Regions {
   readonly own: string | null;
   readonly peers: readonly string[];
-  readonly #config: RegionsConfig;
   readonly #logger: Logger;
   readonly #http: Agent;
   readonly #https: HttpsAgent;
   /** The addresses of each region. The first is in use, and goes to the end when it fails. */
   readonly #urls = new Map<string, string[]>();
-  #token: { readonly text: string; readonly atMs: number } | null = null;
+  readonly #tokens: RegionTokens | null;
 
   /** Throws BAD_REQUEST if a file cannot be read. */
   constructor(config: RegionsConfig, tls: Tls | null, logger: Logger) {
-    this.#config = config;
     this.#logger = logger;
     for (const { name, url } of config.peerRegion ?? [])
       this.#urls.set(name, [...(this.#urls.get(name) ?? []), url]);
@@ -68,12 +65,18 @@ export class HttpRegions implements Regions {
       ...options,
       ...(extra.length === 0 ? {} : { ca: [...rootCertificates, ...extra] }),
     });
-    this.#authorization();
+    const { peerRegionTokenFile: tokenFile } = config;
+    this.#tokens = tokenFile === undefined ? null : new RegionTokens(tokenFile, this.peers);
   }
 
   call(name: string, message: RegionRequest, timeoutMs: number, signal?: AbortSignal): Promise<RegionReply> {
     return this.#at(message.to, async (origin) => {
-      const request = this.#request(new URL(`/-/global/${name}/link`, origin), 'POST', 'application/json');
+      const request = this.#request(
+        message.to,
+        new URL(`/-/global/${name}/link`, origin),
+        'POST',
+        'application/json',
+      );
       const timer = setTimeout(
         () => request.destroy(new Error(`no response within ${timeoutMs} ms`)),
         timeoutMs,
@@ -97,7 +100,7 @@ export class HttpRegions implements Regions {
 
   upload(region: string, name: string, frames: AsyncIterable<CopyFrame>): Promise<void> {
     const send = async (origin: string): Promise<void> => {
-      const request = this.#request(new URL(`/-/global/${name}/copy`, origin), 'PUT', FRAMES_TYPE);
+      const request = this.#request(region, new URL(`/-/global/${name}/copy`, origin), 'PUT', FRAMES_TYPE);
       request.setTimeout(UPLOAD_SILENCE_MS, () =>
         request.destroy(new Error('the first copy makes no progress')),
       );
@@ -123,12 +126,12 @@ export class HttpRegions implements Regions {
     return this.#at(region, send, 1);
   }
 
-  dial(region: string, name: string, pair: string): Promise<PeerChannel<ToPrimary, FromPrimary>> {
+  dial(region: string, name: string, linkId: string): Promise<PeerChannel<ToPrimary, FromPrimary>> {
     return this.#at(region, (origin) => {
       const socket = new WebSocket(
-        new URL(`/-/global/${name}/sql?pair=${pair}`, origin.replace(/^http/, 'ws')),
+        new URL(`/-/global/${name}/sql?pair=${linkId}`, origin.replace(/^http/, 'ws')),
         {
-          headers: this.#authorization(),
+          headers: this.#authorization(region),
           agent: origin.startsWith('https:') ? this.#https : this.#http,
           handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
           maxPayload: MAX_PEER_MESSAGE_BYTES,
@@ -182,48 +185,16 @@ export class HttpRegions implements Regions {
     }
   }
 
-  #request(url: URL, method: string, type: string): ClientRequest {
-    const headers = { ...this.#authorization(), 'content-type': type };
+  #request(region: string, url: URL, method: string, type: string): ClientRequest {
+    const headers = { ...this.#authorization(region), 'content-type': type };
     return url.protocol === 'https:'
       ? httpsRequest(url, { method, headers, agent: this.#https })
       : httpRequest(url, { method, headers, agent: this.#http });
   }
 
-  #authorization(): Readonly<Record<string, string>> {
-    const { peerRegionTokenFile: path } = this.#config;
-    if (path === undefined) return {};
-    const atMs = performance.now();
-    if (this.#token === null || atMs - this.#token.atMs >= TOKEN_AGE_MS) {
-      try {
-        this.#token = { text: readToken(path), atMs };
-      } catch (error) {
-        // The file may be in the middle of being replaced.
-        if (this.#token === null) throw error;
-        this.#token = { ...this.#token, atMs };
-      }
-    }
-    return { authorization: `Bearer ${this.#token.text}` };
+  #authorization(region: string): Readonly<Record<string, string>> {
+    return this.#tokens === null ? {} : { authorization: `Bearer ${this.#tokens.of(region)}` };
   }
-}
-
-function readToken(path: string): string {
-  let bytes: Buffer;
-  try {
-    bytes = readFileSync(path);
-  } catch (cause) {
-    throw new TidemarkError(
-      'BAD_REQUEST',
-      `cannot read --peer-region-token-file: ${(cause as Error).message}`,
-      { cause },
-    );
-  }
-  // Windows PowerShell saves a command's output as UTF-16.
-  const token = bytes.toString(bytes[0] === 0xff && bytes[1] === 0xfe ? 'utf16le' : 'utf8').trim();
-  if (/^[!-~]+$/.test(token)) return token;
-  throw new TidemarkError(
-    'BAD_REQUEST',
-    `${path} must contain one token and nothing else (--peer-region-token-file)`,
-  );
 }
 
 async function responseOf(request: ClientRequest, region: string): Promise<IncomingMessage> {

@@ -149,7 +149,7 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
   },
   GLOBAL_NOT_READY: {
     status: 409,
-    meaning: 'The state of the two regions does not allow this step.',
+    meaning: 'The state of the regions does not allow this step.',
     advice: 'The message has the reason, and `tidemark global status` shows the state.',
   },
   NOT_EMPTY: {

@@ -1,5 +1,5 @@
-/** Lists the volumes that are replicated between regions, with their roles and lag. */
-import type { GlobalStatus } from '../../../compute-node/global/api.ts';
+/** Lists the volumes that are replicated between regions, with one line for each secondary region. */
+import type { GlobalStatus, SecondaryStatus } from '../../../compute-node/global/api.ts';
 import { sentence } from '../../state/notices.ts';
 
 export function Regions({ statuses }: { readonly statuses: readonly GlobalStatus[] }) {
@@ -8,40 +8,56 @@ export function Regions({ statuses }: { readonly statuses: readonly GlobalStatus
     <section aria-label="Regions">
       <h2>Regions</h2>
       <ul class="lines">
-        {statuses.map((status) => (
-          <li key={status.name}>
-            <b class={`state ${toneOf(status)}`}>{status.name}</b>
-            <span>{rolesText(status)}</span>
-            <span class="number">
-              {status.state}, {status.lagMs.toLocaleString('en')} ms behind
-            </span>
-            <span class="soft fills">{noteText(status)}</span>
-          </li>
-        ))}
+        {statuses.flatMap((status) =>
+          linesOf(status).map((secondary, index) => (
+            <li key={`${status.name} ${secondary.region}`}>
+              <b class={`state ${toneOf(secondary)}`}>{status.name}</b>
+              <span>{rolesText(status, secondary)}</span>
+              <span class="number">
+                {secondary.state}, {secondary.lagMs.toLocaleString('en')} ms behind
+              </span>
+              <span class="soft fills">
+                {noteText(secondary)} {index === 0 && status.role === 'primary' && tailText(status)}
+              </span>
+            </li>
+          )),
+        )}
       </ul>
     </section>
   );
 }
 
-function toneOf({ state, isBlocked }: GlobalStatus): string {
+/** During an upgrade, the status may come from a compute node that knows only one secondary region. */
+function linesOf(status: GlobalStatus): readonly SecondaryStatus[] {
+  return (
+    status.secondaries ?? [
+      status.role === 'primary' ? { ...status, region: status.otherRegion, tail: null } : status,
+    ]
+  );
+}
+
+function toneOf({ state, isBlocked }: SecondaryStatus): string {
   if (isBlocked || state === 'stale') return 'stopped';
   return state === 'replicating' ? 'good' : 'worn';
 }
 
-function rolesText({ role, region, otherRegion }: GlobalStatus): string {
-  const here = `${region} (here)`;
-  return role === 'primary'
-    ? `primary ${here}, secondary ${otherRegion}`
-    : `primary ${otherRegion}, secondary ${here}`;
+function rolesText({ role, region, otherRegion }: GlobalStatus, secondary: SecondaryStatus): string {
+  const named = (one: string): string => (one === region ? `${one} (here)` : one);
+  return `primary ${named(role === 'primary' ? region : otherRegion)}, secondary ${named(secondary.region)}`;
 }
 
-function noteText({ isBlocked, isDiverged, problem, tail }: GlobalStatus): string {
+function tailText({ region, tail }: SecondaryStatus): string | false {
+  return tail !== null && `Region ${region} has kept unreplicated commits in the snapshot ${tail.snapshot}.`;
+}
+
+function noteText(secondary: SecondaryStatus): string {
+  const { isBlocked, isDiverged, problem } = secondary;
   return [
     isBlocked && 'Writes are stopped by --max-lag.',
     problem !== null && sentence(problem),
     isDiverged &&
       'The copy may hold commits that the primary region lacks. Clone or export it before you drop it.',
-    tail !== null && `Unreplicated commits were kept in the snapshot ${tail.snapshot}.`,
+    tailText(secondary),
   ]
     .filter((note) => note !== false)
     .join(' ');
