@@ -48,15 +48,25 @@ export async function promote(
     );
   }
   if (isSource(phase)) await confirmPrimary(supervisor, name);
-  const warnings = phase === 'secondary' ? await beginPromotion(link, request) : [];
-  await untilPrimary(supervisor, name, copy, 2 * (maxLagOf(roster, copy) ?? 0));
-  return warnings;
+  const silent = phase === 'secondary' ? await beginPromotion(link, request) : [];
+  const maxLagMs = maxLagOf(roster, copy);
+  await untilPrimary(supervisor, name, copy, 2 * (maxLagMs ?? 0));
+  const warnings = silent.map(
+    ({ region }) =>
+      `Region '${region}' did not respond. It may have more commits, or have been promoted too.`,
+  );
+  if (isSource(phase) || state.armed.includes(copy)) return warnings;
+  return [
+    `Region '${regionOf(copy)}' has no ${maxLagMs === null ? '' : 'enforced '}--max-lag, so region '${regionOf(state.primary)}' may accept writes until it hears of this promotion. They will go into its tail.`,
+    ...warnings,
+  ];
 }
 
+/** Commits the phase `promoting`, and returns the secondary regions that did not respond. */
 async function beginPromotion(
   link: RegionLink,
   { force, keyGap }: PromoteRequest,
-): Promise<readonly string[]> {
+): Promise<readonly Contact[]> {
   const { name, state, primary, contacts } = link;
   const hasLimit = maxLagOf(state.roster, state.copy) !== null;
   const isArmed = state.armed.includes(state.copy);
@@ -77,17 +87,9 @@ async function beginPromotion(
     if (!force && !isSameTenure(current, state)) throw alreadyChanging(name);
     return { ...current, phase: 'promoting', keyGap };
   });
-  const silent = contacts.filter(
+  return contacts.filter(
     (contact) => contact !== primary && views.every(({ copy }) => copy !== contact.copy),
   );
-  const noPromise = `Region '${regionOf(state.copy)}' has no ${hasLimit ? 'enforced ' : ''}--max-lag, so region '${primary.region}' may accept writes until it hears of this promotion. They will go into its tail.`;
-  return [
-    ...(isArmed ? [] : [noPromise]),
-    ...silent.map(
-      ({ region }) =>
-        `Region '${region}' did not respond. It may have more commits, or have been promoted too.`,
-    ),
-  ];
 }
 
 /** Throws GLOBAL_NOT_READY if promoting this region would move commits of the other region into a tail. */

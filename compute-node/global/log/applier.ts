@@ -12,7 +12,7 @@ import { decodeHistoryRecords } from '../../../src/log/history-records.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import { largeCommitAbandoned } from '../../engine/large-commit-source.ts';
 import type { RegionLink } from '../link/link.ts';
-import type { BacktrackTarget } from '../link/messages.ts';
+import { type BacktrackTarget, EMPTY_REPLY } from '../link/messages.ts';
 import { globalLsnOf } from '../link/anchors.ts';
 import { anchoredAt, lastPosition } from '../link/global-lsns.ts';
 import { type GlobalLsn, UNKNOWN_MICROS } from '../link/succession.ts';
@@ -46,7 +46,7 @@ export class LogApplier {
     const after = this.#received ?? (await this.#resume());
     const reply = await this.#puller.pull(after);
     if (reply === null) return this.#rest();
-    const { bytes, openings, gone } = reply;
+    const { bytes, openings, gone } = { ...EMPTY_REPLY, ...reply };
     if (gone !== null) return this.#becomeStale(gone);
     this.#received = null;
     let received = after;

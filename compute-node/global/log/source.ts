@@ -32,7 +32,7 @@ import { nextTenure, relayAfter } from './relay.ts';
 const REPLY_BYTES = 4 * MIB;
 const MAX_OPENINGS = 100;
 
-type Pulled = Partial<Pick<RegionReply, 'bytes' | 'openings' | 'gone'>>;
+export type Pulled = Partial<Pick<RegionReply, 'bytes' | 'openings' | 'gone'>>;
 
 /** Returns the name under which a secondary region holds back the GC horizon. */
 export function logReaderOf(copy: CopyId): string {

@@ -62,14 +62,22 @@ export class Ending {
     for (let [repair] = this.#repairs(); repair !== undefined; [repair] = this.#repairs()) {
       const { at, detached } = repair;
       const stale = at.state?.stale;
-      const mayBeStale =
-        this.#hasShortWindow || this.#operator.hasRiskedStaleCopy || ledger.mayLackHistory(at);
-      if (stale != null && !mayBeStale) process.world.violate('stale', `${at.name}: ${stale}`);
-      if (stale != null) count('done detaches of stale copies');
+      if (stale != null) {
+        const cause = this.#causeOfStale(at);
+        if (cause === null) process.world.violate('stale', `${at.name}: ${stale}`);
+        count(`done copies that are stale after ${cause}`);
+      }
       ledger.wasForced = true;
       await this.#operator.command('last detach', at, (all) => all.detach(VOLUME, true, detached));
       await pause(process, 100);
     }
+  }
+
+  /** Returns the documented cause that this run has given, or null. */
+  #causeOfStale(region: Region): string | null {
+    if (this.#hasShortWindow) return 'a short history window';
+    if (this.#operator.hasRiskedStaleCopy) return 'a backtrack to before a copy or into a tail';
+    return this.#parts.ledger.mayLackHistory(region) ? 'a promotion from before a copy, or a detach' : null;
   }
 
   async #serve(): Promise<void> {

@@ -14,7 +14,7 @@ import type { ManifestValue } from '../../../src/register/values.ts';
 import { headRun } from '../../../src/timeline/visibility.ts';
 import type { World } from '../world/world.ts';
 import type { Region, RegionWatcher } from './region.ts';
-import { isStoppedBy, mayLack, nameOf, Tenures, type TrueTenure } from './tenures.ts';
+import { isStoppedBy, leavesBehind, mayLack, nameOf, Tenures, type TrueTenure } from './tenures.ts';
 
 interface Write {
   /** Where it was committed, and that region's state then. */
@@ -90,6 +90,14 @@ export class Ledger implements RegionWatcher {
     return this.#copied.has(region);
   }
 
+  /** Returns true if a promotion has dropped the element from its history. */
+  wasLeftBehind(element: number): boolean {
+    const { commit } = this.#of(element);
+    return (
+      commit !== null && this.tenures.promoted.some((tenure) => leavesBehind(tenure, commit.tenure, element))
+    );
+  }
+
   isUndone(element: number): boolean {
     return this.#of(element).isUndone;
   }
@@ -97,9 +105,7 @@ export class Ledger implements RegionWatcher {
   /** Returns true if a promotion went back before the region's first copy, or the log that it needs was detached. */
   mayLackHistory(region: Region): boolean {
     const copied = this.#copied.get(region) ?? [];
-    const isTooNew = this.tenures.promoted.some(({ promotion }) =>
-      copied.some((one) => !promotion.elements.has(one)),
-    );
+    const isTooNew = copied.some((element) => this.wasLeftBehind(element));
     return this.#regions.length > 2 && (isTooNew || this.#left.has(this.#regions[0] as Region));
   }
 
@@ -237,9 +243,10 @@ export class Ledger implements RegionWatcher {
     if (commit === null || isUndone) return true;
     const isShared = wasJoined && this.joined.includes(region) && commit.isShared && !this.wasForced;
     if (commit.region !== region && !isShared) return true;
-    return this.tenures
-      .heldBy(region)
-      .slice(pastTenures)
+    const held = this.tenures.heldBy(region);
+    // A detached copy may have undone its own commit for one tenure, and not got it back from the next.
+    return held
+      .slice(isShared ? pastTenures : Math.min(pastTenures, held.indexOf(commit.tenure)))
       .some((tenure) => mayLack(tenure, commit.tenure, element));
   }
 

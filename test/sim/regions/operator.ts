@@ -158,7 +158,8 @@ export class Operator {
       case 'backtrack': {
         const target = clients.seen.get(primary)?.at(-chance.integer(1, 12));
         if (target?.volume !== primary.volume) return null;
-        this.hasRiskedStaleCopy ||= !target.wasEverywhere || ledger.tenures.promoted.length > 0;
+        this.hasRiskedStaleCopy ||=
+          !target.wasEverywhere || target.elements.some((one) => ledger.wasLeftBehind(one));
         ledger.onBacktrackRequested(primary, target.elements);
         const to = { kind: 'lsn', lsn: target.lsn } as const;
         return this.#send(action, primary, async (compute) =>

@@ -67,10 +67,14 @@ export function branchOf(tenure: TrueTenure, other: TrueTenure | null): TrueTenu
 
 /** Returns true if the tenure `reading` may serve a strong read without an element that `writing` committed. */
 export function mayLack(reading: TrueTenure, writing: TrueTenure, element: number): boolean {
-  const wasLeftBehind = branchOf(reading, writing).some(
-    ({ promotion }) => promotion?.elements.has(element) === false,
+  return (
+    leavesBehind(reading, writing, element) || branchOf(writing, reading)[0]?.promotion?.limitMs === null
   );
-  return wasLeftBehind || branchOf(writing, reading)[0]?.promotion?.limitMs === null;
+}
+
+/** Returns true if a promotion on the way to `tenure` lacked an element that `writing` committed. */
+export function leavesBehind(tenure: TrueTenure, writing: TrueTenure, element: number): boolean {
+  return branchOf(tenure, writing).some(({ promotion }) => promotion?.elements.has(element) === false);
 }
 
 /** Returns true if the armed limit of `promoted` must have stopped `tenure`. Switchovers pass that duty on. */

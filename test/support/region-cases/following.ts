@@ -167,6 +167,22 @@ export const FOLLOWING: Cases = {
     await assertEqualPages(eu, ['us', 'asia']);
   },
 
+  async 'a region takes records back from its own tail if no other region has them'() {
+    const { us, eu, asia } = await regionsOf(['us', 'eu', 'asia'], ['eu']);
+    const healEu = isolate(eu);
+    await write(us, 3, 3);
+    await add(us, 'asia');
+    const healAsia = isolate(asia);
+    await promote(eu);
+    healEu();
+    await replicate(eu, 2, us);
+    setWallClock(asia, Date.now() + 60_000);
+    await promote(asia);
+    healAsia();
+    await replicate(asia, 4, us, eu);
+    await assertEqualPages(asia, ['us', 'eu']);
+  },
+
   async 'a promotion outranks the switchovers that it has missed, even with a clock that is behind'() {
     const { us, eu, asia } = await regionsOf(['us', 'eu', 'asia']);
     isolate(asia);

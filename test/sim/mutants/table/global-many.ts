@@ -81,6 +81,12 @@ export const MANY_REGION_MUTANTS: readonly Mutant[] = [
     edit('log/puller.ts', 'if (awaited === null) return null;', 'return null;'),
   ),
   byCase(
+    'ignores-own-tail',
+    'A region also looks for missing records in its own log.',
+    'from its own tail',
+    edit('log/puller.ts', 'own.gone === undefined', 'false'),
+  ),
+  byCase(
     'secondary-without-tail',
     'A secondary region that is ahead of the fork keeps a tail.',
     'if a region has more',
