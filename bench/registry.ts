@@ -151,6 +151,10 @@ export const SUITES: Readonly<Record<string, Entry>> = {
     about: 'a distant second region: its lag and cost, switchovers with kills, promotions and rejoining',
     load: async () => (await import('./suites/global.ts')).global,
   },
+  regions: {
+    about: "three regions: one's lag while another is stopped, and how the third follows a switchover",
+    load: async () => (await import('./suites/regions.ts')).regions,
+  },
   replica: {
     about: "libSQL's embedded replicas: the first sync of a large volume, and the sync of a one-row commit",
     load: async () => (await import('./suites/replica.ts')).replica,

@@ -15,8 +15,9 @@ export async function measureLag(
   volume: MigratedVolume,
   copy: WsTarget,
   durationMs: number,
+  perSecond: number = COMMITS_PER_SECOND,
 ): Promise<Histogram> {
-  const total = (COMMITS_PER_SECOND * durationMs) / 1_000;
+  const total = (perSecond * durationMs) / 1_000;
   const open = Array.from({ length: PACED_WRITERS }, () => WsConnection.open(volume.target));
   const [reader, ...writers] = await Promise.all([WsConnection.open(copy), ...open]);
   const acknowledgedAtMs: number[] = [];
@@ -34,7 +35,7 @@ export async function measureLag(
       }
     }
   };
-  await Promise.all([atRate(writers, COMMITS_PER_SECOND, total, write), poll()]).finally(() => {
+  await Promise.all([atRate(writers, perSecond, total, write), poll()]).finally(() => {
     for (const connection of [reader, ...writers]) connection.close();
   });
   const lag = new Histogram();

@@ -1,4 +1,4 @@
-/** Two clusters with a long round trip between them, and the commands of their global volumes. */
+/** Clusters with a long round trip between them, and the commands of their global volumes. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
 import type { GlobalStatus, Verified } from '../../compute-node/global/api.ts';
@@ -21,24 +21,30 @@ export interface Region {
   readonly network: LongDistance;
 }
 
-export async function startRegions(context: SuiteContext): Promise<readonly [us: Region, eu: Region]> {
-  const [intoUs, intoEu] = [
-    await LongDistance.start(ROUND_TRIP_MS / 2),
-    await LongDistance.start(ROUND_TRIP_MS / 2),
-  ];
-  const start = async (name: string, network: LongDistance, peer: string): Promise<Region> => {
-    context.closeLater(() => network.close());
-    const { own, target } = await ownCluster(context, 'this suite needs two clusters of its own', {
+export async function startRegions<const Names extends readonly string[]>(
+  context: SuiteContext,
+  names: Names,
+): Promise<{ readonly [Index in keyof Names]: Region }> {
+  const places = await Promise.all(
+    names.map(async (name) => ({ name, network: await LongDistance.start(ROUND_TRIP_MS / 2) })),
+  );
+  for (const { network } of places) context.closeLater(() => network.close());
+  const regions: Region[] = [];
+  for (const { name, network } of places) {
+    const peers = places
+      .filter((peer) => peer.name !== name)
+      .map((peer) => `${peer.name}=${peer.network.url}`);
+    const { own, target } = await ownCluster(context, 'this suite needs clusters of its own', {
       isApart: true,
       storageProcesses: DEFAULT_STORAGE_PROCESSES,
-      computeArgs: [`--region=${name}`, `--peer-region=${peer}`],
+      computeArgs: [`--region=${name}`, `--peer-region=${peers.join()}`],
     });
     network.ports = [Number(new URL(target.httpOrigin).port)];
     const admin = new AdminDriver(target);
     context.closeLater(() => admin.close());
-    return { name, own, target, admin, network };
-  };
-  return [await start('us', intoUs, `eu=${intoEu.url}`), await start('eu', intoEu, `us=${intoUs.url}`)];
+    regions.push({ name, own, target, admin, network });
+  }
+  return regions as { [Index in keyof Names]: Region };
 }
 
 /** Returns the last line of the response. */

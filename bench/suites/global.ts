@@ -26,7 +26,7 @@ export const global: Suite = {
   name: 'global',
   run: async (context) => {
     const form = context.isQuick ? QUICK : FULL;
-    const regions = await startRegions(context);
+    const regions = await startRegions(context, ['us', 'eu']);
     const [us, eu] = regions;
     const imported = (volume: string, megabytes: number): Promise<MigratedVolume> =>
       MigratedVolume.import(context, { ...us.target, volume }, megabytes);
