@@ -9,14 +9,14 @@ import { afterAll, afterEach, beforeAll, expect, it, onTestFinished } from 'vite
 import type { GlobalStatus } from '../../compute-node/global/api.ts';
 import { MAIN } from '../support/real-cluster.ts';
 import { TokenMaker } from '../support/token-maker.ts';
-import { type RegionName, TwoRegions } from '../support/two-regions.ts';
+import { type RegionName, type RealRegions, startRealRegions } from '../support/real-regions.ts';
 import { until } from '../support/until.ts';
 
 const TOKEN = 'administrator';
 const POLL = { interval: 100 };
 const execute = promisify(execFile);
 
-let regions: TwoRegions;
+let regions: RealRegions;
 let tokens: TokenMaker;
 let folder: string;
 
@@ -24,7 +24,7 @@ beforeAll(async () => {
   tokens = await TokenMaker.start();
   folder = await mkdtemp(join(tmpdir(), 'tidemark-regions-'));
   await writeFile(join(folder, 'token'), `\uFEFF${TOKEN}\r\n`);
-  regions = await TwoRegions.start({
+  regions = await startRealRegions(['us', 'eu'], {
     pgPages: 256,
     roundTripMs: 20,
     // The large forwarded writes keep the one process of all storage nodes busy for seconds.

@@ -12,7 +12,6 @@ import { buildChanged, clockAhead } from '../support/changed-build.ts';
 import { freePort } from '../support/free-port.ts';
 import { unpack } from '../support/old-release.ts';
 import { TEST_DEADLINE_FACTOR } from '../support/real-cluster.ts';
-import { otherOf, type RegionName } from '../support/two-regions.ts';
 import { until, untilTruthy } from '../support/until.ts';
 
 interface Answers {
@@ -23,6 +22,8 @@ interface Answers {
   readonly emails: readonly string[];
 }
 
+const NAMES = ['us', 'eu', 'asia'] as const;
+type RegionName = (typeof NAMES)[number];
 const DAYS_AHEAD = 10;
 const RELEASES = join(import.meta.dirname, '../fixtures/regions');
 const POLL = { interval: 200 };
@@ -30,13 +31,12 @@ const POLL = { interval: 200 };
 describe.each(readdirSync(RELEASES))('regions of %s', (release) => {
   const folder = mkdtempSync(join(tmpdir(), 'tidemark-old-'));
   const answers = JSON.parse(readFileSync(join(RELEASES, release, 'answers.json'), 'utf8')) as Answers;
-  const ports = { us: 0, eu: 0 };
+  const ports = { us: 0, eu: 0, asia: 0 };
   const clusters: { readonly up: ChildProcess; readonly ended: Promise<unknown> }[] = [];
   const urlOf = (region: RegionName): string => `http://127.0.0.1:${ports[region]}`;
   let command = '';
 
   async function start(region: RegionName): Promise<void> {
-    const other = otherOf(region);
     const place = [
       '--data',
       join(folder, region),
@@ -45,7 +45,10 @@ describe.each(readdirSync(RELEASES))('regions of %s', (release) => {
       '--storage-processes',
       '1',
     ];
-    const regions = ['--region', region, '--peer-region', `${other}=${urlOf(other)}`];
+    const peers = NAMES.filter((other) => other !== region).map(
+      (other) => `--peer-region=${other}=${urlOf(other)}`,
+    );
+    const regions = ['--region', region, ...peers];
     const up = spawn(process.execPath, [command, 'up', ...place, ...regions], {
       env: { ...process.env, TIDEMARK_DEADLINE_FACTOR: String(TEST_DEADLINE_FACTOR) },
       stdio: ['ignore', 'ignore', 'inherit'],
@@ -86,7 +89,7 @@ describe.each(readdirSync(RELEASES))('regions of %s', (release) => {
     unpack(join(RELEASES, release, 'data.tar.br'), folder);
     mkdirSync(join(folder, 'build'));
     command = join(await buildChanged(join(folder, 'build'), clockAhead(DAYS_AHEAD)), 'cli/main.js');
-    [ports.us, ports.eu] = [await freePort(), await freePort()];
+    for (const region of NAMES) ports[region] = await freePort();
     await start('us');
   }, 600_000);
 
@@ -136,5 +139,20 @@ describe.each(readdirSync(RELEASES))('regions of %s', (release) => {
     await column('eu', 'main', "INSERT INTO orders VALUES ('upgraded')");
     expect(await column('us', 'main', 'SELECT item FROM orders')).toEqual([...items, 'upgraded']);
     expect(await request('us', '-/global/main/verify', {})).toMatchObject({ differingPages: 0 });
+  });
+
+  it('gains a third region, which both follow', async () => {
+    await start('asia');
+    await whenCaughtUp('eu', '-/global/main', { to: 'asia' });
+    await whenCaughtUp('eu', '-/global/main/switchover', { to: 'asia' });
+    await column('us', 'main', "INSERT INTO orders VALUES ('third')");
+    expect((await column('asia', 'main', 'SELECT item FROM orders')).slice(-2)).toEqual([
+      'upgraded',
+      'third',
+    ]);
+    expect((await request('asia', '-/global/main/verify', {})).regions).toMatchObject([
+      { region: 'eu', differingPages: 0 },
+      { region: 'us', differingPages: 0 },
+    ]);
   });
 });

@@ -6,7 +6,7 @@ import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { sqlSettingsOf, type SqlSettings } from '../../src/register/settings.ts';
 import type { RetentionValue } from '../../src/register/values.ts';
-import { type RegionName, TwoRegions } from '../support/two-regions.ts';
+import { type RegionName, type RealRegions, startRealRegions } from '../support/real-regions.ts';
 import { until } from '../support/until.ts';
 
 const HOUR_MS = 3_600_000;
@@ -103,12 +103,12 @@ const SETTINGS: Readonly<Record<Setting, Row>> = {
   },
 };
 
-let regions: TwoRegions;
+let regions: RealRegions;
 let backups: string;
 
 beforeAll(async () => {
   backups = await mkdtemp(join(tmpdir(), 'tidemark-settings-'));
-  regions = await TwoRegions.start({
+  regions = await startRealRegions(['us', 'eu'], {
     deadlineFactor: 4,
     environment: { TIDEMARK_BACKUP: pathToFileURL(backups).href, TIDEMARK_BACKUP_VOLUMES: 'saved' },
   });

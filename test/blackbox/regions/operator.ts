@@ -2,14 +2,14 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { GlobalStatus, Verified } from '../../../compute-node/global/api.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
-import { COMPUTE_NODES, otherOf, type RegionName, type TwoRegions } from '../../support/two-regions.ts';
+import { COMPUTE_NODES, otherOf, type RegionName, type RealRegions } from '../../support/real-regions.ts';
 import type { Admin } from '../admin.ts';
 import { allOf } from '../deployment.ts';
 import { eventsOf, nowMs, type Recorder, readHistory, type State } from '../history.ts';
 import { readSql, SCHEMA, VOLUMES } from '../schema.ts';
 
 interface Installation {
-  readonly regions: TwoRegions;
+  readonly regions: RealRegions;
   readonly admins: Readonly<Record<RegionName, Admin>>;
   /** The proxies of each region. */
   readonly urls: Readonly<Record<RegionName, readonly string[]>>;

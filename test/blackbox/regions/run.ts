@@ -4,7 +4,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Nginx, startNginx } from '../../support/nginx.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { COMPUTE_NODES, type RegionName, TwoRegions } from '../../support/two-regions.ts';
+import {
+  COMPUTE_NODES,
+  type RegionName,
+  type RealRegions,
+  startRealRegions,
+} from '../../support/real-regions.ts';
 import { Admin } from '../admin.ts';
 import { ApplicationProcesses } from '../application-processes.ts';
 import { messageOf } from '../errors.ts';
@@ -26,7 +31,7 @@ export async function runRegions(options: RunOptions): Promise<RunResult> {
     // Most pages come from the cache file or from storage, and statements run again after their misses.
     TIDEMARK_PAGE_CACHE_BYTES: '64KiB',
   };
-  const regions = await TwoRegions.start({
+  const regions = await startRealRegions(['us', 'eu'], {
     pgPages: 64,
     deadlineFactor: 1,
     roundTripMs: ROUND_TRIP_MS,
@@ -61,7 +66,7 @@ export async function runRegions(options: RunOptions): Promise<RunResult> {
 }
 
 async function exercise(
-  regions: TwoRegions,
+  regions: RealRegions,
   { us, eu }: Readonly<Record<RegionName, Nginx>>,
   directory: string,
   { seed, seconds, progress }: RunOptions,
