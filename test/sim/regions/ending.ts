@@ -68,6 +68,7 @@ export class Ending {
         count(`done copies that are stale after ${cause}`);
       }
       ledger.wasForced = true;
+      ledger.wasDetachRequested = true;
       await this.#operator.command('last detach', at, (all) => all.detach(VOLUME, true, detached));
       await pause(process, 100);
     }

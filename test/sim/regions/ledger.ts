@@ -45,6 +45,7 @@ export class Ledger implements RegionWatcher {
   readonly tenures = new Tenures();
   /** True once a copy may have been detached by force, which allows two writers. */
   wasForced = false;
+  wasDetachRequested = false;
   /** The elements of each region's first copy. */
   readonly #copied = new Map<Region, readonly number[]>();
   /** The regions that have been detached, at least in one roster. */
@@ -192,6 +193,10 @@ export class Ledger implements RegionWatcher {
     for (const other of this.#regions)
       if (state?.roster.some((copy) => copy.isDetached && idOf(copy) === other.state?.copy))
         this.#left.add(other);
+    if (this.#left.size > 0 && !this.wasDetachRequested)
+      this.#world.violate('detach', 'a region has left without a command');
+    if (before?.phase === 'promoting' && state?.phase === 'primary' && state.number <= before.number)
+      this.#world.violate('promotion', `${region.name} was promoted without a higher number`);
   }
 
   onRun(region: Region, { volume, runs }: ManifestValue): void {

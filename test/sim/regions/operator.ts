@@ -175,6 +175,7 @@ export class Operator {
       case 'detach': {
         const force = chance.chance(0.3);
         ledger.wasForced ||= force;
+        ledger.wasDetachRequested = true;
         return this.command(action, any, (all) => all.detach(VOLUME, force, secondary.name));
       }
     }

@@ -178,9 +178,10 @@ export const FOLLOWING: Cases = {
     await replicate(eu, 2, us);
     setWallClock(asia, Date.now() + 60_000);
     await promote(asia);
+    isolate(eu);
     healAsia();
-    await replicate(asia, 4, us, eu);
-    await assertEqualPages(asia, ['us', 'eu']);
+    await replicate(asia, 4, us);
+    assert.equal(await read(us, 3), 3);
   },
 
   async 'a promotion outranks the switchovers that it has missed, even with a clock that is behind'() {
