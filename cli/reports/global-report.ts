@@ -38,7 +38,7 @@ export function globalText(statuses: readonly GlobalStatus[], style: Style): str
 }
 
 function notesText(status: GlobalStatus, style: Style): string {
-  const { name, tail } = status;
+  const { name, tail, tails = tail === null ? [] : [tail] } = status;
   const notes = secondariesOf(status).flatMap((secondary) => {
     const { region, state, problem, isBlocked } = secondary;
     const subject = secondariesOf(status).length > 1 ? `${name} in region '${region}'` : name;
@@ -51,7 +51,7 @@ function notesText(status: GlobalStatus, style: Style): string {
         `Region '${region}' keeps commits that a promotion left behind, in ${name}@${secondary.tail.snapshot}. Run this command there for the next steps.`,
     ];
   });
-  return [...notes, tail !== null && tailText(name, tail)]
+  return [...notes, ...tails.map((one) => tailText(status, one))]
     .flatMap((note) => (note === false ? [] : [`${note}\n`]))
     .join('');
 }
@@ -75,12 +75,16 @@ function staleText(
   );
 }
 
-function tailText(name: string, { snapshot, base }: NonNullable<GlobalStatus['tail']>): string {
+function tailText(
+  { name, role, region }: GlobalStatus,
+  { snapshot, base }: NonNullable<GlobalStatus['tail']>,
+): string {
   const what = `${name} had commits that were not replicated before a promotion.`;
   if (base === null) return `${what} The snapshot ${name}@${snapshot} has them. Drop it when you are done.`;
+  const first = role === 'primary' ? '' : `\`tidemark global switchover ${name} --to ${region}\` and then `;
   return (
     `${what} See them with \`tidemark diff ${name}@${base} ${name}@${snapshot}\`. ` +
-    `While this is the primary region, \`tidemark merge ${name}@${snapshot} ${name} --base ${name}@${base}\` applies them.`
+    `To apply them, run ${first}\`tidemark merge ${name}@${snapshot} ${name} --base ${name}@${base}\`.`
   );
 }
 
@@ -88,7 +92,9 @@ export function verifiedText(verified: Verified): string {
   const { name, regions = [] } = verified;
   const lines =
     regions.length > 1
-      ? regions.map((comparison) => `${comparison.region}: ${comparisonText({ ...comparison, name })}`)
+      ? regions.map(
+          (comparison) => `Compared with ${comparison.region}: ${comparisonText({ ...comparison, name })}`,
+        )
       : [comparisonText(verified)];
   if (verified.differingPages > 0)
     lines.push(

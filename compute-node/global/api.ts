@@ -34,7 +34,7 @@ export interface SecondaryStatus {
   /** True if the copy is stale, and may hold acknowledged commits that the primary region lacks. */
   readonly isDiverged: boolean;
   /**
-   * The snapshots that keep the unreplicated commits from the region's last rejoin. `tail` is null once `snapshot`
+   * The snapshots that keep the unreplicated commits of the region's newest tail. A tail counts until `snapshot`
    * is dropped, and `base` is null if only the base snapshot was dropped.
    */
   readonly tail: { readonly snapshot: string; readonly base: string | null } | null;
@@ -53,6 +53,8 @@ export interface GlobalStatus extends SecondaryStatus {
   readonly otherRegion: string;
   /** Compute nodes before 0.5.0 do not send it. */
   readonly secondaries?: readonly SecondaryStatus[];
+  /** Every tail of the region that responds, from the oldest on. Compute nodes before 0.5.0 do not send it. */
+  readonly tails?: readonly NonNullable<SecondaryStatus['tail']>[];
 }
 
 /** Returns every secondary region, also from the status of an older compute node. */

@@ -29,7 +29,7 @@ import { admitsLink } from './sql/link-id.ts';
 import { serveSql } from './sql/served-sql.ts';
 import { statusOf } from './status.ts';
 import { GlobalSupervisor } from './supervisor.ts';
-import { checkTail } from './tail.ts';
+import { checkTails } from './tail.ts';
 import { verify } from './verify.ts';
 
 /** After the volume is opened, `status` waits up to this long for the first message from each region. */
@@ -71,7 +71,7 @@ export class GlobalDatabases {
     const link = await this.#supervisor.linkOf(name);
     const hasHeard = (): boolean => link.contacts.every(({ heardAtMs }) => heardAtMs !== null);
     await link.until(hasHeard, link.openedAtMs + FIRST_CONTACT_MS - link.nowMs);
-    await checkTail(link);
+    await checkTails(link);
     return statusOf(link, about);
   }
 

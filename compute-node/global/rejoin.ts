@@ -32,6 +32,9 @@ import {
 } from './link/succession.ts';
 import { abandonForwarded } from './sql/forwarding-engine.ts';
 
+/** Keeps the mode small. The snapshots of older tails stay, but the status no longer lists them. */
+const MAX_TAILS = 50;
+
 /** The last state that this region shares with the new primary region. */
 interface Fork {
   readonly own: Lsn;
@@ -114,14 +117,17 @@ async function keepTail(link: RegionLink, forkLsn: Lsn): Promise<boolean> {
   try {
     await pinTarget(link, forkLsn);
     for (;;) {
-      const { tail, number } = link.state;
+      const { tails, number } = link.state;
+      const tail = tails.at(-1);
       // Two tenures can have the same number, and each can leave a tail here.
       const isChosen = tail?.number === number && endsAt(link, tail.lsn);
       if (isChosen && (await pin(link, tail.base, forkLsn)) && (await pin(link, tail.snapshot, tail.lsn)))
         break;
       // The names are recorded first, so that a retry creates no second pair of snapshots.
       const next = await freeNames(link);
-      await link.update(() => ({ tail: next }));
+      await link.update(() => ({
+        tails: [...tails.filter(({ snapshot }) => snapshot !== next.snapshot), next].slice(-MAX_TAILS),
+      }));
     }
   } catch (error) {
     if (isTidemarkError(error, 'GONE')) return false;
@@ -130,7 +136,7 @@ async function keepTail(link: RegionLink, forkLsn: Lsn): Promise<boolean> {
   context.backups?.onChanged(name);
   context.logger.log('warn', 'kept commits that the promoted region lacks', {
     name,
-    snapshot: link.state.tail?.snapshot,
+    snapshot: link.tail?.snapshot,
   });
   return true;
 }

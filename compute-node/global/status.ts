@@ -16,7 +16,7 @@ const TRANSITIONS: Partial<Record<Phase, GlobalStatus['state']>> = {
 
 /** In the primary region, `about` chooses the secondary region that the summary describes. */
 export function statusOf(link: RegionLink, about?: string): GlobalStatus {
-  const { name, state, tail } = link;
+  const { name, state, tail, tails } = link;
   const region = regionOf(state.copy);
   const isPrimary = isSource(state.phase);
   const secondaries = attached(state.roster)
@@ -33,6 +33,7 @@ export function statusOf(link: RegionLink, about?: string): GlobalStatus {
     role: isPrimary ? 'primary' : 'secondary',
     otherRegion,
     tail,
+    tails,
     secondaries,
   };
 }

@@ -28,7 +28,7 @@ import { type CopyId, isAttached, maxLagOf, regionOf } from './link/roster.ts';
 import { detachCommand, type GlobalState, otherCopies } from './link/state.ts';
 import { follow } from './rejoin.ts';
 import { nextStep, type StepParts } from './steps.ts';
-import { checkTail } from './tail.ts';
+import { checkTails } from './tail.ts';
 
 const EXCHANGE_INTERVAL_MS = 1_000;
 /** With `--max-lag`, views are exchanged at least this often per limit, so one slow response does not stop writes. */
@@ -166,7 +166,7 @@ export class GlobalSupervisor implements VolumeWatcher {
 
   async #run(parts: VolumeParts): Promise<void> {
     const { link } = parts;
-    const { phase, tail, offeredTo } = link.state;
+    const { phase, tails, offeredTo } = link.state;
     const applier = phase === 'secondary' ? new LogApplier(link) : null;
     if (offeredTo !== null) {
       this.#sqlLinks.prepare(link.name, link.state, offeredTo);
@@ -176,9 +176,9 @@ export class GlobalSupervisor implements VolumeWatcher {
       keepInContact(parts),
       link.repeat('change the role of a region', () => takeStep(parts)),
       applier && link.repeat(FOLLOW_TASK, () => replicate(link, applier)),
-      tail &&
+      tails.length > 0 &&
         link.repeat('look for the snapshots of the tail', () =>
-          checkTail(link).then(() => link.pause(TAIL_CHECK_INTERVAL_MS)),
+          checkTails(link).then(() => link.pause(TAIL_CHECK_INTERVAL_MS)),
         ),
     ]);
   }

@@ -3,7 +3,7 @@
  * closed meanwhile, it rejects with DEPOSED, so that the request is repeated.
  */
 import { createHash } from 'node:crypto';
-import { TidemarkError } from '../../src/base/errors.ts';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import type { Lsn, PageNumber } from '../../src/log/lsn.ts';
 import { READER_EXPIRY_MS } from '../log/write/io/floor-keeper.ts';
@@ -37,7 +37,13 @@ export async function verify(
         donePages: index * totalPages + donePages,
         totalPages: contacts.length * totalPages,
       });
-    regions.push(await compare(link, contact, { onProgress: onPart, signal }));
+    try {
+      regions.push(await compare(link, contact, { onProgress: onPart, signal }));
+    } catch (cause) {
+      if (contacts.length === 1 || !isTidemarkError(cause, 'UNAVAILABLE')) throw cause;
+      const nextStep = `Check region '${contact.region}', or compare with one other region by adding --region.`;
+      throw new TidemarkError('UNAVAILABLE', cause.message, { cause, nextStep });
+    }
   }
   const { region: _, ...worst } = regions.reduce((a, b) => (b.differingPages > a.differingPages ? b : a));
   return { name: link.name, ...worst, regions };

@@ -155,7 +155,15 @@ export const unusedRegions = (secondLal?: number) => startRegions(['us', 'eu'], 
 /** Returns a view with the region's stored state. */
 export async function viewOf({ state, directory }: Region): Promise<View> {
   const settings = { foreignKeys: false, concurrentTransactions: false, maxBytes: null };
-  const live = { lsn: toLsn(1), position: null, end: null, isArmed: false, isCurrent: false, lagMs: 0 };
+  const live = {
+    lsn: toLsn(1),
+    position: null,
+    end: null,
+    tail: null,
+    isArmed: false,
+    isCurrent: false,
+    lagMs: 0,
+  };
   return { ...(await state()), ...live, settings, level: directory.level.inForce };
 }
 

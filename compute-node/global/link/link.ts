@@ -61,8 +61,8 @@ export class RegionLink extends Tasks {
   opened: OpenedVolume;
   /** True once a secondary region has committed an anchor for its current run, so that its position is known. */
   isAnchored = false;
-  /** True if the operator has dropped the snapshot of the tail's fork. */
-  isForkDropped = false;
+  /** The snapshots of forks that the operator has dropped. */
+  readonly droppedForks = new Set<string>();
   /** It includes copies that the stored roster does not have yet, or has detached. */
   readonly #contacts = new Map<CopyId, Contact>();
   readonly #mutex = new KeyedMutex();
@@ -145,9 +145,15 @@ export class RegionLink extends Tasks {
     return Math.round(Math.max(primary.lagMs(nowMs), hasContact ? 0 : primary.silentMs(nowMs)));
   }
 
+  get tails(): readonly NonNullable<View['tail']>[] {
+    return this.state.tails.map(({ snapshot, base }) => ({
+      snapshot,
+      base: this.droppedForks.has(base) ? null : base,
+    }));
+  }
+
   get tail(): View['tail'] {
-    const { tail } = this.state;
-    return tail === null ? null : { snapshot: tail.snapshot, base: this.isForkDropped ? null : tail.base };
+    return this.tails.at(-1) ?? null;
   }
 
   /** The reason why this secondary region has been failing to follow for a while, or null. */
@@ -250,10 +256,7 @@ export class RegionLink extends Tasks {
     const { name, state } = this;
     throw new TidemarkError(
       'UNAVAILABLE',
-      `region '${to.region}' no longer shares volume '${name}' with this region`,
-      {
-        nextStep: `If one of the two was detached there, run \`${detachCommand(name, state, null)}\` here too.`,
-      },
+      `region '${to.region}' no longer shares volume '${name}' with this region; if one of the two was detached there, run \`${detachCommand(name, state, null)}\` here too`,
     );
   }
 

@@ -7,28 +7,28 @@ import { LEVELS } from '../../../src/level/levels.ts';
 import type { Anchor } from './anchors.ts';
 import type { PairView, View } from './messages.ts';
 import { type CopyId, firstIdOf, firstRoster, regionOf } from './roster.ts';
-import { type GlobalState, isSource, otherCopies } from './state.ts';
+import { type GlobalState, isSource, otherCopies, type Tail } from './state.ts';
 import { UNKNOWN_MICROS } from './succession.ts';
 
 export interface PairState
-  extends Pick<
-    GlobalState,
-    'pair' | 'phase' | 'number' | 'promotion' | 'lastOffer' | 'keyGap' | 'stale' | 'tail'
-  > {
+  extends Pick<GlobalState, 'pair' | 'phase' | 'number' | 'promotion' | 'lastOffer' | 'keyGap' | 'stale'> {
   readonly region: string;
   readonly otherRegion: string;
   readonly maxLagMs: number | null;
   readonly isArmed: boolean;
+  /** Only the newest is recorded. */
+  readonly tail: Tail | null;
   readonly anchors: readonly Omit<Anchor, 'copy'>[];
 }
 
 export function fromPairState(stored: PairState): GlobalState {
-  const { region, otherRegion, maxLagMs, isArmed: _, anchors, ...same } = stored;
+  const { region, otherRegion, maxLagMs, isArmed: _, anchors, tail, ...same } = stored;
   const [copy, other] = [firstIdOf(region), firstIdOf(otherRegion)];
   return {
     ...same,
     ...rolesOf(stored, copy, other),
     hasPairFormat: true,
+    tails: tail === null ? [] : [tail],
     roster: firstRoster([region, otherRegion], maxLagMs),
     former: stored.phase === 'demoted' ? { number: 0, primary: copy, promotion: null, earlier: [] } : null,
     // The anchor for the data of the first copy may have the time of a later run.
@@ -41,11 +41,12 @@ export function fromPairState(stored: PairState): GlobalState {
 }
 
 export function toPairState(state: GlobalState): PairState {
-  const { pair, phase, number, promotion, lastOffer, keyGap, stale, tail, roster } = state;
+  const { pair, phase, number, promotion, lastOffer, keyGap, stale, tails, roster } = state;
   const [other] = otherCopies(state);
   assert(other !== undefined && roster.length === 2, 'a volume in the pair format has two copies');
   return {
-    ...{ pair, phase, number, promotion, lastOffer, keyGap, stale, tail },
+    ...{ pair, phase, number, promotion, lastOffer, keyGap, stale },
+    tail: tails.at(-1) ?? null,
     region: regionOf(state.copy),
     otherRegion: regionOf(other),
     maxLagMs: roster[0]?.maxLagMs ?? null,

@@ -51,7 +51,8 @@ export interface GlobalState extends Succession {
   readonly anchors: readonly Anchor[];
   /** The reason why this region cannot follow any longer, or null. */
   readonly stale: string | null;
-  readonly tail: Tail | null;
+  /** The tails whose snapshots may still exist, from the oldest on. */
+  readonly tails: readonly Tail[];
 }
 
 /** Returns true if a region in this phase acts as the primary region, from which the others pull the log. */
@@ -74,7 +75,7 @@ export function firstState(
     armed: [],
     keyGap: 0,
     stale: null,
-    tail: null,
+    tails: [],
   };
 }
 

@@ -24,7 +24,7 @@ const ADVANCE = 'UPDATE sqlite_sequence SET seq = seq + ?1 WHERE seq <= 92233720
 const ALIGN = `UPDATE sqlite_sequence SET seq = seq + (?1 + ?2 - seq % ?1) % ?1
   WHERE seq <= 9223372036854775807 - 2 * ?1`;
 
-type Promoted = Pick<GlobalState, 'keyGap' | 'roster' | 'copy' | 'tail'>;
+type Promoted = Pick<GlobalState, 'keyGap' | 'roster' | 'copy' | 'tails'>;
 
 /** Repeating it after a crash only leaves a larger gap. */
 export async function advanceKeys(engine: Engine, state: Promoted): Promise<void> {
@@ -45,13 +45,13 @@ export async function advanceKeys(engine: Engine, state: Promoted): Promise<void
   }
 }
 
-function updatesFor({ keyGap, roster, copy, tail }: Promoted): { sql: string; args: bigint[] }[] {
+function updatesFor({ keyGap, roster, copy, tails }: Promoted): { sql: string; args: bigint[] }[] {
   const gap = BigInt(keyGap);
   const slots = slotsOf(roster);
   if (slots.size <= 2) return [{ sql: ADVANCE, args: [gap] }];
   const round = gap * BigInt(MAX_REGIONS);
-  // The second gap is for a region that has not heard of a third one. A tail may hold this region's next block.
-  const distance = 2n * gap + (tail === null ? 0n : round);
+  // The second gap is for a region that has not heard of a third one. Each tail may hold a block of this region.
+  const distance = 2n * gap + BigInt(tails.length) * round;
   return [
     { sql: ADVANCE, args: [distance] },
     { sql: ALIGN, args: [round, gap * BigInt(slots.get(copy) ?? 0)] },

@@ -9,19 +9,25 @@ export function Regions({ statuses }: { readonly statuses: readonly GlobalStatus
       <h2>Regions</h2>
       <ul class="lines">
         {statuses.flatMap((status) =>
-          linesOf(status).map((secondary, index) => (
+          linesOf(status).map((secondary) => (
             <li key={`${status.name} ${secondary.region}`}>
               <b class={`state ${toneOf(secondary)}`}>{status.name}</b>
               <span>{rolesText(status, secondary)}</span>
               <span class="number">
                 {secondary.state}, {secondary.lagMs.toLocaleString('en')} ms behind
               </span>
-              <span class="soft fills">
-                {noteText(secondary)} {index === 0 && status.role === 'primary' && tailText(status)}
-              </span>
+              <span class="soft fills">{noteText(secondary)}</span>
             </li>
           )),
         )}
+        {statuses
+          .filter(({ role, tail }) => role === 'primary' && tail !== null)
+          .map((status) => (
+            <li key={status.name}>
+              <b class="state worn">{status.name}</b>
+              <span class="soft fills">{tailText(status)}</span>
+            </li>
+          ))}
       </ul>
     </section>
   );

@@ -64,7 +64,7 @@ export class RegionFaults implements RegionWatcher {
         'primary',
         'roster',
         'hasPairFormat',
-        'tail',
+        'tails',
         'stale',
         'keyGap',
         'armed',

@@ -2,11 +2,13 @@
 import assert from 'node:assert/strict';
 import { globalLsnOf } from '../../../compute-node/global/link/anchors.ts';
 import { ROLLED_BACK } from '../../../compute-node/global/link/messages.ts';
+import { unpin } from '../../../compute-node/timelines/pins.ts';
 import { pointOf } from '../../../compute-node/timelines/retained-state.ts';
 import { rewind } from '../../../compute-node/timelines/rewind.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { decodeHistoryRecords } from '../../../src/log/history-records.ts';
 import { toLsn } from '../../../src/log/lsn.ts';
+import { SNAPSHOT_PIN_PREFIX } from '../../../src/timeline/resolve-point-in-time.ts';
 import { isolate, read, separate, viewOf, write } from '../memory-regions.ts';
 import {
   add,
@@ -147,6 +149,10 @@ export const FOLLOWING: Cases = {
     await replicate(asia, 4, us, eu);
     assert.deepEqual(await snapshotsOf(eu), { 'fork-1': 1, 'tail-1': 3 });
     assert.deepEqual(await snapshotsOf(us), { 'fork-1': 1, 'tail-1': 2, 'fork-2': 1, 'tail-2': 3 });
+    const [older, newer] = [1, 2].map((n) => ({ snapshot: `tail-${n}`, base: `fork-${n}` }));
+    assert.deepEqual((await us.global.status('main')).tails, [older, newer]);
+    await unpin(us.directory.registers, await us.volumes.lookup('main'), `${SNAPSHOT_PIN_PREFIX}tail-2`);
+    assert.deepEqual((await us.global.status('main')).tail, older);
   },
 
   async 'the later of two promotions wins, and the others get back what the first had dropped'() {

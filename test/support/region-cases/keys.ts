@@ -20,18 +20,13 @@ const grown = (roster: Roster, region: string): Roster => merged(roster, [newCop
 const SIX = ['c', 'd', 'e', 'f'].reduce(grown, PAIR);
 
 /** Returns the next keys, as many as the gap, after a promotion at the counter `last`. */
-async function keysAfter(
-  last: number,
-  roster: Roster,
-  copy: Copy,
-  tail: Tail | null = null,
-): Promise<number[]> {
+async function keysAfter(last: number, roster: Roster, copy: Copy, tails: Tail[] = []): Promise<number[]> {
   const engine = new MemoryEngine();
   const connection = await engine.connect({ readonly: false });
   const run = async (sql: string) => (await runQueries(connection, [{ sql, args: [] }])).flat(2).map(Number);
   await run('CREATE TABLE t (id INTEGER PRIMARY KEY AUTOINCREMENT)');
   if (last > 0) await run(`INSERT INTO t VALUES (${last})`);
-  await advanceKeys(engine, { keyGap: GAP, roster, copy: idOf(copy), tail });
+  await advanceKeys(engine, { keyGap: GAP, roster, copy: idOf(copy), tails });
   const keys = await run(`INSERT INTO t VALUES ${Array(GAP).fill('(NULL)')} RETURNING id`);
   await engine.close();
   assert(keys[0]! > last + GAP);
@@ -61,6 +56,6 @@ export const KEYS: Cases = {
 
   async 'a region that has lost a promotion does not issue the keys of its tail again'() {
     const [lost, won] = [await keysAfter(0, SIX, SIX[5]!), await keysAfter(0, SIX, SIX[2]!)];
-    assertDisjoint([lost, await keysAfter(won[0]!, SIX, SIX[5]!, {} as Tail)]);
+    assertDisjoint([lost, await keysAfter(won[0]!, SIX, SIX[5]!, [{} as Tail])]);
   },
 };

@@ -240,7 +240,7 @@ export const MANY_REGION_MUTANTS: readonly Mutant[] = [
     'keys-meet-own-tail',
     "A counter skips the keys of the region's tail.",
     'keys of its tail',
-    edit('sql/advance-keys.ts', 'tail === null', 'true'),
+    edit('sql/advance-keys.ts', 'tails.length', '0'),
   ),
   byCase(
     'slot-shared',

@@ -11,7 +11,7 @@ import { silentLogger } from '../../../../src/adapters/logger.ts';
 import { MemoryEngine } from '../../../support/memory-engine.ts';
 
 const PAIR = { copy: firstIdOf('us'), roster: firstRoster(['us', 'eu'], null) };
-const PROMOTED = { ...PAIR, keyGap: 1_000, tail: null };
+const PROMOTED = { ...PAIR, keyGap: 1_000, tails: [] };
 
 let engine: MemoryEngine;
 

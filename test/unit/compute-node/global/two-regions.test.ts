@@ -299,8 +299,8 @@ describe('a pair of regions', () => {
     await eu.global.promote('main', { allowDataLoss: true, force: false, keyGap: 0 });
     heal();
     const following = (state: GlobalState): GlobalState | false => state.phase === 'secondary' && state;
-    const { tail } = await untilTruthy(() => us.state().then(following, () => false as const), POLLING);
-    expect(tail).toMatchObject({ snapshot: 'tail-2', base: 'fork-2' });
+    const { tails } = await untilTruthy(() => us.state().then(following, () => false as const), POLLING);
+    expect(tails).toMatchObject([{ snapshot: 'tail-2', base: 'fork-2' }]);
   });
 
   it('needs force to detach without contact', async () => {
