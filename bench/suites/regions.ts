@@ -8,7 +8,7 @@ import { median } from '../contest.ts';
 import { measureLag } from '../deploy/lag.ts';
 import { MigratedVolume, TABLE } from '../deploy/volume.ts';
 import { Writers } from '../deploy/writers.ts';
-import type { WsTarget } from '../drivers/ws.ts';
+import { WsConnection, type WsTarget } from '../drivers/ws.ts';
 import { command, type Region, requireEqual, startRegions, whenIn } from '../global/regions.ts';
 import type { Histogram } from '../histogram.ts';
 import type { Suite, SuiteContext, SuiteOutcome } from '../suite.ts';
@@ -46,9 +46,17 @@ export const regions: Suite = {
       tables: [
         {
           title: `The third region in ${form.switchovers} switchovers`,
-          head: ['MB', 'follows after ms', 'max', 'failed statements', 'lost commits', 'pages copied'],
+          head: [
+            'MB',
+            'command ms',
+            'follows after ms',
+            'max',
+            'failed statements',
+            'lost commits',
+            'pages copied',
+          ],
           rows: found.map((row) => Object.values(row).map((value) => value.toFixed(0))),
-          note: 'Clients write in every region. The time lasts from the command until a local read in the third region shows a commit of the new primary region.\nThe pages are those that the third region writes in one more switchover, without clients.',
+          note: 'Clients write in every region. The time lasts from the start of the command until a local read in the third region shows a commit of the new primary region.\nThe pages are those that the third region writes in one more switchover, without clients.',
         },
       ],
       targets: found.flatMap(({ megabytes, maxMs, copiedPages, lost }) => [
@@ -116,7 +124,7 @@ async function measureFollowing(
   all: Regions,
   volume: MigratedVolume,
   count: number,
-): Promise<Record<'medianMs' | 'maxMs' | 'failed' | 'lost' | 'copiedPages', number>> {
+): Promise<Record<'commandMs' | 'medianMs' | 'maxMs' | 'failed' | 'lost' | 'copiedPages', number>> {
   const name = volume.target.volume;
   const [us, eu, asia] = all;
   const switchOver = async (n: number): Promise<Region> => {
@@ -124,24 +132,29 @@ async function measureFollowing(
     await command(from, name, '/switchover', { to: to.name });
     return to;
   };
+  const commandsMs: number[] = [];
   const timesMs: number[] = [];
   const writers = await Writers.open(
     volume,
     all.map(({ target }) => target.httpOrigin),
   );
+  // A new connection for each poll would take the CPU time that the regions need.
+  const [reader, ...probes] = await Promise.all([
+    WsConnection.open(localCopy(asia, volume)),
+    ...[us, eu].map(({ target }) => WsConnection.open({ ...target, volume: name })),
+  ]);
   for (let n = 0; n < count; n += 1)
     await writers.longestPauseMs(async () => {
       const startedMs = performance.now();
-      const { target } = await switchOver(n);
+      const probe = probes[all.indexOf(await switchOver(n))] as WsConnection;
+      commandsMs.push(performance.now() - startedMs);
       const id = ++volume.lastId;
-      await volume.execute([`INSERT INTO ${TABLE} (id, v) VALUES (${id}, 'first')`], {
-        ...target,
-        volume: name,
-      });
-      const query = [`SELECT id FROM ${TABLE} WHERE id = ${id}`];
-      while ((await volume.execute(query, localCopy(asia, volume))).length === 0) await sleep(POLL_MS);
+      await probe.execute(`INSERT INTO ${TABLE} (id, v) VALUES (${id}, 'first')`);
+      while ((await reader.execute(`SELECT id FROM ${TABLE} WHERE id = ${id}`)).length === 0)
+        await sleep(POLL_MS);
       timesMs.push(performance.now() - startedMs);
     });
+  for (const connection of [reader, ...probes]) connection.close();
   const lost = await writers.closeAndCountLost();
   await requireEqual(us, name);
   const before = await asia.admin.volume(name);
@@ -153,6 +166,7 @@ async function measureFollowing(
       ? after.headLsn - before.headLsn
       : (volume.megabytes * 1e6) / PAGE_SIZE_BYTES;
   return {
+    commandMs: median(commandsMs),
     medianMs: median(timesMs),
     maxMs: Math.max(...timesMs),
     failed: writers.failures.length,
