@@ -48,9 +48,10 @@ export const regions: Suite = {
           title: `The third region in ${form.switchovers} switchovers`,
           head: [
             'MB',
-            'command ms',
+
             'follows after ms',
             'max',
+            "max from the command's end",
             'failed statements',
             'lost commits',
             'pages copied',
@@ -124,7 +125,7 @@ async function measureFollowing(
   all: Regions,
   volume: MigratedVolume,
   count: number,
-): Promise<Record<'commandMs' | 'medianMs' | 'maxMs' | 'failed' | 'lost' | 'copiedPages', number>> {
+): Promise<Record<'afterCommandMs' | 'medianMs' | 'maxMs' | 'failed' | 'lost' | 'copiedPages', number>> {
   const name = volume.target.volume;
   const [us, eu, asia] = all;
   const switchOver = async (n: number): Promise<Region> => {
@@ -166,9 +167,9 @@ async function measureFollowing(
       ? after.headLsn - before.headLsn
       : (volume.megabytes * 1e6) / PAGE_SIZE_BYTES;
   return {
-    commandMs: median(commandsMs),
     medianMs: median(timesMs),
     maxMs: Math.max(...timesMs),
+    afterCommandMs: Math.max(...timesMs.map((ms, n) => ms - (commandsMs[n] as number))),
     failed: writers.failures.length,
     lost,
     copiedPages,

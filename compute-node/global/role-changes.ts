@@ -14,6 +14,9 @@ import { abandonForwarded } from './sql/forwarding-engine.ts';
 import type { GlobalSupervisor } from './supervisor.ts';
 import { alreadyChanging, responseTimeoutMs, switchOver } from './switchover.ts';
 
+/** With a view this young, a switchover saves one round trip. */
+const RECENT_VIEW_MS = 200;
+
 export async function switchTo(supervisor: GlobalSupervisor, name: string, region: string): Promise<void> {
   await untilRolesAreKnown(supervisor, name, region);
   const link = await supervisor.linkOf(name);
@@ -151,9 +154,11 @@ async function untilRolesAreKnown(supervisor: GlobalSupervisor, name: string, to
   const link = await supervisor.linkOf(name);
   const { state, contacts } = link;
   const needed = contacts.filter(({ copy, region }) => region === to || copy === state.primary);
-  // The only secondary region cannot have missed a promotion.
-  if (isSource(state.phase) || !hasTwoRegions(state))
-    await link.survey(needed.length > 0 ? needed : contacts);
+  // The only secondary region cannot have missed a promotion. An offer asks its region again in any case.
+  const isKnown = isSource(state.phase)
+    ? needed.some((contact) => contact.view !== null && contact.silentMs(link.nowMs) < RECENT_VIEW_MS)
+    : hasTwoRegions(state);
+  if (!isKnown) await link.survey(needed.length > 0 ? needed : contacts);
   await supervisor.until(name, (current) => {
     if (current === null) return true;
     const { phase, stale } = current.state;
