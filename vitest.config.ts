@@ -82,6 +82,8 @@ export default defineConfig({
         ...NATIVE,
         include: [...QUICK, ...SIMULATOR],
         exclude: WHOLE_PROPERTIES,
+        // These files wait for timers and disks about a quarter of the time.
+        maxWorkers: availableParallelism() + 1,
         // A new process for each of these small files would take longer than its tests.
         isolate: false,
         env: {
