@@ -8,7 +8,7 @@ import { lastReceived } from './link/global-lsns.ts';
 import type { RegionLink } from './link/link.ts';
 import type { View } from './link/messages.ts';
 import { type CopyId, maxLagOf, regionOf } from './link/roster.ts';
-import { detachCommand, hasTwoRegions, isSource, requireCopyIn } from './link/state.ts';
+import { detachCommand, type GlobalState, hasTwoRegions, isSource, requireCopyIn } from './link/state.ts';
 import { hasReached, isSameLsn, isSameTenure, lastCommonState, outranks } from './link/succession.ts';
 import { abandonForwarded } from './sql/forwarding-engine.ts';
 import type { GlobalSupervisor } from './supervisor.ts';
@@ -84,7 +84,7 @@ async function beginPromotion(
     link.context.volumes.whenReady(),
   ]);
   link.requireOpen();
-  if (!force) for (const view of views) requireNotAhead(link, view);
+  if (!force) for (const view of views) requireNotAhead(link, state, view);
   abandonForwarded(link);
   await link.change((current) => {
     if (!force && !isSameTenure(current, state)) throw alreadyChanging(name);
@@ -96,8 +96,8 @@ async function beginPromotion(
 }
 
 /** Throws GLOBAL_NOT_READY if promoting this region would move commits of the other region into a tail. */
-function requireNotAhead(link: RegionLink, view: View): void {
-  const { name, state } = link;
+function requireNotAhead(link: RegionLink, state: GlobalState, view: View): void {
+  const { name } = link;
   const region = regionOf(view.copy);
   if (view.phase === 'promoting' || outranks(view, state))
     throw notReady(

@@ -47,6 +47,7 @@ export const FOLLOWING: Cases = {
       new TidemarkError('DEPOSED', 'backtracked'),
     );
     await write(us, 5, 5);
+    await replicate(us, 9, eu);
     for (const [page, next] of [
       [6, eu],
       [7, us],
