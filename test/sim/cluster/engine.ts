@@ -347,6 +347,8 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
       this.#checkGoesOn(work);
       for (const [page, bytes] of writesOf) work.file.write(bytes, (page - 1) * PAGE_SIZE_BYTES);
     });
+    // The real engine drops what its thread commits after the end.
+    if (writes && this.#ended !== null) throw this.#ended;
     if (writes) work.file.commit();
     return true;
   }
