@@ -25,14 +25,7 @@ import { globalStateOf, modeWith } from './mode.ts';
 import { fromPairView } from './pair-format.ts';
 import { type CopyId, isAttached, merged } from './roster.ts';
 import { ReplicatedSettings } from './settings.ts';
-import {
-  detachCommand,
-  type GlobalState,
-  hasTwoRegions,
-  isSource,
-  otherCopies,
-  withRoster,
-} from './state.ts';
+import { detachCommand, type GlobalState, isSource, otherCopies, withRoster } from './state.ts';
 import {
   type GlobalLsn,
   hasReached,
@@ -322,7 +315,9 @@ export class RegionLink extends Tasks {
   /** While this region holds its own strong reads, a third region may be writing, so the reader must wait too. */
   #isCurrentFor(reader: CopyId): boolean {
     const { state, opened } = this;
-    if (state.phase === 'offering') return [state.offeredTo, ...state.armed].every((copy) => copy === reader);
-    return isSource(state.phase) && (hasTwoRegions(state) || opened.gate?.isOpen === true);
+    const isReader = (copy: CopyId | null): boolean => copy === reader;
+    if (state.phase === 'offering') return [state.offeredTo, ...state.armed].every(isReader);
+    // A region that was just added may not be in the roster yet, so counting the roster would not do.
+    return isSource(state.phase) && (otherCopies(state).every(isReader) || opened.gate?.isOpen === true);
   }
 }

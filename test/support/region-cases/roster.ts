@@ -1,6 +1,6 @@
 /** Adding and detaching regions, and the limit of each. */
 import assert from 'node:assert/strict';
-import { firstIdOf } from '../../../compute-node/global/link/roster.ts';
+import { firstIdOf, idOf, newCopy } from '../../../compute-node/global/link/roster.ts';
 import { linkIdOf } from '../../../compute-node/global/sql/link-id.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { isolate, type Region, read, separate, UNOBSERVED, viewOf, write } from '../memory-regions.ts';
@@ -166,6 +166,19 @@ export const ROSTER: Cases = {
     assert.deepEqual([isBlocked, otherRegion, await isOpen(eu)], [true, 'asia', false]);
     heal();
     await when(() => isOpen(eu));
+  },
+
+  async 'a closed gate holds the strong reads of a region that is not in the roster yet'() {
+    const { us, eu } = await regionsOf(['us', 'eu'], []);
+    await add(us, 'eu', 1_000);
+    isolate(eu);
+    await when(async () => !(await isOpen(us)));
+    const known = await viewOf(eu);
+    const added = newCopy(known.roster, 'asia', null, 1);
+    const view = { ...known, copy: idOf(added), roster: [...known.roster, added] };
+    us.regions.call = () => Promise.reject(new TidemarkError('UNAVAILABLE', 'cut'));
+    const reply = await us.global.respond('main', { to: 'us', view, question: { kind: 'exchange' } });
+    assert.equal(Reflect.get(reply.view!, 'isCurrent'), false);
   },
 
   async 'a region does not commit a detach without the tenure that came with it'() {

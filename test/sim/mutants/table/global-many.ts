@@ -157,6 +157,12 @@ export const MANY_REGION_MUTANTS: readonly Mutant[] = [
     edit('link/link.ts', 'opened.gate?.isOpen === true', 'true'),
   ),
   byCase(
+    'newcomer-reads-past-gate',
+    'A closed gate also holds the reads of a region that the roster lacks.',
+    'not in the roster yet',
+    edit('link/link.ts', 'otherCopies(state).every(isReader)', 'otherCopies(state).length === 1'),
+  ),
+  byCase(
     'reads-past-offer',
     'An offer holds the strong reads of a third region.',
     'an offer holds',
