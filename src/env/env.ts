@@ -59,7 +59,10 @@ export interface KvStore {
    * stops before the end only at `limit` or `enoughBytes`.
    */
   range(query: KvRange): Promise<KvEntries>;
-  /** Applies all operations atomically. They are durable on return only if `sync` is set. */
+  /**
+   * Applies all operations atomically. `sync` syncs only the newest write-ahead log, which is useless if a power cut
+   * shortens the one before it. A caller that needs durability flushes the store.
+   */
   batch(ops: readonly KvOp[], options: { readonly sync: boolean }): Promise<void>;
   close(): Promise<void>;
 }

@@ -8,20 +8,17 @@
  */
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Iterator, Level } from 'level';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Level } from 'level';
 import { fileError } from '../../src/adapters/file-errors.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { KIB, MIB } from '../../src/base/limits.ts';
-import {
-  type KvEntries,
-  type KvEntry,
-  type KvOp,
-  type KvRange,
-  type KvStore,
-  kvEntries,
-} from '../../src/env/env.ts';
+import type { KvEntries, KvOp, KvRange, KvStore } from '../../src/env/env.ts';
 import { makeDirectory, sync } from '../../src/adapters/durable-files.ts';
 import { compareKeys } from '../core/api/keys.ts';
+import { type Db, readRange } from './level-range.ts';
+import { LevelTurns } from './level-turns.ts';
+import { listStore } from './leveldb-files/store-listing.ts';
 import { finishSyncs } from './system-syncs.ts';
 
 export interface LevelStoreOptions {
@@ -42,27 +39,18 @@ export interface Reach {
 const DEFAULTS = { cacheBytes: 4 * MIB, writeBufferBytes: 4 * MIB, isCompressed: true };
 /** This is LevelDB's minimum: ten files for itself and 64 open, mapped tables of 2 MiB each. */
 const MAX_OPEN_FILES = 74;
-/** How much a range query fetches from LevelDB at a time. */
-const RANGE_CHUNK_BYTES = 256 * KIB;
-/** An iterator reserves 64 bytes for each entry of a fetch, and keeps them until a full garbage collection. */
-const ENTRIES_PER_FETCH = 256;
-/** A smaller fetch is left to the garbage collector, because releasing it costs another one. */
-const RELEASE_FROM_BYTES = 32 * KIB;
 /** A batch has large values if they average more than this. */
 const LARGE_VALUE_BYTES = 1 * KIB;
+const LOWEST = Uint8Array.of(0);
 /** No other key is near this one, so compacting it flushes the memtable and rewrites nothing. */
 const NOWHERE = Uint8Array.of(0xff, 0xff, 0xff, 0xff);
-
-type Db = Level<Uint8Array, Uint8Array>;
-type Pair = readonly [key: Uint8Array, value: Uint8Array];
-
-const NO_VALUE = new Uint8Array(0);
+/** How often a flush looks for the new write-ahead log, while writes wait for it. */
+const NEW_LOG_POLL_MS = 5;
 
 export class LevelStore implements KvStore {
   readonly #directory: string;
   readonly #db: Db;
-  /** The last key of the most recent batch. */
-  #lastKey: Uint8Array = new Uint8Array(0);
+  readonly #turns = new LevelTurns();
 
   private constructor(directory: string, db: Db) {
     this.#directory = directory;
@@ -99,20 +87,20 @@ export class LevelStore implements KvStore {
   }
 
   get(key: Uint8Array): Promise<Uint8Array | undefined> {
-    return this.#run('reading', () => this.#db.get(key));
+    return this.#read(() => this.#db.get(key));
   }
 
   getMany(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
-    return this.#run('reading', () => this.#db.getMany([...keys]));
+    return this.#read(() => this.#db.getMany([...keys]));
   }
 
   range(query: KvRange): Promise<KvEntries> {
-    return this.#run('reading', () => readRange(this.#db, query));
+    return this.#read(() => readRange(this.#db, query));
   }
 
   /** Reads a range, and also returns the keys that LevelDB had to pass for it. */
   rangeWithReach(query: KvRange): Promise<{ readonly entries: KvEntries; readonly reach: Reach }> {
-    return this.#run('reading', async () => {
+    return this.#read(async () => {
       const snapshot = this.#db.snapshot();
       try {
         const entries = await readRange(this.#db, query, snapshot);
@@ -124,11 +112,12 @@ export class LevelStore implements KvStore {
         const [lowest = query.gte] = keys.sort(compareKeys);
         // A reverse query begins at the first key above its range and ends at the first key below what it returns.
         // Whole tables of deleted keys may lie on the way to either.
+        const nearest = { limit: 1, isKeysOnly: true };
         const [[below], [above]] = await Promise.all([
-          this.#db.keys({ lt: lowest, reverse: true, limit: 1, snapshot }).all(),
-          this.#db.keys({ gte: query.lt, limit: 1, snapshot }).all(),
+          readRange(this.#db, { ...nearest, gte: LOWEST, lt: lowest, reverse: true }, snapshot),
+          readRange(this.#db, { ...nearest, gte: query.lt, lt: NOWHERE }, snapshot),
         ]);
-        return { entries, reach: { first: below ?? null, last: above ?? null } };
+        return { entries, reach: { first: below?.key ?? null, last: above?.key ?? null } };
       } finally {
         await snapshot.close();
       }
@@ -136,8 +125,7 @@ export class LevelStore implements KvStore {
   }
 
   batch(ops: readonly KvOp[], { sync }: { readonly sync: boolean }): Promise<void> {
-    this.#lastKey = ops.at(-1)?.key ?? this.#lastKey;
-    return this.#run('writing', () => {
+    return this.#write('writing', () => {
       // A chained batch holds its bytes until it is garbage collected, and V8 does not account for them.
       if (hasLargeValues(ops)) return this.#db.batch([...ops], { sync });
       // The array form clones each operation and reads it property by property (5.5 µs each against 0.8).
@@ -150,22 +138,44 @@ export class LevelStore implements KvStore {
     });
   }
 
-  /** Moves all writes so far into synced tables, so that they no longer depend on the write-ahead log. */
-  flush(): Promise<void> {
-    return this.#run('flushing', async () => {
-      await compact(this.#db, NOWHERE, NOWHERE);
-      // Only the next write reports a failed flush. Probe with a key next to the last one: LevelDB merges
-      // overlapping tables, and a distant key would make all of them overlap.
-      const probe = new Uint8Array(this.#lastKey.length + 1);
-      probe.set(this.#lastKey);
-      await this.#db.batch([{ type: 'del', key: probe }], { sync: true });
+  /**
+   * Moves the batches of all earlier calls into synced tables. LevelDB reports no outcome of this, but it deletes a
+   * write-ahead log only after a synced MANIFEST has named the log's table. That deletion is the proof.
+   */
+  async flush(): Promise<void> {
+    const { lastLog, compacted } = await this.#write('flushing', () => this.#replaceLog());
+    await this.#run('flushing', async () => {
+      await compacted;
+      if (Math.min(...(await this.#logs())) <= lastLog) await this.#turns.write(() => this.#failFlush());
       await finishSyncs(this.#directory);
     });
   }
 
+  /** Starts a flush, and returns once later writes go to a new log. They need not wait for the table. */
+  async #replaceLog(): Promise<{ readonly lastLog: number; readonly compacted: Promise<void> }> {
+    const lastLog = Math.max(...(await this.#logs()));
+    const compacted = compact(this.#db, NOWHERE, NOWHERE);
+    const hasEnded = compacted.then(() => true);
+    while (!(await Promise.race([hasEnded, sleep(NEW_LOG_POLL_MS, false)])))
+      if (Math.max(...(await this.#logs())) > lastLog) break;
+    return { lastLog, compacted };
+  }
+
+  async #failFlush(): Promise<never> {
+    // If LevelDB has kept the cause, a write reports it.
+    await this.#db.del(NOWHERE);
+    throw new Error('LevelDB could not replace its write-ahead log');
+  }
+
+  async #logs(): Promise<readonly number[]> {
+    const { logs } = await listStore(this.#directory);
+    if (logs.size === 0) throw new Error('its write-ahead log has disappeared');
+    return [...logs.keys()];
+  }
+
   /** Reclaims the disk space of the deleted entries in the range. */
   reclaim({ gte, lt }: Pick<KvRange, 'gte' | 'lt'>): Promise<void> {
-    return this.#run('compacting', () => compact(this.#db, gte, lt));
+    return this.#write('compacting', () => compact(this.#db, gte, lt));
   }
 
   async sizeBytes(): Promise<number> {
@@ -177,8 +187,17 @@ export class LevelStore implements KvStore {
     return sizeBytes;
   }
 
-  close(): Promise<void> {
-    return this.#db.close();
+  async close(): Promise<void> {
+    await this.#turns.settled();
+    await this.#db.close();
+  }
+
+  #read<Result>(work: () => Promise<Result>): Promise<Result> {
+    return this.#run('reading', () => this.#turns.read(work));
+  }
+
+  #write<Result>(what: string, work: () => Promise<Result>): Promise<Result> {
+    return this.#run(what, () => this.#turns.write(work));
   }
 
   async #run<Result>(what: string, work: () => Promise<Result>): Promise<Result> {
@@ -188,56 +207,6 @@ export class LevelStore implements KvStore {
       throw storeError(`${what} the store failed`, this.#directory, cause);
     }
   }
-}
-
-async function readRange(db: Db, query: KvRange, snapshot?: ReturnType<Db['snapshot']>): Promise<KvEntries> {
-  const { gte, lt, reverse = false } = query;
-  const { limit = Number.POSITIVE_INFINITY, enoughBytes = Number.POSITIVE_INFINITY } = query;
-  if (query.isKeysOnly === true) {
-    const keys = await db
-      .keys({ gte, lt, reverse, snapshot, limit: Number.isFinite(limit) ? limit : -1 })
-      .all();
-    return kvEntries(
-      keys.map((key) => ({ key, value: NO_VALUE })),
-      keys.length < limit,
-    );
-  }
-  const iterator = db.iterator({ gte, lt, reverse, snapshot, highWaterMarkBytes: RANGE_CHUNK_BYTES });
-  const entries: KvEntry[] = [];
-  let bytes = 0;
-  let hasEnded = false;
-  let lastFetch: readonly Pair[] = [];
-  try {
-    while (entries.length < limit && bytes < enoughBytes) {
-      const some = await iterator.nextv(Math.min(ENTRIES_PER_FETCH, limit - entries.length));
-      hasEnded = some.length === 0;
-      if (hasEnded) break;
-      lastFetch = some;
-      for (const [key, value] of some) {
-        entries.push({ key, value });
-        bytes += value.length;
-      }
-    }
-    await releaseFetch(iterator, lastFetch);
-  } finally {
-    await iterator.close();
-  }
-  return kvEntries(entries, hasEnded);
-}
-
-/**
- * A closed iterator keeps a copy of its last fetch until a full garbage collection, and V8 does not account for it.
- * A scan would pile up hundreds of MiB. Fetching one entry again replaces that copy.
- */
-async function releaseFetch(
-  iterator: Iterator<Db, Uint8Array, Uint8Array>,
-  fetched: readonly Pair[],
-): Promise<void> {
-  const last = fetched.at(-1);
-  const freedBytes = fetched.reduce((sum, pair) => (pair === last ? sum : sum + pair[1].length), 0);
-  if (last === undefined || freedBytes < RELEASE_FROM_BYTES) return;
-  iterator.seek(last[0]);
-  await iterator.nextv(1);
 }
 
 function hasLargeValues(ops: readonly KvOp[]): boolean {

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { LevelStore } from '../../../storage-node/adapters/level-store.ts';
+import { LEVELDB_CASES, runLevelDbCase } from '../../support/leveldb-cases.ts';
 import { MemoryKv } from '../../support/memory-kv.ts';
 import { kvStoreSuite } from './kv-store-suite.ts';
 
@@ -15,6 +16,8 @@ kvStoreSuite('memory', async () => new MemoryKv());
 kvStoreSuite('LevelDB', () => LevelStore.open(directory()));
 
 describe('LevelDB store', () => {
+  it.each(LEVELDB_CASES)('%s', (title) => runLevelDbCase(title));
+
   it('says that its directory is in use, and what to do', async () => {
     const path = directory();
     const store = await LevelStore.open(path);

@@ -38,6 +38,7 @@ export type SeedBias = Pick<SeedOptions, 'weights' | 'faultCount' | 'scenario'>;
  * - memory: storage nodes whose disks are rolled back (arenas/memory.ts).
  * - codec: encoded records and values, moved and corrupted (arenas/codec.ts).
  * - journal: the journal and its store, with torn writes and damage (arenas/journal.ts).
+ * - leveldb: fixed cases on the real LevelDB (arenas/leveldb.ts).
  * - floor: the GC horizon, raised while others pin and read (arenas/floor.ts).
  * - quorums: a writer's quorums during membership changes (arenas/quorums.ts).
  * - inventories: how a takeover evaluates the inventories of segments (arenas/inventories.ts).
@@ -67,6 +68,7 @@ export type ArenaName =
   | 'memory'
   | 'codec'
   | 'journal'
+  | 'leveldb'
   | 'floor'
   | 'quorums'
   | 'inventories'

@@ -8,6 +8,7 @@ import { DEPLOYMENT_APPLY_MUTANTS } from './table/deployment-apply.ts';
 import { DEPLOYMENT_SWITCH_MUTANTS } from './table/deployment-switch.ts';
 import { GLOBAL_MUTANTS } from './table/global.ts';
 import { MANY_REGION_MUTANTS } from './table/global-many.ts';
+import { LEVELDB_MUTANTS } from './table/leveldb.ts';
 import { LEVELS } from './table/levels.ts';
 import { MEMBERS } from './table/members.ts';
 import { MISS_MUTANTS } from './table/misses.ts';
@@ -28,6 +29,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TAKE_OVER_MUTANTS,
   ...REGISTERS_AND_LEASES,
   ...STORAGE,
+  ...LEVELDB_MUTANTS,
   ...PEERS_MEMORY,
   ...MEMBERS,
   ...READS_AND_HISTORY,

@@ -34,6 +34,8 @@ export async function arenaOf(name: ArenaName, hint: Readonly<Record<string, unk
       return (await import('./memory.ts')).memory;
     case 'journal':
       return (await import('./journal.ts')).journal;
+    case 'leveldb':
+      return (await import('./leveldb.ts')).levelDb(hint);
     case 'floor':
       return (await import('./floor.ts')).floor;
     case 'quorums':
