@@ -256,10 +256,11 @@ async function start(
     mayBlock: config.mayJournalBlock,
   });
   opened.push(() => disk.close());
+  const readSpace = freeSpaceOf(directory.path);
   const storeFiles = await StoreFiles.open({
     directory,
     encryptor: directory.vault,
-    readSpace: freeSpaceOf(directory.path),
+    readSpace,
     isExpected: !disk.isNew,
     deferAboveBytes: config.deferChecksAboveBytes,
     journalBytes: disk.ringBytes,
@@ -279,7 +280,7 @@ async function start(
   const { store } = storeFiles;
   const gauges = new Gauges({
     directory: directory.path,
-    readSpace: freeSpaceOf(directory.path),
+    readSpace,
     usedBytes: async () => (await storeFiles.sizeBytes()) + disk.ringBytes,
     journal: disk,
     processNodes: config.processNodes,
@@ -347,6 +348,7 @@ async function start(
   const collection = new FileCollection({
     stores: storeFiles.separated,
     gauges,
+    readSpace,
     driver,
     timers: nodeTimers,
     onError: (error) => (isTidemarkError(error, 'CORRUPT') ? driver.failStore(error) : driver.fail(error)),

@@ -1,4 +1,5 @@
 /** Runs the collectors of the value files (adapters/value-files/collector.ts), and tells them how busy the node is. */
+import type { ReadFreeSpace } from '../../src/adapters/free-space.ts';
 import { MIB } from '../../src/base/limits.ts';
 import type { Timer, Timers } from '../../src/env/env.ts';
 import { isShort } from '../../src/messages/shortages.ts';
@@ -10,8 +11,8 @@ import type { Gauges } from './gauges.ts';
 const INTERVAL_MS = 5_000;
 /** A rewrite leaves this much disk space to LevelDB, whose failed write would be fatal. */
 const RESERVED_BYTES = 16 * MIB;
-/** Of the rest, a node counts on this share, because the six nodes of a local cluster have one disk. */
-const OWN_SHARE = 1 / 8;
+/** Uncompressed files may take this share of the rest, because the six nodes of a local cluster have one disk. */
+const UNPACKED_SHARE = 1 / 8;
 
 type Store = Pick<SeparatedStore, 'collector' | 'noteSpareBytes'>;
 
@@ -19,6 +20,8 @@ interface FileCollectionOptions {
   /** The list grows when the store is divided. */
   readonly stores: readonly Store[];
   readonly gauges: Pick<Gauges, 'disk'>;
+  /** Reads the free space between the gauges' samples, in which other nodes could fill a shared disk. */
+  readonly readSpace?: ReadFreeSpace;
   readonly driver: Pick<StorageNodeDriver, 'isIdle' | 'restMs'>;
   readonly timers: Timers;
   readonly onError: (error: Error) => void;
@@ -46,9 +49,9 @@ export class FileCollection implements Conditions {
     return this.#options.driver.isIdle ? 'idle' : 'busy';
   }
 
-  spareBytes(): number {
-    const freeBytes = this.#options.gauges.disk?.freeBytes ?? Number.POSITIVE_INFINITY;
-    return (freeBytes - RESERVED_BYTES) * OWN_SHARE;
+  async spareBytes(): Promise<number> {
+    const { readSpace, gauges } = this.#options;
+    return spareBytesOf((await readSpace?.().catch(() => null)) ?? gauges.disk);
   }
 
   readonly pause = async (): Promise<void> => {
@@ -58,7 +61,8 @@ export class FileCollection implements Conditions {
   };
 
   async #onTick(): Promise<void> {
-    for (const store of this.#options.stores) store.noteSpareBytes(this.spareBytes());
+    const { stores, gauges } = this.#options;
+    for (const store of stores) store.noteSpareBytes(spareBytesOf(gauges.disk) * UNPACKED_SHARE);
     try {
       if (!this.#isRunning) await this.#runPass();
       // One store's rewrites can take minutes, and the other one's dead files must not wait for them.
@@ -84,4 +88,8 @@ export class FileCollection implements Conditions {
     for (const { collector } of this.#options.stores)
       if (collector !== this.#rewriting) await collector.deleteDead(this);
   }
+}
+
+function spareBytesOf(space: { readonly freeBytes: number } | null): number {
+  return (space?.freeBytes ?? Number.POSITIVE_INFINITY) - RESERVED_BYTES;
 }

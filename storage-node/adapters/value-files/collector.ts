@@ -5,20 +5,23 @@
  * Invariants
  * 1. An estimate only chooses files. Every key that may point to a file is looked up before the file is deleted.
  * 2. A moved value reads as it did before, damage included. Nothing here computes a value's checksum.
+ * 3. Only a rewrite moves values, and each of its steps first checks that the rest of the file fits on the disk.
  */
+import { nodeRandom } from '../../../src/adapters/random.ts';
 import { MIB } from '../../../src/base/limits.ts';
+import { compareKeys } from '../../core/api/keys.ts';
 import type { FileList } from './block-files.ts';
 import { type Compression, WORTHWHILE_SHARE } from './compression.ts';
 import type { Summary } from './format.ts';
-import type { ValueIndex } from './value-index.ts';
+import type { LiveValue, ValueIndex } from './value-index.ts';
 
 /** The state of the node. `short` means that its disk is nearly full. */
 export type Load = 'busy' | 'idle' | 'short';
 
 export interface Conditions {
   load(): Load;
-  /** The free disk space that this node can count on. */
-  spareBytes(): number;
+  /** The free disk space that rewrites may use right now. Other nodes on the same disk see it too. */
+  spareBytes(): number | Promise<number>;
   /** Called between two steps. It may wait, so that other work comes first. */
   pause(): Promise<void>;
 }
@@ -29,6 +32,8 @@ const DEAD_SHARE: Readonly<Record<Load, number>> = { busy: 1 / 2, idle: 1 / 5, s
 const SMALL_BYTES = 1 * MIB;
 /** The most dead files that share one flush of the index. */
 const FILES_PER_FLUSH = 32;
+/** The most spare space that a rewrite leaves to those of other nodes on its disk. */
+const MAX_MARGIN_BYTES = 64 * MIB;
 /** This many values are compressed to find out whether their file is worth it. */
 const SAMPLES = 32;
 
@@ -60,11 +65,9 @@ export class Collector {
     const values = this.#values;
     const before = values.summaries.get(file);
     if (before === undefined) return;
-    let liveBytes = 0;
-    for await (const keys of values.candidates(file, await values.files.list(file))) {
-      if (this.#isStopped) return;
-      liveBytes += await values.liveBytesOf(file, keys);
-    }
+    const live = await this.#findLive(file, await values.files.list(file), async () => undefined);
+    if (live === null) return;
+    const liveBytes = storedBytesOf(live);
     // If the summary has changed meanwhile, the count may miss a new block or include a deleted value.
     if (liveBytes !== before.liveBytes && !this.#isStopped)
       await values.amend(file, (summary) => (summary === before ? { liveBytes } : {}));
@@ -91,9 +94,43 @@ export class Collector {
     for (let at = 0; at < dead.length; at += FILES_PER_FLUSH) {
       const empty: number[] = [];
       for (const file of dead.slice(at, at + FILES_PER_FLUSH))
-        if (await this.#moveOut(file, conditions, () => true)) empty.push(file);
+        if (await this.#confirmDead(file, conditions)) empty.push(file);
       await this.#values.remove(empty);
     }
+  }
+
+  /** Returns whether the file has no live values. If it has some, its summary was wrong or lost, and is replaced. */
+  async #confirmDead(file: number, { pause }: Conditions): Promise<boolean> {
+    const values = this.#values;
+    if (this.#isStopped) return false;
+    await values.seal(file);
+    const list = await values.files.list(file);
+    const live = await this.#findLive(file, list, pause);
+    if (live === null) return false;
+    if (live.length === 0) return true;
+    const keys = live.map(({ key }) => key).sort(compareKeys);
+    const liveBytes = storedBytesOf(live);
+    const sizeBytes = values.files.sizes.get(file) as number;
+    const summary = values.summaries.get(file) ?? {
+      sizeBytes,
+      valueBytes: list.brokenAt === null ? storedBytesOf(list.values) : sizeBytes,
+      isPacked: false,
+      lowestKey: new Uint8Array(keys[0] as Uint8Array),
+      highestKey: new Uint8Array(keys.at(-1) as Uint8Array),
+    };
+    await values.restore(file, { ...summary, liveBytes });
+    return false;
+  }
+
+  /** Looks up every key that may point to the file. Returns null if the collector stops meanwhile. */
+  async #findLive(file: number, list: FileList, pause: Conditions['pause']): Promise<LiveValue[] | null> {
+    const live: LiveValue[] = [];
+    for await (const keys of this.#values.candidates(file, list)) {
+      if (this.#isStopped) return null;
+      live.push(...(await this.#values.liveIn(file, keys)));
+      await pause();
+    }
+    return live;
   }
 
   async #rewrite(conditions: Conditions): Promise<void> {
@@ -104,7 +141,7 @@ export class Collector {
     for (const [file] of emptiestFirst) {
       const summary = summaries.get(file);
       if (this.#isStopped) return;
-      if (summary === undefined || summary.liveBytes > conditions.spareBytes()) continue;
+      if (summary === undefined) continue;
       if (this.#values.files.isGrowing(file) && summary.sizeBytes < SMALL_BYTES) continue;
       // Values that are being deleted are not worth moving, so a file waits while it loses many.
       const lostBytes = (before.get(file) ?? Number.POSITIVE_INFINITY) - summary.liveBytes;
@@ -130,16 +167,21 @@ export class Collector {
     return false;
   }
 
-  /** Moves the file's live values while `isWanted` holds. Returns whether the file has none left. */
-  async #moveOut(file: number, { pause }: Conditions, isWanted: () => boolean): Promise<boolean> {
+  /** Moves the file's live values while `isWanted` holds and they fit. Returns whether the file has none left. */
+  async #moveOut(file: number, conditions: Conditions, isWanted: () => boolean): Promise<boolean> {
     const values = this.#values;
-    if (this.#isStopped) return false;
+    const leftOverBytes = async (): Promise<number> =>
+      (await conditions.spareBytes()) - (values.summaries.get(file)?.liveBytes ?? 0);
+    const atStartBytes = await leftOverBytes();
+    if (this.#isStopped || atStartBytes < 0) return false;
+    // Nodes that share a disk give way at different margins, so that one of them has room to finish.
+    const marginBytes = Math.min(atStartBytes / 2, MAX_MARGIN_BYTES) * nodeRandom.next();
     await values.seal(file);
     for await (const keys of values.candidates(file, await values.files.list(file))) {
-      if (this.#isStopped || !isWanted()) return false;
+      if ((await leftOverBytes()) < marginBytes || this.#isStopped || !isWanted()) return false;
       if (!(await values.move(file, keys, (value) => this.#compression?.compress(value) ?? value)))
         return false;
-      await pause();
+      await conditions.pause();
     }
     return true;
   }
@@ -152,6 +194,10 @@ function deadShareOf({ liveBytes, valueBytes }: Summary): number {
 function samplesOf({ values }: FileList): FileList['values'] {
   const step = Math.ceil(values.length / SAMPLES);
   return values.filter((_, i) => i % step === 0);
+}
+
+function storedBytesOf(values: readonly LiveValue[]): number {
+  return values.reduce((sum, { storedBytes }) => sum + storedBytes, 0);
 }
 
 function bytesOf(values: readonly Uint8Array[]): number {

@@ -37,6 +37,8 @@ export type Put = Extract<KvOp, { type: 'put' }>;
 /** A value in the form in which a file stores it. */
 interface Stored extends KvEntry, Pick<Pointer, 'sizeBytes' | 'label'> {}
 
+export type LiveValue = Pick<KvEntry, 'key'> & Pick<Pointer, 'storedBytes'>;
+
 /** Returns the value compressed, or unchanged if that does not pay. */
 type Pack = (value: Uint8Array) => Uint8Array;
 
@@ -143,10 +145,11 @@ export class ValueIndex {
     }
   }
 
-  /** Returns the stored bytes of the values that these keys have in the file. */
-  async liveBytesOf(file: number, keys: readonly Uint8Array[]): Promise<number> {
-    const pointers = await this.#pointersOf(keys);
-    return pointers.reduce((sum, pointer) => sum + (pointer?.file === file ? pointer.storedBytes : 0), 0);
+  /** Returns those of the keys that have a value in the file, with its stored size. */
+  async liveIn(file: number, keys: readonly Uint8Array[]): Promise<readonly LiveValue[]> {
+    return (await this.#pointersOf(keys)).flatMap((pointer, i) =>
+      pointer?.file === file ? [{ key: keys[i] as Uint8Array, storedBytes: pointer.storedBytes }] : [],
+    );
   }
 
   /**
@@ -183,6 +186,11 @@ export class ValueIndex {
       if (summary === undefined) return;
       await this.#commit(new Map([[file, { ...summary, ...change(summary) }]]), [], { sync: false });
     });
+  }
+
+  /** Gives a sealed file a summary that was counted from its values. */
+  restore(file: number, summary: Summary): Promise<void> {
+    return this.#inTurn(() => this.#commit(new Map([[file, summary]]), [], { sync: false }));
   }
 
   /** Deletes sealed files that have no live values. */

@@ -17,9 +17,17 @@ function rig() {
   const driver = { isIdle: false, restMs: vi.fn(() => 0) };
   const [every, after] = [vi.fn(), vi.fn((_: number, run: () => void) => run())];
   const timers = { every, after } as unknown as Timers;
-  const collection = new FileCollection({ stores, gauges: { disk }, driver, timers, onError: vi.fn() });
+  const readSpace = vi.fn(async () => ({ ...disk, freeBytes: 120 * MIB }));
+  const collection = new FileCollection({
+    stores,
+    gauges: { disk },
+    readSpace,
+    driver,
+    timers,
+    onError: vi.fn(),
+  });
   const tick = () => every.mock.calls[0]![1]();
-  return { collection, stores, calls, disk, driver, after, tick };
+  return { collection, stores, calls, disk, driver, after, tick, readSpace };
 }
 
 it('deletes the dead files of both stores before it rewrites any, and runs one pass at a time', async () => {
@@ -47,6 +55,13 @@ it('is as idle as the node, and short of space regardless of that', () => {
   expect(collection.load()).toBe('short');
   tick();
   for (const { noteSpareBytes } of stores) expect(noteSpareBytes).toHaveBeenLastCalledWith(MIB / 2);
+});
+
+it('offers a rewrite all the space that is free right now, less a reserve', async () => {
+  const { collection, readSpace } = rig();
+  expect(await collection.spareBytes()).toBe(104 * MIB);
+  readSpace.mockRejectedValue(new Error('EIO'));
+  expect(await collection.spareBytes()).toBe(884 * MIB);
 });
 
 it('rests between two steps for as long as the driver says', async () => {

@@ -354,6 +354,39 @@ describe('garbage collection', () => {
     expect(counts).toEqual([4, 4, 4]);
   });
 
+  it('counts lost summaries again, and copies nothing for that', async () => {
+    for (const from of [21, 41]) await write(puts(...upTo(from + 13, from)));
+    const [before, summaries] = [paths(), new Map(files.separated[0]!.values.summaries)];
+    await write((await files.store.range(SUMMARIES)).map(({ key }) => ({ type: 'del', key })));
+    await open();
+    await collectFiles(files, 'short', { spareBytes: () => 0 });
+    expect(paths()).toEqual(before);
+    expect(files.separated[0]!.values.summaries).toEqual(summaries);
+  });
+
+  it('corrects a summary that calls a live file dead, and copies nothing for that', async () => {
+    const [before, { values }] = [paths(), files.separated[0]!];
+    const summaries = new Map(values.summaries);
+    for (const file of summaries.keys()) await values.amend(file, () => ({ liveBytes: 0 }));
+    await collectFiles(files, 'short', { spareBytes: () => 0 });
+    expect([paths(), values.summaries]).toEqual([before, summaries]);
+  });
+
+  it('stops a rewrite when another node takes the disk space, and continues it later', async () => {
+    await write([...dels(...upTo(14)), ...upTo(24, 21).map((n) => put(n, n, 1_100_000))]);
+    await write(dels(21));
+    await collectFiles(files, 'short', { spareBytes: () => 0 });
+    const [path] = paths();
+    const append = vi.spyOn(BlockFiles.prototype, 'append');
+    await collectFiles(files, 'short', {
+      spareBytes: () => (append.mock.calls.length === 0 ? 3_300_000 : 0),
+    });
+    expect([append.mock.calls.length, paths().includes(path!)]).toEqual([1, true]);
+    await collectFiles(files, 'short', { spareBytes: () => 2_200_000 });
+    expect(paths()).not.toContain(path);
+    expect(await contents()).toEqual(intact(22, 23, 24));
+  });
+
   it('reads the values of a run one by one after an I/O error, and moves none that it cannot read', async () => {
     const error = Object.assign(new Error('EIO'), { code: 'EIO' });
     const use = vi.spyOn(OpenFiles.prototype, 'use').mockRejectedValueOnce(error);
