@@ -159,6 +159,7 @@ export function assembleNode(options: AssemblyOptions): NodeParts {
     ...tuning?.volumes,
     computeId: incarnation,
     hasEnded: (primary) => peers.hasEnded(primary),
+    probe: transports.dial.probe,
     directory,
     clients,
     links,

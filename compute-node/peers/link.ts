@@ -51,6 +51,8 @@ interface PeerLinkOptions {
   readonly onClosed: () => void;
   /** The default is `silentMs` of the node's deadlines. */
   readonly silentAfterMs?: number;
+  /** Resolves with true if the other node's machine accepts connections for it. It then gets `stalledMs`. */
+  readonly isListening?: () => Promise<boolean>;
 }
 
 export class PeerLink {
@@ -64,6 +66,8 @@ export class PeerLink {
   readonly #watchers = new Set<() => void>();
   #lastNumber = 0;
   readonly #liveness: LivenessMeter;
+  /** True if a probe during the current silence has found the other node's machine. */
+  #isStalled = false;
   #lost: TidemarkError | null = null;
 
   constructor(options: PeerLinkOptions) {
@@ -211,10 +215,18 @@ export class PeerLink {
 
   #onInterval(): void {
     this.#options.channel.send({ kind: 'alive' });
-    const { timers, silentAfterMs = deadlinesOf(timers).silentMs } = this.#options;
-    if (this.#liveness.tick(ALIVE_INTERVAL_MS) < silentAfterMs) return;
-    this.#options.channel.close();
-    this.#onLost(`it sent nothing for ${silentAfterMs} ms`);
+    const { timers, isListening, silentAfterMs = deadlinesOf(timers).silentMs } = this.#options;
+    const silentMs = this.#liveness.tick(ALIVE_INTERVAL_MS);
+    if (silentMs >= (this.#isStalled ? deadlinesOf(timers).stalledMs : silentAfterMs)) {
+      this.#options.channel.close();
+      this.#onLost(`it sent nothing for ${silentMs} ms`);
+    } else if (silentMs < silentAfterMs / 2) {
+      this.#isStalled = false;
+    } else if (!this.#isStalled) {
+      void isListening?.().then((isFound) => {
+        this.#isStalled ||= isFound;
+      });
+    }
   }
 
   #onLost(why: string): void {

@@ -1,6 +1,7 @@
 /** The links to other compute nodes: one per node, opened on demand. */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Timers } from '../../src/env/env.ts';
+import type { Probe } from '../cluster/io/primary-survey.ts';
 import type { RunningBatches } from '../engine/running-batches.ts';
 import { PeerLink } from './link.ts';
 import type { FromPrimary, Peer, PeerChannel, ToPrimary } from './messages.ts';
@@ -21,8 +22,12 @@ export class PeerUnreachable extends TidemarkError {
   }
 }
 
-/** Opens a channel to a compute node. Rejects with PeerUnreachable. */
-export type Dial = (peer: Peer) => Promise<PeerChannel<ToPrimary, FromPrimary>>;
+export interface Dial {
+  /** Opens a channel to a compute node. Rejects with PeerUnreachable. */
+  (peer: Peer): Promise<PeerChannel<ToPrimary, FromPrimary>>;
+  /** Absent if the network cannot tell a stalled node from a lost one. */
+  readonly probe?: Probe;
+}
 
 export class PeerLinks {
   readonly #dial: Dial;
@@ -89,6 +94,7 @@ export class PeerLinks {
     const link: PeerLink = new PeerLink({
       channel,
       timers: this.#timers,
+      isListening: async () => (await this.#dial.probe?.(peer)) != null,
       onClosed: () => {
         this.#links.delete(peer.computeId);
         this.#opened.delete(link);

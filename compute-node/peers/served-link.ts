@@ -71,7 +71,7 @@ export interface ServedLinkOptions {
   readonly onArrival?: ((volume: string, cause: FailoverCause) => void) | undefined;
   readonly timers: Timers;
   readonly onClosed: () => void;
-  /** How long the other end may be silent. The default is `silentMs` of the node's deadlines. */
+  /** How long the other end may be silent. The default is `stalledMs`, because no takeover waits for this. */
   readonly silentAfterMs?: number;
   /**
    * Receives unexpected exceptions of forwarded requests. Without it, those outside a statement are thrown.
@@ -188,7 +188,7 @@ export class ServedLink {
 
   #onInterval(): void {
     this.#options.channel.send({ kind: 'alive' });
-    const { timers, silentAfterMs = deadlinesOf(timers).silentMs } = this.#options;
+    const { timers, silentAfterMs = deadlinesOf(timers).stalledMs } = this.#options;
     if (this.#liveness.tick(ALIVE_INTERVAL_MS) >= silentAfterMs) {
       this.close();
       return;

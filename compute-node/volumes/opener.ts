@@ -40,6 +40,7 @@ export interface VolumeOpenerOptions {
   readonly logger: Logger;
   /** Probes whether another compute node has ended. Absent if there is no probe. */
   readonly hasEnded?: (primary: VolumePrimary) => Promise<boolean>;
+  readonly probe?: TakeOverVolumeOptions['probe'];
   /** Replaces the default takeover. The simulator uses it to force takeovers and inspect their results. */
   readonly takeOver?: (options: TakeOverVolumeOptions) => Promise<TakenOver>;
 }
@@ -128,7 +129,7 @@ export class VolumeOpener {
 
   takeOver(name: NamedVolume, how: TakeOverHow): Promise<TakenOver> {
     const { computeId, directory, clients, random, clock, timers, crc32, logger } = this.#options;
-    const { takeOver = takeOverVolume, hasEnded } = this.#options;
+    const { takeOver = takeOverVolume, hasEnded, probe } = this.#options;
     return takeOver({
       ...how,
       name,
@@ -136,6 +137,7 @@ export class VolumeOpener {
       clients,
       computeId,
       ...(hasEnded === undefined ? {} : { hasEnded }),
+      probe,
       level: directory.level.inForce,
       force: how.force ?? false,
       rivalWaitMs: this.#takeoverBackoff.rivalWaitMs(name.volume),

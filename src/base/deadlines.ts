@@ -15,6 +15,8 @@ export interface Deadlines {
   readonly factor: number;
   /** A compute node that is silent for this long is presumed gone, and so is a primary's read quorum. */
   readonly silentMs: number;
+  /** A silent compute node gets this long instead if its machine still accepts connections for it. */
+  readonly stalledMs: number;
   /** How long a strong read without a lease waits for its confirmation. It must outlast `silentMs`. */
   readonly confirmMs: number;
   /** How long open transactions get to finish in a planned failover, a change of mode or a shutdown. */
@@ -37,6 +39,7 @@ export function scaledDeadlines(factor = 1): Deadlines {
   return {
     factor,
     silentMs,
+    stalledMs: silentMs + 2_000,
     confirmMs: Math.max(5_000, 2 * silentMs),
     drainMs: 2_000 * factor,
     catchUpMs: 3_000 * factor,

@@ -71,7 +71,7 @@ async function fault(stage: Stage, random: SeededRandom): Promise<void> {
     case 10: {
       // Long enough for the other compute node to take over.
       await stage.pause([random.pick(COMPUTE_NODES)]);
-      return stage.sleep(1_000 + random.below(2_500));
+      return stage.sleep(3_000 + random.below(2_500));
     }
     case 11:
       return stage.stop(random.chance(0.5) ? compute : one);

@@ -30,6 +30,14 @@ export interface VolumePrimary {
   readonly ageMs: number;
 }
 
+/**
+ * Resolves with null unless a compute node's machine accepts a connection for it. `whenRunning` then resolves once a
+ * process has handled that connection, or after `stalledMs`. Neither promise rejects.
+ */
+export type Probe = (node: {
+  readonly url: string;
+}) => Promise<{ readonly whenRunning: Promise<void> } | null>;
+
 /** Reports that another live compute node is the volume's primary. */
 export class VolumeHeld extends TidemarkError {
   readonly primary: VolumePrimary;
@@ -50,6 +58,8 @@ export class VolumeHeld extends TidemarkError {
 export interface VolumeSurvey {
   /** The primary that sends heartbeats for the volume, or null if none does or too few nodes get them. */
   readonly primary: VolumePrimary | null;
+  /** The compute node that sent the newest heartbeat, however old that is, unless it has released the volume. */
+  readonly lastHeard: VolumePrimary | null;
   readonly highestEpochNumber: number;
 }
 
@@ -173,17 +183,21 @@ export function summarizeSurvey(
   const segmentsOf = (reply: StatusReply): readonly SegmentStatus[] =>
     reply.segments.filter((segment) => segment.volume === volume);
   const segments = replies.flatMap(segmentsOf);
-  const [newest] = segments.filter(hasRecentHeartbeat).sort((a, b) => a.holderAgeMs - b.holderAgeMs);
+  const [newest] = segments
+    .filter(({ holderId }) => holderId !== '')
+    .sort((a, b) => a.holderAgeMs - b.holderAgeMs);
   const hasHeartbeat = (reply: StatusReply): boolean =>
     segmentsOf(reply).some((segment) => hasRecentHeartbeat(segment) && segment.holderId === newest?.holderId);
   // A node that has just started does not count, because the primary may not have reconnected to it yet.
   const withoutHeartbeat = replies.filter((reply) => reply.uptimeMs >= silentMs && !hasHeartbeat(reply));
   const isCutOff = requested - withoutHeartbeat.length < READ_QUORUM;
+  const lastHeard =
+    newest === undefined
+      ? null
+      : { computeId: newest.holderId, url: newest.holderUrl, ageMs: newest.holderAgeMs };
   return {
-    primary:
-      newest === undefined || isCutOff
-        ? null
-        : { computeId: newest.holderId, url: newest.holderUrl, ageMs: newest.holderAgeMs },
+    primary: lastHeard === null || lastHeard.ageMs >= silentMs || isCutOff ? null : lastHeard,
+    lastHeard,
     highestEpochNumber: Math.max(0, ...segments.map(epochNumber)),
   };
 }

@@ -7,6 +7,7 @@ import type { Logger } from '../../../src/adapters/logger.ts';
 import type { FromPrimary, Peer, PeerChannel, ToPrimary } from '../../peers/messages.ts';
 import { type Dial, PeerUnreachable } from '../../peers/links.ts';
 import { PEER_PATH, peerHeaders } from '../../peers/peer-key.ts';
+import { probeBy } from './probe.ts';
 import { MAX_PEER_MESSAGE_BYTES, SocketChannel } from './socket-channel.ts';
 import type { Tls } from '../../../src/adapters/tls/tls.ts';
 import { PeerAgents } from '../../../src/adapters/tls/agents.ts';
@@ -20,12 +21,13 @@ export function dialBy(
   secret: () => Promise<string>,
   tls: Tls | null,
   logger: Logger,
-  { factor }: Deadlines = DEFAULT_DEADLINES,
+  deadlines: Deadlines = DEFAULT_DEADLINES,
 ): Dial {
-  const timeoutMs = HANDSHAKE_TIMEOUT_MS * factor;
+  const timeoutMs = HANDSHAKE_TIMEOUT_MS * deadlines.factor;
   const agents = new PeerAgents(tls, {}, timeoutMs);
-  return async (peer) =>
+  const dial: Dial = async (peer) =>
     connect(peer, agents, peerHeaders(await secret(), peer.computeId), timeoutMs, logger);
+  return Object.assign(dial, { probe: probeBy(deadlines) });
 }
 
 function connect(

@@ -19,7 +19,7 @@ import { COMPUTE_NODES, type ComputeNodeName } from '../stage.ts';
 import type { Trial } from '../trial.ts';
 
 /** The pauses are near the lease term, near the age at which a primary counts as gone, and far beyond. */
-const SLEEPS_MS = [200, 450, 600, 1_200, 1_700, 2_500, 4_000];
+const SLEEPS_MS = [200, 450, 600, 3_200, 3_700, 4_500, 6_000];
 const QUESTIONS = 20;
 const PLANNED_FAILOVERS = 3;
 const ROUNDS_PER_TRIAL = 8;
@@ -111,7 +111,7 @@ async function revenant({ stage, random, urls }: Trial, probe: Probe): Promise<v
   await stage.pause([name]);
   const before = probe.acknowledged;
   // Wait until the other node has taken over and acknowledged a write.
-  for (let i = 0; i < 100 && probe.acknowledged === before; i += 1) await stage.sleep(50);
+  for (let i = 0; i < 140 && probe.acknowledged === before; i += 1) await stage.sleep(50);
   await stage.sleep(random.below(300));
   probe.ask(url, QUESTIONS);
   await stage.kill([other]);

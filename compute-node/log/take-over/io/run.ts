@@ -26,6 +26,7 @@ import {
   VolumeHeld,
   type VolumePrimary,
   type VolumeSurvey,
+  type Probe,
   surveyVolume,
 } from '../../../cluster/io/primary-survey.ts';
 import { deadlinesOf } from '../../../../src/base/deadlines.ts';
@@ -65,6 +66,8 @@ export interface TakeOverVolumeOptions {
    * Probes whether the primary's address is dead or belongs to another process. Absent if there is no probe.
    */
   readonly hasEnded?: (primary: VolumePrimary) => Promise<boolean>;
+  /** Without it, a stalled primary counts as gone as soon as a lost one does. */
+  readonly probe?: Probe | undefined;
   /** How long to wait for a rival that may not send heartbeats yet. Ignored with `force` or `awaits`. */
   readonly rivalWaitMs?: number;
   /** Takes the volume even from a live primary, for a requested failover. */
@@ -109,6 +112,7 @@ export async function takeOverVolume(options: TakeOverVolumeOptions): Promise<Ta
   let lostRaces = 0;
   let awaitedMs = 0;
   const isOrdered = options.force || options.awaits !== undefined;
+  let mayBeStalled = !isOrdered;
   let rivalUntilMs = startedMs + (isOrdered ? 0 : (options.rivalWaitMs ?? 0));
   for (let isFirst = true; ; isFirst = false) {
     if (!isFirst || ownLastEpoch === null) {
@@ -121,6 +125,10 @@ export async function takeOverVolume(options: TakeOverVolumeOptions): Promise<Ta
         awaitedMs += silenceMs;
         await pause(options.timers, silenceMs);
         continue;
+      }
+      if (mayBeStalled && survey.primary === null && options.probe !== undefined) {
+        mayBeStalled = false;
+        if (await waitIfStalled(options, options.probe, survey)) continue;
       }
       if (clock.now().monotonicMs < rivalUntilMs) {
         await pause(options.timers, RIVAL_LOOK_MS);
@@ -211,6 +219,25 @@ function lookAtAddress({ hasEnded, timers }: Options, primary: VolumePrimary): P
       .finally(() => timer.cancel())
       .then(resolve, reject);
   });
+}
+
+/** Waits until a silent primary runs again, or its time is up. Returns false if there is none to wait for. */
+async function waitIfStalled(
+  { computeId, timers }: Options,
+  probe: Probe,
+  { lastHeard }: VolumeSurvey,
+): Promise<boolean> {
+  if (lastHeard === null || lastHeard.computeId === computeId) return false;
+  const leftMs = deadlinesOf(timers).stalledMs - lastHeard.ageMs;
+  const accepted = leftMs > 0 ? await probe(lastHeard) : null;
+  if (accepted === null) return false;
+  await new Promise<void>((resolve) => {
+    const timer = timers.after(leftMs, resolve);
+    void accepted.whenRunning.then(resolve).then(() => timer.cancel());
+  });
+  // A primary that has just resumed gets a moment for its heartbeats.
+  await pause(timers, RIVAL_LOOK_MS);
+  return true;
 }
 
 function hasVolume(options: TakeOverVolumeOptions): options is Options {

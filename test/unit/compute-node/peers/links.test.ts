@@ -113,13 +113,20 @@ class Linked {
   /** The result that the primary gets when it checks that it is still the primary. */
   proof: Promise<void> = Promise.resolve();
   vcl = 0;
+  /** Whether the primary's machine accepts connections. */
+  isListening = false;
   readonly log: { confirmedSequence: number };
   readonly bugs: unknown[] = [];
   readonly link: PeerLink;
 
   constructor(isHeld = true) {
     const { intervals: timers } = this;
-    const link = new PeerLink({ channel: this.there, timers, onClosed: () => undefined });
+    const link = new PeerLink({
+      channel: this.there,
+      timers,
+      onClosed: () => undefined,
+      isListening: async () => this.isListening,
+    });
     const engine = { connect: async () => this.engine } as unknown as Engine;
     const listen = () => () => undefined;
     // The log has a commit that never becomes durable, so read replicas wait for their feed to start.
@@ -355,24 +362,47 @@ describe('a batch on another compute node', () => {
     expect(linked.engine.closed).toBe(1);
   });
 
-  it('waits three times as long for a silent compute node with a deadline factor of 3, at both ends', async () => {
+  /** Lets both ends hear nothing, and returns after how many milliseconds each gives up. */
+  async function silenceUntilEnd(linked: Linked): Promise<readonly number[]> {
+    const endsMs = [0, 0];
+    for (let ms = 250; ms <= 10_000; ms += 250) {
+      linked.intervals.pass();
+      await settled();
+      if (linked.client.hasEnded) endsMs[0] ||= ms;
+      if (linked.engine.closed === 1) endsMs[1] ||= ms;
+    }
+    return endsMs;
+  }
+
+  it.each([
+    ['lost', 1, 1_500, 3_500],
+    ['stalled', 1, 3_500, 3_500],
+    ['lost', 3, 4_500, 6_500],
+    ['stalled', 3, 6_500, 6_500],
+  ])('gives a %s primary at factor %i %i ms, and a silent client %i ms', async (state, factor, ...endsMs) => {
     const linked = new Linked();
-    linked.intervals.deadlines = scaledDeadlines(3);
+    linked.intervals.deadlines = scaledDeadlines(factor);
+    linked.isListening = state === 'stalled';
     await linked.carryAll();
-    for (let i = 0; i < 17; i += 1) linked.intervals.pass();
-    await settled();
-    expect([linked.client.hasEnded, linked.engine.closed]).toEqual([false, 0]);
-    linked.intervals.pass();
-    await settled();
-    expect([linked.client.hasEnded, linked.engine.closed]).toEqual([true, 1]);
+    expect(await silenceUntilEnd(linked)).toEqual(endsMs);
   });
 
-  it('ends at the primary when its client’s compute node goes silent', async () => {
+  it('survives a stall of its primary, and still notices a later loss as quickly', async () => {
     const linked = new Linked();
+    linked.isListening = true;
     await linked.carryAll();
-    for (let i = 0; i < 8; i += 1) linked.intervals.pass();
-    await settled();
-    expect(linked.engine.closed).toBe(1);
+    const outcome = linked.client.run(
+      batch('INSERT 1', 1),
+      strong(() => undefined),
+    );
+    for (let i = 0; i < 13; i += 1) {
+      linked.intervals.pass();
+      await settled();
+    }
+    await linked.carryAll();
+    expect(await outcome).toMatchObject({ lsn: 7 });
+    linked.isListening = false;
+    expect(await silenceUntilEnd(linked)).toEqual([1_500, 3_500]);
   });
 
   it('is not started on a node that is not the primary', async () => {

@@ -5,6 +5,7 @@ it('gives timers without deadlines the documented defaults', () => {
   expect(deadlinesOf({})).toEqual({
     factor: 1,
     silentMs: 1_500,
+    stalledMs: 3_500,
     confirmMs: 5_000,
     drainMs: 2_000,
     catchUpMs: 3_000,

@@ -12,16 +12,20 @@ import { Registers } from '../../../../../compute-node/cluster/io/registers.ts';
 import { StorageLinks } from '../../../../../compute-node/cluster/io/storage-links.ts';
 import { openWrittenLog } from '../../../../../compute-node/log/write/io/written-log.ts';
 import type { VolumeLog } from '../../../../../compute-node/log/volume-log.ts';
-import { epochOnceClosed, takeOverVolume } from '../../../../../compute-node/log/take-over/io/run.ts';
+import {
+  epochOnceClosed,
+  type TakeOverVolumeOptions,
+  takeOverVolume,
+} from '../../../../../compute-node/log/take-over/io/run.ts';
 import type { TakenOver } from '../../../../../compute-node/log/take-over/taken-over.ts';
 import { nodeClock } from '../../../../../src/adapters/clock.ts';
 import { nodeTimers } from '../../../../../src/adapters/timers.ts';
 import { nodeCrc32 } from '../../../../../src/adapters/crc32.ts';
 import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import { nodeRandom } from '../../../../../src/adapters/random.ts';
+import { DEFAULT_DEADLINES } from '../../../../../src/base/deadlines.ts';
 import type { ErrorCode } from '../../../../../src/base/errors.ts';
 import type { Clock } from '../../../../../src/env/env.ts';
-import type { Epoch } from '../../../../../src/log/epoch.ts';
 import type { NodeId } from '../../../../../src/log/lsn.ts';
 import { encodeCluster } from '../../../../../src/register/codec.ts';
 import { REGISTER_FORMAT, type ClusterNode } from '../../../../../src/register/values.ts';
@@ -247,10 +251,7 @@ describe('taking over', () => {
     const transport = network();
     const directory = await join(transport);
     const name = await directory.createVolume('main', { pgPages: 4 });
-    const take = (
-      computeId: string,
-      options: { force?: boolean; timeoutMs?: number; ownLastEpoch?: Epoch | null; clock?: Clock } = {},
-    ): Promise<TakenOver> =>
+    const take = (computeId: string, options: Partial<TakeOverVolumeOptions> = {}): Promise<TakenOver> =>
       takeOverVolume({
         name,
         cluster: directory.cluster,
@@ -261,7 +262,8 @@ describe('taking over', () => {
         timeoutMs: options.timeoutMs ?? 5_000,
         random: nodeRandom,
         clock: options.clock ?? nodeClock,
-        timers: nodeTimers,
+        timers: options.timers ?? nodeTimers,
+        probe: options.probe,
         crc32: nodeCrc32,
         logger: silentLogger,
       });
@@ -314,6 +316,37 @@ describe('taking over', () => {
     expect(again.epoch.number).toBeGreaterThan(volume.epoch.number);
     const forced = await take('c2', { force: true });
     expect(forced.epoch.number).toBeGreaterThan(again.epoch.number);
+  });
+
+  describe('from a silent primary', () => {
+    /** With these deadlines, every heartbeat is too old. */
+    const impatient = (stalledMs: number) => ({
+      ...nodeTimers,
+      deadlines: { ...DEFAULT_DEADLINES, silentMs: 0, stalledMs },
+    });
+
+    it('waits while it is stalled, and leaves it the volume when it runs again', async () => {
+      const { take, hold } = await cluster();
+      await hold('c1');
+      const timers = impatient(1e9);
+      const resume = async () => {
+        await new Promise((resolve) => setTimeout(resolve, 200));
+        timers.deadlines.silentMs = 1e9;
+      };
+      const probe = async () => ({ whenRunning: resume() });
+      await expect(take('c2', { timers, probe })).rejects.toMatchObject({ code: 'VOLUME_HELD' });
+    });
+
+    it.each([
+      ['its machine does not answer', 1e9, null],
+      ['a running process has its address', 1e9, { whenRunning: Promise.resolve() }],
+      ['it stays stalled', 500, { whenRunning: new Promise<void>(() => undefined) }],
+    ])('goes ahead if %s', async (_, stalledMs, found) => {
+      const { take, hold } = await cluster();
+      const volume = await hold('c1');
+      const { epoch } = await take('c2', { timers: impatient(stalledMs), probe: async () => found });
+      expect(epoch.number).toBeGreaterThan(volume.epoch.number);
+    });
   });
 
   /** Calls `epochOnceClosed` with a clock that shows `time.ms`. */
