@@ -12,7 +12,7 @@ import { errorBody, errorText } from '../terminal/exit.ts';
 import { Budget, type ResultLimits } from './budget.ts';
 import type { Sandbox } from './sandbox.ts';
 import { SQL_TOOLS } from './sql-tools.ts';
-import type { Tool } from './tool.ts';
+import { type Tool, withoutEmptyOptions } from './tool.ts';
 import { VOLUME_TOOLS } from './volume-tools.ts';
 
 export interface CallLimits extends ResultLimits {
@@ -60,9 +60,11 @@ export async function serveMcp(sandbox: Sandbox, limits: CallLimits, context: Cl
         destructiveHint: effect === 'changes',
         openWorldHint: false,
       };
+      const strict = sdk.fromJsonSchema(schema)['~standard'];
+      const validate: typeof strict.validate = (input) => strict.validate(withoutEmptyOptions(tool, input));
       server.registerTool(
         name,
-        { description, inputSchema: sdk.fromJsonSchema(schema), annotations },
+        { description, inputSchema: { '~standard': { ...strict, validate } }, annotations },
         (input, { mcpReq }) => callTool(tool, input, mcpReq.signal),
       );
     }

@@ -1,18 +1,20 @@
 /** The tools that run SQL. */
 import { untypedToJson, type ValueJson, valueToJson } from '../../compute-node/diff/json.ts';
-import { type SqlStatement, StatementError } from '../../compute-node/dump/sql-client.ts';
+import { type SqlClient, type SqlStatement, StatementError } from '../../compute-node/dump/sql-client.ts';
+import { listTables } from '../../compute-node/dump/tables.ts';
 import type { BatchEvent, Column, SqlError, SqlValue } from '../../compute-node/engine/api.ts';
 import { statementsIn } from '../../compute-node/engine/sql/script.ts';
 import { affinityOf } from '../../compute-node/engine/worker/sqlite/table-layout.ts';
 import { onlyDisablesForeignKeys } from '../../compute-node/session/lone-pragma.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { FILL_IN, hasShortenedList, missingValues, planQuery } from './plan-query.ts';
 import { PLACE, type Place, type ToolCall, textParameter, tool } from './tool.ts';
 
 /** Tables and views come first, so that a cut leaves out indexes and triggers before them. */
 const SCHEMA = `
   SELECT type, name, sql FROM sqlite_schema
    WHERE sql IS NOT NULL AND (?1 IS NULL OR tbl_name = ?1 COLLATE NOCASE)
-     AND tbl_name NOT IN (SELECT name FROM pragma_table_list WHERE type = 'shadow' AND ?1 IS NULL)
+     AND tbl_name NOT IN (SELECT value FROM json_each(?2))
    ORDER BY type NOT IN ('table', 'view'), tbl_name, name`;
 /** These statements follow a script. The first fails if the script has left a transaction open. */
 const REQUIRE_AUTOCOMMIT = ['BEGIN', 'COMMIT'];
@@ -25,7 +27,7 @@ export const SQL_TOOLS = {
     parameters: { ...PLACE, table: textParameter('Only this table or view, with its indexes and triggers.') },
     effect: 'reads',
     run: async ({ table = null, ...place }, call) => {
-      const result = await readRows({ sql: SCHEMA, args: [table] }, place, call);
+      const result = await readRows((client) => schemaQuery(client, table), place, call);
       if (table === null || result.rows?.length !== 0 || call.budget.cut !== false) return result;
       throw new TidemarkError('BAD_REQUEST', `there is no table or view '${table}'`, {
         nextStep: 'Call describe_schema without "table" to list them.',
@@ -40,14 +42,17 @@ export const SQL_TOOLS = {
     parameters: { sql: textParameter('One statement, such as a SELECT.'), ...PLACE },
     required: ['sql'],
     effect: 'reads',
-    run: ({ sql, ...place }, call) => readRows({ sql }, place, call),
+    run: ({ sql, ...place }, call) => readRows(() => ({ sql }), place, call),
   }),
   explain: tool<Place & { readonly sql: string }>({
     description: 'Returns the query plan of a SELECT, INSERT, UPDATE or DELETE, without running it.',
-    parameters: { sql: textParameter('One statement, without EXPLAIN.'), ...PLACE },
+    parameters: {
+      sql: textParameter('One statement, without EXPLAIN. It may have parameters, as in top_statements.'),
+      ...PLACE,
+    },
     required: ['sql'],
     effect: 'reads',
-    run: ({ sql, ...place }, call) => readRows({ sql: `EXPLAIN QUERY PLAN ${sql}` }, place, call),
+    run: ({ sql, ...place }, call) => explain(sql, place, call),
   }),
   execute: tool<{ readonly volume: string; readonly sql: string }>({
     description:
@@ -65,9 +70,27 @@ export const SQL_TOOLS = {
   }),
 };
 
+/** The tables that a virtual table owns are left out, unless `table` names one. */
+async function schemaQuery(client: SqlClient, table: string | null): Promise<SqlStatement> {
+  const hidden = table === null ? (await listTables(client)).filter(({ kind }) => kind === 'shadow') : [];
+  return { sql: SCHEMA, args: [table, JSON.stringify(hidden.map(({ name }) => name))] };
+}
+
+/** A pattern does not record the width of an inserted row, so SQLite's refusal of the first attempt supplies it. */
+async function explain(sql: string, place: Place, call: ToolCall, extraValues = 0): Promise<object> {
+  try {
+    return await readRows(() => planQuery(sql, extraValues), place, call);
+  } catch (error) {
+    if (!(error instanceof StatementError) || !hasShortenedList(sql)) throw error;
+    const missing = missingValues(error.message);
+    if (missing > 0 && extraValues === 0) return explain(sql, place, call, missing);
+    throw new StatementError({ ...error.error, nextStep: error.error.nextStep ?? FILL_IN }, '');
+  }
+}
+
 /** Runs one statement with the role `read`, and stops it at the first row that does not fit. */
 async function readRows(
-  statement: SqlStatement,
+  statementFor: (client: SqlClient) => SqlStatement | Promise<SqlStatement>,
   { volume, at }: Place,
   call: ToolCall,
 ): Promise<{ readonly rows?: readonly unknown[] }> {
@@ -90,8 +113,8 @@ async function readRows(
     for (const row of event.rows) if (rows === null || !budget.add(rows, toJson(row))) throw isFull;
   };
   try {
-    await sandbox.read(volume ?? sandbox.defaultVolume, at, signal, (client) =>
-      client.run([statement], onEvent),
+    await sandbox.read(volume ?? sandbox.defaultVolume, at, signal, async (client) =>
+      client.run([await statementFor(client)], onEvent),
     );
   } catch (error) {
     if (error !== isFull) throw error;
@@ -181,5 +204,7 @@ function failure(error: SqlError, withoutRole: string): StatementError {
 
 /** For a missing role, the compute node advises another token, which would not help here. */
 function adviceFor({ code, nextStep }: SqlError, withoutRole: string): string | undefined {
+  if (code === 'ARGS_INVALID')
+    return 'This tool takes no arguments for parameters. Write the values into the SQL.';
   return code === 'SQLITE_AUTH' && nextStep !== undefined ? withoutRole : nextStep;
 }

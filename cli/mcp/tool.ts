@@ -26,6 +26,16 @@ export function tool<Input>(declaration: Tool<Input>): Tool<unknown> {
   return declaration as Tool<unknown>;
 }
 
+/** Removes the optional arguments that are null or "", which many agents send for those that they do not need. */
+export function withoutEmptyOptions({ parameters, required = [] }: Tool<unknown>, input: unknown): unknown {
+  if (typeof input !== 'object' || input === null) return input;
+  const isOptional = (name: string): boolean =>
+    Object.hasOwn(parameters, name) && !required.some((other) => other === name);
+  return Object.fromEntries(
+    Object.entries(input).filter(([name, value]) => !(isOptional(name) && (value === null || value === ''))),
+  );
+}
+
 export interface Place {
   readonly volume?: string;
   readonly at?: string;

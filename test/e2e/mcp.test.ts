@@ -3,6 +3,7 @@
  * server talks to a compute node that is not the primary of `main`.
  */
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -97,7 +98,7 @@ beforeAll(async () => {
     'CREATE CLONE other',
   );
   await cluster.startCompute('compute-2');
-  const installed = installPackage(join(cluster.directory, 'package'));
+  const installed = installPackage(join(cluster.directory, 'project/node_modules/tidemark'));
   installed.install('@modelcontextprotocol/server');
   main = installed.main;
   agent = await startAgent(ADMIN);
@@ -119,6 +120,18 @@ describe('exploring', () => {
     expect(JSON.stringify([tools, agent.client.getInstructions()])).not.toMatch(
       new RegExp(`city|${STRANGER}`),
     );
+  });
+
+  it("starts with the manual's settings outside the project's folder", async () => {
+    const page = readFileSync(new URL('../../docs/mcp.md', import.meta.url), 'utf8')
+      .replace('/path/to', cluster.directory)
+      .replace('https://db.example.com', cluster.url('compute-2'))
+      .replace('"…"', `"${ADMIN}"`);
+    const settings = JSON.parse(/```json\n(.*?)```/s.exec(page)![1]!).mcpServers.tidemark;
+    const client = new Client({ name: 'test', version: '1' });
+    clients.push(client);
+    await client.connect(new StdioClientTransport({ ...settings, cwd: cluster.directory }));
+    expect((await client.listTools()).tools).toHaveLength(9);
   });
 
   it('lists volumes and describes a schema', async () => {
