@@ -1,5 +1,6 @@
 /** Counts the rows and values that a database had before a migration, and lacks after it. */
 import { foldName, isSameName, quoted } from '../../compute-node/engine/sql/names.ts';
+import { shadowTest, VIRTUAL_TABLES } from '../../compute-node/engine/sql/virtual-table-definition.ts';
 import type { Loss, RowChanges } from './api.ts';
 import { queryAll, queryOne, type SqlConnection } from './connection.ts';
 import { fateOf } from './fate.ts';
@@ -48,11 +49,12 @@ export async function lossesOf(
 
 /** Returns null if there is no such table, or if it holds the index of a virtual table. */
 async function countsOf(connection: SqlConnection, table: string): Promise<Counts | null> {
-  const [kinds = [], columns = []] = await queryAll(connection, [
-    { sql: "SELECT 1 FROM pragma_table_list(?) WHERE type IN ('table', 'virtual')", args: [table] },
+  const [kinds = [], columns = [], virtualTables = []] = await queryAll(connection, [
+    { sql: "SELECT 1 FROM pragma_table_list(?) WHERE type <> 'view'", args: [table] },
     { sql: 'SELECT name, pk FROM pragma_table_xinfo(?) WHERE hidden = 0', args: [table] },
+    { sql: VIRTUAL_TABLES, args: [] },
   ]);
-  if (kinds.length === 0) return null;
+  if (kinds.length === 0 || shadowTest(virtualTables)(table)) return null;
   const names = columns.map(([name]) => String(name));
   const counts = names.map((name) => `count(${quoted(name)})`);
   const [[rows, ...values] = []] = await queryOne(

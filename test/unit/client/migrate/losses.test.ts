@@ -7,6 +7,13 @@ import { UnreliableVolume } from '../../../migrations/unreliable-volume.ts';
 const BASE = "CREATE TABLE t(a, b, c AS (a + 1)); INSERT INTO t VALUES (1, 'x'), (2, NULL)";
 const SWAP = 'DROP TABLE t; ALTER TABLE n RENAME TO t';
 
+const connect = async (sql: string) => {
+  const database = await openDatabase(null);
+  onTestFinished(() => database.close());
+  database.run(sql);
+  return new UnreliableVolume(database).connect();
+};
+
 it.each([
   ['ALTER TABLE t RENAME b TO d; ALTER TABLE t RENAME TO u; ALTER TABLE u RENAME COLUMN d TO e', []],
   [`CREATE TABLE n(a, b); INSERT INTO n SELECT a, b FROM t; ${SWAP}`, []],
@@ -17,12 +24,6 @@ it.each([
   ['DELETE FROM t WHERE a = 2', ['rows 1']],
   ['UPDATE t SET b = NULL', ['b 1']],
 ])('%s loses %j', async (migration, expected) => {
-  const connect = async (sql: string) => {
-    const database = await openDatabase(null);
-    onTestFinished(() => database.close());
-    database.run(sql);
-    return new UnreliableVolume(database).connect();
-  };
   const sides = [await connect(BASE), await connect(`${BASE}; ${migration}`)] as const;
   const losses = await lossesOf(
     sides,
@@ -31,4 +32,14 @@ it.each([
     migration.split(';').map((sql) => ({ sql, line: 1 })),
   );
   expect(losses.map(({ column, count }) => `${column ?? 'rows'} ${count}`)).toEqual(expected);
+});
+
+it('counts a table that is only named like a shadow table', async () => {
+  const base = `CREATE TABLE pages_content(body); INSERT INTO pages_content VALUES ('a');
+    CREATE VIRTUAL TABLE pages USING fts5(body, content=pages_content); INSERT INTO pages(pages) VALUES ('rebuild')`;
+  const emptied = `${base}; DELETE FROM pages_content; INSERT INTO pages(pages) VALUES ('rebuild')`;
+  const sides = [await connect(base), await connect(emptied)] as const;
+  expect(await lossesOf(sides, ['pages_content', 'pages_docsize'], [], [])).toEqual([
+    { table: 'pages_content', column: null, count: 1, isDropped: false },
+  ]);
 });
