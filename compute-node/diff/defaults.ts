@@ -1,16 +1,31 @@
 /** Computes the values that SQLite stores in a column: its default, and conversions by its affinity. */
 import type { SqlValue } from '../engine/api.ts';
+import { callsIn } from '../engine/sql/calls.ts';
 import { isName, keywordOf } from '../engine/sql/syntax.ts';
 import { defaultText } from '../engine/sql/table-definition.ts';
 import { tokensOf } from '../engine/sql/tokens.ts';
 import { type Affinity, affinityOf } from '../engine/worker/sqlite/table-layout.ts';
 import type { TableColumn, TableShape } from './schema.ts';
 import { type DiffSide, queryOne } from './side.ts';
+import { isVolatile } from './volatile.ts';
 
 /** In a TEXT column, existing rows get such a default as it is written: 1.50 is '1.50'. */
 const REAL_LITERAL = /^\+?(-?(?=\d*[.e])[\d.]+(?:e[+-]?\d+)?)$/i;
+/** The results of these functions depend on the connection's earlier writes. */
+const WRITE_COUNTS: readonly string[] = ['changes', 'total_changes', 'last_insert_rowid'];
 
-/** Returns the value that existing rows get when the column is added to the table. */
+/** Returns the default that every row gets, or undefined if evaluating it would invent a value. */
+export async function constantDefaultOf(
+  side: DiffSide,
+  table: TableShape,
+  column: TableColumn,
+): Promise<SqlValue | undefined> {
+  const tokens = tokensOf(column.defaultSql ?? '');
+  const readsCount = [...callsIn(tokens).functions.values()].some((name) => WRITE_COUNTS.includes(name));
+  return readsCount || isVolatile(tokens) ? undefined : defaultOf(side, table, column);
+}
+
+/** Returns the value that existing rows get when the column is added. A volatile default gives a new value each time. */
 export async function defaultOf(
   side: DiffSide,
   { isStrict }: TableShape,

@@ -13,7 +13,7 @@ import {
   type TreePair,
   findChangedKeys,
 } from './changed-keys.ts';
-import { defaultOf } from './defaults.ts';
+import { constantDefaultOf } from './defaults.ts';
 import { noSuchTable } from './missing-table.ts';
 import { type NumberChange, numberChanges } from './numbers.ts';
 import { PagePair, type SideIndex } from './pages.ts';
@@ -234,7 +234,8 @@ async function defaultsOf(
 ): Promise<ReadonlyMap<string, SqlValue>> {
   const defaults = new Map<string, SqlValue>();
   for (const column of after.columns) {
-    if (!oldNames.has(column.name)) defaults.set(column.name, await defaultOf(side, after, column));
+    if (!oldNames.has(column.name))
+      defaults.set(column.name, (await constantDefaultOf(side, after, column)) ?? null);
   }
   return defaults;
 }

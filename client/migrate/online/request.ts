@@ -6,7 +6,7 @@
 import type { FollowRequest } from '../../../compute-node/deploy/api.ts';
 import { InvalidMap, parseMap } from '../../../compute-node/deploy/plan/maps.ts';
 import { hasName } from '../../../compute-node/deploy/plan/sql.ts';
-import { isVolatile } from '../../../compute-node/deploy/plan/volatile.ts';
+import { isVolatile } from '../../../compute-node/diff/volatile.ts';
 import { SqlFailure } from '../../../compute-node/engine/api.ts';
 import { foldName, isSameName } from '../../../compute-node/engine/sql/names.ts';
 import { tokensOf } from '../../../compute-node/engine/sql/tokens.ts';

@@ -3,7 +3,7 @@
  * volume's tables (traced-table.ts). SQLite says which tables and columns a statement touches. Its text only adds the
  * expressions, so an unknown form of statement becomes an obstacle.
  */
-import { isVolatile } from '../../../compute-node/deploy/plan/volatile.ts';
+import { isVolatile } from '../../../compute-node/diff/volatile.ts';
 import { isSameName } from '../../../compute-node/engine/sql/names.ts';
 import { keywordOf } from '../../../compute-node/engine/sql/syntax.ts';
 import { tokensOf } from '../../../compute-node/engine/sql/tokens.ts';

@@ -1,5 +1,5 @@
 /** Lists the columns in which two runs of the same migrations differ, so that a replay cannot compare them. */
-import { isVolatile } from '../../../compute-node/deploy/plan/volatile.ts';
+import { isVolatile } from '../../../compute-node/diff/volatile.ts';
 import type { UncomparedColumn } from '../../../compute-node/deploy/replay/compare.ts';
 import { isSameName } from '../../../compute-node/engine/sql/names.ts';
 import { namesIn } from '../../../compute-node/engine/sql/syntax.ts';

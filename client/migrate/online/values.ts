@@ -1,5 +1,5 @@
 /** Evaluates an expression of a statement to one over the columns that its table had before the migrations. */
-import { isRandom, isVolatile } from '../../../compute-node/deploy/plan/volatile.ts';
+import { isRandom, isVolatile } from '../../../compute-node/diff/volatile.ts';
 import { isSameName } from '../../../compute-node/engine/sql/names.ts';
 import { keywordOf, listAt } from '../../../compute-node/engine/sql/syntax.ts';
 import { defaultText, definitionOf } from '../../../compute-node/engine/sql/table-definition.ts';

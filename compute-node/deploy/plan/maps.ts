@@ -6,7 +6,8 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import { isName, keywordOf, namesIn, splitAtCommas, textOf } from '../../engine/sql/syntax.ts';
 import { type Token, tokensOf } from '../../engine/sql/tokens.ts';
 import { hasName } from './sql.ts';
-import { functionAt, isVolatile, RANDOM_FUNCTIONS } from './volatile.ts';
+import { callsIn } from '../../engine/sql/calls.ts';
+import { isVolatile, RANDOM_FUNCTIONS } from '../../diff/volatile.ts';
 
 export interface ParsedMap {
   /** The name of the table that the map reads. */
@@ -90,9 +91,7 @@ export function parseMap(table: string, sql: string): ParsedMap {
   return {
     source: source.text,
     afterSelect: sql.slice(columns[0]?.at, tokens.at(-1)?.end),
-    functions: rest
-      .map((_, at) => functionAt(rest, at))
-      .filter((name) => name !== '' && !RANDOM_FUNCTIONS.includes(name)),
+    functions: [...callsIn(tokens).functions.values()].filter((name) => !RANDOM_FUNCTIONS.includes(name)),
     results,
     from: sql.slice(rest[from]?.at, tokens.at(-1)?.end),
     hasFilter: where >= 0,

@@ -9,7 +9,7 @@ import { columnNames } from './inspect.ts';
 import { hiddenRowid, type Mapper } from './mapper.ts';
 import { InvalidMap, type ParsedMap } from './maps.ts';
 import { cannotFollow, hasName, keyText, mapOption, OR_MIGRATE, pick, shownName } from './sql.ts';
-import { isVolatile } from './volatile.ts';
+import { isVolatile } from '../../diff/volatile.ts';
 
 /** Where a column of the target gets its value. */
 export interface Origin {

@@ -10,7 +10,7 @@ import { tokensOf } from '../../engine/sql/tokens.ts';
 import { affinityOf } from '../../engine/worker/sqlite/table-layout.ts';
 import { cannotFollow, mapOption, runAll, shownName } from '../plan/sql.ts';
 import { defaultedColumns, type FollowedTable, hasVolatileDefault } from '../plan/table-plan.ts';
-import { atTime, isRandom } from '../plan/volatile.ts';
+import { atTime, isRandom } from '../../diff/volatile.ts';
 
 /** The default is evaluated this often, at times that are spread over the migration. */
 const SAMPLES = 256;

@@ -1,6 +1,5 @@
 /** Lists SQLean's functions, and finds those that a schema calls. */
-import { foldName } from '../../sql/names.ts';
-import { isName, keywordOf } from '../../sql/syntax.ts';
+import { callsIn } from '../../sql/calls.ts';
 import { tokensOf } from '../../sql/tokens.ts';
 import type { Definition } from './call.ts';
 import { CRYPTO } from './crypto.ts';
@@ -24,16 +23,12 @@ export const RANDOM_NAMES: readonly string[] = DEFINITIONS.flatMap(({ names, isR
   isRandom === true ? names.split(' ') : [],
 );
 
-const NAMES: ReadonlySet<string> = new Set([
-  ...DEFINITIONS.flatMap(({ names }) => names.split(' ')),
-  ...SERIES_NAMES,
-]);
-/** After these tokens, a name with a parenthesis is a table with its columns. */
-const BEFORE_TABLE = /^(?:TABLE|VIEW|EXISTS|INTO|REFERENCES|WITH|RECURSIVE|USING|\.)$/;
+const FUNCTION_NAMES: ReadonlySet<string> = new Set(DEFINITIONS.flatMap(({ names }) => names.split(' ')));
+const TABLE_NAMES: ReadonlySet<string> = new Set(SERIES_NAMES);
 
 /** `name` is in lower case. */
 export function isSqleanName(name: string): boolean {
-  return NAMES.has(name);
+  return FUNCTION_NAMES.has(name) || TABLE_NAMES.has(name);
 }
 
 /** Returns the numbers of arguments that the function of this lower-case name takes. */
@@ -44,18 +39,11 @@ export function argumentCountsOf(name: string): readonly number[] {
 /** Returns the sorted names of the functions that these definitions call. */
 export function sqleanCallsIn(definitions: readonly string[]): readonly string[] {
   const called = definitions.flatMap((sql) => {
-    const tokens = tokensOf(sql);
-    const words = tokens.map(keywordOf);
-    const indexedTable = words.slice(1, 3).includes('INDEX') ? words.indexOf('ON') + 1 : -1;
-    return tokens
-      .filter(
-        (token, at) =>
-          isName(token) &&
-          words[at + 1] === '(' &&
-          at !== indexedTable &&
-          !BEFORE_TABLE.test(words[at - 1] ?? ''),
-      )
-      .map(({ text }) => foldName(text));
+    const { functions, tables } = callsIn(tokensOf(sql));
+    return [
+      ...[...functions.values()].filter((name) => FUNCTION_NAMES.has(name)),
+      ...[...tables.values()].filter((name) => TABLE_NAMES.has(name)),
+    ];
   });
-  return [...new Set(called.filter(isSqleanName))].sort();
+  return [...new Set(called)].sort();
 }

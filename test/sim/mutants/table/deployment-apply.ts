@@ -4,7 +4,7 @@
  */
 import type { Mutant } from '../mutant.ts';
 
-const VOLATILE = 'compute-node/deploy/plan/volatile.ts';
+const VOLATILE = 'compute-node/diff/volatile.ts';
 const MAPPER = 'compute-node/deploy/plan/mapper.ts';
 const RULES = 'compute-node/deploy/rules/rules.ts';
 const APPLIER = 'compute-node/deploy/apply/applier.ts';

@@ -86,6 +86,22 @@ describe('a table that was altered', () => {
     ]);
   });
 
+  test.each([
+    'uuid4()',
+    'hex(randomblob(4))',
+    'CURRENT_TIMESTAMP',
+    'unixepoch()',
+    "date('now')",
+    'total_changes()',
+  ])('invents no earlier value for the default %s', async (expression) => {
+    const events = await eventsOf(
+      'CREATE TABLE t (id INTEGER PRIMARY KEY); INSERT INTO t VALUES (1)',
+      `CREATE TABLE n (id INTEGER PRIMARY KEY, a DEFAULT (${expression}), b DEFAULT (CAST(abs(-2) AS UUID(16))));
+         INSERT INTO n (id, a) SELECT id, 'drawn' FROM t; DROP TABLE t; ALTER TABLE n RENAME TO t`,
+    );
+    expect(rowsOf(events)).toEqual([['update', 't', [1n], [1n, null, 2n], [1n, 'drawn', 2n]]]);
+  });
+
   test('knows defaults that are bare words, or end in a comment', async () => {
     const events = await eventsOf(
       BEFORE,

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { EmptyCopy } from '../../../../../../client/migrate/online/empty-copy.ts';
-import { RANDOM_FUNCTIONS } from '../../../../../../compute-node/deploy/plan/volatile.ts';
+import { RANDOM_FUNCTIONS } from '../../../../../../compute-node/diff/volatile.ts';
 import { applyPatches } from '../../../../../../compute-node/engine/database-file/patches.ts';
 import { checkDatabase } from '../../../../../../compute-node/engine/worker/import/check-database.ts';
 import { DEFINITIONS, sqleanCallsIn } from '../../../../../../compute-node/engine/worker/sqlean/catalog.ts';
@@ -81,11 +81,13 @@ describe('a schema', () => {
     expect(copy.scannedBy('UPDATE t SET a = uuid7() WHERE 0 IN (SELECT b FROM t)')).toContain('main.t');
   });
 
-  it('is searched for calls, not for tables and columns of the same names', () => {
+  it('is searched for calls, not for types, tables and columns of the same names', () => {
     const definitions = [
       'CREATE TABLE reverse (md5, id DEFAULT (UUID4()) REFERENCES uuid (id))',
       'CREATE UNIQUE INDEX i ON translate ("sha1"(a), \'sha256(\')',
       'CREATE VIEW repeat (a) AS SELECT 1 FROM t JOIN generate_series(1, 2) ON soundex(a)',
+      'CREATE TABLE member (id UUID(16) PRIMARY KEY, digest SHA256(32))',
+      "CREATE VIEW found AS SELECT CAST(a AS MD5(16)) FROM translate('word')",
     ];
     expect(sqleanCallsIn(definitions)).toEqual(['generate_series', 'sha1', 'soundex', 'uuid4']);
   });

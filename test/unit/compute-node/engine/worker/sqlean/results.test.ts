@@ -271,6 +271,7 @@ describe('where SQLean has a fault', () => {
     ["jaro_winkler('a', 'a')", 1],
     ["encode('ς Σ', 'base85')", 'c[m:bUA'],
     ["osa_distance('ab', 'ba')", 1n],
+    ["osa_distance('receive', 'recieve')", 1n],
     ["length(regexp_replace('abc', 'b', hex(zeroblob(1000))))", 2_002n],
     ["encode(x'610062', 'url') || encode(zeroblob(6), 'base85')", 'a%00bz!!!'],
     ['count(*) FROM generate_series(8, 6, -5)', 0n],

@@ -1,8 +1,8 @@
 /** Recognizes expressions whose value is random or depends on the clock, in maps and in the defaults of columns. */
-import { foldName } from '../../engine/sql/names.ts';
-import { isName, keywordOf, listAt } from '../../engine/sql/syntax.ts';
-import { type Token, tokensOf } from '../../engine/sql/tokens.ts';
-import { RANDOM_NAMES } from '../../engine/worker/sqlean/catalog.ts';
+import { callsIn } from '../engine/sql/calls.ts';
+import { keywordOf, listAt } from '../engine/sql/syntax.ts';
+import { type Token, tokensOf } from '../engine/sql/tokens.ts';
+import { RANDOM_NAMES } from '../engine/worker/sqlean/catalog.ts';
 
 export const RANDOM_FUNCTIONS: readonly string[] = ['random', 'randomblob', ...RANDOM_NAMES];
 
@@ -25,22 +25,17 @@ export function isVolatile(tokens: readonly Token[]): boolean {
 }
 
 export function isRandom(tokens: readonly Token[]): boolean {
-  return tokens.some((_, at) => RANDOM_FUNCTIONS.includes(functionAt(tokens, at)));
-}
-
-/** Returns the lower-case name of the function whose call begins at the index, or an empty string. */
-export function functionAt(tokens: readonly Token[], at: number): string {
-  const token = tokens[at];
-  return isName(token) && keywordOf(tokens[at + 1]) === '(' ? foldName(token.text) : '';
+  return [...callsIn(tokens).functions.values()].some((name) => RANDOM_FUNCTIONS.includes(name));
 }
 
 /** The time zone counts as part of the clock. */
 function readsClock(tokens: readonly Token[]): boolean {
+  const { functions } = callsIn(tokens);
   return tokens.some(
     (token, at) =>
       CLOCK_KEYWORDS.has(keywordOf(token)) ||
-      omittedTime(tokens, at) !== null ||
-      (TIME_ARGUMENTS.has(functionAt(tokens, at)) &&
+      omittedTime(tokens, at, functions.get(at) ?? '') !== null ||
+      (TIME_ARGUMENTS.has(functions.get(at) ?? '') &&
         listAt(tokens, at + 1)
           .items.flat()
           .some(({ kind, text }) => kind !== 'word' && CLOCK_WORDS.test(text))),
@@ -55,8 +50,8 @@ export function atTime(sql: string, time: string): string {
     if (name !== undefined) return `${name}(${time})`;
     return token.kind !== 'word' && /^now$/i.test(token.text) ? time : sql.slice(token.at, token.end);
   });
-  for (const call of tokens.keys()) {
-    const at = omittedTime(tokens, call);
+  for (const [call, name] of callsIn(tokens).functions) {
+    const at = omittedTime(tokens, call, name);
     if (at === null) continue;
     const isLast = keywordOf(tokens[at]) === ')';
     texts[at] = isLast ? `${at === call + 2 ? '' : ','}${time})` : `${time},${texts[at]}`;
@@ -64,9 +59,9 @@ export function atTime(sql: string, time: string): string {
   return texts.map((text, at) => sql.slice(tokens[at - 1]?.end ?? 0, tokens[at]?.at) + text).join('');
 }
 
-/** If the call that begins at `at` omits its time argument, returns the index of the token in its place. */
-function omittedTime(tokens: readonly Token[], at: number): number | null {
-  const needed = TIME_ARGUMENTS.get(functionAt(tokens, at));
+/** If the call of `name` that begins at `at` omits its time argument, returns the index of the token in its place. */
+function omittedTime(tokens: readonly Token[], at: number, name: string): number | null {
+  const needed = TIME_ARGUMENTS.get(name);
   if (needed === undefined) return null;
   const { items, next } = listAt(tokens, at + 1);
   const first = items[needed - 1]?.[0];
