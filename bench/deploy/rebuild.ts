@@ -1,4 +1,5 @@
 /** Rebuilds a table while clients write to it: in a deployment, and optionally in place for comparison. */
+import { AdminFailure } from '../drivers/admin.ts';
 import type { SuiteContext, SuiteOutcome } from '../suite.ts';
 import { atMost } from '../target.ts';
 import { type MigratedVolume, REBUILD } from './volume.ts';
@@ -84,8 +85,8 @@ async function switchPatiently(volume: MigratedVolume): Promise<number> {
       await volume.moveTo('green');
       return refusals;
     } catch (error) {
-      const hasLagged = /lags by|did not apply the last changes/.test(String(error));
-      if (!hasLagged || refusals === MAX_REFUSED_SWITCHES) throw error;
+      const mayPass = error instanceof AdminFailure && error.remoteCode === 'DEPLOYMENT_NOT_READY';
+      if (!mayPass || refusals === MAX_REFUSED_SWITCHES) throw error;
     }
   }
 }

@@ -11,7 +11,7 @@ import type { RebuiltState } from '../../compute-node/backup/restore/messages.ts
 import type { BackupStatus } from '../../compute-node/backup/status.ts';
 import type { ComputeNodeStatus } from '../../compute-node/monitoring/status.ts';
 import type { VolumeLogStatus } from '../../compute-node/log/volume-log.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
+import { type ErrorBody, TidemarkError } from '../../src/base/errors.ts';
 import type { WsTarget } from './ws.ts';
 import { agentOf, requestOf } from './request.ts';
 
@@ -140,15 +140,27 @@ export class AdminDriver {
   }
 }
 
+export class AdminFailure extends TidemarkError {
+  /** The code that the compute node reported. */
+  readonly remoteCode: string | undefined;
+
+  constructor(what: string, remoteCode: string | undefined) {
+    super('UNAVAILABLE', `the compute node ${what}`);
+    this.remoteCode = remoteCode;
+  }
+}
+
 async function responseText(response: IncomingMessage): Promise<string> {
   const chunks: Buffer[] = [];
   for await (const chunk of response) chunks.push(chunk as Buffer);
   const text = Buffer.concat(chunks).toString('utf8');
   const status = response.statusCode ?? 0;
   if (status < 200 || status >= 300) {
-    throw new TidemarkError(
-      'UNAVAILABLE',
-      `the compute node responded with status ${status}: ${text.slice(0, 2_000)}`,
+    const isJson = response.headers['content-type']?.startsWith('application/json') === true;
+    const body = (isJson ? JSON.parse(text) : {}) as { readonly code?: string; readonly error?: ErrorBody };
+    throw new AdminFailure(
+      `responded with status ${status}: ${text.slice(0, 2_000)}`,
+      (body.error ?? body).code,
     );
   }
   return text;
@@ -159,10 +171,9 @@ function parseLines<T>(text: string): readonly T[] {
   const events = text
     .split('\n')
     .filter((line) => line.trim() !== '')
-    .map((line) => JSON.parse(line) as T & { readonly error?: { readonly message?: string } | null });
+    .map((line) => JSON.parse(line) as T & { readonly error?: Partial<ErrorBody> | null });
   for (const { error } of events) {
-    if (error != null)
-      throw new TidemarkError('UNAVAILABLE', `the compute node failed: ${error.message ?? ''}`);
+    if (error != null) throw new AdminFailure(`failed: ${error.message ?? ''}`, error.code);
   }
   return events;
 }

@@ -91,8 +91,8 @@ export class WsConnection {
   #listen(): void {
     this.#socket.setNoDelay(true);
     this.#socket.on('data', (chunk: Buffer) => this.#onData(chunk));
-    this.#socket.on('error', (cause) => this.#fail(lost(cause)));
-    this.#socket.on('close', () => this.#fail(lost()));
+    this.#socket.on('error', (cause) => this.#fail(new ConnectionLost(cause)));
+    this.#socket.on('close', () => this.#fail(new ConnectionLost()));
   }
 
   #onData(chunk: Buffer): void {
@@ -228,7 +228,7 @@ function upgrade(target: WsTarget): Promise<Socket> {
         ),
       );
     });
-    request.on('error', (cause) => reject(lost(cause)));
+    request.on('error', (cause) => reject(new ConnectionLost(cause)));
     request.end();
   });
 }
@@ -245,12 +245,10 @@ function refused(response: string): TidemarkError {
   }
 }
 
-function lost(cause?: Error): TidemarkError {
-  return new TidemarkError(
-    'UNAVAILABLE',
-    `the connection was lost${cause === undefined ? '' : `: ${cause.message}`}`,
-    {
+export class ConnectionLost extends TidemarkError {
+  constructor(cause?: Error) {
+    super('UNAVAILABLE', `the connection was lost${cause === undefined ? '' : `: ${cause.message}`}`, {
       cause,
-    },
-  );
+    });
+  }
 }

@@ -4,7 +4,7 @@ import type { ClusterNode } from '../../src/register/values.ts';
 import { COMPUTE_NAMES, primaryOf, untilBothRespond } from '../compute-pair.ts';
 import { type MigratedVolume, TABLE } from '../deploy/volume.ts';
 import { AdminDriver } from '../drivers/admin.ts';
-import type { WsTarget } from '../drivers/ws.ts';
+import { ConnectionLost, type WsTarget } from '../drivers/ws.ts';
 import type { OwnCluster, SuiteContext, SuiteOutcome } from '../suite.ts';
 import { atMost } from '../target.ts';
 import { untilVoting } from './restart.ts';
@@ -24,8 +24,6 @@ const VICTIMS = [
   { name: 'three storage nodes', hasPrimary: false, storageNodes: 3 },
   { name: 'the primary and all storage nodes', hasPrimary: true, storageNodes: 6 },
 ] as const;
-/** These errors leave the outcome open. The driver reports a lost connection as UNAVAILABLE. */
-const UNKNOWN = /OUTCOME_UNKNOWN|the connection was lost/;
 
 interface Round {
   readonly victims: string;
@@ -93,7 +91,7 @@ async function killDuringCommit(own: OwnCluster, volume: MigratedVolume, round: 
   const response = volume.execute([`UPDATE ${TABLE} SET size = size + 1 WHERE ${where}`], primary).then(
     (): Round['told'] => 'committed',
     (error: Error & { code?: string }) =>
-      UNKNOWN.test(`${error.code} ${error.message}`) ? 'unknown' : 'failed',
+      error.code === 'OUTCOME_UNKNOWN' || error instanceof ConnectionLost ? 'unknown' : 'failed',
   );
   await untilSent(primary, moment, response);
   const nodes = Array.from(

@@ -70,10 +70,7 @@ export const failover: Suite = {
               last = { id, atMs: performance.now() };
             } catch (error) {
               // A write that was in flight when the primary died may or may not have committed.
-              if (
-                way === 'planned' ||
-                !(error instanceof TidemarkError && /OUTCOME_UNKNOWN/.test(error.message + error.code))
-              )
+              if (way === 'planned' || !(error instanceof TidemarkError && error.code === 'OUTCOME_UNKNOWN'))
                 found[way].failed += 1;
             }
           }

@@ -44,6 +44,13 @@ const ERROR_BODY = v.union([v.object({ error: v.union([v.string(), MESSAGE]) }),
 /** A failed request. The message is worded to follow the model's name. */
 export class EndpointFailure extends Error {
   override readonly name = 'EndpointFailure';
+  /** The message without the endpoint's own words, which may quote the input. */
+  readonly summary: string;
+
+  constructor(summary: string, quote: string | null = null) {
+    super(quote === null ? summary : `${summary}: ${quote}`);
+    this.summary = summary;
+  }
 }
 
 export interface EndpointCall {
@@ -84,9 +91,11 @@ export async function complete(call: EndpointCall, prompt: string): Promise<stri
 function requireCompleteEnding({ declaration, key }: EndpointCall, ending: string): void {
   if (ending === '' || COMPLETE_ENDINGS.has(ending.toLowerCase())) return;
   const isQuoted = QUOTABLE_ENDING.test(ending) && !showsSecret(ending, key, new URL(declaration.url));
+  const explained = EXPLAINED_ENDINGS.get(ending.toLowerCase());
+  if (explained !== undefined) throw new EndpointFailure(explained);
   throw new EndpointFailure(
-    EXPLAINED_ENDINGS.get(ending.toLowerCase()) ??
-      `did not finish the completion${isQuoted ? `: its finish_reason is '${ending}'` : ''}`,
+    'did not finish the completion',
+    isQuoted ? `its finish_reason is '${ending}'` : null,
   );
 }
 
@@ -112,7 +121,7 @@ async function post(call: EndpointCall, path: string, fields: object, limitBytes
     const { statusCode: status = 0 } = response;
     const isOk = status >= 200 && status < 300;
     const text = await readUpTo(response, isOk ? limitBytes : MAX_ERROR_BYTES);
-    if (!isOk) throw new EndpointFailure(describeStatus(status, parseJson(text ?? ''), key, url));
+    if (!isOk) throw statusFailure(status, parseJson(text ?? ''), key, url);
     if (text === null) throw new EndpointFailure(`returned a response of more than ${sizeText(limitBytes)}`);
     return parseJson(text);
   } catch (error) {
@@ -165,16 +174,20 @@ function parseJson(text: string): unknown {
   }
 }
 
-function describeStatus(status: number, body: unknown, key: string | null, url: URL): string {
+function statusFailure(status: number, body: unknown, key: string | null, url: URL): EndpointFailure {
   if (status >= 300 && status < 400)
-    return `responded with a redirect (HTTP ${status}), which is not followed`;
+    return new EndpointFailure(`responded with a redirect (HTTP ${status}), which is not followed`);
   // The bodies of these responses often show the ends of the key.
-  if (status === 401 || status === 403) return `rejected the compute node's credentials (HTTP ${status})`;
+  if (status === 401 || status === 403)
+    return new EndpointFailure(`rejected the compute node's credentials (HTTP ${status})`);
   const message = messageOf(body)
     .replace(/\p{C}/gu, ' ')
     .slice(0, MAX_QUOTED_CHARACTERS + KEY_PART_CHARACTERS);
   const isQuoted = message !== '' && !showsSecret(message, key, url);
-  return `responded with HTTP ${status}${isQuoted ? `: ${message.slice(0, MAX_QUOTED_CHARACTERS)}` : ''}`;
+  return new EndpointFailure(
+    `responded with HTTP ${status}`,
+    isQuoted ? message.slice(0, MAX_QUOTED_CHARACTERS) : null,
+  );
 }
 
 function messageOf(body: unknown): string {

@@ -45,7 +45,7 @@ interface Round {
   readonly results: ModelResult[];
   resultBytes: number;
   /** Ends the round's other requests. Only the first failure counts. */
-  fail(model: string, why: string): void;
+  fail(model: string, why: EndpointFailure): void;
 }
 
 /** Returns the models that `source` declares, or undefined if it declares none. Throws BAD_REQUEST. */
@@ -99,13 +99,13 @@ class Models implements ModelProvider {
     // Every running or queued request of the round listens.
     setMaxListeners(0, signal);
     const cancel = (): void => controller.abort(failed('SQLITE_INTERRUPT', 'interrupted'));
-    const fail = (model: string, why: string): void => {
+    const fail = (model: string, why: EndpointFailure): void => {
       if (signal.aborted) return;
       // An endpoint's own message may quote the input, and the log holds no values.
-      this.#logger.log('warn', `the model '${model}' ${why.split(': ')[0]}`);
+      this.#logger.log('warn', `the model '${model}' ${why.summary}`);
       const nextStep =
         "The statement changed nothing. Retry it, or check the model's endpoint and declaration.";
-      controller.abort(failed('MODEL_FAILED', `the model '${model}' ${why}`, nextStep));
+      controller.abort(failed('MODEL_FAILED', `the model '${model}' ${why.message}`, nextStep));
     };
     const round: Round = { request, signal, results: [], resultBytes: 0, fail };
     cancellation.addEventListener('abort', cancel);
@@ -122,7 +122,11 @@ async function callModel({ declaration, slots }: Model, round: Round): Promise<v
   const groups = groupsOf(declaration, request.inputs);
   if (groups.length === 0) return;
   const timer = setTimeout(
-    () => round.fail(name, `did not respond within the statement's limit of ${timeoutMs} ms`),
+    () =>
+      round.fail(
+        name,
+        new EndpointFailure(`did not respond within the statement's limit of ${timeoutMs} ms`),
+      ),
     Math.max(0, timeoutMs - request.waitedMs),
   );
   try {
@@ -147,7 +151,7 @@ async function callModel({ declaration, slots }: Model, round: Round): Promise<v
     };
     await Promise.all(Array.from({ length: Math.min(concurrency, groups.length) }, sendRemaining));
   } catch (error) {
-    round.fail(name, error instanceof EndpointFailure ? error.message : 'could not be called');
+    round.fail(name, error instanceof EndpointFailure ? error : new EndpointFailure('could not be called'));
   } finally {
     clearTimeout(timer);
   }

@@ -10,10 +10,12 @@ export interface Place {
 /** An error that a migration's file has caused. Its message begins with the place. */
 export class FileError extends TidemarkError {
   readonly place: Place;
+  readonly reason: string;
 
   constructor(code: ErrorCode, place: Place, reason: string, nextStep: string, cause?: unknown) {
     super(code, `${placeText(place)}: ${reason}`, { nextStep, cause });
     this.place = place;
+    this.reason = reason;
   }
 }
 

@@ -2,9 +2,11 @@
 import type { FollowRequest } from '../../../compute-node/deploy/api.ts';
 import { withConnection } from '../../../compute-node/deploy/plan/sql.ts';
 import type { UncomparedColumn } from '../../../compute-node/deploy/replay/compare.ts';
+import { StaleIndex } from '../../../compute-node/deploy/rules/index-inputs.ts';
 import { checkRules } from '../../../compute-node/deploy/rules/rules.ts';
+import { NeedsMapBack } from '../../../compute-node/deploy/rules/way-back.ts';
 import { SqlFailure } from '../../../compute-node/engine/api.ts';
-import { type ErrorCode, isTidemarkError } from '../../../src/base/errors.ts';
+import type { ErrorCode } from '../../../src/base/errors.ts';
 import { FileError } from '../formats/errors.ts';
 import { type Definition, EmptyCopy } from './empty-copy.ts';
 import { NeedsMap } from './refusal.ts';
@@ -30,7 +32,7 @@ export function analyze(
   return withTrace(schema, statements, async (traced) => {
     const builder = new RequestBuilder(traced, given, journal);
     const request = builder.build();
-    const { plan } = await withConnection(traced.before, { readonly: true }, (base) =>
+    const { obstacle } = await withConnection(traced.before, { readonly: true }, (base) =>
       withConnection(traced.after, { readonly: true }, (green) =>
         checkRules(
           traced.after,
@@ -41,16 +43,17 @@ export function analyze(
     ).catch((error: unknown) => {
       throw asGap(error, traced.trace) ?? error;
     });
-    const { reason } = plan.rollback;
-    const ofRollback = `A rollback would discard the writes made after the switch: ${reason?.replace('to `tidemark deploy follow`', 'to this command')}`;
-    return { request, warnings: [...builder.warnings, ...(reason === null ? [] : [ofRollback])] };
+    if (obstacle === null) return { request, warnings: builder.warnings };
+    const advice = obstacle instanceof NeedsMapBack ? obstacle.adviceFor('this command') : obstacle.nextStep;
+    const ofRollback = `A rollback would discard the writes made after the switch: ${obstacle.message}. ${advice}`;
+    return { request, warnings: [...builder.warnings, ofRollback] };
   });
 }
 
 /** Adds the statement to the refusal of an index that the migration fills, and that its triggers cannot keep current. */
 function asGap(error: unknown, { tables }: Trace): NeedsMap | null {
-  if (!isTidemarkError(error, 'UNSUPPORTED')) return null;
-  const index = tables.find(({ name }) => error.message.startsWith(`green's index '${name}' `));
+  if (!(error instanceof StaleIndex)) return null;
+  const index = tables.find(({ name }) => name === error.index);
   if (index?.writtenBy == null) return null;
   const statement = index.writtenBy;
   const need = {

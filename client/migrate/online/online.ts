@@ -16,7 +16,7 @@ import type { ApplyOptions, FollowOptions, OnlineOutcome } from '../api.ts';
 import { applyPending } from '../apply-pending.ts';
 import { delayAfter, MAX_ATTEMPTS } from '../backoff.ts';
 import type { MigrationFolder } from '../folder.ts';
-import { FileError, placeText, refusal } from '../formats/errors.ts';
+import { FileError, refusal } from '../formats/errors.ts';
 import { sha256 } from '../formats/source-file.ts';
 import { type Analysis, analyze } from './analysis.ts';
 import type { DeploymentClient } from './deployment-client.ts';
@@ -268,6 +268,7 @@ class OnlineRun {
       ));
     throw withOutcome(
       error,
+      status,
       isEnded
         ? `The deployment was removed, and '${name}' is unchanged.`
         : `Run the command again to continue the deployment, or end it with \`tidemark deploy finish ${name}\`.`,
@@ -276,20 +277,20 @@ class OnlineRun {
 }
 
 /** Adds the outcome to the error's next step. Advice that is meant for a deployment by hand is replaced. */
-function withOutcome(error: TidemarkError, outcome: string): TidemarkError {
+function withOutcome(
+  error: TidemarkError,
+  status: DeploymentStatus | null | undefined,
+  outcome: string,
+): TidemarkError {
   const { code } = error;
-  const own = /tidemark deploy (?:verify|follow)/.test(error.nextStep ?? '') ? '' : (error.nextStep ?? '');
+  // Until green has passed its verification, such an error asks for a step that the next run takes by itself.
+  const lacksStep = code === 'DEPLOYMENT_NOT_READY' && status?.verification?.hasPassed !== true;
+  const own = lacksStep ? '' : (error.nextStep ?? '');
   const advice =
     code === 'DEPLOYMENT_HALTED' ? 'Correct the rows or the map, or run the command without --online.' : own;
   const [message, nextStep] = [messageAlone(error.message, error.nextStep), `${advice} ${outcome}`.trim()];
   if (!(error instanceof FileError)) return new TidemarkError(code, message, { cause: error, nextStep });
-  return new FileError(
-    code,
-    error.place,
-    message.slice(`${placeText(error.place)}: `.length),
-    nextStep,
-    error,
-  );
+  return new FileError(code, error.place, messageAlone(error.reason, error.nextStep), nextStep, error);
 }
 
 /** Returns true for a deployment that this command began, and in which green has never been live. */

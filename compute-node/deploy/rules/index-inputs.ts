@@ -2,6 +2,7 @@
  * Refuses an index that green's triggers fill from rows whose changes they miss. The migration filled it from the
  * rows as they were, so it would differ from an index that was filled after blue's writes.
  */
+import { TidemarkError } from '../../../src/base/errors.ts';
 import type { TableShape } from '../../diff/schema.ts';
 import { foldName, isSameName } from '../../engine/sql/names.ts';
 import { keywordOf, namesIn } from '../../engine/sql/syntax.ts';
@@ -9,9 +10,24 @@ import { tokensOf } from '../../engine/sql/tokens.ts';
 import { fillersOf, hasSameFillers, namesReadBy } from '../plan/indexes.ts';
 import { columnNames, type SideSchema } from '../plan/inspect.ts';
 import type { ApplyPlan } from '../plan/plan.ts';
-import { cannotFollow, hasName, OR_MIGRATE, ownOption } from '../plan/sql.ts';
+import { hasName, OR_MIGRATE, ownOption } from '../plan/sql.ts';
 import type { Trigger } from '../plan/trigger-syntax.ts';
 import type { Migration } from './migration.ts';
+
+export class StaleIndex extends TidemarkError {
+  readonly index: string;
+
+  constructor(index: string, table: string, missed: string) {
+    super(
+      'UNSUPPORTED',
+      `green's index '${index}' is filled from table '${table}', but no trigger keeps it current when ${missed}`,
+      {
+        nextStep: `Create that trigger in green, or pass ${ownOption(index)} if the index may miss such changes. ${OR_MIGRATE}`,
+      },
+    );
+    this.index = index;
+  }
+}
 
 export function refuseStaleIndexes(
   { indexes, tables }: ApplyPlan,
@@ -26,10 +42,7 @@ export function refuseStaleIndexes(
     for (const { target } of tables) {
       const missed = missedChange(green, fillers, target);
       if (missed === null) continue;
-      throw cannotFollow(
-        `green's index '${name}' is filled from table '${target.name}', but no trigger keeps it current when ${missed}`,
-        `Create that trigger in green, or pass ${ownOption(name)} if the index may miss such changes. ${OR_MIGRATE}`,
-      );
+      throw new StaleIndex(name, target.name, missed);
     }
   }
 }

@@ -34,6 +34,8 @@ export interface CheckedRules {
   readonly rules: FollowRules;
   readonly plan: FollowPlan;
   readonly forward: ApplyPlan;
+  /** The error whose text the rules store as `rollbackObstacle`. */
+  readonly obstacle: TidemarkError | null;
 }
 
 type Schemas = Readonly<Record<Side, SideSchema>>;
@@ -103,7 +105,7 @@ async function deriveRules(
     return tables;
   });
   const seeded = await seededRows(ordinary, migration, request.seeded ?? []);
-  const { rules, forward } = await completeRules(
+  const { rules, forward, obstacle } = await completeRules(
     engine,
     migration,
     { ...given, rebuilt, divergedIndexes, seeded },
@@ -116,7 +118,7 @@ async function deriveRules(
   await refuseFilledTables(forward, migration, request);
   await migration.refuseBackfills(ordinary);
   requireRoom(rules);
-  return { rules, forward, plan: describePlan(forward, rules, migration, request) };
+  return { rules, forward, obstacle, plan: describePlan(forward, rules, migration, request) };
 }
 
 /** Returns the journals of migration tools that the migration has created or written, unless an option names them. */
@@ -161,7 +163,7 @@ async function completeRules(
     const rules = { ...given, divergedIndexes, own: [...given.own, ...divergedIndexes] };
     const forward = await planFor('green', rules);
     const plans = [forward];
-    let rollbackObstacle: string | null = null;
+    let obstacle: TidemarkError | null = null;
     try {
       const back = await planFor('blue', rules);
       plans.push(back);
@@ -169,13 +171,14 @@ async function completeRules(
     } catch (error) {
       // An invalid map fails `follow`. Otherwise a typo in `--map-back` would silently make rollbacks lose writes.
       if (!isTidemarkError(error, 'UNSUPPORTED') || error instanceof InvalidMap) throw error;
-      rollbackObstacle = `${error.message}. ${error.nextStep}`;
+      obstacle = error;
     }
+    const rollbackObstacle = obstacle && `${obstacle.message}. ${obstacle.nextStep}`;
     const maintained = plans.flatMap(({ indexes }) =>
       indexes.filter(({ follows }) => follows !== 'shadow-tables').map(({ name }) => name),
     );
     const more = shared.filter((name) => hasName(maintained, name) && !divergedIndexes.includes(name));
-    if (more.length === 0) return { rules: { ...rules, rollbackObstacle }, forward };
+    if (more.length === 0) return { rules: { ...rules, rollbackObstacle }, forward, obstacle };
     divergedIndexes = [...divergedIndexes, ...more];
   }
 }

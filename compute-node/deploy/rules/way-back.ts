@@ -3,21 +3,33 @@
  * value that green takes from blue is also mapped back to blue. Two kinds of data need no way back: what is new in
  * green, and what green computes from values that are mapped back.
  */
+import { TidemarkError } from '../../../src/base/errors.ts';
 import { isSameName } from '../../engine/sql/names.ts';
 import { columnNames } from '../plan/inspect.ts';
 import type { ApplyPlan } from '../plan/plan.ts';
 import { cannotFollow, hasName, mapOption } from '../plan/sql.ts';
 import type { FollowedTable } from '../plan/table-plan.ts';
 
+/** An obstacle to a rollback that `--map-back` would remove. Several commands take that option. */
+export class NeedsMapBack extends TidemarkError {
+  readonly adviceFor: (command: string) => string;
+
+  constructor(reason: string, { source, target }: FollowedTable, detail = '') {
+    const adviceFor = (command: string): string =>
+      `Pass ${mapOption('--map-back', source.name, '…', target.name)} to ${command}${detail}.`;
+    super('UNSUPPORTED', reason, { nextStep: adviceFor('`tidemark deploy follow`') });
+    this.adviceFor = adviceFor;
+  }
+}
+
 /** Throws UNSUPPORTED with the reason if a write to green would not reach blue. */
 export function requireWayBack(forward: ApplyPlan, back: ApplyPlan, mapsBack: readonly string[]): void {
   const ordinary = forward.tables.filter(({ source }) => !source.isShadow);
   for (const table of ordinary) {
     const [blue, green] = [table.source.name, table.target.name];
-    const mapBack = `Pass ${mapOption('--map-back', blue, '…', green)} to \`tidemark deploy follow\``;
     const inverse = back.tables.find(({ target }) => target.name === blue);
     if (inverse === undefined)
-      throw cannotFollow(`the rows of blue's table '${blue}' are in '${green}' in green`, `${mapBack}.`);
+      throw new NeedsMapBack(`the rows of blue's table '${blue}' are in '${green}' in green`, table);
     if (inverse.source.name !== green) {
       const isSplit = ordinary.some(
         ({ source, target }) => source.name === blue && target.name === inverse.source.name,
@@ -27,7 +39,7 @@ export function requireWayBack(forward: ApplyPlan, back: ApplyPlan, mapsBack: re
             `blue's table '${blue}' follows '${inverse.source.name}', so it would miss the rows and values that are only in '${green}' in green`,
             'A table follows only one table, so no --map-back can join them again.',
           )
-        : cannotFollow(`green's table '${green}' is computed from '${blue}'`, `${mapBack}.`);
+        : new NeedsMapBack(`green's table '${green}' is computed from '${blue}'`, table);
     }
     if (inverse.map?.hasFilter === true)
       throw cannotFollow(
@@ -39,10 +51,7 @@ export function requireWayBack(forward: ApplyPlan, back: ApplyPlan, mapsBack: re
     const inverse = back.tables.find(({ target }) => target.name === table.source.name) as FollowedTable;
     const reason = lostValue(table, inverse, hasName(mapsBack, table.source.name));
     if (reason === null) continue;
-    throw cannotFollow(
-      reason,
-      `Pass ${mapOption('--map-back', table.source.name, '…', table.target.name)} to \`tidemark deploy follow\`, with a value for each column.`,
-    );
+    throw new NeedsMapBack(reason, table, ', with a value for each column');
   }
 }
 

@@ -185,6 +185,29 @@ it('keeps the deployment, and reports no dropped volume, if another command drop
   expect(volume.deployment).not.toBe(null);
 });
 
+it.each([false, true])(
+  'shows the advice of a refused switch only if green is verified: %s',
+  async (hasPassed) => {
+    const { volume, refusal } = await prepare('CREATE TABLE more (x)');
+    volume.switch = async () => {
+      const status = (await volume.status())!;
+      volume.status = async () => ({ ...status, verification: { ...status.verification!, hasPassed } });
+      throw new TidemarkError('DEPLOYMENT_NOT_READY', 'not ready', { nextStep: 'Any words.' });
+    };
+    expect((await refusal()).nextStep).toMatch(
+      hasPassed ? /^Any words\. Run the command/ : /^Run the command/,
+    );
+  },
+);
+
+it('advises to pass a missing map back to this command', async () => {
+  const { run, notices } = await prepare('UPDATE setting SET value = upper(value)');
+  await run({ maps: { setting: 'SELECT key, upper(value) AS value FROM setting' } });
+  expect(notices.join()).toMatch(
+    /A rollback would discard.*Pass --map-back .* to this command, with a value/,
+  );
+});
+
 it('leaves out and lists what is random or the time, also after a copy', async () => {
   const { run, volume } = await prepare(
     `ALTER TABLE post ADD uid; UPDATE post SET uid = hex(randomblob(8));
