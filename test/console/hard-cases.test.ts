@@ -81,6 +81,15 @@ describe.skipIf(isSkipped)('the console in hard cases', () => {
     await page.getByLabel('Token').waitFor();
   });
 
+  it("keeps a clone's expiry on one line beside a long name", async () => {
+    const name = 'a-preview-with-a-name-that-fills-its-row';
+    await cluster.admin('POST', 'clones', { source: 'main', name, expiresInMs: 3_600_000 });
+    const row = (await open('')).locator('.volume', { hasText: name });
+    const heightOf = async (part: string) => (await row.locator(part).boundingBox())!.height;
+    expect(await heightOf('small')).toBeLessThanOrEqual(await heightOf('span'));
+    await cluster.admin('DELETE', `volumes/${name}`);
+  });
+
   it('offers no writes to a read-only token, and sends no request that it may not', async () => {
     const page = await open('', token('create', '--volume', 'dev', '--role', 'read', '--expires', '1h'));
     await page.waitForURL(/#\/dev\//);
