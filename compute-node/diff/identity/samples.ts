@@ -4,7 +4,7 @@
  */
 import type { SqlValue } from '../../engine/api.ts';
 import { isSameName, quoted } from '../../engine/sql/names.ts';
-import { constantDefaultOf } from '../defaults.ts';
+import { defaultOf } from '../defaults.ts';
 import { textOfRow } from '../rows.ts';
 import { type TableColumn, type TableShape, rowKeyOf } from '../schema.ts';
 import { type DiffSide, queryOne } from '../side.ts';
@@ -46,8 +46,7 @@ export async function sample(
   const found = await after.side.query(rows.map((row) => ({ sql, args: row.slice(1) })));
   for (const [index, now] of columns.entries()) {
     // A new column holds its default whether or not it was copied.
-    const constant = await constantDefaultOf(after.side, after.shape, now);
-    const initial = constant === undefined ? null : looseText(constant);
+    const initial = looseText(await defaultOf(after.side, after.shape, now));
     const pairs = rows.flatMap(([value = null], at): (readonly [string, string])[] => {
       const row = found[at]?.[0];
       return row === undefined || looseText(value) === initial
@@ -60,7 +59,7 @@ export async function sample(
 }
 
 /** Counts distinct values, not rows, because two unrelated flags agree in many rows by chance. */
-function overlapOf(pairs: readonly (readonly [string, string])[], initial: string | null): Overlap {
+function overlapOf(pairs: readonly (readonly [string, string])[], initial: string): Overlap {
   if (pairs.length === 0) return 'unknown';
   if (pairs.every(([, now]) => now === initial)) return 'unfilled';
   if (pairs.every(([old, now]) => old !== now)) return 'none';
