@@ -3,13 +3,12 @@
  * statement that uses it.
  */
 import { mentionsModel } from '../../model-calls.ts';
+import { callsIn } from '../../sql/calls.ts';
 import { keywordOf } from '../../sql/syntax.ts';
 import { type Token, tokensOf } from '../../sql/tokens.ts';
 import { failure } from '../sqlite/sql-errors.ts';
 
 const FUNCTION = /^model_(?:embed|complete)$/i;
-/** After these tokens, a name with a parenthesis is a table with its columns. */
-const BEFORE_TABLE = /^(?:TABLE|VIEW|EXISTS|INTO|REFERENCES|WITH|RECURSIVE|\.)$/i;
 
 /** Throws if the schema change would store a call. A temporary object affects only its own connection. */
 export function refuseStoredModelCall(sql: string): void {
@@ -17,13 +16,8 @@ export function refuseStoredModelCall(sql: string): void {
   const tokens = tokensOf(sql).filter(({ kind }) => kind !== 'semicolon');
   const kind = keywordOf(tokens[1]).toLowerCase();
   if (!['trigger', 'view', 'table'].includes(kind) || (kind === 'table' && isFromQuery(tokens))) return;
-  for (const [at, { text: name }] of tokens.entries()) {
-    if (
-      !FUNCTION.test(name) ||
-      keywordOf(tokens[at + 1]) !== '(' ||
-      BEFORE_TABLE.test(keywordOf(tokens[at - 1]))
-    )
-      continue;
+  for (const name of callsIn(tokens).functions.values()) {
+    if (!FUNCTION.test(name)) continue;
     throw failure(
       'SQLITE_ERROR',
       `unsafe use of ${name}(): the definition of a ${kind} cannot call a model`,

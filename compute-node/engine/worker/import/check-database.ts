@@ -11,7 +11,7 @@ import type { Patches } from '../../database-file/patches.ts';
 import { quoted } from '../../sql/names.ts';
 import type { MemoryShare } from '../../wasm/memory-budget.ts';
 import type { CheckResult, CheckSetup } from '../../worker-messages.ts';
-import { enableSqlean, isSqleanError } from '../sqlean/extension.ts';
+import { enableSqlean } from '../sqlean/extension.ts';
 import { PlainDatabase } from '../sqlite/plain-database.ts';
 import { SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { enableVectors } from '../vectors/extension.ts';
@@ -234,8 +234,9 @@ class Check {
           warnings.push(...report.warnings);
           return report.damage ?? 'ok';
         });
+      const failures = this.#lib.sqlean?.failures;
       let reason = resultOrError(verify);
-      if (isSqleanError(reason) && db.functions.withdraw()) {
+      if (this.#lib.sqlean?.failures !== failures && db.functions.withdraw()) {
         warnings.push(foreignFunctionNote(reason));
         reason = resultOrError(verify);
       }

@@ -21,8 +21,16 @@ const UTF8 = 1;
 const DETERMINISTIC = 0x800;
 const INNOCUOUS = 0x200000;
 
-/** The FTS3 and FTS4 shadow tables that hold only the index. The text is in `_content`. */
-const FTS4_INDEX_TABLES = ['segments', 'segdir', 'docsize', 'stat'];
+/**
+ * The FTS3 and FTS4 shadow tables that hold only the index, with the start of their columns as the module writes them.
+ * Not every index has the last two, so an application's table may have such a name. The text is in `_content`.
+ */
+const FTS4_INDEX_TABLES = {
+  segments: '(',
+  segdir: '(',
+  docsize: '(docid INTEGER PRIMARY KEY, size BLOB)',
+  stat: '(id INTEGER PRIMARY KEY, value BLOB)',
+};
 
 export interface MissingModule {
   readonly table: string;
@@ -72,7 +80,13 @@ export function omitVirtualTables(db: PlainDatabase, modules: readonly MissingMo
   db.execute('PRAGMA writable_schema=RESET');
   for (const { table, because } of modules) {
     if (!/module: fts[34]$/.test(because)) continue;
-    for (const kept of FTS4_INDEX_TABLES) db.execute(`DROP TABLE IF EXISTS ${quoted(`${table}_${kept}`)}`);
+    for (const [suffix, columns] of Object.entries(FTS4_INDEX_TABLES)) {
+      const shadows = db.query(
+        "SELECT name FROM sqlite_schema WHERE type = 'table' AND name = ?1 COLLATE NOCASE AND instr(sql, ?2)",
+        [`${table}_${suffix}`, columns],
+      );
+      for (const [name] of shadows) db.execute(`DROP TABLE ${quoted(String(name))}`);
+    }
     const text = `${table}_content`;
     const hasText = db.query('SELECT 1 FROM sqlite_schema WHERE name = ?1', [text]).length > 0;
     if (hasText) notes.push(`the text of ${table} is in table ${text}`);

@@ -48,12 +48,8 @@ export function missingSqleanAdvice(lib: SqliteLibrary, message: string): string
     : `SQLean's functions need level ${LEVELS.sqlean}. Once every process runs this release, run \`tidemark upgrade\`.`;
 }
 
-/** Returns true if one of the functions has failed with this message. */
-export function isSqleanError(message: string): boolean {
-  return isSqleanName(/^(\w+)\(\): /.exec(message)?.[1] ?? '');
-}
-
 class SqleanExtension implements RemovableExtension {
+  failures = 0;
   readonly #builtIns: BuiltIns;
   /** The connections, by their `sqlite3*`. */
   readonly #callers = new Map<Pointer, FunctionCaller>();
@@ -159,6 +155,7 @@ class SqleanExtension implements RemovableExtension {
     else if (thrown === TOO_BIG) c.sqlite3_result_error_toobig(context);
     else if (isTidemarkError(thrown, 'OVERLOADED')) c.sqlite3_result_error_nomem(context);
     else {
+      this.failures += 1;
       const [name] = DEFINITIONS[c.sqlite3_user_data(context)]?.names.split(' ') ?? [];
       const message = `${name}(): ${thrown instanceof FunctionError ? thrown.message : String(thrown)}`;
       lib.withString(message, (at, length) => c.sqlite3_result_error(context, at, length));

@@ -156,6 +156,8 @@ export interface Extension {
 
 /** `addTo` and `removeFrom` return false if a running statement prevents the change, and throw if memory has run out. */
 export interface RemovableExtension {
+  /** Counts the calls that have failed because of their arguments. */
+  readonly failures: number;
   addTo(db: Pointer, mustStop: () => boolean): boolean;
   removeFrom(db: Pointer): boolean;
   forget(closedDb: Pointer): void;

@@ -25,7 +25,7 @@ it.each([
 it('accepts the names of the functions as text and as names of other objects', () => {
   h.ok(
     c,
-    "CREATE TABLE model_embed (model_complete DEFAULT 'model_embed(1)', id REFERENCES model_embed (id))",
+    "CREATE TABLE model_embed (model_complete DEFAULT 'model_embed(1)', id model_embed(8) REFERENCES model_embed (id))",
     'CREATE TRIGGER g AFTER INSERT ON note BEGIN INSERT INTO model_embed (id) VALUES (1); /* model_embed() */ END',
   );
   expect(h.rows(c, 'SELECT count(*) FROM sqlite_schema')).toEqual([[3n]]);

@@ -210,7 +210,8 @@ describe('a database that needs unavailable features', () => {
        CREATE TRIGGER filled AFTER INSERT ON doc BEGIN INSERT INTO found(docid, name) VALUES (new.id, new.name); END;
        INSERT INTO doc(name) VALUES ('harbour');
        CREATE VIRTUAL TABLE own USING fts3(body);
-       INSERT INTO own VALUES ('low tide')`,
+       INSERT INTO own VALUES ('low tide');
+       CREATE TABLE own_stat (visits)`,
     );
     expect(await check(path)).toMatchObject({
       kind: 'refused',
@@ -224,6 +225,7 @@ describe('a database that needs unavailable features', () => {
     expect(readDatabase(file, 'SELECT name FROM sqlite_schema ORDER BY name')).toEqual([
       ['doc'],
       ['own_content'],
+      ['own_stat'],
     ]);
     expect(readDatabase(file, 'SELECT c0body FROM own_content')).toEqual([['low tide']]);
   });
