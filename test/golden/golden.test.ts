@@ -49,7 +49,11 @@ const LEVELS: readonly Level[] = [
     cases: LEVEL_6_CASES,
     frozen: 'eae46c98992dc749f282f367302a1536c4e3ed44a32bd88b7ff68cea691d2aa9',
   },
-  { folder: 'v7', cases: LEVEL_7_CASES, frozen: null },
+  {
+    folder: 'v7',
+    cases: LEVEL_7_CASES,
+    frozen: 'd6f89c10bdcc2bdb138376c6af06d4238efb2cd031f9fefd7a42ce95b93851c7',
+  },
 ];
 const BYTES_PER_LINE = 32;
 const isUpdating = process.env.UPDATE_GOLDEN === '1';

@@ -22,6 +22,7 @@ interface Reply {
 
 interface Responses {
   readonly encryptionKey?: string | null;
+  readonly hasValueFiles?: boolean;
   /** The rows of `last_words` that were acknowledged before the power cut. */
   readonly lastWords: readonly number[];
   /** The results for points in time that only the volume's window retains. */
@@ -64,8 +65,9 @@ describe.each(readdirSync(RELEASES))('data of %s', (release) => {
   it('opens intact, accepts writes, and opens again', async () => {
     unpack(join(RELEASES, release, 'data.tar.br'), folder);
     const text = readFileSync(join(RELEASES, release, 'answers.json'), 'utf8');
-    const { kept, passing, lastWords, encryptionKey } = JSON.parse(text) as Responses;
+    const { kept, passing, lastWords, encryptionKey, hasValueFiles } = JSON.parse(text) as Responses;
     vi.stubEnv('TIDEMARK_ENCRYPTION_KEY', encryptionKey ?? undefined);
+    vi.stubEnv('TIDEMARK_VALUE_FILES', hasValueFiles ? 'yes' : undefined);
     const readAll = async (): Promise<void> => {
       for (const { volume, sql, rows } of kept)
         expect(await request(volume, sql), `${volume}: ${sql}`).toEqual(rows);
@@ -94,6 +96,8 @@ describe.each(readdirSync(RELEASES))('data of %s', (release) => {
     await request('again', "UPDATE city SET name = 'changed' WHERE id <= 300");
     await request('ledger', "BACKTRACK ledger TO 'undone'");
 
+    // Value files stay readable without their setting.
+    vi.stubEnv('TIDEMARK_VALUE_FILES', undefined);
     await open();
     const [ledger, others] = [
       kept.filter(({ volume }) => volume === 'ledger'),

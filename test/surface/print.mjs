@@ -44,8 +44,12 @@ const all = (text, pattern) => [...text.matchAll(pattern)].map((match) => match[
 function declarations() {
   const read = (/** @type {string} */ path) => readFileSync(join(dist, path), 'utf8');
   const logger = read('src/adapters/logger.d.ts').split('export interface LoggerOptions')[0] ?? '';
-  const client = ['types', 'errors', 'config', 'retry', 'open'].map((name) => read(`client/${name}.d.ts`));
-  return [logger, read('compute-node/changes/format/events.d.ts'), ...client]
+  const formats =
+    read('client/migrate/formats/api.d.ts').match(/^export type (?:FormatName|Resolution)\b.*$/gm) ?? [];
+  const client = ['types', 'errors', 'config', 'retry', 'migrate/api', 'open'].map((name) =>
+    read(`client/${name}.d.ts`),
+  );
+  return [logger, read('compute-node/changes/format/events.d.ts'), ...formats, ...client]
     .join('\n')
     .replace(/^(?:import|export(?: type)?) \{[^}]*\}.*\n/gm, '')
     .replace(/^import .*\n/gm, '')
@@ -141,7 +145,7 @@ function jsonPaths(text) {
 }
 
 /** These routes report their progress only if they take a while. */
-const SOMETIMES_PROGRESS = /^\/-\/deployments\/|\/log$/;
+const SOMETIMES_PROGRESS = /^\/-\/deployments\/|\/log$|masked-clones/;
 
 /** Hrana stream requests, such as `{"type": "execute", …}`. */
 const STREAM_REQUESTS = [
@@ -240,6 +244,9 @@ const REQUESTS = [
   ['POST', '/-/clones', { source: 'tenant', name: 'preview', expiresInMs: 3_600_000 }],
   ['PUT', '/-/volumes/preview/expiry', { expiresInMs: 7_200_000 }],
   ['GET', '/-/load'],
+  ['POST', '/-/clones', { source: 'tenant', name: 'preview', reset: true }],
+  ['POST', '/-/masked-clones', { source: 'main', name: 'masked', mask: 'UPDATE t SET b = NULL' }],
+  ['POST', '/-/volumes/masked/close', { openedWithinMs: 1 }],
 ];
 
 const STATEMENTS = [

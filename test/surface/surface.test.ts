@@ -35,7 +35,7 @@ beforeAll(async () => {
   today = parse((await print).stdout);
 }, 600_000);
 
-it.each(['first-release', 'second-release', 'third-release', 'fourth-release'])(
+it.each(['first-release', 'second-release', 'third-release', 'fourth-release', 'fifth-release'])(
   'keeps everything that the %s had',
   (release) => {
     const promised = parse(readFileSync(join(import.meta.dirname, `${release}.txt`), 'utf8'));

@@ -3,6 +3,7 @@
  * their results keep their types. Nothing runs here; `npm run typecheck` fails if this does not hold.
  */
 import type * as today from '../../client/open.ts';
+import type * as fifth from './fifth-release.d.ts';
 import type * as first from './first-release.d.ts';
 import type * as fourth from './fourth-release.d.ts';
 import type * as second from './second-release.d.ts';
@@ -149,4 +150,47 @@ export type GivenByFourth = [
   Fits<typeof today.open, typeof fourth.open>,
   Fits<typeof today.LibsqlError, typeof fourth.LibsqlError>,
   Fits<typeof today.LibsqlBatchError, typeof fourth.LibsqlBatchError>,
+];
+
+/** The same for the fifth release. */
+export type TakenByFifth = [
+  Fits<fifth.OpenConfig, today.OpenConfig>,
+  Fits<fifth.StorageNodeAddress, today.StorageNodeAddress>,
+  Fits<fifth.VolumeOptions, today.VolumeOptions>,
+  Fits<keyof fifth.OpenTls, keyof today.OpenTls>,
+  Fits<keyof fifth.OpenBackup, keyof NonNullable<today.OpenConfig['backup']>>,
+  Fits<keyof fifth.OpenConfig, keyof today.OpenConfig>,
+  Fits<keyof fifth.StorageNodeAddress, keyof today.StorageNodeAddress>,
+  Fits<keyof fifth.VolumeOptions, keyof today.VolumeOptions>,
+  Fits<fifth.OpenModel, today.OpenModel>,
+  Fits<fifth.ChangesOptions, today.ChangesOptions>,
+  Fits<fifth.ConcurrentOptions, today.ConcurrentOptions>,
+  Fits<keyof fifth.OpenModel, keyof today.OpenModel>,
+  Fits<keyof fifth.ChangesOptions, keyof today.ChangesOptions>,
+  Fits<keyof fifth.ConcurrentOptions, keyof today.ConcurrentOptions>,
+  Fits<fifth.MigrateOptions, today.MigrateOptions>,
+  Fits<keyof fifth.MigrateOptions, keyof today.MigrateOptions>,
+  Fits<fifth.InStatement, today.InStatement>,
+  Fits<fifth.InArgs, today.InArgs>,
+  Fits<fifth.InValue, today.InValue>,
+  Fits<fifth.IntMode, today.IntMode>,
+  Fits<fifth.TransactionMode, today.TransactionMode>,
+];
+
+export type GivenByFifth = [
+  Fits<today.Client, fifth.Client>,
+  Fits<today.Transaction, fifth.Transaction>,
+  Fits<today.ResultSet, fifth.ResultSet>,
+  Fits<today.Row, fifth.Row>,
+  Fits<today.Value, fifth.Value>,
+  Fits<today.LibsqlError, fifth.LibsqlError>,
+  Fits<today.LibsqlBatchError, fifth.LibsqlBatchError>,
+  Fits<today.ChangeEvent, fifth.ChangeEvent>,
+  Fits<typeof today.isConflict, typeof fifth.isConflict>,
+  Fits<typeof today.retryOnConflict, typeof fifth.retryOnConflict>,
+  Fits<typeof today.concurrentTransaction, typeof fifth.concurrentTransaction>,
+  Fits<typeof today.migrate, typeof fifth.migrate>,
+  Fits<typeof today.open, typeof fifth.open>,
+  Fits<typeof today.LibsqlError, typeof fifth.LibsqlError>,
+  Fits<typeof today.LibsqlBatchError, typeof fifth.LibsqlBatchError>,
 ];
