@@ -3,10 +3,11 @@
  * the volumes' primary. The workflow is the one in docs/previews.md.
  */
 import { execFile, spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { runInNewContext } from 'node:vm';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { installPackage } from '../support/installed-package.ts';
@@ -17,6 +18,16 @@ import { TokenMaker } from '../support/token-maker.ts';
 const ROOT = resolve(import.meta.dirname, '../..');
 const ADMINISTRATOR = 'the-administrator';
 const SECRET = 'zq7secret';
+/** Stands in for `gh api` on the comments of pull request 12, each of which is a file. */
+const GH = `#!/bin/bash -e
+case "$*" in
+  'api repos/acme/shop/issues/12/comments --paginate --jq '*) jq -s "$5" comments/*; exit;;
+  'api repos/acme/shop/issues/12/comments --method POST --field body=@'*) id=$(($(ls comments | wc -l) + 1));;
+  'api repos/acme/shop/issues/comments/'*' --method PATCH --field body=@'*) id=$(basename "$2");;
+  *) exit 1;;
+esac
+jq -Rs "{id: $id, user: {login: \\"github-actions[bot]\\"}, body: .}" "\${6#body=@}" > "comments/$id"
+`;
 const page = readFileSync(join(ROOT, 'docs/previews.md'), 'utf8');
 const blockOf = (language: string) => page.split(`\`\`\`${language}\n`)[1]!.split('```')[0]!;
 const folder = mkdtempSync(join(tmpdir(), 'tidemark-previews-'));
@@ -34,7 +45,7 @@ beforeAll(async () => {
   const { main } = installPackage(join(folder, 'node_modules/tidemark'));
   save('bin/tidemark', `#!/bin/sh\nexec "${process.execPath}" "${main}" "$@"\n`);
   save('bin/npx', '#!/bin/sh\nexec "$@"\n');
-  save('bin/gh', '#!/bin/sh\necho "$@" > gh.txt\n');
+  save('bin/gh', GH);
   save('db/mask.sql', blockOf('sql'));
   save(
     'db/migrations/1_plan.sql',
@@ -85,6 +96,7 @@ async function shell(script: string, token = ci) {
     TIDEMARK_URL: cluster.url('compute-2'),
     TIDEMARK_AUTH_TOKEN: token,
     NUMBER: '12',
+    GITHUB_REPOSITORY: 'acme/shop',
   };
   const { stdout, stderr } = await promisify(execFile)('bash', ['-ec', script], { cwd: folder, env });
   return stdout + stderr;
@@ -129,23 +141,50 @@ it.skipIf(spawnSync('actionlint', ['-version']).status !== 0)(
   },
 );
 
-it('resets, migrates, comments and drops, as the workflow says', async () => {
-  await runWorkflow('opened');
-  await query('pr-12', 'DELETE FROM users');
-  await request('-/volumes/pr-12/failover', { to: 'compute-1' });
-  await runWorkflow('synchronize');
-  expect(await query('pr-12', 'SELECT email FROM users WHERE plan NOT NULL')).toEqual([
-    'user1@example.com',
-    'user2@example.com',
-  ]);
-  expect(readFileSync(join(folder, 'gh.txt'), 'utf8')).toContain('pr comment 12 --body-file comment.md');
-  const comment = readFileSync(join(folder, 'comment.md'), 'utf8');
-  expect(comment).toContain('+ CREATE TABLE users(id INTEGER PRIMARY KEY, name, email UNIQUE, plan)');
-  expect(comment).toContain('| `users` | 0 | 2 | 0 |');
-  expect(comment).not.toMatch(/example\.com|free/);
-  await runWorkflow('closed');
-  await expect(query('pr-12', 'SELECT 1')).rejects.toThrow(/no volume/);
+it.each([
+  ['ann', 'acme/shop', true],
+  ['ann', 'ann/shop', false],
+  ['dependabot[bot]', 'acme/shop', false],
+])('runs the workflow only with its secret: %s in %s', (actor, from, isRun) => {
+  const github = {
+    actor,
+    repository: 'acme/shop',
+    event: { pull_request: { head: { repo: { full_name: from } } } },
+  };
+  expect(runInNewContext(/^ {4}if: (.*)/m.exec(blockOf('yaml'))![1]!, { github })).toBe(isRun);
 });
+
+it.skipIf(spawnSync('jq', ['--version']).status !== 0)(
+  'resets, migrates, comments and drops, as the workflow says',
+  async () => {
+    const post = (id: number, login: string, body: string) =>
+      save(`comments/${id}`, JSON.stringify({ id, user: { login }, body }));
+    const comments = () =>
+      readdirSync(join(folder, 'comments'))
+        .sort()
+        .map((id) => JSON.parse(readFileSync(join(folder, 'comments', id), 'utf8')).body);
+    const quotation = '<!-- tidemark-preview --> is the marker';
+    post(1, 'ann', quotation);
+    post(2, 'github-actions[bot]', 'coverage');
+    await runWorkflow('opened');
+    post(3, 'github-actions[bot]', `${comments()[2]} outdated`);
+    post(4, 'github-actions[bot]', 'bundle size');
+    await query('pr-12', 'DELETE FROM users');
+    await request('-/volumes/pr-12/failover', { to: 'compute-1' });
+    await runWorkflow('synchronize');
+    expect(await query('pr-12', 'SELECT email FROM users WHERE plan NOT NULL')).toEqual([
+      'user1@example.com',
+      'user2@example.com',
+    ]);
+    const comment = readFileSync(join(folder, 'comment.md'), 'utf8');
+    expect(comments()).toEqual([quotation, 'coverage', comment, 'bundle size']);
+    expect(comment).toContain('+ CREATE TABLE users(id INTEGER PRIMARY KEY, name, email UNIQUE, plan)');
+    expect(comment).toContain('| `users` | 0 | 2 | 0 |');
+    expect(comment).not.toMatch(/example\.com|free/);
+    await runWorkflow('closed');
+    await expect(query('pr-12', 'SELECT 1')).rejects.toThrow(/no volume/);
+  },
+);
 
 it('serves the clients of both nodes throughout resets, and their tokens and replicas afterwards', async () => {
   const body = { source: 'main', name: 'pr-busy', reset: true };
@@ -269,6 +308,7 @@ it('shows a masked value by no route, whereas a clone that is masked with UPDATE
 
   const { leaks, routes } = await leaksOf('pr-updated', updated.startLsn);
   expect(leaks).toEqual(routes);
+  expect(masked.warnings).toEqual([]);
   expect((await leaksOf('pr-masked', masked.startLsn)).leaks).toEqual([]);
   await expect(query('pr-masked@-1h', emails)).rejects.toThrow(/BEFORE_CREATION|before/);
   expect(await shell('tidemark diff main pr-masked --markdown')).toContain('| `users` | 0 | 40 | 0 |');

@@ -1,151 +1,247 @@
 /**
- * Watches a mask run, and then warns of ordinary rows that may still have the original values. Only the user can say
- * whether those are private. There are two signs: a trigger that copies masked columns, and a column that still holds
- * one of a sample of the replaced texts.
+ * Looks in a masked database for the values that the mask has removed. It compares the data before and after the mask,
+ * so it does not matter how a value was removed or copied. Only the user can say whether a leftover is private.
+ *
+ * Invariants:
+ * 1. If a table still has a distinctive removed value, a warning names that table, or says what was not searched.
+ * 2. No warning has a value, because warnings end up in logs.
  */
-import { foldName, isInternalName, quoted } from '../../sql/names.ts';
-import { keywordOf, outsideParentheses } from '../../sql/syntax.ts';
-import { type TriggerStatement, triggerOf } from '../../sql/trigger-definition.ts';
-import { shadowOwners } from '../../sql/virtual-table-definition.ts';
+import { MIB } from '../../../../src/base/limits.ts';
 import type { PlainDatabase } from '../sqlite/plain-database.ts';
-import { OPERATION, PreupdateHook } from '../sqlite/preupdate-hook.ts';
-import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
+import { isNumericKey, type RemovedValue, RemovedValues, type SourceColumn } from './removed-values.ts';
+import {
+  type PairedCell,
+  type PairedColumn,
+  failureOf,
+  MAX_CELL_BYTES,
+  pairTables,
+  readCells,
+  type Renames,
+  type PairedTable,
+} from './table-pairs.ts';
+import { type Fit, searchForm, ValueSearch } from './value-search.ts';
 
-/** The sample has the texts of this many rows that each statement updates in each table. */
-const SAMPLED_ROWS = 1_000;
-const MAX_SAMPLE_CHARS = 4_000_000;
-/** Shorter texts are equal by chance too often. */
-const MIN_TEXT_BYTES = 6;
-const MAX_TEXT_BYTES = 4_096;
-const TEXT = 3;
-/** Stands for all columns of a table whose rows the mask deletes. */
-const WHOLE_ROWS = '';
+const DATE = /^\d{4}-\d\d-\d\d$/;
+const ONE_WORD = /^[a-z_/-]{1,16}$/;
+/** Nearly every column of flags or counts has most of the values that are shorter. */
+const MIN_SHORT_BYTES = 3;
+/** A value that more cells of its column had is taken for a category. */
+const MAX_RARE_CELLS = 2;
+/** A value of this length is a copy even if digits or letters adjoin it. */
+const MIN_UNMISTAKABLE_BYTES = 12;
+const MAX_LISTED_NAMES = 8;
 
-type SchemaEntry = Readonly<Record<'name' | 'table' | 'sql', string>>;
+/**
+ * Says how much a match proves. One match of a distinctive value is a leftover. Short values count if a column has most
+ * of them. Common values count in the same way, but only in cells that the mask has filled.
+ */
+type Weight = 'distinctive' | 'short' | 'common';
 
-export class Leftovers {
-  readonly #lib: SqliteLibrary;
-  readonly #db: Pointer;
-  readonly #hook: PreupdateHook;
-  /** The triggers from before the mask. One that the mask drops has made its copies all the same. */
-  readonly #triggers: readonly SchemaEntry[];
-  /** The columns that the mask writes, by table. All names are folded. */
-  readonly #masked = new Map<string, Set<string>>();
-  readonly #sample = new Set<string>();
-  #sampleChars = 0;
-
-  constructor(lib: SqliteLibrary, db: PlainDatabase) {
-    this.#lib = lib;
-    this.#db = db.pointer;
-    this.#hook = PreupdateHook.of(lib);
-    this.#triggers = entriesOf(db, "type = 'trigger'");
-  }
-
-  /** Takes an action that SQLite reports to the authorizer. Its codes for writes are those of the pre-update hook. */
-  noteAction(action: number, table: string | null, column: string | null): void {
-    if (table === null || (action !== OPERATION.update && action !== OPERATION.delete)) return;
-    const columns = this.#masked.get(foldName(table)) ?? new Set();
-    this.#masked.set(foldName(table), columns.add(foldName(column ?? WHOLE_ROWS)));
-  }
-
-  /** Samples the texts that one statement replaces. */
-  during(run: () => void): void {
-    const rows = new Map<Pointer, number>();
-    const stop = this.#hook.listen(this.#db, (operation, _schema, table) => {
-      const seen = rows.get(table) ?? 0;
-      if (operation !== OPERATION.update || seen >= SAMPLED_ROWS) return;
-      rows.set(table, seen + 1);
-      this.#sampleRow();
-    });
-    try {
-      run();
-    } finally {
-      stop();
-    }
-  }
-
-  /** `db` is a connection to the masked database. */
-  warnings(db: PlainDatabase): readonly string[] {
-    const tables = entriesOf(db, "type = 'table' AND rootpage > 0").filter(
-      ({ name }) => !isInternalName(name),
-    );
-    return [...this.#copyingTriggers(db, tables), ...this.#remainingTexts(db, tables)];
-  }
-
-  #sampleRow(): void {
-    const { c } = this.#lib;
-    const { out } = this.#hook;
-    const textOf = (code: number): string | null => {
-      const value = this.#lib.pointer(out);
-      if (code !== 0 || c.sqlite3_value_type(value) !== TEXT) return null;
-      const bytes = c.sqlite3_value_bytes(value);
-      const isSampled = bytes >= MIN_TEXT_BYTES && bytes <= MAX_TEXT_BYTES;
-      return isSampled ? this.#lib.text(c.sqlite3_value_text(value), bytes) : null;
-    };
-    for (let column = c.sqlite3_preupdate_count(this.#db) - 1; column >= 0; column -= 1) {
-      const old = textOf(c.sqlite3_preupdate_old(this.#db, column, out));
-      if (old === null || this.#sampleChars > MAX_SAMPLE_CHARS) continue;
-      if (old === textOf(c.sqlite3_preupdate_new(this.#db, column, out))) continue;
-      this.#sample.add(old);
-      this.#sampleChars += old.length;
-    }
-  }
-
-  *#copyingTriggers(db: PlainDatabase, tables: readonly SchemaEntry[]): Generator<string> {
-    for (const { name, table, sql } of this.#triggers) {
-      const masked = this.#masked.get(foldName(table));
-      if (masked === undefined) continue;
-      const copying = triggerOf(sql).statements.filter((statement) => copies(statement, table, masked));
-      const targets = new Set(copying.map(({ written }) => foldName(written ?? '')));
-      for (const target of tables.filter((one) => targets.has(foldName(one.name)))) {
-        if (db.query(`SELECT 1 FROM ${quoted(target.name)} LIMIT 1`).length === 0) continue;
-        yield `trigger ${name} copies values of ${table} to ${target.name}, which may still have the originals; mask or empty ${target.name} after ${table}`;
-      }
-    }
-  }
-
-  *#remainingTexts(db: PlainDatabase, tables: readonly SchemaEntry[]): Generator<string> {
-    if (this.#sample.size === 0) return;
-    db.execute('CREATE TEMP TABLE replaced(value PRIMARY KEY) WITHOUT ROWID');
-    db.query('INSERT OR IGNORE INTO temp.replaced SELECT value FROM json_each(?1)', [
-      JSON.stringify([...this.#sample]),
-    ]);
-    const ownerOf = shadowOwners(entriesOf(db, "type = 'table' AND rootpage = 0"));
-    for (const { name } of tables) {
-      const columns = db
-        .query("SELECT name FROM pragma_table_xinfo(?1, 'main') WHERE hidden <> 2", [name])
-        .map(([column]) => String(column));
-      const tests = columns.map((column) => `max(+${quoted(column)} COLLATE BINARY IN temp.replaced)`);
-      const [found = []] = db.query(`SELECT ${tests.join(', ')} FROM main.${quoted(name)}`);
-      const holding = columns.filter((_, at) => found[at] === 1n);
-      if (holding.length === 0) continue;
-      const owner = ownerOf(name);
-      const place = owner === null ? `${name} (${holding.join(', ')})` : owner;
-      yield `table ${place} still has values that the mask has replaced elsewhere; mask them too if they are private`;
-    }
-  }
+/** What was observed while the mask ran. */
+export interface MaskTrace {
+  readonly renames: Renames;
+  /** The tables for which SQLite has authorized an insert by a trigger. */
+  readonly triggerTargets: ReadonlySet<string>;
 }
 
-/** Returns true if the statement stores a masked column of the trigger's table in a row that a mask does not follow. */
-function copies({ tokens }: TriggerStatement, table: string, masked: ReadonlySet<string>): boolean {
-  const verb = keywordOf(tokens[0]);
-  const isInsert = verb === 'INSERT' || verb === 'REPLACE';
-  if (!isInsert && verb !== 'UPDATE') return false;
-  // An UPDATE that stores NEW values follows the mask, and its condition stores nothing.
-  const where = isInsert
-    ? undefined
-    : outsideParentheses(tokens).find((token) => keywordOf(token) === 'WHERE');
-  const stored = where === undefined ? tokens : tokens.slice(0, tokens.indexOf(where));
-  const names = stored.map(({ text }) => foldName(text));
-  return names.some((name, at) => {
-    if (isInsert && name === foldName(table) && names[at - 1] === 'from') return true;
-    const isRow = (name === 'old' || (isInsert && name === 'new')) && names[at + 1] === '.';
-    return isRow && (masked.has(WHOLE_ROWS) || masked.has(names[at + 2] ?? WHOLE_ROWS));
+/** `db` is a connection to the masked database, with the earlier state attached as `UNMASKED`. */
+export function findLeftovers(
+  db: PlainDatabase,
+  { renames, triggerTargets }: MaskTrace,
+  budgetBytes: number,
+): readonly string[] {
+  const warnings = new Set<string>();
+  const forEach = (tables: readonly PairedTable[], work: (table: PairedTable) => void): void => {
+    for (const table of tables) {
+      if (failureOf(() => work(table)) !== null)
+        warnings.add(
+          `table ${table.name} was not checked for copies of removed values, because Tidemark cannot read it`,
+        );
+      if (table.hasCutValues)
+        warnings.add(
+          `table ${table.name} has values of which only the first ${MAX_CELL_BYTES / MIB} MiB were checked for copies`,
+        );
+    }
+  };
+  const { before, after } = pairTables(db, renames);
+  const removed = new RemovedValues(budgetBytes);
+  forEach(before, (table) => removed.collect(db, table));
+  if (removed.sources.size === 0) return [...warnings];
+
+  const leftovers = new Leftovers(db, removed.sources);
+  forEach(after, (table) => leftovers.countInOwnColumns(table));
+  leftovers.weigh();
+  forEach(after, (table) => {
+    for (const warning of leftovers.inTable(table, triggerTargets.has(table.name))) warnings.add(warning);
   });
+  const sampled = [...removed.sources.values()].filter(({ halvings }) => halvings > 0);
+  if (sampled.length > 0) {
+    const shares = sampled.map(({ name, halvings }) => ({ name: `${name} (1 in ${2 ** halvings})` }));
+    warnings.add(
+      `the search for copies used a sample of the values removed from ${listOf(shares)}, so it may have missed single copies`,
+    );
+  }
+  return [...warnings, ...leftovers.inSchema()];
 }
 
-function entriesOf(db: PlainDatabase, condition: string): readonly SchemaEntry[] {
-  return db
-    .query(`SELECT name, tbl_name, sql FROM main.sqlite_schema WHERE ${condition}`)
-    .map(([name, table, sql]) => ({ name: String(name), table: String(table), sql: String(sql) }));
+class Leftovers {
+  readonly #db: PlainDatabase;
+  readonly #sources: ReadonlyMap<PairedColumn | null, SourceColumn>;
+  readonly #search = new ValueSearch<RemovedValue>();
+  /** Has the values that were removed, and not just moved with their rows. */
+  readonly #weights = new Map<RemovedValue, Weight>();
+  readonly #counts = new Map<SourceColumn, number>();
+
+  constructor(db: PlainDatabase, sources: ReadonlyMap<PairedColumn, SourceColumn>) {
+    this.#db = db;
+    this.#sources = sources;
+    for (const { values } of sources.values()) for (const value of values.values()) this.#search.add(value);
+  }
+
+  /** Counts the cells that have kept or gained a value which other cells of their column have lost. */
+  countInOwnColumns(table: PairedTable): void {
+    const count = ({ column, value, isChanged, other }: PairedCell): void => {
+      const found = new Set<RemovedValue>();
+      this.#search.find(searchForm(value), (match, fit) => {
+        if (match.source.column === column.twin && (fit === 'whole' || match.kind !== 'whole'))
+          found.add(match);
+      });
+      const earlier = found.size === 0 ? '' : searchForm(other);
+      for (const match of found) {
+        if (isChanged && (match.kind === 'whole' || !earlier.includes(match.pattern))) match.gained += 1;
+        else match.kept += 1;
+      }
+    };
+    const columns = table.columns.filter(({ twin }) => {
+      const values = this.#sources.get(twin)?.values.values() ?? [];
+      return [...values].some(({ isCertain }) => !isCertain);
+    });
+    readCells(this.#db, table, 'all', count, columns);
+  }
+
+  weigh(): void {
+    for (const source of this.#sources.values()) {
+      const gone = [...source.values.values()].filter(
+        ({ isCertain, lost, gained }) => isCertain || lost > gained,
+      );
+      for (const value of gone) this.#weights.set(value, weightOf(value));
+      this.#counts.set(source, gone.filter(({ kind }) => kind === 'whole').length);
+    }
+  }
+
+  *inTable(table: PairedTable, isTriggerTarget: boolean): Generator<string> {
+    const findings = new Map(table.columns.map((column) => [column, new Findings(this.#counts)]));
+    readCells(this.#db, table, 'all', (cell) => {
+      const found = findings.get(cell.column) as Findings;
+      // The new values of a masked column are replacements, unless a trigger has filled its table again.
+      const isFilled = cell.isChanged && (isTriggerTarget || !this.#sources.has(cell.column.twin));
+      found.beginCell(isFilled);
+      this.#search.find(searchForm(cell.value), (match, fit) => {
+        const weight = this.#weights.get(match);
+        if (weight === undefined || found.proven.has(match.source)) return;
+        if (weight !== 'distinctive') {
+          if (isHint(match, weight, fit, cell, isFilled)) found.addHint(match, isFilled);
+        } else if (isFilled || isCopy(match, fit, cell)) found.proven.add(match.source);
+      });
+    });
+    const sourcesOf = (column: PairedColumn): readonly SourceColumn[] =>
+      findings.get(column)?.sources() ?? [];
+    const columns = table.columns.filter((column) => sourcesOf(column).length > 0);
+    if (columns.length === 0) return;
+    yield `table ${table.name} (${listOf(columns)}) still has values that the mask has removed from ${listOf(columns.flatMap(sourcesOf))}; if they are private, mask them too, at the end of the mask`;
+  }
+
+  *inSchema(): Generator<string> {
+    for (const [type, name, sql = null] of this.#db.rows('SELECT type, name, sql FROM main.sqlite_schema')) {
+      const sources = new Set<SourceColumn>();
+      this.#search.find(searchForm(sql), (match, fit) => {
+        // Definitions are full of words, and many rows have a column's default.
+        const isTelling = fit === 'apart' && !ONE_WORD.test(match.pattern) && isRare(match);
+        if (isTelling && this.#weights.get(match) === 'distinctive') sources.add(match.source);
+      });
+      if (sources.size > 0)
+        yield `the definition of ${type} ${name} still has values that the mask has removed from ${listOf([...sources])}; replace it if they are private`;
+    }
+  }
+}
+
+/** The matches in one column. A hint is a match of a value that is not distinctive. */
+class Findings {
+  readonly proven = new Set<SourceColumn>();
+  readonly #counts: ReadonlyMap<SourceColumn, number>;
+  readonly #hints = new Map<
+    SourceColumn,
+    { readonly values: Set<RemovedValue>; filledCells: number; lastCell: number }
+  >();
+  #filledCells = 0;
+
+  /** `counts` has the number of values that each source has lost. */
+  constructor(counts: ReadonlyMap<SourceColumn, number>) {
+    this.#counts = counts;
+  }
+
+  beginCell(isFilled: boolean): void {
+    if (isFilled) this.#filledCells += 1;
+  }
+
+  addHint(value: RemovedValue, isFilled: boolean): void {
+    const hints = this.#hints.get(value.source) ?? { values: new Set(), filledCells: 0, lastCell: 0 };
+    this.#hints.set(value.source, hints);
+    if (hints.values.add(value).size * 2 > (this.#counts.get(value.source) ?? 0)) {
+      this.proven.add(value.source);
+      this.#hints.delete(value.source);
+    }
+    if (!isFilled || value.pattern.length < MIN_SHORT_BYTES || hints.lastCell === this.#filledCells) return;
+    hints.lastCell = this.#filledCells;
+    hints.filledCells += 1;
+  }
+
+  sources(): readonly SourceColumn[] {
+    const likely = [...this.#hints].filter(([, { filledCells }]) => filledCells * 2 > this.#filledCells);
+    return [...this.proven, ...likely.map(([source]) => source)];
+  }
+}
+
+function weightOf(value: RemovedValue): Weight {
+  const { pattern, isShort, isReplaced, kind, lost, kept, gained } = value;
+  if (pattern.length < MIN_SHORT_BYTES) return 'common';
+  // Without a primary key, a rebuild that leaves out rows looks as if it had replaced the values of the others.
+  if (isReplaced && (value.isCertain || gained === 0)) return isShort ? 'short' : 'distinctive';
+  // A deleted row or a replaced document takes its dates and categories with it.
+  if (isShort || value.isTime || DATE.test(pattern)) return 'common';
+  if (ONE_WORD.test(pattern) || kind === 'excerpt') return lost + kept > 1 ? 'common' : 'distinctive';
+  return kept + gained === 0 || isRare(value) ? 'distinctive' : 'common';
+}
+
+function isRare({ pattern, lost, kept }: RemovedValue): boolean {
+  return lost + kept <= MAX_RARE_CELLS || /\w@\w/.test(pattern);
+}
+
+/** Tells a copy from another value that has the same characters, as `order 10` has `order 1`, and `Martinez` has `Martin`. */
+function isCopy(
+  { pattern, source, kind }: RemovedValue,
+  fit: Fit,
+  { value, column, other }: PairedCell,
+): boolean {
+  if (fit === 'whole' || fit === 'apart' || kind === 'excerpt') return true;
+  if (source.column === column.twin) return searchForm(other) === pattern;
+  if (pattern.length >= MIN_UNMISTAKABLE_BYTES) return true;
+  // In a blob, a length or a tag can look like a letter or a digit.
+  return value instanceof Uint8Array || (fit === 'in-word' && !ONE_WORD.test(pattern));
+}
+
+function isHint(match: RemovedValue, weight: Weight, fit: Fit, cell: PairedCell, isFilled: boolean): boolean {
+  if (match.source.column === cell.column.twin || isNumericKey(cell.column, match.pattern)) return false;
+  if (isFilled) return fit === 'whole' || fit === 'apart';
+  // A replacement such as 'User ' || id has all small numbers.
+  return (
+    weight === 'short' &&
+    (fit === 'whole' || (fit === 'apart' && !cell.isChanged && typeof cell.value === 'string'))
+  );
+}
+
+function listOf(named: readonly { readonly name: string }[]): string {
+  const names = [...new Set(named.map(({ name }) => name))];
+  const rest = names.splice(MAX_LISTED_NAMES);
+  return names.join(', ') + (rest.length > 0 ? ` and ${rest.length} more` : '');
 }

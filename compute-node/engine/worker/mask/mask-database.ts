@@ -5,6 +5,7 @@
  * Invariant: the second file has only what a query of the masked database can return. VACUUM INTO writes it from the
  * live rows, so it has no free pages and no remains of old cells. Unlike VACUUM, that statement keeps every rowid.
  */
+import { scaledToMemory } from '../../../../src/adapters/process-memory.ts';
 import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import { MIB, PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import { SqlFailure } from '../../api.ts';
@@ -25,13 +26,17 @@ import { enableVectors } from '../vectors/extension.ts';
 import { TempFiles } from '../vfs/temp-files.ts';
 import { installVfs, VFS_NAME, type Vfs } from '../vfs/vfs.ts';
 import { scrubDerivedData } from './derived-data.ts';
-import { Leftovers } from './leftovers.ts';
+import { findLeftovers, type MaskTrace } from './leftovers.ts';
+import { Renames, UNMASKED, withoutStatistics } from './table-pairs.ts';
 
 /** A larger journal or sort moves to a scratch file. */
 const TEMP_MEMORY_BYTES = 8 * MIB;
+/** The search for leftovers samples the removed values if they need more memory. */
+const REMOVED_VALUES_BYTES = 64 * MIB;
 const SETTINGS = `PRAGMA page_size=${PAGE_SIZE_BYTES}; PRAGMA journal_mode=TRUNCATE; PRAGMA temp_store=FILE; PRAGMA cache_size=-16384`;
 const DENY = 1;
 const IGNORE = 2;
+const INSERT = 18;
 /** These PRAGMAs have no effect in a mask. A volume ignores them too, or protects its schema against them. */
 const IGNORED_PRAGMAS: ReadonlySet<string> = new Set([
   'journal_mode',
@@ -42,7 +47,11 @@ const IGNORED_PRAGMAS: ReadonlySet<string> = new Set([
 const RAW_PAGES = 'sqlite_dbpage';
 const UNCHANGED = 'No volume was created or changed.';
 
-export async function maskDatabase(setup: MaskSetup, share: MemoryShare | null = null): Promise<MaskResult> {
+export async function maskDatabase(
+  setup: MaskSetup,
+  share: MemoryShare | null = null,
+  removedValuesBytes: number = scaledToMemory(REMOVED_VALUES_BYTES),
+): Promise<MaskResult> {
   const lib = await SqliteLibrary.load(null, share);
   enableVectors(lib, setup.level);
   enableSqlean(lib, setup.level);
@@ -54,7 +63,7 @@ export async function maskDatabase(setup: MaskSetup, share: MemoryShare | null =
     () => tempFiles.open(),
   );
   try {
-    return new Masking(lib, vfs, setup).run();
+    return new Masking(lib, vfs, setup).run(removedValuesBytes);
   } catch (error) {
     if (bugs.length > 0) throw bugs[0];
     if (!isTidemarkError(error)) throw error;
@@ -64,6 +73,15 @@ export async function maskDatabase(setup: MaskSetup, share: MemoryShare | null =
       message: error.message,
       nextStep: error.nextStep ?? UNCHANGED,
     };
+  }
+}
+
+function copy(from: NewFile, to: NewFile): void {
+  const buffer = new Uint8Array(MIB);
+  for (let offset = 0; offset < from.sizeBytes; offset += buffer.length) {
+    const chunk = buffer.subarray(0, from.sizeBytes - offset);
+    from.read(chunk, offset);
+    to.write(chunk, offset);
   }
 }
 
@@ -80,16 +98,24 @@ class Masking {
     this.#setup = setup;
   }
 
-  run(): MaskResult {
+  run(removedValuesBytes: number): MaskResult {
     const { original, masked } = this.#setup;
     const file = new NewFile(original.path, original.key, original.sizeBytes);
     const target = new NewFile(masked.path, masked.key);
     try {
-      const leftovers = this.#connected(file, (db) => this.#runMask(db));
+      // The target keeps the unmasked state until the rewrite empties it, which saves the space of a third file.
+      copy(file, target);
+      const trace = this.#connected(file, (db) => this.#runMask(db));
       // The second connection has none of the mask's settings and temporary objects.
       const warnings = this.#connected(file, (db) => {
         const notes = this.#lib.extension === null ? [] : rebuildVectorIndexes(db);
-        const warnings = [...notes, ...scrubDerivedData(db), ...leftovers.warnings(db)];
+        const warnings = [...notes, ...scrubDerivedData(db)];
+        db.functions.retrying(() => {
+          this.#vfs.expectPlain(target);
+          db.execute(`ATTACH 'file:unmasked' AS ${UNMASKED}`);
+        });
+        warnings.push(...withoutStatistics(db, () => findLeftovers(db, trace, removedValuesBytes)));
+        db.execute(`DETACH ${UNMASKED}`);
         this.#rewrite(db, target);
         return warnings;
       });
@@ -113,31 +139,33 @@ class Masking {
     }
   }
 
-  #runMask(db: PlainDatabase): Leftovers {
+  #runMask(db: PlainDatabase): MaskTrace {
     const lib = this.#lib;
     const { sql, foreignKeys } = this.#setup;
     db.execute(`PRAGMA foreign_keys=${foreignKeys}`);
-    const leftovers = new Leftovers(lib, db);
+    const renames = new Renames();
+    const triggerTargets = new Set<string>();
     const authorizer = lib.callback(
       'i(pipppp)',
-      (_: Pointer, action: number, first: Pointer, second: Pointer) => {
-        const names = [lib.string(first), lib.string(second)] as const;
-        leftovers.noteAction(action, ...names);
-        return this.#authorize(action, ...names);
+      (_: Pointer, action: number, first: Pointer, second: Pointer, _schema: Pointer, trigger: Pointer) => {
+        if (action === INSERT && trigger !== 0) triggerTargets.add(lib.string(first) ?? '');
+        return this.#authorize(action, lib.string(first), lib.string(second));
       },
     );
     lib.c.sqlite3_set_authorizer(db.pointer, authorizer, 0);
     for (const statement of statementsIn(sql)) {
+      const [verb] = firstWords(statement.sql, 1);
       // The rewrite takes the place of a VACUUM, which would renumber rowids.
-      if (firstWords(statement.sql, 1)[0] === 'VACUUM') continue;
+      if (verb === 'VACUUM') continue;
       try {
-        leftovers.during(() => db.execute(statement.sql));
+        if (verb === 'ALTER') renames.during(db, () => db.execute(statement.sql));
+        else db.execute(statement.sql);
       } catch (error) {
         const line = sql.slice(0, statement.at).split(/\r\n?|\n/).length;
         throw this.#explained(error, `the mask failed at line ${line}`, `Correct the mask. ${UNCHANGED}`);
       }
     }
-    if (lib.c.sqlite3_get_autocommit(db.pointer) !== 0) return leftovers;
+    if (lib.c.sqlite3_get_autocommit(db.pointer) !== 0) return { renames, triggerTargets };
     throw new TidemarkError('BAD_REQUEST', 'the mask leaves a transaction open', {
       nextStep: `End it with COMMIT. ${UNCHANGED}`,
     });

@@ -1,55 +1,6 @@
 /** Masks databases that libSQL's SQLite has written, and compares the result with the same mask run by that SQLite. */
-import { createReadStream, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import Database from 'libsql';
-import { afterAll, expect, it } from 'vitest';
-import { openPages } from '../../../../compute-node/engine/import-database.ts';
-import { maskDatabase } from '../../../../compute-node/engine/worker/mask/mask-database.ts';
-import { newScratchKey, receiveScratch } from '../../../../src/adapters/encryption/scratch-file.ts';
-import { HIGHEST_LEVEL } from '../../../../src/level/levels.ts';
-
-const folder = mkdtempSync(join(tmpdir(), 'tidemark-masks-'));
-let files = 0;
-afterAll(() => rmSync(folder, { recursive: true }));
-
-const numbers = (count: number) => `WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ${count})`;
-
-/** Returns the masked copy, and the source after the same mask in the other SQLite. */
-async function mask(schema: string, sql: string, foreignKeys = true) {
-  const path = join(folder, `${files++}.db`);
-  const plain = new Database(path);
-  plain.exec(`PRAGMA secure_delete=OFF; ${schema}`);
-  const original = { path: `${path}.in`, ...(await receiveScratch(createReadStream(path), `${path}.in`)) };
-  const masked = { path: `${path}.out`, key: newScratchKey() };
-  const scratchLimits = { tempDirectory: folder, tempBytes: null };
-  const setup = {
-    kind: 'mask',
-    original,
-    masked,
-    sql,
-    foreignKeys,
-    level: HIGHEST_LEVEL,
-    scratchLimits,
-  } as const;
-  const result = await maskDatabase(setup);
-  if (result.kind === 'refused') throw new Error(`${result.code}: ${result.message}`);
-  const pages = await openPages(masked.path, masked.key);
-  const bytes = Buffer.from(await pages.read(1, result.pages));
-  await pages.close();
-  writeFileSync(`${path}.copy`, bytes);
-  plain.exec(`PRAGMA foreign_keys=${foreignKeys}; ${sql.replace('VACUUM;', '')}`);
-  const copy = new Database(`${path}.copy`);
-  const rows = (db: typeof copy, query: string) => db.prepare(query).raw().all();
-  expect(rows(copy, 'PRAGMA integrity_check')).toEqual([['ok']]);
-  return {
-    bytes,
-    plainBytes: readFileSync(path),
-    warnings: result.warnings,
-    rows: (query: string) => rows(copy, query),
-    expectSame: (query: string) => expect(rows(copy, query), query).toEqual(rows(plain, query)),
-  };
-}
+import { expect, it } from 'vitest';
+import { mask, numbers } from '../../../support/masked-file.ts';
 
 it('keeps every row and rowid, in tables of every kind, and no byte of a masked value', async () => {
   const tables = {
@@ -115,34 +66,9 @@ it('removes samples of index keys, and the remains of cells in R-trees', async (
   copy.expectSame('SELECT * FROM sqlite_stat1');
 });
 
-const USERS = `CREATE TABLE users(id INTEGER PRIMARY KEY, email); CREATE TABLE other(v);
+const USERS = `CREATE TABLE users(id INTEGER PRIMARY KEY, email);
   INSERT INTO users VALUES (1, 'ann@example.org');`;
 const HIDE = "UPDATE users SET email = 'nobody';";
-const onUpdate = (body: string, when = 'AFTER') =>
-  `CREATE TRIGGER t ${when} UPDATE ON users BEGIN ${body}; END`;
-const TRIGGER = expect.stringContaining('trigger t copies values of users to other');
-const remains = (place: string) => expect.stringContaining(`table ${place} still has values`);
-
-it.each([
-  [onUpdate("INSERT INTO other VALUES (json_object('e', OLD.email))"), HIDE, [TRIGGER]],
-  [onUpdate('INSERT INTO other VALUES (old."EMAIL")'), HIDE, [TRIGGER, remains('other (v)')]],
-  [onUpdate("INSERT INTO other SELECT '>' || email FROM users", 'BEFORE'), HIDE, [TRIGGER]],
-  [onUpdate('INSERT INTO other VALUES (old.email)'), `${HIDE} DELETE FROM other`, []],
-  [onUpdate('INSERT INTO other VALUES (old.id)'), HIDE, []],
-  [
-    `INSERT INTO other SELECT email FROM users; ${onUpdate('UPDATE other SET v = new.email WHERE v = old.email')}`,
-    HIDE,
-    [],
-  ],
-  [
-    'CREATE TRIGGER t AFTER DELETE ON users BEGIN INSERT INTO other VALUES (old.email); END',
-    'DELETE FROM users',
-    [TRIGGER],
-  ],
-  ['CREATE VIRTUAL TABLE f USING fts5(v); INSERT INTO f SELECT email FROM users', HIDE, [remains('f')]],
-])('warns of copies: %s; %s', async (schema, sql, warnings) => {
-  expect((await mask(USERS + schema, sql)).warnings).toEqual(warnings);
-});
 
 it.each([
   [`${HIDE}\n-- a comment\nUPDATE user SET email = 1`, 'the mask failed at line 3: no such table: user'],
@@ -168,5 +94,6 @@ it("calls SQLean's functions, and draws other UUIDs each time", async () => {
 it("masks a database that has an application's own function with one of SQLean's names", async () => {
   const schema = `CREATE TABLE t (a); INSERT INTO t VALUES (1); CREATE TABLE own (a, b AS (upper(a)) STORED);
     PRAGMA writable_schema = ON; UPDATE sqlite_schema SET sql = replace(sql, 'upper', 'math_pi')`;
-  (await mask(schema, 'UPDATE t SET a = 2')).expectSame('SELECT a FROM t');
+  for (const sql of ['UPDATE t SET a = 2', 'DROP TABLE own'])
+    (await mask(schema, sql)).expectSame('SELECT a FROM t');
 });
