@@ -20,7 +20,7 @@ import { quickDirectory } from '../support/power/cuts.ts';
 import { collectFiles } from '../support/value-files.ts';
 
 const RING_BYTES = 512 * KIB;
-const CUTS = Number(process.env.TIDEMARK_POWER_CUTS ?? 16);
+const CUTS = Number(process.env.TIDEMARK_POWER_CUTS ?? 40);
 const WRITERS = 8;
 /** Each writer overwrites these many keys in turn, so that tables overlap and value files die. */
 const KEYS = 20;
