@@ -17,7 +17,7 @@ import { namedOf, readRetention } from '../cluster/io/volume-registers.ts';
 import type { RegionLink } from './link/link.ts';
 import { anchoredAt, lastReceived, lsnOfState } from './link/global-lsns.ts';
 import { isSameData } from './link/history.ts';
-import { pinTarget, showPosition } from './log/rewind.ts';
+import { pinSameData, showPosition } from './log/rewind.ts';
 import type { View } from './link/messages.ts';
 import { regionOf } from './link/roster.ts';
 import { type GlobalState, type Tail, withRoster } from './link/state.ts';
@@ -80,8 +80,11 @@ export async function rejoin(link: RegionLink): Promise<void> {
   link.prepareEngine();
   if (link.state.former?.primary !== link.state.copy) await showPosition(link);
   const fork = findFork(link, link.state);
-  if (fork !== null && (endsAt(link, fork.own) || (await keepTail(link, fork.own))))
-    return link.change((state) => following(link, state, fork));
+  if (fork !== null) {
+    const own = await pinSameData(link, fork.own);
+    if (own !== null && (endsAt(link, own) || (await keepTail(link, own))))
+      return link.change((state) => following(link, state, { ...fork, own }));
+  }
   const stale = `region '${link.primary.region}' was promoted from a point in time that region '${regionOf(link.state.copy)}' does not have`;
   await link.update(() => ({ stale }));
 }
@@ -115,7 +118,6 @@ function following(link: RegionLink, state: GlobalState, { own, next }: Fork): G
 async function keepTail(link: RegionLink, forkLsn: Lsn): Promise<boolean> {
   const { context, name } = link;
   try {
-    await pinTarget(link, forkLsn);
     for (;;) {
       const { tails, number } = link.state;
       const tail = tails.at(-1);

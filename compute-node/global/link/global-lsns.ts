@@ -2,7 +2,7 @@
  * Translates between this region's LSNs and global LSNs (succession.ts). The anchors cover the records that came from
  * other regions. Every other record was written here.
  */
-import { runsAround } from '../../../src/backup/states.ts';
+import { openingOf, runsAround } from '../../../src/backup/states.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import { isSealed } from '../../../src/log/run.ts';
 import type { AdministeredLog } from '../../log/volume-log.ts';
@@ -92,6 +92,17 @@ export function lsnShowing(local: LocalCopy, data: GlobalLsn): Lsn | null {
   const own = ownLsnOf(local, data);
   // A record that was undone and then received again has two LSNs here.
   return own !== null && isSameLsn(dataAt(local, own), dataAt(local, vdl)) ? vdl : own;
+}
+
+/**
+ * Returns `lsn`, and then the openings of runs with the same data, newest first. A backtrack shows old data under a new
+ * LSN, so any one of them may be the only one that is still retained.
+ */
+export function* lsnsWithDataOf(local: LocalCopy, lsn: Lsn): Generator<Lsn> {
+  yield lsn;
+  const data = dataAt(local, lsn);
+  for (const opening of local.log.past.manifest.runs.map(openingOf).reverse())
+    if (opening.lsn !== lsn && isSameLsn(dataAt(local, opening.lsn), data)) yield opening.lsn;
 }
 
 /** Works like `lsnShowing`, but prefers the state's own LSN, which stays in the history window for longer. */

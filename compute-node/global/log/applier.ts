@@ -7,7 +7,7 @@
  * 2. Whenever LSNs skip in either region, an anchor is committed before the next commit (anchors.ts).
  * 3. A backtrack is committed as an anchor before it is repeated, so the next primary completes it.
  */
-import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
 import { decodeHistoryRecords } from '../../../src/log/history-records.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import { largeCommitAbandoned } from '../../engine/large-commit-source.ts';
@@ -19,7 +19,7 @@ import { type GlobalLsn, UNKNOWN_MICROS } from '../link/succession.ts';
 import { ownTargetOf } from './backtrack-check.ts';
 import { CommitSpool } from './commit-spool.ts';
 import { LogPuller } from './puller.ts';
-import { pinTarget, showPosition } from './rewind.ts';
+import { pinSameData, showPosition } from './rewind.ts';
 
 /** How long to wait for a change of roles while there is nothing to pull. */
 const REST_MS = 1_000;
@@ -122,16 +122,11 @@ export class LogApplier {
     const own = ownTargetOf(link, target);
     if (own === link.log.vdl) return this.#skipTo(opening);
     const missing = 'the primary region was backtracked to a point in time that the copy does not have';
-    if (own === null) return this.#becomeStale(missing);
-    try {
-      await pinTarget(link, own);
-    } catch (error) {
-      if (!isTidemarkError(error, 'GONE')) throw error;
-      return this.#becomeStale(missing);
-    }
+    const pinned = own === null ? null : await pinSameData(link, own);
+    if (pinned === null) return this.#becomeStale(missing);
     // Until the backtrack is done, the volume's data does not match its last anchor, so it has no position.
     link.isAnchored = false;
-    await this.#append(own, opening);
+    await this.#append(pinned, opening);
     await this.#resume();
   }
 

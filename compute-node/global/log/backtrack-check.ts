@@ -9,7 +9,7 @@ import { pointOf } from '../../timelines/retained-state.ts';
 import { namedOf, readRetention } from '../../cluster/io/volume-registers.ts';
 import { translate } from '../link/anchors.ts';
 import type { Contact } from '../link/contact.ts';
-import { closedAnchors, dataAt, lsnShowing } from '../link/global-lsns.ts';
+import { closedAnchors, dataAt, lsnShowing, lsnsWithDataOf } from '../link/global-lsns.ts';
 import { notReady } from '../link/context.ts';
 import { dataLsnOf, isSameData } from '../link/history.ts';
 import type { RegionLink } from '../link/link.ts';
@@ -68,6 +68,7 @@ export async function whyNotRepeatable(link: RegionLink, target: BacktrackTarget
   if (own === null) return 'its copy begins after that point in time';
   const { manifest } = log.past;
   const isKept =
-    isSameData(manifest, own, log.vdl) || isRetained(manifest.runs, retention, pointOf(log, own));
+    isSameData(manifest, own, log.vdl) ||
+    [...lsnsWithDataOf(link, own)].some((lsn) => isRetained(manifest.runs, retention, pointOf(log, lsn)));
   return isKept ? null : 'that point in time has left its history window';
 }

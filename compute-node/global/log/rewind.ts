@@ -1,22 +1,36 @@
 /** Backtracks a volume that is not writable, to repeat a backtrack or to rejoin. */
 import { Deposed } from '../../../src/base/deposed.ts';
+import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import { headRun } from '../../../src/timeline/visibility.ts';
 import { backtrackPin, changeRetention, pinPoint, unpin } from '../../timelines/pins.ts';
 import { pointOf } from '../../timelines/retained-state.ts';
 import { namedOf } from '../../cluster/io/volume-registers.ts';
 import type { RegionLink } from '../link/link.ts';
-import { lastPosition } from '../link/global-lsns.ts';
+import { lastPosition, lsnsWithDataOf } from '../link/global-lsns.ts';
 import { isSameData } from '../link/history.ts';
 
 const PIN_PREFIX = backtrackPin('global-');
 const pinName = (lsn: Lsn): string => PIN_PREFIX + lsn;
 
 /** Keeps the state at `lsn` until `showPosition` has reached it. Rejects with GONE. */
-export async function pinTarget({ context, log }: RegionLink, lsn: Lsn): Promise<void> {
+async function pinTarget({ context, log }: RegionLink, lsn: Lsn): Promise<void> {
   if (isSameData(log.past.manifest, lsn, log.vdl)) return;
   const pin = { name: pinName(lsn), point: pointOf(log, lsn) };
   await pinPoint(context.directory.registers, namedOf(log), log.past.manifest, pin);
+}
+
+/** Pins a state with the data of `lsn` as a target. Returns its LSN, or null if no such state is retained. */
+export async function pinSameData(link: RegionLink, lsn: Lsn): Promise<Lsn | null> {
+  for (const candidate of lsnsWithDataOf(link, lsn)) {
+    try {
+      await pinTarget(link, candidate);
+      return candidate;
+    } catch (error) {
+      if (!isTidemarkError(error, 'GONE')) throw error;
+    }
+  }
+  return null;
 }
 
 /**

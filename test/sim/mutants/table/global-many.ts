@@ -10,6 +10,12 @@ function byCase(name: string, rule: string, title: string, ...edits: Edit[]): Mu
 }
 
 export const MANY_REGION_MUTANTS: readonly Mutant[] = [
+  byCase(
+    'target-only-by-last-record',
+    'A backtrack is repeated at any retained LSN with the same data.',
+    'repeat backtracks to the same data',
+    edit('log/rewind.ts', 'of lsnsWithDataOf(link, lsn)', 'of [lsn]'),
+  ),
   mutant(
     'any-region-accepts',
     'Only the region that a switchover names accepts it.',

@@ -154,7 +154,7 @@ export const GLOBAL_MUTANTS: readonly Mutant[] = [
     'rejoins-without-tail',
     'Commits after the fork are pinned by a snapshot before the volume is backtracked.',
     OUTAGES,
-    edit('rejoin.ts', 'await keepTail(link, fork.own)', 'true'),
+    edit('rejoin.ts', 'await keepTail(link, own)', 'true'),
   ),
   mutant(
     'writes-before-key-gap',
