@@ -31,7 +31,11 @@ import {
 import { FIRST_CONFIG_VERSION, type ManifestValue, REGISTER_FORMAT } from '../../src/register/values.ts';
 import { isSealed, lastStateOf, type Run, type RunParent } from '../../src/log/run.ts';
 import { isInside } from '../../src/log/span.ts';
+import { stampLeadMicros } from '../../src/timeline/clock-skew.ts';
 import { closingTail, headRun, runById } from '../../src/timeline/visibility.ts';
+
+/** The most that a takeover adds to timestamps that are ahead of the clock. It is a prime, and about 0.1 s. */
+const OPENING_SPREAD_MICROS = 99_991;
 
 const FIRST_LSN = toLsn(1);
 
@@ -155,7 +159,7 @@ export function nextManifest(before: ManifestValue, found: FoundLog, tenure: New
     `a run of epoch ${head.epoch.number} cannot be followed by epoch ${epoch.number}`,
   );
   const lastStamp = Math.max(head.lastCommitTimeMicros, found.lastCommitTimeMicros);
-  const openedAtMicros = Math.max(lastStamp + 1, tenure.wallMicros);
+  const openedAtMicros = openingTime(lastStamp, tenure);
   const opening = {
     epoch,
     lastLsn: null,
@@ -194,6 +198,18 @@ export function nextManifest(before: ManifestValue, found: FoundLog, tenure: New
   const shortfall = (tenure.openAboveLsn ?? NO_LSN) + 2 - opened.firstLsn;
   const firstLsn = toLsn(opened.firstLsn + Math.max(0, Math.ceil(shortfall / lal)) * lal);
   return { ...kept, epoch, runs: [...runs, { ...opened, firstLsn }] };
+}
+
+/**
+ * Change cursors, backups and other regions use timestamps to recognize a history, because disks that were rolled back
+ * use LSNs again. A clock that is behind would give both histories the same timestamps, so the epoch's random part
+ * then sets them apart.
+ */
+function openingTime(lastStamp: number, { epoch, wallMicros }: NewEpoch): number {
+  if (stampLeadMicros(lastStamp, wallMicros) === 0) return Math.max(lastStamp + 1, wallMicros);
+  let offset = 0;
+  for (const char of epoch.writerId) offset = (offset * 131 + char.charCodeAt(0)) % OPENING_SPREAD_MICROS;
+  return lastStamp + 1 + offset;
 }
 
 /** Returns the point under its run's current id. Throws CUT if the point is not on that run. */

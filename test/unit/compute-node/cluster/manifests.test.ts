@@ -60,6 +60,16 @@ describe('the next epoch', () => {
     expect(decodeManifest(encodeManifest(next))).toEqual(next);
   });
 
+  it('opens at another time after disks were rolled back, even if the clock is behind', () => {
+    const found = { vdl: toLsn(1_050), tails: [toLsn(1_050), toLsn(40)], lastCommitTimeMicros: 3_600e6 };
+    const times = ['k3x9', 'p0a7', '9x3k'].map(
+      (writerId) =>
+        nextManifest(before, found, { ...tenure(5), epoch: { number: 5, writerId } }).runs[2]!.openedAtMicros,
+    );
+    expect(new Set(times).size).toBe(3);
+    expect(times.filter((micros) => micros <= 3_600e6 || micros > 3_600.1e6)).toEqual([]);
+  });
+
   it('continues from an older point on request, and only from one that exists', () => {
     const found = { vdl: toLsn(1_050), tails: [toLsn(1_050), toLsn(40)], lastCommitTimeMicros: 9 };
     const to = (runId: number, lsn: number) => tenure(5, { run: toRunId(runId), lsn: toLsn(lsn) });
