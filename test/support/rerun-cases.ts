@@ -2,6 +2,7 @@
 import { strict as assert } from 'node:assert';
 import { type EngineLimits, NO_USE, type StepEnd } from '../../compute-node/engine/api.ts';
 import { LongReads } from '../../compute-node/engine/worker/long-reads.ts';
+import { ColdAndWarm, SETTINGS } from './cold-and-warm.ts';
 import { CoreHarness, resultsOf, type StepResult } from './core-harness.ts';
 import { ReaderBeside } from './inline-reader.ts';
 import { MemoryVolume } from './memory-volume.ts';
@@ -154,6 +155,50 @@ export const RERUN_CASES: Readonly<Record<string, () => Promise<void>>> = {
     assert.equal(finish(begin(a, insert), 1)[0]?.error, null);
     assert.deepEqual(h.rows(a, 'SELECT what FROM note'), [['ok']]);
     assert.deepEqual(finish(begin(a, "SELECT * FROM pragma_integrity_check('keyed')"), 1)[0]?.rows, [['ok']]);
+  },
+
+  async 'a query that writes inside a virtual table keeps its transaction'() {
+    const engines = await ColdAndWarm.create();
+    for (const table of ['terms', 'columns', 'places'])
+      engines.compare(SETTINGS['in a transaction that has written'](`SELECT * FROM ${table} LIMIT 1`));
+  },
+
+  async 'a query that has finished such a write does not run again'() {
+    const { h, a, begin } = await cold();
+    h.ok(
+      a,
+      'CREATE VIRTUAL TABLE doc USING fts5 (body)',
+      'CREATE VIRTUAL TABLE terms USING fts5vocab (doc, row)',
+    );
+    h.ok(a, 'BEGIN IMMEDIATE', "INSERT INTO doc VALUES ('word')");
+    assert.ok(h.isDone(begin(a, 'SELECT v FROM t WHERE id = 100 + (SELECT count(*) FROM terms)')));
+  },
+
+  async 'a full-text search outside a transaction does not block'() {
+    const { h, a, begin } = await cold();
+    const search = "SELECT rowid FROM doc('word')";
+    h.ok(a, 'CREATE VIRTUAL TABLE doc USING fts5 (body)', "INSERT INTO doc VALUES ('word')");
+    h.ok(a, search, 'PRAGMA shrink_memory');
+    h.pages.clear(h.volume.headLsn);
+    h.ok(a, WARM);
+    h.blockings = 0;
+    const run = begin(a, search);
+    assert.ok(!h.isDone(run));
+    h.finish(run);
+    assert.equal(h.blockings, 0);
+  },
+
+  async 'the statistics that a query has gathered are stored'() {
+    const engines = await ColdAndWarm.create();
+    engines.compare(SETTINGS['in a transaction of one batch']('SELECT * FROM pragma_optimize(65538)'));
+  },
+
+  async 'a statement that loads the schema again keeps the statistics, and so the order of its rows'() {
+    const engines = await ColdAndWarm.create();
+    const query = 'SELECT id, length(pad) FROM t WHERE k IN (1, 2, 3, 4, 5, 6) LIMIT 3';
+    const [before, , after] = engines.compare([[query, 'ANALYZE', `${query} `]]);
+    assert.notDeepEqual(before?.rows, after?.rows);
+    engines.compare(SETTINGS['after SQLite has dropped its schema'](query));
   },
 
   async 'deferred foreign keys stay deferred'() {

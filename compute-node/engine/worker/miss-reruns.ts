@@ -13,6 +13,7 @@
  * 5. The reruns and the work that they discard are limited. Beyond that, a read moves to a reader thread, and any
  *    other miss blocks the thread.
  * 6. The attempts at a step share its timeouts and its meter, and count as one statement.
+ * 7. A write runs again only after a complete rollback. So a query that may have written inside a virtual table blocks.
  */
 import { assert } from '../../../src/base/assert.ts';
 import type { Attempts, EngineLimits, SqlFailure, Step } from '../api.ts';
@@ -22,6 +23,7 @@ import { PlainStrategy } from './batch-strategy.ts';
 import type { Concurrency } from './concurrent/concurrency.ts';
 import { restoreConcurrent } from './concurrent/replay.ts';
 import type { Connection } from './connection.ts';
+import { isLoadingSchema, mayHaveWritten } from './handle/nested-statements.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
 import type { Output, OutputPlace } from './output.ts';
 import type { Wait, Wake } from './scheduler.ts';
@@ -64,6 +66,7 @@ interface Running {
   readonly wasAutocommit: boolean;
   readonly hadSnapshot: boolean;
   readonly lastCommit: number;
+  readonly totalChanges: bigint;
   readonly work: number;
 }
 
@@ -146,6 +149,7 @@ export class MissReruns extends PlainStrategy implements MissPolicy {
       wasAutocommit: handle.isAutocommit,
       hadSnapshot: handle.file.lock !== LOCK.none,
       lastCommit: handle.lastCommit,
+      totalChanges: handle.totalChanges,
       work: workOf(handle),
     };
     handle.file.missPolicy = this;
@@ -208,6 +212,9 @@ export class MissReruns extends PlainStrategy implements MissPolicy {
 
   #choosePlan(running: Running): Plan | null {
     const { handle, isQuery } = running;
+    if (isLoadingSchema(handle)) return null;
+    if (handle.hasAnalyzed) return null;
+    if (isQuery && mayHaveWritten(handle, running.totalChanges)) return null;
     const [unit, statement] = [this.#unit, this.#statement as Start];
     const { transcript } = this.#connection;
     const work = workSince(running);

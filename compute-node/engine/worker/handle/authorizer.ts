@@ -6,7 +6,7 @@
 import type { SqlRole } from '../../api.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { FailureReasons } from './failure-reasons.ts';
-import { authorize, needsAuthorization, PRAGMA, READ, STATEMENTS_TABLE } from './policy.ts';
+import { ANALYZE, authorize, needsAuthorization, PRAGMA, READ, STATEMENTS_TABLE } from './policy.ts';
 
 export class Authorizer {
   readonly #lib: SqliteLibrary;
@@ -21,6 +21,8 @@ export class Authorizer {
   queriesPragma = false;
   /** True if the statement being prepared or run reads `STATEMENTS_TABLE`. */
   showsStatements = false;
+  /** True if a running statement has started an ANALYZE in this transaction, as `pragma_optimize` does. */
+  hasAnalyzed = false;
   /** The argument of the latest `PRAGMA auto_vacuum` that a client has set, or null. */
   requestedAutoVacuum: string | null = null;
 
@@ -33,6 +35,7 @@ export class Authorizer {
   /** Checks one action of the statement being prepared. A non-zero result makes the prepare fail. */
   check(action: number, first: Pointer, second: Pointer, isStepping: boolean): number {
     if (action === READ) return this.#checkRead(first, isStepping);
+    if (action === ANALYZE && isStepping) this.hasAnalyzed = true;
     if (this.isBypassed || !needsAuthorization(action, this.#role)) return 0;
     this.queriesPragma ||= action === PRAGMA;
     const [name, argument] = [this.#lib.string(first), this.#lib.string(second)];

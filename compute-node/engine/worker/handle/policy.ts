@@ -9,6 +9,7 @@ import type { SqlFailure, SqlRole } from '../../api.ts';
 import { failure } from '../sqlite/sql-errors.ts';
 
 export const PRAGMA = 19;
+export const ANALYZE = 28;
 const ACTION = {
   pragma: PRAGMA,
   attach: 24,

@@ -177,6 +177,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     this.#readMode = 'durable';
     this.settings.busyTimeoutMs = memory?.busyTimeoutMs ?? this.settings.maxBusyTimeoutMs;
     this.#foreignKeys.lend(memory?.foreignKeys ?? null);
+    this.#authorizer.hasAnalyzed = false;
     this.#statements.changeClient();
     this.restoreCounts(memory);
     this.file.isProbe = user.options.isProbe === true;
@@ -210,6 +211,11 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   /** True if the handle has client state that `memory` does not include. */
   get leavesTrace(): boolean {
     return this.#authorizer.leavesTrace;
+  }
+
+  /** True if a statement of this transaction has gathered statistics, which SQLite would remember after a rollback. */
+  get hasAnalyzed(): boolean {
+    return this.#authorizer.hasAnalyzed;
   }
 
   /** True if the client has temporary objects or settings that a new connection would lack. */
@@ -548,6 +554,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   }
 
   writesEnded(): void {
+    this.#authorizer.hasAnalyzed = false;
     this.#fates.endTransaction();
   }
 

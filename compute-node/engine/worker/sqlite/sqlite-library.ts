@@ -51,6 +51,8 @@ export interface SqliteExports {
   sqlite3_sql(stmt: Pointer): Pointer;
   sqlite3_randomness(length: number, out: Pointer): void;
   sqlite3_result_int64(context: Pointer, value: bigint): void;
+  sqlite3_next_stmt(db: Pointer, after: Pointer): Pointer;
+  sqlite3_stmt_busy(stmt: Pointer): number;
   sqlite3_stmt_readonly(stmt: Pointer): number;
   sqlite3_stmt_isexplain(stmt: Pointer): number;
   sqlite3_stmt_status(stmt: Pointer, op: number, reset: number): number;

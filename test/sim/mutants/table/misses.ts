@@ -46,6 +46,24 @@ export const MISS_MUTANTS: readonly Mutant[] = [
       'false',
     ],
     [
+      'rerun-after-hidden-write',
+      'A query that may have written inside a virtual table does not run again.',
+      RERUNS,
+      'if (isQuery && mayHaveWritten(handle, running.totalChanges)) return null;',
+    ],
+    [
+      'rerun-after-analyze',
+      'A transaction in which a statement has gathered statistics does not run again.',
+      RERUNS,
+      'if (handle.hasAnalyzed) return null;',
+    ],
+    [
+      'rerun-without-statistics',
+      'The loading of the schema and its statistics is never interrupted.',
+      RERUNS,
+      'if (isLoadingSchema(handle)) return null;',
+    ],
+    [
       'rerun-past-pragma',
       'A transaction that has run a PRAGMA is not rolled back for a rerun.',
       RERUNS,
