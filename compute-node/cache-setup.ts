@@ -2,11 +2,13 @@
 import { type KeySource, readMasterKeys } from '../src/adapters/encryption/key-source.ts';
 import type { MasterKey } from '../src/adapters/encryption/master-keys.ts';
 import type { Logger } from '../src/adapters/logger.ts';
+import { sameEpoch } from '../src/log/epoch.ts';
 import type { VolumeId } from '../src/log/lsn.ts';
-import { runById } from '../src/timeline/visibility.ts';
+import { headRun } from '../src/timeline/visibility.ts';
 import { isStoragePlain } from './cluster/io/storage-encryption.ts';
 import { Lineage } from './diff/lineage.ts';
 import { type HistoryContext, pagesBetween, pointAt } from './diff/pages-between.ts';
+import { CacheDirectory } from './engine/cache/cache-directory.ts';
 import type { VolumeHistory } from './engine/cache/cache-file.ts';
 import { CacheFiles } from './engine/cache/cache-files.ts';
 import type { CachedState } from './engine/cache/kept-file.ts';
@@ -23,14 +25,29 @@ export interface CacheFileOptions {
   readonly keySource?: (() => KeySource | null) | undefined;
 }
 
-/** Resolves with null if the node is to have no files, or cannot have any. */
-export async function openCacheFiles(
+export interface DiskCache {
+  /** Null if the node is to have no files, or cannot have any. */
+  readonly files: CacheFiles | null;
+  /** Deletes the files of dropped volumes, including those that other processes have left. It never rejects. */
+  forget(isDropped: (volume: VolumeId) => boolean): Promise<void>;
+}
+
+export async function openDiskCache(
   { directory, diskBytes, owner, keySource }: CacheFileOptions,
   node: { readonly computeId: string; readonly memoryBytes: number; readonly logger: Logger },
   context: Pick<HistoryContext, 'clients' | 'directory'>,
-): Promise<CacheFiles | null> {
-  if (diskBytes === 0) return null;
+): Promise<DiskCache> {
   const { computeId, memoryBytes, logger } = node;
+  const folder = new CacheDirectory(directory, context.directory.cluster.clusterId, owner ?? computeId);
+  if (diskBytes === 0) {
+    await folder.remove().catch((error: unknown) => {
+      logger.log('warn', 'could not delete the cache files of an earlier start', {
+        error,
+        nextStep: `Delete ${folder.path}.`,
+      });
+    });
+    return { files: null, forget: (isDropped) => folder.sweep(isDropped) };
+  }
   const loadMasterKey = async (): Promise<MasterKey | null> => {
     try {
       const source = keySource?.() ?? null;
@@ -42,15 +59,21 @@ export async function openCacheFiles(
       return null;
     }
   };
-  return CacheFiles.open({
-    directory,
-    owner: `${context.directory.cluster.clusterId} ${owner ?? computeId}`,
+  const files = await CacheFiles.open({
+    directory: folder,
     diskBytes: diskBytes ?? null,
     memoryBytes,
     logger,
     loadMasterKey,
     isStoragePlain: () => isStoragePlain(context.clients),
   });
+  return {
+    files,
+    forget(isDropped) {
+      files?.forget(isDropped);
+      return folder.sweep(isDropped);
+    },
+  };
 }
 
 /** Call it as the volume's engine opens. `current` returns the volume's durable state. */
@@ -68,8 +91,7 @@ export function historyOf(
 
 function cachedStateOf({ manifest, vdl }: ReplicaStart): CachedState | null {
   const point = readPointAt(manifest, vdl);
-  const run = point === null ? null : runById(manifest.runs, point.run);
-  return point === null || run === null ? null : { ...point, runOpenedAtMicros: run.openedAtMicros };
+  return point === null ? null : { ...point, headEpoch: headRun(manifest.runs).epoch };
 }
 
 /** Returns null unless the earlier state is one of this volume's, and is still retained. */
@@ -80,11 +102,8 @@ async function changedBetween(
   opened: ReplicaStart,
 ): Promise<ReadonlySet<number> | null> {
   const now = cachedStateOf(opened);
-  if (
-    now === null ||
-    runById(opened.manifest.runs, earlier.run)?.openedAtMicros !== earlier.runOpenedAtMicros
-  )
-    return null;
+  const isSameHistory = opened.manifest.runs.some(({ epoch }) => sameEpoch(epoch, earlier.headEpoch));
+  if (now === null || !isSameHistory) return null;
   if (now.run === earlier.run && now.lsn === earlier.lsn) return new Set();
   const resolved = await new Lineage(context.directory).resolve({ volume, run: now.run, lsn: now.lsn });
   const current = { ...resolved, requiredScls: opened.requiredScls };

@@ -26,7 +26,7 @@ import { balancedNode } from './balance/balanced-node.ts';
 import { Balancer } from './balance/balancer.ts';
 import type { MoveOffer } from './balance/plan.ts';
 import type { NodeBulkLoader } from './bulk-load/bulk-loader.ts';
-import { historyOf, openCacheFiles } from './cache-setup.ts';
+import { type DiskCache, historyOf, openDiskCache } from './cache-setup.ts';
 import type { ChangeStreams } from './changes/change-streams.ts';
 import { newIncarnation } from './cluster/incarnation.ts';
 import type { ClusterLevel } from './cluster/io/cluster-level.ts';
@@ -149,11 +149,11 @@ export class ComputeNode {
         isLevelRaised: options.isLevelRaised === true,
       });
       const self = { ...options, memoryBytes: options.engineLimits.cacheMemoryBytes };
-      const cacheFiles =
+      const diskCache =
         options.cacheFiles === undefined
           ? null
-          : await openCacheFiles(options.cacheFiles, self, { clients: nodes.clients, directory });
-      return new ComputeNode(options, nodes, directory, connect, destination, cacheFiles, environment);
+          : await openDiskCache(options.cacheFiles, self, { clients: nodes.clients, directory });
+      return new ComputeNode(options, nodes, directory, connect, destination, diskCache, environment);
     } catch (error) {
       nodes.close();
       destination?.close();
@@ -167,12 +167,12 @@ export class ComputeNode {
     directory: VolumeDirectory,
     connect: (node: ClusterNode) => StorageNodeClient,
     destination: BackupDestination | null,
-    cacheFiles: CacheFiles | null,
+    diskCache: DiskCache | null,
     environment: NodeEnvironment,
   ) {
     this.#options = options;
     this.#nodes = nodes;
-    this.cacheFiles = cacheFiles;
+    this.cacheFiles = diskCache?.files ?? null;
     this.#directory = directory;
     const { logger } = options;
     const computeId = newIncarnation(options.computeId, nodeRandom);
@@ -191,7 +191,7 @@ export class ComputeNode {
       level: directory.level,
       models: options.models,
       cacheFileOf: (volume, current) =>
-        cacheFiles?.fileFor(volume, historyOf(this.#parts.context, volume, current)) ?? null,
+        this.cacheFiles?.fileFor(volume, historyOf(this.#parts.context, volume, current)) ?? null,
     });
     const secret = cachedClusterSecret(
       directory.registers,
@@ -224,7 +224,7 @@ export class ComputeNode {
         scratch: new ScratchSpace(options.engineLimits, mainThreadSlot),
         transactionMemoryBytes: options.engineLimits.transactionMemoryBytes,
         workerUrl: options.workerUrl,
-        forgetCached: (isDropped) => cacheFiles?.forget(isDropped),
+        forgetCached: (isDropped) => void diskCache?.forget(isDropped),
         closeIdleConnections: (name) => this.replicaSource.closeIdleConnections(name),
       },
       onArrival: (name, cause) => this.balancer.onArrival(name, cause),

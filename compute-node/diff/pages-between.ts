@@ -1,5 +1,6 @@
 /** Lists the pages in which two states of one volume may differ, so that a copy of the earlier one can be updated. */
 import type { Lsn } from '../../src/log/lsn.ts';
+import { lastStateOf } from '../../src/log/run.ts';
 import { seenOnlyBy } from '../../src/timeline/ancestry.ts';
 import { isRetained } from '../../src/timeline/retained.ts';
 import { closingTail, runOf } from '../../src/timeline/visibility.ts';
@@ -12,13 +13,15 @@ import { Lineage } from './lineage.ts';
 export type HistoryContext = Pick<ComputeContext, 'clients' | 'clock' | 'timers' | 'directory'>;
 
 /**
- * Returns the state that had this LSN when it was the newest, or null if it is not retained. Every run starts
- * after a gap, so the LSN before a run's first record names only the state that the run started from.
+ * Returns the state that had this LSN when it was the newest, or null if the volume has not reached it or does
+ * not retain it. Every run starts after a gap, so the LSN before a run's first record names only the state that the
+ * run started from.
  */
 export function pointAt(current: ResolvedPoint, lsn: Lsn): ResolvedPoint | null {
   const { manifest, retention } = current;
   const run = runOf(manifest.runs, lsn) ?? manifest.runs.find(({ firstLsn }) => firstLsn === lsn + 1);
   if (run === undefined) return null;
+  if (lsn > (lastStateOf(run) ?? Math.max(current.point.lsn, run.firstLsn - 1))) return null;
   const point = { volume: manifest.volume, run: run.id, lsn };
   if (!isRetained(manifest.runs, retention, point)) return null;
   const requiredScls = manifest.pgs.map(

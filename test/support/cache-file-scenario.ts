@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { CacheFile } from '../../compute-node/engine/cache/cache-file.ts';
+import { CacheDirectory } from '../../compute-node/engine/cache/cache-directory.ts';
 import { CacheFiles, type CacheFilesOptions } from '../../compute-node/engine/cache/cache-files.ts';
 import { SharedPages } from '../../compute-node/engine/cache/shared-pages.ts';
 import { PageCache } from '../../compute-node/engine/worker/vfs/page-cache.ts';
@@ -30,8 +31,7 @@ export function testCacheOptions(
   more: Partial<CacheFilesOptions> = {},
 ): CacheFilesOptions {
   return {
-    directory,
-    owner: 'test',
+    directory: new CacheDirectory(directory, 'cluster', 'test'),
     diskBytes: 1_024 * PAGE_SIZE_BYTES,
     memoryBytes: GIB,
     logger: silentLogger,
@@ -117,7 +117,7 @@ export class CacheFileScenario {
     const file = files.fileFor('v' as VolumeId, {
       state: () => {
         this.#states.set(this.#vdl, this.#stateAt(this.#vdl));
-        return { run: 1 as RunId, lsn: toLsn(this.#vdl), runOpenedAtMicros: 1 };
+        return { run: 1 as RunId, lsn: toLsn(this.#vdl), headEpoch: { number: 1, writerId: 'a' } };
       },
       changedSince: async ({ lsn }) =>
         new Set(opened.flatMap((version, page) => (version === this.#states.get(lsn)?.[page] ? [] : page))),

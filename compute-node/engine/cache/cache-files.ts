@@ -14,17 +14,19 @@ import { formatBytes } from '../../../src/base/format-bytes.ts';
 import { MIB, PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { processCacheBudget } from './cache-budget.ts';
-import { CacheDirectory } from './cache-directory.ts';
+import type { CacheDirectory } from './cache-directory.ts';
 import { CacheFile, type VolumeHistory } from './cache-file.ts';
 import { type DiskLimits, diskLimits, type FileUse, fileToEmpty, leastActive } from './disk-budget.ts';
 import { BUDGET, BUDGET_CELLS, ENTRY_BYTES, MAX_PARTS } from './file-index.ts';
 import { FileKeys, type KeyOrigins } from './file-keys.ts';
-import type { KeptFile } from './kept-file.ts';
+import { type KeptFile, touch } from './kept-file.ts';
 
 const INTERVAL_MS = 1_000;
 /** The keys are checked once in this many intervals, and the directory is tidied once in the second. */
 const KEY_CHECK_INTERVALS = 30;
 const TIDY_INTERVALS = 3_600;
+/** The open files are touched once in this many intervals, so that no process takes them for those of a crashed one. */
+const TOUCH_INTERVALS = 4;
 /** The weight of the last interval in a file's activity. */
 const SMOOTHING = 0.1;
 /** The indexes may take this share of the page caches' memory, and at least MIN_INDEX_BYTES. */
@@ -43,9 +45,7 @@ const HANDOVER_TIMEOUT_MS = 10_000;
 const CLOSE_TIMEOUT_MS = 3_000;
 
 export interface CacheFilesOptions extends KeyOrigins {
-  readonly directory: string;
-  /** Names the cluster and the compute node, and stays the same across restarts. */
-  readonly owner: string;
+  readonly directory: CacheDirectory;
   /** The budget, or null for a share of the free space. */
   readonly diskBytes: number | null;
   /** The budget of the page caches, from which the indexes take their memory. */
@@ -113,9 +113,9 @@ export class CacheFiles {
 
   private constructor(options: CacheFilesOptions) {
     this.#options = options;
-    this.#directory = new CacheDirectory(options.directory, options.owner);
+    this.#directory = options.directory;
     this.#keys = new FileKeys(options);
-    this.#readFreeSpace = options.readFreeSpace ?? freeSpaceOf(options.directory);
+    this.#readFreeSpace = options.readFreeSpace ?? freeSpaceOf(options.directory.parent);
     const indexBytes = Math.max(MIN_INDEX_BYTES, options.memoryBytes * INDEX_SHARE);
     this.#ceiling = Math.min(MAX_SLOTS, Math.floor(indexBytes / ENTRY_BYTES));
     this.#budget[BUDGET.indexedLimit] = this.#ceiling;
@@ -128,10 +128,9 @@ export class CacheFiles {
       await files.#start();
       return files;
     } catch (error) {
+      const { parent } = options.directory;
       options.logger.log('warn', 'this compute node has no cache file, so it reads more pages from storage', {
-        error: isFileError(error)
-          ? fileError(`could not use ${options.directory}`, options.directory, error, ELSEWHERE)
-          : error,
+        error: isFileError(error) ? fileError(`could not use ${parent}`, parent, error, ELSEWHERE) : error,
       });
       return null;
     }
@@ -149,14 +148,20 @@ export class CacheFiles {
     const before =
       this.#newest.get(volume)?.file.index.slots ?? this.#kept.get(volume)?.header.slots ?? wanted;
     const isTolerated = before < wanted * TOLERATED_FACTOR && wanted < before * TOLERATED_FACTOR;
-    const file = new CacheFile(this.#directory.newName(), isTolerated ? before : wanted, volume, history, {
-      keys: this.#keys,
-      budget: this.#budget,
-      prepareDirectory: () => this.#directory.prepare(),
-      takeKept: () => this.#admit(open),
-      onClosed: (kept) => this.#onClosed(open, kept),
-      onError: (error) => this.#warn(error),
-    });
+    const file = new CacheFile(
+      this.#directory.newName(volume),
+      isTolerated ? before : wanted,
+      volume,
+      history,
+      {
+        keys: this.#keys,
+        budget: this.#budget,
+        prepareDirectory: () => this.#directory.prepare(),
+        takeKept: () => this.#admit(open),
+        onClosed: (kept) => this.#onClosed(open, kept),
+        onError: (error) => this.#warn(error),
+      },
+    );
     const open: OpenFile = new OpenFile(file);
     return file;
   }
@@ -248,6 +253,8 @@ export class CacheFiles {
   #schedule(interval: number): void {
     const run = async (): Promise<void> => {
       if (interval % KEY_CHECK_INTERVALS === 0) void this.checkKeys();
+      if (interval % TOUCH_INTERVALS === 0)
+        for (const { file } of this.#open) void touch(file.index.buffers.path);
       await this.maintain();
       if (interval % TIDY_INTERVALS === 0) await this.#directory.tidy().catch(() => undefined);
       this.#schedule(interval + 1);

@@ -5,26 +5,28 @@
  * The index file has the header's checksum and length (32 bits each), the header in JSON, and 16 bytes for each slot that
  * takes space: its page, its checksum and its LSN. A release that does not know the format deletes both files.
  */
-import { open, readFile, rm, unlink } from 'node:fs/promises';
+import { open, readFile, rm, unlink, utimes } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
 import { replaceFile, sync } from '../../../src/adapters/durable-files.ts';
 import { readUpTo } from '../../../src/adapters/read-file.ts';
 import { KIB } from '../../../src/base/limits.ts';
+import type { Epoch } from '../../../src/log/epoch.ts';
 import type { Lsn, RunId, VolumeId } from '../../../src/log/lsn.ts';
 
 export const PAGES_SUFFIX = '.pages';
 export const INDEX_SUFFIX = '.index';
-const FORMAT = 1;
+const FORMAT = 2;
 const PREFIX_BYTES = 8;
 const MAX_HEADER_BYTES = KIB;
 const KEPT_ENTRY_BYTES = 16;
 
-/** A state of a volume. A cluster that was restored from disk images can use a run's id and LSNs again, but not its time. */
+/** A state of a volume. A cluster that was restored from disk images can use a run's id and LSNs again. */
 export interface CachedState {
   readonly run: RunId;
   readonly lsn: Lsn;
-  readonly runOpenedAtMicros: number;
+  /** The epoch of the newest run at that time. It has a random part, so only the same history has a run with it. */
+  readonly headEpoch: Epoch;
 }
 
 export interface KeptHeader {
@@ -121,6 +123,7 @@ export class KeptFile {
   async takeEntries(): Promise<KeptEntries | null> {
     if (this.#entries !== null) return this.#entries;
     const parsed = parse(await readFile(this.name + INDEX_SUFFIX));
+    await touch(this.name + PAGES_SUFFIX);
     await unlink(this.name + INDEX_SUFFIX);
     await sync(dirname(this.name));
     if (parsed === null || nodeCrc32(parsed.rest) !== parsed.header.entriesChecksum) return null;
@@ -130,6 +133,12 @@ export class KeptFile {
   async remove(): Promise<void> {
     for (const suffix of [INDEX_SUFFIX, PAGES_SUFFIX]) await rm(this.name + suffix, { force: true });
   }
+}
+
+/** Marks a file or a folder as in use (cache-directory.ts). One that cannot be marked is deleted early at worst. */
+export async function touch(path: string): Promise<void> {
+  const now = new Date();
+  await utimes(path, now, now).catch(() => undefined);
 }
 
 function parse(bytes: Buffer): { readonly header: StoredHeader; readonly rest: Buffer } | null {

@@ -40,6 +40,7 @@ describe("the state at a replica's LSN", () => {
           },
         ],
       },
+      point: { volume: 'v', run: 1, lsn: 120 },
       retention: { floor, pins: [] },
       requiredScls: [110],
     }) as unknown as ResolvedPoint;
@@ -56,7 +57,8 @@ describe("the state at a replica's LSN", () => {
     });
   });
 
-  it('is unknown between two runs and below the GC horizon', () => {
+  it('is unknown between two runs, above the VDL and below the GC horizon', () => {
+    expect(pointAt(volumeWithHorizon(0), toLsn(121))).toBeNull();
     expect(pointAt(volumeWithHorizon(0), toLsn(70))).toBeNull();
     expect(pointAt(volumeWithHorizon(30), toLsn(29))).toBeNull();
   });

@@ -18,6 +18,7 @@ import { CacheFiles, type CacheFilesOptions } from '../../../../../compute-node/
 import { pageChecksum } from '../../../../../compute-node/engine/cache/page-checksum.ts';
 import { SharedPages } from '../../../../../compute-node/engine/cache/shared-pages.ts';
 import { VolumeCache } from '../../../../../compute-node/engine/cache/volume-cache.ts';
+import { nodeCrc32 } from '../../../../../src/adapters/crc32.ts';
 import { masterKey } from '../../../../../src/adapters/encryption/master-keys.ts';
 import { GIB, MIB, PAGE_SIZE_BYTES } from '../../../../../src/base/limits.ts';
 import { type RunId, toLsn, type VolumeId } from '../../../../../src/log/lsn.ts';
@@ -27,7 +28,7 @@ import { tempCacheFile } from '../../../../support/temp-cache-file.ts';
 const SEEDS = Number(process.env.TIDEMARK_CACHE_SEEDS ?? 6);
 const LSN = 0x0a0b_0c0d;
 const UNCHANGED: VolumeHistory = {
-  state: () => ({ run: 1 as RunId, lsn: toLsn(LSN), runOpenedAtMicros: 1 }),
+  state: () => ({ run: 1 as RunId, lsn: toLsn(LSN), headEpoch: { number: 1, writerId: 'a' } }),
   changedSince: async () => new Set(),
 };
 const into = new Uint8Array(PAGE_SIZE_BYTES);
@@ -237,6 +238,18 @@ describe('a kept file', () => {
     expect(stored().map((file) => statSync(file).size)).toEqual([0]);
   });
 
+  it('is deleted if it has the format of 0.5.0, which cannot prove its history', async () => {
+    await start();
+    await keep();
+    const [path] = stored('.index') as [string];
+    const bytes = readFileSync(path);
+    bytes.write('"format":1', bytes.indexOf('"format":'));
+    bytes.writeUInt32LE(nodeCrc32(bytes.subarray(8, 8 + bytes.readUInt32LE(4))));
+    writeFileSync(path, bytes);
+    await start();
+    expect(stored()).toEqual([]);
+  });
+
   it('is not made after a failure, or of a few pages', async () => {
     await start();
     const failed = await open();
@@ -347,6 +360,15 @@ describe('the cache directory', () => {
     chmodSync(dirname(stored()[0] as string), 0o777);
     expect(await CacheFiles.open(testCacheOptions(directory))).toBeNull();
     expect(await CacheFiles.open(testCacheOptions(stored()[0] as string))).toBeNull();
+  });
+
+  it('has its open files touched, so that no sweep deletes an idle one', async () => {
+    await start();
+    const { path } = (await open()).file.index.buffers;
+    utimesSync(path, 1, 1);
+    await expect.poll(() => statSync(path).mtimeMs).toBeGreaterThan(1_000);
+    await testCacheOptions(directory).directory.sweep(() => false);
+    expect(stored()).toEqual([path]);
   });
 
   it('loses the folders of nodes that have been gone for a week, and nothing else', async () => {
