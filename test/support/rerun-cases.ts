@@ -188,9 +188,9 @@ export const RERUN_CASES: Readonly<Record<string, () => Promise<void>>> = {
     assert.equal(h.blockings, 0);
   },
 
-  async 'the statistics that a query has gathered are stored'() {
+  async 'the statistics that a statement has gathered are stored'() {
     const engines = await ColdAndWarm.create();
-    engines.compare(SETTINGS['in a transaction of one batch']('SELECT * FROM pragma_optimize(65538)'));
+    engines.compare([['INSERT INTO note SELECT * FROM pragma_optimize(65538)']]);
   },
 
   async 'a statement that loads the schema again keeps the statistics, and so the order of its rows'() {
