@@ -3,22 +3,20 @@ import { createReadStream, mkdtempSync, readFileSync, rmSync, writeFileSync } fr
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import Database from 'libsql';
-import { afterAll, expect } from 'vitest';
+import { expect, onTestFinished } from 'vitest';
 import { openPages } from '../../compute-node/engine/import-database.ts';
 import { maskDatabase } from '../../compute-node/engine/worker/mask/mask-database.ts';
 import { newScratchKey, receiveScratch } from '../../src/adapters/encryption/scratch-file.ts';
 import { HIGHEST_LEVEL } from '../../src/level/levels.ts';
-
-const folder = mkdtempSync(join(tmpdir(), 'tidemark-masks-'));
-let files = 0;
-afterAll(() => rmSync(folder, { recursive: true }));
 
 export const numbers = (count: number) =>
   `WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ${count})`;
 
 /** Returns the masked copy, and the source after the same mask in the other SQLite. */
 export async function mask(schema: string, sql: string, removedValuesBytes?: number) {
-  const path = join(folder, `${files++}.db`);
+  const folder = mkdtempSync(join(tmpdir(), 'tidemark-masks-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const path = join(folder, 'source.db');
   const plain = new Database(path);
   plain.exec(`PRAGMA secure_delete=OFF; PRAGMA synchronous=OFF; ${schema}`);
   const original = { path: `${path}.in`, ...(await receiveScratch(createReadStream(path), `${path}.in`)) };

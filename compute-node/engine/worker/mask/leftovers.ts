@@ -19,6 +19,8 @@ import {
   type Renames,
   type PairedTable,
 } from './table-pairs.ts';
+import { TriggerCopies } from './trigger-copies.ts';
+import type { TriggerFlows } from './trigger-flows.ts';
 import { type Fit, searchForm, ValueSearch } from './value-search.ts';
 
 const DATE = /^\d{4}-\d\d-\d\d$/;
@@ -40,14 +42,13 @@ type Weight = 'distinctive' | 'short' | 'common';
 /** What was observed while the mask ran. */
 export interface MaskTrace {
   readonly renames: Renames;
-  /** The tables for which SQLite has authorized an insert by a trigger. */
-  readonly triggerTargets: ReadonlySet<string>;
+  readonly flows: TriggerFlows;
 }
 
 /** `db` is a connection to the masked database, with the earlier state attached as `UNMASKED`. */
 export function findLeftovers(
   db: PlainDatabase,
-  { renames, triggerTargets }: MaskTrace,
+  { renames, flows }: MaskTrace,
   budgetBytes: number,
 ): readonly string[] {
   const warnings = new Set<string>();
@@ -71,8 +72,15 @@ export function findLeftovers(
   const leftovers = new Leftovers(db, removed.sources);
   forEach(after, (table) => leftovers.countInOwnColumns(table));
   leftovers.weigh();
+  const copies = new TriggerCopies(db, flows, before, leftovers.maskedColumns());
   forEach(after, (table) => {
-    for (const warning of leftovers.inTable(table, triggerTargets.has(table.name))) warnings.add(warning);
+    const [warning] = leftovers.inTable(table, flows.insertsInto(table.name));
+    if (warning !== undefined) warnings.add(warning);
+    const copy = warning === undefined ? copies.inTable(table) : null;
+    if (copy !== null)
+      warnings.add(
+        `table ${table.name} (${listOf(copy.columns)}) may have values that trigger ${copy.trigger} has computed from the original ${listOf(copy.sources)}; if they are private, mask them too, at the end of the mask`,
+      );
   });
   const sampled = [...removed.sources.values()].filter(({ halvings }) => halvings > 0);
   if (sampled.length > 0) {
@@ -127,6 +135,18 @@ class Leftovers {
       for (const value of gone) this.#weights.set(value, weightOf(value));
       this.#counts.set(source, gone.filter(({ kind }) => kind === 'whole').length);
     }
+  }
+
+  /** Returns the columns that have lost more than the keys and timestamps which triggers use for bookkeeping. */
+  maskedColumns(): readonly SourceColumn[] {
+    return [...this.#sources.values()].filter(({ column, values }) => {
+      for (const value of values.values()) {
+        const isKey =
+          (column.isPrimaryKey || column.isForeignKey) && this.#weights.get(value) !== 'distinctive';
+        if (this.#weights.has(value) && (value.isReplaced || !(isKey || value.isTime))) return true;
+      }
+      return false;
+    });
   }
 
   *inTable(table: PairedTable, isTriggerTarget: boolean): Generator<string> {

@@ -28,6 +28,7 @@ import { installVfs, VFS_NAME, type Vfs } from '../vfs/vfs.ts';
 import { scrubDerivedData } from './derived-data.ts';
 import { findLeftovers, type MaskTrace } from './leftovers.ts';
 import { Renames, UNMASKED, withoutStatistics } from './table-pairs.ts';
+import { TriggerFlows } from './trigger-flows.ts';
 
 /** A larger journal or sort moves to a scratch file. */
 const TEMP_MEMORY_BYTES = 8 * MIB;
@@ -36,7 +37,6 @@ const REMOVED_VALUES_BYTES = 64 * MIB;
 const SETTINGS = `PRAGMA page_size=${PAGE_SIZE_BYTES}; PRAGMA journal_mode=TRUNCATE; PRAGMA temp_store=FILE; PRAGMA cache_size=-16384`;
 const DENY = 1;
 const IGNORE = 2;
-const INSERT = 18;
 /** These PRAGMAs have no effect in a mask. A volume ignores them too, or protects its schema against them. */
 const IGNORED_PRAGMAS: ReadonlySet<string> = new Set([
   'journal_mode',
@@ -144,28 +144,34 @@ class Masking {
     const { sql, foreignKeys } = this.#setup;
     db.execute(`PRAGMA foreign_keys=${foreignKeys}`);
     const renames = new Renames();
-    const triggerTargets = new Set<string>();
+    const flows = new TriggerFlows();
+    let isMaskRunning = false;
     const authorizer = lib.callback(
       'i(pipppp)',
       (_: Pointer, action: number, first: Pointer, second: Pointer, _schema: Pointer, trigger: Pointer) => {
-        if (action === INSERT && trigger !== 0) triggerTargets.add(lib.string(first) ?? '');
-        return this.#authorize(action, lib.string(first), lib.string(second));
+        const names = [lib.string(first), lib.string(second)] as const;
+        flows.note(action, ...names, lib.string(trigger));
+        return isMaskRunning ? this.#authorize(action, ...names) : 0;
       },
     );
     lib.c.sqlite3_set_authorizer(db.pointer, authorizer, 0);
+    flows.compileAll(db);
+    isMaskRunning = true;
     for (const statement of statementsIn(sql)) {
       const [verb] = firstWords(statement.sql, 1);
       // The rewrite takes the place of a VACUUM, which would renumber rowids.
       if (verb === 'VACUUM') continue;
+      const run = (): void => flows.during(db, statement.sql, () => db.execute(statement.sql));
       try {
-        if (verb === 'ALTER') renames.during(db, () => db.execute(statement.sql));
-        else db.execute(statement.sql);
+        if (verb === 'ALTER') renames.during(db, run);
+        else run();
+        if (verb === 'CREATE') flows.addNewTriggers(db);
       } catch (error) {
         const line = sql.slice(0, statement.at).split(/\r\n?|\n/).length;
         throw this.#explained(error, `the mask failed at line ${line}`, `Correct the mask. ${UNCHANGED}`);
       }
     }
-    if (lib.c.sqlite3_get_autocommit(db.pointer) !== 0) return { renames, triggerTargets };
+    if (lib.c.sqlite3_get_autocommit(db.pointer) !== 0) return { renames, flows };
     throw new TidemarkError('BAD_REQUEST', 'the mask leaves a transaction open', {
       nextStep: `End it with COMMIT. ${UNCHANGED}`,
     });

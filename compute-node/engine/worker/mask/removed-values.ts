@@ -23,6 +23,8 @@ const JSON_STRING = /("(?:[^"\\]|\\.){0,65536}")(\s*:)?/g;
 const WORD = /[\w.+@-]{8,}/g;
 /** Nine digits are more than a date has. */
 const ADDRESS_OR_NUMBER = /.@.|(?:\d-?){9}/;
+/** Matches a single address or number, or plain words. Most values are such, and have no parts. */
+const INDIVISIBLE = /^(?:[\w.+@-]*\w|[a-z][a-z ]*[a-z])$/;
 const PADDING = /^(.)\1{16,}$/s;
 
 export interface RemovedValue {
@@ -45,6 +47,7 @@ export interface RemovedValue {
 /** A column from before the mask that has lost values. */
 export interface SourceColumn {
   readonly name: string;
+  readonly table: PairedTable;
   readonly column: PairedColumn;
   readonly values: Map<string, RemovedValue>;
   sizeBytes: number;
@@ -85,7 +88,7 @@ export class RemovedValues {
         whole.kind = 'whole';
         whole.isTime = timeOf(value) !== null;
         // A trigger that advances a column such as `updated_at` hides nothing.
-        const isTouched = whole.isTime && Math.abs((timeOf(other) ?? 0) - Date.now()) < PRESENT_MS;
+        const isTouched = whole.isTime && isPresent(other);
         whole.isReplaced ||= (hasTwinRow || !hasShrunk) && !isTouched;
         // In a table that has grown, the other row with the value may be a copy.
         whole.isCertain ||= hasTwinRow && (hasKey || addedRows > 0);
@@ -100,6 +103,7 @@ export class RemovedValues {
   #sourceOf(table: PairedTable, column: PairedColumn): SourceColumn {
     const source = this.sources.get(column) ?? {
       name: `${table.name}.${column.name}`,
+      table,
       column,
       values: new Map(),
       sizeBytes: 0,
@@ -168,11 +172,15 @@ function isInSample({ halvings }: SourceColumn, pattern: string): boolean {
 }
 
 /** Returns the milliseconds of a value that looks like a timestamp, or null. */
-function timeOf(value: SqlValue): number | null {
+export function timeOf(value: SqlValue): number | null {
   if (typeof value === 'string') return DATE_AND_TIME.test(value) ? Date.parse(value) : null;
   return typeof value === 'bigint' && UNIX_TIME.test(String(value))
     ? Number(String(value).padEnd(13, '0'))
     : null;
+}
+
+export function isPresent(value: SqlValue): boolean {
+  return Math.abs((timeOf(value) ?? 0) - Date.now()) < PRESENT_MS;
 }
 
 function rowCount(db: PlainDatabase, table: PairedTable | null): number {
@@ -186,9 +194,11 @@ function* piecesOf(
   other: SqlValue,
   replacement: string,
 ): Generator<readonly ['part' | 'excerpt', string]> {
+  if (form.length <= MAX_PATTERN_BYTES && INDIVISIBLE.test(form)) return;
   const parts = partsOf(value);
   parts.delete(form);
   if (parts.size > 0) for (const part of partsOf(other)) parts.delete(part);
+  parts.delete(replacement);
   for (const part of parts) yield ['part', part];
   if (form.length <= MAX_PATTERN_BYTES) return;
   const last = form.length - EXCERPT_BYTES;
@@ -206,6 +216,7 @@ function partsOf(value: SqlValue): Set<string> {
     const form = searchForm(part);
     if (form.length >= MIN_INFIX_BYTES) parts.add(form.slice(0, MAX_PATTERN_BYTES));
   };
+  if (value.length <= MAX_PATTERN_BYTES && value.trim() !== value) add(value.trim());
   for (const word of value.match(WORD) ?? [])
     if (ADDRESS_OR_NUMBER.test(word) && !UNIX_TIME.test(word)) add(word.replace(/\.$/, ''));
   if (!JSON_START.test(value)) return parts;

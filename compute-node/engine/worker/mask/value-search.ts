@@ -60,7 +60,7 @@ function splits(form: string, at: number, isOfKind: (byte: number) => boolean): 
 }
 
 /** A set of hashes of a fixed size, which may also claim to have a hash that it lacks. */
-class HashFilter {
+export class HashFilter {
   readonly #bytes = new Uint8Array(2 ** FILTER_BITS / 8);
 
   add(hash: number): void {
@@ -88,9 +88,12 @@ export class ValueSearch<Entry extends { readonly pattern: string }> {
     const { pattern } = entry;
     this.#entries.set(pattern, this.#entries.get(pattern)?.concat(entry) ?? [entry]);
     this.#hasLength[pattern.length] = 1;
-    this.#patterns.add(hashOf(pattern));
-    for (let length = 1; length <= pattern.length; length *= 2)
-      this.#beginnings.add(hashOf(pattern.slice(0, length)));
+    let hash = HASH_START;
+    for (let length = 1; length <= pattern.length; length += 1) {
+      hash = extended(hash, pattern.charCodeAt(length - 1));
+      if (isPowerOfTwo(length)) this.#beginnings.add(hash);
+    }
+    this.#patterns.add(hash);
   }
 
   /** Reports each occurrence of a pattern, at least once. */
@@ -99,6 +102,9 @@ export class ValueSearch<Entry extends { readonly pattern: string }> {
     if (this.#hasLength[whole.length] === 1)
       for (const entry of this.#entries.get(whole) ?? []) onMatch(entry, 'whole');
     this.#findInside(form, 1, form.length - 1, onMatch);
+    // A form in a URL has a plus sign for each space.
+    if (form.includes('+'))
+      this.#findInside(decoded(form.replaceAll('+', ' ')), MIN_INFIX_BYTES, form.length, onMatch);
     for (let layer = 0, outer = form; layer < MAX_DECODINGS; layer += 1) {
       const inner = decoded(outer);
       if (inner === outer) return;
