@@ -64,10 +64,12 @@ export class TriggerCopies {
         (one) =>
           !one.isGenerated && lastUse(flow.writes, table, one) > lastUse(this.#flows.overwritten, table, one),
       );
-      const maskedLater = written.filter(
-        (one) => lastUse(this.#flows.assigned, table, one) >= lastUse(flow.writes, table, one),
-      );
-      const totals = written.filter((one) => lastUse(flow.reads, table, one) >= 0);
+      const reread = written.filter((one) => lastUse(flow.reads, table, one) >= 0);
+      const maskedLater = written.filter((one) => {
+        const lead = lastUse(this.#flows.assigned, table, one) - lastUse(flow.writes, table, one);
+        // Within one statement the trigger writes last. If it also reads the column, it is taken to normalize it.
+        return lead > 0 || (lead === 0 && reread.includes(one));
+      });
       const found = new Set<PairedColumn>();
       const check = ({ column, value, isChanged, hasTwinRow }: PairedCell): void => {
         if (found.has(column) || (isChanged && hasTwinRow && maskedLater.includes(column))) return;
@@ -76,7 +78,8 @@ export class TriggerCopies {
           (column.isPrimaryKey && typeof value === 'bigint' && SMALL_KEY.test(String(value)))
         )
           return;
-        if (hasTwinRow && totals.includes(column) && ['bigint', 'number'].includes(typeof value)) return;
+        // A number that the trigger reads and updates is a running total.
+        if (hasTwinRow && reread.includes(column) && ['bigint', 'number'].includes(typeof value)) return;
         if (
           isPresent(value) ||
           (!hasTimes && (typeof value === 'string' || !isChanged) && timeOf(value) !== null)

@@ -27,6 +27,11 @@ it.each([
   [logging(PREFIX), `${HIDE} UPDATE log SET kind = 'hidden'`, 'log (v)'],
   [logging(PREFIX), `${HIDE} UPDATE log SET v = NULL WHERE id = 1`, 'log (v)'],
   [logging(PREFIX), `${HIDE} ALTER TABLE log RENAME TO past`, 'past (v)'],
+  [
+    on(UPDATE, `UPDATE users SET extra = ${PREFIX} WHERE id = new.id`),
+    'UPDATE users SET card = NULL, extra = NULL',
+    'users (extra)',
+  ],
   ['', logging(PREFIX) + HIDE, 'log (v)'],
   [on(UPDATE, `UPDATE users SET extra = ${PREFIX} WHERE id = new.id`), HIDE, 'users (extra)'],
   [
@@ -51,6 +56,8 @@ it.each([
   [logging(PREFIX), `${HIDE} UPDATE log SET v = 'hidden'`],
   [logging(PREFIX), `DROP TRIGGER t; ${HIDE}`],
   [logging(PREFIX), 'UPDATE users SET email = NULL'],
+  [on(UPDATE, 'UPDATE users SET email = lower(new.email) WHERE id = new.id'), HIDE],
+  [logging('old.id', 'AFTER DELETE ON users'), 'DELETE FROM users'],
   [logging("'changed ' || old.id", `${UPDATE} WHEN old.email <> new.email`), HIDE],
   [logging("json_object('to', upper(new.email), 'card', new.card)"), HIDE],
   [logging('new.email', INSERT, 'u') + on(UPDATE, 'UPDATE log SET v = new.email WHERE v = old.email'), HIDE],
