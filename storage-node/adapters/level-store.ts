@@ -18,7 +18,7 @@ import { makeDirectory, sync } from '../../src/adapters/durable-files.ts';
 import { compareKeys } from '../core/api/keys.ts';
 import { type Db, readRange } from './level-range.ts';
 import { LevelTurns } from './level-turns.ts';
-import { listStore } from './leveldb-files/store-listing.ts';
+import { listStore } from './store-listing.ts';
 import { finishSyncs } from './system-syncs.ts';
 
 export interface LevelStoreOptions {

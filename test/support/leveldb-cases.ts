@@ -12,7 +12,7 @@ import { Level } from 'level';
 import { KIB, MIB } from '../../src/base/limits.ts';
 import type { KvOp, KvRange } from '../../src/env/env.ts';
 import { LevelStore } from '../../storage-node/adapters/level-store.ts';
-import { listStore } from '../../storage-node/adapters/leveldb-files/store-listing.ts';
+import { listStore } from '../../storage-node/adapters/store-listing.ts';
 
 /** The smallest write buffer that LevelDB allows. */
 const BUFFER_BYTES = 64 * KIB;

@@ -10,7 +10,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { readLog } from './log-format.ts';
-import type { StoreListing } from './store-listing.ts';
+import type { StoreListing } from '../store-listing.ts';
 import type { StoreVersion } from './version-edits.ts';
 import { type WriteBatch, decodeWriteBatch } from './write-batch.ts';
 

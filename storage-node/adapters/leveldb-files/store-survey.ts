@@ -6,7 +6,7 @@
 import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { KeyRange } from '../../core/api/effects.ts';
-import { type StoreListing, listStore } from './store-listing.ts';
+import { type StoreListing, listStore } from '../store-listing.ts';
 import { type SurveyedLog, surveyLogs } from './store-logs.ts';
 import { findVersion } from './store-version.ts';
 import { type TableVerdict, inspectTable } from './table-format.ts';

@@ -13,7 +13,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { formatFault } from './byte-reader.ts';
 import { readLog } from './log-format.ts';
-import type { StoreListing } from './store-listing.ts';
+import type { StoreListing } from '../store-listing.ts';
 import { areLogsEmpty } from './store-logs.ts';
 import { type StoreVersion, replayVersionEdits } from './version-edits.ts';
 
