@@ -68,15 +68,15 @@ it('lets an upload take as long as its bytes keep coming, and no other request',
     volume: async () => ({ engine: { importDatabase: async () => ({ pages: 1, lsn: 1 }) } }),
   };
   const admin = adminHandler({ timelines: {}, ...node } as unknown as ComputeNode, identity);
-  const server = await startTestServer({ admin, hranaLimits: { receiveRequestMs: 100 } });
+  const server = await startTestServer({ admin, hranaLimits: { receiveRequestMs: 1_000 } });
   const send = async (head: string): Promise<string> => {
     const socket = connect(server.server.port, '127.0.0.1');
     let response = '';
     socket.on('data', (chunk) => {
       response += chunk;
     });
-    socket.write(`${head} HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: 8\r\n\r\n`);
-    for (let i = 0; i < 8 && response === ''; i++) {
+    socket.write(`${head} HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: 80\r\n\r\n`);
+    for (let i = 0; i < 80 && response === ''; i++) {
       socket.write('1');
       await new Promise((resolve) => setTimeout(resolve, 50));
     }
@@ -85,7 +85,7 @@ it('lets an upload take as long as its bytes keep coming, and no other request',
     return response;
   };
   expect(await send('PUT /-/volumes/main/database')).toContain('HTTP/1.1 200');
-  expect(received).toEqual([8]);
+  expect(received).toEqual([80]);
   expect(await send('POST /-/volumes')).toContain('HTTP/1.1 408');
   await server.close();
 });
