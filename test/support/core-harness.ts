@@ -34,6 +34,7 @@ import { HIGHEST_LEVEL } from '../../src/level/levels.ts';
 import { toPageNumber } from '../../src/log/lsn.ts';
 import type { PageChange } from '../../src/log/record.ts';
 import type { SqlSettings } from '../../src/register/settings.ts';
+import { compiledSqlite } from './compiled-sqlite.ts';
 import { MemoryVolume } from './memory-volume.ts';
 
 export const testLimits: EngineLimits = {
@@ -172,7 +173,7 @@ export class CoreHarness {
     const limits = { ...testLimits, ...options.limits };
     const budget = new MemoryBudget();
     budget.setLimit(limits.sqlMemoryBytes);
-    const lib = await SqliteLibrary.load(null, new MemoryShare(budget.takeSlot()));
+    const lib = await SqliteLibrary.load(await compiledSqlite(), new MemoryShare(budget.takeSlot()));
     return new CoreHarness(
       lib,
       options.volume ?? new MemoryVolume(),

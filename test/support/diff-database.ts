@@ -6,6 +6,7 @@ import type { SqlValue } from '../../compute-node/engine/api.ts';
 import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import { PreparedStatement } from '../../compute-node/engine/worker/sqlite/statement.ts';
 import type { DiffSide, Query, Row } from '../../compute-node/diff/side.ts';
+import { compiledSqlite } from './compiled-sqlite.ts';
 
 const PAGE = 4_096;
 const ROW = 100;
@@ -22,7 +23,7 @@ export class PlainDatabase {
 
   /** Loading SQLite takes far longer than opening a database, so tests with many databases share `loaded`. */
   static async open(bytes: Uint8Array | null = null, loaded?: SqliteLibrary): Promise<PlainDatabase> {
-    const lib = loaded ?? (await SqliteLibrary.load());
+    const lib = loaded ?? (await SqliteLibrary.load(await compiledSqlite()));
     lib.withString(':memory:', (name) => lib.c.sqlite3_open_v2(name, lib.out, 0x6, 0));
     const database = new PlainDatabase(lib, lib.pointer(lib.out));
     database.run('PRAGMA page_size = 4096');

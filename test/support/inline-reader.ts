@@ -14,6 +14,7 @@ import type {
   ReadOutcome,
 } from '../../compute-node/engine/worker-messages.ts';
 import type { EngineLimits } from '../../compute-node/engine/api.ts';
+import { compiledSqlite } from './compiled-sqlite.ts';
 import { type CoreHarness, testLimits } from './core-harness.ts';
 
 /** Treats every read as long. */
@@ -62,7 +63,10 @@ export class ReaderBeside {
 
   /** `writer` must have been created with LongReads. */
   static async create(writer: CoreHarness, limits: Partial<EngineLimits> = {}): Promise<ReaderBeside> {
-    return new ReaderBeside(writer, await SqliteLibrary.load(), { ...testLimits, ...limits });
+    return new ReaderBeside(writer, await SqliteLibrary.load(await compiledSqlite()), {
+      ...testLimits,
+      ...limits,
+    });
   }
 
   #run(read: OffloadedRead): ReadOutcome {

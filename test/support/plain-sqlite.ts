@@ -3,6 +3,7 @@ import sqlite3InitModule, { type SqlValue } from '@sqlite.org/sqlite-wasm';
 import type { SqlValue as EngineValue } from '../../compute-node/engine/api.ts';
 import { PlainDatabase } from '../../compute-node/engine/worker/sqlite/plain-database.ts';
 import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite/sqlite-library.ts';
+import { compiledSqlite } from './compiled-sqlite.ts';
 
 export interface PlainResult {
   readonly rows: readonly Readonly<Record<string, SqlValue>>[];
@@ -44,7 +45,7 @@ export interface PlainResponses {
 }
 
 export async function openPlainDatabase(): Promise<PlainResponses> {
-  const database = PlainDatabase.open(await SqliteLibrary.load(), ':memory:');
+  const database = PlainDatabase.open(await SqliteLibrary.load(await compiledSqlite()), ':memory:');
   const describe = (sql: string): string[] => {
     const prepared = database.prepare(sql);
     const names = prepared.columns().map(({ name }) => name);

@@ -17,6 +17,7 @@ import type {
   PageResponse,
   ReadOutcome,
 } from '../../compute-node/engine/worker-messages.ts';
+import { compiledSqlite } from './compiled-sqlite.ts';
 import { CoreHarness, resultsOf, testLimits } from './core-harness.ts';
 import { SeededRandom } from './seeded-random.ts';
 
@@ -81,7 +82,7 @@ export class ReaderScenario {
       limits: { ...LIMITS, pageCacheBytes: (8 + random.below(80)) * 4096 },
       longReads: new SomeReads(),
     });
-    const scenario = new ReaderScenario(random, writer, await SqliteLibrary.load());
+    const scenario = new ReaderScenario(random, writer, await SqliteLibrary.load(await compiledSqlite()));
     scenario.#begin();
     return scenario;
   }

@@ -13,13 +13,19 @@ import type { Readable } from 'node:stream';
 import type { NodeNotice } from '../../client/local-cluster/notices.ts';
 import { freePort } from './free-port.ts';
 
+const ROOT = projectRoot(import.meta.dirname);
 /** The built `tidemark` command. */
-export const MAIN = join(projectRoot(import.meta.dirname), 'dist/cli/main.js');
+export const MAIN = join(ROOT, 'dist/cli/main.js');
 const LOOPBACK = '127.0.0.1';
 /** This only ends a hang. A start that normally takes a second can be slow on a busy machine. */
 const READY_TIMEOUT_MS = 120_000;
-/** A start writes the whole journal, so it has the smaller size that `tidemark up` uses. */
-const DEFAULT_ENVIRONMENT = { TIDEMARK_JOURNAL_BYTES: '16MiB' };
+const DEFAULT_ENVIRONMENT = {
+  // A start writes the whole journal, so it has the smaller size that `tidemark up` uses.
+  TIDEMARK_JOURNAL_BYTES: '16MiB',
+  // V8 rejects code that a process with another snapshot or other flags has cached, and a killed node cannot replace
+  // it. The nodes therefore have their own cache, which the first orderly stop fills.
+  NODE_COMPILE_CACHE: join(ROOT, 'build/compile-cache/nodes'),
+};
 /** Tests share a busy machine, on which a process may stall for longer than the default deadlines. */
 export const TEST_DEADLINE_FACTOR = 2;
 export const STORAGE_NODES = ['az1-a', 'az1-b', 'az2-a', 'az2-b', 'az3-a', 'az3-b'] as const;

@@ -233,11 +233,14 @@ function setOrDelete(map: Map<string, Uint8Array>, key: string, value: Uint8Arra
 
 /** Uses one character per byte, so that strings sort like the bytes. */
 function text(key: Uint8Array): string {
-  return String.fromCharCode(...key);
+  // Spreading the key would use its iterator, which is several times slower.
+  return Reflect.apply(String.fromCharCode, null, key);
 }
 
 function bytes(key: string): Uint8Array {
-  return Uint8Array.from(key, (character) => character.charCodeAt(0));
+  const result = new Uint8Array(key.length);
+  for (let i = 0; i < key.length; i += 1) result[i] = key.charCodeAt(i);
+  return result;
 }
 
 function lowerBound(keys: readonly string[], key: string): number {
