@@ -6,14 +6,15 @@ import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config
 import { FileReport } from './test/support/file-report.ts';
 import { LongestFirst } from './test/support/longest-first.ts';
 import { POLL_TIMEOUT_MS } from './test/support/poll-timeout.ts';
+import { SLOW_FILES } from './test/support/slow-files.ts';
 
 const testsIn = (...folders: string[]): string[] => folders.map((folder) => `test/${folder}/**/*.test.ts`);
 
-const QUICK = testsIn('unit', 'golden', 'interaction', 'contract', 'smoke', 'sim/mutants');
+const UNITS = testsIn('unit', 'golden', 'interaction', 'contract', 'smoke', 'sim/mutants');
 const E2E = testsIn('e2e', 'console');
 const FAULTS = [
   ...testsIn('fuzz'),
-  'test/integration/{chaos,bitrot}-*.test.ts',
+  'test/integration/chaos-*.test.ts',
   'test/integration/faults.test.ts',
   'test/sim/mutant-sample.test.ts',
 ];
@@ -29,10 +30,15 @@ const PROPERTIES = ['test/unit', 'test/contract']
     ),
   )
   .filter((path) => path.endsWith('.test.ts'))
-  .filter((path) => /fast-check|scaledRuns|fullRuns|-suite\.ts/.test(sourceOf(path)));
-/** These files need all their cases to reach every situation, so only the deep tier runs them. */
-const WHOLE_PROPERTIES = PROPERTIES.filter(
-  (path) => path.endsWith('.property.test.ts') && sourceOf(path).includes('fullRuns('),
+  .filter((path) => /fast-check|scaledRuns|fullRuns|kv-store-suite\.ts/.test(sourceOf(path)));
+/** Only the deep tier runs these files. Those with `fullRuns` would repeat the same cases there. */
+const DEEP_ONLY = [...SLOW_FILES, ...PROPERTIES.filter((path) => sourceOf(path).includes('fullRuns('))];
+const DEEP = [...new Set([...PROPERTIES, ...DEEP_ONLY])];
+/** These files test pure cores and models. They read no real clock, so they pass however slowly they run. */
+const MODELS = DEEP.filter((path) =>
+  /^test\/unit\/(?:storage-node\/core|checkers|src\/(?:log|quorum|register|timeline)|compute-node\/balance)\//.test(
+    path,
+  ),
 );
 
 /**
@@ -43,8 +49,29 @@ const NATIVE = {
   experimental: { viteModuleRunner: !Reflect.get(process.features, 'typescript'), nodeLoader: false },
 };
 
+/**
+ * A new process for each small file would take longer than its tests. A shared process has a large heap, which V8
+ * would collect in full after every few instances of SQLite. Only V8 13 (Node.js 24) gets the second flag.
+ */
+const SHARED_WORKERS = {
+  isolate: false,
+  execArgv: [
+    '--initial-old-space-size=256',
+    ...(process.versions.v8.startsWith('13.') ? ['--external-memory-accounted-in-global-limit'] : []),
+  ],
+};
+
+/** CI runs these projects beside the others, where they may have to wait long for a core. */
+const IN_IDLE_TIME = {
+  setupFiles: ['test/support/low-priority.ts'],
+  testTimeout: 3_600_000,
+  hookTimeout: 3_600_000,
+};
+
 /** The directory in which .ci/run collects each file's times and failures. */
 const REPORT = process.env.TIDEMARK_TEST_REPORT;
+/** `npm test` prints only progress, failures and the summary. A flag for this would also replace CI's reporter. */
+const REPORTER = process.env.npm_lifecycle_event === 'test' ? 'dot' : 'default';
 
 /** A file that drives a cluster waits for it about a third of the time, so more files run than there are cores. */
 const CLUSTER_WORKERS = Math.floor(availableParallelism() * 1.5);
@@ -55,7 +82,7 @@ function tier(
   turn: number,
   test: TestProjectInlineConfiguration['test'],
 ): TestProjectInlineConfiguration {
-  return { extends: true, test: { name, sequence: { groupOrder: turn }, ...test } };
+  return { extends: true, test: { name, sequence: { groupOrder: turn }, ...NATIVE, ...test } };
 }
 
 export default defineConfig({
@@ -75,17 +102,16 @@ export default defineConfig({
       'test/support/property-seed.ts',
       'test/support/compile-cache.ts',
       'test/support/cpu-time.ts',
+      'test/support/equal-bytes.ts',
     ],
-    ...(REPORT ? { reporters: ['default', new FileReport(REPORT)] } : {}),
+    reporters: [REPORTER, ...(REPORT ? [new FileReport(REPORT)] : [])],
     projects: [
       tier('quick', 0, {
-        ...NATIVE,
-        include: [...QUICK, ...SIMULATOR],
-        exclude: WHOLE_PROPERTIES,
+        ...SHARED_WORKERS,
+        include: [...UNITS, ...SIMULATOR],
+        exclude: DEEP_ONLY,
         // These files wait for timers and disks about a quarter of the time.
         maxWorkers: availableParallelism() + 1,
-        // A new process for each of these small files would take longer than its tests.
-        isolate: false,
         env: {
           TIDEMARK_TEST_TIER: 'quick',
           TIDEMARK_PROPERTY_SCALE: process.env.TIDEMARK_PROPERTY_SCALE ?? '0.1',
@@ -93,18 +119,21 @@ export default defineConfig({
       }),
       // This tier takes every file that no other names, so a new folder cannot be forgotten.
       tier('integration', 1, {
-        ...NATIVE,
         maxWorkers: CLUSTER_WORKERS,
         include: ['test/**/*.test.ts'],
-        exclude: [...QUICK, ...E2E, ...FAULTS, ...SIMULATOR, ...MOCKING, '**/node_modules/**'],
+        exclude: [...UNITS, ...E2E, ...DEEP_ONLY, ...FAULTS, ...SIMULATOR, ...MOCKING, '**/node_modules/**'],
       }),
-      tier('integration-mocking', 1, { maxWorkers: CLUSTER_WORKERS, include: MOCKING }),
+      tier('integration-mocking', 1, {
+        maxWorkers: CLUSTER_WORKERS,
+        include: MOCKING,
+        experimental: { viteModuleRunner: true },
+      }),
       tier('e2e', 1, { maxWorkers: CLUSTER_WORKERS, include: E2E }),
-      tier('properties', 2, { ...NATIVE, include: PROPERTIES, isolate: false }),
+      tier('properties', 2, { ...SHARED_WORKERS, include: DEEP, exclude: MODELS }),
       // Each of the remaining files keeps every core busy, so they run one at a time.
       tier('faults', 3, { include: FAULTS, maxWorkers: 1 }),
-      // CI runs this project separately, beside the others.
-      tier('simulator', 4, { include: process.env.TIDEMARK_SKIP_SIMULATOR ? [] : SIMULATOR }),
+      tier('models', 4, { ...SHARED_WORKERS, ...IN_IDLE_TIME, include: MODELS }),
+      tier('simulator', 4, { ...IN_IDLE_TIME, include: SIMULATOR }),
     ],
   },
 });

@@ -21,6 +21,7 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'properties',
-    command: (seed) => `TIDEMARK_PROPERTY_SEED=${seed} SEED=${seed} npx vitest run --project properties`,
+    command: (seed) =>
+      `TIDEMARK_PROPERTY_SEED=${seed} SEED=${seed} npx vitest run --project properties --project models`,
   },
 ];

@@ -2,7 +2,7 @@
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 const LONGEST =
-  /\/(?:sim|arenas|smoke|readme|hard-cases|deployments|deployment-rules|faults|backup|members|tls|timelines|timelines-crash|power-cuts|old-data|old-disks|global-database|three-regions|old-regions|surface|console|in-process|from-sqlite|[\w-]+\.property)\.test\.ts$/;
+  /\/(?:sim|arenas|balancer|bitrot-sample|concurrent|large-transactions|smoke|readme|hard-cases|deployments|deployment-rules|faults|backup|members|tls|timelines|timelines-crash|power-cuts|old-data|old-disks|global-database|three-regions|old-regions|surface|console|in-process|from-sqlite|[\w-]+\.property)\.test\.ts$/;
 
 /** Vitest's own order is by file size, unless it has the durations of an earlier run. */
 export class LongestFirst extends BaseSequencer {

@@ -1,4 +1,4 @@
-/** Runs the simulator from a test: compiled, as in `npm run sim`, and with its progress on stderr. */
+/** Runs the simulator from a test: compiled, as in `npm run sim`. */
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { expect } from 'vitest';
@@ -17,18 +17,15 @@ export function sim(...args: readonly string[]): Promise<void> {
   return run(join(ROOT, 'build/sim/test/sim/main.js'), ...args);
 }
 
-/** Runs a script, forwards its output, and fails unless it exits with 0. */
+/** Runs a script, logs its output, and fails unless it exits with 0. */
 async function run(script: string, ...args: readonly string[]): Promise<void> {
   const child = spawn(process.execPath, [script, ...args], { cwd: ROOT, stdio: ['ignore', 'pipe', 'pipe'] });
   let output = '';
-  child.stdout.on('data', (chunk: Buffer) => {
-    output += chunk.toString();
-  });
-  child.stderr.pipe(process.stderr);
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk));
   const code = await new Promise<number | null>((resolve, reject) => {
     child.on('error', reject);
     child.on('close', resolve);
   });
-  process.stdout.write(output);
   expect(code, output).toBe(0);
+  if (output !== '') console.log(output);
 }
