@@ -154,7 +154,7 @@ it.each([
   expect(runInNewContext(/^ {4}if: (.*)/m.exec(blockOf('yaml'))![1]!, { github })).toBe(isRun);
 });
 
-it.skipIf(spawnSync('jq', ['--version']).status !== 0)(
+it.skipIf(!process.env.CI && spawnSync('jq', ['--version']).status !== 0)(
   'resets, migrates, comments and drops, as the workflow says',
   async () => {
     const post = (id: number, login: string, body: string) =>
