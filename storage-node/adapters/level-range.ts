@@ -21,7 +21,10 @@ const NO_VALUE = new Uint8Array(0);
 export type Db = Level<Uint8Array, Uint8Array>;
 type Pair = readonly [key: Uint8Array, value: Uint8Array];
 
-/** `nextv` would handle the limit and an abort by itself, without asking the native iterator as `_nextv` does. */
+/**
+ * `nextv` would handle the limit and an abort by itself, without asking the native iterator as `_nextv` does. `level`
+ * does not know that such a fetch is running, so the caller must not close the database during a range.
+ */
 type NativeIterator = Iterator<Db, Uint8Array, Uint8Array> & {
   _nextv(count: number): Promise<readonly Pair[]>;
 };

@@ -188,7 +188,7 @@ export class LevelStore implements KvStore {
   }
 
   async close(): Promise<void> {
-    await this.#turns.settled();
+    await this.#turns.close();
     await this.#db.close();
   }
 

@@ -8,13 +8,16 @@
  *    ever keeps two versions of a key for a read's snapshot.
  * 3. No write runs after one has failed.
  * 4. A read never waits.
+ * 5. No read overlaps the closing of LevelDB, which would abort the process (level-range.ts).
  */
 export class LevelTurns {
   /** Resolves when the next write may begin. After a failure, it stays rejected. */
   #next: Promise<unknown> = Promise.resolve();
   readonly #reads = new Set<Promise<unknown>>();
+  #isClosed = false;
 
   async read<Result>(work: () => Promise<Result>): Promise<Result> {
+    if (this.#isClosed) throw new Error('it is closed');
     const reading = work();
     this.#reads.add(reading);
     try {
@@ -32,8 +35,9 @@ export class LevelTurns {
     return writing;
   }
 
-  /** Resolves when the writes so far have ended, even in a failure. */
-  async settled(): Promise<void> {
-    await this.#next.catch(() => undefined);
+  /** Refuses further reads, and resolves when all calls so far have ended, even in a failure. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await Promise.allSettled([this.#next, ...this.#reads]);
   }
 }

@@ -162,6 +162,17 @@ const CASES: Record<string, (rig: Rig) => Promise<void>> = {
     assert.equal((await rig.store.get(Buffer.from('a')))?.length, 1);
   },
 
+  'closing waits for running reads, and refuses later ones': async (rig) => {
+    await rig.write(...['a', 'b', 'c', 'd'].map((key) => put(key, MIB)));
+    await sleep(0);
+    const [keys] = await Promise.all([
+      rig.keys(),
+      rig.store.close(),
+      assert.rejects(rig.keys(), { code: 'IO_ERROR' }),
+    ]);
+    assert.equal(keys, 'a b c d');
+  },
+
   'a torn batch is lost whole': async (rig) => {
     await rig.write(put('a'));
     await rig.write(put('b'), put('c', BUFFER_BYTES));
