@@ -160,6 +160,7 @@ export function assembleNode(options: AssemblyOptions): NodeParts {
     computeId: incarnation,
     hasEnded: (primary) => peers.hasEnded(primary),
     probe: transports.dial.probe,
+    responds: (primary) => peers.to(primary).then(Boolean, () => false),
     directory,
     clients,
     links,

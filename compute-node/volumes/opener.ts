@@ -41,6 +41,7 @@ export interface VolumeOpenerOptions {
   /** Probes whether another compute node has ended. Absent if there is no probe. */
   readonly hasEnded?: (primary: VolumePrimary) => Promise<boolean>;
   readonly probe?: TakeOverVolumeOptions['probe'];
+  readonly responds?: TakeOverVolumeOptions['responds'];
   /** Replaces the default takeover. The simulator uses it to force takeovers and inspect their results. */
   readonly takeOver?: (options: TakeOverVolumeOptions) => Promise<TakenOver>;
 }
@@ -129,7 +130,7 @@ export class VolumeOpener {
 
   takeOver(name: NamedVolume, how: TakeOverHow): Promise<TakenOver> {
     const { computeId, directory, clients, random, clock, timers, crc32, logger } = this.#options;
-    const { takeOver = takeOverVolume, hasEnded, probe } = this.#options;
+    const { takeOver = takeOverVolume, hasEnded, probe, responds } = this.#options;
     return takeOver({
       ...how,
       name,
@@ -138,6 +139,7 @@ export class VolumeOpener {
       computeId,
       ...(hasEnded === undefined ? {} : { hasEnded }),
       probe,
+      responds,
       level: directory.level.inForce,
       force: how.force ?? false,
       rivalWaitMs: this.#takeoverBackoff.rivalWaitMs(name.volume),

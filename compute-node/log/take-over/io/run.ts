@@ -68,6 +68,8 @@ export interface TakeOverVolumeOptions {
   readonly hasEnded?: (primary: VolumePrimary) => Promise<boolean>;
   /** Without it, a stalled primary counts as gone as soon as a lost one does. */
   readonly probe?: Probe | undefined;
+  /** Resolves with true if that very process accepts a link. */
+  readonly responds?: ((primary: VolumePrimary) => Promise<boolean>) | undefined;
   /** How long to wait for a rival that may not send heartbeats yet. Ignored with `force` or `awaits`. */
   readonly rivalWaitMs?: number;
   /** Takes the volume even from a live primary, for a requested failover. */
@@ -128,7 +130,9 @@ export async function takeOverVolume(options: TakeOverVolumeOptions): Promise<Ta
       }
       if (mayBeStalled && survey.primary === null && options.probe !== undefined) {
         mayBeStalled = false;
-        if (await waitIfStalled(options, options.probe, survey)) continue;
+        const heardByMs = await waitIfStalled(options, options.probe, survey);
+        rivalUntilMs = Math.max(rivalUntilMs, heardByMs ?? rivalUntilMs);
+        if (heardByMs !== null) continue;
       }
       if (clock.now().monotonicMs < rivalUntilMs) {
         await pause(options.timers, RIVAL_LOOK_MS);
@@ -221,23 +225,29 @@ function lookAtAddress({ hasEnded, timers }: Options, primary: VolumePrimary): P
   });
 }
 
-/** Waits until a silent primary runs again, or its time is up. Returns false if there is none to wait for. */
+/**
+ * Waits until a silent primary runs again, or its time is up. Returns the time until which its heartbeats are still
+ * expected, or null if there was no primary to wait for.
+ */
 async function waitIfStalled(
-  { computeId, timers }: Options,
+  { computeId, responds, clock, timers }: Options,
   probe: Probe,
   { lastHeard }: VolumeSurvey,
-): Promise<boolean> {
-  if (lastHeard === null || lastHeard.computeId === computeId) return false;
-  const leftMs = deadlinesOf(timers).stalledMs - lastHeard.ageMs;
-  const accepted = leftMs > 0 ? await probe(lastHeard) : null;
-  if (accepted === null) return false;
-  await new Promise<void>((resolve) => {
-    const timer = timers.after(leftMs, resolve);
-    void accepted.whenRunning.then(resolve).then(() => timer.cancel());
+): Promise<number | null> {
+  const { silentMs, stalledMs } = deadlinesOf(timers);
+  if (lastHeard === null || lastHeard.computeId === computeId) return null;
+  // A primary with newer heartbeats runs, but reaches too few storage nodes.
+  if (lastHeard.ageMs < silentMs || lastHeard.ageMs >= stalledMs) return null;
+  const leftMs = stalledMs - lastHeard.ageMs;
+  const untilMs = clock.now().monotonicMs + leftMs;
+  const accepted = await probe(lastHeard);
+  if (accepted === null) return null;
+  const isRunning = await new Promise<boolean>((resolve) => {
+    const timer = timers.after(leftMs, () => resolve(false));
+    void accepted.whenRunning.then(() => resolve(true)).then(() => timer.cancel());
   });
-  // A primary that has just resumed gets a moment for its heartbeats.
-  await pause(timers, RIVAL_LOOK_MS);
-  return true;
+  // A running primary sends no heartbeats while it reopens the volume, which takes seconds on a busy machine.
+  return isRunning && (await responds?.(lastHeard)) === true ? untilMs : clock.now().monotonicMs;
 }
 
 function hasVolume(options: TakeOverVolumeOptions): options is Options {

@@ -264,6 +264,7 @@ describe('taking over', () => {
         clock: options.clock ?? nodeClock,
         timers: options.timers ?? nodeTimers,
         probe: options.probe,
+        responds: options.responds,
         crc32: nodeCrc32,
         logger: silentLogger,
       });
@@ -325,26 +326,38 @@ describe('taking over', () => {
       deadlines: { ...DEFAULT_DEADLINES, silentMs: 0, stalledMs },
     });
 
-    it('waits while it is stalled, and leaves it the volume when it runs again', async () => {
-      const { take, hold } = await cluster();
-      await hold('c1');
-      const timers = impatient(1e9);
-      const resume = async () => {
-        await new Promise((resolve) => setTimeout(resolve, 200));
-        timers.deadlines.silentMs = 1e9;
-      };
-      const probe = async () => ({ whenRunning: resume() });
-      await expect(take('c2', { timers, probe })).rejects.toMatchObject({ code: 'VOLUME_HELD' });
-    });
+    it.each(['stalled', 'reopening'])(
+      'waits while it is %s, and then leaves it the volume',
+      async (state) => {
+        const { take, hold } = await cluster();
+        await hold('c1');
+        const timers = impatient(1e9);
+        const resume = async () => {
+          await new Promise((resolve) => setTimeout(resolve, 200));
+          timers.deadlines.silentMs = 1e9;
+        };
+        const probe = async () => {
+          const resumed = resume();
+          return { whenRunning: state === 'stalled' ? resumed : Promise.resolve() };
+        };
+        const responds = async () => state === 'reopening';
+        await expect(take('c2', { timers, probe, responds })).rejects.toMatchObject({ code: 'VOLUME_HELD' });
+      },
+    );
 
     it.each([
-      ['its machine does not answer', 1e9, null],
-      ['a running process has its address', 1e9, { whenRunning: Promise.resolve() }],
-      ['it stays stalled', 500, { whenRunning: new Promise<void>(() => undefined) }],
-    ])('goes ahead if %s', async (_, stalledMs, found) => {
+      ['its machine does not answer', 1e9, null, false],
+      ['another process has its address', 1e9, { whenRunning: Promise.resolve() }, false],
+      ['it responds but stays without heartbeats', 500, { whenRunning: Promise.resolve() }, true],
+      ['it stays stalled', 500, { whenRunning: new Promise<void>(() => undefined) }, false],
+    ])('goes ahead if %s', async (_, stalledMs, found, isItself) => {
       const { take, hold } = await cluster();
       const volume = await hold('c1');
-      const { epoch } = await take('c2', { timers: impatient(stalledMs), probe: async () => found });
+      const { epoch } = await take('c2', {
+        timers: impatient(stalledMs),
+        probe: async () => found,
+        responds: async () => isItself,
+      });
       expect(epoch.number).toBeGreaterThan(volume.epoch.number);
     });
   });
