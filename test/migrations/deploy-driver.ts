@@ -16,6 +16,7 @@ import { PlainVolume } from '../support/plain-volume.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { type Contents, contentsOf, differences } from './contents.ts';
 import { AUDIT_LOG } from './features.ts';
+import { actionsOnOwnRows } from './own-rows.ts';
 import {
   columnFates,
   commitsOf,
@@ -91,6 +92,7 @@ class Run {
     for (const script of writes) await this.#oracles.blue.commit(script);
     await this.#write(writes);
     await this.#verify();
+    for (const action of await actionsOnOwnRows(this.#scenario)) await this.#oracles.green.commit(action);
     await this.#moveTo('green');
     if (this.#scenario.changesRows) return;
     await this.#writeMore('green');
