@@ -131,7 +131,10 @@ export class Lineage {
   }
 
   #sql(expression: Expression): string {
-    return expression((column) => this.#valueOf(column).replace(/^(?!"[^"]*"$).*/s, '($&)'));
+    return expression((column) => {
+      const value = this.#valueOf(column).replace(/^(?!"[^"]*"$).*/s, '($&)');
+      return column.collation === undefined ? value : `(${value} COLLATE ${column.collation})`;
+    });
   }
 }
 

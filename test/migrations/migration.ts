@@ -144,13 +144,13 @@ function scriptOf(statements: readonly string[]): string {
 
 function foreignKeysFor(statements: readonly string[]): MigrationFile['foreignKeys'] {
   if (statements.some((sql) => sql.startsWith('DROP TABLE'))) return 'off';
-  return statements.some((sql) => sql.startsWith('DELETE')) ? 'on' : 'any';
+  return statements.some((sql) => /^(DELETE|(INSERT OR )?REPLACE)/.test(sql)) ? 'on' : 'any';
 }
 
 function markOf(commits: readonly string[][]): Mark {
   const having = (pattern: RegExp) => (commit: readonly string[]) => commit.some((sql) => pattern.test(sql));
   const [hasVersion, hasSchema] = [having(/^PRAGMA user_version/), having(/^(CREATE|ALTER|DROP)/)];
-  const ofRows = commits.filter(having(/^(INSERT|UPDATE|DELETE)/));
+  const ofRows = commits.filter(having(/^(INSERT|REPLACE|UPDATE|DELETE)/));
   if (!commits.some(hasVersion) && !commits.some(hasSchema)) return 'none';
   if (commits.some(hasVersion) && ofRows.every(hasVersion)) return 'user_version';
   return ofRows.every(hasSchema) ? 'schema' : 'elsewhere';

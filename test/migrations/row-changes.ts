@@ -1,6 +1,9 @@
 /** Lists the steps that change rows, and chooses among them. */
 import { weighted } from './applications.ts';
+import { compareByAffinity, compareByCollation } from './comparison-steps.ts';
+import { keepOnePerValue, updateOrIgnore, upsert } from './conflict-steps.ts';
 import { type Expression, randomCondition } from './expressions.ts';
+import { guard } from './guard-steps.ts';
 import {
   backfill,
   backfillByJoin,
@@ -26,6 +29,7 @@ import {
   indexJoinedText,
   renameTable,
   seedNewTable,
+  storeCounter,
 } from './table-steps.ts';
 
 function sometimesCondition({ random }: RowContext, table: Table): Expression | null {
@@ -72,14 +76,28 @@ const ROW_STEPS = {
   'index joined text': [60, indexJoinedText],
   'rename table': [3, renameTable],
   'match only newer rows': [9, matchOnlyNewerRows],
+  'compare by affinity': [4, compareByAffinity],
+  'compare by collation': [10, compareByCollation],
+  upsert: [6, upsert],
+  'keep one row per value': [2, keepOnePerValue],
+  'update or ignore': [4, updateOrIgnore],
+  'store counter': [3, storeCounter],
+  guard: [6, guard],
 } satisfies Record<string, [number, RowStep]>;
 
 export type RowStepName = keyof typeof ROW_STEPS;
 
 export const ROW_STEP_NAMES = Object.keys(ROW_STEPS) as readonly RowStepName[];
 
-/** Later steps could not work with what these leave: keys that differ between runs, and triggers on a join. */
-const LAST_STEPS: readonly RowStepName[] = ['fill table with random ids', 'index joined text'];
+/**
+ * Later steps could not work with what these leave: keys that differ between runs, triggers on a join, and a
+ * COLLATE in a map, which would spread to every value that is computed from it.
+ */
+const LAST_STEPS: readonly RowStepName[] = [
+  'fill table with random ids',
+  'index joined text',
+  'compare by collation',
+];
 
 export function randomRowStep(
   context: RowContext,

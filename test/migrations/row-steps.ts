@@ -79,7 +79,7 @@ export function randomStamp(
   return { column, sql };
 }
 
-function update(
+export function update(
   { schema, lineage }: RowContext,
   table: Table,
   column: Column,

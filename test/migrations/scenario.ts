@@ -3,7 +3,8 @@
  * plain SQLite, which applies the writes and then the migration.
  *
  * Invariants
- * 1. The oracle can run every scenario, and ends with a sound database. Other candidates are discarded.
+ * 1. The oracle can run every scenario unless it `violatesGuard`, and ends with a sound database. Other candidates
+ *    are discarded.
  * 2. Unless the scenario `changesRows`, no step computes values from rows that only the other side has, except to
  *    copy or index them.
  * 3. The rows that the migrating side writes do not conflict with the other side's.
@@ -14,6 +15,7 @@ import { SeededRandom } from '../support/seeded-random.ts';
 import { randomSchema, weighted } from './applications.ts';
 import { type Contents, contentsOf } from './contents.ts';
 import { createFeatureSql } from './features.ts';
+import { GUARD } from './guard-steps.ts';
 import { JOURNALS, type Journal } from './journals.ts';
 import { generateMigration, type Migration, transaction } from './migration.ts';
 import { columnOf, createTableSql, type Schema, tableOf } from './schema.ts';
@@ -32,6 +34,8 @@ export interface Scenario extends Migration {
   readonly writes: readonly string[];
   /** True if one of those scripts replaces a row by another. */
   readonly replacesRows: boolean;
+  /** True if the writes make a guard of the migration fail. `result` and `expected` then have only the writes. */
+  readonly violatesGuard: boolean;
   /** The migration tool's table, if there is one. */
   readonly journal: string | null;
   /** The oracle's file after the writes and the migration, and its `contentsOf(oracle, volatile)`. */
@@ -46,6 +50,8 @@ export interface ScenarioOptions {
   readonly rowChangesChance?: number;
   /** The chance that the other side replaces rows within a transaction. The default is 0. */
   readonly replacementsChance?: number;
+  /** Allows scenarios that violate a guard, for a driver of a command that has the SQL and must then fail. */
+  readonly mayViolateGuards?: boolean;
   /** Leaves the tool's table out of the base and the migration, for a driver that writes a real one. */
   readonly omitsJournal?: boolean;
 }
@@ -74,7 +80,7 @@ export async function generateScenario(seed: number, options: ScenarioOptions): 
       const { before, setup, journal } = generateBase(random, databases[0]!, options);
       const base = databases[0]!.bytes();
       databases.push(await openDatabase(base));
-      const [migrating, oracle] = databases as [PlainDatabase, PlainDatabase];
+      let [migrating, oracle] = databases as [PlainDatabase, PlainDatabase];
       const single = generateWrites(random, oracle, before, 2 + random.below(9));
       const replaced = Array.from({ length: replacements }, () =>
         generateReplacement(random, oracle, before),
@@ -83,11 +89,18 @@ export async function generateScenario(seed: number, options: ScenarioOptions): 
       const migration = generateMigration(random, sides, { ...options, changesRows, journal });
       if (migration === null || single.length === 0) continue;
       if (changesRows) databases.push(await openDatabase(base));
-      if (!databases.slice(1).every((database) => migrate(database, migration))) continue;
+      const written = oracle.bytes();
+      const [outcome, onBase = 'done'] = databases.slice(1).map((database) => migrate(database, migration));
+      const violatesGuard = outcome === 'violates a guard' && options.mayViolateGuards === true;
+      if (onBase !== 'done' || (outcome !== 'done' && !violatesGuard)) continue;
+      if (violatesGuard) {
+        oracle = await openDatabase(written);
+        databases.push(oracle);
+      }
       const expected = contentsOf(oracle, migration.volatile);
       if (expected.damage.length > 0) throw new Error(`the oracle is damaged: ${expected.damage}`);
       return {
-        ...{ seed, before, setup, base, ...migration, expected, result: oracle.bytes() },
+        ...{ seed, before, setup, base, ...migration, violatesGuard, expected, result: oracle.bytes() },
         writes: [
           ...commitsOf(random, writesSql(before, single)),
           ...replaced.map((writes) => transaction(writesSql(before, writes))),
@@ -105,13 +118,22 @@ export async function generateScenario(seed: number, options: ScenarioOptions): 
   throw new Error(`seed ${seed} gave no scenario that plain SQLite can run`);
 }
 
-/** Runs the migration. Returns false if a script that changed rows with foreign keys off has violated one. */
-function migrate(database: PlainDatabase, { migration, changesRows }: Migration): boolean {
-  return migration.every((script) => {
-    database.run(script);
+/** Runs the migration. A script that changes rows with foreign keys off may violate one. */
+function migrate(
+  database: PlainDatabase,
+  { migration, changesRows }: Migration,
+): 'done' | 'violates a foreign key' | 'violates a guard' {
+  for (const script of migration) {
+    try {
+      database.run(script);
+    } catch (error) {
+      if (String(error).includes(GUARD)) return 'violates a guard';
+      throw error;
+    }
     const isChecked = changesRows && script.startsWith('PRAGMA foreign_keys') && script.includes('BEGIN');
-    return !isChecked || database.rows('PRAGMA foreign_key_check').length === 0;
-  });
+    if (isChecked && database.rows('PRAGMA foreign_key_check').length > 0) return 'violates a foreign key';
+  }
+  return 'done';
 }
 
 /** Opens a copy of `bytes` in plain SQLite, with foreign keys on. */

@@ -39,6 +39,7 @@ export interface Column {
   readonly nullShare: number;
   /** Set if the migration gives the column values that differ between runs. */
   readonly volatile?: 'random' | 'clock';
+  readonly collation?: 'NOCASE' | 'RTRIM';
   readonly parent?: { table: string; readonly onDelete: 'CASCADE' | 'SET NULL' | 'RESTRICT' };
 }
 
@@ -114,8 +115,9 @@ export function childrenOf(schema: Schema, { name }: Table): Table[] {
 }
 
 /** Returns what follows the column's name in its definition, without keys. */
-export function typeAndConstraints({ kind, isRequired, defaultValue }: Column): string {
-  return `${TYPES[kind]}${isRequired ? ' NOT NULL' : ''}${defaultValue === null ? '' : ` DEFAULT ${defaultValue}`}`;
+export function typeAndConstraints({ kind, isRequired, defaultValue, collation }: Column): string {
+  const type = collation === undefined ? TYPES[kind] : `${TYPES[kind]} COLLATE ${collation}`;
+  return `${type}${isRequired ? ' NOT NULL' : ''}${defaultValue === null ? '' : ` DEFAULT ${defaultValue}`}`;
 }
 
 export function columnSql(schema: Schema, column: Column): string {

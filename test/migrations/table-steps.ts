@@ -24,7 +24,7 @@ import { addColumn, addFeature, addTable, drop, droppable, removeTable } from '.
 
 const NEW_NAMES = ['roles', 'preferences', 'Profile', 'user settings', 'catégories', 'accounts'];
 
-function takeName({ random, usedNames }: RowContext): string {
+export function takeName({ random, usedNames }: RowContext): string {
   const name = random.pick(NEW_NAMES.filter((candidate) => !usedNames.includes(candidate)));
   usedNames.push(name);
   return name;
@@ -115,6 +115,24 @@ export function seedNewTable(context: RowContext): string[] {
   const seeds = seed(context, schema.tables.at(-1)!) ?? [];
   database.run('ROLLBACK TO trial; RELEASE trial');
   return [...statements, ...seeds];
+}
+
+/** Stores a number that describes a whole table, such as the counter of its keys. */
+export function storeCounter(context: RowContext, from: Table): string[] {
+  const { random, schema, lineage } = context;
+  const table = tableWith(takeName(context), 'primary', [requiredColumn(random, 'subject', 'code')]);
+  table.columns.push(optionalColumn(context, table, 'integer'));
+  schema.tables.push(table);
+  lineage.giveUp(table);
+  const [counters, rows] = [quote(schema, table.name), quote(schema, from.name)];
+  const source =
+    from.key === 'autoincrement'
+      ? `SELECT name, seq FROM sqlite_sequence WHERE name = '${from.name}'`
+      : random.pick([
+          `VALUES ('rows', (SELECT count(*) FROM ${rows}))`,
+          `SELECT 'any', 1 FROM ${rows} LIMIT 1`,
+        ]);
+  return [createTableSql(schema, table), `INSERT INTO ${counters} ${source}`];
 }
 
 /** Copies rows that the other side writes into a virtual table, which triggers then maintain. */
