@@ -68,7 +68,10 @@ export async function measureRebuild(
         note: notes.join('\n'),
       },
     ],
-    targets: [atMost('writes lost during the rebuilds', 0, '', lost)],
+    targets: [
+      atMost('statements that failed during the rebuilds', 0, '', failures.length),
+      atMost('writes lost during the rebuilds', 0, '', lost),
+    ],
     results: {
       migrations,
       pausesMs: Object.fromEntries(byStep.map(({ step, pauseMs }) => [step, pauseMs])),

@@ -102,10 +102,12 @@ export async function completeSwitch(context: DeployContext, frozen: OpenedVolum
     ]);
     following = { mode: modeOf(standby), settings };
   }
-  // Otherwise a node that saw the name move before the first heartbeat would depose the successor.
-  (await volumes.current(ownName))?.log.expectReopening();
-  await volumes.end(ownName, renamed(ownName, name));
-  await directory.names.unbind(ownName, successor.volume, generation);
+  const dropOwnName = async (): Promise<void> => {
+    await volumes.end(ownName, renamed(ownName, name));
+    await directory.names.unbind(ownName, successor.volume, generation);
+  };
+  // Otherwise another node could take the successor over between its two names.
+  await ((await volumes.current(ownName))?.log.whileReopening(dropOwnName) ?? dropOwnName());
   await volumes.adopt(successor, modeChanged(name), {
     openAboveLsn: frozen.log.vdl,
     beforeOpening: async ({ manifest }) => {

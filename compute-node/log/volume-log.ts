@@ -143,8 +143,8 @@ export interface AdministeredLog extends VolumeLog {
   readonly confirmedSequence: number;
   readonly members: VolumeMembers;
   readonly past: VolumePast;
-  /** Call it before a close that this node's next takeover follows. Other nodes then leave the volume alone. */
-  expectReopening(): void;
+  /** Runs `work`, which closes this log and opens the next. Other nodes leave the volume alone meanwhile. */
+  whileReopening<T>(work: () => Promise<T>): Promise<T>;
 }
 
 /** What is needed to resolve a point in time of the volume (src/timeline/resolve-point-in-time.ts). */

@@ -3,6 +3,7 @@ import { assert } from '../../src/base/assert.ts';
 import type { TidemarkError } from '../../src/base/errors.ts';
 import type { Clock } from '../../src/env/env.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
+import type { Heartbeats } from '../cluster/io/heartbeats.ts';
 import { epochOnceClosed } from '../log/take-over/io/run.ts';
 import type { TakenOver } from '../log/take-over/taken-over.ts';
 import type { Peer } from '../peers/messages.ts';
@@ -24,6 +25,7 @@ interface SlotGuardParts {
   readonly turn: SlotTurn;
   readonly registry: VolumeRegistry;
   readonly opener: VolumeOpener;
+  readonly heartbeats: Heartbeats;
   readonly clock: Clock;
 }
 
@@ -76,14 +78,11 @@ export class SlotGuard {
    * new requests wait. Without `force`, it rejects with VOLUME_HELD if another node took the volume first.
    */
   async reopen(reason: TidemarkError, { find, beforeOpening, ...how }: Reopening): Promise<OpenedVolume> {
-    const { slot, turn, opener, clock } = this.#parts;
+    const { slot, turn, opener, heartbeats, clock } = this.#parts;
     assert(REOPENING.includes(turn.by), `the transition '${turn.by}' must not reopen a volume`);
     const previous = this.current();
     const lastEpoch = await epochOnceClosed(previous, clock);
-    // An adoption opens another volume, and this one is free for any node.
-    if (turn.by !== 'adopt') (await previous)?.log.expectReopening();
-    const takeOver = async (): Promise<TakenOver> => {
-      const named = await find();
+    const takeOver = async (named: NamedVolume): Promise<TakenOver> => {
       const ownLastEpoch = (await previous)?.log.volume === named.volume ? lastEpoch() : null;
       let takenOver = await opener.takeOver(named, { ...how, ownLastEpoch });
       // A clone's first run continues its parent's LSNs, so only its second can open above a given one.
@@ -92,7 +91,14 @@ export class SlotGuard {
       await beforeOpening?.(takenOver);
       return takenOver;
     };
-    return slot.replace(reason, (onEnded) => opener.open(takeOver, onEnded));
+    const findAndTakeOver = async (): Promise<TakenOver> => {
+      const named = await find();
+      return how.force ? heartbeats.whileReopening(named.volume, () => takeOver(named)) : takeOver(named);
+    };
+    const replace = (): Promise<OpenedVolume> =>
+      slot.replace(reason, (onEnded) => opener.open(findAndTakeOver, onEnded));
+    // Until the name has moved to another volume, other nodes still look for the primary of this one.
+    return (await previous)?.log.whileReopening(replace) ?? replace();
   }
 
   get #parts(): SlotGuardParts {

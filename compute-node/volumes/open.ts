@@ -99,6 +99,7 @@ export class OpenVolumes {
           turn,
           registry: this.#registry,
           opener: this.#opener,
+          heartbeats: this.#options.links.heartbeats,
           clock: this.#options.clock,
         }),
       ),

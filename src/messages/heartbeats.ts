@@ -32,6 +32,8 @@ export interface HeartbeatRequest {
   readonly computeId: string;
   readonly computeUrl: string;
   readonly volumes: readonly HeartbeatVolume[];
+  /** The volumes of which the sender stays the primary between two epochs. They get no lease and no grant. */
+  readonly reopening?: readonly VolumeId[];
 }
 
 interface SegmentGrant {

@@ -76,6 +76,7 @@ function soundRequest(random: SeededRandom, method: StorageNodeMethod, volume: T
         sequence: random.below(1000),
         computeId: 'compute-1',
         computeUrl: 'http://localhost:8080',
+        reopening: [volume.volume],
         volumes: [
           {
             volume: volume.volume,

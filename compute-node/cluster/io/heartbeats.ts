@@ -64,6 +64,7 @@ export class Heartbeats {
   readonly #options: HeartbeatsOptions;
   readonly #links = new Map<NodeId, Link>();
   readonly #members = new Set<HeartbeatMember>();
+  readonly #reopening: VolumeId[] = [];
   readonly #timer: Timer;
   #soon: Timer | null = null;
   #sequence = 0;
@@ -99,6 +100,16 @@ export class Heartbeats {
     return () => this.#members.delete(member);
   }
 
+  /** Has the storage nodes report this node as the volume's primary while `work` runs, even without an open log. */
+  async whileReopening<T>(volume: VolumeId, work: () => Promise<T>): Promise<T> {
+    this.#reopening.push(volume);
+    try {
+      return await work();
+    } finally {
+      this.#reopening.splice(this.#reopening.indexOf(volume), 1);
+    }
+  }
+
   /** Sends an extra round now, or as soon as MIN_ROUND_PAUSE_MS has passed. */
   requestRound(): void {
     if (this.#soon !== null) return;
@@ -120,19 +131,19 @@ export class Heartbeats {
   }
 
   #sendToAll(): void {
-    if (this.#members.size === 0) return;
+    if (this.#members.size === 0 && this.#reopening.length === 0) return;
     this.#lastRoundAtMs = this.#options.readClocks().monotonicMs;
     for (const node of this.#links.keys()) this.#sendTo(node);
   }
 
   #sendTo(node: NodeId): void {
     const link = this.#links.get(node);
-    if (link === undefined) return;
+    if (link === undefined || link.isFull) return;
     let volumes: HeartbeatVolume[] = [];
     let pgCount = 0;
     let retentionBytes = 0;
     const flush = (): void => {
-      if (volumes.length > 0) this.#send(link, volumes);
+      if (volumes.length > 0 || this.#reopening.length > 0) this.#send(link, volumes);
       volumes = [];
       pgCount = 0;
       retentionBytes = 0;
@@ -161,7 +172,7 @@ export class Heartbeats {
         break;
       }
     }
-    const request = { clusterId, sequence, computeId, computeUrl, volumes };
+    const request = { clusterId, sequence, computeId, computeUrl, volumes, reopening: [...this.#reopening] };
     if (!link.stream.send(request)) link.isFull = true;
   }
 

@@ -14,8 +14,14 @@ import { refusal, stale } from '../api/refusals.ts';
 
 export function onHeartbeat(ctx: NodeContext, { to, body }: Request<'heartbeat'>): void {
   const ops: DurableOp[] = [];
-  const grants = body.volumes.map((volume) => onVolume(ctx, volume, body.computeId, body.computeUrl, ops));
-  const { sequence } = body;
+  const { sequence, computeId, computeUrl } = body;
+  const grants = body.volumes.map((volume) => onVolume(ctx, volume, computeId, computeUrl, ops));
+  for (const volume of body.reopening ?? []) {
+    // Without an epoch, the sender has no claim against another primary.
+    const isUncontested = (ctx.leases.primaryOf(volume)?.computeId ?? computeId) === computeId;
+    if (isUncontested && ctx.segments.ofVolume(volume).length > 0)
+      ctx.leases.heard(volume, { computeId, computeUrl, atMs: ctx.now.monotonicMs });
+  }
   // The SCLs in the grants must be durable when reported, so the reply waits for all persists in flight.
   ctx.persist(ops, [
     {

@@ -246,7 +246,7 @@ async function waitIfStalled(
     const timer = timers.after(leftMs, () => resolve(false));
     void accepted.whenRunning.then(() => resolve(true)).then(() => timer.cancel());
   });
-  // A running primary sends no heartbeats while it reopens the volume, which takes seconds on a busy machine.
+  // On a busy machine, the heartbeats of a running primary may still be waiting at the storage nodes.
   return isRunning && (await responds?.(lastHeard)) === true ? untilMs : clock.now().monotonicMs;
 }
 

@@ -367,8 +367,9 @@ class WrittenLog implements AdministeredLog {
     });
   }
 
-  expectReopening(): void {
+  whileReopening<T>(work: () => Promise<T>): Promise<T> {
     this.#reopens = true;
+    return this.#options.links.heartbeats.whileReopening(this.volume, work);
   }
 
   close(): Promise<void> {

@@ -258,6 +258,34 @@ describe('transitions', () => {
     await settled(changing);
   });
 
+  it.each(['the same', 'another'])(
+    'stay the primary however long they take to open %s volume',
+    async (which) => {
+      const { name } = await newVolume();
+      const next = await settled(
+        which === 'another' ? directory.createVolume(`${name}-next`) : a.lookup(name),
+      );
+      const outcomes: unknown[] = [];
+      const beforeOpening = async () => {
+        await pause(nodeTimers, 5_000);
+        for (const one of [name, next.name]) outcomes.push(await b.get(one).catch(({ code }) => code));
+      };
+      await settled(a.adopt({ ...next, name }, REASON, { beforeOpening }).then((opened) => write(opened, 8)));
+      expect(outcomes).toEqual(['VOLUME_HELD', 'VOLUME_HELD']);
+    },
+  );
+
+  it('leave the volume to other nodes after a reopening has failed', async () => {
+    const { name } = await newVolume();
+    const beforeOpening = () => Promise.reject(REASON);
+    await expect(settled(a.adopt(await settled(a.lookup(name)), REASON, { beforeOpening }))).rejects.toBe(
+      REASON,
+    );
+    await vi.advanceTimersByTimeAsync(2_000);
+    await settled(write(await settled(b.get(name)), 8));
+    expect(holdersOf(name)).toBe('B');
+  });
+
   it('cannot use their guard after they have ended, or reopen a volume unless the table says so', async () => {
     const { name } = await newVolume();
     const guard = await a.transition(name, 'close', async (own) => own);
