@@ -29,6 +29,8 @@ const KNOWN_OPTIONS: Readonly<Record<keyof MigrateOptions, true>> = {
     baseline: true,
     allowChanged: true,
     allowOutOfOrder: true,
+    allowUnclear: true,
+    ignore: true,
     resolve: true,
     foreignKeys: true,
   },

@@ -19,6 +19,12 @@ export function addFolderOptions(command: Command): Command {
     .option('--baseline <MIGRATION>', 'record the migrations up to this one without running them, or "none"')
     .option('--allow-changed <MIGRATION>', 'accept that this applied file has changed; repeatable', collect)
     .option('--allow-out-of-order', 'apply migrations that are older than an applied one')
+    .option(
+      '--allow-unclear <MIGRATION>',
+      'run this file as it is, despite a comment like a marker, a doubtful order or a similar file; repeatable',
+      collect,
+    )
+    .option('--ignore <PATH>', 'leave out this file or subfolder; * stands for any text; repeatable', collect)
     .addOption(
       new Option(
         '--resolve <OUTCOME>',

@@ -8,7 +8,7 @@ import { AdminClient } from '../remote/admin.ts';
 import { type Target, withVolume } from '../remote/target.ts';
 import type { MigrateResult, MigrationFailure, RunOptions, VolumeResult } from './api.ts';
 import { FileError } from './formats/errors.ts';
-import type { MigrationFolder } from './folder.ts';
+import { type MigrationFolder, noticesOf } from './folder.ts';
 import { checkNames } from './journal.ts';
 import { migrateVolume, type VolumeJob } from './one-volume.ts';
 import { isPattern, migratableVolumes } from './select-volumes.ts';
@@ -37,9 +37,7 @@ export async function migrateAll(
     });
   checkNames(folder, options);
   const results = volumes.map(emptyResult);
-  const notices = folder.ignored.map(
-    (path) => `${path} is not a migration of the format ${folder.format.name}, so it does not run.`,
-  );
+  const notices = noticesOf(folder);
   const patterns = wanted.filter(isPattern);
   const contact = { isMade: patterns.length > 0 };
   let prove = (): void => {};

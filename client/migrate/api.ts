@@ -6,6 +6,10 @@ export interface FolderOptions {
   readonly format?: FormatName | undefined;
   /** The name of the journal table, if the tool was told to use another than its default. */
   readonly journal?: string | undefined;
+  /** Files and subfolders that are not migrations. `*` stands for any text. */
+  readonly ignore?: readonly string[] | undefined;
+  /** Migrations that run as they are, although a comment, their order or a similar file makes them unclear. */
+  readonly allowUnclear?: readonly string[] | undefined;
 }
 
 export interface JournalOptions {

@@ -1,18 +1,19 @@
 /** Reads a folder of migrations, and recognizes the tool that wrote it. */
-import { readdir, stat } from 'node:fs/promises';
-import { join } from 'node:path';
-import { fileError } from '../../src/adapters/file-errors.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
+import { type Account, accountFor } from './accounting.ts';
 import type { FolderOptions } from './api.ts';
 import type { FormatName } from './formats/api.ts';
 import { DBMATE } from './formats/dbmate.ts';
 import { DRIZZLE_FILES, DRIZZLE_FOLDERS } from './formats/drizzle.ts';
-import { type Format, type Listing, type Migration, numberOf } from './formats/format.ts';
+import { optionWith } from './formats/errors.ts';
+import type { Format, Listing, Migration } from './formats/format.ts';
 import { GOLANG_MIGRATE } from './formats/golang-migrate.ts';
 import { GOOSE } from './formats/goose.ts';
+import { numberOf } from './formats/names.ts';
 import { PLAIN } from './formats/plain.ts';
 import { PRISMA } from './formats/prisma.ts';
-import { SourceFile } from './formats/source-file.ts';
+import { list } from './listing.ts';
+import { type Inversion, inversionsIn } from './order.ts';
 
 const FORMATS: readonly Format[] = [
   DRIZZLE_FOLDERS,
@@ -25,49 +26,75 @@ const FORMATS: readonly Format[] = [
 ];
 export const FORMAT_NAMES: readonly FormatName[] = [...new Set(FORMATS.map(({ name }) => name))];
 
-export interface MigrationFolder {
+export interface MigrationFolder extends Account {
   readonly path: string;
   readonly format: Format;
   /** The name of the journal table. */
   readonly journal: string;
   readonly migrations: readonly Migration[];
-  /** The SQL files that are neither migrations nor their down files. */
-  readonly ignored: readonly string[];
+  readonly inversions: readonly Inversion[];
 }
 
 export async function readFolder(path: string, options: FolderOptions = {}): Promise<MigrationFolder> {
-  const listing = await list(path);
+  const listing = await list(path, [options.ignore ?? []].flat());
+  const broken = listing.unreadable.find((one) => one.split('/').length <= 2 || /\.sql$/i.test(one));
+  if (broken !== undefined)
+    throw bad(
+      `cannot read ${listing.file(broken).path}: it is a broken link, a special file, or a folder without permission`,
+      `Restore it, or pass ${optionWith('--ignore', broken)}.`,
+    );
   const format = formatOf(path, listing, options.format);
-  const migrations = format.migrationsIn(listing);
-  if (migrations.length === 0) {
+  const found = format.migrationsIn(listing);
+  if (found.length === 0) {
+    const [stray] = accountFor(listing, format, found).ignored;
     const what = options.format === undefined ? 'migrations' : `migrations in the format ${format.name}`;
     throw bad(
-      `${path} has no ${what}`,
+      `${path} has no ${what}${stray === undefined ? '' : `: ${stray} does not have the name and place of one`}`,
       'Name the folder of Drizzle, Prisma, dbmate, goose or golang-migrate, or one with files such as 001_users.sql.',
     );
   }
+  const allowed = [options.allowUnclear ?? []]
+    .flat()
+    .map((name) => findMigration({ path, migrations: found }, '--allow-unclear', name));
+  const migrations = found.map((one) => (allowed.includes(one) ? { ...one, isAllowed: true } : one));
   const byKey = new Map<string, Migration>();
   for (const migration of migrations) {
     const twin = byKey.get(migration.key);
     if (twin !== undefined) {
       throw bad(
         `${twin.file.path} and ${migration.file.path} have the same version, ${migration.key}`,
-        'Give the one that has not been applied a later version.',
+        'Give the one that has not been applied a later version. If it is a copy, remove it or name it with --ignore.',
       );
     }
     byKey.set(migration.key, migration);
   }
-  const used = new Set(migrations.map(({ file }) => file.path));
-  const ignored = listing.paths
-    .filter((one) => /\.sql$/i.test(one) && !/(?:^|[-_./])(?:down|undo|rollback)\.sql$/i.test(one))
-    .map((one) => join(path, one))
-    .filter((one) => !used.has(one));
-  return { path, format, journal: options.journal ?? format.journal, migrations, ignored };
+  return {
+    path,
+    format,
+    journal: options.journal ?? format.journal,
+    migrations,
+    inversions: format.hasIndex ? [] : inversionsIn(migrations),
+    ...accountFor(listing, format, migrations),
+  };
+}
+
+/** Returns what the user should know about a folder, whatever the volumes lack. */
+export function noticesOf({ format, migrations, ignored }: MigrationFolder): string[] {
+  const notices = ignored.map(
+    (path) => `${path} is not a migration of the format ${format.name}, so it does not run.`,
+  );
+  const names = format.sortsAsText ? migrations.map(({ name }) => name) : [];
+  const at = names.findIndex((name, index) => name > (names[index + 1] ?? name));
+  if (at >= 0)
+    notices.push(
+      `${names[at]} runs before ${names[at + 1]}, but ${format.name} itself sorts names as text, and would run it later.`,
+    );
+  return notices;
 }
 
 /** Finds the migration that an option names: by its name, its file's name, its key or its number. */
 export function findMigration(
-  { path, migrations }: MigrationFolder,
+  { path, migrations }: Pick<MigrationFolder, 'path' | 'migrations'>,
   option: string,
   text: string,
 ): Migration {
@@ -95,42 +122,11 @@ function formatOf(path: string, listing: Listing, name: FormatName | undefined):
   const names = [...new Set(recognized.map((format) => format.name))];
   if (names.length > 1) {
     throw bad(
-      `${path} has files of several tools: ${names.join(', ')}`,
+      `${path} may belong to several tools: ${names.join(', ')}`,
       `Choose one, as in --format ${names[0]}.`,
     );
   }
   return recognized[0] ?? (name === undefined ? PLAIN : first);
-}
-
-async function list(folder: string): Promise<Listing> {
-  const paths: string[] = [];
-  const visit = async (prefix: string): Promise<void> => {
-    for (const name of (await readdir(join(folder, prefix))).sort()) {
-      // Editors and macOS leave hidden files, such as ._001_users.sql.
-      if (name.startsWith('.')) continue;
-      if (!(await stat(join(folder, prefix, name))).isDirectory()) paths.push(`${prefix}${name}`);
-      else if (prefix === '') await visit(`${name}/`);
-    }
-  };
-  try {
-    await visit('');
-  } catch (error) {
-    const { code, path } = error as NodeJS.ErrnoException;
-    if (path === join(folder, '') && (code === 'ENOENT' || code === 'ENOTDIR')) {
-      const problem = code === 'ENOENT' ? 'does not exist' : 'is not a folder';
-      throw bad(
-        `${folder} ${problem}`,
-        'Name the folder that has the migrations first, and then the volumes.',
-      );
-    }
-    throw fileError(`cannot read ${path ?? folder}`, path ?? folder, error, 'name another folder');
-  }
-  const files = new Map<string, SourceFile>();
-  const file = (path: string): SourceFile => {
-    if (!files.has(path)) files.set(path, new SourceFile(join(folder, path)));
-    return files.get(path) as SourceFile;
-  };
-  return { paths, file };
 }
 
 function bad(message: string, nextStep: string): TidemarkError {

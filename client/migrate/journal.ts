@@ -4,9 +4,11 @@ import type { TidemarkError } from '../../src/base/errors.ts';
 import { isJournalTable } from '../../src/base/journal-tables.ts';
 import type { JournalOptions } from './api.ts';
 import { queryAll, queryOne, type SqlConnection } from './connection.ts';
-import { refusal } from './formats/errors.ts';
+import { refusal, toRunAnyway } from './formats/errors.ts';
 import { findMigration, type MigrationFolder } from './folder.ts';
-import { compareNames, type JournalEntry, type Migration, numberOf } from './formats/format.ts';
+import type { JournalEntry, Migration } from './formats/format.ts';
+import { compareNames, numberOf, versionOf } from './formats/names.ts';
+import { twinRefusal } from './twins.ts';
 
 export interface JournalState {
   /** The journal's columns. There are none if it does not exist. */
@@ -34,12 +36,17 @@ export async function readJournal(
   }
   const dirty = entries.find(({ isDirty }) => isDirty) ?? null;
   if (dirty !== null && options.resolve === undefined) {
+    const step =
+      dirty.undoing === undefined ? `migration ${dirty.key}` : `the down step of ${dirty.undoing.name}`;
     throw refusal(
-      `${folder.journal} says that migration ${dirty.key} was begun and not finished, so a part of it may be applied`,
+      `${folder.journal} says that ${step} was begun and not finished, so a part of it may be applied`,
       'Complete it by hand and pass --resolve applied, or undo it and pass --resolve rolled-back.',
     );
   }
-  const valid = entries.filter(({ isDirty }) => !isDirty || options.resolve === 'applied');
+  const valid = entries.flatMap((entry): JournalEntry[] => {
+    if (entry.undoing !== undefined) return options.resolve === 'applied' ? [] : [{ key: entry.undoing.key }];
+    return !entry.isDirty || options.resolve === 'applied' ? [entry] : [];
+  });
   const applied = appliedOf(folder, valid, options);
   const { migrations } = folder;
   const keys = new Set(migrations.map(({ key }) => key));
@@ -54,6 +61,7 @@ export async function readJournal(
     .slice(assumedCount, to === undefined ? undefined : countUpTo('--to', to))
     .filter(isMissing);
   if (assumed.length > 0) await refuseEmptyVolume(connection, baseline);
+  refuseUnclearFolder(folder, applied, pending);
   if (!options.allowOutOfOrder) refuseDoubtfulOrder(migrations, applied, unknown, pending);
   return { columns, dirty, assumed, pending, unknown: unknown.map(({ key }) => key) };
 }
@@ -121,6 +129,27 @@ function appliedOf(
   return applied;
 }
 
+/** Throws if it is unclear what the folder means. What the volume has already passed does not count. */
+function refuseUnclearFolder(
+  folder: MigrationFolder,
+  applied: ReadonlySet<Migration>,
+  pending: readonly Migration[],
+): void {
+  for (const { error, later } of folder.strays) if (!later.some((one) => applied.has(one))) throw error;
+  for (const migration of pending) {
+    const error = migration.isAllowed ? null : twinRefusal(folder, migration, applied, pending);
+    if (error !== null) throw error;
+  }
+  for (const { first, second, reading } of folder.inversions) {
+    if (first.isAllowed || second.isAllowed || applied.has(second)) continue;
+    if (!pending.includes(first) && !pending.includes(second)) continue;
+    throw refusal(
+      `${first.file.path} comes before ${second.file.path}, but read as ${reading}, their names have the opposite order`,
+      `Rename what is not applied, so that all versions have the same form and length, and dates begin with the year. ${toRunAnyway(first.name)}`,
+    );
+  }
+}
+
 /** Throws if a pending migration may be an applied one under a new name, or is older than an applied one. */
 function refuseDoubtfulOrder(
   migrations: readonly Migration[],
@@ -134,11 +163,10 @@ function refuseDoubtfulOrder(
       `To run it now, pass --allow-out-of-order. If the volume already has its changes, pass --baseline ${name}.`,
     );
   for (const migration of pending) {
-    const number = numberOf(migration.key);
+    const version = versionOf(migration.key);
     const twin = unknown.find(
       ({ key, checksum }) =>
-        (number !== null && numberOf(key) === number) ||
-        (checksum !== undefined && migration.file.hasChecksum(checksum)),
+        versionOf(key) === version || (checksum !== undefined && migration.file.hasChecksum(checksum)),
     );
     if (twin !== undefined)
       throw doubt(migration, `it may be the applied migration ${twin.key} under a new name`);

@@ -13,7 +13,8 @@ import { transactionEffect } from '../../compute-node/engine/sql/transaction-sta
 import { firstWords } from '../../compute-node/engine/sql/words.ts';
 import { FileError } from './formats/errors.ts';
 import type { Format, Migration } from './formats/format.ts';
-import { linesBetween, type SourceFile } from './formats/source-file.ts';
+import { checkMarkers } from './formats/markers.ts';
+import { linesBetween } from './formats/source-file.ts';
 
 export interface MigrationStatement {
   readonly sql: string;
@@ -41,12 +42,13 @@ const scripts = new WeakMap<Migration, MigrationScript>();
 
 /** Throws a FileError if the file cannot run. */
 export function scriptOf(format: Format, migration: Migration): MigrationScript {
-  const script = scripts.get(migration) ?? readScript(format, migration.file);
+  const script = scripts.get(migration) ?? readScript(format, migration);
   scripts.set(migration, script);
   return script;
 }
 
-function readScript(format: Format, file: SourceFile): MigrationScript {
+function readScript(format: Format, migration: Migration): MigrationScript {
+  const { file } = migration;
   const before: MigrationStatement[] = [];
   const statements: MigrationStatement[] = [];
   const after: MigrationStatement[] = [];
@@ -55,7 +57,7 @@ function readScript(format: Format, file: SourceFile): MigrationScript {
   let [isOn, turnsOff] = [false, false];
   let openedOnLine: number | null = null;
   let beginsWithCommit: boolean | undefined;
-  for (const statement of statementsOf(format, file)) {
+  for (const statement of statementsOf(format, migration)) {
     const { sql, line } = statement;
     const effect = transactionEffect(sql);
     const pragma = pragmaOf(sql);
@@ -104,11 +106,14 @@ function readScript(format: Format, file: SourceFile): MigrationScript {
     notices.push(
       `${file.path} asks for no transaction, but runs in one, so that it is either whole or absent.`,
     );
+  if (before.length + statements.length + after.length === 0)
+    notices.push(`${file.path} is recorded as applied, but it had no statement to run.`);
   return { before, statements, after, foreignKeys, notices };
 }
 
-function* statementsOf(format: Format, file: SourceFile): Generator<MigrationStatement> {
-  if (!/\.sql$/i.test(file.path)) {
+function* statementsOf(format: Format, migration: Migration): Generator<MigrationStatement> {
+  const { file } = migration;
+  if (!/\.sql(?:ite3?)?$/i.test(file.path)) {
     throw new FileError(
       'MIGRATION_REFUSED',
       { file: file.path, line: null },
@@ -118,7 +123,9 @@ function* statementsOf(format: Format, file: SourceFile): Generator<MigrationSta
   }
   const { text } = file;
   let [counted, line] = [0, 1];
-  for (const section of format.sectionsOf?.(file) ?? [{ at: 0, end: text.length }]) {
+  const sections = format.sectionsOf?.(file) ?? [{ at: 0, end: text.length }];
+  if (!migration.isAllowed) checkMarkers(format, migration, sections);
+  for (const section of sections) {
     for (const { sql, at } of statementsIn(text.slice(section.at, section.end))) {
       line += linesBetween(text, counted, section.at + at);
       counted = section.at + at;

@@ -8,6 +8,12 @@ import { join } from 'node:path';
 import { type Client, createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { migrate } from '../../client/open.ts';
+import { applyPending } from '../../client/migrate/apply-pending.ts';
+import { readFolder } from '../../client/migrate/folder.ts';
+import { openDatabase } from '../migrations/scenario.ts';
+import { slipsOf, SOUND_FOLDERS, STEP_TABLE, STEPS_QUERY } from '../migrations/slips.ts';
+import { UnreliableVolume } from '../migrations/unreliable-volume.ts';
+import { folderWith } from '../support/migration-folder.ts';
 import { RealCluster } from '../support/real-cluster.ts';
 import { eventually } from '../support/until.ts';
 import {
@@ -83,7 +89,7 @@ describe.runIf(areToolsInstalled)('the migrator', () => {
     ['prisma', openPrisma],
     ['drizzle-1', openDrizzle1],
     ['dbmate', openDbmate],
-  ])('of %s', (name, open) => {
+  ] as const)('of %s', (name, open) => {
     let tool: MigrationTool;
     let expected: unknown[][][];
 
@@ -160,6 +166,35 @@ describe.runIf(areToolsInstalled)('the migrator', () => {
       await tool.upgrade(file);
       expect(await contentsAt(file, tool)).toEqual(expected);
       expect(await journalAt(file)).toEqual(await journalAt(`file:${fileOf(name)}`));
+    });
+
+    it('adds nothing to a folder with a slip that migrate() has run', async () => {
+      let compared = 0;
+      for (const [label, files] of slipsOf(SOUND_FOLDERS[name])) {
+        const folder = folderWith(files);
+        const database = await openDatabase(null);
+        database.run(STEP_TABLE);
+        const hasRun = await readFolder(folder)
+          .then((read) => applyPending(new UnreliableVolume(database).connect, read, {}))
+          .then(
+            () => true,
+            () => false,
+          );
+        const file = join(folderWith({ 'db.sqlite': database.bytes() }), 'db.sqlite');
+        database.close();
+        if (!hasRun) continue;
+        // A tool may reject a slip that has only one meaning.
+        await tool.apply(`file:${file}`, folder).then(
+          () => compared++,
+          () => {},
+        );
+        const { rows } = await withClient(`file:${file}`, (client) => client.execute(STEPS_QUERY));
+        expect(
+          rows.map((row) => row.name),
+          label,
+        ).toEqual(['1', '2', '3']);
+      }
+      expect(compared).toBeGreaterThan(2);
     });
 
     // Only these two tools write their own SQL.

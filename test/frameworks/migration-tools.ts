@@ -1,10 +1,10 @@
 /** Has Drizzle and Prisma write the migrations of one small application, and applies them with the real migrators. */
 import { execFile } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { PrismaLibSql } from '@prisma/adapter-libsql';
@@ -35,6 +35,8 @@ export interface MigrationTool {
   install(url: string): Promise<void>;
   /** Applies the migrations that the database lacks. */
   upgrade(url: string): Promise<void>;
+  /** Applies another folder. */
+  apply(url: string, folder: string): Promise<unknown>;
   close(): Promise<void>;
 }
 
@@ -67,7 +69,7 @@ export async function openDrizzle(): Promise<MigrationTool> {
   const apply = async (url: string, folder: string): Promise<void> => {
     const client = createClient({ url });
     try {
-      await migrate(drizzle(client), { migrationsFolder: join(cwd, folder) });
+      await migrate(drizzle(client), { migrationsFolder: resolve(cwd, folder) });
     } finally {
       client.close();
     }
@@ -77,6 +79,7 @@ export async function openDrizzle(): Promise<MigrationTool> {
     folder: join(cwd, 'all'),
     install: (url) => apply(url, 'first'),
     upgrade: (url) => apply(url, 'all'),
+    apply,
     close: () => rm(cwd, { recursive: true }),
   };
 }
@@ -156,6 +159,17 @@ export async function openPrisma(): Promise<MigrationTool> {
     folder,
     install: (url) => apply(url, migrations.slice(0, 1)),
     upgrade: (url) => apply(url, migrations),
+    // The `prisma` command lists the subfolders for its engine.
+    apply: async (url, other) =>
+      apply(
+        url,
+        readdirSync(other, { withFileTypes: true })
+          .filter((entry) => entry.isDirectory())
+          .map(({ name: path }) => {
+            const value = readFileSync(join(other, path, 'migration.sql'), 'utf8');
+            return { path, migrationFile: { path: 'migration.sql', content: { tag: 'ok', value } } };
+          }),
+      ),
     close: () => rm(folder, { recursive: true }),
   };
 }
@@ -192,6 +206,7 @@ async function withScripts(
     folder: join(root, 'all'),
     install: async (url) => void (await apply(url, join(root, 'first'))),
     upgrade: async (url) => void (await apply(url, join(root, 'all'))),
+    apply,
     close: () => rm(root, { recursive: true }),
   };
 }

@@ -12,6 +12,9 @@ export const DBMATE: Format = {
   columns: ['version'],
   foreignColumn: 'dirty',
   noTransaction: /^--[ \t]*migrate:up\b.*\btransaction:false\b/m,
+  sortsAsText: true,
+  naming: 'rename it like 001_name.sql, at the top of the folder',
+  markers: ['-- migrate:up', '-- migrate:down'],
   recognizes: (listing) => hasFileWith(listing, UP),
   migrationsIn: (listing) =>
     migrationsMatching(listing, /^(\d[^/]*)\.sql$/, (name) => name.replace(/\D.*/s, '')),

@@ -1,6 +1,7 @@
 /** Drizzle's two layouts: files that `meta/_journal.json` lists, and from version 1 on, a subfolder for each migration. */
 import * as v from 'valibot';
 import { TidemarkError } from '../../../src/base/errors.ts';
+import { commentsIn } from './comments.ts';
 import {
   type Format,
   type JournalEntry,
@@ -8,31 +9,36 @@ import {
   type Listing,
   type Migration,
   migrationsMatching,
-  sectionsBetween,
+  type Section,
 } from './format.ts';
 
 const INDEX = 'meta/_journal.json';
 const INDEX_CONTENTS = v.object({
   entries: v.array(v.object({ tag: v.string(), when: v.pipe(v.number(), v.safeInteger()) })),
 });
-const BREAKPOINT = /--> statement-breakpoint/g;
+const BREAKPOINT = '--> statement-breakpoint';
+const IN_SUBFOLDER = /^(\d{14}[^/]*)\/migration\.sql$/;
 
 const COMMON = {
   name: 'drizzle',
   journal: '__drizzle_migrations',
   columns: ['hash', 'created_at'],
-  sectionsOf: ({ text }) => sectionsBetween(text, BREAKPOINT, true, () => true),
+  sectionsOf: ({ text }) => splitAtBreakpoints(text),
 } as const satisfies Partial<Format>;
 
 export const DRIZZLE_FILES: Format = {
   ...COMMON,
   recognizes: ({ paths }) => paths.includes(INDEX),
+  naming: `move its SQL into a file from \`drizzle-kit generate --custom\`, which ${INDEX} then lists`,
+  hasIndex: true,
   migrationsIn: (listing) =>
-    indexOf(listing).map(({ tag, when }) => ({
-      name: tag,
-      key: String(when),
-      file: listing.file(`${tag}.sql`),
-    })),
+    indexOf(listing)
+      .filter(({ tag }) => !listing.isIgnored(`${tag}.sql`))
+      .map(({ tag, when }) => ({
+        name: tag,
+        key: String(when),
+        file: listing.file(`${tag}.sql`),
+      })),
   entriesOf: (rows) => rows.map((row) => entryOf(row, String(row.created_at))),
   create: (table) => [
     `CREATE TABLE ${table} (\n\t\t\tid SERIAL PRIMARY KEY,\n\t\t\thash text NOT NULL,\n\t\t\tcreated_at numeric\n\t\t)`,
@@ -44,8 +50,11 @@ export const DRIZZLE_FILES: Format = {
 
 export const DRIZZLE_FOLDERS: Format = {
   ...COMMON,
-  recognizes: ({ paths }) => paths.some((path) => /^\d{14}[^/]*\/snapshot\.json$/.test(path)),
-  migrationsIn: (listing) => migrationsMatching(listing, /^(\d{14}[^/]*)\/migration\.sql$/),
+  // Drizzle quotes names with backticks, and Prisma does not. That proves too little, so both then claim the folder.
+  recognizes: (listing) =>
+    hasMarkOfDrizzle(listing) || hasUnlockedFileWith(listing, /^(?:CREATE|ALTER|DROP) [A-Z ]+`/),
+  naming: 'rename it like 20260101120000_name/migration.sql, with 14 digits',
+  migrationsIn: (listing) => migrationsMatching(listing, IN_SUBFOLDER),
   entriesOf: (rows, migrations) => rows.map((row) => entryOf(row, nameOf(row, migrations))),
   create: (table) => [
     `CREATE TABLE ${table} (\n\t\t\t\t\tid INTEGER PRIMARY KEY,\n\t\t\t\t\thash text NOT NULL,\n\t\t\t\t\tcreated_at numeric,\n\t\t\t\t\tname text,\n\t\t\t\t\tapplied_at TEXT\n\t\t\t\t)`,
@@ -63,6 +72,39 @@ export const DRIZZLE_FOLDERS: Format = {
         ];
   },
 };
+
+/** Tells Drizzle's subfolders from Prisma's. Drizzle's migrator needs no snapshots, so they may be missing. */
+export function hasMarkOfDrizzle(listing: Listing): boolean {
+  return (
+    listing.paths.some((path) => /^\d{14}[^/]*\/snapshot\.json$/.test(path)) ||
+    hasUnlockedFileWith(listing, new RegExp(BREAKPOINT))
+  );
+}
+
+/** Returns true if a migration has a match, and the folder lacks Prisma's lock file. */
+function hasUnlockedFileWith({ paths, file }: Listing, pattern: RegExp): boolean {
+  return (
+    !paths.includes('migration_lock.toml') &&
+    paths.some((path) => IN_SUBFOLDER.test(path) && pattern.test(file(path).lenientText))
+  );
+}
+
+/** A breakpoint in a string or a block comment does not count. A statement may follow one on the same line. */
+function splitAtBreakpoints(text: string): Section[] {
+  const endFrom = (at: number): number => {
+    for (const comment of commentsIn(text, at))
+      if (comment.text.startsWith('--') && comment.text.includes(BREAKPOINT))
+        return text.indexOf(BREAKPOINT, comment.at);
+    return text.length;
+  };
+  const sections: Section[] = [];
+  for (let at = 0; at <= text.length; ) {
+    const end = endFrom(at);
+    sections.push({ at, end });
+    at = end + BREAKPOINT.length;
+  }
+  return sections;
+}
 
 function entryOf({ hash }: JournalRow, key: string): JournalEntry {
   // Drizzle's migrators for mobile applications record an empty hash.

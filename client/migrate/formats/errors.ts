@@ -26,3 +26,12 @@ export function placeText({ file, line }: Place): string {
 export function refusal(message: string, nextStep: string): TidemarkError {
   return new TidemarkError('MIGRATION_REFUSED', message, { nextStep });
 }
+
+/** Writes an option so that it can be pasted into a shell. */
+export function optionWith(option: string, value: string): string {
+  return `${option} ${/^[\w./-]+$/.test(value) ? value : `'${value.replaceAll("'", "'\\''")}'`}`;
+}
+
+export function toRunAnyway(migration: string): string {
+  return `To run it as it is, pass ${optionWith('--allow-unclear', migration)}.`;
+}

@@ -2,12 +2,15 @@
 import type { SqlStatement } from '../../../compute-node/dump/sql-client.ts';
 import type { SqlValue } from '../../../compute-node/engine/api.ts';
 import type { FormatName, Resolution } from './api.ts';
+import { compare, compareNames, numberOf } from './names.ts';
 import type { SourceFile } from './source-file.ts';
 
-/** The files of a folder and of its direct subfolders, as paths relative to it with `/` between their parts. */
+/** The files of a folder and of its subfolders, as paths relative to it with `/` between their parts. */
 export interface Listing {
   readonly paths: readonly string[];
   file(path: string): SourceFile;
+  /** Returns true if `--ignore` has left the path out. */
+  isIgnored(path: string): boolean;
 }
 
 /** A part of a file's text that holds statements to run. A statement ends with its section at the latest. */
@@ -22,6 +25,8 @@ export interface Migration {
   /** What identifies the migration in the journal. */
   readonly key: string;
   readonly file: SourceFile;
+  /** True if `--allow-unclear` names it. */
+  readonly isAllowed?: boolean;
 }
 
 /** A journal's record of one migration. */
@@ -30,6 +35,8 @@ export interface JournalEntry {
   readonly checksum?: string;
   /** True if the tool began the migration and did not record its end. */
   readonly isDirty?: boolean;
+  /** If the unfinished step was a down step, the migration that it was undoing. */
+  readonly undoing?: Migration | undefined;
 }
 
 export type JournalRow = Readonly<Record<string, SqlValue>>;
@@ -46,6 +53,14 @@ export interface Format {
   recognizes(listing: Listing): boolean;
   /** Returns the migrations in the order in which they run. */
   migrationsIn(listing: Listing): readonly Migration[];
+  /** Says how a file becomes a migration. It completes "To run it, …". */
+  readonly naming: string;
+  /** True if a list gives the order, so that the names do not. */
+  readonly hasIndex?: true;
+  /** True if the tool itself would run 10 before 9. */
+  readonly sortsAsText?: true;
+  /** The lines that begin the up part and the down part, if a file can have both. */
+  readonly markers?: readonly [string, string];
   /** Returns what a migration runs. Without this function, that is the whole file. */
   sectionsOf?(file: SourceFile): readonly Section[];
   /** Matches the text of a file that asks to run outside a transaction. */
@@ -67,32 +82,6 @@ export interface Format {
     how: Resolution,
     migrations: readonly Migration[],
   ): readonly SqlStatement[];
-}
-
-/** Authors write dates with 8 to 14 digits. */
-const DATE = /^[Vv]?20\d\d[01]\d[0-3]\d/;
-/** All dates take this place among the numbers. */
-const RANK_OF_DATES = 20_000_000n;
-
-/** Returns the number with which a name begins, or null. */
-export function numberOf(name: string): bigint | null {
-  const digits = /^[Vv]?(\d+)/.exec(name)?.[1];
-  return digits === undefined ? null : BigInt(digits);
-}
-
-export function compare<T extends string | bigint>(a: T, b: T): number {
-  return a < b ? -1 : a > b ? 1 : 0;
-}
-
-/** Orders names by their numbers, but those that begin with a date as text, so that 20240301 follows 20240229235900. */
-export function compareNames(a: string, b: string): number {
-  const rank = (name: string): bigint => (DATE.test(name) ? null : numberOf(name)) ?? RANK_OF_DATES;
-  // Flyway's versions have several parts, as in V1.10__add_users.
-  const padded = (name: string): string =>
-    rank(name) === RANK_OF_DATES
-      ? name
-      : name.replace(/\d+/g, (digits) => digits.padStart(20, '0')).replace('__', ' ');
-  return compare(rank(a), rank(b)) || compare(padded(a), padded(b)) || compare(a, b);
 }
 
 /** Returns the migrations whose paths match. The pattern's first group is the name. */

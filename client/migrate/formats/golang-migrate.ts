@@ -2,16 +2,22 @@
 import type { SqlStatement } from '../../../compute-node/dump/sql-client.ts';
 import { type Format, numberedMigrations } from './format.ts';
 
-const UP_FILE = /^(\d[^/]*)\.up\.sql$/;
+const UP_FILE = /^(\d[^/]*)\.up\.+sql(?:ite3?)?$/;
+/** The tool records the version to which a step leads. Below the first migration, that is this one. */
+const NO_VERSION = '-1';
 
 export const GOLANG_MIGRATE: Format = {
   name: 'golang-migrate',
   journal: 'schema_migrations',
   columns: ['version', 'dirty'],
   recognizes: ({ paths }) => paths.some((path) => UP_FILE.test(path)),
+  naming: 'rename it like 001_name.up.sql, at the top of the folder',
+  // The tool takes any extension, even that of a backup. Such a file is a stray here.
   migrationsIn: (listing) => numberedMigrations(listing, UP_FILE),
   entriesOf: ([row], migrations) => {
     if (row === undefined) return [];
+    if (String(row.version) === NO_VERSION)
+      return row.dirty ? [{ key: NO_VERSION, isDirty: true, undoing: migrations[0] }] : [];
     const version = BigInt(String(row.version));
     const earlier = migrations.filter(({ key }) => BigInt(key) < version).map(({ key }) => ({ key }));
     return [...earlier, { key: String(version), isDirty: Boolean(row.dirty) }];
@@ -22,10 +28,12 @@ export const GOLANG_MIGRATE: Format = {
   ],
   record: (table, { key }) => setVersion(table, key),
   resolve: (table, key, how, migrations) =>
-    setVersion(
-      table,
-      how === 'applied' ? key : migrations.findLast((one) => BigInt(one.key) < BigInt(key))?.key,
-    ),
+    key === NO_VERSION
+      ? setVersion(table, how === 'applied' ? undefined : migrations[0]?.key)
+      : setVersion(
+          table,
+          how === 'applied' ? key : migrations.findLast((one) => BigInt(one.key) < BigInt(key))?.key,
+        ),
 };
 
 function setVersion(table: string, version: string | undefined): SqlStatement[] {

@@ -12,6 +12,8 @@ export const GOOSE: Format = {
   journal: 'goose_db_version',
   columns: ['version_id', 'is_applied'],
   noTransaction: /^[ \t]*--[ \t]*\+goose[ \t]+no transaction\b/im,
+  naming: 'rename it like 001_name.sql, with a number above 0, at the top of the folder',
+  markers: ['-- +goose Up', '-- +goose Down'],
   recognizes: (listing) => hasFileWith(listing, UP),
   // goose itself takes no file with the number 0, which stands for the empty database.
   migrationsIn: (listing) => numberedMigrations(listing, /^(0*[1-9][^/]*)(?:\.sql|(?<!_test)\.go)$/),

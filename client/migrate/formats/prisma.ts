@@ -1,15 +1,17 @@
 /** Prisma Migrate: a subfolder for each migration, and a journal row that is written before the migration runs. */
 import { randomUUID } from 'node:crypto';
+import { hasMarkOfDrizzle } from './drizzle.ts';
 import { type Format, migrationsMatching } from './format.ts';
 
 export const PRISMA: Format = {
   name: 'prisma',
   journal: '_prisma_migrations',
   columns: ['checksum', 'finished_at', 'migration_name', 'rolled_back_at'],
-  recognizes: ({ paths }) =>
-    paths.includes('migration_lock.toml') ||
-    (paths.some((path) => path.endsWith('/migration.sql')) &&
-      !paths.some((path) => path.endsWith('/snapshot.json'))),
+  recognizes: (listing) =>
+    listing.paths.includes('migration_lock.toml') ||
+    (listing.paths.some((path) => /^[^/]+\/migration\.sql$/.test(path)) && !hasMarkOfDrizzle(listing)),
+  sortsAsText: true,
+  naming: 'rename it like 20260101120000_name/migration.sql',
   migrationsIn: (listing) => migrationsMatching(listing, /^([^/]+)\/migration\.sql$/),
   entriesOf: (rows) =>
     rows

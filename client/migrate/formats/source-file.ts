@@ -1,14 +1,18 @@
 /** A migration's file: its text, its lines and its checksum. It is read once, when it is first needed. */
 import { createHash } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import { closeSync, openSync, readFileSync, readSync } from 'node:fs';
 import { fileError } from '../../../src/adapters/file-errors.ts';
 import { TextReader } from '../../text/text-reader.ts';
+
+/** This much of a file shows whether it is SQL. A database or an archive in the folder is not read in full. */
+const HEAD_BYTES = 65_536;
 
 export class SourceFile {
   readonly path: string;
   #bytes: Uint8Array | undefined;
   #text: string | undefined;
   #checksum: string | undefined;
+  #fingerprint: string | undefined;
 
   constructor(path: string) {
     this.path = path;
@@ -27,6 +31,35 @@ export class SourceFile {
     return this.#text;
   }
 
+  /** The text of a file that need not run, and so may have any encoding. It is empty if the file cannot be read. */
+  get lenientText(): string {
+    try {
+      return decodeLeniently(this.#read());
+    } catch {
+      return '';
+    }
+  }
+
+  /** The beginning of `lenientText`. */
+  get head(): string {
+    const bytes = Buffer.allocUnsafe(HEAD_BYTES);
+    let descriptor: number | undefined;
+    try {
+      descriptor = openSync(this.path, 'r');
+      return decodeLeniently(bytes.subarray(0, readSync(descriptor, bytes)));
+    } catch {
+      return '';
+    } finally {
+      if (descriptor !== undefined) closeSync(descriptor);
+    }
+  }
+
+  /** Two files have the same fingerprint if they differ only in white space and encoding. */
+  get fingerprint(): string {
+    this.#fingerprint ??= sha256(this.lenientText.replace(/\s+/g, ' ').trim());
+    return this.#fingerprint;
+  }
+
   /** The SHA-256 of the file's bytes, as Drizzle and Prisma record it. */
   get checksum(): string {
     this.#checksum ??= sha256(this.#read());
@@ -35,10 +68,13 @@ export class SourceFile {
 
   /** Returns true if the checksum is that of this file, whatever its line ends and byte-order mark were. */
   hasChecksum(checksum: string): boolean {
-    if (checksum === this.checksum) return true;
+    // Early releases of Prisma wrote each byte without its leading zero.
+    const matches = (hex: string): boolean =>
+      checksum === hex || checksum === hex.replace(/0(.)|(..)/g, '$1$2');
+    if (matches(this.checksum)) return true;
     const unix = this.text.replaceAll('\r\n', '\n');
     const texts = [unix, unix.replaceAll('\n', '\r\n')];
-    return texts.some((text) => sha256(text) === checksum || sha256(`\ufeff${text}`) === checksum);
+    return texts.some((text) => matches(sha256(text)) || matches(sha256(`\ufeff${text}`)));
   }
 
   #read(): Uint8Array {
@@ -49,6 +85,13 @@ export class SourceFile {
     }
     return this.#bytes;
   }
+}
+
+function decodeLeniently(bytes: Uint8Array): string {
+  const [first, second] = bytes;
+  const encoding =
+    first === 0xff || second === 0 ? 'utf-16le' : first === 0xfe || first === 0 ? 'utf-16be' : 'utf-8';
+  return new TextDecoder(encoding).decode(bytes).replace(/\r\n?/g, '\n');
 }
 
 export function sha256(content: Uint8Array | string): string {

@@ -107,6 +107,10 @@ describe('a file', () => {
     await expect(plain(text)).rejects.toThrow(message);
   });
 
+  it('gets a notice if it is empty', async () => {
+    expect((await plain('')).notices).toEqual([expect.stringContaining('no statement to run')]);
+  });
+
   it('is refused if it is a program', async () => {
     await expect(firstScript({ '1_a.go': '', '2_b.sql': '-- +goose Up' })).rejects.toThrow(/is a program/);
   });
