@@ -1,31 +1,35 @@
 /** Follows a table and its columns through a migration's statements. */
 import { foldName, isSameName } from '../../compute-node/engine/sql/names.ts';
-import { keywordOf, namesIn } from '../../compute-node/engine/sql/syntax.ts';
+import { keywordOf } from '../../compute-node/engine/sql/syntax.ts';
 import { type Token, tokensOf } from '../../compute-node/engine/sql/tokens.ts';
 import { verbOf } from '../../compute-node/engine/sql/words.ts';
-import type { MigrationStatement } from './script.ts';
+import type { ObservedStatement } from './copied-columns.ts';
 
 export interface Fate {
   /** The names under which the table's rows may be found, the likeliest first. A dropped table has none, unless it was copied. */
   readonly names: readonly string[];
   /** The new name of each column that was neither dropped nor left out of a rebuild's copy. */
   readonly columns: ReadonlyMap<string, string>;
+  readonly isRebuilt: boolean;
 }
 
 export function fateOf(
-  statements: readonly MigrationStatement[],
+  statements: readonly ObservedStatement[],
   table: string,
   columnNames: readonly string[],
 ): Fate {
   let names = [table];
+  let isRebuilt = false;
   const columns = new Map(columnNames.map((name) => [name, name]));
-  /** The names in the queries that have read the table. */
+  /** The columns that were read to fill another table. */
   const copied = new Set<string>();
   const isTable = (token: Token | undefined): boolean =>
     names.some((name) => isSameName(name, token?.text ?? ''));
-  for (const { sql } of statements) {
+  for (const { sql, reads } of statements) {
+    for (const read of reads)
+      if (names.some((name) => isSameName(name, read.table))) copied.add(foldName(read.column));
     const verb = verbOf(sql);
-    if (!/^(?:ALTER|DROP|INSERT|REPLACE|CREATE)$/.test(verb)) continue;
+    if (verb !== 'ALTER' && verb !== 'DROP') continue;
     const tokens = tokensOf(sql);
     const words = tokens.map(keywordOf);
     if (verb === 'ALTER') {
@@ -40,19 +44,14 @@ export function fateOf(
         if (old !== undefined && change === 'DROP') columns.delete(old);
         else if (old !== undefined) columns.set(old, last);
       }
-    } else if (verb === 'DROP') {
+    } else {
       if (words[1] !== 'TABLE' || !isTable(tokens.at(-1))) continue;
-      if (copied.size === 0) return { names: [], columns };
-      for (const [old, name] of columns)
-        if (!copied.has('*') && !copied.has(foldName(name))) columns.delete(old);
+      if (copied.size === 0) return { names: [], columns, isRebuilt };
+      for (const [old, name] of columns) if (!copied.has(foldName(name))) columns.delete(old);
       names = [...new Set([...names, table])];
       copied.clear();
-    } else if (words.includes('SELECT') && (verb !== 'CREATE' || words.slice(1, 3).includes('TABLE'))) {
-      const query = tokens.slice(words[0] === 'WITH' ? 0 : words.indexOf('SELECT'));
-      if (!query.some(isTable)) continue;
-      for (const name of namesIn(query)) copied.add(foldName(name));
-      if (query.some((token) => keywordOf(token) === '*')) copied.add('*');
+      isRebuilt = true;
     }
   }
-  return { names, columns };
+  return { names, columns, isRebuilt };
 }

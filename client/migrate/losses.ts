@@ -22,10 +22,12 @@ export async function lossesOf(
   statements: readonly MigrationStatement[],
 ): Promise<readonly Loss[]> {
   const losses: Loss[] = [];
+  // Only a dry run needs SQLite in the command, so it is loaded on demand.
+  const observed = await (await import('./copied-columns.ts')).observe(before, statements);
   for (const table of tables) {
     const old = await countsOf(before, table);
     if (old === null || old.rows === 0) continue;
-    const fate = fateOf(statements, table, [...old.values.keys()]);
+    const fate = fateOf(observed, table, [...old.values.keys()]);
     let now: Counts | null = null;
     for (const name of fate.names) now ??= await countsOf(after, name);
     if (now === null) {
@@ -34,17 +36,30 @@ export async function lossesOf(
     }
     // A diff can tell a deleted row from a changed one only by a primary key that has stayed.
     const isKeyed = now.table === table && old.key !== '' && old.key === now.key;
-    const deleted = isKeyed ? (changes.find((one) => one.table === table)?.deleted ?? 0) : 0;
+    const deleted = isKeyed ? (changes.find((one) => isSameName(one.table, table))?.deleted ?? 0) : 0;
     const lostRows = Math.max(deleted, old.rows - now.rows);
     if (lostRows > 0) losses.push({ table, column: null, count: lostRows, isDropped: false });
     for (const [column, count] of old.values) {
       const name = fate.columns.get(column);
       const [, kept] = [...now.values].find(([other]) => name !== undefined && isSameName(other, name)) ?? [];
-      const lost = kept === undefined ? count : count - lostRows - kept;
-      if (lost > 0) losses.push({ table, column, count: lost, isDropped: kept === undefined });
+      // A rebuild may read a column only to filter or sort by it. Then all rows get the same default.
+      const isDropped =
+        kept === undefined ||
+        (fate.isRebuilt &&
+          kept > 0 &&
+          lostRows === 0 &&
+          !(await varies(after, now.table, name ?? column)) &&
+          (await varies(before, table, column)));
+      const lost = isDropped ? count : count - lostRows - kept;
+      if (lost > 0) losses.push({ table, column, count: lost, isDropped });
     }
   }
   return losses;
+}
+
+async function varies(connection: SqlConnection, table: string, column: string): Promise<boolean> {
+  const sql = `SELECT 1 FROM (SELECT DISTINCT ${quoted(column)} FROM ${quoted(table)} WHERE ${quoted(column)} NOTNULL LIMIT 2)`;
+  return (await queryOne(connection, sql)).length === 2;
 }
 
 /** Returns null if there is no such table, or if it holds the index of a virtual table. */

@@ -1,6 +1,6 @@
 /** The dry run: migrates an expiring clone, and reports what that changed and lost. */
 import { randomBytes } from 'node:crypto';
-import { isSameName } from '../../compute-node/engine/sql/names.ts';
+import { foldName, isSameName } from '../../compute-node/engine/sql/names.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { AdminClient } from '../remote/admin.ts';
 import { HranaSqlClient } from '../remote/hrana-client.ts';
@@ -55,7 +55,12 @@ export async function rehearse(
         migrations,
         schema,
         rows,
-        losses: await lossesOf(sides, [...new Set(tables)], rows, statements),
+        losses: await lossesOf(
+          sides,
+          [...new Map(tables.map((table) => [foldName(table), table])).values()],
+          rows,
+          statements,
+        ),
       };
     } finally {
       for (const side of sides) side.close();

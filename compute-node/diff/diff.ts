@@ -4,7 +4,7 @@
  */
 import { scaledToMemory } from '../../src/adapters/process-memory.ts';
 import type { SqlValue } from '../engine/api.ts';
-import { isInternalName, isSameName, quoted } from '../engine/sql/names.ts';
+import { foldName, isInternalName, isSameName, quoted } from '../engine/sql/names.ts';
 import {
   type ChangedKeys,
   type FindOptions,
@@ -90,7 +90,9 @@ export async function* diff({
       { side: sides[0], schema: left },
       { side: sides[1], schema: right },
     );
-    const tables = await comparedTables(sides, left, right, oldNames);
+    // A merge brings projections, and knows its tables by their exact names.
+    const paired = projections === undefined ? withNamesOf(right, left) : left;
+    const tables = await comparedTables(sides, paired, right, oldNames);
     const keys = await keysOf(sides, pages, [left, right], tables, { maxKeys, maxHeldBytes });
     for (const [index, plain] of tables.entries()) {
       const projected = projections?.get(plain.name);
@@ -113,6 +115,15 @@ export async function* diff({
     }
   }
   yield { kind: 'end', changedPages: changedPages.size, pagesRead: pages.pagesRead, comparedInFull };
+}
+
+/** Lists each table of `left` under the name that it has in `right`, which may differ in case. */
+function withNamesOf(right: Schema, left: Schema): Schema {
+  const names = new Map([...right.tables.keys()].map((name) => [foldName(name), name]));
+  return {
+    ...left,
+    tables: new Map([...left.tables].map(([name, shape]) => [names.get(foldName(name)) ?? name, shape])),
+  };
 }
 
 /** Throws BAD_REQUEST unless the table exists on at least one side. */
@@ -182,8 +193,7 @@ async function comparedTables(
     if (isInternalName(name)) continue;
     const before = left.tables.get(name);
     const after = right.tables.get(name);
-    const oldNames =
-      altered.get(name) ?? new Map(before?.columns.map((column) => [column.name, column.name]));
+    const oldNames = altered.get(name) ?? sameNames(before, after);
     if (before === undefined || after === undefined || !areAlike(before, after, oldNames)) {
       if (before !== undefined) tables.push(single(before, 0));
       if (after !== undefined) tables.push(single(after, 1));
@@ -195,10 +205,21 @@ async function comparedTables(
       columns: after.columns.map((column) => column.name),
       keyColumns: after.keyColumns,
       defaults: await defaultsOf(sides[1], after, oldNames),
-      ...(altered.has(name) && matching(before, after, oldNames)),
+      ...((altered.has(name) || before.name !== name) && matching(before, after, oldNames)),
     });
   }
   return tables;
+}
+
+/** Matches columns by name. Where a table's name has changed its case, those of its columns may have too. */
+function sameNames(before: TableShape | undefined, after: TableShape | undefined): OldNames {
+  const candidates = before?.name === after?.name ? [] : (after?.columns ?? []);
+  return new Map(
+    before?.columns.map(({ name }) => [
+      candidates.find((one) => isSameName(one.name, name))?.name ?? name,
+      name,
+    ]),
+  );
 }
 
 function areAlike(before: TableShape, after: TableShape, oldNames: OldNames): boolean {

@@ -21,6 +21,15 @@ it.each([
   ['ALTER TABLE t DROP COLUMN b; ALTER TABLE t ADD b DEFAULT 0', ['b 1']],
   [`CREATE TABLE n(a, b DEFAULT 0); INSERT INTO n(a) SELECT a FROM t; ${SWAP}`, ['b 1']],
   ['DROP TABLE t; CREATE TABLE t(a, b); INSERT INTO t VALUES (7, 7), (8, 8)', ['rows 2']],
+  [`CREATE TABLE n(a, b DEFAULT 0); INSERT INTO n(a) SELECT a * 100 FROM t; ${SWAP}`, ['b 1']],
+  [`CREATE TABLE n(a, b); INSERT INTO n SELECT a, (SELECT count(*) FROM t) AS b FROM t; ${SWAP}`, ['b 1']],
+  [`CREATE TABLE n(a DEFAULT 0, b); INSERT INTO n(b) SELECT b FROM t ORDER BY a; ${SWAP}`, ['a 2']],
+  [`CREATE TABLE n(a DEFAULT 0, b); INSERT INTO n(b) SELECT b FROM (SELECT * FROM t); ${SWAP}`, ['a 2']],
+  [`ALTER TABLE t DROP c; CREATE TABLE n(a, b); INSERT INTO n SELECT * FROM t; ${SWAP}`, []],
+  [
+    `CREATE TABLE n(a, b); INSERT INTO n(a) SELECT a FROM t; UPDATE n SET b = t.b FROM t WHERE t.a = n.a; ${SWAP}`,
+    [],
+  ],
   ['DELETE FROM t WHERE a = 2', ['rows 1']],
   ['UPDATE t SET b = NULL', ['b 1']],
 ])('%s loses %j', async (migration, expected) => {

@@ -377,3 +377,11 @@ test('JSON tells a whole real from an integer where the column does not', async 
     { key: [1], before: [1, 5, 2], after: [1, { real: '5.0' }, 3] },
   ]);
 });
+
+test('pairs the rows of a table whose name has changed only its case', async () => {
+  const events = await eventsOf(
+    "CREATE TABLE users(id INTEGER PRIMARY KEY, email); INSERT INTO users VALUES (1, 'a'), (2, 'b')",
+    'ALTER TABLE users RENAME TO t; ALTER TABLE t RENAME TO Users; ALTER TABLE Users RENAME id TO Id; DELETE FROM Users WHERE id = 2',
+  );
+  expect(rowsOf(events).map(([kind, table, key]) => `${kind} ${table} ${key}`)).toEqual(['delete Users 2']);
+});
