@@ -66,7 +66,7 @@ export async function applyMigration(
   await check.begin();
   await runAll(connection, creation(folder, state));
   for (const part of partsOf(script)) {
-    await runStatements(connection, file, part);
+    await check.watch(part, (statements) => runStatements(connection, file, statements));
     const { added, mismatched } = await check.compare();
     if (added[0] !== undefined) throw violationError(file, added[0], script.foreignKeys === 'off');
     for (const table of mismatched)

@@ -7,6 +7,7 @@ import { keywordOf } from '../../compute-node/engine/sql/syntax.ts';
 import { tokenAt, tokensOf } from '../../compute-node/engine/sql/tokens.ts';
 import { firstWords, verbOf } from '../../compute-node/engine/sql/words.ts';
 import { FailedStatement, queryAll, queryOne, type SqlConnection } from './connection.ts';
+import { mayCascade, withoutInheritance } from './inherited-rows.ts';
 import type { MigrationStatement } from './script.ts';
 
 /** The number of rows of `child` that refer to a missing row of `parent`. */
@@ -48,6 +49,20 @@ export class ForeignKeyCheck {
   /** Notes the old violations. Call it in the transaction, before the statements. */
   async begin(): Promise<void> {
     if (this.#names.size > 0) this.#before = await this.#survey();
+  }
+
+  /** Has `run` run the statements in order. Those that expect a cascade fail if a row would inherit another's children. */
+  async watch(
+    statements: readonly MigrationStatement[],
+    run: (statements: readonly MigrationStatement[]) => Promise<void>,
+  ): Promise<void> {
+    if (this.#before === null) return run(statements);
+    for (let [start, end] = [0, 0]; start < statements.length; start = end) {
+      const isWatched = mayCascade(statements[start]);
+      while (end < statements.length && mayCascade(statements[end]) === isWatched) end += 1;
+      const work = (): Promise<void> => run(statements.slice(start, end));
+      await (isWatched ? withoutInheritance(this.#connection, this.#names, work) : work());
+    }
   }
 
   /** Returns the violations that were added since `begin`, and the tables that can no longer be checked. */

@@ -71,6 +71,35 @@ describe('foreign keys', () => {
     expect(await migrate({ '1.sql': sql }, { foreignKeys: 'off' })).toEqual(['1']);
   });
 
+  const BADGES = `CREATE TABLE kind(a TEXT COLLATE NOCASE, "b c", PRIMARY KEY ("b c", a) ON CONFLICT REPLACE);
+    CREATE TABLE badge(x, y, FOREIGN KEY (y, x) REFERENCES Kind ON DELETE SET NULL ON UPDATE CASCADE);
+    INSERT INTO kind VALUES ('p', 1), ('p', 2); INSERT INTO badge SELECT * FROM kind;`;
+
+  it.each([
+    "REPLACE INTO team VALUES ('1', 'new')",
+    "INSERT INTO kind VALUES ('P', 1)",
+    'UPDATE kind SET "b c" = -"b c"; UPDATE kind SET "b c" = 3 + "b c"',
+    "INSERT INTO team VALUES (3, 'new'); UPDATE OR REPLACE team SET id = 1 WHERE id = 3",
+    "INSERT INTO team VALUES (3, 'new'); DELETE FROM team WHERE id = 1; UPDATE team SET id = 1 WHERE id = 3",
+  ])('stop a row that inherits children where the file expects a cascade: %s', async (sql) => {
+    const { migrate, list } = await volumeWith(TEAMS + BADGES);
+    const files = { '1.sql': `PRAGMA foreign_keys = ON;\n${sql};\n${REBUILD}` };
+    await expect(migrate(files)).rejects.toThrow(/1\.sql:2: .*a file of their own/);
+    expect(list('SELECT title FROM team')).toBe('red blue');
+  });
+
+  it.each([
+    "REPLACE INTO team VALUES (3, 'new'), (3, 'newer')",
+    "INSERT OR IGNORE INTO team VALUES (1, 'new')",
+    "INSERT INTO team VALUES (1, 'new') ON CONFLICT DO UPDATE SET id = 1, title = 'new'",
+    "INSERT INTO team VALUES (9, 'found')",
+    "DROP TABLE team; CREATE TABLE team(id INTEGER PRIMARY KEY, title); INSERT INTO team VALUES (1, 'a'), (2, 'b')",
+  ])('let a statement pass that needs no cascade: %s', async (sql) => {
+    const { migrate, list } = await volumeWith(TEAMS + ORPHAN);
+    await migrate({ '1.sql': `PRAGMA foreign_keys = ON; ${sql}; ${REBUILD}` });
+    expect(list('SELECT * FROM member')).toBe('1 2 9');
+  });
+
   it.each([
     ['PRAGMA foreign_keys = ON;', 'check'],
     ['', 'on'],
