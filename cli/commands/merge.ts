@@ -9,11 +9,13 @@ import type { CliContext } from '../terminal/context.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';
 import { printableJson } from '../terminal/width.ts';
 import { addDeclarationOptions, type DeclarationFlags } from './declaration-options.ts';
+import { collect } from './repeated-option.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 
 interface MergeFlags extends TargetFlags, DeclarationFlags {
   readonly base?: string;
   readonly policy: ConflictPolicy;
+  readonly journal?: string[];
   readonly asIs?: boolean;
   readonly dryRun?: boolean;
   readonly json?: boolean;
@@ -37,7 +39,12 @@ export function addMergeCommand(program: Command, context: CliContext): void {
       'take the changes in FROM since this point in time, instead of since the last merge or since the volumes diverged',
     );
   addDeclarationOptions(command)
-    .option('--as-is', 'merge rows that a migration has missed as they are, instead of refusing')
+    .option(
+      '--journal <TABLE>',
+      'declare that the application records its migrations in this table; repeatable',
+      collect,
+    )
+    .option('--as-is', 'merge rows as they are, even if a migration has missed them or may have written them')
     .option('--dry-run', 'show what would change without applying it')
     .option('--json', 'print JSON')
     .action(async (from: string, into: string, flags: MergeFlags) => {
@@ -50,6 +57,7 @@ export function addMergeCommand(program: Command, context: CliContext): void {
       const merged = await client.merge({
         ...{ from, into, policy, dryRun: isDryRun, renames: flags.rename, drops: flags.drop },
         ...(flags.asIs === true ? { asIs: true } : {}),
+        ...(flags.journal === undefined ? {} : { journals: flags.journal }),
         ...(base === undefined ? {} : { base }),
       });
       context.stdout.write(

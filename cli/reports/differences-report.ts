@@ -148,7 +148,9 @@ function outcomeText(merge: MergeJson, into: string, isDryRun: boolean, { green,
   const dropped = merge.conflicts.flatMap(({ table, droppedColumn: column }) =>
     table === null || column === undefined ? [] : [optionFor({ table, column, fate: null })],
   );
-  const others = merge.conflicts.filter(({ droppedColumn }) => droppedColumn === undefined);
+  const others = merge.conflicts.filter(
+    ({ droppedColumn, isOfSharedMigration }) => droppedColumn === undefined && !isOfSharedMigration,
+  );
   const hint = [
     dropped.length > 0 &&
       `  ${printableLine([...new Set(dropped)].join(' '))} discards the values in dropped columns. If a new column replaces one, pass --rename TABLE.OLD=NEW.\n`,
@@ -191,8 +193,11 @@ function conflictText(
     gone: 'deleted in the target',
     exists: 'inserted on both sides',
   };
-  const kind =
-    conflict.kind === 'constraint' ? 'violates a constraint' : why[conflict.kind as keyof typeof why];
+  const kind = conflict.isOfSharedMigration
+    ? 'depends on which side ran the migration'
+    : conflict.kind === 'constraint'
+      ? 'violates a constraint'
+      : why[conflict.kind as keyof typeof why];
   const differing = conflict.columns.flatMap((name, index) => {
     const [ours, theirs] = [conflict.ours?.[index] ?? null, conflict.theirs?.[index] ?? null];
     if (conflict.ours === null || conflict.theirs === null) return [];
@@ -203,7 +208,7 @@ function conflictText(
   const settled = policy === 'abort' || conflict.kind === 'constraint' ? '' : dim(`  (${policy})`);
   const detail =
     differing.length === 0
-      ? conflict.operation === 'delete'
+      ? conflict.operation === 'delete' && !conflict.isOfSharedMigration
         ? ', deleted by the merge'
         : ''
       : `: ${differing.join('; ')}`;

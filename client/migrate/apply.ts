@@ -10,6 +10,7 @@ import type { SqlStatement } from '../../compute-node/dump/sql-client.ts';
 import { quoted } from '../../compute-node/engine/sql/names.ts';
 import { changesExistingRows } from '../../compute-node/engine/sql/text.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
+import { isJournalTable, JOURNAL_MARK_PREFIX } from '../../src/base/journal-tables.ts';
 import { MIGRATION_RETRIES } from '../../src/base/retry-codes.ts';
 import type { ApplyOptions, JournalOptions } from './api.ts';
 import { FailedStatement, queryAll, runAll, type SqlConnection } from './connection.ts';
@@ -136,8 +137,11 @@ function partsOf({ statements }: MigrationScript): readonly (readonly MigrationS
   return parts;
 }
 
+/** Returns the statements that create the journal, and that mark it as one unless its name says so. */
 function creation({ format, journal }: MigrationFolder, { columns }: JournalState): readonly string[] {
-  return columns.length > 0 ? [] : format.create(quoted(journal));
+  const [table, index] = [quoted(journal), quoted(JOURNAL_MARK_PREFIX + journal)];
+  const mark = `CREATE INDEX IF NOT EXISTS ${index} ON ${table} (${format.columns[0]}) WHERE 0`;
+  return [...(columns.length > 0 ? [] : format.create(table)), ...(isJournalTable(journal) ? [] : [mark])];
 }
 
 async function commit(connection: SqlConnection, last: readonly (SqlStatement | string)[]): Promise<void> {

@@ -20,6 +20,20 @@ const JOURNAL_TABLES: ReadonlySet<string> = new Set([
   'sequelizemeta',
 ]);
 
-export function isJournalTable(name: string): boolean {
-  return JOURNAL_TABLES.has(name.toLowerCase());
+/**
+ * An empty index with this prefix marks a journal of any other name. As part of the schema, it follows every copy of
+ * the volume, and goes when the table does.
+ */
+export const JOURNAL_MARK_PREFIX = '_tidemark_journal_';
+
+/** `objects` are those of the volume's schema. Without them, only the names of the tools count. */
+export function isJournalTable(
+  name: string,
+  objects: readonly { readonly name: string; readonly table: string }[] = [],
+): boolean {
+  const folded = name.toLowerCase();
+  return (
+    JOURNAL_TABLES.has(folded) ||
+    objects.some((one) => one.name.startsWith(JOURNAL_MARK_PREFIX) && one.table.toLowerCase() === folded)
+  );
 }

@@ -51,6 +51,17 @@ async function offeredBases(from: string, into: string, message: RegExp): Promis
   return (error as TidemarkError).nextStep?.match(/(?<=--base )\S+\d/g) ?? [];
 }
 
+/** Writes to the volume until the LSN has left its history window. */
+async function expire(volume: string, lsn: Lsn): Promise<void> {
+  await node.timelines.setWindow(volume, 1_000);
+  const floorAfterWrite = async () => {
+    await sql(node, volume, 'UPDATE t SET v = random() WHERE k = (SELECT max(k) FROM t)');
+    return (await node.timelines.window(volume)).floorLsn;
+  };
+  await expect.poll(floorAfterWrite, { interval: 250 }).toBeGreaterThan(lsn);
+  await node.timelines.setWindow(volume, 3_600_000);
+}
+
 async function failOver(): Promise<void> {
   await cluster.closeCompute(node);
   node = await cluster.openCompute(`after-${pairs}`);
@@ -132,12 +143,7 @@ describe('a second merge', () => {
     const [main, dev] = await pair();
     const { fromLsn } = await merged(dev, main);
     await add(dev, 'b');
-    await node.timelines.setWindow(dev, 1_000);
-    const floorAfterWrite = async () => {
-      await sql(node, dev, "UPDATE t SET v = random() WHERE k = 'b'");
-      return (await node.timelines.window(dev)).floorLsn;
-    };
-    await expect.poll(floorAfterWrite, { interval: 250 }).toBeGreaterThan(fromLsn);
+    await expire(dev, fromLsn);
     const [base] = await offeredBases(dev, main, /left the history window/);
     expect(await merged(dev, main, { base: base! })).toMatchObject({ applied: true, isRecorded: true });
   });
@@ -153,6 +159,51 @@ describe('a second merge', () => {
     const [base] = await offeredBases(dev, main, /older than the merges that are recorded/);
     await merged(dev, main, { base: base! });
     expect(await merged(dev, main)).toMatchObject({ applied: true, tables: [] });
+  });
+});
+
+describe('a migration that both sides have run', () => {
+  const MIGRATION = `BEGIN; CREATE TABLE _prisma_migrations (id TEXT PRIMARY KEY, migration_name);
+    INSERT INTO _prisma_migrations VALUES (random(), 'gift'); INSERT INTO t VALUES (random(), 'gift'); COMMIT`;
+  const gifts = (volume: string) => sql(node, volume, "SELECT k FROM t WHERE v = 'gift'");
+
+  it('counts once through merges in both directions', async () => {
+    const [main, dev] = await pair();
+    await merged(dev, main);
+    await add(main, 'b');
+    for (const volume of [dev, main]) await script(volume, MIGRATION);
+    const own = await gifts(main);
+    await add(dev, 'c');
+    expect(await merged(dev, main)).toMatchObject({ applied: true, isRecorded: true, warnings: [] });
+    const before = await lsnOf(dev);
+    await sql(node, dev, "DELETE FROM t WHERE v = 'gift'");
+    expect(await merged(dev, main)).toMatchObject({
+      applied: false,
+      conflicts: [{ isOfSharedMigration: true }],
+    });
+    await backtrack(dev, before);
+    await merged(main, dev);
+    expect(await keys(dev)).toEqual([...own.flat(), 'a', 'b', 'c']);
+    await sql(node, dev, "DELETE FROM t WHERE v = 'gift'");
+    await merged(dev, main);
+    expect(await keys(main)).toEqual(['a', 'b', 'c']);
+    for (const volume of [dev, main])
+      expect(await sql(node, volume, 'SELECT migration_name FROM _prisma_migrations')).toEqual([['gift']]);
+  });
+
+  it('does not hide the writes that a merge has brought with it', async () => {
+    const [main, dev] = await pair();
+    await clone(main, 'third');
+    for (const volume of [dev, 'third']) await script(volume, MIGRATION);
+    await merged(dev, main);
+    await expect(merged(main, 'third')).rejects.toThrow(/cannot be told from the other writes/);
+  });
+
+  it('does not hide the writes that have expired with it', async () => {
+    const [main, dev] = await pair();
+    for (const volume of [dev, main]) await script(volume, MIGRATION);
+    await expire(dev, await lsnOf(dev));
+    await expect(merged(dev, main)).rejects.toThrow(/cannot be told from the other writes/);
   });
 });
 

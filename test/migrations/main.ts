@@ -28,18 +28,22 @@ if (drivers.length === 0 || !Number.isSafeInteger(from) || !Number.isSafeInteger
 
 let hasPassed = true;
 for (const [name, driver] of drivers) {
-  const tally = new Tally();
+  const [tally, shared] = [new Tally(), new Tally()];
   const startedAt = process.cpuUsage();
   for (let done = 1; done <= seeds; done += 1) {
     const seed = from + done - 1;
     const verdict = await driver(seed);
     tally.add(seed, verdict);
+    if (verdict.onBothSides) shared.add(seed, verdict.onBothSides);
+    if (verdict.onBothSides && seeds === 1) console.log(describeVerdict(name, seed, verdict.onBothSides));
     if (verdict.kind === 'wrong' && tally.counts.wrong > MAX_DESCRIBED)
       console.log(`${name}, seed ${seed}: wrong: ${verdict.problems[0]}`);
     else if (verdict.kind === 'wrong' || seeds === 1) console.log(describeVerdict(name, seed, verdict));
     if (done % PROGRESS_INTERVAL_SEEDS === 0 && done < seeds) console.error(`${name}: ${tally.summary()}`);
   }
   const { user, system } = process.cpuUsage(startedAt);
+  if (Object.values(shared.counts).some((count) => count > 0))
+    console.log([`With the migration on both sides: ${shared.summary()}`, ...shared.reasons()].join('\n'));
   if (tally.reasons().length > 0) console.log(['Reasons:', ...tally.reasons()].join('\n'));
   if (tally.counts.wrong > 0) console.log(`Wrong seeds: ${tally.wrongSeeds.join(', ')}`);
   console.log(

@@ -2,6 +2,7 @@
 import type { MergeOutcome } from '../../compute-node/diff/merge/outcome.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { Branches } from '../support/plain-merge.ts';
+import { SeededRandom } from '../support/seeded-random.ts';
 import { type Contents, contentsOf, differences } from './contents.ts';
 import {
   type ColumnFate,
@@ -11,6 +12,7 @@ import {
   type Scenario,
   scenarioSql,
 } from './scenario.ts';
+import { type MergeScenario, withOwnJournal, withSharedMigration } from './shared-scenario.ts';
 import type { Verdict } from './verdict.ts';
 
 /** Each side's file after every commit. Both begin with the base. */
@@ -23,6 +25,7 @@ interface Answers {
   readonly renames: readonly string[];
   readonly drops: readonly string[];
   readonly asIs?: boolean;
+  readonly journals?: readonly string[];
 }
 
 interface Attempt {
@@ -31,6 +34,9 @@ interface Attempt {
   /** The target's file afterwards. */
   readonly target: Uint8Array;
 }
+
+/** The variations draw their own numbers, so that they leave a seed's scenario as it is. */
+const VARIATION_SEEDS = 1_000_000_007;
 
 async function attemptMerge(states: States, answers: Answers): Promise<Attempt> {
   const branches = await Branches.fromStates(states);
@@ -44,14 +50,24 @@ async function attemptMerge(states: States, answers: Answers): Promise<Attempt> 
 
 export async function mergeDriver(seed: number): Promise<Verdict> {
   const options = { ownWritesChance: 0.35, replacementsChance: 0.3 };
+  const random = new SeededRandom(seed + VARIATION_SEEDS);
+  const [hasOwnJournal, isShared] = [random.chance(0.4), random.chance(0.5)];
   const drawn = await generateScenario(seed, { ...options, rowChangesChance: 0.5 });
   // Without a mark, a migration is the same as an application's writes.
-  const scenario = drawn.changesRows && drawn.mark === 'none' ? await generateScenario(seed, options) : drawn;
-  return { ...(await judge(scenario)), changesRows: scenario.changesRows };
+  const plain = drawn.changesRows && drawn.mark === 'none' ? await generateScenario(seed, options) : drawn;
+  let scenario: MergeScenario = { ...plain, journals: [], isShared: false };
+  if (hasOwnJournal) scenario = await withOwnJournal(random, scenario);
+  const verdict = { ...(await judge(scenario)), changesRows: scenario.changesRows };
+  if (verdict.kind === 'wrong' || !isShared || scenario.hasOwnWrites) return verdict;
+  // Both sides write at random, so their conflicts do not count towards the limit on refusals.
+  const shared = await judge(await withSharedMigration(random, scenario));
+  return shared.kind === 'wrong'
+    ? shared
+    : { ...verdict, onBothSides: { ...shared, changesRows: scenario.changesRows } };
 }
 
-async function judge(scenario: Scenario): Promise<Verdict> {
-  const { seed, changesRows } = scenario;
+async function judge(scenario: MergeScenario): Promise<Verdict> {
+  const { seed, changesRows, journals, isShared } = scenario;
   const migrated = await statesAfter(scenario.base, scenario.migration);
   const written = await statesAfter(scenario.base, scenario.writes);
   const isSourceMigrated = seed % 2 === 0;
@@ -66,6 +82,7 @@ async function judge(scenario: Scenario): Promise<Verdict> {
     const options = [
       ...renames.map((one) => ` --rename '${one}'`),
       ...drops.map((one) => ` --drop '${one}'`),
+      ...journals.map((one) => ` --journal ${one}`),
       asIs ? ' --as-is' : '',
     ];
     const direction = isSourceMigrated
@@ -80,7 +97,7 @@ async function judge(scenario: Scenario): Promise<Verdict> {
   });
 
   for (;;) {
-    const answers = { ...answersFrom(answered), asIs };
+    const answers = { ...answersFrom(answered), asIs, journals };
     const { result, target } = await attemptMerge(states, answers);
     if (isCrash(result)) return wrong('the merge threw', [result.stack ?? result.message]);
     if (!(result instanceof Error) && result.applied) {
@@ -99,7 +116,8 @@ async function judge(scenario: Scenario): Promise<Verdict> {
     if (changes.length > 0) return wrong('after a refusal', changes);
     const asked = fates.filter((fate) => !answered.has(fate) && asksAbout(result, fate));
     const nextStep = (result as TidemarkError | MergeOutcome).nextStep ?? '';
-    if (nextStep.includes('--as-is') && !changesRows) {
+    if (isShared && asked.length === 0) return { kind: 'refused', reason: reasonOf(result), sql: sql() };
+    if (nextStep.includes('--as-is') && !changesRows && !isShared) {
       // Single rows that were written in a migration's commit look like its work.
       if (!scenario.hasOwnWrites || asIs)
         return wrong('a migration that changes no rows', [reasonOf(result)]);
@@ -163,8 +181,8 @@ function answersFrom(fates: ReadonlySet<ColumnFate>): Answers {
 
 function reasonOf(refusal: Attempt['result']): string {
   if (refusal instanceof Error) return `${(refusal as TidemarkError).code}: ${refusal.message}`;
-  const kinds = refusal.conflicts.map(({ kind, droppedColumn, reason }) =>
-    droppedColumn === undefined ? (reason ?? kind) : 'dropped column',
+  const kinds = refusal.conflicts.map(({ kind, droppedColumn, reason, isOfSharedMigration }) =>
+    droppedColumn === undefined ? (reason ?? (isOfSharedMigration ? 'runs differ' : kind)) : 'dropped column',
   );
   return `conflicts: ${[...new Set(kinds)].sort().join(', ')}`;
 }

@@ -3,6 +3,8 @@
 export type Verdict = Outcome & {
   /** True exempts the seed from the limit on refusals and warnings: only its SQL says what its migration does. */
   readonly changesRows?: boolean;
+  /** The verdict of a second merge, for which both sides ran the migration. */
+  readonly onBothSides?: Verdict;
 };
 
 type Outcome =

@@ -5,6 +5,7 @@ import { diff, type Projections } from '../../compute-node/diff/diff.ts';
 import type { MarkedStep } from '../../compute-node/diff/identity/history.ts';
 import { type MergeRequest, merge } from '../../compute-node/diff/merge/merge.ts';
 import type { MergeOutcome } from '../../compute-node/diff/merge/outcome.ts';
+import type { Journals } from '../../compute-node/diff/migration/journals.ts';
 import { migrationMark } from '../../compute-node/diff/migration/migrated-rows.ts';
 import type { Row } from '../../compute-node/diff/side.ts';
 import {
@@ -43,6 +44,11 @@ interface Point {
   readonly snapshot: Snapshot;
 }
 
+/** A state before or after a commit. */
+interface PastPoint {
+  readonly bytes: Uint8Array;
+}
+
 /** A side's file at the base and after each commit. */
 type States = Record<'source' | 'target', Uint8Array[]>;
 
@@ -53,8 +59,8 @@ export class Branches {
   /** SQL that the target commits just before the next merge gets the writer lock. */
   racingSql: string | null = null;
   readonly #states: States;
-  /** The target's states after the merges that carried no migrated rows, as a volume records them. */
-  readonly #plainMerges = new Set<Uint8Array>();
+  /** The target's states after merges, and whether those carried migrated rows, as a volume records them. */
+  readonly #merges = new Map<Uint8Array, boolean>();
 
   private constructor([base, source, target]: PlainDatabase[], states: States) {
     [this.base, this.source, this.target] = [base!, source!, target!];
@@ -95,7 +101,7 @@ export class Branches {
   async merge(
     policy: ConflictPolicy = 'abort',
     dryRun = false,
-    declared: Pick<MergeRequest, 'renames' | 'drops' | 'asIs'> = {},
+    declared: Pick<MergeRequest, 'renames' | 'drops' | 'asIs' | 'journals'> = {},
   ): Promise<MergeOutcome> {
     const snapshots = {
       base: await this.base.snapshot(),
@@ -147,12 +153,15 @@ export class Branches {
         yield* diff({ sides: [a, b], changedPages: differingPages(a.bytes, b.bytes), table, projections });
       },
     } as unknown as Comparer;
-    const snapshotAt = async (point: Point | Uint8Array): Promise<Snapshot> => {
-      if (!(point instanceof Uint8Array)) return point.snapshot;
-      const database = await databaseFrom(point, '');
-      outdated.push(await database.snapshot());
-      database.close();
-      return outdated.at(-1)!;
+    const past = new Map<Uint8Array, Snapshot>();
+    const snapshotAt = async (point: Point | PastPoint): Promise<Snapshot> => {
+      if ('snapshot' in point) return point.snapshot;
+      if (!past.has(point.bytes)) {
+        const database = await databaseFrom(point.bytes, '');
+        past.set(point.bytes, await database.snapshot());
+        database.close();
+      }
+      return past.get(point.bytes)!;
     };
     const statesOf = (point: unknown): Uint8Array[] => {
       const { name, snapshot } = point as Point;
@@ -162,21 +171,29 @@ export class Branches {
       const request = { from: 'source', into: 'target', base: 'base', policy, dryRun, ...declared };
       return await merge(differences, request, async (_context, _lineage, { base }) => ({
         base: base!,
-        schemaSteps: async (side) => historyOf(statesOf(side)),
-        migrationSteps: async (side) => ({
-          steps: await migrationStepsOf(statesOf(side), this.#plainMerges),
+        schemaSteps: async (since, side) => {
+          const states = statesOf(side);
+          const { bytes = states[0]! } = since as Partial<PastPoint>;
+          if (states.includes(bytes)) return historyOf(states.slice(states.indexOf(bytes)));
+          if (historyOf([states[0]!, bytes]).steps.length === 0) return historyOf(states);
+          return { steps: [stepBetween(bytes, states.at(-1)!, 0)], direction: 'none' };
+        },
+        commonPoint: async () => null,
+        migrationSteps: async (_since, side, journals) => ({
+          steps: await migrationStepsOf(statesOf(side), this.#merges, journals),
           isDirect: true,
         }),
         recordIntention: async (_target, hasMigratedRows) => async (commit) => {
           const lsn = await commit();
           this.#states.target.push(target.bytes());
-          if (!hasMigratedRows) this.#plainMerges.add(this.#states.target.at(-1)!);
+          this.#merges.set(this.#states.target.at(-1)!, hasMigratedRows);
           return { lsn, isRecorded: false };
         },
       }));
     } finally {
       this.commit('target', 'PRAGMA foreign_keys = OFF');
-      for (const { database } of [...Object.values(snapshots), ...outdated]) database.close();
+      for (const { database } of [...Object.values(snapshots), ...outdated, ...past.values()])
+        database.close();
     }
   }
 
@@ -185,20 +202,29 @@ export class Branches {
   }
 }
 
-/** The file of a state stands for its read point. */
 async function migrationStepsOf(
   states: readonly Uint8Array[],
-  skipped: ReadonlySet<Uint8Array>,
+  merges: ReadonlyMap<Uint8Array, boolean>,
+  journals: Journals,
 ): Promise<MarkedStep[]> {
-  const marks = await Promise.all(states.map((bytes) => migrationMark(pagesOf(bytes))));
-  const stateOf = (bytes: Uint8Array) => ({ ...pagesOf(bytes), point: bytes as never });
-  return states.slice(1).flatMap((after, at) => {
-    const before = states[at]!;
-    const changedPages = async () => differingPages(before, after);
-    return marks[at] === marks[at + 1] || skipped.has(after)
-      ? []
-      : [{ before: stateOf(before), after: stateOf(after), changedPages }];
+  const marks = await Promise.all(states.map((bytes) => migrationMark(pagesOf(bytes), journals)));
+  return states
+    .slice(1)
+    .flatMap((after, at) =>
+      marks[at] === marks[at + 1] || merges.get(after) === false
+        ? []
+        : [{ ...stepBetween(states[at]!, after, at), isOneCommit: !merges.has(after) }],
+    );
+}
+
+/** The file of a state stands for its read point, and its position for its LSN. */
+function stepBetween(before: Uint8Array, after: Uint8Array, at: number): Omit<MarkedStep, 'isOneCommit'> {
+  const stateOf = (bytes: Uint8Array, lsn: number) => ({
+    ...pagesOf(bytes),
+    point: { bytes, point: { lsn } } as never,
   });
+  const changedPages = async () => differingPages(before, after);
+  return { before: stateOf(before, at), after: stateOf(after, at + 1), changedPages };
 }
 
 /** Returns a database's schema and rows, in an order that does not depend on its history. */

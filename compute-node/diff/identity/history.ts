@@ -47,6 +47,8 @@ interface State extends PastPages {
 export interface MarkedStep extends SchemaStep {
   readonly before: Omit<State, 'mark'>;
   readonly after: Omit<State, 'mark'>;
+  /** False if the step may have the changes of several commits. */
+  readonly isOneCommit: boolean;
 }
 
 export async function readSchemaHistory(
@@ -133,6 +135,7 @@ class StepSearch {
   /** `stretches` lead from `first` to `last`, oldest first. */
   async steps(first: State, last: State, stretches: readonly LsnStretch[]): Promise<readonly MarkedStep[]> {
     let before = first;
+    let hasGap = false;
     for (const stretch of stretches) {
       if (before.mark === last.mark) break;
       const { volume, run, throughLsn: lsn } = stretch;
@@ -140,16 +143,16 @@ class StepSearch {
         stretch === stretches.at(-1)
           ? last
           : await unlessGone(async () => this.stateAt(await this.#lineage.resolve({ volume, run, lsn })));
-      if (end === null) continue;
-      await this.#bisect(before, end, stretch);
-      before = end;
+      if (end !== null) await this.#bisect(before, end, stretch, hasGap);
+      hasGap = end === null;
+      before = end ?? before;
     }
     return this.#steps;
   }
 
-  step(before: State, after: State): MarkedStep {
+  step(before: State, after: State, isOneCommit = false): MarkedStep {
     const changedPages = () => pagesBetween(this.#context, this.#lineage, before.point, after.point);
-    return { before, after, changedPages };
+    return { before, after, changedPages, isOneCommit };
   }
 
   async stateAt(point: ResolvedPoint): Promise<State> {
@@ -161,24 +164,34 @@ class StepSearch {
     return { point, readPages, mark: await this.#readMark({ readPages }) };
   }
 
-  /** Adds the steps between two states. The commits between them that can be read are all in `range`. */
-  async #bisect(before: State, after: State, range: LsnStretch): Promise<void> {
+  /**
+   * Adds the steps between two states. The commits between them that can be read are all in `range`. With `followsGap`,
+   * expired commits may precede it.
+   */
+  async #bisect(before: State, after: State, range: LsnStretch, followsGap: boolean): Promise<void> {
     if (before.mark === after.mark) return;
     let { afterLsn } = range;
+    let hasGap = followsGap;
     while (range.throughLsn - afterLsn > 1 && this.#steps.length < MAX_STEPS) {
       const half = Math.floor((afterLsn + range.throughLsn) / 2) as Lsn;
       const middle = await unlessGone(() => this.#lastCommit(after.point, { ...range, afterLsn }, half));
-      if (middle !== null) {
-        await this.#bisect(before, middle, { ...range, afterLsn, throughLsn: middle.point.point.lsn });
-        return this.#bisect(middle, after, { ...range, afterLsn: half });
+      if (middle !== null && middle !== 'none') {
+        await this.#bisect(
+          before,
+          middle,
+          { ...range, afterLsn, throughLsn: middle.point.point.lsn },
+          hasGap,
+        );
+        return this.#bisect(middle, after, { ...range, afterLsn: half }, false);
       }
+      hasGap ||= middle === null;
       afterLsn = half;
     }
-    this.#steps.push(this.step(before, after));
+    this.#steps.push(this.step(before, after, !hasGap && range.throughLsn - afterLsn <= 1));
   }
 
-  /** Returns the state after the range's newest commit up to `throughLsn`, or null if none is retained. */
-  async #lastCommit(end: ResolvedPoint, range: LsnStretch, throughLsn: Lsn): Promise<State | null> {
+  /** Returns the state after the range's newest commit up to `throughLsn`, if there is one. Null means it has expired. */
+  async #lastCommit(end: ResolvedPoint, range: LsnStretch, throughLsn: Lsn): Promise<State | 'none' | null> {
     const { clients, clock, timers, directory } = this.#context;
     const { volume, run, afterLsn } = range;
     const resolved =
@@ -193,14 +206,14 @@ class StepSearch {
       { run, throughLsn, throughMicros: ANY_TIME },
       (pg) => sclsAt(throughLsn)[pg] ?? throughLsn,
     );
-    if (commit === null || commit.lsn <= afterLsn) return null;
+    if (commit === null || commit.lsn <= afterLsn) return 'none';
     const point = { volume, run, lsn: commit.lsn };
     if (!isRetained(manifest.runs, retention, point)) return null;
     return this.stateAt({ ...resolved, point, requiredScls: sclsAt(commit.lsn) });
   }
 }
 
-async function unlessGone(read: () => Promise<State | null>): Promise<State | null> {
+async function unlessGone<T>(read: () => Promise<T>): Promise<T | null> {
   try {
     return await read();
   } catch (error) {

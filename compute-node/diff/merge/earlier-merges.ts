@@ -165,11 +165,17 @@ export class EarlierMerges {
   /** Returns false for a commit that `base` has through a merge, and for a merge that added no migrated rows to it. */
   mayHaveMigrated(base: ReadPoint, commit: ReadPoint): boolean {
     const states = this.#states;
-    const merge = [...this.#ours.records, ...this.#theirs.records].find(
-      ({ at, isPending }) => !isPending && at.volume === commit.volume && at.lsn === commit.lsn,
-    );
-    if (merge !== undefined && (!merge.hasMigratedRows || states.has(base, merge.source))) return false;
+    const merge = this.mergeAt(commit);
+    if (merge?.isPending === false && (!merge.hasMigratedRows || states.has(base, merge.source)))
+      return false;
     return !states.recordsAt(base).some(({ source }) => states.descends(source, commit));
+  }
+
+  /** Returns the record of the merge that made, or may have made, a commit. */
+  mergeAt(commit: ReadPoint, afterLsn: number = commit.lsn - 1): MergeRecord | undefined {
+    return [...this.#ours.records, ...this.#theirs.records].find(
+      ({ at }) => at.volume === commit.volume && at.lsn > afterLsn && at.lsn <= commit.lsn,
+    );
   }
 
   async #findShared(): Promise<void> {

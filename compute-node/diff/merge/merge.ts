@@ -16,6 +16,7 @@
  * 6. A migration that has missed the other side's rows is merged only if the user agrees (migration/missed-rows.ts).
  * 7. A merge is recorded, and the next one starts from it (earlier-merges.ts). Merges into one volume run one at a
  *    time, so that each sees the record of the one before.
+ * 8. A migration that both sides have run is not applied again (shared/shared-migrations.ts).
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { KeyedMutex } from '../../cluster/io/keyed-mutex.ts';
@@ -29,14 +30,19 @@ import { openQuestion } from '../identity/identify.ts';
 import { Lineage } from '../lineage.ts';
 import { adviceFor, MissedRowsRefusal, withAdvice } from '../migration/dead-ends.ts';
 import { refuseOrphanedDependents } from '../migration/dependents.ts';
+import { Journals } from '../migration/journals.ts';
+import type { CommitComparer } from '../migration/migrated-rows.ts';
 import { hasRowChanges, type TargetChanges, UndecidedColumn } from '../migration/lost-writes.ts';
 import { MissedRows } from '../migration/missed-rows.ts';
 import { type MergeInputs, type MigrationPlan, planMigration } from '../migration/plan.ts';
 import { Projector } from '../migration/projector.ts';
 import { isSameVersion, readVersion, withoutSharedEntries } from '../migration/versions.ts';
+import { readSchema, type SchemaOnSide } from '../schema.ts';
+import type { DiffSide } from '../side.ts';
 import { collectChanges } from './changes.ts';
 import { type MergeHistory, readMergeHistory } from './history.ts';
 import type { MergeOutcome } from './outcome.ts';
+import { findStartingPoint } from './starting-point.ts';
 import { mergeInTransaction, schemaVersionOf } from './transaction.ts';
 
 export interface MergeRequest extends Partial<Declarations> {
@@ -53,10 +59,15 @@ export interface MergeRequest extends Partial<Declarations> {
   readonly dryRun: boolean;
   /** If true, rows that a migration has missed are merged as they are. */
   readonly asIs?: boolean;
+  /** The tables in which the application records its migrations, besides those that are known as journals. */
+  readonly journals?: readonly string[];
 }
 
 /** How often a merge is planned, if the target changes in a way that outdates the plan before the merge gets the writer lock. */
 const MAX_ATTEMPTS = 3;
+
+const SHARED_ADVICE =
+  'Both sides have run a migration, and these rows differed afterwards. Pass --policy ours to keep them as the target has them, and to merge the rest.';
 
 const mutexes = new WeakMap<Engine, KeyedMutex>();
 
@@ -138,10 +149,16 @@ interface OpenedMerge {
 }
 
 async function tryMerge(
-  { differences, lineage, history, theirs, sides, connection }: OpenedMerge,
-  { into, policy, dryRun, asIs = false, renames = [], drops = [] }: MergeRequest,
+  { differences, lineage, history, theirs, sides: given, connection }: OpenedMerge,
+  { into, policy, dryRun, asIs = false, renames = [], drops = [], journals: declared = [] }: MergeRequest,
 ): ReturnType<typeof mergeInTransaction> {
-  const { base } = history;
+  let { base } = history;
+  const sides = { ...given };
+  let movedBase: Awaited<ReturnType<Comparer['openSide']>> | undefined;
+  const reader: CommitComparer = {
+    openSide: (point) => differences.openSide(point),
+    compare: (...compared) => differences.comparePoints(lineage, ...compared),
+  };
   // The target's newest state stays open, because it may be compared once for each table.
   let held: { close(): Promise<void> } | undefined;
   const targetChanges: TargetChanges = async function* (since, table) {
@@ -157,17 +174,48 @@ async function tryMerge(
   try {
     // The versions are read first, so a migration that the history lacks outdates the plan.
     const schemaVersion = await schemaVersionOf(sides.target);
+    const [target, source, old] = [
+      await withSchema(sides.target),
+      await withSchema(sides.source),
+      await withSchema(sides.base),
+    ];
+    const journals = await Journals.read([target, source, old], declared, !asIs);
     const versions = {
-      target: await readVersion(sides.target),
-      source: await readVersion(sides.source),
-      base: await readVersion(sides.base),
+      target: await readVersion(target, journals),
+      source: await readVersion(source, journals),
+      base: await readVersion(old, journals),
     };
     const ours = await differences.resolve(into);
     const names = { source: theirs.name, target: into };
     advice = adviceFor(versions, names);
-    const histories = { source: await history.schemaSteps(theirs), target: await history.schemaSteps(ours) };
+    const { start, steps, shared, conflicts, ownChanges } = await findStartingPoint({
+      ...{
+        history,
+        reader,
+        journals,
+        source,
+        policy,
+        asIs,
+        hasDeclarations: renames.length + drops.length > 0,
+      },
+      states: {
+        base: { point: base, version: versions.base },
+        source: { point: theirs, version: versions.source },
+        target: { point: ours, version: versions.target },
+      },
+    });
+    if (start.point !== base) {
+      movedBase = await differences.openSide(start.point);
+      [base, sides.base, versions.base] = [start.point, movedBase.side, start.version];
+    }
+    const histories = {
+      source: await history.schemaSteps(base, theirs),
+      target: await history.schemaSteps(base, ours),
+    };
     plan = await planMigration({ sides, histories, declarations: { renames, drops }, into });
     refuseOrphanedDependents(plan);
+    if (movedBase === undefined) await shared?.separate(plan);
+    const separated = shared?.tables ?? [];
     // A renumbered table that the target has not changed can become a copy of the source's, rowid by rowid.
     const renumbered = new Map<string, boolean>();
     const untouched: string[] = [];
@@ -178,19 +226,16 @@ async function tryMerge(
     }
     const projector = new Projector(plan, sides, policy, new Set(renumbered.keys()));
     const missed = new MissedRows({
-      ...{ plan, sides, versions, names, asIs },
-      reader: {
-        openSide: (point) => differences.openSide(point),
-        compare: (...compared) => differences.comparePoints(lineage, ...compared),
-      },
-      migrationSteps: (side) => history.migrationSteps(side === 'source' ? theirs : ours),
+      ...{ plan, sides, versions, names, asIs, reader, journals, steps },
+      isLeftOut: (step, table) => shared?.leavesOut(step, table) === true,
       targetChanges: (table, projections) =>
         differences.comparePoints(lineage, base, ours, table, projections),
     });
-    const events = differences.comparePoints(lineage, base, theirs, null, projector.projections);
+    const compared = new Map([...projector.projections, ...separated.map((name) => [name, null] as const)]);
+    const events = ownChanges(reader.compare(base, theirs, null, compared));
     const changes = await collectChanges(
       connection,
-      withoutSharedEntries(missed.watchSource(events), versions.target),
+      withoutSharedEntries(missed.watchSource(events), versions, journals),
       projector,
       policy,
       renumbered,
@@ -198,28 +243,38 @@ async function tryMerge(
     await missed.examine(projector);
     const outcome = await mergeInTransaction(connection, {
       ...{ sides, plan, projector, changes, policy, dryRun, schemaVersion, untouched, targetChanges },
+      ...{ journals, shared: { conflicts, tables: separated } },
       sourceChanges: (table, projections) =>
         differences.comparePoints(lineage, base, theirs, table, projections),
       checkMissedRows: async () => {
         const now = await differences.resolve(into);
-        if (!isSameVersion(versions.target, await readVersion(sides.target))) return null;
+        if (!isSameVersion(versions.target, await readVersion(target, journals))) return null;
         if (samePoint(now.point, ours.point)) return missed.conclude(null);
         return missed.conclude(differences.comparePoints(lineage, ours, now, null));
       },
       recordIntention: async () =>
         history.recordIntention(await differences.resolve(into), missed.hasSourceMigratedRows),
     });
-    return outcome === null || outcome.unsettled === 0 || advice === null
-      ? outcome
-      : { ...outcome, nextStep: advice };
+    if (outcome === null) return null;
+    const nextStep = conflicts.unsettled > 0 ? SHARED_ADVICE : advice;
+    return {
+      ...outcome,
+      migrations: [...(shared?.recognized ?? []), ...outcome.migrations],
+      warnings: [...outcome.warnings, ...(shared?.warnings ?? [])],
+      ...(outcome.unsettled > 0 && nextStep !== null && { nextStep }),
+    };
   } catch (error) {
     throw withAdvice(
       withOpenColumn(error instanceof SqlFailure ? asRefusal(error, into) : error, plan),
       advice,
     );
   } finally {
-    await held?.close();
+    await Promise.all([held?.close(), movedBase?.close()]);
   }
+}
+
+async function withSchema(side: DiffSide): Promise<SchemaOnSide> {
+  return { side, schema: await readSchema(side) };
 }
 
 /** A column whose fate is open counts as dropped, which may be the only reason for a refusal. */

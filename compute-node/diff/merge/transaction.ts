@@ -6,6 +6,7 @@ import { foldName } from '../../engine/sql/names.ts';
 import { sqlSide } from '../engine-side.ts';
 import { Conflicts, type MergeConflict } from '../migration/conflicts.ts';
 import { refuseBrokenDependents, refuseUnindexedForeignKeys } from '../migration/dependents.ts';
+import type { Journals } from '../migration/journals.ts';
 import { hasRowChanges, lostTargetWrites } from '../migration/lost-writes.ts';
 import { Migrator } from '../migration/migrator.ts';
 import type { MigrationPlan } from '../migration/plan.ts';
@@ -25,6 +26,9 @@ import { type VirtualInputs, VirtualTables } from './virtual-tables.ts';
 /** While the merge holds the writer lock, `sides.target` reads the target as it was before the merge. */
 export interface PreparedMerge extends VirtualInputs {
   readonly projector: Projector;
+  readonly journals: Journals;
+  /** The conflicts of migrations that both sides have run, and the tables in which their changes were left out. */
+  readonly shared: { readonly conflicts: Conflicts; readonly tables: readonly string[] };
   readonly dryRun: boolean;
   /** The target's schema version that the plan was made for. */
   readonly schemaVersion: SqlValue;
@@ -80,15 +84,16 @@ export async function mergeInTransaction(
     const loose =
       plan.changes.length === 0 && !plan.altersTables ? plan.schemas.target : await readSchema(side);
     refuseIncompatibleTables(ordinary, loose.tables, migrator.created, plan.into);
-    const rows = await applyChanges(connection, changes, policy);
+    const rows = await applyChanges(connection, changes, policy, merge.journals);
     for (const shape of loose.tables.values())
       await changes.byContent.get(shape.name)?.apply(sides.base, side, shape);
     const violations = await migrator.afterRows(changes.numbers);
     const schema = loose === plan.schemas.target ? loose : await readSchema(side);
     await refuseBrokenDependents(side, plan);
     if (plan.changes.length > 0) await refuseUnindexedForeignKeys(side, sides);
+    const overruled = [...rows.listed, ...merge.shared.conflicts.listed].map(({ table }) => table);
     if (rows.unsettled + violations.count === 0)
-      await virtualTables.apply(side, schema, new Set(rows.listed.map(({ table }) => table)));
+      await virtualTables.apply(side, schema, new Set([...overruled, ...merge.shared.tables]));
     const numbers = await mergeNumbers(side, schema, changes.numbers, policy);
 
     const isChecked = checksAtEnd && violations.count === 0;
@@ -96,11 +101,12 @@ export async function mergeInTransaction(
       ? await newDanglingRows(side, sides.target, [...migrator.changed, ...changedTables])
       : [];
     const others = [
+      merge.shared.conflicts,
       projector.conflicts,
       lost.conflicts,
       violations,
       Conflicts.of(orphans.map(danglingConflict), false),
-      await findReassigned(side, schema, rows, merge),
+      await findReassigned(side, schema, [...rows.listed, ...merge.shared.conflicts.listed], merge),
     ];
     const ofNumbers = Conflicts.of(numbers.conflicts.map(numberConflict), policy !== 'abort');
     const warnings = [...missed, ...lost.warnings, ...(await projector.missedBackfills(side)), ...outdated];
@@ -175,7 +181,7 @@ async function keepingAlive<T>(transaction: DiffSide, work: () => Promise<T>): P
 async function findReassigned(
   merged: DiffSide,
   schema: Schema,
-  { listed }: AppliedRows,
+  listed: readonly MergeConflict[],
   { policy, plan, sides: { source, target } }: PreparedMerge,
 ): Promise<Conflicts> {
   const found = new Conflicts();

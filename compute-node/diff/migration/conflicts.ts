@@ -11,6 +11,8 @@ export interface MergeConflict extends ChangesetConflict {
   readonly isReassigned?: true;
   /** Set if one side wrote to a column that the other side dropped. */
   readonly droppedColumn?: string;
+  /** Set if both sides have run a migration, and this row or its parent differed afterwards. */
+  readonly isOfSharedMigration?: true;
   /** SQLite's message, if the row violates a constraint of a rebuilt table. */
   readonly reason?: string;
 }

@@ -8,13 +8,14 @@
  *    changed them (migrated-rows.ts). Without it, a migration beside writes gives a warning.
  * 3. The target's writes count up to the moment at which the merge gets the writer lock.
  */
-import { isJournalTable } from '../../../src/base/journal-tables.ts';
 import { isSameName, quoted } from '../../engine/sql/names.ts';
 import type { DiffEvent, Projections } from '../diff.ts';
+import type { MarkedStep } from '../identity/history.ts';
 import { changedRows } from '../rows.ts';
 import type { TableShape } from '../schema.ts';
 import { queryOne } from '../side.ts';
 import { MissedRowsRefusal, migrateAdvice } from './dead-ends.ts';
+import type { Journals } from './journals.ts';
 import { type CommitComparer, MigrationCommits, type MigrationSteps } from './migrated-rows.ts';
 import type { MergeInputs, MigrationPlan } from './plan.ts';
 import { allRowsOf, type Projector } from './projector.ts';
@@ -30,7 +31,10 @@ export interface MissedRowsInputs {
   /** If true, the user has agreed to merge rows that a migration has missed. */
   readonly asIs: boolean;
   readonly reader: CommitComparer;
-  migrationSteps(side: Branch): Promise<MigrationSteps>;
+  readonly journals: Journals;
+  readonly steps: ByBranch<MigrationSteps>;
+  /** Returns true if the commit ran a shared migration, whose changes to the table the merge leaves out. */
+  isLeftOut(step: MarkedStep, table: string): boolean;
   /** Compares the base with the target as it was planned for. */
   targetChanges(table: string | null, projections: Projections): AsyncIterable<DiffEvent>;
 }
@@ -50,6 +54,7 @@ export class MissedRows {
   readonly #migrated: Migrated[] = [];
   /** True once all changes of the target have been counted. Until then they are read only as far as needed. */
   #isTargetCounted = false;
+  readonly #doubts: string[] = [];
 
   constructor(inputs: MissedRowsInputs) {
     this.#inputs = inputs;
@@ -84,14 +89,31 @@ export class MissedRows {
       if (this.#lacks('source') && this.#changedTables('target').length === 0)
         await target.read(
           this.#targetChanges(null),
-          (one, table) => one.isSurelyWritten && !isJournalTable(table),
+          (one, table) => one.isSurelyWritten && !this.#inputs.journals.has(table),
         );
     }
     this.#refuse();
+    for (const side of ['source', 'target'] as const) await this.#findPossibleJournals(side);
+  }
+
+  async #findPossibleJournals(side: Branch): Promise<void> {
+    const { journals, sides, plan } = this.#inputs;
+    if (this.#changedTables('source').length === 0) return;
+    const on = (name: 'base' | Branch) => ({ side: sides[name], schema: plan.schemas[name] });
+    for (const table of await journals.possibleOnes(on('base'), on(side))) {
+      const isOther = (name: string): boolean => name !== table;
+      const ours = await new RowTally(this.#rules('target')).read(this.#targetChanges(null), (_, name) =>
+        isOther(name),
+      );
+      if (!this.#changedTables('source').some(isOther) || !ours.changedTables().some(isOther)) continue;
+      this.#doubts.push(
+        `The ${side} changed a version in table '${table}'. If that records a migration, the merge may repeat it, or mix migrated rows with others. With --journal ${table}, a merge checks that.`,
+      );
+    }
   }
 
   /**
-   * Completes the check under the writer lock, and returns the warning if there is one. `latest` compares the target
+   * Completes the check under the writer lock, and returns the warnings. `latest` compares the target
    * as it was planned for with its current state, or is null if they are the same.
    */
   async conclude(latest: AsyncIterable<DiffEvent> | null): Promise<readonly string[]> {
@@ -103,8 +125,9 @@ export class MissedRows {
     const side = (['source', 'target'] as const).find(
       (one) => this.#lacks(one) && this.#changedTables(OTHER[one]).length > 0,
     );
-    if (side === undefined) return [];
+    if (side === undefined) return this.#doubts;
     return [
+      ...this.#doubts,
       `The ${side} was migrated, and a merge does not run statements again. If the migration computes values from rows, it has missed the ${OTHER[side]}'s changes.`,
     ];
   }
@@ -120,13 +143,13 @@ export class MissedRows {
   }
 
   async #findMigrated(side: Branch, backfilled: readonly string[]): Promise<void> {
-    const { versions, plan, reader, migrationSteps } = this.#inputs;
-    const { steps, isDirect } = await migrationSteps(side);
+    const { versions, plan, reader, journals, isLeftOut } = this.#inputs;
+    const { steps, isDirect } = this.#inputs.steps[side];
     const isSame = isSameVersion(versions.base, versions[side]);
     if (backfilled.length === 0 && (steps.length === 0 || (isSame && !isDirect))) return;
     const isShared = !isSame && this.#isShared(side);
     if (side === 'target' || isShared) await this.#countTarget();
-    const commits = await MigrationCommits.read(steps, reader);
+    const commits = await MigrationCommits.read(steps, reader, journals);
     for (const table of this.#changedTables(side)) {
       const shape = plan.schemas[side].tables.get(table);
       const planned = plan.tables.find(({ name }) => name === table);
@@ -136,7 +159,9 @@ export class MissedRows {
       const projection = planned === undefined ? null : projectionOf(planned, side);
       const isMigrated =
         backfilled.includes(table) ||
-        (await commits.haveChanged(table, this.#stepRules(side, table), projection));
+        (await commits.haveChanged(table, this.#stepRules(side, table), projection, (step) =>
+          isLeftOut(step, table),
+        ));
       if (!isMigrated) continue;
       const inputs = await this.#inputsOf(side, shape);
       if (inputs !== null) this.#migrated.push({ side, table, inputs });
@@ -215,7 +240,7 @@ export class MissedRows {
   }
 
   #changedTables(side: Branch): readonly string[] {
-    return this.#tallies[side].changedTables().filter((name) => !isJournalTable(name));
+    return this.#tallies[side].changedTables().filter((name) => !this.#inputs.journals.has(name));
   }
 
   async #countTarget(): Promise<void> {

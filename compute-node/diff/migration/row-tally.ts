@@ -28,6 +28,10 @@ export class TableTally {
     return this.#hasInserts || this.hasUnpairedChanges;
   }
 
+  get hasDeletes(): boolean {
+    return this.#hasDeletes || this.hasUnpairedChanges;
+  }
+
   /** True if rows were inserted or updated. */
   get isWritten(): boolean {
     return this.hasInserts || this.columns.size > 0;
@@ -40,6 +44,15 @@ export class TableTally {
   /** True if no further change of the same diff can make `isWritten` false. */
   get isSurelyWritten(): boolean {
     return this.#hasInserts || this.columns.size > 0;
+  }
+
+  /** Returns true if both have inserts, or deletes, or updates of the same column. */
+  resembles(other: TableTally): boolean {
+    return (
+      (this.hasInserts && other.hasInserts) ||
+      (this.hasDeletes && other.hasDeletes) ||
+      [...this.columns].some((column) => other.columns.has(column))
+    );
   }
 
   add(table: ComparedTable, { before, after, hasNullKey }: RowChange, rules: TallyRules): void {

@@ -58,6 +58,7 @@ export const DIFF_ROUTES = {
       asIs: offByDefault,
       renames: texts,
       drops: texts,
+      journals: texts,
     }),
     forward: 'primary',
     handle: async ({ node: { differences }, body, client }) => {

@@ -3,6 +3,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import type { ApplyOptions, FolderOptions } from '../../../../client/migrate/api.ts';
 import { applyPending } from '../../../../client/migrate/apply-pending.ts';
 import { readFolder } from '../../../../client/migrate/folder.ts';
+import { isJournalTable } from '../../../../src/base/journal-tables.ts';
 import { openDatabase } from '../../../migrations/scenario.ts';
 import { UnreliableVolume } from '../../../migrations/unreliable-volume.ts';
 import { type Files, folderWith } from '../../../support/migration-folder.ts';
@@ -38,6 +39,19 @@ async function volumeWith(sql: string) {
 }
 
 const naming = (option: string) => ({ code: 'MIGRATION_REFUSED', nextStep: expect.stringContaining(option) });
+
+it.each([
+  ['new', '', {}],
+  ['old', 'CREATE TABLE steps (name, checksum, applied_at)', {}],
+  ['old, and gets a baseline', 'CREATE TABLE steps (name, checksum, applied_at)', { baseline: '1' }],
+])('marks a named journal that is %s', async (_, sql, options) => {
+  const { migrate, list } = await volumeWith(COUNTER + sql);
+  await migrate({ '1.sql': DOUBLE }, { journal: 'steps', ...options });
+  const [name = '', table = ''] = list(
+    "SELECT name, tbl_name FROM sqlite_schema WHERE sql LIKE 'CREATE INDEX%'",
+  ).split(',');
+  expect(isJournalTable('steps', [{ name, table }])).toBe(true);
+});
 
 describe('foreign keys', () => {
   it.each([

@@ -106,7 +106,8 @@ const readHistory: typeof readMergeHistory = async (_context, _lineage, { base }
   });
   return {
     base: base!,
-    schemaSteps: async (side) => ({
+    commonPoint: async () => null,
+    schemaSteps: async (_since, side) => ({
       steps: [{ before: pagesOf(base!), after: pagesOf(side), changedPages: async () => ALL_PAGES }],
       direction: 'none',
     }),

@@ -531,7 +531,7 @@ describe('schema changes on both sides', () => {
 
   it('do not bring rows back if both renamed a table, and merge once it has its old name', async () => {
     const branches = await branch(
-      'ALTER TABLE t RENAME TO u',
+      'CREATE TABLE other (x); ALTER TABLE t RENAME TO u',
       'DELETE FROM t WHERE id = 2; ALTER TABLE t RENAME TO u',
     );
     await expectRejected(branches, /may have renamed table 't' to 'u'/);

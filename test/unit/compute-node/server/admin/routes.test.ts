@@ -40,6 +40,7 @@ it('fills in defaults and ignores unknown fields', () => {
     asIs: false,
     renames: [],
     drops: [],
+    journals: [],
   });
 });
 

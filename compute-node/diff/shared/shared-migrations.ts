@@ -1,0 +1,204 @@
+/**
+ * Keeps a merge from applying a migration that the target has run itself.
+ *
+ * If the source did nothing else until its last such migration, the merge starts after it. Otherwise it starts at the
+ * base, and only the tables whose rows the migration changed are read from that later state (earlier-writes.ts).
+ *
+ * Invariants
+ * 1. The target keeps the result of its own run, except in rows that stem from the source's own writes.
+ * 2. Each of the source's own writes is merged, is a conflict, or makes the merge fail.
+ */
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { isInternalName } from '../../engine/sql/names.ts';
+import { isSameSql } from '../definitions.ts';
+import type { DiffEvent } from '../diff.ts';
+import type { MarkedStep } from '../identity/history.ts';
+import { findObject, type MigrationPlan } from '../migration/plan.ts';
+import type { TableTally } from '../migration/row-tally.ts';
+import { type Branch, type ByBranch, projectionOf, type TablePlan } from '../migration/table-plan.ts';
+import { schemaChanges } from '../schema.ts';
+import { earlierWrites, withEarlierWrites } from './earlier-writes.ts';
+import type { RunInputs, SharedRuns, State } from './runs.ts';
+import { type RowDiff, rowsOf, SpanChanges } from './span-changes.ts';
+import { type UnmatchedInputs, UnmatchedRows } from './unmatched-rows.ts';
+
+export type SharedInputs = Omit<RunInputs, 'steps'> & UnmatchedInputs;
+
+export class SharedMigrations {
+  readonly #inputs: SharedInputs;
+  readonly #runs: SharedRuns;
+  readonly #changes: ByBranch<SpanChanges>;
+  readonly #unmatched: UnmatchedRows;
+  readonly #earlier = new Map<string, Map<string, RowDiff>>();
+  #isSkipped = false;
+
+  constructor(inputs: SharedInputs, runs: SharedRuns) {
+    this.#inputs = inputs;
+    this.#runs = runs;
+    this.#unmatched = new UnmatchedRows(inputs, runs);
+    this.#changes = {
+      source: new SpanChanges(runs.source, inputs.reader),
+      target: new SpanChanges(runs.target, inputs.reader),
+    };
+  }
+
+  /** The tables whose changes `ownChanges` supplies, so that the comparison with the base must leave them out. */
+  get tables(): readonly string[] {
+    return [...this.#earlier.keys()];
+  }
+
+  get recognized(): readonly string[] {
+    return this.#isSkipped || this.#earlier.size > 0
+      ? ['a migration that both sides have run, which is not applied again']
+      : [];
+  }
+
+  get warnings(): readonly string[] {
+    const { source, target } = this.#changes;
+    if (this.#runs.source.spans.some(({ kind }) => kind === 'mixed'))
+      return [
+        "Both sides have run a migration, and the source's history does not separate it from other writes. Check that the merged rows do not repeat it.",
+      ];
+    if (source.hasOnlyRuns || target.hasOnlyRuns || this.#earlier.size === 0) return [];
+    return [
+      "Both sides wrote rows before they ran the same migration. If it computes values from several rows, each run has missed the other side's.",
+    ];
+  }
+
+  /** Returns true if the merge does not carry what the commit did to the table. */
+  leavesOut(step: MarkedStep, table: string): boolean {
+    const { source, target } = this.#runs;
+    return (this.#isSkipped || this.#earlier.has(table)) && [...source.steps, ...target.steps].includes(step);
+  }
+
+  /** Returns the source's state after its runs, if the merge can start there. Otherwise call `separate`. */
+  async skip(): Promise<State | null> {
+    const { source, target } = this.#changes;
+    if (!source.hasOnlyRuns || !this.#hasTargetSchemaChanges()) return null;
+    const migrated = new Map<string, ByBranch<TableTally>>();
+    for (const table of this.#ordinary(await source.candidates())) {
+      const runs = await this.#tallies('run', table);
+      if (!runs.source.isChanged) continue;
+      if (!this.#isAlike(runs.source, [runs.target, await target.tally('mixed', table, null)])) return null;
+      migrated.set(table, runs);
+    }
+    const hasEntries =
+      this.#runs.source.end.version.journalRows !== this.#inputs.states.base.version.journalRows;
+    if (migrated.size === 0 && !hasEntries) return null;
+    for (const [table, runs] of migrated) {
+      if (this.#runs.isProven && runs.source.resembles(runs.target)) continue;
+      // The source has no earlier writes, so this only finds the conflicts.
+      if ((await this.#earlierWrites(table, runs)) === null && !this.#inputs.asIs)
+        throw this.#inseparable(table);
+    }
+    this.#isSkipped = true;
+    return this.#runs.source.end;
+  }
+
+  /** Separates the source's own writes from its runs, in each table that the migrations have changed. */
+  async separate(plan: MigrationPlan): Promise<void> {
+    const { source, target } = this.#changes;
+    for (const table of this.#ordinary([...(await source.candidates()), ...(await target.candidates())])) {
+      if (!plan.schemas.source.tables.has(table)) continue;
+      const planned = plan.tables.find(({ name }) => name === table);
+      // Rows that cannot be matched across a migration are refused by lost-writes.ts.
+      if (planned?.key === null) continue;
+      const runs = await this.#tallies('run', table, planned);
+      const mixed = await this.#tallies('mixed', table, planned);
+      const mayBeMigrated =
+        runs.source.isChanged || runs.target.isChanged || (mixed.source.isChanged && mixed.target.isChanged);
+      if (!mayBeMigrated || !this.#isAlike(runs.source, [runs.target, mixed.target])) continue;
+      const isMixed = mixed.target.isChanged || mixed.source.resembles(runs.target);
+      const earlier = this.#isComparable(table, planned)
+        ? await this.#earlierWrites(table, runs, isMixed)
+        : null;
+      if (earlier === null && !this.#inputs.asIs) throw this.#inseparable(table);
+      if (earlier === null) continue;
+      this.#earlier.set(table, earlier);
+      await this.#unmatched.match(table, earlier.keys());
+    }
+  }
+
+  /** Completes the source's changes to all other tables than `tables`. */
+  ownChanges(others: AsyncIterable<DiffEvent>): AsyncIterable<DiffEvent> {
+    return this.recognized.length === 0 ? others : this.#unmatched.filter(this.#withSeparated(others));
+  }
+
+  async *#withSeparated(others: AsyncIterable<DiffEvent>): AsyncGenerator<DiffEvent> {
+    const { reader, states } = this.#inputs;
+    for (const [table, earlier] of this.#earlier) {
+      const later = reader.compare(this.#runs.source.end.point, states.source.point, table);
+      yield* withEarlierWrites(rowsOf(later), earlier);
+    }
+    yield* others;
+  }
+
+  #earlierWrites(
+    table: string,
+    runs: ByBranch<TableTally>,
+    isMixed = false,
+  ): ReturnType<typeof earlierWrites> {
+    const { source, target } = this.#runs;
+    const differences = rowsOf(this.#inputs.reader.compare(target.end.point, source.end.point, table));
+    return earlierWrites(differences, { ...this.#inputs, runs, isMixed, changes: this.#changes });
+  }
+
+  #ordinary(tables: Iterable<string>): readonly string[] {
+    const { schema } = this.#runs.source.end.version;
+    return [...new Set(tables)].filter(
+      (name) =>
+        schema.tables.get(name)?.isShadow === false &&
+        !isInternalName(name) &&
+        !this.#inputs.journals.has(name),
+    );
+  }
+
+  async #tallies(kind: 'run' | 'mixed', table: string, planned?: TablePlan): Promise<ByBranch<TableTally>> {
+    const of = (side: Branch) =>
+      this.#changes[side].tally(kind, table, planned === undefined ? null : projectionOf(planned, side));
+    return { source: await of('source'), target: await of('target') };
+  }
+
+  /** Two runs of one migration make the same kinds of changes, unless they began with different rows. */
+  #isAlike(source: TableTally, targets: readonly TableTally[]): boolean {
+    if (this.#runs.isProven && !(this.#changes.source.hasOnlyRuns && this.#changes.target.hasOnlyRuns))
+      return true;
+    return !source.isChanged || targets.some((target) => source.resembles(target));
+  }
+
+  #hasTargetSchemaChanges(): boolean {
+    const { states, journals } = this.#inputs;
+    const { source, target, isProven } = this.#runs;
+    const { schema: base } = states.base.version;
+    return schemaChanges(base, source.end.version.schema).every(({ kind, object }) => {
+      const own = findObject(target.end.version.schema, object);
+      if (journals.has(object.table)) return true;
+      if (kind === 'dropped' || own === undefined) return kind === 'dropped' && own === undefined;
+      return isSameSql(own.sql, object.sql) || (isProven && own.sql !== findObject(base, object)?.sql);
+    });
+  }
+
+  /** Returns true if the table has kept its keys throughout, and has had one definition since the runs. */
+  #isComparable(table: string, planned: TablePlan | undefined): boolean {
+    const { states } = this.#inputs;
+    const [first = '', ...others] = [
+      this.#runs.source.end,
+      this.#runs.target.end,
+      states.source,
+      states.target,
+    ].map(({ version }) => version.schema.tables.get(table)?.sql ?? '');
+    const hasNewKeys = planned?.isRekeyed || planned?.isRenumbered.source || planned?.isRenumbered.target;
+    return !hasNewKeys && others.every((sql) => isSameSql(sql, first));
+  }
+
+  #inseparable(table: string): TidemarkError {
+    const { name } = this.#inputs.states.source.point;
+    return new TidemarkError(
+      'MERGE_CONFLICT',
+      `both sides have run a migration, and its changes to table '${table}' cannot be told from the other writes of '${name}'`,
+      {
+        nextStep: `To merge only what was written after it, pass --base ${name}@lsn:${this.#runs.source.end.point.point.lsn}. To merge all changes to that table, including any of the migration, pass --as-is.`,
+      },
+    );
+  }
+}
