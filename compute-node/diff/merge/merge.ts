@@ -260,7 +260,7 @@ async function tryMerge(
     return {
       ...outcome,
       migrations: [...(shared?.recognized ?? []), ...outcome.migrations],
-      warnings: [...outcome.warnings, ...(shared?.warnings ?? [])],
+      warnings: [...outcome.warnings, ...(shared?.warnings(outcome.tables.length > 0) ?? [])],
       ...(outcome.unsettled > 0 && nextStep !== null && { nextStep }),
     };
   } catch (error) {

@@ -53,9 +53,15 @@ export class SharedMigrations {
       : [];
   }
 
-  get warnings(): readonly string[] {
+  /** Without a journal or a version, the statements of a migration may be in any commit. */
+  get #isRecorded(): boolean {
+    const [before, after] = [this.#inputs.states.base.version, this.#runs.source.end.version];
+    return before.journalRows !== after.journalRows || before.userVersion !== after.userVersion;
+  }
+
+  warnings(carriesRows: boolean): readonly string[] {
     const { source, target } = this.#changes;
-    if (this.#runs.source.spans.some(({ kind }) => kind === 'mixed'))
+    if ((carriesRows && !this.#isRecorded) || this.#runs.source.spans.some(({ kind }) => kind === 'mixed'))
       return [
         "Both sides have run a migration, and the source's history does not separate it from other writes. Check that the merged rows do not repeat it.",
       ];

@@ -79,6 +79,12 @@ it("does not discard a change that has no counterpart in the target's run", asyn
   expect(await branches.merge()).toMatchObject({ applied: false, conflicts: [{ table: 'note' }] });
 });
 
+it('warns if only a schema change shows the migration', async () => {
+  const migration = `CREATE INDEX i ON t (name); ${VOUCHERS}`;
+  const { warnings } = await (await branchesOf(BASE, migration, migration)).merge();
+  expect(warnings).toEqual([expect.stringContaining('does not separate it from other writes')]);
+});
+
 describe('rows with other keys in each run', () => {
   it.each(['abort', 'ours', 'theirs'] as const)(
     'stay as the target has them under the policy %s',
