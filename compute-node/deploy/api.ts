@@ -1,9 +1,16 @@
 /** What the routes of a deployment return. docs/deployments.md describes it for users. */
 import type { Side, VerificationRecord } from '../../src/register/deployment.ts';
 import type { Comparison, VerifyProgress } from './check/verify.ts';
+import type { UncomparedColumn } from './replay/compare.ts';
 import type { FollowPlan, FollowRequest, PlannedTable } from './rules/follow.ts';
 
-export type { Comparison, FollowPlan, FollowRequest, PlannedTable };
+export type { Comparison, FollowPlan, FollowRequest, PlannedTable, UncomparedColumn };
+
+export interface FinishedReplay {
+  /** The clone that `beginReplay` created. */
+  readonly clone: string;
+  readonly uncompared: readonly UncomparedColumn[];
+}
 
 export interface Halt {
   readonly message: string;

@@ -39,7 +39,7 @@ export interface DeploySql {
 }
 
 export interface FollowSession extends Omit<Session, 'applier'> {
-  readonly applier: Pick<Applier, 'hasEnded' | 'readCursor'>;
+  readonly applier: Pick<Applier, 'hasEnded' | 'readCursor' | 'readWrites'>;
 }
 
 export type FollowedChanges = Pick<NetChanges, 'read' | 'close'>;

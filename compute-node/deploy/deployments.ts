@@ -11,7 +11,15 @@ import { checkVolumeName, volumeExists } from '../cluster/io/directory.ts';
 import type { Engine } from '../engine/api.ts';
 import { modeOf } from '../volumes/modes.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
-import type { Comparison, DeploymentStatus, Finished, FollowRequest, Observer, Switched } from './api.ts';
+import type {
+  Comparison,
+  DeploymentStatus,
+  Finished,
+  FinishedReplay,
+  FollowRequest,
+  Observer,
+  Switched,
+} from './api.ts';
 import {
   foreignKeyProblems,
   guardedTables,
@@ -25,7 +33,7 @@ import type { FollowLoop } from './follow-loop.ts';
 import { changeRole, holdStandby, liveOf, standbyNameOf, updateLive } from './members.ts';
 import { AFTER_DIFFERENCES } from './plan/sql.ts';
 import { withBothSides } from './read-points.ts';
-import { beginReplay, compareReplay, type FinishedReplay, withReplay } from './replays.ts';
+import { beginReplay, compareReplay, withReplay } from './replays.ts';
 import type { CheckedRules } from './rules/rules.ts';
 import { notFound, notReady, requireSound, statusOf } from './status.ts';
 import { Supervisor } from './supervisor.ts';
@@ -139,6 +147,9 @@ export class Deployments {
       } = result;
       const problem = first === undefined ? null : `table '${first.table}': ${first.message}`;
       const awaited = hasPassed ? undefined : now.verification?.replay;
+      const replayedLsn = hasPassed
+        ? (now.verification?.replay?.blueLsn ?? now.verification?.replayedLsn)
+        : now.verification?.replayedLsn;
       await updateLive(this.#context, live, {
         verification: {
           hasPassed,
@@ -146,6 +157,7 @@ export class Deployments {
           problem,
           atMicros: clock.now().wallMicros,
           ...(awaited && { replay: awaited }),
+          ...(replayedLsn !== undefined && { replayedLsn }),
         },
       });
     });

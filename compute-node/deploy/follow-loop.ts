@@ -24,6 +24,7 @@ import type { DeployContext, FollowedChanges, FollowSession } from './context.ts
 import { holdFollowingStandby, liveOf, standbyNameOf } from './members.ts';
 import type { ApplyPlan } from './plan/plan.ts';
 import { type Reach, withWideningReach } from './session.ts';
+import { requireUnchangedInputs } from './check/inputs.ts';
 import { indexProblems, needsFinalCheck, type Problem } from './check/soundness.ts';
 
 /** Commits are collected for this long, because each step has a fixed cost. */
@@ -144,6 +145,13 @@ export class FollowLoop {
     );
   }
 
+  /** Rejects if the steps so far have changed an input of an unproven statement since the replay. */
+  checkInputs(): Promise<void> {
+    return requireUnchangedInputs(this.#member, () =>
+      this.betweenSteps((_, __, { applier }) => applier.readWrites()),
+    );
+  }
+
   /** Resolves once nothing more will be written to the standby. */
   stop(): Promise<void> {
     this.#isStopped = true;
@@ -225,7 +233,7 @@ export class FollowLoop {
 
   async #openSession(): Promise<OpenSession> {
     const live = this.#live;
-    const { name, side, generation, rules, start } = this.#member;
+    const { name, side, generation, rules, start, hasSwitched } = this.#member;
     const standby = await holdFollowingStandby(this.#context, live);
     const { volume } = live.log;
     const session = this.#keep(
@@ -236,6 +244,7 @@ export class FollowLoop {
         rules: rules as FollowRules,
         names: { source: name, target: standby.name },
         stream: `${volume}.${generation}`,
+        hasSwitched,
       }),
     );
     const cursor = (await session.applier.readCursor()) ?? start;

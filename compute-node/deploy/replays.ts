@@ -9,24 +9,19 @@
 import { isTidemarkError } from '../../src/base/errors.ts';
 import type { LiveMember } from '../../src/register/deployment.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
+import type { FinishedReplay } from './api.ts';
 import type { Comparison, VerifyProgress } from './check/verify.ts';
 import type { DeployContext } from './context.ts';
 import type { FollowLoop } from './follow-loop.ts';
 import { standbyNameOf, updateLive } from './members.ts';
 import { AFTER_DIFFERENCES } from './plan/sql.ts';
 import { withPoints } from './read-points.ts';
-import { compareWithReplay, type ReplayComparison, type UncomparedColumn } from './replay/compare.ts';
+import { compareWithReplay, type ReplayComparison } from './replay/compare.ts';
 import { notReady } from './status.ts';
 
 /** The client drops the clone. The expiry removes that of a client which has died. */
 const CLONE_LIFETIME_MS = 24 * 60 * 60 * 1_000;
 const MAX_PROBLEMS = 20;
-
-export interface FinishedReplay {
-  /** The clone that `beginReplay` created. */
-  readonly clone: string;
-  readonly uncompared: readonly UncomparedColumn[];
-}
 
 /** Creates the clone, and drops that of an unfinished replay. The caller holds the deployment's mutex. */
 export async function beginReplay(
@@ -58,7 +53,7 @@ export async function beginReplay(
     verification: {
       ...{ hasPassed: false, rows: 0, atMicros: clock.now().wallMicros },
       problem: 'the replay of the migrations has not finished',
-      replay: { clone, volume, greenLsn: green.point.lsn },
+      replay: { clone, volume, greenLsn: green.point.lsn, blueLsn: lsn },
     },
   });
 }

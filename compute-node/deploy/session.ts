@@ -22,6 +22,7 @@ export interface SessionOptions {
   readonly rules: FollowRules;
   readonly names: VolumeNames;
   readonly stream: string;
+  readonly hasSwitched?: boolean;
 }
 
 /**
@@ -60,7 +61,7 @@ export class Session {
   }
 
   static async open(options: SessionOptions, spill: SpillOptions): Promise<Session> {
-    const { live, standby, targetSide, names, stream } = options;
+    const { live, standby, targetSide, names, stream, hasSwitched } = options;
     const [source, target] = await Promise.all([inspect(live), inspect(standby)]);
     const schemas =
       targetSide === 'green' ? { blue: source, green: target } : { blue: target, green: source };
@@ -68,7 +69,7 @@ export class Session {
     const mapper = await Mapper.open(standby);
     let applier: Applier | undefined;
     try {
-      const plan = await makePlan({ source, target, targetSide, rules, mapper });
+      const plan = await makePlan({ source, target, targetSide, rules, mapper, hasSwitched });
       applier = await Applier.open(standby, { plan, mapper, names, stream });
       await applier.raiseCounters(source.counters);
       return new Session({ ...options, rules }, plan, applier, mapper, spill);

@@ -3,7 +3,8 @@
  *
  * Invariants
  * 1. The switch is decided only after the standby has applied the frozen volume's final state, and its foreign keys
- *    and indexes are valid in that state (check/soundness.ts).
+ *    and indexes are valid in that state (check/soundness.ts). No input of an unproven statement has changed
+ *    between the replay and that state (check/inputs.ts).
  * 2. One compare-and-set on the frozen volume's mode decides between switching and giving up. Whichever node opens
  *    that volume afterwards completes the switch, and every later step can be repeated.
  * 3. The successor has no name when it becomes writable, so a client of its old name never writes to it.
@@ -69,6 +70,7 @@ export async function decide(
     await inTime(context, async (signal) => {
       await loop.catchUp(signal);
       requireSound(member, await loop.recheckIndexes());
+      await loop.checkInputs();
     });
   }
   await updateLive(context, frozen, { phase: 'decided', keepsStandby: loop === null });

@@ -33,6 +33,69 @@ export interface FollowRules {
   readonly seeded?: Readonly<Record<string, number>>;
   /** Why blue cannot follow green, or null if it can. */
   readonly rollbackObstacle: string | null;
+  /** With this field, `own` lists `ONLINE_MARK`. */
+  readonly online?: OnlineRules;
+}
+
+/**
+ * Releases up to 0.5.0 ignore `FollowRules.online`. They refuse or halt at an own table that green lacks, and print
+ * its name, so this entry keeps them from following or switching without those rules.
+ */
+export const ONLINE_MARK = '(this online migration needs compute nodes newer than 0.5.0)';
+
+/** What an online migration's SQL means for blue's later writes. */
+export interface OnlineRules {
+  readonly recipes: readonly Recipe[];
+  readonly unproven: readonly UnprovenStatement[];
+  /** Why the SQL rules out a rollback that keeps writes, or null. */
+  readonly rollbackObstacle: { readonly message: string; readonly nextStep: string } | null;
+}
+
+/** The statements that turn one row of blue's table `source` into at most one row of green's `table`. */
+export interface Recipe {
+  readonly table: string;
+  readonly source: string;
+  readonly stages: readonly RecipeStage[];
+  /** Green's other columns keep their defaults. */
+  readonly columns: readonly (CarriedColumn & {
+    /** The source's column that it copies, or null if it is computed. */
+    readonly copyOf: string | null;
+    /** The source's columns on which it may depend. */
+    readonly reads: readonly string[];
+    readonly isVolatile: boolean;
+  })[];
+  readonly hasFilter: boolean;
+}
+
+/** A row is loaded into `table`, and `sql` changes it there or copies it `into` another. */
+export interface RecipeStage {
+  readonly table: StageTable;
+  readonly loads: readonly CarriedColumn[];
+  readonly sql: string | null;
+  /** `needsKey` is true if the statement might leave an INTEGER PRIMARY KEY to SQLite, which it must not. */
+  readonly into?: (StageTable & { readonly needsKey: boolean }) | undefined;
+}
+
+interface StageTable {
+  readonly name: string;
+  readonly definition: string;
+}
+
+interface CarriedColumn {
+  readonly name: string;
+  /** Its name in the previous stage's result, or in blue. */
+  readonly from: string;
+}
+
+export interface UnprovenStatement {
+  /** Its file and line. */
+  readonly place: string;
+  /** Continues "the statement …". */
+  readonly reason: string;
+  /** Blue's tables that must not change after the replay. */
+  readonly inputs: readonly string[];
+  /** False if a replay cannot compare all of its results, so that the inputs must not change at all. */
+  readonly isComparable: boolean;
 }
 
 export interface MigratedTable {
@@ -49,7 +112,14 @@ export interface VerificationRecord {
   /** The first problem that was found, or null. */
   readonly problem: string | null;
   /** The replay that has begun and not passed: its clone of blue, and the LSN of green that corresponds to it. */
-  readonly replay?: { readonly clone: string; readonly volume: VolumeId; readonly greenLsn: Lsn };
+  readonly replay?: {
+    readonly clone: string;
+    readonly volume: VolumeId;
+    readonly greenLsn: Lsn;
+    readonly blueLsn?: Lsn;
+  };
+  /** The state of blue for which a replay has passed. Release 0.5.0 stores neither this nor `blueLsn`. */
+  readonly replayedLsn?: Lsn;
 }
 
 /** The settings of a volume that a switch carries to its successor. */

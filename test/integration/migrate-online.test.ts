@@ -12,7 +12,7 @@ const ITEMS = `CREATE TABLE item (id INTEGER PRIMARY KEY, name TEXT, price); INS
 const CENTS = {
   '1_cents.sql': 'ALTER TABLE item RENAME price TO cents;\nUPDATE item SET cents = abs(cents) * 100',
 };
-const MAP = 'SELECT *, abs(price) * 100 AS cents FROM item';
+const GIVEN_UP = /1_guard\.sql:2: .* table 'item' has changed since the replay/;
 
 let cluster: RealCluster;
 
@@ -61,33 +61,11 @@ async function volumesOf(name: string): Promise<string[]> {
     .sort();
 }
 
-it('refuses without a map, and otherwise switches and says how to roll back', async () => {
+it('converts rows without a map, and says how to roll back', async () => {
   await createVolume('shop');
-  const joined = await tidemark(
-    'migrate',
-    folderWith({ '1_sum.sql': 'UPDATE item SET price = (SELECT sum(price) FROM item)' }),
-    'shop',
-    '--online',
-  );
-  expect(joined.text).toMatch(
-    /1_sum\.sql:1: no map can express.*would hold the writer lock for about [\d.]+ m?s/s,
-  );
   const folder = folderWith(CENTS);
-  const refused = await tidemark('migrate', folder, 'shop', '--online');
-  expect(refused).toMatchObject({ code: 1, text: expect.stringContaining(`--map 'item=${MAP}'`) });
-  expect(await volumesOf('shop')).toEqual(['shop']);
-
   const back = 'item=SELECT *, cents / 100 AS price FROM item';
-  const { text } = await tidemark(
-    'migrate',
-    folder,
-    'shop',
-    '--online',
-    '--map',
-    `item=${MAP}`,
-    '--map-back',
-    back,
-  );
+  const { text } = await tidemark('migrate', folder, 'shop', '--online', '--map-back', back);
   expect(text).toMatch(
     /applied 1_cents online.*Verified by replay: 3 rows in 3 tables.*keeping later writes: tidemark deploy rollback shop/s,
   );
@@ -145,7 +123,27 @@ it('leaves a deployment by hand alone, whose failed replay blocks the switch', a
   );
 });
 
-it('goes on after interruptions and the death of the primary, and keeps the writes in between', async () => {
+it('gives up the switch if the input of a guard has changed since the replay', async () => {
+  await createVolume('guarded');
+  const folder = folderWith({
+    '1_guard.sql': `CREATE TEMP TABLE guard (n CHECK (n = 0));
+      INSERT INTO guard SELECT count(*) FROM item WHERE price > 100;
+      DROP TABLE guard; ALTER TABLE item DROP price`,
+  });
+  await expect(
+    migrate({
+      ...{ folder, url: cluster.url('compute-2'), volumes: 'guarded', online: true },
+      onProgress: (progress) =>
+        void (progress.kind === 'online' && progress.activity === 'switching' && expect.fail('interrupted')),
+    }),
+  ).rejects.toThrow('interrupted');
+  await sql('guarded', "INSERT INTO item VALUES (2, 'gold', 900)");
+  expect(await admin('POST', 'deployments/guarded/verify')).toContain('"hasPassed":true');
+  expect(await admin('POST', 'deployments/guarded/switch')).toMatch(GIVEN_UP);
+  expect(await sql('guarded', 'UPDATE item SET name = name; SELECT price FROM item')).toBe('2 900');
+});
+
+it('goes on after interruptions and the death of the primary, under continuous writes', async () => {
   await createVolume('app-1');
   const options = {
     folder: folderWith(CENTS),
@@ -153,29 +151,50 @@ it('goes on after interruptions and the death of the primary, and keeps the writ
     volumes: 'app-*',
     online: true,
   };
-  const runUntil = (stage: string, act: () => void, map = MAP) =>
+  const runUntil = (stage: string, act: () => void, mapsBack = {}) =>
     migrate({
-      ...{ ...options, maps: { item: map } },
+      ...{ ...options, mapsBack },
       onProgress: (progress) =>
         void (progress.kind === 'online' && progress.activity.startsWith(stage) && act()),
     });
   const interrupt = () => expect.fail('interrupted');
-  // The second run removes the deployment of the first, which has another map.
+  // The second run removes the deployment of the first, which has other options.
   const stages = [
-    ['applying', 'SELECT *, 1 AS cents FROM item'],
-    ['letting', MAP],
+    ['applying', { item: 'SELECT *, 1 AS price FROM item' }],
+    ['letting', {}],
   ] as const;
   for (const [at, [stage, map]] of stages.entries()) {
     await expect(runUntil(stage, interrupt, map)).rejects.toThrow('interrupted');
     await sql('app-1', `INSERT INTO item (price) VALUES (${-3 - at})`);
   }
+  // Each write names the old column, so it fails once green is live.
+  const acknowledged: number[] = [];
+  let isDone = false;
+  const writing = (async () => {
+    for (let id = 10; !isDone; id += 1) {
+      const script = `INSERT INTO item (id, price) VALUES (${id}, 0); UPDATE item SET price = -id, name = ${id} WHERE id >= max(10, ${id - 1})`;
+      const [{ status }] = await Promise.allSettled([sql('app-1', script)]);
+      if (status === 'fulfilled') acknowledged.push(id);
+    }
+  })();
   let killed: Promise<void> | undefined;
   const { volumes } = await runUntil('replaying', () => {
     killed ??= cluster.signal('compute-1', 'SIGKILL');
+  }).finally(() => {
+    isDone = true;
   });
-  await killed;
+  await Promise.all([killed, writing]);
   expect(volumes).toMatchObject([{ volume: 'app-1', state: 'migrated', online: { standby: 'app-1-old' } }]);
   expect(volumes[0]?.notices).toContain('The deployment of app-1 continues from an interrupted run.');
-  expect(await sql('app-1', 'SELECT cents FROM item')).toBe('200 300 400');
+  expect(await sql('app-1', 'SELECT cents FROM item WHERE id < 10')).toBe('200 300 400');
+  expect(acknowledged.length).toBeGreaterThan(0);
+  expect(await sql('app-1', `SELECT cents FROM item WHERE id IN (${acknowledged})`)).toBe(
+    acknowledged.map((id) => id * 100).join(' '),
+  );
+  expect(await sql('app-1', 'SELECT * FROM item')).toBe(
+    await sql('app-1-old', 'SELECT id, name, abs(price) * 100 FROM item'),
+  );
+  // The new primary knows of the write that the old one has followed.
+  expect(await admin('POST', 'deployments/guarded/switch')).toMatch(GIVEN_UP);
   expect(await volumesOf('app-1')).toEqual(['app-1', 'app-1-old']);
 });

@@ -1,6 +1,7 @@
 /** Runs a deployment between two plain volumes, with the real rules, plan, decoder, applier and checks. */
 import type { Comparison, FollowPlan, FollowRequest } from '../../compute-node/deploy/api.ts';
 import { dropCursor } from '../../compute-node/deploy/apply/applier.ts';
+import { requireUnchangedInputs } from '../../compute-node/deploy/check/inputs.ts';
 import {
   type ForeignKeyCheck,
   foreignKeyProblems,
@@ -15,7 +16,12 @@ import { checkRules, recheckRules } from '../../compute-node/deploy/rules/rules.
 import { Session, withWideningReach } from '../../compute-node/deploy/session.ts';
 import type { SpillOptions } from '../../compute-node/deploy/spill/spill-pool.ts';
 import { notReady } from '../../compute-node/deploy/status.ts';
-import { type FollowRules, otherSide, type Side } from '../../src/register/deployment.ts';
+import {
+  type FollowRules,
+  otherSide,
+  type Side,
+  type VerificationRecord,
+} from '../../src/register/deployment.ts';
 import { databaseFrom } from './plain-merge.ts';
 import { PlainVolume } from './plain-volume.ts';
 import { historyOf } from './schema-history.ts';
@@ -32,7 +38,9 @@ export class PlainDeployment {
   readonly blue: PlainVolume;
   readonly green: PlainVolume;
   rules: FollowRules | null = null;
+  verification: VerificationRecord | null = null;
   spill = testSpill();
+  #writes: ReadonlyMap<string, number> = new Map();
   #side: Side = 'blue';
   #switches = 0;
   #start;
@@ -93,9 +101,17 @@ export class PlainDeployment {
     let session!: Session;
     await withWideningReach(async (reach) => {
       const names = { source: 'live', target: 'standby' };
-      session = await Session.open({ ...options, names, stream: `${this.#switches}` }, this.spill);
+      session = await Session.open(
+        { ...options, names, stream: `${this.#switches}`, hasSwitched: this.#switches > 0 },
+        this.spill,
+      );
       const cursor = (await session.applier.readCursor()) ?? this.#start;
-      await session.step(reach, (read) => live.readChanges(cursor, read)).finally(() => session.close());
+      try {
+        await session.step(reach, (read) => live.readChanges(cursor, read));
+        this.#writes = await session.applier.readWrites();
+      } finally {
+        await session.close();
+      }
     });
     return session;
   }
@@ -119,6 +135,11 @@ export class PlainDeployment {
     const ofKeys = await this.#withSides(plan, (sides) => foreignKeyProblems(sides, guardedTables(plan)));
     const [problem] = [...ofKeys, ...(await indexProblems(this.standby, plan.indexes))];
     requireNone(problem && `${problem.table}: ${problem.message}`);
+    const { rules, verification } = this;
+    await requireUnchangedInputs(
+      { name: 'app', side: this.#side, rules, verification },
+      async () => this.#writes,
+    );
     await dropCursor(this.standby);
     this.#side = otherSide(this.#side);
     this.live.recordsFates = true;

@@ -1,10 +1,15 @@
 /** Serves `tidemark migrate --online` without a cluster, with the real deployment and the real comparison. */
 import type { Connect, SqlConnection } from '../../client/migrate/connection.ts';
 import type { DeploymentClient } from '../../client/migrate/online/deployment-client.ts';
-import type { Comparison, DeploymentStatus, FollowRequest } from '../../compute-node/deploy/api.ts';
+import type {
+  Comparison,
+  DeploymentStatus,
+  FinishedReplay,
+  FollowRequest,
+} from '../../compute-node/deploy/api.ts';
 import { withConnection } from '../../compute-node/deploy/plan/sql.ts';
 import { compareWithReplay } from '../../compute-node/deploy/replay/compare.ts';
-import { type FinishedReplay, withReplay } from '../../compute-node/deploy/replays.ts';
+import { withReplay } from '../../compute-node/deploy/replays.ts';
 import { PlainDeployment } from './plain-deployment.ts';
 import { PlainVolume } from './plain-volume.ts';
 
@@ -96,7 +101,16 @@ export class PlainOnline implements DeploymentClient {
         compareWithReplay({ replay, green, signal }, uncompared, () => {}),
       ),
     );
-    return withReplay(await this.deployment!.verify(), byReplay);
+    const deployment = this.deployment!;
+    const result = withReplay(await deployment.verify(), byReplay);
+    if (result.hasPassed)
+      deployment.verification = {
+        ...result,
+        atMicros: 0,
+        problem: null,
+        replayedLsn: deployment.blue.end.lsn,
+      };
+    return result;
   }
 
   async switch(): ReturnType<DeploymentClient['switch']> {

@@ -2,11 +2,11 @@
 import type {
   Comparison,
   DeploymentStatus,
+  FinishedReplay,
   FollowRequest,
   Progress,
   Switched,
 } from '../../../compute-node/deploy/api.ts';
-import type { FinishedReplay } from '../../../compute-node/deploy/replays.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { AdminClient } from '../../remote/admin.ts';
 import { HranaSqlClient } from '../../remote/hrana-client.ts';
@@ -68,7 +68,7 @@ export function remoteDeployment(target: Target, onActivity: (activity: string) 
         throw error;
       }),
     create: (label) => admin.call('POST /-/deployments/NAME', { names, body: { label } }, NO_TIMEOUT),
-    follow: ({ maps, mapsBack, own, renames = [], drops = [], seeded = [] }) => {
+    follow: ({ maps, mapsBack, own, renames = [], drops = [], seeded = [], online }) => {
       const body = {
         maps,
         mapsBack,
@@ -76,6 +76,7 @@ export function remoteDeployment(target: Target, onActivity: (activity: string) 
         renames: [...renames],
         drops: [...drops],
         seeded: [...seeded],
+        online,
       };
       return resultOf(admin.lines('POST /-/deployments/NAME/follow', { names, body }));
     },

@@ -1,11 +1,8 @@
 /** Does the work of `migrate({ online: true })` for one volume, and notes each step in its result. */
 
-import { isTidemarkError } from '../../../src/base/errors.ts';
 import { migrateVolume, type VolumeJob } from '../one-volume.ts';
-import { rehearse } from '../rehearse.ts';
 import { remoteDeployment } from './deployment-client.ts';
 import { migrateOnline, type OnlineHooks, planOnline } from './online.ts';
-import { NeedsMap } from './refusal.ts';
 
 export async function migrateVolumeOnline(job: VolumeJob): Promise<void> {
   const { target, folder, options, result, turn } = job;
@@ -24,24 +21,14 @@ export async function migrateVolumeOnline(job: VolumeJob): Promise<void> {
     result.state = 'skipped';
     return;
   }
-  const withLockTime = async (error: unknown): Promise<never> => {
-    if (!(error instanceof NeedsMap) || error.isMappable) throw error;
-    hooks.onActivity('measuring on a clone how long the plain command would hold the writer lock');
-    const { migrations } = await rehearse(target, folder, options).catch((failure: unknown) => {
-      if (!isTidemarkError(failure)) throw failure;
-      hooks.onNotice(`On a clone, the command without --online failed: ${failure.message}`);
-      throw error;
-    });
-    throw new NeedsMap(error.gaps, Math.max(0, ...migrations.map(({ lockMs }) => lockMs)));
-  };
   if (options.dryRun) {
-    if (result.pending.length > 0) await planOnline(deployment, folder, options, hooks).catch(withLockTime);
+    if (result.pending.length > 0) await planOnline(deployment, folder, options, hooks);
     hooks.onNotice(
       'The times are those of the plain command. With --online, writers wait only for the switch.',
     );
     return migrateVolume(job);
   }
-  const online = await migrateOnline(deployment, folder, options, hooks).catch(withLockTime);
+  const online = await migrateOnline(deployment, folder, options, hooks);
   // Only the journal may still need the records of --baseline or --resolve.
   if (online === null) return result.state === 'behind' ? migrateVolume(job) : undefined;
   const { applied, assumed, ...outcome } = online;

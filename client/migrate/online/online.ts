@@ -9,18 +9,18 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { DeploymentStatus } from '../../../compute-node/deploy/api.ts';
+import { type Analysis, analyze, whileUnwritten } from '../../../compute-node/deploy/online/analysis.ts';
 import { isTidemarkError, messageAlone, TidemarkError } from '../../../src/base/errors.ts';
 import { hasCodeIn, MIGRATION_RETRIES } from '../../../src/base/retry-codes.ts';
-import { standbyName } from '../../../src/register/deployment.ts';
+import { ONLINE_MARK, standbyName } from '../../../src/register/deployment.ts';
 import type { ApplyOptions, FollowOptions, OnlineOutcome } from '../api.ts';
 import { applyPending } from '../apply-pending.ts';
 import { delayAfter, MAX_ATTEMPTS } from '../backoff.ts';
 import type { MigrationFolder } from '../folder.ts';
 import { FileError, refusal } from '../formats/errors.ts';
 import { sha256 } from '../formats/source-file.ts';
-import { type Analysis, analyze } from './analysis.ts';
 import type { DeploymentClient } from './deployment-client.ts';
-import { type PendingWork, readPending } from './pending.ts';
+import { type PendingWork, readPending, rethrowWithPlace } from './pending.ts';
 import { type Replayed, verifyByReplay } from './replay.ts';
 
 export type OnlineOptions = ApplyOptions & FollowOptions;
@@ -40,6 +40,8 @@ export interface OnlineResult extends OnlineOutcome {
 const LABEL_PREFIX = 'tidemark migrate ';
 /** Each failed switch has made clients wait. */
 const MAX_SWITCHES_IN_USE = 3;
+/** A write to the input of an unproven statement may have been a rare and harmless one, which a new replay shows. */
+const MAX_REPLAYS = 2;
 const MAX_SHOWN_PROBLEMS = 5;
 
 /** Resolves with null if no migration is pending. */
@@ -88,7 +90,7 @@ export async function planOnline(
     work.statements,
     { maps, mapsBack, own, renames, drops },
     folder.journal,
-  );
+  ).catch(rethrowWithPlace);
   for (const warning of analysis.warnings) hooks.onNotice?.(warning);
   return { status, work, analysis };
 }
@@ -104,6 +106,7 @@ class OnlineRun {
   #replayed: Replayed | null = null;
   #pauseMs: number | null = null;
   #switchesInUse = 0;
+  #outdatedReplays = 0;
   #hasBegun = false;
 
   constructor(
@@ -159,22 +162,27 @@ class OnlineRun {
     if (status.state === 'migrating') await this.#migrateAndFollow(status.standby);
     if (this.#replayed === null || status.verification?.hasPassed !== true) await this.#verify();
     this.#hooks.onActivity?.('switching');
-    while (this.#pauseMs === null) {
-      this.#pauseMs = await deployment.switch().then(
-        ({ pauseMs }) => pauseMs,
-        (error: unknown) => {
-          this.#switchesInUse += 1;
-          if (isTidemarkError(error, 'IN_USE') && this.#switchesInUse < MAX_SWITCHES_IN_USE) return null;
-          throw error;
-        },
-      );
-    }
+    while (this.#pauseMs === null) this.#pauseMs = await this.#switch();
     const switched = await deployment.status();
     if (this.#isSwitched(switched)) return switched;
     throw new TidemarkError(
       'DEPLOYMENT_NOT_READY',
       `another command has changed the deployment of '${deployment.name}' since its switch`,
     );
+  }
+
+  /** Returns how long clients waited, or null if the switch should be tried again. */
+  async #switch(): Promise<number | null> {
+    try {
+      return (await this.#deployment.switch()).pauseMs;
+    } catch (error) {
+      if (isTidemarkError(error, 'IN_USE') && ++this.#switchesInUse < MAX_SWITCHES_IN_USE) return null;
+      if (!isTidemarkError(error, 'MIGRATION_REFUSED') || ++this.#outdatedReplays >= MAX_REPLAYS) throw error;
+      await this.#verify().catch((other: unknown) => {
+        throw other instanceof FileError || isTidemarkError(other, 'MIGRATION_REFUSED') ? error : other;
+      });
+      return null;
+    }
   }
 
   /** Returns the status of this run's deployment, which it creates if necessary. */
@@ -234,12 +242,20 @@ class OnlineRun {
       const shown = replayed.problems
         .slice(0, MAX_SHOWN_PROBLEMS)
         .map(({ table, message }) => `table '${table}': ${message}`);
-      throw refusal(
-        `green differs from a replay of the migrations on the newest rows: ${shown.join('; ')}`,
-        'Correct the map or --own of that table, or run the command without --online.',
-      );
+      throw refusal(`green has failed its verification: ${shown.join('; ')}`, this.#advice());
     }
     this.#replayed = replayed;
+  }
+
+  /** Says what to do if green has halted or differs. */
+  #advice(): string {
+    const unproven = this.#analysis.request.online?.unproven ?? [];
+    if (unproven.length === 0) return 'Correct the rows, or run the command without --online.';
+    const causes = unproven
+      .slice(0, MAX_SHOWN_PROBLEMS)
+      .map(({ place, reason }) => `The statement at ${place} ${reason}.`);
+    const ofMaps = Object.keys(this.#options.maps ?? {}).length === 0 ? [] : ['Check the maps.'];
+    return [...causes, ...ofMaps, whileUnwritten(unproven)].join(' ');
   }
 
   /** Returns the status if the switch has happened after all. Otherwise it ends a deployment that cannot succeed. */
@@ -256,7 +272,12 @@ class OnlineRun {
           'DEPLOYMENT_NOT_READY',
           `another command has changed the deployment: ${messageAlone(failure.message, failure.nextStep)}`,
         )
-      : failure;
+      : failure.message.includes(ONLINE_MARK)
+        ? refusal(
+            'the primary of the volume runs a release that cannot follow this migration',
+            'Upgrade the compute nodes, or run the command without --online.',
+          )
+        : failure;
     if (status !== undefined && status?.label !== this.#label) throw error;
     const mayPass =
       MIGRATION_RETRIES.has(error.code) || ['IN_USE', 'DEPLOYMENT_NOT_READY'].includes(error.code);
@@ -269,6 +290,7 @@ class OnlineRun {
     throw withOutcome(
       error,
       status,
+      this.#advice(),
       isEnded
         ? `The deployment was removed, and '${name}' is unchanged.`
         : `Run the command again to continue the deployment, or end it with \`tidemark deploy finish ${name}\`.`,
@@ -280,14 +302,14 @@ class OnlineRun {
 function withOutcome(
   error: TidemarkError,
   status: DeploymentStatus | null | undefined,
+  afterHalt: string,
   outcome: string,
 ): TidemarkError {
   const { code } = error;
   // Until green has passed its verification, such an error asks for a step that the next run takes by itself.
   const lacksStep = code === 'DEPLOYMENT_NOT_READY' && status?.verification?.hasPassed !== true;
   const own = lacksStep ? '' : (error.nextStep ?? '');
-  const advice =
-    code === 'DEPLOYMENT_HALTED' ? 'Correct the rows or the map, or run the command without --online.' : own;
+  const advice = code === 'DEPLOYMENT_HALTED' ? afterHalt : own;
   const [message, nextStep] = [messageAlone(error.message, error.nextStep), `${advice} ${outcome}`.trim()];
   if (!(error instanceof FileError)) return new TidemarkError(code, message, { cause: error, nextStep });
   return new FileError(code, error.place, messageAlone(error.reason, error.nextStep), nextStep, error);

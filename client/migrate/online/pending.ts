@@ -1,12 +1,18 @@
 /** Reads a volume's schema, and the statements of the migrations that it lacks. */
+import {
+  type Definition,
+  type PlacedStatement,
+  RejectedStatement,
+  SCHEMA_QUERY,
+} from '../../../compute-node/deploy/online/analysis.ts';
+import { messageAlone } from '../../../src/base/errors.ts';
 import type { ApplyOptions } from '../api.ts';
 import { pendingOf } from '../apply-pending.ts';
 import { type Connect, queryOne } from '../connection.ts';
 import type { MigrationFolder } from '../folder.ts';
+import { FileError } from '../formats/errors.ts';
 import type { JournalState } from '../journal.ts';
 import { scriptOf } from '../script.ts';
-import { type Definition, SCHEMA_QUERY } from './empty-copy.ts';
-import type { PlacedStatement } from './traced-table.ts';
 
 export interface PendingWork {
   readonly journal: JournalState;
@@ -26,7 +32,7 @@ export async function readPending(
   const statements = journal.pending.flatMap((migration) => {
     const script = scriptOf(folder.format, migration);
     const sql = `PRAGMA foreign_keys = ${(script.foreignKeys ?? options.foreignKeys) === 'on' ? 'ON' : 'OFF'}`;
-    return [{ sql, line: 1 }, ...script.statements, ...script.after].map((one) => ({
+    return [{ sql, line: 1 }, ...script.before, ...script.statements, ...script.after].map((one) => ({
       ...one,
       file: migration.file.path,
     }));
@@ -36,4 +42,12 @@ export async function readPending(
     statements,
     schema: rows.map(([name, sql]) => ({ name: String(name), sql: String(sql) })),
   };
+}
+
+/** Rethrows an error of the analysis, with the file and the line if a statement has caused it. */
+export function rethrowWithPlace(error: unknown): never {
+  if (!(error instanceof RejectedStatement)) throw error;
+  const { code, statement, message, nextStep } = error;
+  const { file, line } = statement;
+  throw new FileError(code, { file, line }, messageAlone(message, nextStep), nextStep ?? '', error);
 }

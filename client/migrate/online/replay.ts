@@ -1,7 +1,7 @@
 /** Verifies a deployment by running its migrations again, on a clone of blue that corresponds to green. */
 import { randomBytes } from 'node:crypto';
-import type { Comparison } from '../../../compute-node/deploy/api.ts';
-import type { UncomparedColumn } from '../../../compute-node/deploy/replay/compare.ts';
+import type { Comparison, UncomparedColumn } from '../../../compute-node/deploy/api.ts';
+import { findUncompared } from '../../../compute-node/deploy/online/analysis.ts';
 import { standbyName } from '../../../src/register/deployment.ts';
 import type { Target } from '../../remote/target.ts';
 import type { ApplyOptions, FolderOptions } from '../api.ts';
@@ -9,9 +9,8 @@ import { applyPending } from '../apply-pending.ts';
 import { type MigrationFolder, readFolder } from '../folder.ts';
 import { refusal } from '../formats/errors.ts';
 import { columnsOf } from '../journal.ts';
-import { findUncompared } from './analysis.ts';
 import { type DeploymentClient, remoteDeployment } from './deployment-client.ts';
-import { readPending } from './pending.ts';
+import { readPending, rethrowWithPlace } from './pending.ts';
 
 export interface Replayed extends Comparison {
   /** The migrations that ran on the clone. */
@@ -54,7 +53,7 @@ export async function verifyByReplay(
       `'${name}' has every migration of ${folder.path}, so there is nothing to replay`,
       'Check the folder. A replay is possible only before the switch.',
     );
-  const computed = await findUncompared(schema, statements);
+  const computed = await findUncompared(schema, statements).catch(rethrowWithPlace);
   const clone = `${name.slice(0, MAX_PREFIX_CHARS)}-replay-${randomBytes(4).toString('hex')}`;
   await deployment.beginReplay(clone);
   try {

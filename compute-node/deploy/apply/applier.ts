@@ -34,9 +34,12 @@ import { type RowText, rowOf } from './row-text.ts';
 import { type NewVersion, type RowUpdate, RowWriter, repairIn, type VolumeNames } from './row-writer.ts';
 import type { ApplyStep } from './step.ts';
 
+/** With the name of a table, this is the key of the cursor table's row for the last step that wrote that input. */
+const WRITTEN = 'written ';
+
 export interface ApplierOptions {
   readonly plan: ApplyPlan;
-  readonly mapper: Pick<Mapper, 'map'>;
+  readonly mapper: Pick<Mapper, 'map' | 'migrate'>;
   readonly names: VolumeNames;
   /** Distinguishes this applier's cursor from one that the standby has inherited as a clone. */
   readonly stream: string;
@@ -108,6 +111,15 @@ export class Applier {
     return row === undefined ? null : { lsn: Number(row[0]) as Lsn, micros: Number(row[1]) };
   }
 
+  /** Returns the cursor after the last step that wrote each input of an unproven statement. */
+  async readWrites(): Promise<ReadonlyMap<string, number>> {
+    const rows = await runAll(
+      this.#connection,
+      `SELECT stream, lsn FROM ${CURSOR_TABLE} WHERE stream GLOB '${WRITTEN}*'`,
+    );
+    return new Map(rows.map(([key, lsn]) => [String(key).slice(WRITTEN.length), Number(lsn)]));
+  }
+
   /** Raises AUTOINCREMENT counters to the source's, given by table. Rebuilding a table lowers its counter. */
   async raiseCounters(counters: Iterable<readonly [string, bigint]>): Promise<void> {
     for (const [name, value] of counters)
@@ -129,10 +141,10 @@ export class Applier {
     for (const changes of tables) await this.#refuseUncertain(changes);
     await runQueries(this.#connection, [
       { sql: 'BEGIN', args: [] },
-      {
+      ...[stream, ...[...step.writtenInputs].map((input) => WRITTEN + input)].map((key) => ({
         sql: `REPLACE INTO ${CURSOR_TABLE} VALUES (?, ?, ?)`,
-        args: [stream, BigInt(cursor.lsn), BigInt(cursor.micros)],
-      },
+        args: [key, BigInt(cursor.lsn), BigInt(cursor.micros)],
+      })),
     ]);
     for (const changes of tables.toReversed()) await this.#delete(changes, false);
     await this.#foreignKeys.checkDeletes();
@@ -252,7 +264,9 @@ export class Applier {
 
   async #map(table: FollowedTable, rows: readonly ReplayRow[]): Promise<readonly (Row | null)[]> {
     const { source, select } = table;
+    const recipe = table.map?.recipe;
     try {
+      if (recipe !== undefined) return await this.#options.mapper.migrate(source, recipe, rows);
       return await this.#options.mapper.map(source, select, rows);
     } catch (error) {
       if (!(error instanceof SqlFailure)) throw error;
@@ -262,7 +276,7 @@ export class Applier {
       const key = source.keyColumns.map((name) => row[columnNames(source).indexOf(name)] ?? null);
       const which = key.length > 0 ? keyText(source.keyColumns, key) : keyText(['rowid'], row.slice(-1));
       throw halted(
-        `the row of table '${source.name}' with ${which} fails in the map: ${error.message}`,
+        `the row of table '${source.name}' with ${which} fails in the ${recipe === undefined ? 'map' : 'migration'}: ${error.message}`,
         repairIn(this.#options.names),
       );
     }

@@ -7,6 +7,7 @@ import type { ChangeValue, NumberEvent, SchemaEvent } from '../../changes/format
 import { parseReplay } from '../../changes/format/replay.ts';
 import { textOfRow } from '../../diff/rows.ts';
 import type { TableShape } from '../../diff/schema.ts';
+import { changedInput, whileUnwritten } from '../check/inputs.ts';
 import { columnNames } from '../plan/inspect.ts';
 import type { ApplyPlan } from '../plan/plan.ts';
 import { halted, START_AGAIN } from '../plan/sql.ts';
@@ -26,6 +27,8 @@ export class TableAltered extends TidemarkError {
 export class ApplyStep {
   /** The last value of each AUTOINCREMENT counter that changed, by table. */
   readonly counters = new Map<string, bigint>();
+  /** The inputs of unproven statements that the step's commits have written. */
+  readonly writtenInputs = new Set<string>();
   /** Holds the rows. */
   readonly pool: SpillPool;
   readonly #plan: ApplyPlan;
@@ -38,6 +41,7 @@ export class ApplyStep {
   /** The tables that the current commit has changed. */
   readonly #changed = new Set<string>();
   #current: NetRows | null = null;
+  #currentName = '';
   #isBacktrack = false;
 
   /** `isMerged` is true if several commits will appear as one, although the plan needs them one by one. */
@@ -53,6 +57,7 @@ export class ApplyStep {
   /** Takes lines in the format of changes/format/replay.ts. Throws TableAltered or the error of a scratch file. */
   async add(chunk: Uint8Array): Promise<void> {
     for (const change of parseReplay(chunk)) {
+      if (change.kind === 'row') this.#noteWrite(this.#currentName);
       if (change.kind === 'row')
         this.#current?.add(
           change.before,
@@ -75,7 +80,17 @@ export class ApplyStep {
     for (const { name } of this.#plan.forbidden)
       if ((await this.#rows.get(name)?.isUnchanged()) === false)
         throw halted(`table '${name}' is green's own, but was written in '${this.#volume}'`);
+    for (const statement of this.#plan.unproven) {
+      const table = statement.inputs.find((input) => this.writtenInputs.has(input));
+      if (table !== undefined && !statement.isComparable)
+        throw halted(changedInput(statement, table), whileUnwritten([statement]));
+    }
     return this.#rows;
+  }
+
+  #noteWrite(table: string): void {
+    const input = this.#plan.inputs.get(table);
+    if (input !== undefined) this.writtenInputs.add(input);
   }
 
   async #beginCommit(isBacktrack: boolean): Promise<void> {
@@ -105,6 +120,7 @@ export class ApplyStep {
 
   #beginTable(name: string, columns: readonly string[]): void {
     this.#current = null;
+    this.#currentName = name;
     const table = this.#tables.get(name);
     if (table === undefined) return;
     if (textOfRow(columnNames(table)) !== textOfRow(columns))
@@ -116,12 +132,14 @@ export class ApplyStep {
   }
 
   #noteSchema({ type, name, change, sql, before }: SchemaEvent): void {
+    this.#noteWrite(name);
     if (type === 'table' && this.#tables.has(name)) throw new TableAltered(name, change, this.#volume);
     const [old, now] = change === 'dropped' ? [sql, null] : [before, sql];
     this.#noteAltered(`${type} '${name}'`, change, old, now);
   }
 
   #noteNumber({ name, table, before, after }: NumberEvent): void {
+    if (table !== null) this.#noteWrite(table);
     if (table === null) this.#noteAltered(name, 'set', String(before), String(after));
     else if (after !== null) this.counters.set(table, integerOf(after));
   }

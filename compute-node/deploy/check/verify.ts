@@ -68,7 +68,8 @@ export async function verify(request: VerifyRequest): Promise<Comparison> {
     const report = (): void =>
       onProgress({ table: table.target.name, tablesDone, tables, rows: verifier.rows });
     report();
-    await verifier.compare(table, report);
+    // Only a replay can check a recipe, and the switch requires one.
+    if (table.map?.recipe === undefined) await verifier.compare(table, report);
   }
   const names = [
     ...plan.tables.filter(({ source }) => !source.isShadow).map(({ target }) => target.name),

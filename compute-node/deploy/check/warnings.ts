@@ -26,6 +26,10 @@ export function warningsOf({ tables, indexes, own }: ApplyPlan): readonly string
 
 function tableWarnings(table: FollowedTable): readonly string[] {
   const { target, volatile, extraRows } = table;
+  if (table.map?.recipe !== undefined)
+    return [
+      `table '${target.name}' follows by the statements of an online migration, so only a replay compares it`,
+    ];
   const uncompared = [...volatile, ...defaultedColumns(table).filter(hasVolatileDefault)];
   return [
     ...(extraRows === 0

@@ -3,6 +3,7 @@
  * and the definition of each source table, so a map sees the same affinities, collations and generated
  * columns as on the source itself.
  */
+import type { Recipe } from '../../../src/register/deployment.ts';
 import type { ReplayRow } from '../../changes/format/replay.ts';
 import { runQueries } from '../../diff/engine-side.ts';
 import { textOfRow } from '../../diff/rows.ts';
@@ -11,6 +12,7 @@ import type { Row } from '../../diff/side.ts';
 import { type Engine, type EngineConnection, SqlFailure } from '../../engine/api.ts';
 import { quoted } from '../../engine/sql/names.ts';
 import { InvalidMap } from './maps.ts';
+import { runRecipe } from './recipe-runner.ts';
 import { pick, placeholders } from './sql.ts';
 
 const DETERMINISTIC = 0x800;
@@ -26,14 +28,18 @@ export function hiddenRowid({ tree }: TableShape): string | null {
 export class Mapper {
   readonly #connection: EngineConnection;
   readonly #tables = new Set<string>();
+  readonly #engine: Pick<Engine, 'connect'>;
+  /** Recipes need the same names for other TEMP tables, so they get a connection of their own. */
+  #forRecipes: EngineConnection | null = null;
 
-  private constructor(connection: EngineConnection) {
+  private constructor(engine: Pick<Engine, 'connect'>, connection: EngineConnection) {
+    this.#engine = engine;
     this.#connection = connection;
   }
 
   /** The connection is read-only, so it never waits for the applier's write lock. */
   static async open(engine: Pick<Engine, 'connect'>): Promise<Mapper> {
-    return new Mapper(await engine.connect({ readonly: true, isInternal: true }));
+    return new Mapper(engine, await engine.connect({ readonly: true, isInternal: true }));
   }
 
   /**
@@ -92,8 +98,18 @@ export class Mapper {
     return rows.map((row) => mapped.get(textOfRow(pick(row, places))) ?? null);
   }
 
-  close(): Promise<void> {
-    return this.#connection.close();
+  /** Works as `map` does. */
+  async migrate(
+    source: TableShape,
+    recipe: Recipe,
+    rows: readonly ReplayRow[],
+  ): Promise<readonly (Row | null)[]> {
+    this.#forRecipes ??= await this.#engine.connect({ readonly: true, isInternal: true });
+    return runRecipe(this.#forRecipes, recipe, source, rows);
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.#connection.close(), this.#forRecipes?.close()]);
   }
 
   #run(...statements: readonly string[]): Promise<readonly (readonly Row[])[]> {

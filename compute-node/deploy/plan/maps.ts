@@ -3,6 +3,7 @@
  * that every result row depends on exactly one source row. Only a volatile result depends on more than that.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
+import type { Recipe } from '../../../src/register/deployment.ts';
 import { isName, keywordOf, namesIn, splitAtCommas, textOf } from '../../engine/sql/syntax.ts';
 import { type Token, tokensOf } from '../../engine/sql/tokens.ts';
 import { hasName } from './sql.ts';
@@ -20,6 +21,8 @@ export interface ParsedMap {
   /** The statement from the word FROM on. */
   readonly from: string;
   readonly hasFilter: boolean;
+  /** If present, this computes the rows, and the other fields only outline it (recipe-runner.ts). */
+  readonly recipe?: Recipe;
 }
 
 /** One item of the list after SELECT. */

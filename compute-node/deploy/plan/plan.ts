@@ -2,7 +2,12 @@
  * Derives from two schemas and the rules how the standby (the target) follows the live volume (the source). Each
  * followed table is a row-by-row function of one source table. Anything else is refused with the reason.
  */
-import type { FollowRules, Side } from '../../../src/register/deployment.ts';
+import {
+  type FollowRules,
+  ONLINE_MARK,
+  type Side,
+  type UnprovenStatement,
+} from '../../../src/register/deployment.ts';
 import type { TableShape } from '../../diff/schema.ts';
 import { isSameName } from '../../engine/sql/names.ts';
 import { type GuardedKey, guardedKeys } from './guarded-keys.ts';
@@ -11,6 +16,7 @@ import { findTable, ownerOf, type SideSchema, userTables } from './inspect.ts';
 import { type KeyReference, keyReferences } from './key-references.ts';
 import type { Mapper } from './mapper.ts';
 import { InvalidMap, parseMap } from './maps.ts';
+import { outlineOf } from './recipe-runner.ts';
 import { cannotFollow, hasName } from './sql.ts';
 import { type FollowedTable, planTable } from './table-plan.ts';
 import { planTriggers, type TriggerPlan } from './triggers.ts';
@@ -28,6 +34,9 @@ export interface ApplyPlan {
   readonly unread: readonly string[];
   /** The source's tables to which a write halts the deployment. */
   readonly forbidden: readonly TableShape[];
+  readonly unproven: readonly UnprovenStatement[];
+  /** The input of an unproven statement to which each of the source's tables belongs, also as a shadow table. */
+  readonly inputs: ReadonlyMap<string, string>;
   /**
    * True if a step must read commits one by one, to tell a replaced row from an updated one. That matters if the
    * target has its own data for a row, or finds rows by their values.
@@ -43,6 +52,8 @@ export interface PlanRequest {
   readonly targetSide: Side;
   readonly rules: PlanRules;
   readonly mapper: Pick<Mapper, 'prepare'>;
+  /** True once green has been live. */
+  readonly hasSwitched?: boolean | undefined;
 }
 
 /** Throws UNSUPPORTED if the target cannot follow. */
@@ -60,8 +71,18 @@ export async function makePlan(request: PlanRequest): Promise<ApplyPlan> {
   const rest = userTables(source).filter((table) => !tables.some((plan) => plan.source === table));
   const accounted = [...declaredOwn, ...indexes.map(({ name }) => name)];
   const { ordered, ...triggers } = planTriggers({ source, target, tables, indexes });
-  const foreignKeys = guardedKeys(source, target, ordinary);
+  const online = targetSide === 'green' ? rules.online : undefined;
+  // The migration counts as coming after blue's writes, so those cannot act on the rows that it adds.
+  const foreignKeys = guardedKeys(source, target, ordinary).map((key) =>
+    online === undefined || request.hasSwitched
+      ? key
+      : { ...key, isLocal: false, onDelete: 'NO ACTION', onUpdate: 'NO ACTION' },
+  );
+  const unproven = online?.unproven ?? [];
+  const inputs = unproven.flatMap((statement) => statement.inputs);
+  const owners = userTables(source).map((table) => [table.name, ownerOf(source, table)] as const);
   return {
+    ...{ unproven, inputs: new Map(owners.filter(([, owner]) => inputs.includes(owner))) },
     ...{ tables: ordered, indexes, foreignKeys, triggers },
     keyReferences: keyReferences(source),
     own: userTables(target)
@@ -91,7 +112,9 @@ export async function planOrdinaryTables(request: PlanRequest): Promise<readonly
   for (const table of userTables(target)) {
     if (table.isShadow || hasName(rules.own, table.name)) continue;
     const sql = maps.find(([name]) => isSameName(name, table.name))?.[1];
-    const map = sql === undefined ? null : parseMap(table.name, sql);
+    const recipe = isForward ? rules.online?.recipes.find((one) => one.table === table.name) : undefined;
+    const map =
+      recipe !== undefined ? outlineOf(recipe) : sql === undefined ? null : parseMap(table.name, sql);
     const from = findTable(source, map?.source ?? table.name);
     if (map !== null && from === undefined) {
       throw new InvalidMap(
@@ -148,7 +171,7 @@ function checkNames(
   }
   if (targetSide === 'blue') return;
   const tables = target.objects.filter(({ type }) => type === 'table').map(({ name }) => name);
-  const unknown = rules.own.find((name) => !hasName(tables, name));
+  const unknown = rules.own.find((name) => name !== ONLINE_MARK && !hasName(tables, name));
   if (unknown !== undefined)
     throw cannotFollow(`--own names '${unknown}', but green has no such table`, 'Correct the name.');
 }

@@ -168,14 +168,17 @@ function volatileColumns(
     .map((result) => {
       const column = target.columns.find(({ name }) => isSameName(name, result.name ?? ''));
       const positions = [...results.keys()].filter((at) => isSameName(results[at] ?? '', result.name ?? ''));
-      if (column?.keyPlace !== 0 || hasName(sourceNames, column.name) || positions.length !== 1) {
+      const isOld = map?.recipe === undefined && hasName(sourceNames, column?.name ?? '');
+      if (column?.keyPlace !== 0 || isOld || positions.length !== 1) {
         throw new InvalidMap(
           target.name,
           `is not deterministic in ${result.sql}`,
           `A map may give a random value or the time only to a new column outside the primary key. ${OR_MIGRATE}`,
         );
       }
-      const inputs = [...sourceNames.keys()].filter((at) => hasName(result.mentions, sourceNames[at] ?? ''));
+      const inputs = [...sourceNames, 'rowid'].flatMap((name, at) =>
+        hasName(result.mentions, name) ? at : [],
+      );
       return { name: column.name, position: positions[0] as number, inputs };
     });
 }

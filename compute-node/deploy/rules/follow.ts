@@ -1,4 +1,5 @@
 /** What `follow` takes, and the plan that it reports. */
+import type { OnlineRules } from '../../../src/register/deployment.ts';
 
 export interface FollowRequest {
   readonly maps: Readonly<Record<string, string>>;
@@ -9,6 +10,8 @@ export interface FollowRequest {
   /** Declarations for columns whose history is ambiguous: renames as TABLE.OLD=NEW, and drops as TABLE.COLUMN. */
   readonly renames?: readonly string[];
   readonly drops?: readonly string[];
+  /** Only `migrate --online` passes this. */
+  readonly online?: OnlineRules | undefined;
 }
 
 export interface PlannedTable {

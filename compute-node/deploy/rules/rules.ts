@@ -2,7 +2,7 @@
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { isJournalTable } from '../../../src/base/journal-tables.ts';
 import { KIB, sizeText } from '../../../src/base/limits.ts';
-import { type FollowRules, otherSide, type Side } from '../../../src/register/deployment.ts';
+import { type FollowRules, ONLINE_MARK, otherSide, type Side } from '../../../src/register/deployment.ts';
 import type { Declarations } from '../../diff/identity/declarations.ts';
 import { findTable, inspect, type SideSchema, userTables, virtualTables } from '../plan/inspect.ts';
 import { Mapper } from '../plan/mapper.ts';
@@ -15,7 +15,7 @@ import {
   planOrdinaryTables,
   planShadowTables,
 } from '../plan/plan.ts';
-import { type Connectable, hasName } from '../plan/sql.ts';
+import { type Connectable, cannotFollow, hasName } from '../plan/sql.ts';
 import { planTable } from '../plan/table-plan.ts';
 import { refuseStaleData } from '../plan/triggers.ts';
 import { mapsWithRenames } from './columns.ts';
@@ -57,6 +57,11 @@ export async function recheckRules(
   request: FollowRequest,
 ): Promise<CheckedRules> {
   requireRoom(request);
+  if (stored.online !== undefined && JSON.stringify(stored.online) !== JSON.stringify(request.online))
+    throw cannotFollow(
+      'green follows by the statements of an online migration, which maps cannot replace',
+      'Run `tidemark migrate --online` again, or end the deployment with `tidemark deploy finish`.',
+    );
   const [blue, green] = await Promise.all([inspect(engines.blue), inspect(engines.green)]);
   const earlier = await upgradeRules(engines.green, { blue, green }, stored);
   const followed = await planning(engines.green, { blue, green }, 'green', earlier, planOrdinaryTables);
@@ -87,10 +92,18 @@ async function deriveRules(
 ): Promise<CheckedRules> {
   const { blue, green } = migration;
   const journals = await withMapper(engine, (mapper) => ownJournals(migration, asked, mapper));
-  const request = { ...asked, own: [...asked.own, ...journals] };
+  const { online } = asked;
+  const mark = online === undefined || asked.own.includes(ONLINE_MARK) ? [] : [ONLINE_MARK];
+  const request = { ...asked, own: [...asked.own, ...journals, ...mark] };
   for (const [table, sql] of Object.entries(request.mapsBack)) parseMap(table, sql);
   const maps = mapsWithRenames(blue, green, migration.tables, request);
-  const given = { ...maps, own: request.own, migrated: migration.tables, rebuilt: [] };
+  const given = {
+    ...maps,
+    own: request.own,
+    migrated: migration.tables,
+    rebuilt: [],
+    ...(online && { online }),
+  };
   const rebuilt: string[] = [];
   const divergedIndexes: string[] = [];
   const ordinary = await planning(engine, migration, 'green', given, async (planRequest) => {
@@ -167,6 +180,8 @@ async function completeRules(
     try {
       const back = await planFor('blue', rules);
       plans.push(back);
+      const known = rules.online?.rollbackObstacle;
+      if (known != null) throw cannotFollow(known.message, known.nextStep);
       requireWayBack(forward, back, userMapsBack);
     } catch (error) {
       // An invalid map fails `follow`. Otherwise a typo in `--map-back` would silently make rollbacks lose writes.

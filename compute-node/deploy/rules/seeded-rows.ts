@@ -19,6 +19,11 @@ export async function seededRows(
   const seeded = new Map<string, number>();
   for (const table of tables) {
     const count = await migration.addedRows(table);
+    if (table.map?.recipe !== undefined) {
+      // The rows that the statements have deleted may hide those that they have added.
+      if (hasName(declared, table.target.name)) seeded.set(table.target.name, Math.max(1, count));
+      continue;
+    }
     if (count <= 0) continue;
     const { name, keyColumns } = table.target;
     const added = `the migration has added ${count === 1 ? 'a row' : `${count} rows`} to table '${name}'`;

@@ -1,6 +1,6 @@
 /** The admin routes of blue/green deployments. NAME is the volume that clients use. */
 import * as v from 'valibot';
-import { STANDBY_SUFFIXES } from '../../../src/register/deployment.ts';
+import { type OnlineRules, STANDBY_SUFFIXES } from '../../../src/register/deployment.ts';
 import type { Progress } from '../../deploy/api.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { OperationKind } from '../../operations/running-operations.ts';
@@ -11,6 +11,38 @@ import { route } from './route.ts';
 
 const maps = v.nullish(v.record(text, text, 'must be an object with a SELECT statement for each table'), {});
 const label = v.optional(v.pipe(text, v.maxLength(200, 'must have at most 200 characters')));
+const carried = { name: v.string(), from: v.string() };
+const stageTable = {
+  name: v.string(),
+  definition: v.pipe(text, v.startsWith('CREATE TABLE ', 'must define a table')),
+};
+const stage = v.object({
+  table: v.object(stageTable),
+  loads: v.array(v.object(carried)),
+  sql: v.nullable(v.pipe(text, v.regex(/^(?:INSERT|REPLACE|UPDATE|DELETE)\b/i, 'must write rows'))),
+  into: v.optional(v.object({ ...stageTable, needsKey: v.boolean() })),
+});
+const recipe = v.object({
+  table: v.string(),
+  source: v.string(),
+  stages: v.array(stage),
+  columns: v.array(
+    v.object({
+      ...carried,
+      copyOf: v.nullable(v.string()),
+      reads: v.array(v.string()),
+      isVolatile: v.boolean(),
+    }),
+  ),
+  hasFilter: v.boolean(),
+});
+const online: v.GenericSchema<OnlineRules> = v.object({
+  recipes: v.array(recipe),
+  unproven: v.array(
+    v.object({ place: text, reason: text, inputs: v.array(v.string()), isComparable: v.boolean() }),
+  ),
+  rollbackObstacle: v.nullable(v.object({ message: text, nextStep: text })),
+});
 const COMMON = { need: { volume: 'admin', suffixes: STANDBY_SUFFIXES }, forward: 'primary' } as const;
 const ALSO = '; requires the role on NAME-green and NAME-old too';
 
@@ -38,6 +70,7 @@ export const DEPLOYMENT_ROUTES = {
       seeded: texts,
       renames: texts,
       drops: texts,
+      online: v.optional(online),
     }),
     handle: ({ node, name, body }) =>
       withProgress(listing(node, 'deploy-follow', name), (watch) =>

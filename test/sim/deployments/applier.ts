@@ -86,6 +86,7 @@ function openSession({ standby, stream }: SessionOptions, sides: Sides): FollowS
       get hasEnded() {
         return engine.isEnded;
       },
+      readWrites: async () => new Map(),
       readCursor: async () => {
         const { operations } = await run([STREAM, CURSOR].map((key) => ({ kind: 'read-register', key })));
         const [id, lsn] = operations.map((read) => (read.kind === 'read-register' ? read.value : null));

@@ -1,9 +1,9 @@
-/** `migrate --online` on plain volumes: what its analysis refuses, declares and leaves out, with SQLite as the oracle. */
-import { expect, it } from 'vitest';
+/** `migrate --online` on plain volumes: what it follows, gives up and leaves out, with SQLite as the oracle. */
+import { expect, it, vi } from 'vitest';
 import { readFolder } from '../../../../client/migrate/folder.ts';
 import { migrateOnline, type OnlineOptions } from '../../../../client/migrate/online/online.ts';
-import { NeedsMap } from '../../../../client/migrate/online/refusal.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
+import { ONLINE_MARK } from '../../../../src/register/deployment.ts';
 import { contentsOf, differences, withoutJournals } from '../../../migrations/contents.ts';
 import { folderWith } from '../../../support/migration-folder.ts';
 import { databaseFrom } from '../../../support/plain-merge.ts';
@@ -17,11 +17,12 @@ const BASE = `
 const WRITES = `INSERT INTO user VALUES (3, 'cy', -4, 1), (4, NULL, NULL, 0); UPDATE user SET admin = 0 WHERE id = 1;
   INSERT INTO post VALUES (2, 3, NULL); INSERT INTO setting VALUES ('theme', 'dark');`;
 
-async function prepare(sql: string, stage: Stage = 'switch', base = '') {
+async function prepare(sql: string, stage: Stage = 'switch', base = '', writes = WRITES) {
   const database = await databaseFrom(null, BASE + base);
   const volume = new PlainOnline(database.bytes());
   database.close();
-  volume.writesBefore = (now) => (now === stage ? [WRITES] : []);
+  const waiting = [writes];
+  volume.writesBefore = (now) => (now === stage ? waiting.splice(0) : []);
   const folder = await readFolder(folderWith({ '1_change.sql': sql }));
   const notices: string[] = [];
   const run = (options: OnlineOptions = {}) =>
@@ -29,11 +30,11 @@ async function prepare(sql: string, stage: Stage = 'switch', base = '') {
   const refusal = (options: OnlineOptions = {}) =>
     run(options).then(
       () => expect.fail('it was not refused'),
-      (error: NeedsMap) => error,
+      (error: TidemarkError) => error,
     );
   const expectOracle = async () => {
     const sides = [
-      await databaseFrom(null, BASE + base + WRITES + sql),
+      await databaseFrom(null, `${BASE}${base}${writes};${sql}`),
       await databaseFrom(volume.live.file, ''),
     ];
     const [expected, actual] = sides.map((side) => withoutJournals(contentsOf(side)));
@@ -61,118 +62,243 @@ it.each([
   await expectOracle();
 });
 
-it.each([
-  ['UPDATE user SET price = price * 100', 'SELECT *, price * 100 AS price FROM user'],
-  // It changes no row that exists before the switch.
-  [
-    'UPDATE user SET price = 0 WHERE price < 0',
-    'SELECT *, CASE WHEN price < 0 THEN 0 ELSE price END AS price FROM user',
-  ],
-  ['DELETE FROM post WHERE "end" IS NULL', 'SELECT * FROM post WHERE ("end" IS NULL) IS NOT TRUE'],
+const rebuild = (table: string, columns: string, results = '*') =>
+  `CREATE TABLE n (${columns}); INSERT INTO n SELECT ${results} FROM ${table}; DROP TABLE ${table};
+   ALTER TABLE n RENAME TO ${table};`;
+const SEARCH = `CREATE VIRTUAL TABLE search USING fts5(name);
+  CREATE TRIGGER added AFTER INSERT ON user BEGIN INSERT INTO search (rowid, name) VALUES (new.id, new.name); END;
+  CREATE TRIGGER gone AFTER DELETE ON user BEGIN DELETE FROM search WHERE rowid = old.id; END;`.replaceAll(
+  '\n',
+  '',
+);
+const BAG = 'CREATE TABLE bag (x); INSERT INTO bag VALUES (1), (1), (2);';
+const BAG_WRITES = 'INSERT INTO bag VALUES (2), (7); UPDATE bag SET x = 2 WHERE rowid = 1';
+
+it.each<[sql: string, base?: string, writes?: string]>([
+  ['UPDATE main.user SET price = main.user.price * 100'],
+  ['DELETE FROM post WHERE "end" IS NULL'],
   [
     'ALTER TABLE user RENAME price TO cents; UPDATE user SET (cents, admin) = (admin + 1, user.cents); UPDATE user SET cents = cents * 2',
-    'SELECT *, (admin + 1) * 2 AS cents, price AS admin FROM user',
   ],
   [
     'CREATE TABLE role (user INTEGER PRIMARY KEY, title); INSERT INTO role SELECT rowid, shout FROM user WHERE admin',
-    'SELECT id AS user, upper(name) AS title FROM user WHERE admin',
+  ],
+  ['CREATE TABLE role AS SELECT name, price + 1 AS next FROM user WHERE NOT admin'],
+  [rebuild('setting', 'key TEXT PRIMARY KEY, value, kind', '"key", "value", "kind"')],
+  [
+    'ALTER TABLE post ADD n INTEGER; ALTER TABLE post ADD bulk; UPDATE post SET n = "end"; UPDATE post SET bulk = n >= 20',
+    '',
+    "INSERT INTO post VALUES (2, 1, '3'), (3, 1, '100')",
   ],
   [
-    'CREATE TABLE old (key TEXT PRIMARY KEY, value); INSERT INTO old SELECT * FROM setting',
-    'SELECT "key", value FROM setting',
+    `${rebuild('setting', 'key TEXT PRIMARY KEY, value COLLATE NOCASE')} UPDATE setting SET value = 1 WHERE value = 'DARK'`,
   ],
   [
-    `CREATE TABLE n (key TEXT PRIMARY KEY, value, kind); INSERT INTO n SELECT "key", "value", "kind" FROM setting;
-     DROP TABLE setting; ALTER TABLE n RENAME TO setting`,
-    "SELECT *, 'kind' AS kind FROM setting",
+    rebuild('setting', 'key TEXT PRIMARY KEY, value INT') +
+      rebuild('setting', 'key TEXT PRIMARY KEY, value TEXT'),
+    '',
+    "INSERT INTO setting VALUES ('agent', '007')",
   ],
-])('refuses before any work, and prints a map that is right: %s', async (sql, map) => {
-  const { volume, run, refusal, expectOracle } = await prepare(`-- A comment\n${sql}`);
-  volume.create = () => expect.fail('a deployment was begun');
-  const { gaps, message } = await refusal();
-  expect(message).toMatch(/1_change\.sql:2: the statement computes/);
-  expect(gaps.map((gap) => gap.map)).toEqual([map]);
-  volume.create = PlainOnline.prototype.create;
-  await run({ maps: { [gaps[0]!.table]: map } });
+  [
+    `ALTER TABLE setting ADD kind DEFAULT 'old'; ${rebuild('setting', "key TEXT PRIMARY KEY, value, kind DEFAULT 'new'")}`,
+  ],
+  [
+    "DELETE FROM setting WHERE key = 'theme'; INSERT INTO setting VALUES ('theme', 'a'); UPDATE setting SET value = value || '!'",
+  ],
+  ['UPDATE setting SET key = upper(trim(key))'],
+  ['ALTER TABLE user ADD slug; CREATE UNIQUE INDEX slugs ON user (slug); UPDATE user SET slug = name || id'],
+  ['UPDATE bag SET x = x * 10 + rowid', BAG, BAG_WRITES],
+  ['DELETE FROM bag WHERE x = 1; INSERT INTO bag VALUES (2), (3)', BAG, BAG_WRITES],
+  [`${SEARCH} INSERT INTO search (rowid, name) SELECT id, name FROM user`],
+  [
+    'CREATE TABLE badge (user REFERENCES user ON DELETE CASCADE); INSERT INTO badge VALUES (2)',
+    '',
+    "REPLACE INTO user VALUES (2, 'new', 0, 0)",
+  ],
+])("gives late rows SQLite's values without a map: %s", async (sql, base, writes) => {
+  const { run, expectOracle, volume } = await prepare(sql, 'switch', base, writes);
+  await run();
+  expect(volume.deployment?.rules?.online?.unproven ?? []).toEqual([]);
   await expectOracle();
 });
 
-it.each([
-  ['UPDATE user SET price = (SELECT count(*) FROM post)', 'has a subquery'],
+const COUNTED = 'CREATE TABLE bill (id INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO bill VALUES (1);';
+
+it.each<[sql: string, reason: string, base?: string, writes?: string]>([
+  ['UPDATE user SET price = (SELECT count(*) FROM user)', "has a subquery, and table 'user'"],
   ['UPDATE user SET name = "end" FROM post WHERE post.user = user.id', 'lets one row depend on other rows'],
   [
     'CREATE TABLE n (x); INSERT INTO n SELECT 1 FROM user JOIN user AS other USING (name)',
     'one row of one table',
   ],
-  ['CREATE TABLE n AS SELECT max(price) AS x FROM user', 'aggregates rows'],
+  ['CREATE TABLE n AS SELECT min(price) AS x FROM user', 'aggregates rows'],
+  ['CREATE TABLE n AS SELECT (row_number() OVER ()) AS x FROM user', 'aggregates rows'],
+  ['CREATE VIEW v AS SELECT count(*) AS x FROM post; CREATE TABLE n AS SELECT x FROM v', "table 'post'"],
   [
     'CREATE TABLE n (id INTEGER PRIMARY KEY, x); INSERT INTO n (x) SELECT name FROM user',
     'lets SQLite number',
   ],
-  ['PRAGMA foreign_keys = ON; DELETE FROM user WHERE price < 0', "table 'post', because .* a foreign key"],
-  ['PRAGMA foreign_keys = ON; DROP TABLE user', "table 'post', because .* a foreign key"],
-  ["INSERT INTO setting VALUES ('theme', 1) ON CONFLICT DO UPDATE SET value = 1", 'ON CONFLICT'],
-  ["INSERT INTO setting SELECT 'a', 1 WHERE NOT EXISTS (SELECT 1 FROM setting)", 'depend on other rows'],
-  ["DELETE FROM post WHERE id < unixepoch('now')", 'random numbers or the clock'],
+  ["INSERT INTO user (name) VALUES ('root')", 'lets SQLite number', '', 'DELETE FROM user WHERE id = 2'],
   [
-    'ALTER TABLE user ADD a; ALTER TABLE user ADD b; UPDATE user SET a = random(); UPDATE user SET b = a',
-    'more than one column',
+    'PRAGMA foreign_keys = ON; DELETE FROM user WHERE id = 2; ALTER TABLE post DROP user',
+    'a foreign key',
+    '',
+    'INSERT INTO post VALUES (2, 2, 2)',
+  ],
+  ['PRAGMA foreign_keys = ON; DROP TABLE user; ALTER TABLE post DROP user', 'a foreign key'],
+  [
+    "INSERT OR REPLACE INTO setting VALUES ('engine', 2)",
+    'conflict clause',
+    "INSERT INTO setting VALUES ('engine', 2);",
+    'UPDATE setting SET value = 1',
+  ],
+  [
+    "INSERT INTO setting VALUES ('engine', 2) ON CONFLICT DO NOTHING",
+    'conflict clause',
+    "INSERT INTO setting VALUES ('engine', 1);",
+    'DELETE FROM setting',
+  ],
+  [
+    'INSERT INTO tag VALUES (1)',
+    'definition has a conflict clause',
+    'CREATE TABLE tag (x PRIMARY KEY ON CONFLICT IGNORE); INSERT INTO tag VALUES (1);',
+    'DELETE FROM tag',
+  ],
+  ["INSERT INTO setting SELECT 'a', 1 WHERE NOT EXISTS (SELECT 1 FROM setting)", "table 'setting'"],
+  ['DELETE FROM post WHERE id < unixepoch()', 'random numbers or the clock'],
+  [
+    'CREATE TEMP TABLE guard (n CHECK (n = 0)); INSERT INTO guard SELECT count(*) FROM user WHERE price < 0; DROP TABLE guard; ALTER TABLE user DROP price',
+    'aggregates rows',
+  ],
+  ['CREATE TEMP TABLE guard (n CHECK (n > 0)); INSERT INTO guard SELECT price FROM user', 'then discards'],
+  ['SELECT json(value) FROM setting', 'is a query'],
+  ['CREATE UNIQUE INDEX once ON user (admin); DROP INDEX once', 'index or key'],
+  [
+    'CREATE UNIQUE INDEX once ON user (admin); DELETE FROM user WHERE id > 2',
+    'index or key',
+    '',
+    'INSERT INTO user (id) VALUES (3)',
+  ],
+  ['UPDATE post SET id = id + 1', 'changes unique values'],
+  [
+    'CREATE TABLE n AS SELECT seq FROM sqlite_sequence',
+    "sqlite_sequence, and table 'bill'",
+    COUNTED,
+    'BEGIN; INSERT INTO bill VALUES (2); DELETE FROM bill WHERE id = 2; COMMIT',
+  ],
+  ['CREATE TABLE n (x); UPDATE user SET price = 1; INSERT INTO n VALUES (changes())', 'calls changes'],
+  ["PRAGMA case_sensitive_like = ON; UPDATE setting SET value = value LIKE 'D%'", 'what other statements do'],
+  [
+    'CREATE TABLE n AS SELECT x FROM bag; UPDATE n SET x = rowid',
+    'reads rowids',
+    BAG,
+    'INSERT INTO bag VALUES (9)',
+  ],
+  [
+    'CREATE TABLE log (x); CREATE TRIGGER audit AFTER UPDATE ON user BEGIN INSERT INTO log VALUES (1); END; UPDATE user SET price = 0 WHERE price < 0',
+    "the trigger 'audit'",
+  ],
+  [
+    'CREATE TRIGGER never BEFORE DELETE ON setting BEGIN SELECT RAISE(IGNORE); END; DELETE FROM setting',
+    "the trigger 'never'",
   ],
   [
     'CREATE VIRTUAL TABLE search USING fts5(name); INSERT INTO search SELECT name FROM user',
-    'no trigger keeps',
+    "the index 'search'",
   ],
   [
-    `CREATE TABLE log (x); CREATE TRIGGER audit AFTER UPDATE ON user BEGIN INSERT INTO log VALUES (1); END;
-     UPDATE user SET price = 0 WHERE price < 0`,
-    "table 'log', because .* the trigger 'audit'",
+    `${SEARCH} INSERT INTO search (rowid, name) SELECT id, name FROM user WHERE price > 0`,
+    "the index 'search'",
   ],
   [
-    `CREATE VIRTUAL TABLE search USING fts5(name); INSERT INTO search (rowid, name) SELECT id, name FROM user;
-     CREATE TRIGGER added AFTER INSERT ON user BEGIN INSERT INTO search (rowid, name) VALUES (new.id, new.name); END`,
-    'no trigger keeps it current when a row is deleted',
+    'CREATE TABLE n AS SELECT body FROM notes',
+    "table 'notes'",
+    'CREATE VIRTUAL TABLE notes USING fts5(body);',
+    "INSERT INTO notes VALUES ('fox')",
   ],
-])('says that no map can express: %s', async (sql, reason) => {
-  const error = await (await prepare(sql)).refusal();
-  expect(error.isMappable).toBe(false);
-  expect(error.message).toMatch(new RegExp(`no map can express.*${reason}`));
+])('gives up the switch after a late write to an input of: %s', async (sql, reason, base, writes) => {
+  const { volume, refusal } = await prepare(`-- A comment\n${sql}`, 'switch', base, writes);
+  const { message, nextStep } = await refusal();
+  expect(message).toMatch(
+    new RegExp(`1_change\\.sql:2: the statement .*${reason}.* the switch was given up`),
+  );
+  expect(nextStep).toMatch(/while nothing writes to .* without --online/);
+  expect(volume.deployment).toBe(null);
 });
 
-it('refuses a map that leaves out a statement, an invalid one, and a false declaration', async () => {
-  const { volume, refusal } = await prepare(
-    'UPDATE user SET price = 1; DELETE FROM user WHERE price > 9; ALTER TABLE post RENAME user TO author',
+it.each([
+  ["INSERT OR REPLACE INTO setting VALUES ('engine', 'v2')", 'switch', 'DELETE FROM post', 1],
+  ['SELECT json(price) FROM user', 'replay', WRITES, 1],
+  ['SELECT json(price) FROM user', 'switch', WRITES, 2],
+] as const)(
+  'applies what a replay has checked on the last rows: %s, %s',
+  async (sql, stage, writes, replays) => {
+    const { run, expectOracle, volume } = await prepare(
+      sql,
+      stage,
+      "INSERT INTO setting VALUES ('engine', 'v1');",
+      writes,
+    );
+    const verify = vi.spyOn(volume, 'verify');
+    await run();
+    expect(verify).toHaveBeenCalledTimes(replays);
+    await expectOracle();
+  },
+);
+
+it.each([
+  ['ALTER TABLE user ADD guard CHECK (price > 0); ALTER TABLE user DROP guard', 'CHECK'],
+  [
+    `${rebuild('post', 'id INTEGER PRIMARY KEY, user, text NOT NULL')} ALTER TABLE post DROP text`,
+    'NOT NULL',
+  ],
+  ['CREATE TABLE n (id INTEGER PRIMARY KEY); INSERT INTO n SELECT price FROM user', 'its key is NULL'],
+])('names a late row that the statements reject: %s', async (sql, reason) => {
+  expect((await (await prepare(sql)).refusal()).message).toMatch(
+    new RegExp(`id = \\d fails in the migration: ${reason}`),
   );
+});
+
+it.each([
+  'UPDATE user SET name = random() || (SELECT count(*) FROM post)',
+  'CREATE TABLE n (id PRIMARY KEY); INSERT INTO n SELECT random() FROM post',
+  'UPDATE post SET "end" = random(); CREATE TABLE n AS SELECT * FROM post',
+])('allows no write at all to the inputs of what a replay cannot compare: %s', async (sql) => {
+  const { refusal } = await prepare(sql, 'follow', '', 'INSERT INTO post VALUES (2, 1, 1)');
+  expect((await refusal()).message).toMatch(/1_change\.sql:1: .* table 'post' has changed/);
+});
+
+it('prefers the statements to a map, and takes any other map and --own as unproven', async () => {
+  const maps = { user: 'SELECT *, price + 0 AS price FROM user' };
+  const proven = await prepare('UPDATE user SET price = abs(price)');
+  await proven.run({ maps });
+  await proven.expectOracle();
+  const claimed = 'UPDATE user SET price = (SELECT abs(price) FROM post)';
+  expect((await (await prepare(claimed)).refusal({ maps })).message).toMatch('the switch was given up');
+  expect((await (await prepare(claimed, 'replay')).refusal({ maps })).message).toMatch(
+    "table 'user': the row with id = 3 has price = -4, but 4 in the replay",
+  );
+  const owned = await prepare('CREATE TABLE role AS SELECT id FROM user WHERE admin');
+  expect((await owned.refusal({ own: ['role'] })).message).toMatch(
+    "green's own, and table 'user' has changed",
+  );
+});
+
+it('refuses an invalid map and a false declaration before any work', async () => {
+  const { volume, refusal } = await prepare('ALTER TABLE post RENAME user TO author');
   volume.create = () => expect.fail('a deployment was begun');
-  const refused = async (map: string, more = {}) => (await refusal({ maps: { user: map }, ...more })).message;
-  expect(await refused('SELECT * FROM user WHERE 1')).toMatch(
-    /column 'price' of table 'user', and its map does not/,
-  );
-  expect(await refused('SELECT *, 1 AS price FROM user')).toMatch(
-    /the rows of table 'user', and its map does not/,
-  );
-  expect(await refused('SELECT *, cost AS price FROM user WHERE 1')).toMatch(/no such column: cost/);
-  expect(await refused('SELECT *, 1 AS price FROM user WHERE 1', { drops: ['post.user'] })).toMatch(
-    /contradicts/,
-  );
+  expect((await refusal({ maps: { user: 'SELECT * FROM user, post' } })).message).toMatch('joins tables');
+  expect((await refusal({ drops: ['post.user'] })).message).toMatch('contradicts');
 });
 
-it('finds by replay a map that is right only for the old rows, and an own table that is stale', async () => {
-  const mapped = await prepare('UPDATE user SET price = abs(price)', 'replay');
-  expect(
-    (await mapped.refusal({ maps: { user: 'SELECT *, price + 0 AS price FROM user' } })).message,
-  ).toMatch("table 'user': the row with id = 3 has price = -4, but 4 in the replay");
-  expect(mapped.volume.deployment).toBe(null);
-  const owned = await prepare('CREATE TABLE role AS SELECT id FROM user WHERE admin', 'replay');
-  expect((await owned.refusal({ own: ['role'] })).message).toMatch('a row with id = 1 is not in the replay');
-  expect(owned.notices).toEqual([expect.stringMatching(/'role' is green's own.*writes to 'user' between/)]);
-});
-
-it('warns of seeds that SQLite numbers, and refuses those of a table without a key', async () => {
-  const numbered = await prepare("INSERT INTO user (name) VALUES ('root')");
-  expect((await numbered.refusal()).code).toBe('DEPLOYMENT_HALTED');
-  expect(numbered.notices).toEqual([expect.stringContaining("'user' gets rows that SQLite numbers")]);
-  const keyless = await prepare('INSERT INTO bag VALUES (1)', 'switch', 'CREATE TABLE bag (x);');
-  expect((await keyless.refusal()).message).toMatch(/1_change\.sql:1: no map can express.*no primary key/);
+it('keeps its rules from an older release, a plain `follow` and a switch without a replay', async () => {
+  const { volume, refusal } = await prepare('UPDATE user SET price = 1');
+  const follow = vi.spyOn(volume, 'follow');
+  volume.verify = () => volume.deployment!.verify();
+  expect((await refusal()).message).toMatch('has not been verified by replay');
+  expect(follow.mock.calls[0]?.[0].own).toContain(ONLINE_MARK);
+  expect(volume.deployment?.rules?.own).toContain(ONLINE_MARK);
+  await expect(volume.deployment?.follow()).rejects.toThrow('maps cannot replace');
 });
 
 it('keeps the deployment, and reports no dropped volume, if another command drops its clone', async () => {
@@ -200,12 +326,53 @@ it.each([false, true])(
   },
 );
 
-it('advises to pass a missing map back to this command', async () => {
-  const { run, notices } = await prepare('UPDATE setting SET value = upper(value)');
-  await run({ maps: { setting: 'SELECT key, upper(value) AS value FROM setting' } });
-  expect(notices.join()).toMatch(
-    /A rollback would discard.*Pass --map-back .* to this command, with a value/,
+it.each([
+  ['UPDATE user SET price = price * 100', "changes the values of column 'price'.*--map-back"],
+  ['UPDATE user SET price = admin, admin = price', 'changes the values'],
+  ['UPDATE user SET price = price + random()', 'changes the values'],
+  ['ALTER TABLE post RENAME TO article; UPDATE article SET "end" = 1', 'changes the values'],
+  ['REPLACE INTO setting SELECT key, value * 100 FROM setting', 'changes the values'],
+  [
+    'ALTER TABLE user ADD cents; UPDATE user SET cents = price * 100; ALTER TABLE user DROP price',
+    'may move',
+  ],
+  ['CREATE TABLE prices AS SELECT DISTINCT price FROM user; ALTER TABLE user DROP price', 'may move'],
+  ['DROP TABLE setting; CREATE TABLE setting (key, value, scope)', "replaces blue's table 'setting'"],
+])('says that a rollback cannot keep writes, and refuses it: %s', async (sql, reason) => {
+  const { run, notices, volume } = await prepare(sql, 'switch', '', 'DELETE FROM post');
+  expect((await run())?.rollbackObstacle).toMatch(new RegExp(reason));
+  expect(notices.join()).toMatch('A rollback would discard');
+  await expect(volume.deployment?.move()).rejects.toThrow(new RegExp(reason));
+});
+
+it('rolls back by a map back, and then follows by the statements again', async () => {
+  const { run, volume } = await prepare('UPDATE user SET price = price * 100');
+  await run({ mapsBack: { user: 'SELECT *, price / 100 AS price FROM user' } });
+  for (const [written, expected] of [
+    [500, '5'],
+    [6, '600'],
+  ]) {
+    await volume.deployment?.write(`UPDATE user SET price = ${written}`);
+    await volume.deployment?.move();
+    expect(await volume.deployment?.rows('SELECT DISTINCT price FROM user')).toEqual([expected]);
+  }
+});
+
+it('draws random values once for each row, and for all columns that share them', async () => {
+  const { run, volume } = await prepare(
+    'ALTER TABLE user ADD a; ALTER TABLE user ADD b; UPDATE user SET a = random(); UPDATE user SET b = a || name',
+    'switch',
+    '',
+    `${WRITES} UPDATE user SET name = 'bob' WHERE id = 2`,
   );
+  const first = () => volume.deployment!.rows('SELECT a FROM user WHERE id = 1', 'green');
+  let drawn: string[] = [];
+  volume.dropClone = async () => void (drawn = await first());
+  await run();
+  expect(await first()).toEqual(drawn);
+  expect(await volume.deployment?.rows('SELECT count(DISTINCT a) FROM user WHERE b IS a || name')).toEqual([
+    '4',
+  ]);
 });
 
 it('leaves out and lists what is random or the time, also after a copy', async () => {
@@ -215,7 +382,7 @@ it('leaves out and lists what is random or the time, also after a copy', async (
      CREATE TABLE copy AS SELECT name, made + 1 AS next, date('2020-01-01') AS day FROM seed`,
     'replay',
   );
-  const result = await run({ maps: { post: 'SELECT *, hex(randomblob(8)) AS uid FROM post' } });
+  const result = await run();
   expect(result?.verification?.uncompared.map(({ table, column }) => `${table}.${column}`)).toEqual([
     ...['post.uid', 'seed.made', 'seed.at', 'copy.next', '_tidemark_migrations.applied_at'],
   ]);
@@ -227,6 +394,5 @@ it("names the line of a statement that fails, and knows libSQL's ALTER COLUMN", 
     'ALTER TABLE user ALTER COLUMN price TO price DEFAULT 1;\nUPDATE user SET cost = 1',
   );
   const error = await refusal();
-  expect(error).not.toBeInstanceOf(NeedsMap);
   expect(error.message).toMatch(/1_change\.sql:2: no such column: cost/);
 });

@@ -1,11 +1,11 @@
 /** Lists the columns in which two runs of the same migrations differ, so that a replay cannot compare them. */
-import { isVolatile } from '../../../compute-node/diff/volatile.ts';
-import type { UncomparedColumn } from '../../../compute-node/deploy/replay/compare.ts';
-import { isSameName } from '../../../compute-node/engine/sql/names.ts';
-import { namesIn } from '../../../compute-node/engine/sql/syntax.ts';
-import { type TriggerStatement, triggerOf } from '../../../compute-node/engine/sql/trigger-definition.ts';
-import { virtualTableOf } from '../../../compute-node/engine/sql/virtual-table-definition.ts';
-import { firstWords } from '../../../compute-node/engine/sql/words.ts';
+import { isVolatile } from '../../diff/volatile.ts';
+import type { UncomparedColumn } from '../replay/compare.ts';
+import { isSameName } from '../../engine/sql/names.ts';
+import { namesIn } from '../../engine/sql/syntax.ts';
+import { type TriggerStatement, triggerOf } from '../../engine/sql/trigger-definition.ts';
+import { virtualTableOf } from '../../engine/sql/virtual-table-definition.ts';
+import { firstWords } from '../../engine/sql/words.ts';
 import type { Definition } from './empty-copy.ts';
 import { rowStatementOf } from './row-statements.ts';
 import type { TracedTable } from './traced-table.ts';

@@ -6,8 +6,8 @@ import {
   listAt,
   outsideParentheses,
   splitAtCommas,
-} from '../../../compute-node/engine/sql/syntax.ts';
-import type { Token } from '../../../compute-node/engine/sql/tokens.ts';
+} from '../../engine/sql/syntax.ts';
+import type { Token } from '../../engine/sql/tokens.ts';
 
 export type Tokens = readonly Token[];
 
@@ -22,11 +22,15 @@ export interface RowStatement {
   readonly where: Tokens;
   /** False if it has a clause that lets one row depend on others, such as WITH, FROM or LIMIT. */
   readonly isRowByRow: boolean;
+  /** True if it skips, replaces or updates a row where a constraint would fail. */
+  readonly resolvesConflicts: boolean;
 }
 
 /** `SELECT results FROM table WHERE where`. */
 export interface SimpleSelect {
   readonly results: readonly Tokens[];
+  readonly aliases: readonly string[];
+  readonly schema: string | null;
   readonly table: string;
   readonly where: Tokens;
 }
@@ -56,7 +60,8 @@ export function rowStatementOf(all: Tokens): RowStatement | null {
   if (keywordOf(tokens[at + 1]) === '.') at += 2;
   const table = tokens[at]?.text ?? '';
   const rest = tokens.slice(at + (keywordOf(tokens[at + 1]) === 'AS' ? 3 : 1));
-  const empty = { table, columns: null, query: [], assignments: [], where: [] };
+  const resolvesConflicts = word === 'REPLACE' || conflict === 'IGNORE' || conflict === 'REPLACE';
+  const empty = { table, resolvesConflicts, columns: null, query: [], assignments: [], where: [] };
   if (word === 'INSERT' || word === 'REPLACE') {
     const list = keywordOf(rest[0]) === '(' ? listAt(rest, 0) : null;
     const body = rest.slice(list?.next ?? 0);
@@ -66,7 +71,14 @@ export function rowStatementOf(all: Tokens): RowStatement | null {
     const listed = list?.items.map(([name]) => name?.text ?? '') ?? null;
     const columns = keywordOf(body[0]) === 'DEFAULT' ? [] : listed;
     const query = upsert < 0 ? body : body.slice(0, upsert);
-    return { ...empty, verb: 'INSERT', columns, query, isRowByRow: start === 0 };
+    return {
+      ...empty,
+      verb: 'INSERT',
+      columns,
+      query,
+      isRowByRow: start === 0,
+      resolvesConflicts: resolvesConflicts || upsert >= 0,
+    };
   }
   const whereAt = clauseAt(rest, 'WHERE');
   const where = rest.slice(whereAt + 1);
@@ -76,7 +88,7 @@ export function rowStatementOf(all: Tokens): RowStatement | null {
   return {
     ...{ ...empty, verb: 'UPDATE', where },
     assignments: assignments.flatMap(assignmentsIn),
-    isRowByRow: isRowByRow && conflict !== 'IGNORE' && conflict !== 'REPLACE',
+    isRowByRow,
   };
 }
 
@@ -113,7 +125,13 @@ export function simpleSelectOf(query: Tokens): SimpleSelect | null {
   const [table, ...alias] = keywordOf(from[1]) === '.' ? from.slice(2) : from;
   if (!isName(table) || !alias.every(isName)) return null;
   const results = splitAtCommas(tokens.slice(keywordOf(tokens[1]) === 'ALL' ? 2 : 1, fromAt));
-  return { results: results.map(withoutAlias), table: table.text, where: tokens.slice(whereAt + 1) };
+  return {
+    results: results.map(withoutAlias),
+    aliases: results.flatMap((item) => (withoutAlias(item) === item ? [] : (item.at(-1)?.text ?? []))),
+    schema: keywordOf(from[1]) === '.' ? (from[0]?.text ?? null) : null,
+    table: table.text,
+    where: tokens.slice(whereAt + 1),
+  };
 }
 
 /** Returns the expressions of each row of a VALUES query, or null for any other query. */

@@ -1,5 +1,5 @@
 /** A database in memory with a volume's schema and no rows. It reports what a statement would read and write. */
-import type { Row } from '../../../compute-node/diff/side.ts';
+import type { Row } from '../../diff/side.ts';
 import {
   type BatchEvent,
   type Engine,
@@ -8,18 +8,18 @@ import {
   SqlFailure,
   type SqlValue,
   type Step,
-} from '../../../compute-node/engine/api.ts';
-import { foldName } from '../../../compute-node/engine/sql/names.ts';
-import { isVirtual, shadowOwners } from '../../../compute-node/engine/sql/virtual-table-definition.ts';
-import { alterColumn } from '../../../compute-node/engine/worker/handle/alter-column.ts';
-import { parseColumnChange } from '../../../compute-node/engine/worker/handle/column-change.ts';
-import { createVectorIndex } from '../../../compute-node/engine/worker/handle/create-vector-index.ts';
-import type { SchemaEditor } from '../../../compute-node/engine/worker/handle/schema-editor.ts';
-import { enableSqlean } from '../../../compute-node/engine/worker/sqlean/extension.ts';
-import { PlainDatabase } from '../../../compute-node/engine/worker/sqlite/plain-database.ts';
-import { type Pointer, SqliteLibrary } from '../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
-import { enableVectors } from '../../../compute-node/engine/worker/vectors/extension.ts';
-import { mayCreateVectorIndex } from '../../../compute-node/engine/worker/vectors/index-definition.ts';
+} from '../../engine/api.ts';
+import { foldName } from '../../engine/sql/names.ts';
+import { isVirtual, shadowOwners } from '../../engine/sql/virtual-table-definition.ts';
+import { alterColumn } from '../../engine/worker/handle/alter-column.ts';
+import { parseColumnChange } from '../../engine/worker/handle/column-change.ts';
+import { createVectorIndex } from '../../engine/worker/handle/create-vector-index.ts';
+import type { SchemaEditor } from '../../engine/worker/handle/schema-editor.ts';
+import { enableSqlean } from '../../engine/worker/sqlean/extension.ts';
+import { PlainDatabase } from '../../engine/worker/sqlite/plain-database.ts';
+import { type Pointer, SqliteLibrary } from '../../engine/worker/sqlite/sqlite-library.ts';
+import { enableVectors } from '../../engine/worker/vectors/extension.ts';
+import { mayCreateVectorIndex } from '../../engine/worker/vectors/index-definition.ts';
 import { LEVELS } from '../../../src/level/levels.ts';
 
 /** Selects what `EmptyCopy.open` needs, in an order in which the objects can be created. */
@@ -47,10 +47,19 @@ export interface Access {
   readonly through: string | null;
 }
 
+export interface Instruction {
+  readonly opcode: string;
+  readonly isInTrigger: boolean;
+  /** The id of the ordinary table that it opens for reading, or null. */
+  readonly table: string | null;
+}
+
 const KINDS: Readonly<Record<number, Access['kind']>> = {
   9: 'delete',
   18: 'insert',
   20: 'read',
+  // A SELECT has no table, but shows a trigger that reads and writes nothing.
+  21: 'read',
   23: 'update',
 };
 const TABLES = ['main', 'temp']
@@ -69,7 +78,12 @@ async function load(): Promise<{ readonly lib: SqliteLibrary; readonly authorize
     const kind = KINDS[action];
     if (kind === undefined || recorded === null) return 0;
     const [table, column, schema, through = null] = texts.map((text) => lib.string(text));
-    recorded.push({ kind, table: idOf(schema ?? 'main', table ?? ''), column: column ?? '', through });
+    recorded.push({
+      kind,
+      table: table == null ? '' : idOf(schema ?? 'main', table),
+      column: column ?? '',
+      through,
+    });
     return 0;
   });
   return { lib, authorizer };
@@ -143,12 +157,10 @@ export class EmptyCopy implements SchemaEditor, Pick<Engine, 'connect'> {
   }
 
   /** Runs a statement that changes the schema or a setting, as a volume would. */
-  change(sql: string): readonly Access[] {
+  change(sql: string): void {
     const columnChange = parseColumnChange(sql);
     if (columnChange !== null) alterColumn(this.#lib, this, columnChange);
-    else if (!(mayCreateVectorIndex(sql) && createVectorIndex(this, sql)))
-      return record(() => this.execute(sql));
-    return [];
+    else if (!(mayCreateVectorIndex(sql) && createVectorIndex(this, sql))) this.execute(sql);
   }
 
   /** Only prepares the statement, because it may need rows to succeed. */
@@ -156,22 +168,21 @@ export class EmptyCopy implements SchemaEditor, Pick<Engine, 'connect'> {
     return record(() => this.#plain.prepare(sql).finalize());
   }
 
-  /**
-   * Returns the ids of the ordinary tables whose rows a statement reads, without the checks of foreign keys. The
-   * authorizer does not report all of them: it misses a join by USING, for example.
-   */
-  scannedBy(sql: string): readonly string[] {
+  /** Returns the instructions of a statement and its triggers, without those for foreign keys. */
+  programOf(sql: string): readonly Instruction[] {
     const [[hasForeignKeys] = []] = this.queryRows('PRAGMA foreign_keys');
     this.execute('PRAGMA foreign_keys = OFF');
     const program = this.queryRows(`EXPLAIN ${sql}`);
     this.execute(`PRAGMA foreign_keys = ${hasForeignKeys}`);
-    return program.flatMap(([, opcode, , rootPage = null, database]) => {
-      if (opcode !== 'OpenRead' && opcode !== 'ReopenIdx') return [];
+    return program.map(([address, name, , rootPage = null, database], at) => {
+      // The addresses of each trigger's instructions begin again at 0.
+      const [opcode, isInTrigger] = [String(name), Number(address) !== at];
+      if (opcode !== 'OpenRead' && opcode !== 'ReopenIdx') return { opcode, isInTrigger, table: null };
       const schema = database === 1n ? 'temp' : 'main';
       const owners = this.queryRows(`SELECT tbl_name FROM ${schema}.sqlite_schema WHERE rootpage = ?`, [
         rootPage,
       ]);
-      return owners.map(([table]) => idOf(schema, String(table)));
+      return { opcode, isInTrigger, table: idOf(schema, String(owners[0] ?? 'sqlite_schema')) };
     });
   }
 
