@@ -35,7 +35,7 @@ export interface ApplyOptions extends JournalOptions {
 
 /** These say how green follows blue in an online migration, as the options of `tidemark deploy follow` do. */
 export interface FollowOptions {
-  /** A `SELECT` for each table that the migrations compute from rows of the volume. */
+  /** A `SELECT` by the name of a table. It is used only where the migrations' own statements cannot compute later rows. */
   readonly maps?: Readonly<Record<string, string>> | undefined;
   readonly mapsBack?: Readonly<Record<string, string>> | undefined;
   readonly own?: readonly string[] | undefined;

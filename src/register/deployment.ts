@@ -67,11 +67,11 @@ export interface Recipe {
   readonly hasFilter: boolean;
 }
 
-/** A row is loaded into `table`, and `sql` changes it there or copies it `into` another. */
+/** A row is loaded into `table`, and the statements change it there or copy it `into` another. */
 export interface RecipeStage {
   readonly table: StageTable;
   readonly loads: readonly CarriedColumn[];
-  readonly sql: string | null;
+  readonly statements: readonly string[];
   /** `needsKey` is true if the statement might leave an INTEGER PRIMARY KEY to SQLite, which it must not. */
   readonly into?: (StageTable & { readonly needsKey: boolean }) | undefined;
 }

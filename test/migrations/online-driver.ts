@@ -16,7 +16,13 @@ import { Folder, framed } from './folders.ts';
 import { generateScenario, openDatabase, type Scenario, scenarioSql } from './scenario.ts';
 import type { Verdict } from './verdict.ts';
 
-const OPTIONS = { ownWritesChance: 0.15, rowChangesChance: 0.5, replacementsChance: 0.3, omitsJournal: true };
+const OPTIONS = {
+  ownWritesChance: 0.15,
+  rowChangesChance: 0.5,
+  replacementsChance: 0.3,
+  omitsJournal: true,
+  mayViolateGuards: true,
+};
 
 export async function onlineDriver(seed: number): Promise<Verdict> {
   const scenario = await generateScenario(seed, OPTIONS);
@@ -36,6 +42,7 @@ export async function onlineDriver(seed: number): Promise<Verdict> {
         sql,
         changesRows,
       };
+    if (scenario.violatesGuard) return { kind: 'right', changesRows };
     const reason = `${error.code}: ${error.message.replaceAll(directory, '').replace(/\/\S+: /g, '')}`;
     return { kind: 'refused', reason, sql, changesRows };
   } finally {
@@ -74,6 +81,12 @@ class Run {
     await this.#folder.writeTo(directory);
     const folder = await readFolder(directory);
     await migrateOnline(this.volume, folder, {});
+    if (this.#scenario.violatesGuard)
+      return {
+        kind: 'wrong',
+        problems: ['it has switched, although the writes violate a guard'],
+        sql: this.sql,
+      };
     const database = await openDatabase(this.volume.live.file);
     const problems = differences(withoutJournals(expected), withoutJournals(contentsOf(database, volatile)));
     const keys = database.rows(this.#folder.journalSql).join();

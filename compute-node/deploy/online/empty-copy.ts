@@ -128,6 +128,10 @@ export class EmptyCopy implements SchemaEditor, Pick<Engine, 'connect'> {
     return this.#lib.c.sqlite3_get_autocommit(this.database) !== 0;
   }
 
+  get hasForeignKeys(): boolean {
+    return this.queryRows('PRAGMA foreign_keys')[0]?.[0] === 1n;
+  }
+
   execute(sql: string): void {
     this.#plain.execute(sql);
   }
@@ -170,7 +174,7 @@ export class EmptyCopy implements SchemaEditor, Pick<Engine, 'connect'> {
 
   /** Returns the instructions of a statement and its triggers, without those for foreign keys. */
   programOf(sql: string): readonly Instruction[] {
-    const [[hasForeignKeys] = []] = this.queryRows('PRAGMA foreign_keys');
+    const { hasForeignKeys } = this;
     this.execute('PRAGMA foreign_keys = OFF');
     const program = this.queryRows(`EXPLAIN ${sql}`);
     this.execute(`PRAGMA foreign_keys = ${hasForeignKeys}`);

@@ -6,9 +6,10 @@ import { foldName, isSameName, quoted } from '../../engine/sql/names.ts';
 import { tokensOf } from '../../engine/sql/tokens.ts';
 import { triggerOf } from '../../engine/sql/trigger-definition.ts';
 import { virtualTableOf } from '../../engine/sql/virtual-table-definition.ts';
+import { hasName } from '../plan/sql.ts';
 import { writes } from '../plan/trigger-syntax.ts';
 import type { EmptyCopy } from './empty-copy.ts';
-import { rowStatementOf, type Tokens } from './row-statements.ts';
+import { hasSubquery, type RowStatement, rowStatementOf, type Tokens } from './row-statements.ts';
 import { type InsertedRow, insertedRows } from './row-writes.ts';
 import type { TracedTable } from './traced-table.ts';
 import { fingerprintOf } from './values.ts';
@@ -17,8 +18,7 @@ const TRIGGERS = "SELECT tbl_name, sql FROM sqlite_schema WHERE type = 'trigger'
 
 /** Returns a text that is equal for two ways to fill an index with the same entries. */
 export function fillOf(from: TracedTable, row: InsertedRow, where: Tokens): string {
-  const values = row.map(([name, tokens]) => `${foldName(name)} = ${fingerprintOf(from, tokens)}`);
-  return JSON.stringify([from.source, from.filters, values.sort(), fingerprintOf(from, where)]);
+  return JSON.stringify([from.source, from.filters, entriesOf(from, row), fingerprintOf(from, where)]);
 }
 
 /** Returns what a `rebuild` would put into the index, or null if its content is not one of the tables. */
@@ -49,9 +49,29 @@ export function maintenanceOf(
   if (first === undefined) return { tables: all, fill: fillByContent(index, tables) };
   const insert = rowStatementOf(first.tokens);
   const [row, ...others] = (insert && insertedRows(index, insert, null, undefined)) ?? [];
-  const isSimple = more.length + others.length === 0 && all.every((table) => table === first.table);
-  return {
-    tables: all,
-    fill: isSimple && row !== undefined ? fillOf(first.table, row, first.condition) : null,
-  };
+  const { table, condition } = first;
+  const isSimple = more.length + others.length === 0 && all.every((one) => one === table);
+  if (row === undefined || !isSimple || hasSubquery([...first.tokens, ...condition]))
+    return { tables: all, fill: null };
+  const updates = fillers.filter(({ event }) => event === 'UPDATE');
+  const isAlike = updates.every(
+    (update) =>
+      condition.length === 0 &&
+      entriesOf(table, writtenValues(index, update.tokens)).every((entry) =>
+        entriesOf(table, row).includes(entry),
+      ),
+  );
+  return { tables: all, fill: isAlike ? fillOf(table, row, condition) : null };
+}
+
+/** Returns the values that a trigger's statement gives to the index. The whole statement stands for unknown ones. */
+function writtenValues(index: TracedTable, tokens: Tokens): InsertedRow {
+  const rows = rowStatementOf(tokens) as RowStatement;
+  if (rows.verb !== 'INSERT') return rows.assignments.map(({ column, value }) => [column, value]);
+  if (hasName(rows.columns ?? [], index.name)) return [];
+  return insertedRows(index, rows, null, undefined)?.flat() ?? [['', tokens]];
+}
+
+function entriesOf(from: TracedTable, row: InsertedRow): readonly string[] {
+  return row.map(([name, tokens]) => `${foldName(name)} = ${fingerprintOf(from, tokens)}`).sort();
 }

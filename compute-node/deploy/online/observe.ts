@@ -26,6 +26,7 @@ export interface Observation {
   /** The first trigger that it fires and that does more than maintain an index, or null. */
   readonly trigger: string | null;
   readonly aggregates: boolean;
+  readonly readsView: boolean;
   /** True if any part of it depends on random numbers or the clock. */
   readonly isVolatile: boolean;
 }
@@ -33,6 +34,7 @@ export interface Observation {
 const DETERMINISTIC = 0x800;
 const IMPURE_FUNCTIONS = `SELECT name FROM pragma_function_list WHERE type = 's' AND name NOT GLOB 'current_*'
   GROUP BY name HAVING NOT max(flags & ${DETERMINISTIC})`;
+const OF_EARLIER_WRITES = ['changes', 'total_changes', 'last_insert_rowid'];
 const DEFINITIONS = `SELECT type, name, sql FROM (SELECT * FROM sqlite_schema UNION ALL SELECT * FROM temp.sqlite_schema)
   WHERE type IN ('trigger', 'view')`;
 /** What these return depends only on their arguments and the schema. */
@@ -45,6 +47,8 @@ export class StatementObserver {
   readonly #impure: readonly string[];
   readonly #ofBlue: readonly string[];
   readonly #withCounters: readonly string[];
+  /** The inputs of all statements so far. */
+  readonly #earlierInputs = new Set<string>();
 
   /** `tables` are the copy's current tables by their ids. They must still be blue's. */
   constructor(copy: EmptyCopy, tables: ReadonlyMap<string, TracedTable>) {
@@ -97,16 +101,21 @@ export class StatementObserver {
         ...scanned.filter(showsOtherTables).map(({ name }) => name),
       ],
     );
+    const inputs = [...new Set([...inputsOf([...read, ...targets]), ...(hidden?.inputs ?? [])])];
+    for (const input of inputs) this.#earlierInputs.add(input);
     const isIndex = (name: string | null): boolean =>
       this.#tables.get(idOf('main', name ?? ''))?.isVirtual === true;
     return {
       ...{ statement, tokens, scanned, read, writes, hiddenInput: hidden?.reason ?? null },
-      inputs: [...new Set([...inputsOf([...read, ...targets]), ...(hidden?.inputs ?? [])])],
+      inputs,
       trigger:
         triggers.find(
           ([, , sql = '']) =>
             hasKeyword(sql, 'RAISE') || !triggerOf(sql).statements.every(({ written }) => isIndex(written)),
         )?.[1] ?? null,
+      readsView: definitions.some(
+        ([type, name = '']) => type === 'view' && names.includes(name.toLowerCase()),
+      ),
       aggregates: own.some(({ opcode }) => /^(?:Agg|Count$)/.test(opcode)),
       isVolatile:
         texts.some(isVolatile) ||
@@ -123,12 +132,20 @@ export class StatementObserver {
     tables: readonly string[],
   ): { readonly reason: string; readonly inputs: readonly string[] } | null {
     const calls = texts.flatMap((tokens) => [...callsIn(tokens).functions.values()]);
-    const impure = calls.find((name) => this.#impure.includes(name));
-    if (impure !== undefined) return { reason: `calls ${impure}()`, inputs: this.#ofBlue };
-    const unknown = tables.find((name) => name !== 'sqlite_sequence' && !CONSTANT_TABLES.test(name));
-    if (unknown !== undefined) return { reason: `uses ${unknown}`, inputs: this.#ofBlue };
-    if (!tables.includes('sqlite_sequence')) return null;
-    return { reason: 'uses sqlite_sequence', inputs: [...this.#withCounters, ...this.#counted()] };
+    const impure = calls.filter((name) => this.#impure.includes(name));
+    const found = [
+      ...impure.map((name) => ({
+        reason: `calls ${name}()`,
+        inputs: OF_EARLIER_WRITES.includes(name) ? [...this.#earlierInputs] : this.#ofBlue,
+      })),
+      ...tables
+        .filter((name) => !CONSTANT_TABLES.test(name))
+        .map((name) => ({
+          reason: `uses ${name}`,
+          inputs: name === 'sqlite_sequence' ? [...this.#withCounters, ...this.#counted()] : this.#ofBlue,
+        })),
+    ];
+    return found[0] === undefined ? null : { ...found[0], inputs: found.flatMap(({ inputs }) => inputs) };
   }
 
   #counted(): readonly string[] {

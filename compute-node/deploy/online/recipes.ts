@@ -1,8 +1,8 @@
 /** Turns a traced table into its recipe, or into a map if it only has other names than its source. */
-import type { Recipe } from '../../../src/register/deployment.ts';
+import type { Recipe, RecipeStage } from '../../../src/register/deployment.ts';
 import { KEYWORDS } from '../../engine/sql/keywords.ts';
 import { quoted } from '../../engine/sql/names.ts';
-import type { TracedColumn, TracedTable } from './traced-table.ts';
+import type { TracedColumn, TracedStage, TracedTable } from './traced-table.ts';
 
 /** Returns null if green can follow by copying the columns. */
 export function recipeOf(table: TracedTable, source: string): Recipe | null {
@@ -20,9 +20,9 @@ export function recipeOf(table: TracedTable, source: string): Recipe | null {
   const hasKeylessSeeds = table.hasAddedRows && !columns.some(({ isKey }) => isKey);
   if (!table.needsStages && table.unproven.size === 0 && !hasKeylessSeeds && filled.every(isCopied))
     return null;
-  if (filled.some(({ storedAs }) => storedAs === null)) table.append(table.stageFor(null));
+  if (filled.some(({ storedAs }) => storedAs === null)) table.append(table.stageFor());
   return {
-    ...{ table: table.name, source, stages: table.stages, hasFilter: table.filters.length > 0 },
+    ...{ table: table.name, source, stages: joined(table.stages), hasFilter: table.filters.length > 0 },
     columns: filled.map((column) => {
       const { name, storedAs, value } = column;
       // Columns that share a random value must be drawn again together.
@@ -31,6 +31,19 @@ export function recipeOf(table: TracedTable, source: string): Recipe | null {
       return { name, from: storedAs ?? name, copyOf, reads, isVolatile: value.draws.length > 0 };
     }),
   };
+}
+
+function joined(traced: readonly TracedStage[]): readonly RecipeStage[] {
+  const stages: RecipeStage[] = [];
+  for (const { continues, ...stage } of traced) {
+    const last = continues ? stages.pop() : undefined;
+    stages.push(
+      last === undefined
+        ? stage
+        : { ...stage, loads: last.loads, statements: [...last.statements, ...stage.statements] },
+    );
+  }
+  return stages;
 }
 
 /** Returns the map that copies columns of `source`, each under its new name. */

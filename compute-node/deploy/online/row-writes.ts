@@ -61,6 +61,7 @@ export function traceCopy(
     needsKey ||= column.isRowid && !plain?.isRowid && !plain?.isNotNull;
   }
   table.source = from.source;
+  for (const input of from.inputs) table.inputs.add(input);
   table.isCopy = true;
   table.keepsRowids = from.keepsRowids && row.some(([name]) => table.isHiddenRowid(name));
   table.hasAddedRows ||= from.hasAddedRows;

@@ -19,7 +19,21 @@ const VOLATILE_FILTER = 'selects rows by random numbers or the clock';
 export function objectionToChange(seen: Observation, table: TracedTable, rows: RowStatement): Objection {
   if (rows.assignments.some(({ column }) => table.target(column) === undefined)) return 'changes rowids';
   if (rows.verb === 'DELETE' && isDrawn(table, rows.where)) return VOLATILE_FILTER;
+  if (hasSubquery(seen.tokens) && !readsOnlyOwnRow(seen, table)) return 'has a subquery';
   return objectionToReads(seen, table, rows, seen.tokens);
+}
+
+/** Returns true if the subqueries read no table, as with `json_each(tags)`. One that is random may run only once. */
+function readsOnlyOwnRow(
+  { tokens, scanned, readsView, isVolatile }: Observation,
+  table: TracedTable,
+): boolean {
+  const tables = tokens.filter(
+    ({ text }, at) =>
+      (isSameName(text, table.name) || /^(?:sqlite|pragma)_/i.test(text)) &&
+      keywordOf(tokens[at + 1]) !== '.',
+  );
+  return tables.length === 1 && scanned.every((other) => other === table) && !readsView && !isVolatile;
 }
 
 export function objectionToCopy(
@@ -32,6 +46,8 @@ export function objectionToCopy(
   if (isSameName(from.name, into.name)) return 'copies between two tables of one name';
   const usesAlias = mentionsIn(where).some((name) => hasName(aliases, name));
   if ([where, ...(usesAlias ? results : [])].some((tokens) => isDrawn(from, tokens))) return VOLATILE_FILTER;
+  if (hasSubquery(rows.query.slice(1))) return 'has a subquery';
+  if (seen.aggregates) return 'aggregates rows';
   return objectionToReads(seen, from, rows, [...results.flat(), ...where]);
 }
 
@@ -42,11 +58,10 @@ function objectionToReads(
   tokens: Tokens,
 ): Objection {
   if (seen.hiddenInput !== null) return seen.hiddenInput;
-  if (hasSubquery(tokens)) return 'has a subquery';
-  if (seen.aggregates) return 'aggregates rows';
   if (!rows.isRowByRow || table.isVirtual || seen.scanned.some((other) => other !== table))
     return 'lets one row depend on other rows';
-  if (seen.tokens.some((token) => keywordOf(token) === 'INDEXED')) return 'names an index';
+  const clause = seen.tokens.map(keywordOf).find((word) => word === 'INDEXED' || word === 'RETURNING');
+  if (clause !== undefined) return `uses ${clause}`;
   if (!table.keepsRowids && mentionsIn(tokens).some((name) => table.isHiddenRowid(name)))
     return 'reads rowids that an earlier statement has assigned';
   return null;

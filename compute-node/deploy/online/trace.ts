@@ -5,7 +5,6 @@
  * Invariant: a statement whose outcome depends on blue's rows either is a stage of a table that remains, or is listed
  * in `unproven`.
  */
-import type { RecipeStage } from '../../../src/register/deployment.ts';
 import { isSameName, quoted } from '../../engine/sql/names.ts';
 import { hasKeyword, keywordOf, textOf } from '../../engine/sql/syntax.ts';
 import { tokensOf } from '../../engine/sql/tokens.ts';
@@ -33,8 +32,15 @@ import {
   type Write,
 } from './row-writes.ts';
 import { mayCollideOnTheWay, objectionToChange, objectionToConflicts, objectionToCopy } from './shapes.ts';
-import { inputsOf, isRowidName, type PlacedStatement, TracedTable, type Unproven } from './traced-table.ts';
-import { UniqueKeys } from './unique-keys.ts';
+import {
+  inputsOf,
+  isRowidName,
+  type PlacedStatement,
+  type TracedStage,
+  TracedTable,
+  type Unproven,
+} from './traced-table.ts';
+import { Constraints } from './constraints.ts';
 import { defaultValue, NULL_VALUE, plainColumn } from './values.ts';
 
 /** These settings change what later statements do, in ways that the empty copy shows. */
@@ -60,12 +66,14 @@ export class Trace {
   /** The tables by their ids. */
   readonly #tables = new Map<string, TracedTable>();
   readonly #observer: StatementObserver;
-  readonly #uniqueKeys: UniqueKeys;
+  readonly #constraints: Constraints;
   /** The stages that can reject a row, each with what is unproven if no table keeps it. */
-  readonly #checks = new Map<RecipeStage, Unproven>();
+  readonly #checks = new Map<TracedStage, Unproven>();
   /** What each virtual table holds (index-fills.ts), or null if that is unknown. */
   readonly #fills = new Map<TracedTable, string | null>();
   #count = 0;
+  /** The last statement that changed rows or the schema. */
+  #last: PlacedStatement | null = null;
 
   constructor(copy: EmptyCopy) {
     this.#copy = copy;
@@ -86,7 +94,7 @@ export class Trace {
     }
     for (const index of this.#indexes) this.#fills.set(index, this.#maintenanceOf(index).fill);
     this.#observer = new StatementObserver(copy, this.#tables);
-    this.#uniqueKeys = new UniqueKeys(copy, this.tables);
+    this.#constraints = new Constraints(copy, this.tables);
   }
 
   /** The tables that are not temporary. */
@@ -100,6 +108,9 @@ export class Trace {
     const tokens = all.slice(0, all.findLastIndex(({ kind }) => kind !== 'semicolon') + 1);
     const verb = keywordOf(tokens[0]);
     const pragma = verb === 'PRAGMA' ? (tokens[keywordOf(tokens[2]) === '.' ? 3 : 1]?.text ?? '') : '';
+    // Each file begins with this setting, and the previous one has ended with a check of the foreign keys.
+    if (pragma === 'foreign_keys' && this.#last !== null)
+      this.#constraints.noteReferences(this.tables, this.#last);
     if (rowStatementOf(tokens) !== null) this.#writeRows(statement, textOf(statement.sql, tokens));
     else if (['CREATE', 'DROP', 'ALTER'].includes(verb)) this.#changeSchema(statement, tokens);
     else if (TRACED_PRAGMAS.test(pragma)) this.#copy.execute(statement.sql);
@@ -122,7 +133,7 @@ export class Trace {
     for (const index of this.#indexes) this.#checkIndex(index);
     for (const [stage, unproven] of this.#checks)
       if (!tables.some(({ stages }) => stages.includes(stage))) this.unproven.push(unproven);
-    this.unproven.push(...this.#uniqueKeys.unproven(tables));
+    this.unproven.push(...this.#constraints.unproven(tables));
   }
 
   /** Records that the contents of the `written` tables are right only while the `inputs` do not change. */
@@ -188,6 +199,7 @@ export class Trace {
   }
 
   #changeSchema(statement: PlacedStatement, tokens: Tokens): void {
+    this.#last = statement;
     const words = tokens.map(keywordOf);
     const query = createdFrom(tokens);
     // With foreign keys on, DROP TABLE deletes the rows first.
@@ -211,6 +223,7 @@ export class Trace {
       const effects = dropping.writes.filter(({ target }) => target !== gone);
       const written = effects.map(({ target }) => target);
       this.#traceUnknown(dropping, effects);
+      if (this.#copy.hasForeignKeys) this.#constraints.noteReferences(this.tables, statement);
       if (gone !== undefined && effects.length > 0)
         this.markUnproven(
           statement,
@@ -226,7 +239,7 @@ export class Trace {
     if (words[0] !== 'CREATE' || !words.slice(1, 3).includes('INDEX')) return;
     for (const table of this.#tables.values())
       if (isSameName(table.name, tokens[words.indexOf('ON') + 1]?.text ?? ''))
-        this.#uniqueKeys.note(table, statement);
+        this.#constraints.note(table, statement);
   }
 
   #alter(statement: PlacedStatement, action: string, table: TracedTable, now: StoredTable): void {
@@ -234,7 +247,7 @@ export class Trace {
     const isColumnChange = parseColumnChange(statement.sql) !== null;
     // The change may remove a default or a constraint that the migration itself has applied to the rows.
     if (isFollowed && isColumnChange && table.columns.some(({ storedAs }) => storedAs === null))
-      table.append(table.stageFor(null));
+      table.append(table.stageFor());
     if (action !== 'ADD' && action !== 'RENAME') table.needsStages ||= table.stages.length > 0;
     const old = table.columns;
     this.#readColumns(table, now);
@@ -245,7 +258,7 @@ export class Trace {
       ? hasKeyword(statement.sql, 'CHECK') || hasKeyword(statement.sql, 'NOT')
       : action !== 'RENAME' && ['CHECK', 'AS', 'SET'].some((word) => hasKeyword(statement.sql, word));
     if (!isCheck) return;
-    table.append(table.stageFor(null));
+    table.append(table.stageFor());
     this.#noteCheck(statement, table);
   }
 
@@ -260,6 +273,7 @@ export class Trace {
   }
 
   #writeRows(statement: PlacedStatement, sql: string): void {
+    this.#last = statement;
     const write = this.#observe(statement, sql);
     const rows = rowStatementOf(write.tokens) as RowStatement;
     // The action of a foreign key to the same table looks like the statement's own write, but comes later.
@@ -297,7 +311,8 @@ export class Trace {
     }
     const reason = objections.find((objection) => typeof objection === 'string');
     if (reason !== undefined) this.markUnproven(statement, reason, written, write.inputs);
-    else if (table !== undefined && rows.verb !== 'DELETE') this.#uniqueKeys.note(table, statement);
+    else if (table !== undefined && rows.verb !== 'DELETE') this.#constraints.note(table, statement);
+    if (this.#copy.hasForeignKeys) this.#constraints.noteReferences([...this.#tables.values()], statement);
   }
 
   /** Returns why the statement is unproven, or null. So does `#insert`. */
@@ -308,7 +323,7 @@ export class Trace {
       this.#traceUnknown(write, own);
       return objection;
     }
-    if (table.source !== null && mayCollideOnTheWay(table, rows, this.#uniqueKeys.keysOf(table))) {
+    if (table.source !== null && mayCollideOnTheWay(table, rows, this.#constraints.keysOf(table))) {
       const reason = 'changes unique values, which may collide with those of rows that it has yet to change';
       this.orderDependent.push({ statement, reason, inputs: [table.source] });
     }
@@ -395,6 +410,14 @@ export class Trace {
       columns.flatMap(({ value }) => value.draws);
     const draws = drawsOf(table);
     if (table.source === null || table.writtenBy === null || draws.length === 0) return;
+    const isFoundByValues =
+      !table.columns.some(({ isKey }) => isKey) &&
+      (!table.keepsRowids || table.isCopy || table.filters.length > 0);
+    if (
+      isFoundByValues &&
+      table.columns.some(({ value }) => value.draws.length > 0 && value.reads.length > 0)
+    )
+      this.markUnproven(table.writtenBy, 'mixes random values or times into rows that have no key', [table]);
     if (table.columns.some(({ isKey, value }) => isKey && value.draws.length > 0)) {
       this.markUnproven(table.writtenBy, 'leaves rows with keys that are random or the time', [table]);
       table.source = null;
@@ -409,7 +432,10 @@ export class Trace {
     const { content } = virtualTableOf(index.sql).options;
     // The switch checks an index of a view against that view.
     if (content && fillByContent(index, this.tables) === null && this.#fills.has(index)) return;
-    const statement = index.writtenBy ?? tables.find(({ needsStages }) => needsStages)?.writtenBy;
+    const statement =
+      index.writtenBy ??
+      tables.find(({ needsStages }) => needsStages)?.writtenBy ??
+      (fill === this.#fills.get(index) ? null : this.#last);
     const inputs = inputsOf([index, ...tables]);
     const isRight =
       fill === null

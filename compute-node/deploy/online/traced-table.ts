@@ -46,6 +46,11 @@ export interface TracedColumn {
   storedAs: string | null;
 }
 
+export interface TracedStage extends RecipeStage {
+  /** True if the previous stage leaves its row in the same table, so that the two can run as one. */
+  readonly continues: boolean;
+}
+
 export class TracedTable {
   name: string;
   schema = 'main';
@@ -63,7 +68,7 @@ export class TracedTable {
   /** True if it has a hidden rowid with the source's values. */
   keepsRowids = false;
   /** What turns a row of the source into a row of this table. */
-  stages: readonly RecipeStage[] = [];
+  stages: readonly TracedStage[] = [];
   /** False while copying the columns to green's table does all that the stages do. */
   needsStages = false;
   /** The numbers of the statements that may have left out rows of the source. */
@@ -99,17 +104,22 @@ export class TracedTable {
     return heirs.find(({ name }) => isSameName(name, origin)) ?? heirs[0];
   }
 
-  /** Returns the stage that runs `sql` on a row of the table as it is now. */
-  stageFor(sql: string | null): RecipeStage {
+  /** Returns the stage that runs the statements on a row of the table as it is now. */
+  stageFor(...statements: readonly string[]): TracedStage {
     const loads = this.columns.flatMap(({ name, storedAs }) =>
       storedAs === null ? [] : [{ name, from: storedAs }],
     );
     if (this.keepsRowids) loads.push({ name: 'rowid', from: 'rowid' });
-    return { table: { name: this.name, definition: this.sql }, loads, sql };
+    const last = this.stages.at(-1);
+    const continues =
+      last?.table.definition === this.sql &&
+      last.into === undefined &&
+      this.columns.every(({ name, storedAs }) => name === storedAs);
+    return { table: { name: this.name, definition: this.sql }, loads, statements, continues };
   }
 
   /** `stage` must leave its row in this table. */
-  append(stage: RecipeStage): void {
+  append(stage: TracedStage): void {
     this.stages = [...this.stages, stage];
     for (const column of this.columns) column.storedAs = column.name;
   }

@@ -90,7 +90,13 @@ function wayOf(
     const isOneSided =
       !content && !storesRows && (fillers.length === 0 || fillersOf(source, name).length === 0);
     if ((isAlike || isOneSided) && !hasName(diverged, name)) return 'shadow-tables';
-    if (storesRows && (isAlike || fillers.length === 0)) return 'rows';
+    // The rows that the migration has added have entries on only one side.
+    const hasSeeds = request.tables.some(
+      (one) =>
+        one.extraRows + one.missingRows > 0 &&
+        fillers.some(({ table }) => isSameName(table, one.target.name)),
+    );
+    if (storesRows && ((isAlike && !hasSeeds) || fillers.length === 0)) return 'rows';
   }
   if (content !== null && findTable(target, content) !== undefined) {
     const isExact = fillers.every((one) => isSameName(one.table, content) && indexesRowAsItIs(one, name));

@@ -16,6 +16,9 @@ import type { ParsedMap } from './maps.ts';
 import { pick, placeholders, runAll } from './sql.ts';
 import { tempTrigger } from './trigger-syntax.ts';
 
+/** Limits the size of a request to the SQL thread. */
+const BATCH_STATEMENTS = 2_000;
+
 /** Describes a recipe to the code that plans maps. In its SQL, NULL stands for each computed value. */
 export function outlineOf(recipe: Recipe): ParsedMap {
   const { source, columns, hasFilter } = recipe;
@@ -55,7 +58,7 @@ export async function runRecipe(
 
 async function runStage(
   connection: EngineConnection,
-  { table, loads, sql, into }: RecipeStage,
+  { table, loads, statements, into }: RecipeStage,
   results: readonly string[],
   rows: readonly Row[],
 ): Promise<readonly (Row | undefined)[]> {
@@ -73,16 +76,16 @@ async function runStage(
   const values = `(${loads.map(({ name }) => quoted(name)).join()}) VALUES (${placeholders(loads.length)})`;
   const load = `INSERT OR ABORT INTO ${names[0]} ${loads.length === 0 ? 'DEFAULT VALUES' : values}`;
   const select = query(`SELECT ${results.map(quoted).join() || 'NULL'} FROM ${names.at(-1)}`);
-  const rest = [
-    ...(sql === null ? [] : [query(sql)]),
-    select,
-    ...names.map((name) => query(`DELETE FROM ${name}`)),
-  ];
-  const queries = [
-    ...setup.map(query),
-    ...rows.flatMap((row) => [{ sql: load, args: row.slice(0, loads.length) }, ...rest]),
-    ...names.map((name) => query(`DROP TABLE ${name}`)),
-  ];
-  const outcomes = await runQueries(connection, queries);
-  return outcomes.filter((_, at) => queries[at] === select).map(([row]) => row);
+  const rest = [...statements.map(query), select, ...names.map((name) => query(`DELETE FROM ${name}`))];
+  await runAll(connection, ...setup);
+  const migrated: (Row | undefined)[] = [];
+  const batchRows = Math.ceil(BATCH_STATEMENTS / (rest.length + 1));
+  for (let first = 0; first < rows.length; first += batchRows) {
+    const batch = rows.slice(first, first + batchRows);
+    const queries = batch.flatMap((row) => [{ sql: load, args: row.slice(0, loads.length) }, ...rest]);
+    const outcomes = await runQueries(connection, queries);
+    migrated.push(...outcomes.filter((_, at) => queries[at] === select).map(([row]) => row));
+  }
+  await runAll(connection, ...names.map((name) => `DROP TABLE ${name}`));
+  return migrated;
 }

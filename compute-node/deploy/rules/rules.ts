@@ -231,7 +231,11 @@ function declarationsOf({ renames = [], drops = [] }: FollowRequest): Declaratio
 
 function requireRoom(rules: object): void {
   if (Buffer.byteLength(JSON.stringify(rules)) <= MAX_RULES_BYTES) return;
-  throw new TidemarkError('TOO_LARGE', `the maps of a deployment exceed ${sizeText(MAX_RULES_BYTES)}`, {
-    nextStep: 'Shorten them, or migrate in several deployments.',
-  });
+  throw new TidemarkError(
+    'TOO_LARGE',
+    `the ${'online' in rules ? 'statements and maps' : 'maps'} of a deployment exceed ${sizeText(MAX_RULES_BYTES)}`,
+    {
+      nextStep: 'Shorten them, or migrate in several deployments.',
+    },
+  );
 }

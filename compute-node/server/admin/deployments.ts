@@ -19,7 +19,7 @@ const stageTable = {
 const stage = v.object({
   table: v.object(stageTable),
   loads: v.array(v.object(carried)),
-  sql: v.nullable(v.pipe(text, v.regex(/^(?:INSERT|REPLACE|UPDATE|DELETE)\b/i, 'must write rows'))),
+  statements: v.array(v.pipe(text, v.regex(/^(?:INSERT|REPLACE|UPDATE|DELETE)\b/i, 'must write rows'))),
   into: v.optional(v.object({ ...stageTable, needsKey: v.boolean() })),
 });
 const recipe = v.object({

@@ -105,6 +105,14 @@ it.each<[sql: string, base?: string, writes?: string]>([
   [
     "DELETE FROM setting WHERE key = 'theme'; INSERT INTO setting VALUES ('theme', 'a'); UPDATE setting SET value = value || '!'",
   ],
+  ['UPDATE user SET admin = (SELECT sum(value) FROM json_each(json_array(user.id, price)))'],
+  [
+    "INSERT INTO user (id, name) VALUES (90, 'root')",
+    `${SEARCH} INSERT INTO search (rowid, name) SELECT id, name FROM user;`,
+  ],
+  [
+    'CREATE TABLE a (id INTEGER PRIMARY KEY); INSERT INTO a DEFAULT VALUES; CREATE TABLE b AS SELECT last_insert_rowid() AS a',
+  ],
   ['UPDATE setting SET key = upper(trim(key))'],
   ['ALTER TABLE user ADD slug; CREATE UNIQUE INDEX slugs ON user (slug); UPDATE user SET slug = name || id'],
   ['UPDATE bag SET x = x * 10 + rowid', BAG, BAG_WRITES],
@@ -171,6 +179,12 @@ it.each<[sql: string, reason: string, base?: string, writes?: string]>([
     'aggregates rows',
   ],
   ['CREATE TEMP TABLE guard (n CHECK (n > 0)); INSERT INTO guard SELECT price FROM user', 'then discards'],
+  [
+    'PRAGMA foreign_keys = ON; DELETE FROM user WHERE id = 2; DROP TABLE debt',
+    "foreign key of 'debt'",
+    'DROP TABLE post; CREATE TABLE debt (user REFERENCES user);',
+    'INSERT INTO debt VALUES (2)',
+  ],
   ['SELECT json(value) FROM setting', 'is a query'],
   ['CREATE UNIQUE INDEX once ON user (admin); DROP INDEX once', 'index or key'],
   [
@@ -262,6 +276,7 @@ it.each([
 it.each([
   'UPDATE user SET name = random() || (SELECT count(*) FROM post)',
   'CREATE TABLE n (id PRIMARY KEY); INSERT INTO n SELECT random() FROM post',
+  'CREATE TABLE n AS SELECT user, coalesce("end", random()) AS x FROM post',
   'UPDATE post SET "end" = random(); CREATE TABLE n AS SELECT * FROM post',
 ])('allows no write at all to the inputs of what a replay cannot compare: %s', async (sql) => {
   const { refusal } = await prepare(sql, 'follow', '', 'INSERT INTO post VALUES (2, 1, 1)');

@@ -2,23 +2,28 @@
  * Finds the constraints between rows that hold only in the middle of a migration, such as a unique index that is
  * dropped again. A recipe sees one row, so such a constraint is proven only if blue or green enforces it too.
  */
+import { isSameName } from '../../engine/sql/names.ts';
 import { keywordOf } from '../../engine/sql/syntax.ts';
 import { tokensOf } from '../../engine/sql/tokens.ts';
 import type { EmptyCopy } from './empty-copy.ts';
-import type { PlacedStatement, TracedTable, Unproven } from './traced-table.ts';
+import { inputsOf, type PlacedStatement, type TracedTable, type Unproven } from './traced-table.ts';
 import { columnValue, fingerprintOf, NULL_VALUE } from './values.ts';
 
 const INDEXES = 'SELECT name, "unique", partial FROM pragma_index_list(?, ?)';
 const INDEXED_COLUMNS = 'SELECT name, upper(coll) FROM pragma_index_xinfo(?, ?) WHERE key';
+const FOREIGN_KEYS = 'SELECT "table", "from", "to" FROM pragma_foreign_key_list(?, ?)';
 
-export class UniqueKeys {
+export class Constraints {
   readonly #copy: EmptyCopy;
   readonly #ofBlue: ReadonlySet<string>;
   readonly #needed = new Map<string, Unproven>();
 
   constructor(copy: EmptyCopy, blue: readonly TracedTable[]) {
     this.#copy = copy;
-    this.#ofBlue = new Set(blue.flatMap((table) => this.#checksOf(table)));
+    this.#ofBlue = new Set([
+      ...blue.flatMap((table) => this.#checksOf(table)),
+      ...this.#referencesIn(blue).map(({ key }) => key),
+    ]);
   }
 
   /** Returns a text for each unique key of the table, which contains the ids of its values. */
@@ -30,16 +35,50 @@ export class UniqueKeys {
   note(table: TracedTable, statement: PlacedStatement): void {
     if (table.source === null) return;
     const reason = `must satisfy an index or key of '${table.name}' that does not hold for the final rows`;
-    for (const key of this.#checksOf(table)) {
-      const need = withRows(table, key);
-      if ((table.hasAddedRows || !this.#ofBlue.has(key)) && !this.#needed.has(need))
-        this.#needed.set(need, { statement, reason, inputs: [...table.inputs] });
+    for (const key of this.#checksOf(table))
+      this.#need(table, key, { statement, reason, inputs: [...table.inputs] });
+  }
+
+  /** Notes that the migration fails unless the tables meet their foreign keys after the statement. */
+  noteReferences(tables: readonly TracedTable[], statement: PlacedStatement): void {
+    for (const { child, key, inputs } of this.#referencesIn(tables)) {
+      const reason = `must satisfy a foreign key of '${child.name}' that does not hold for the final rows`;
+      this.#need(child, key, { statement, reason, inputs });
     }
   }
 
   unproven(green: readonly TracedTable[]): readonly Unproven[] {
-    const enforced = green.flatMap((table) => this.#checksOf(table).map((key) => withRows(table, key)));
+    const enforced = [
+      ...green.flatMap((table) => this.#checksOf(table).map((key) => withRows(table, key))),
+      ...this.#referencesIn(green).map(({ child, key }) => withRows(child, key)),
+    ];
     return [...this.#needed].flatMap(([need, unproven]) => (enforced.includes(need) ? [] : [unproven]));
+  }
+
+  #need(table: TracedTable, key: string, unproven: Unproven): void {
+    const need = withRows(table, key);
+    if ((table.hasAddedRows || !this.#ofBlue.has(key)) && !this.#needed.has(need))
+      this.#needed.set(need, unproven);
+  }
+
+  /** Lists each column of the foreign keys that blue's rows can make fail. */
+  #referencesIn(
+    tables: readonly TracedTable[],
+  ): readonly { readonly child: TracedTable; readonly key: string; readonly inputs: readonly string[] }[] {
+    const filled = tables.filter(({ source, hasAddedRows }) => source !== null || hasAddedRows);
+    return filled.flatMap((child) =>
+      this.#copy.queryRows(FOREIGN_KEYS, [child.name, child.schema]).flatMap(([name, from, to]) => {
+        const parent = tables.find((table) => isSameName(table.name, String(name)));
+        const id = columnValue(child, String(from))?.id;
+        const inputs = inputsOf([child, parent ?? child]);
+        if (inputs.length === 0 || (id === NULL_VALUE.id && !child.hasAddedRows)) return [];
+        const keys = parent?.columns.filter((one) =>
+          to === null ? one.isKey : isSameName(one.name, String(to)),
+        );
+        const target = parent && withRows(parent, String(keys?.map(({ value }) => value.id)));
+        return [{ child, inputs, key: `${id} REFERENCES ${target}` }];
+      }),
+    );
   }
 
   /** Includes the indexes of expressions that are not unique, because an expression can fail. */
