@@ -12,7 +12,6 @@ const ITEMS = `CREATE TABLE item (id INTEGER PRIMARY KEY, name TEXT, price); INS
 const CENTS = {
   '1_cents.sql': 'ALTER TABLE item RENAME price TO cents;\nUPDATE item SET cents = abs(cents) * 100',
 };
-const GIVEN_UP = /1_guard\.sql:2: .* table 'item' has changed since the replay/;
 
 let cluster: RealCluster;
 
@@ -123,7 +122,8 @@ it('leaves a deployment by hand alone, whose failed replay blocks the switch', a
   );
 });
 
-it('gives up the switch if the input of a guard has changed since the replay', async () => {
+/** Leaves a verified deployment of the volume `guarded`, whose guard a later write has violated. */
+async function violateGuard(): Promise<void> {
   await createVolume('guarded');
   const folder = folderWith({
     '1_guard.sql': `CREATE TEMP TABLE guard (n CHECK (n = 0));
@@ -139,11 +139,10 @@ it('gives up the switch if the input of a guard has changed since the replay', a
   ).rejects.toThrow('interrupted');
   await sql('guarded', "INSERT INTO item VALUES (2, 'gold', 900)");
   expect(await admin('POST', 'deployments/guarded/verify')).toContain('"hasPassed":true');
-  expect(await admin('POST', 'deployments/guarded/switch')).toMatch(GIVEN_UP);
-  expect(await sql('guarded', 'UPDATE item SET name = name; SELECT price FROM item')).toBe('2 900');
-});
+}
 
 it('goes on after interruptions and the death of the primary, under continuous writes', async () => {
+  await violateGuard();
   await createVolume('app-1');
   const options = {
     folder: folderWith(CENTS),
@@ -195,6 +194,9 @@ it('goes on after interruptions and the death of the primary, under continuous w
     await sql('app-1-old', 'SELECT id, name, abs(price) * 100 FROM item'),
   );
   // The new primary knows of the write that the old one has followed.
-  expect(await admin('POST', 'deployments/guarded/switch')).toMatch(GIVEN_UP);
+  expect(await admin('POST', 'deployments/guarded/switch')).toMatch(
+    /1_guard\.sql:2: .* table 'item' has changed since the replay/,
+  );
+  expect(await sql('guarded', 'UPDATE item SET name = 1; SELECT price FROM item')).toBe('2 900');
   expect(await volumesOf('app-1')).toEqual(['app-1', 'app-1-old']);
 });

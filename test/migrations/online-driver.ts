@@ -44,6 +44,9 @@ export async function onlineDriver(seed: number): Promise<Verdict> {
       };
     if (scenario.violatesGuard) return { kind: 'right', changesRows };
     const reason = `${error.code}: ${error.message.replaceAll(directory, '').replace(/\/\S+: /g, '')}`;
+    // Only the timing has let the replay or a halt find this, so a later write could have gone unnoticed.
+    if (run.isProven)
+      return { kind: 'wrong', problems: [`a proven migration has failed: ${reason}`], sql, changesRows };
     return { kind: 'refused', reason, sql, changesRows };
   } finally {
     await rm(directory, { recursive: true });
@@ -53,6 +56,8 @@ export async function onlineDriver(seed: number): Promise<Verdict> {
 class Run {
   readonly volume: PlainOnline;
   sql: string;
+  /** True once the analysis has accepted the migration without an unproven statement. */
+  isProven = false;
   readonly #scenario: Scenario;
   readonly #folder: Folder;
 
@@ -80,6 +85,11 @@ class Run {
     const { expected, volatile } = this.#scenario;
     await this.#folder.writeTo(directory);
     const folder = await readFolder(directory);
+    const follow = this.volume.follow.bind(this.volume);
+    this.volume.follow = (request) => {
+      this.isProven = (request.online?.unproven.length ?? 0) === 0;
+      return follow(request);
+    };
     await migrateOnline(this.volume, folder, {});
     if (this.#scenario.violatesGuard)
       return {

@@ -169,6 +169,8 @@ export class EmptyCopy implements SchemaEditor, Pick<Engine, 'connect'> {
 
   /** Only prepares the statement, because it may need rows to succeed. */
   accessesOf(sql: string): readonly Access[] {
+    // The first use of a virtual table runs statements of its own.
+    this.#plain.prepare(sql).finalize();
     return record(() => this.#plain.prepare(sql).finalize());
   }
 

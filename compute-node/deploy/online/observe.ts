@@ -61,7 +61,6 @@ export class StatementObserver {
   }
 
   observe(statement: PlacedStatement, tokens: Tokens): Observation {
-    // The first use of a virtual table runs statements of its own, so the authorizer comes second.
     const program = this.#copy.programOf(statement.sql);
     const accesses = this.#copy.accessesOf(statement.sql);
     const definitions = this.#copy.queryRows(DEFINITIONS).map((row) => row.map(String));

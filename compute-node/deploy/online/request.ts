@@ -54,7 +54,10 @@ export class RequestBuilder {
       unproven: this.#unproven(),
       rollbackObstacle: this.#rollbackObstacle,
     };
+    // The rules also decide how the foreign keys and the index entries of added rows are kept.
+    const hasWrittenIndex = tables.some(({ isVirtual, writtenBy }) => isVirtual && writtenBy !== null);
     const needsRules =
+      (hasWrittenIndex && this.#lists.seeded.length > 0) ||
       online.recipes.length + online.unproven.length > 0 ||
       online.rollbackObstacle !== null ||
       tables.some(({ hasAddedRows, sql }) => hasAddedRows && hasKeyword(sql, 'REFERENCES'));
@@ -130,10 +133,15 @@ export class RequestBuilder {
     return [...this.#trace.blue.keys()].filter((other) => isSameName(other, name));
   }
 
-  #addOwn({ name, inputs }: TracedTable): void {
-    this.#lists.own.push(name);
+  #addOwn(table: TracedTable): void {
+    this.#lists.own.push(table.name);
+    this.#noteReplacement(table, this.#inBlue(table.name));
+  }
+
+  /** Writes to a table cannot return to one of blue whose name or data it has taken over in an unknown way. */
+  #noteReplacement({ name, inputs }: TracedTable, namesakes: readonly string[]): void {
     const isGone = (input: string): boolean => !this.#trace.tables.some(({ source }) => source === input);
-    const [replaced] = [...this.#inBlue(name), ...[...inputs].filter(isGone)];
+    const [replaced] = [...namesakes, ...[...inputs].filter(isGone)];
     if (replaced === undefined || this.#isOwn(replaced)) return;
     if (!isSameName(replaced, name) && hasName(Object.keys(this.#given.mapsBack), replaced)) return;
     this.#rollbackObstacle ??= {
@@ -162,6 +170,7 @@ export class RequestBuilder {
     const copies = tables.filter((one) => one.source === source);
     const needsMapBack = (isKept || copies.length === 1) && !hasName([...this.#mapsBack.keys()], source);
     if (needsMapBack) this.#noteConversions(table, source);
+    if (table.columns.some(({ value }) => value.computedBy !== null)) this.#noteReplacement(table, []);
     const isUnmoved = columns.every(
       (name, at) => table.columns[at]?.value.origin === name && table.columns[at]?.name === name,
     );

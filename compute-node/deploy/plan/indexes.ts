@@ -46,6 +46,8 @@ export interface IndexRequest {
   readonly tables: readonly FollowedTable[];
   readonly declaredOwn: readonly string[];
   readonly diverged: readonly string[];
+  /** The tables in which the migration is known to have added or changed rows. */
+  readonly written: readonly string[];
 }
 
 /** Throws UNSUPPORTED if an index exists on both sides, and the target's would miss the source's changes. */
@@ -90,13 +92,9 @@ function wayOf(
     const isOneSided =
       !content && !storesRows && (fillers.length === 0 || fillersOf(source, name).length === 0);
     if ((isAlike || isOneSided) && !hasName(diverged, name)) return 'shadow-tables';
-    // The rows that the migration has added have entries on only one side.
-    const hasSeeds = request.tables.some(
-      (one) =>
-        one.extraRows + one.missingRows > 0 &&
-        fillers.some(({ table }) => isSameName(table, one.target.name)),
-    );
-    if (storesRows && ((isAlike && !hasSeeds) || fillers.length === 0)) return 'rows';
+    // The migration has fired the triggers on only one side, so the entries or their rowids differ.
+    const hasFired = fillers.some(({ table }) => hasName(request.written, table));
+    if (storesRows && ((isAlike && !hasFired) || fillers.length === 0)) return 'rows';
   }
   if (content !== null && findTable(target, content) !== undefined) {
     const isExact = fillers.every((one) => isSameName(one.table, content) && indexesRowAsItIs(one, name));

@@ -62,7 +62,11 @@ export async function makePlan(request: PlanRequest): Promise<ApplyPlan> {
   const declaredOwn = declaredOwnOf(rules);
   const ordinary = await planOrdinaryTables(request);
   const diverged = rules.divergedIndexes ?? [];
-  const indexes = planIndexes({ source, target, tables: ordinary, declaredOwn, diverged });
+  const written =
+    rules.online === undefined
+      ? []
+      : [...Object.keys(rules.seeded ?? {}), ...rules.online.recipes.map(({ table }) => table)];
+  const indexes = planIndexes({ source, target, tables: ordinary, declaredOwn, diverged, written });
   const tables = [...ordinary];
   for (const index of indexes) {
     if (index.follows === 'rows') tables.push(...storedRows(index, source));

@@ -299,6 +299,24 @@ it('prefers the statements to a map, and takes any other map and --own as unprov
   );
 });
 
+it('follows an index in both directions whose entries the migration has renumbered', async () => {
+  const [add, remove] = [
+    'INSERT INTO names VALUES (new.id, new.name);',
+    'DELETE FROM names WHERE ref = old.id;',
+  ];
+  const { run, volume } = await prepare(
+    'ALTER TABLE user ADD seen; UPDATE user SET seen = 1',
+    'switch',
+    `CREATE VIRTUAL TABLE names USING fts5(ref, name); INSERT INTO names SELECT id, name FROM user;
+     CREATE TRIGGER i AFTER INSERT ON user BEGIN ${add} END; CREATE TRIGGER d AFTER DELETE ON user BEGIN ${remove} END;
+     CREATE TRIGGER u AFTER UPDATE ON user BEGIN ${remove} ${add} END;`,
+  );
+  await run();
+  await volume.deployment?.write('DELETE FROM user WHERE id IN (2, 4)');
+  await volume.deployment?.move();
+  expect(await volume.deployment?.rows('SELECT * FROM names ORDER BY ref')).toEqual(['1|ana', '3|cy']);
+});
+
 it('refuses an invalid map and a false declaration before any work', async () => {
   const { volume, refusal } = await prepare('ALTER TABLE post RENAME user TO author');
   volume.create = () => expect.fail('a deployment was begun');
@@ -352,6 +370,10 @@ it.each([
     'may move',
   ],
   ['CREATE TABLE prices AS SELECT DISTINCT price FROM user; ALTER TABLE user DROP price', 'may move'],
+  [
+    'ALTER TABLE user ADD theme; UPDATE user SET theme = (SELECT value FROM setting); DROP TABLE setting',
+    "replaces blue's table 'setting'",
+  ],
   ['DROP TABLE setting; CREATE TABLE setting (key, value, scope)', "replaces blue's table 'setting'"],
 ])('says that a rollback cannot keep writes, and refuses it: %s', async (sql, reason) => {
   const { run, notices, volume } = await prepare(sql, 'switch', '', 'DELETE FROM post');
