@@ -72,7 +72,14 @@ class Run {
   readonly #random: SeededRandom;
   readonly #deployment: PlainDeployment;
   readonly #oracles: Record<Side, PlainVolume>;
-  #request: Required<FollowRequest> = { maps: {}, mapsBack: {}, own: [], seeded: [], renames: [], drops: [] };
+  #request: Required<Omit<FollowRequest, 'online'>> = {
+    maps: {},
+    mapsBack: {},
+    own: [],
+    seeded: [],
+    renames: [],
+    drops: [],
+  };
   #warnings: readonly string[] = [];
 
   constructor(scenario: Scenario) {

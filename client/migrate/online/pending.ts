@@ -1,6 +1,6 @@
 /** Reads a volume's schema, and the statements of the migrations that it lacks. */
 import {
-  type Definition,
+  type SchemaDefinition,
   type PlacedStatement,
   RejectedStatement,
   SCHEMA_QUERY,
@@ -16,7 +16,7 @@ import { scriptOf } from '../script.ts';
 
 export interface PendingWork {
   readonly journal: JournalState;
-  readonly schema: readonly Definition[];
+  readonly schema: readonly SchemaDefinition[];
   /** Each file begins with a statement that sets `foreign_keys` as it will be while the file runs. */
   readonly statements: readonly PlacedStatement[];
 }

@@ -11,13 +11,13 @@ import { withConnection } from '../plan/sql.ts';
 import { StaleIndex } from '../rules/index-inputs.ts';
 import { type CheckedRules, checkRules } from '../rules/rules.ts';
 import { NeedsMapBack } from '../rules/way-back.ts';
-import { type Definition, EmptyCopy, SCHEMA_QUERY } from './empty-copy.ts';
+import { type SchemaDefinition, EmptyCopy, SCHEMA_QUERY } from './empty-copy.ts';
 import { RequestBuilder } from './request.ts';
 import { Trace } from './trace.ts';
 import type { PlacedStatement } from './traced-table.ts';
 import { uncomparedColumns } from './uncompared.ts';
 
-export { type Definition, type PlacedStatement, SCHEMA_QUERY, whileUnwritten };
+export { type SchemaDefinition, type PlacedStatement, SCHEMA_QUERY, whileUnwritten };
 
 export interface Analysis {
   /** The user's options, and what the SQL proves. */
@@ -43,7 +43,7 @@ interface Traced {
 
 /** Rejects with RejectedStatement, or with the reason why `follow` would refuse. */
 export async function analyze(
-  schema: readonly Definition[],
+  schema: readonly SchemaDefinition[],
   statements: readonly PlacedStatement[],
   given: FollowRequest,
   journal: string,
@@ -84,7 +84,7 @@ function tryRules({ before, after }: Traced, request: FollowRequest): Promise<Ch
 
 /** Returns the columns that a replay cannot compare. */
 export function findUncompared(
-  schema: readonly Definition[],
+  schema: readonly SchemaDefinition[],
   statements: readonly PlacedStatement[],
 ): Promise<readonly UncomparedColumn[]> {
   return withTrace(schema, statements, async ({ trace, after }) =>
@@ -93,7 +93,7 @@ export function findUncompared(
 }
 
 async function withTrace<T>(
-  schema: readonly Definition[],
+  schema: readonly SchemaDefinition[],
   statements: readonly PlacedStatement[],
   work: (traced: Traced) => Promise<T>,
 ): Promise<T> {

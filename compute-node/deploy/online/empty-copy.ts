@@ -26,12 +26,12 @@ import { LEVELS } from '../../../src/level/levels.ts';
 export const SCHEMA_QUERY = `SELECT name, sql FROM sqlite_schema
   WHERE sql IS NOT NULL AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\' ORDER BY type <> 'table', type = 'trigger', rowid`;
 
-export interface Definition {
+export interface SchemaDefinition {
   readonly name: string;
   readonly sql: string;
 }
 
-export interface StoredTable extends Definition {
+export interface EmptyTable extends SchemaDefinition {
   /** The schema and the name in lower case, as in `main.users`. */
   readonly id: string;
   readonly isVirtual: boolean;
@@ -47,7 +47,7 @@ export interface Access {
   readonly through: string | null;
 }
 
-export interface Instruction {
+export interface ExplainedInstruction {
   readonly opcode: string;
   readonly isInTrigger: boolean;
   /** The id of the ordinary table that it opens for reading, or null. */
@@ -104,7 +104,7 @@ export class EmptyCopy implements SchemaEditor, Pick<Engine, 'connect'> {
   }
 
   /** `schema` has the rows of `SCHEMA_QUERY`. */
-  static async open(schema: readonly Definition[]): Promise<EmptyCopy> {
+  static async open(schema: readonly SchemaDefinition[]): Promise<EmptyCopy> {
     loading ??= load();
     const { lib, authorizer } = await loading;
     const copy = new EmptyCopy(lib);
@@ -145,12 +145,12 @@ export class EmptyCopy implements SchemaEditor, Pick<Engine, 'connect'> {
   }
 
   /** Returns the definitions from which `open` makes an equal copy. */
-  schema(): readonly Definition[] {
+  schema(): readonly SchemaDefinition[] {
     return this.queryRows(SCHEMA_QUERY).map(([name, sql]) => ({ name: String(name), sql: String(sql) }));
   }
 
   /** Lists the ordinary and the virtual tables, including temporary ones. */
-  tables(): readonly StoredTable[] {
+  tables(): readonly EmptyTable[] {
     const all = this.queryRows(TABLES).map(([schema, name, sql]) => {
       const definition = { name: String(name), sql: String(sql) };
       const id = idOf(String(schema), definition.name);
@@ -175,7 +175,7 @@ export class EmptyCopy implements SchemaEditor, Pick<Engine, 'connect'> {
   }
 
   /** Returns the instructions of a statement and its triggers, without those for foreign keys. */
-  programOf(sql: string): readonly Instruction[] {
+  programOf(sql: string): readonly ExplainedInstruction[] {
     const { hasForeignKeys } = this;
     this.execute('PRAGMA foreign_keys = OFF');
     const program = this.queryRows(`EXPLAIN ${sql}`);

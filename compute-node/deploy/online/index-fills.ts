@@ -9,7 +9,7 @@ import { virtualTableOf } from '../../engine/sql/virtual-table-definition.ts';
 import { hasName } from '../plan/sql.ts';
 import { writes } from '../plan/trigger-syntax.ts';
 import type { EmptyCopy } from './empty-copy.ts';
-import { hasSubquery, type RowStatement, rowStatementOf, type Tokens } from './row-statements.ts';
+import { hasSubquery, type RowStatement, rowStatementOf, type SqlTokens } from './row-statements.ts';
 import { type InsertedRow, insertedRows } from './row-writes.ts';
 import type { TracedTable } from './traced-table.ts';
 import { fingerprintOf } from './values.ts';
@@ -17,7 +17,7 @@ import { fingerprintOf } from './values.ts';
 const TRIGGERS = "SELECT tbl_name, sql FROM sqlite_schema WHERE type = 'trigger'";
 
 /** Returns a text that is equal for two ways to fill an index with the same entries. */
-export function fillOf(from: TracedTable, row: InsertedRow, where: Tokens): string {
+export function fillOf(from: TracedTable, row: InsertedRow, where: SqlTokens): string {
   return JSON.stringify([from.source, from.filters, entriesOf(from, row), fingerprintOf(from, where)]);
 }
 
@@ -65,7 +65,7 @@ export function maintenanceOf(
 }
 
 /** Returns the values that a trigger's statement gives to the index. The whole statement stands for unknown ones. */
-function writtenValues(index: TracedTable, tokens: Tokens): InsertedRow {
+function writtenValues(index: TracedTable, tokens: SqlTokens): InsertedRow {
   const rows = rowStatementOf(tokens) as RowStatement;
   if (rows.verb !== 'INSERT') return rows.assignments.map(({ column, value }) => [column, value]);
   if (hasName(rows.columns ?? [], index.name)) return [];

@@ -6,13 +6,13 @@ import { tokensOf } from '../../engine/sql/tokens.ts';
 import { triggerOf } from '../../engine/sql/trigger-definition.ts';
 import { virtualTableOf } from '../../engine/sql/virtual-table-definition.ts';
 import { type Access, type EmptyCopy, idOf } from './empty-copy.ts';
-import type { Tokens } from './row-statements.ts';
+import type { SqlTokens } from './row-statements.ts';
 import { inputsOf, type PlacedStatement, type TracedTable } from './traced-table.ts';
 import { columnValue } from './values.ts';
 
 export interface Observation {
   readonly statement: PlacedStatement;
-  readonly tokens: Tokens;
+  readonly tokens: SqlTokens;
   /** The tables whose rows the statement itself reads. */
   readonly scanned: readonly TracedTable[];
   /** Includes the tables that its triggers read. */
@@ -60,7 +60,7 @@ export class StatementObserver {
     this.#withCounters = this.#counted();
   }
 
-  observe(statement: PlacedStatement, tokens: Tokens): Observation {
+  observe(statement: PlacedStatement, tokens: SqlTokens): Observation {
     const program = this.#copy.programOf(statement.sql);
     const accesses = this.#copy.accessesOf(statement.sql);
     const definitions = this.#copy.queryRows(DEFINITIONS).map((row) => row.map(String));
@@ -127,7 +127,7 @@ export class StatementObserver {
 
   /** `tables` are the names of what the statement uses besides the tables whose rows are traced. */
   #hiddenInput(
-    texts: readonly Tokens[],
+    texts: readonly SqlTokens[],
     tables: readonly string[],
   ): { readonly reason: string; readonly inputs: readonly string[] } | null {
     const calls = texts.flatMap((tokens) => [...callsIn(tokens).functions.values()]);

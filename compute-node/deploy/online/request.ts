@@ -16,7 +16,7 @@ import { hasKeyword } from '../../engine/sql/syntax.ts';
 import type { FollowRequest } from '../api.ts';
 import { parseMap } from '../plan/maps.ts';
 import { hasName, mapOption } from '../plan/sql.ts';
-import type { Definition } from './empty-copy.ts';
+import type { SchemaDefinition } from './empty-copy.ts';
 import { recipeOf, renamingMap } from './recipes.ts';
 import type { Trace } from './trace.ts';
 import type { PlacedStatement, TracedTable } from './traced-table.ts';
@@ -25,7 +25,7 @@ import { isMaintained, uncomparedColumns } from './uncompared.ts';
 export class RequestBuilder {
   readonly warnings: string[] = [];
   readonly #trace: Trace;
-  readonly #schema: readonly Definition[];
+  readonly #schema: readonly SchemaDefinition[];
   readonly #given: FollowRequest;
   readonly #journal: string;
   readonly #recipes: Recipe[] = [];
@@ -35,7 +35,7 @@ export class RequestBuilder {
   #rollbackObstacle: OnlineRules['rollbackObstacle'] = null;
 
   /** `schema` is that after the migrations. */
-  constructor(trace: Trace, schema: readonly Definition[], given: FollowRequest, journal: string) {
+  constructor(trace: Trace, schema: readonly SchemaDefinition[], given: FollowRequest, journal: string) {
     const { maps, mapsBack, own, renames = [], drops = [] } = given;
     this.#trace = trace;
     this.#schema = schema;

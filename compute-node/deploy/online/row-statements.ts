@@ -9,7 +9,7 @@ import {
 } from '../../engine/sql/syntax.ts';
 import type { Token } from '../../engine/sql/tokens.ts';
 
-export type Tokens = readonly Token[];
+export type SqlTokens = readonly Token[];
 
 export interface RowStatement {
   readonly verb: 'INSERT' | 'UPDATE' | 'DELETE';
@@ -17,9 +17,9 @@ export interface RowStatement {
   /** The columns that an INSERT lists, or null for all. */
   readonly columns: readonly string[] | null;
   /** The query of an INSERT, without its ON CONFLICT clauses. */
-  readonly query: Tokens;
-  readonly assignments: readonly { readonly column: string; readonly value: Tokens }[];
-  readonly where: Tokens;
+  readonly query: SqlTokens;
+  readonly assignments: readonly { readonly column: string; readonly value: SqlTokens }[];
+  readonly where: SqlTokens;
   /** False if it has a clause that lets one row depend on others, such as WITH, FROM or LIMIT. */
   readonly isRowByRow: boolean;
   /** True if it skips, replaces or updates a row where a constraint would fail. */
@@ -28,18 +28,18 @@ export interface RowStatement {
 
 /** `SELECT results FROM table WHERE where`. */
 export interface SimpleSelect {
-  readonly results: readonly Tokens[];
+  readonly results: readonly SqlTokens[];
   readonly aliases: readonly string[];
   readonly schema: string | null;
   readonly table: string;
-  readonly where: Tokens;
+  readonly where: SqlTokens;
 }
 
 const VERBS = ['INSERT', 'REPLACE', 'UPDATE', 'DELETE'];
 const NOT_SIMPLE = ['JOIN', 'GROUP', 'HAVING', 'WINDOW', 'OVER', 'LIMIT', 'UNION', 'INTERSECT', 'EXCEPT'];
 
 /** Returns the index of the first of the keywords outside parentheses, or the number of tokens. */
-export function clauseAt(tokens: Tokens, ...keywords: readonly string[]): number {
+export function clauseAt(tokens: SqlTokens, ...keywords: readonly string[]): number {
   const found = outsideParentheses(tokens).find(
     (token, at, outside) =>
       keywords.includes(keywordOf(token)) &&
@@ -49,7 +49,7 @@ export function clauseAt(tokens: Tokens, ...keywords: readonly string[]): number
 }
 
 /** Returns null for any other kind of statement. */
-export function rowStatementOf(all: Tokens): RowStatement | null {
+export function rowStatementOf(all: SqlTokens): RowStatement | null {
   const first = keywordOf(all[0]);
   const start = first === 'WITH' ? clauseAt(all, ...VERBS, 'SELECT') : 0;
   const word = keywordOf(all[start]);
@@ -93,7 +93,7 @@ export function rowStatementOf(all: Tokens): RowStatement | null {
 }
 
 /** Reads `a = 1` or `(a, b) = (1, 2)`. */
-function assignmentsIn(item: Tokens): RowStatement['assignments'] {
+function assignmentsIn(item: SqlTokens): RowStatement['assignments'] {
   if (keywordOf(item[0]) !== '(') return [{ column: item[0]?.text ?? '', value: item.slice(2) }];
   const names = listAt(item, 0);
   const value = item.slice(names.next + 1);
@@ -101,7 +101,7 @@ function assignmentsIn(item: Tokens): RowStatement['assignments'] {
   return names.items.map(([name], at) => ({ column: name?.text ?? '', value: values[at] ?? value }));
 }
 
-export function hasSubquery(tokens: Tokens): boolean {
+export function hasSubquery(tokens: SqlTokens): boolean {
   return tokens.some((token, at) => {
     const word = keywordOf(token);
     return word === 'SELECT' || (word === 'IN' && keywordOf(tokens[at + 1]) !== '(');
@@ -109,14 +109,14 @@ export function hasSubquery(tokens: Tokens): boolean {
 }
 
 /** Returns the query of a CREATE TABLE … AS statement, or null for any other statement. */
-export function createdFrom(tokens: Tokens): Tokens | null {
+export function createdFrom(tokens: SqlTokens): SqlTokens | null {
   const at = clauseAt(tokens, 'AS');
   const isTable = keywordOf(tokens[0]) === 'CREATE' && tokens.slice(1, 3).map(keywordOf).includes('TABLE');
   return isTable && at < tokens.length ? tokens.slice(at + 1) : null;
 }
 
 /** Returns null unless the query reads one table, row by row. It ignores ORDER BY, which decides only rowids. */
-export function simpleSelectOf(query: Tokens): SimpleSelect | null {
+export function simpleSelectOf(query: SqlTokens): SimpleSelect | null {
   const isSimple = keywordOf(query[1]) !== 'DISTINCT' && clauseAt(query, ...NOT_SIMPLE) === query.length;
   if (keywordOf(query[0]) !== 'SELECT' || !isSimple) return null;
   const tokens = query.slice(0, clauseAt(query, 'ORDER'));
@@ -135,7 +135,7 @@ export function simpleSelectOf(query: Tokens): SimpleSelect | null {
 }
 
 /** Returns the expressions of each row of a VALUES query, or null for any other query. */
-export function valuesOf(query: Tokens): readonly (readonly Tokens[])[] | null {
+export function valuesOf(query: SqlTokens): readonly (readonly SqlTokens[])[] | null {
   if (keywordOf(query[0]) !== 'VALUES') return null;
   const rows = splitAtCommas(query.slice(1));
   return rows.every((row) => closingOf(row, 0) === row.length - 1)
@@ -147,7 +147,7 @@ export function valuesOf(query: Tokens): readonly (readonly Tokens[])[] | null {
 const BEFORE_OPERAND = /^(?:AND|OR|NOT|IS|IN|LIKE|GLOB|REGEXP|MATCH|ESCAPE|COLLATE|FROM)$/;
 const ENDS_EXPRESSION = /^(?:END|NULL|ISNULL|NOTNULL)$/;
 
-function withoutAlias(item: Tokens): Tokens {
+function withoutAlias(item: SqlTokens): SqlTokens {
   const [before, last] = [item.at(-2), item.at(-1)];
   if (before === undefined || !isName(last)) return item;
   if (keywordOf(before) === 'AS') return item.slice(0, -2);

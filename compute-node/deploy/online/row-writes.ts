@@ -5,7 +5,7 @@ import { definitionOf } from '../../engine/sql/table-definition.ts';
 import { tokensOf } from '../../engine/sql/tokens.ts';
 import { hasName } from '../plan/sql.ts';
 import type { Observation } from './observe.ts';
-import { type RowStatement, type SimpleSelect, type Tokens, valuesOf } from './row-statements.ts';
+import { type RowStatement, type SimpleSelect, type SqlTokens, valuesOf } from './row-statements.ts';
 import type { TracedColumn, TracedTable, TracedValue } from './traced-table.ts';
 import { dependenciesOf, mentionsIn, NULL_VALUE, plainColumn } from './values.ts';
 
@@ -17,7 +17,7 @@ export interface Write extends Observation {
 }
 
 /** The expressions of an inserted row, each with the name of its column. */
-export type InsertedRow = readonly (readonly [name: string, value: Tokens])[];
+export type InsertedRow = readonly (readonly [name: string, value: SqlTokens])[];
 
 /** Returns null if the text does not show which expression each column gets. */
 export function insertedRows(
@@ -40,7 +40,7 @@ export function expressionFor(
   table: TracedTable,
   row: InsertedRow,
   column: TracedColumn,
-): Tokens | undefined {
+): SqlTokens | undefined {
   return row.find(([name]) => table.target(name) === column)?.[1];
 }
 
@@ -50,7 +50,7 @@ export function traceCopy(
   table: TracedTable,
   from: TracedTable,
   row: InsertedRow,
-  where: Tokens,
+  where: SqlTokens,
 ): void {
   let needsKey = false;
   for (const column of table.columns) {
@@ -78,7 +78,7 @@ export function traceCopy(
   });
 }
 
-function copiedValue(write: Write, from: TracedTable, tokens: Tokens, column: TracedColumn): TracedValue {
+function copiedValue(write: Write, from: TracedTable, tokens: SqlTokens, column: TracedColumn): TracedValue {
   const plain = plainColumn(from, tokens);
   if (plain !== undefined) {
     const isKept = plain.affinity === column.affinity || plain.value.id === NULL_VALUE.id;

@@ -7,7 +7,7 @@ import { keywordOf } from '../../engine/sql/syntax.ts';
 import { tokensOf } from '../../engine/sql/tokens.ts';
 import { hasName } from '../plan/sql.ts';
 import type { Observation } from './observe.ts';
-import { hasSubquery, type RowStatement, type SimpleSelect, type Tokens } from './row-statements.ts';
+import { hasSubquery, type RowStatement, type SimpleSelect, type SqlTokens } from './row-statements.ts';
 import type { TracedTable } from './traced-table.ts';
 import { dependenciesOf, mentionsIn, NULL_VALUE } from './values.ts';
 
@@ -55,7 +55,7 @@ function objectionToReads(
   seen: Observation,
   table: TracedTable,
   rows: RowStatement,
-  tokens: Tokens,
+  tokens: SqlTokens,
 ): Objection {
   if (seen.hiddenInput !== null) return seen.hiddenInput;
   if (!rows.isRowByRow || table.isVirtual || seen.scanned.some((other) => other !== table))
@@ -98,6 +98,6 @@ export function mayCollideOnTheWay(
   });
 }
 
-function isDrawn(table: TracedTable, tokens: Tokens): boolean {
+function isDrawn(table: TracedTable, tokens: SqlTokens): boolean {
   return dependenciesOf(table, tokens).draws.length > 0;
 }

@@ -12,7 +12,7 @@ import { virtualTableOf } from '../../engine/sql/virtual-table-definition.ts';
 import { parseColumnChange } from '../../engine/worker/handle/column-change.ts';
 import { affinityOf } from '../../engine/worker/sqlite/table-layout.ts';
 import { hasName } from '../plan/sql.ts';
-import { type EmptyCopy, idOf, type StoredTable } from './empty-copy.ts';
+import { type EmptyCopy, idOf, type EmptyTable } from './empty-copy.ts';
 import { fillByContent, fillOf, maintenanceOf } from './index-fills.ts';
 import { StatementObserver } from './observe.ts';
 import {
@@ -20,7 +20,7 @@ import {
   type RowStatement,
   rowStatementOf,
   simpleSelectOf,
-  type Tokens,
+  type SqlTokens,
 } from './row-statements.ts';
 import {
   expressionFor,
@@ -169,7 +169,7 @@ export class Trace {
     for (const table of this.#tables.values()) table.keepsRowids = false;
   }
 
-  #add(stored: StoredTable, source: string | null): TracedTable {
+  #add(stored: EmptyTable, source: string | null): TracedTable {
     const table = new TracedTable(stored.name, stored.isVirtual, source);
     table.schema = stored.id.slice(0, stored.id.indexOf('.'));
     this.#tables.set(stored.id, table);
@@ -178,7 +178,7 @@ export class Trace {
   }
 
   /** One statement adds, drops or renames at most one column. */
-  #readColumns(table: TracedTable, { name, sql }: StoredTable): void {
+  #readColumns(table: TracedTable, { name, sql }: EmptyTable): void {
     const old = table.columns;
     const rows = this.#copy.queryRows(COLUMNS, [name, table.schema]);
     const isStrict = hasKeyword(sql.slice(sql.lastIndexOf(')')), 'STRICT');
@@ -198,7 +198,7 @@ export class Trace {
     table.sql = sql;
   }
 
-  #changeSchema(statement: PlacedStatement, tokens: Tokens): void {
+  #changeSchema(statement: PlacedStatement, tokens: SqlTokens): void {
     this.#last = statement;
     const words = tokens.map(keywordOf);
     const query = createdFrom(tokens);
@@ -233,7 +233,7 @@ export class Trace {
         );
     }
     for (const [id, table] of this.#tables) {
-      const now = stored.get(id) as StoredTable;
+      const now = stored.get(id) as EmptyTable;
       if (now.sql !== table.sql) this.#alter(statement, words[words[3] === '.' ? 5 : 3] ?? '', table, now);
     }
     if (words[0] !== 'CREATE' || !words.slice(1, 3).includes('INDEX')) return;
@@ -242,7 +242,7 @@ export class Trace {
         this.#constraints.note(table, statement);
   }
 
-  #alter(statement: PlacedStatement, action: string, table: TracedTable, now: StoredTable): void {
+  #alter(statement: PlacedStatement, action: string, table: TracedTable, now: EmptyTable): void {
     const isFollowed = table.source !== null && !table.isVirtual;
     const isColumnChange = parseColumnChange(statement.sql) !== null;
     // The change may remove a default or a constraint that the migration itself has applied to the rows.
@@ -347,7 +347,7 @@ export class Trace {
       traceAddedRows(write, table, inserted, from);
       if (table.isVirtual) this.#fills.set(table, null);
       if (table.isVirtual || rowid !== undefined) return 'adds rows by their rowids';
-      const isGiven = (tokens: Tokens | undefined): boolean =>
+      const isGiven = (tokens: SqlTokens | undefined): boolean =>
         tokens !== undefined &&
         (/^[-+]?'?\d+'?$/.test(textOf(write.sql, tokens)) ||
           (from && plainColumn(from, tokens))?.isRowid === true);

@@ -6,14 +6,14 @@ import { namesIn } from '../../engine/sql/syntax.ts';
 import { type TriggerStatement, triggerOf } from '../../engine/sql/trigger-definition.ts';
 import { virtualTableOf } from '../../engine/sql/virtual-table-definition.ts';
 import { firstWords } from '../../engine/sql/words.ts';
-import type { Definition } from './empty-copy.ts';
+import type { SchemaDefinition } from './empty-copy.ts';
 import { rowStatementOf } from './row-statements.ts';
 import type { TracedTable } from './traced-table.ts';
 
 /** `schema` is that after the migrations. */
 export function uncomparedColumns(
   tables: readonly TracedTable[],
-  schema: readonly Definition[],
+  schema: readonly SchemaDefinition[],
 ): readonly UncomparedColumn[] {
   return tables.flatMap((table) =>
     [...new Set([...volatileColumns(table), ...(table.isVirtual ? ofIndex(table, tables, schema) : [])])].map(
@@ -23,7 +23,7 @@ export function uncomparedColumns(
 }
 
 /** Returns true if a deployment keeps the virtual table current, by its content table or its triggers. */
-export function isMaintained(name: string, schema: readonly Definition[]): boolean {
+export function isMaintained(name: string, schema: readonly SchemaDefinition[]): boolean {
   const { module, options } = definitionOf(name, schema);
   return Boolean(options.content) || module === 'fts5vocab' || fillersOf(name, schema).length > 0;
 }
@@ -35,7 +35,7 @@ function volatileColumns(table: TracedTable | undefined): readonly string[] {
 function ofIndex(
   index: TracedTable,
   tables: readonly TracedTable[],
-  schema: readonly Definition[],
+  schema: readonly SchemaDefinition[],
 ): readonly string[] {
   const { content = '' } = definitionOf(index.name, schema).options;
   const ofContent = volatileColumns(tables.find(({ name }) => isSameName(name, content)));
@@ -52,11 +52,11 @@ function ofIndex(
   return [...(isNumbered ? ['rowid'] : []), ...(isRandom ? index.columns.map(({ name }) => name) : [])];
 }
 
-function definitionOf(table: string, schema: readonly Definition[]): ReturnType<typeof virtualTableOf> {
+function definitionOf(table: string, schema: readonly SchemaDefinition[]): ReturnType<typeof virtualTableOf> {
   return virtualTableOf(schema.find(({ name }) => name === table)?.sql ?? '');
 }
 
-function fillersOf(table: string, schema: readonly Definition[]): readonly TriggerStatement[] {
+function fillersOf(table: string, schema: readonly SchemaDefinition[]): readonly TriggerStatement[] {
   return schema
     .filter(({ sql }) => firstWords(sql, 2)[1] === 'TRIGGER')
     .flatMap(({ sql }) => triggerOf(sql).statements)

@@ -4,7 +4,7 @@ import { foldName, isSameName } from '../../engine/sql/names.ts';
 import { keywordOf, listAt } from '../../engine/sql/syntax.ts';
 import { definitionOf } from '../../engine/sql/table-definition.ts';
 import { tokensOf } from '../../engine/sql/tokens.ts';
-import { clauseAt, type Tokens } from './row-statements.ts';
+import { clauseAt, type SqlTokens } from './row-statements.ts';
 import type { TracedColumn, TracedTable, TracedValue } from './traced-table.ts';
 
 export const NULL_VALUE: TracedValue = {
@@ -24,7 +24,7 @@ export function defaultValue(defaultSql: string, affinity: string): TracedValue 
 /** The caller gives the result its `id`. It also depends on the `others`. */
 export function dependenciesOf(
   table: TracedTable | undefined,
-  tokens: Tokens,
+  tokens: SqlTokens,
   ...others: readonly TracedValue[]
 ): TracedValue {
   const named = mentionsIn(tokens).flatMap((name) => (table && columnValue(table, name)) ?? []);
@@ -52,7 +52,7 @@ export function columnValue(table: TracedTable, name: string): TracedValue | und
 }
 
 /** Returns the column that is the whole expression, if there is one. */
-export function plainColumn(table: TracedTable, tokens: Tokens): TracedColumn | undefined {
+export function plainColumn(table: TracedTable, tokens: SqlTokens): TracedColumn | undefined {
   const isAlone = tokens.length === 1 || (tokens.length === 3 && keywordOf(tokens[1]) === '.');
   const [name] = mentionsIn(tokens);
   if (!isAlone || name === undefined || /^(?:NULL$|CURRENT_(?:TIME|DATE))/.test(keywordOf(tokens[0])))
@@ -61,7 +61,7 @@ export function plainColumn(table: TracedTable, tokens: Tokens): TracedColumn | 
 }
 
 /** Returns a text that is equal for the same expression over the same values, whatever their columns are named. */
-export function fingerprintOf(table: TracedTable, tokens: Tokens): string {
+export function fingerprintOf(table: TracedTable, tokens: SqlTokens): string {
   const words = tokens.flatMap((token, at) => {
     if (keywordOf(token) === '.' || keywordOf(tokens[at + 1]) === '.') return [];
     if (!mayBeColumn(tokens, at)) return token.kind === 'string' ? `'${token.text}` : foldName(token.text);
@@ -71,11 +71,11 @@ export function fingerprintOf(table: TracedTable, tokens: Tokens): string {
 }
 
 /** Returns every name that may be a column. */
-export function mentionsIn(tokens: Tokens): readonly string[] {
+export function mentionsIn(tokens: SqlTokens): readonly string[] {
   return tokens.filter((_, at) => mayBeColumn(tokens, at)).map(({ text }) => text);
 }
 
-function mayBeColumn(tokens: Tokens, at: number): boolean {
+function mayBeColumn(tokens: SqlTokens, at: number): boolean {
   const kind = tokens[at]?.kind;
   if (['.', '('].includes(keywordOf(tokens[at + 1]))) return false;
   return kind === 'word' || kind === 'quoted' || (kind === 'string' && keywordOf(tokens[at - 1]) === '.');

@@ -404,7 +404,9 @@ it('draws random values once for each row, and for all columns that share them',
   );
   const first = () => volume.deployment!.rows('SELECT a FROM user WHERE id = 1', 'green');
   let drawn: string[] = [];
-  volume.dropClone = async () => void (drawn = await first());
+  volume.dropClone = async () => {
+    drawn = await first();
+  };
   await run();
   expect(await first()).toEqual(drawn);
   expect(await volume.deployment?.rows('SELECT count(DISTINCT a) FROM user WHERE b IS a || name')).toEqual([

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { EmptyCopy } from '../../../../../../client/migrate/online/empty-copy.ts';
+import { EmptyCopy } from '../../../../../../compute-node/deploy/online/empty-copy.ts';
 import { RANDOM_FUNCTIONS } from '../../../../../../compute-node/diff/volatile.ts';
 import { applyPatches } from '../../../../../../compute-node/engine/database-file/patches.ts';
 import { checkDatabase } from '../../../../../../compute-node/engine/worker/import/check-database.ts';
