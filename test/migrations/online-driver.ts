@@ -6,6 +6,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { applyPending } from '../../client/migrate/apply-pending.ts';
 import { readFolder } from '../../client/migrate/folder.ts';
 import { migrateOnline } from '../../client/migrate/online/online.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -45,7 +46,7 @@ export async function onlineDriver(seed: number): Promise<Verdict> {
     if (scenario.violatesGuard) return { kind: 'right', changesRows };
     const reason = `${error.code}: ${error.message.replaceAll(directory, '').replace(/\/\S+: /g, '')}`;
     // Only the timing has let the replay or a halt find this, so a later write could have gone unnoticed.
-    if (run.isProven)
+    if (run.isProven && (await run.appliesPlainly(directory)))
       return { kind: 'wrong', problems: [`a proven migration has failed: ${reason}`], sql, changesRows };
     return { kind: 'refused', reason, sql, changesRows };
   } finally {
@@ -79,6 +80,20 @@ class Run {
       this.sql += `-- ${scripts.length} commits before the ${stage}\n`;
       return scripts;
     };
+  }
+
+  /** Returns false if the command without --online also fails on the rows that have been written so far. */
+  async appliesPlainly(directory: string): Promise<boolean> {
+    const applying = applyPending(
+      this.volume.connectTo(this.volume.name),
+      await readFolder(directory),
+      {},
+      {},
+    );
+    return applying.then(
+      () => true,
+      (error: unknown) => (error instanceof TidemarkError ? false : Promise.reject(error)),
+    );
   }
 
   async verdict(directory: string): Promise<Verdict> {

@@ -78,7 +78,11 @@ describe('a schema', () => {
   it('can be copied for an online migration', async () => {
     const copy = await EmptyCopy.open([{ name: 't', sql: 'CREATE TABLE t (a, b AS (soundex(a)))' }]);
     onTestFinished(() => copy.close());
-    expect(copy.scannedBy('UPDATE t SET a = uuid7() WHERE 0 IN (SELECT b FROM t)')).toContain('main.t');
+    expect(
+      copy
+        .programOf('UPDATE t SET a = uuid7() WHERE 0 IN (SELECT b FROM t)')
+        .flatMap(({ table }) => table ?? []),
+    ).toContain('main.t');
   });
 
   it('is searched for calls, not for types, tables and columns of the same names', () => {
