@@ -179,18 +179,30 @@ function refuseDoubtfulOrder(
   if (later !== undefined) throw doubt(first, `the later migration ${later} is`);
 }
 
+const OBJECTS = 'SELECT type, name, tbl_name FROM sqlite_schema';
+
+function objectsOf(
+  rows: readonly (readonly unknown[])[],
+): readonly Record<'type' | 'name' | 'table', string>[] {
+  return rows.map(([type, name, table]) => ({
+    type: String(type),
+    name: String(name),
+    table: String(table),
+  }));
+}
+
 /** Returns a refusal if something else has evidently migrated the volume. */
 async function otherHistory(
   connection: SqlConnection,
   { journal, migrations }: MigrationFolder,
 ): Promise<TidemarkError | null> {
-  const [tables = [], [[userVersion] = []] = []] = await queryAll(connection, [
-    "SELECT name FROM sqlite_schema WHERE type = 'table'",
-    'PRAGMA user_version',
-  ]);
+  const [rows = [], [[userVersion] = []] = []] = await queryAll(connection, [OBJECTS, 'PRAGMA user_version']);
   const advice = 'pass --baseline with the last migration that the volume has, or --baseline none.';
-  for (const name of tables.map(([table]) => String(table))) {
-    if (!isJournalTable(name) || isSameName(name, journal)) continue;
+  const objects = objectsOf(rows);
+  // Two folders may each name a journal of their own. Without a name, the user may have forgotten --journal.
+  const marks = isJournalTable(journal) ? objects : [];
+  for (const { type, name } of objects) {
+    if (type !== 'table' || !isJournalTable(name, marks) || isSameName(name, journal)) continue;
     if ((await queryOne(connection, `SELECT 1 FROM ${quoted(name)} LIMIT 1`)).length === 0) continue;
     return refusal(
       `the volume records its migrations in ${name}, and this folder's journal is ${journal}`,
@@ -207,8 +219,8 @@ async function otherHistory(
 
 /** A pattern may match a tenant that was created after the others were migrated by other means. */
 async function refuseEmptyVolume(connection: SqlConnection, baseline: string): Promise<void> {
-  const names = await queryOne(connection, 'SELECT tbl_name FROM sqlite_schema');
-  if (names.some(([name]) => !isJournalTable(String(name)) && !isInternalName(String(name)))) return;
+  const objects = objectsOf(await queryOne(connection, OBJECTS));
+  if (objects.some(({ table }) => !isJournalTable(table, objects) && !isInternalName(table))) return;
   throw refusal(
     `the volume has no tables, so it cannot have the changes up to ${baseline}`,
     'Migrate this volume without --baseline.',

@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { foldName, isSameName } from '../../compute-node/engine/sql/names.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { JOURNAL_MARK_PREFIX } from '../../src/base/journal-tables.ts';
 import { AdminClient } from '../remote/admin.ts';
 import { HranaSqlClient } from '../remote/hrana-client.ts';
 import { type Target, withVolume } from '../remote/target.ts';
@@ -80,7 +81,11 @@ async function differences(
   const body = { from: from.volume, to: to.volume, rowsPerTable: 0 };
   for await (const line of new AdminClient(to).lines('POST /-/diff', { body })) {
     if (line.kind === 'end') return { schema, rows };
-    if (line.kind === 'schema' && !isSameName(line.name, journal)) {
+    if (
+      line.kind === 'schema' &&
+      !isSameName(line.name, journal) &&
+      !line.name.startsWith(JOURNAL_MARK_PREFIX)
+    ) {
       const { kind: _, ...change } = line;
       schema.push(change);
     } else if (line.kind === 'rest' && !isSameName(line.table, journal))

@@ -1,5 +1,4 @@
 /** Lists what a comparison of the two sides cannot prove, because only the migration's SQL says what is right. */
-import { isJournalTable } from '../../../src/base/journal-tables.ts';
 import { storesData } from '../plan/indexes.ts';
 import type { ApplyPlan } from '../plan/plan.ts';
 import { defaultedColumns, type FollowedTable, hasVolatileDefault } from '../plan/table-plan.ts';
@@ -7,14 +6,14 @@ import { defaultedColumns, type FollowedTable, hasVolatileDefault } from '../pla
 const STATEMENTS_DO_NOT_RUN_AGAIN =
   "the migration's statements do not run on blue's later writes, and one that changed no row in green has left no trace. To check the result against the SQL, use `tidemark deploy verify --migrations FOLDER` or `tidemark migrate --online`";
 
-export function warningsOf({ tables, indexes, own }: ApplyPlan): readonly string[] {
+export function warningsOf({ tables, indexes, own, journals }: ApplyPlan): readonly string[] {
   const unverified = indexes.filter(
     (index) =>
       ['triggers', 'nothing'].includes(index.follows) && !index.mustMatchContent && storesData(index),
   );
   return [
     ...own
-      .filter((name) => !isJournalTable(name))
+      .filter((name) => !journals.includes(name))
       .map(
         (name) => `table '${name}' does not follow, so it misses whatever it should get from later writes`,
       ),

@@ -8,6 +8,7 @@ import {
   type Side,
   type UnprovenStatement,
 } from '../../../src/register/deployment.ts';
+import { isJournalTable } from '../../../src/base/journal-tables.ts';
 import type { TableShape } from '../../diff/schema.ts';
 import { isSameName } from '../../engine/sql/names.ts';
 import { type GuardedKey, guardedKeys } from './guarded-keys.ts';
@@ -30,6 +31,8 @@ export interface ApplyPlan {
   readonly triggers: Omit<TriggerPlan, 'ordered'>;
   /** The target's ordinary tables that do not follow. */
   readonly own: readonly string[];
+  /** The target's journals of migrations. */
+  readonly journals: readonly string[];
   /** The source's tables that nothing in the target follows. */
   readonly unread: readonly string[];
   /** The source's tables to which a write halts the deployment. */
@@ -92,6 +95,7 @@ export async function makePlan(request: PlanRequest): Promise<ApplyPlan> {
     own: userTables(target)
       .filter((table) => !table.isShadow && !ordinary.some((plan) => plan.target === table))
       .map(({ name }) => name),
+    journals: [...target.tables.keys()].filter((name) => isJournalTable(name, target.objects)),
     unread: [...new Set(rest.map((table) => ownerOf(source, table)))].filter(
       (name) => !hasName(accounted, name),
     ),

@@ -84,7 +84,11 @@ function schemaProblems(replay: SideSchema, green: SideSchema): readonly Problem
     const { type, name } = change.object;
     if (name === CURSOR_TABLE || isShadow(replay, change.object) || isShadow(green, change.object)) return [];
     // The versions of a tool define its journal in different words, and a migration by hand may have none.
-    if (isJournalTable(change.object.table) && (change.kind !== 'created' || type !== 'table')) return [];
+    if (
+      isJournalTable(change.object.table, replay.objects) &&
+      (change.kind !== 'created' || type !== 'table')
+    )
+      return [];
     if (change.kind === 'altered' && wordsOf(change.before.sql) === wordsOf(change.object.sql)) return [];
     const message = {
       created: `this ${type} is not in the replay`,
@@ -118,7 +122,7 @@ async function headerProblems({ replay, green }: ReplaySides): Promise<readonly 
 function counterProblems(replay: SideSchema, green: SideSchema): readonly Problem[] {
   return replay.counters.flatMap(([table, wanted]) => {
     const found = green.counters.find(([name]) => isSameName(name, table))?.[1] ?? 0n;
-    if (found >= wanted || isJournalTable(table)) return [];
+    if (found >= wanted || isJournalTable(table, replay.objects)) return [];
     return [{ table, message: `its AUTOINCREMENT counter is ${found}, but ${wanted} in the replay` }];
   });
 }

@@ -147,7 +147,7 @@ async function ownJournals(
   ];
   const own: string[] = [];
   for (const target of userTables(migration.green)) {
-    if (!isJournalTable(target.name) || hasName(named, target.name)) continue;
+    if (!isJournalTable(target.name, migration.green.objects) || hasName(named, target.name)) continue;
     const source = findTable(migration.blue, target.name);
     const isSame =
       source?.sql === target.sql &&

@@ -51,6 +51,7 @@ it.each([
     "SELECT name, tbl_name FROM sqlite_schema WHERE sql LIKE 'CREATE INDEX%'",
   ).split(',');
   expect(isJournalTable('steps', [{ name, table }])).toBe(true);
+  await expect(migrate({ '1.sql': DOUBLE })).rejects.toThrow(/records its migrations in steps/);
 });
 
 describe('foreign keys', () => {
