@@ -8,7 +8,7 @@
  *    stops the command.
  */
 import type { TidemarkError } from '../../src/base/errors.ts';
-import { skipBlank } from '../../compute-node/engine/sql/words.ts';
+import { skipBlank } from '../../compute-node/engine/sql/api.ts';
 import { hasDownWord, isDownFileOf } from './formats/down-files.ts';
 import { optionWith, refusal } from './formats/errors.ts';
 import type { Format, Migration } from './formats/format.ts';

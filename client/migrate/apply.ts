@@ -7,8 +7,7 @@
  * 3. Foreign keys are off unless the file or the user turns them on, and a new violation prevents the commit.
  */
 import type { SqlStatement } from '../../compute-node/dump/sql-client.ts';
-import { quoted } from '../../compute-node/engine/sql/names.ts';
-import { changesExistingRows } from '../../compute-node/engine/sql/text.ts';
+import { changesExistingRows, quoted } from '../../compute-node/engine/sql/api.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { isJournalTable, JOURNAL_MARK_PREFIX } from '../../src/base/journal-tables.ts';
 import { MIGRATION_RETRIES } from '../../src/base/retry-codes.ts';

@@ -1,8 +1,8 @@
 /** Asks SQLite's authorizer, on an empty copy of the schema, which columns a migration copies to other tables. */
 import { SqlFailure } from '../../compute-node/engine/api.ts';
-import { firstWords, verbOf } from '../../compute-node/engine/sql/words.ts';
+import { firstWords, verbOf } from '../../compute-node/engine/sql/api.ts';
 import { queryOne, type SqlConnection } from './connection.ts';
-import { type Access, EmptyCopy, SCHEMA_QUERY } from '../../compute-node/deploy/online/empty-copy.ts';
+import { type Access, EmptyCopy, SCHEMA_QUERY } from '../../compute-node/deploy/online/api.ts';
 import type { MigrationStatement } from './script.ts';
 
 export interface ObservedStatement {

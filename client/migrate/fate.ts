@@ -1,8 +1,12 @@
 /** Follows a table and its columns through a migration's statements. */
-import { foldName, isSameName } from '../../compute-node/engine/sql/names.ts';
-import { keywordOf } from '../../compute-node/engine/sql/syntax.ts';
-import { type Token, tokensOf } from '../../compute-node/engine/sql/tokens.ts';
-import { verbOf } from '../../compute-node/engine/sql/words.ts';
+import {
+  foldName,
+  isSameName,
+  keywordOf,
+  type Token,
+  tokensOf,
+  verbOf,
+} from '../../compute-node/engine/sql/api.ts';
 import type { ObservedStatement } from './copied-columns.ts';
 
 export interface Fate {

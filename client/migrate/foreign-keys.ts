@@ -2,10 +2,15 @@
  * Finds the violations of foreign keys that a migration adds while they are turned off. The check holds the writer
  * lock, so it reads only the tables that the migration can have affected.
  */
-import { foldName, quoted } from '../../compute-node/engine/sql/names.ts';
-import { keywordOf } from '../../compute-node/engine/sql/syntax.ts';
-import { tokenAt, tokensOf } from '../../compute-node/engine/sql/tokens.ts';
-import { firstWords, verbOf } from '../../compute-node/engine/sql/words.ts';
+import {
+  firstWords,
+  foldName,
+  keywordOf,
+  quoted,
+  tokenAt,
+  tokensOf,
+  verbOf,
+} from '../../compute-node/engine/sql/api.ts';
 import { FailedStatement, queryAll, queryOne, type SqlConnection } from './connection.ts';
 import { mayCascade, withoutInheritance } from './inherited-rows.ts';
 import type { MigrationStatement } from './script.ts';

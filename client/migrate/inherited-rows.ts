@@ -3,8 +3,7 @@
  * another, as in a REPLACE, it inherits the rows that a cascade should have changed, and no violation shows that.
  * Temporary triggers note each key that a row gives up, and abort when a row with children takes one.
  */
-import { quoted } from '../../compute-node/engine/sql/names.ts';
-import { verbOf } from '../../compute-node/engine/sql/words.ts';
+import { quoted, verbOf } from '../../compute-node/engine/sql/api.ts';
 import { queryOne, runAll, type SqlConnection } from './connection.ts';
 import type { MigrationStatement } from './script.ts';
 

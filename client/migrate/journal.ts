@@ -1,5 +1,5 @@
 /** Compares a volume's journal with a folder, and refuses where it is unclear which migrations the volume lacks. */
-import { isInternalName, isSameName, quoted } from '../../compute-node/engine/sql/names.ts';
+import { isInternalName, isSameName, quoted } from '../../compute-node/engine/sql/api.ts';
 import type { TidemarkError } from '../../src/base/errors.ts';
 import { isJournalTable } from '../../src/base/journal-tables.ts';
 import type { JournalOptions } from './api.ts';

@@ -1,6 +1,11 @@
 /** Counts the rows and values that a database had before a migration, and lacks after it. */
-import { foldName, isSameName, quoted } from '../../compute-node/engine/sql/names.ts';
-import { shadowTest, VIRTUAL_TABLES } from '../../compute-node/engine/sql/virtual-table-definition.ts';
+import {
+  foldName,
+  isSameName,
+  quoted,
+  shadowTest,
+  VIRTUAL_TABLES,
+} from '../../compute-node/engine/sql/api.ts';
 import type { Loss, RowChanges } from './api.ts';
 import { queryAll, queryOne, type SqlConnection } from './connection.ts';
 import { fateOf } from './fate.ts';

@@ -1,6 +1,6 @@
 /** The dry run: migrates an expiring clone, and reports what that changed and lost. */
 import { randomBytes } from 'node:crypto';
-import { foldName, isSameName } from '../../compute-node/engine/sql/names.ts';
+import { foldName, isSameName } from '../../compute-node/engine/sql/api.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { JOURNAL_MARK_PREFIX } from '../../src/base/journal-tables.ts';
 import { AdminClient } from '../remote/admin.ts';

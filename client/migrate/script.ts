@@ -5,12 +5,14 @@
  * it: settings come before it, and a VACUUM before or after it.
  */
 import { parse } from 'node:path';
-import { foldName } from '../../compute-node/engine/sql/names.ts';
-import { statementsIn } from '../../compute-node/engine/sql/script.ts';
-import { keywordOf } from '../../compute-node/engine/sql/syntax.ts';
-import { tokensOf } from '../../compute-node/engine/sql/tokens.ts';
-import { transactionEffect } from '../../compute-node/engine/sql/transaction-statement.ts';
-import { firstWords } from '../../compute-node/engine/sql/words.ts';
+import {
+  firstWords,
+  foldName,
+  keywordOf,
+  statementsIn,
+  tokensOf,
+  transactionEffect,
+} from '../../compute-node/engine/sql/api.ts';
 import { FileError } from './formats/errors.ts';
 import type { Format, Migration } from './formats/format.ts';
 import { checkMarkers } from './formats/markers.ts';

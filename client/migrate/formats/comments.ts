@@ -1,7 +1,5 @@
 /** Finds the comments of a script, as SQLite reads them. */
-import { StatementEnd } from '../../../compute-node/engine/sql/script.ts';
-import { keywordOf } from '../../../compute-node/engine/sql/syntax.ts';
-import { tokenAt } from '../../../compute-node/engine/sql/tokens.ts';
+import { keywordOf, StatementEnd, tokenAt } from '../../../compute-node/engine/sql/api.ts';
 
 export interface Comment {
   readonly text: string;

@@ -1,5 +1,5 @@
 /** dbmate: numbered files with an up and a down section, and a journal of their numbers as text. */
-import { isBlank } from '../../../compute-node/engine/sql/words.ts';
+import { isBlank } from '../../../compute-node/engine/sql/api.ts';
 import { FileError } from './errors.ts';
 import { type Format, hasFileWith, migrationsMatching, sectionsBetween } from './format.ts';
 

@@ -1,9 +1,12 @@
 /** Reads what statements do, as evidence that a file or a part of it repeats or undoes another. */
-import { foldName } from '../../../compute-node/engine/sql/names.ts';
-import { statementsIn } from '../../../compute-node/engine/sql/script.ts';
-import { keywordOf, namesIn } from '../../../compute-node/engine/sql/syntax.ts';
-import { tokensOf } from '../../../compute-node/engine/sql/tokens.ts';
-import { verbOf } from '../../../compute-node/engine/sql/words.ts';
+import {
+  foldName,
+  keywordOf,
+  namesIn,
+  statementsIn,
+  tokensOf,
+  verbOf,
+} from '../../../compute-node/engine/sql/api.ts';
 
 export interface Effect {
   readonly sql: string;

@@ -1,5 +1,5 @@
 /** goose: numbered files with annotations, and a journal to which every step up or down adds a row. */
-import { isBlank } from '../../../compute-node/engine/sql/words.ts';
+import { isBlank } from '../../../compute-node/engine/sql/api.ts';
 import { FileError } from './errors.ts';
 import { type Format, hasFileWith, numberedMigrations, sectionsBetween } from './format.ts';
 

@@ -4,7 +4,7 @@
  * A format's own markers decide which sections of a file run. A comment that would decide otherwise if it were a
  * marker makes the file unclear. It may be mistyped, or belong to another tool.
  */
-import { isBlank } from '../../../compute-node/engine/sql/words.ts';
+import { isBlank } from '../../../compute-node/engine/sql/api.ts';
 import { type Comment, commentsIn } from './comments.ts';
 import { destroys, effectsOf, undoes } from './effects.ts';
 import { FileError, toRunAnyway } from './errors.ts';

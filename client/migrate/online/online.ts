@@ -9,7 +9,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { DeploymentStatus } from '../../../compute-node/deploy/api.ts';
-import { type Analysis, analyze, whileUnwritten } from '../../../compute-node/deploy/online/analysis.ts';
+import { type Analysis, analyze, whileUnwritten } from '../../../compute-node/deploy/online/api.ts';
 import { isTidemarkError, messageAlone, TidemarkError } from '../../../src/base/errors.ts';
 import { hasCodeIn, MIGRATION_RETRIES } from '../../../src/base/retry-codes.ts';
 import { ONLINE_MARK, standbyName } from '../../../src/register/deployment.ts';

@@ -1,10 +1,10 @@
 /** Reads a volume's schema, and the statements of the migrations that it lacks. */
 import {
-  type SchemaDefinition,
   type PlacedStatement,
   RejectedStatement,
   SCHEMA_QUERY,
-} from '../../../compute-node/deploy/online/analysis.ts';
+  type SchemaDefinition,
+} from '../../../compute-node/deploy/online/api.ts';
 import { messageAlone } from '../../../src/base/errors.ts';
 import type { ApplyOptions } from '../api.ts';
 import { pendingOf } from '../apply-pending.ts';

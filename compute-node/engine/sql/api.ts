@@ -1,0 +1,9 @@
+/** The part of the lexer and the definitions that `client/migrate` uses. None of it loads SQLite. */
+export { foldName, isInternalName, isSameName, quoted } from './names.ts';
+export { StatementEnd, statementsIn } from './script.ts';
+export { keywordOf, namesIn } from './syntax.ts';
+export { changesExistingRows } from './text.ts';
+export { type Token, tokenAt, tokensOf } from './tokens.ts';
+export { transactionEffect } from './transaction-statement.ts';
+export { shadowTest, VIRTUAL_TABLES } from './virtual-table-definition.ts';
+export { firstWords, isBlank, skipBlank, verbOf } from './words.ts';
