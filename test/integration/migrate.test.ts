@@ -202,3 +202,15 @@ it('runs each migration once, although commands race and are killed, and the pri
   const counts = 'SELECT x, (SELECT count(*) FROM _tidemark_migrations) FROM n';
   for (const volume of volumes) expect(await list(volume, counts)).toBe(`${count + 1},${count + 1}`);
 });
+
+it('refuses a REPLACE that needs a cascade in a file that rebuilds a table', async () => {
+  await createTenants('league');
+  await list('league', ROWS);
+  const replacing = (id: number) => {
+    const sql = `PRAGMA foreign_keys = ON; REPLACE INTO team(id, title) VALUES (${id}, 'new'); ${REBUILD}`;
+    return tidemark('migrate', folderWith({ '1_init.sql': INIT, '2_replace.sql': sql }), 'league');
+  };
+  expect(await replacing(1)).toEqual({ code: 1, text: expect.stringContaining('needs a cascade') });
+  expect(await replacing(3)).toMatchObject({ code: 0 });
+  expect(await list('league', 'SELECT title FROM team')).toBe('red blue new');
+});

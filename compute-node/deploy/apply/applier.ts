@@ -155,6 +155,7 @@ export class Applier {
       await this.#update(changes);
       await this.#redraw(changes);
       await this.#insert(changes);
+      await this.#countFiltered(changes);
     }
     await this.#foreignKeys.checkStep();
     await this.raiseCounters(step.counters);
@@ -227,6 +228,20 @@ export class Applier {
       await writer.insert(
         batch.flatMap(({ before, after }) => (before === null && after !== null ? [after] : [])),
       );
+  }
+
+  /** A migration may copy a row before it deletes it, which uses up the row's AUTOINCREMENT key. */
+  async #countFiltered({ table: { source, target, map, hasCounter }, rows }: TableChanges): Promise<void> {
+    if (!hasCounter || map?.hasFilter !== true || source.keyColumns.length !== 1) return;
+    const at = columnNames(source).findIndex((name) => source.keyColumns.includes(name));
+    let highest = 0n;
+    for await (const batch of chained([rows.updates(), rows.inserts()])) {
+      for (const [, after] of batch) {
+        const key = after === null ? null : rowOf(after)[at];
+        if (typeof key === 'bigint' && key > highest) highest = key;
+      }
+    }
+    if (highest > 0n) await raiseCounter(sqlSide(this.#connection), target.name, highest);
   }
 
   async *#mapped(

@@ -76,6 +76,9 @@ const BAG_WRITES = 'INSERT INTO bag VALUES (2), (7); UPDATE bag SET x = 2 WHERE 
 
 it.each<[sql: string, base?: string, writes?: string]>([
   ['UPDATE main.user SET price = main.user.price * 100'],
+  [
+    `${rebuild('post', 'id INTEGER PRIMARY KEY AUTOINCREMENT, user, body')} DELETE FROM post WHERE body IS NULL`,
+  ],
   ['DELETE FROM post WHERE "end" IS NULL'],
   [
     'ALTER TABLE user RENAME price TO cents; UPDATE user SET (cents, admin) = (admin + 1, user.cents); UPDATE user SET cents = cents * 2',
