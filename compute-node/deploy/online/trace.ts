@@ -8,12 +8,11 @@
 import { isSameName, quoted } from '../../engine/sql/names.ts';
 import { hasKeyword, keywordOf, textOf } from '../../engine/sql/syntax.ts';
 import { tokensOf } from '../../engine/sql/tokens.ts';
-import { virtualTableOf } from '../../engine/sql/virtual-table-definition.ts';
 import { parseColumnChange } from '../../engine/worker/handle/column-change.ts';
 import { affinityOf } from '../../engine/worker/sqlite/table-layout.ts';
 import { hasName } from '../plan/sql.ts';
 import { type EmptyCopy, idOf, type EmptyTable } from './empty-copy.ts';
-import { fillByContent, fillOf, maintenanceOf } from './index-fills.ts';
+import { fillOf } from './index-fills.ts';
 import { StatementObserver } from './observe.ts';
 import {
   createdFrom,
@@ -40,6 +39,7 @@ import {
   TracedTable,
   type Unproven,
 } from './traced-table.ts';
+import { TracedIndexes } from './traced-indexes.ts';
 import { Constraints } from './constraints.ts';
 import { defaultValue, NULL_VALUE, plainColumn } from './values.ts';
 
@@ -69,8 +69,7 @@ export class Trace {
   readonly #constraints: Constraints;
   /** The stages that can reject a row, each with what is unproven if no table keeps it. */
   readonly #checks = new Map<TracedStage, Unproven>();
-  /** What each virtual table holds (index-fills.ts), or null if that is unknown. */
-  readonly #fills = new Map<TracedTable, string | null>();
+  readonly #indexes: TracedIndexes;
   #count = 0;
   /** The last statement that changed rows or the schema. */
   #last: PlacedStatement | null = null;
@@ -92,7 +91,7 @@ export class Trace {
         table.columns.map(({ name }) => name),
       );
     }
-    for (const index of this.#indexes) this.#fills.set(index, this.#maintenanceOf(index).fill);
+    this.#indexes = new TracedIndexes(copy, () => this.tables);
     this.#observer = new StatementObserver(copy, this.#tables);
     this.#constraints = new Constraints(copy, this.tables);
   }
@@ -130,7 +129,10 @@ export class Trace {
   finish(): void {
     const { tables } = this;
     for (const table of tables) this.#checkDraws(table);
-    for (const index of this.#indexes) this.#checkIndex(index);
+    for (const index of this.#indexes.all) {
+      const found = this.#indexes.unproven(index, this.#last);
+      if (found !== null) this.markUnproven(found.statement, found.reason, [index], found.inputs);
+    }
     for (const [stage, unproven] of this.#checks)
       if (!tables.some(({ stages }) => stages.includes(stage))) this.unproven.push(unproven);
     this.unproven.push(...this.#constraints.unproven(tables));
@@ -150,14 +152,6 @@ export class Trace {
       table.unproven.add(unproven);
       for (const input of inputs) table.inputs.add(input);
     }
-  }
-
-  get #indexes(): readonly TracedTable[] {
-    return this.tables.filter(({ isVirtual }) => isVirtual);
-  }
-
-  #maintenanceOf(index: TracedTable): ReturnType<typeof maintenanceOf> {
-    return maintenanceOf(this.#copy, index, this.tables);
   }
 
   #named(name: string, schema: string | null = null): TracedTable | undefined {
@@ -283,12 +277,7 @@ export class Trace {
       .slice(0, rows.verb === 'UPDATE' ? rows.assignments.length : 1);
     const effects = write.writes.filter((access) => !own.includes(access));
     const written = [...new Set(write.writes.map(({ target }) => target))];
-    const maintained = written.filter(
-      (index) =>
-        index.isVirtual &&
-        index !== own[0]?.target &&
-        this.#fills.get(index) === this.#maintenanceOf(index).fill,
-    );
+    const maintained = written.filter((index) => index.isVirtual && this.#indexes.isCurrent(index));
     // A write to a view has no table, and only the effects of its trigger.
     const table = own[0]?.target;
     const objections = [
@@ -307,7 +296,7 @@ export class Trace {
         for (const unproven of read.unproven) target.unproven.add(unproven);
       }
       if (target.isVirtual && target !== table)
-        this.#fills.set(target, maintained.includes(target) ? this.#maintenanceOf(target).fill : null);
+        this.#indexes.noteTriggered(target, maintained.includes(target));
     }
     const reason = objections.find((objection) => typeof objection === 'string');
     if (reason !== undefined) this.markUnproven(statement, reason, written, write.inputs);
@@ -338,14 +327,14 @@ export class Trace {
     const inserted = insertedRows(table, rows, select, from);
     const [row] = inserted ?? [];
     if (table.isVirtual && hasName(rows.columns ?? [], table.name))
-      return this.#command(table, inserted?.length === 1 ? row?.[0]?.[1][0]?.text : undefined);
+      return this.#indexes.noteCommand(table, inserted?.length === 1 ? row?.[0]?.[1][0]?.text : undefined);
     const key = table.columns.find(({ isRowid }) => isRowid);
     const keys = key === undefined ? [] : (inserted ?? [[]]).map((one) => expressionFor(table, one, key));
     const rowid = row?.find(([name]) => !table.isVirtual && table.isHiddenRowid(name))?.[1];
     const numbering = 'lets SQLite number its rows';
     if (inputsOf(write.scanned).length === 0) {
       traceAddedRows(write, table, inserted, from);
-      if (table.isVirtual) this.#fills.set(table, null);
+      if (table.isVirtual) this.#indexes.noteInsert(table, null);
       if (table.isVirtual || rowid !== undefined) return 'adds rows by their rowids';
       const isGiven = (tokens: SqlTokens | undefined): boolean =>
         tokens !== undefined &&
@@ -365,8 +354,7 @@ export class Trace {
         this.#noteCheck(write.statement, table);
         return null;
       }
-      if (table.isVirtual)
-        this.#fills.set(table, this.#fills.has(table) ? null : fillOf(from, row, select.where));
+      if (table.isVirtual) this.#indexes.noteInsert(table, fillOf(from, row, select.where));
     }
     traceAddedRows(write, table, inserted, from);
     // The new rows may be converted versions of the table's own.
@@ -375,15 +363,6 @@ export class Trace {
     if (table.source !== null && mayReplace)
       for (const column of table.columns) traceUnknownValues(write, column);
     return objection;
-  }
-
-  /** Traces one of FTS5's commands. */
-  #command(index: TracedTable, command = ''): string | null {
-    if (/^rebuild$/i.test(command) && virtualTableOf(index.sql).options.content)
-      this.#fills.set(index, fillByContent(index, this.tables));
-    return /^(?:rebuild|optimize|\w*merge|rank|pgsz)$/i.test(command)
-      ? null
-      : 'changes the entries of an index';
   }
 
   /** Records writes that no recipe repeats. */
@@ -425,24 +404,5 @@ export class Trace {
       this.tables.some((other) => other !== table && drawsOf(other).some((draw) => draws.includes(draw)))
     )
       this.markUnproven(table.writtenBy, 'leaves the same random values or times in two tables', [table]);
-  }
-
-  #checkIndex(index: TracedTable): void {
-    const { tables, fill } = this.#maintenanceOf(index);
-    const { content } = virtualTableOf(index.sql).options;
-    // The switch checks an index of a view against that view.
-    if (content && fillByContent(index, this.tables) === null && this.#fills.has(index)) return;
-    const statement =
-      index.writtenBy ??
-      tables.find(({ needsStages }) => needsStages)?.writtenBy ??
-      (fill === this.#fills.get(index) ? null : this.#last);
-    const inputs = inputsOf([index, ...tables]);
-    const isRight =
-      fill === null
-        ? inputs.every((name) => name === index.source) && index.source === index.name
-        : fill === this.#fills.get(index);
-    if (statement == null || isRight) return;
-    const reason = `leaves the index '${index.name}' with entries that no trigger is known to repeat for later rows`;
-    this.markUnproven(statement, reason, [index], inputs);
   }
 }
