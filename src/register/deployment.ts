@@ -72,6 +72,8 @@ export interface RecipeStage {
   readonly table: StageTable;
   readonly loads: readonly CarriedColumn[];
   readonly statements: readonly string[];
+  /** Fills `table` with constant rows with which no row may collide, and makes it discard every further row. */
+  readonly seeds?: readonly string[];
   /** `needsKey` is true if the statement might leave an INTEGER PRIMARY KEY to SQLite, which it must not. */
   readonly into?: (StageTable & { readonly needsKey: boolean }) | undefined;
 }

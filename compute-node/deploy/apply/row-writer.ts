@@ -9,6 +9,7 @@ import { isSameValue } from '../../diff/rows.ts';
 import type { Query, Row } from '../../diff/side.ts';
 import { type EngineConnection, SqlFailure } from '../../engine/api.ts';
 import { quoted } from '../../engine/sql/names.ts';
+import { affinityOf } from '../../engine/worker/sqlite/table-layout.ts';
 import { FINISH_AND_MIGRATE, halted, pick, placeholders, runAll } from '../plan/sql.ts';
 import { type FollowedTable, rowText } from '../plan/table-plan.ts';
 import { batchesOf } from '../spill/passes.ts';
@@ -214,7 +215,7 @@ export class RowWriter {
    * condition uses the copied rowid, or else all values.
    */
   #finderOf(row: Row): Query {
-    const { columns, key, copiedRowid, ownRowid } = this.#table;
+    const { target, columns, key, copiedRowid, ownRowid } = this.#table;
     const args = pick(row, key);
     if (args.length > 0 && !args.includes(null))
       return {
@@ -226,7 +227,16 @@ export class RowWriter {
     if (copiedRowid !== null) return { sql: `${copiedRowid} = ?`, args: row.slice(-1) };
     const isEqual = columns.map((column) => `${quoted(column)} IS ? COLLATE BINARY`).join(' AND ');
     if (ownRowid === null) return { sql: isEqual, args: row };
-    return { sql: `${ownRowid} = (SELECT ${ownRowid} FROM ${this.#name} WHERE ${isEqual})`, args: row };
+    const select = `SELECT ${ownRowid} FROM ${this.#name} WHERE ${isEqual}`;
+    // A column without an affinity can hold both 1 and 1.0, which compare as equal.
+    const untyped = target.columns.flatMap(({ name, declaredType }) =>
+      affinityOf(declaredType, true) === 'none' && columns.includes(name) ? columns.indexOf(name) : [],
+    );
+    const ofTypes = pick(columns, untyped).map((column) => ` AND typeof(${quoted(column)}) = typeof(?)`);
+    return {
+      sql: `${ownRowid} = coalesce((${select}${ofTypes.join('')}), (${select}))`,
+      args: [...row, ...pick(row, untyped), ...row],
+    };
   }
 
   /** Runs every statement, also after one has failed. */

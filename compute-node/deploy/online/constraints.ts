@@ -12,6 +12,8 @@ import { columnValue, fingerprintOf, NULL_VALUE } from './values.ts';
 const INDEXES = 'SELECT name, "unique", partial FROM pragma_index_list(?, ?)';
 const INDEXED_COLUMNS = 'SELECT name, upper(coll) FROM pragma_index_xinfo(?, ?) WHERE key';
 const FOREIGN_KEYS = 'SELECT "table", "from", "to" FROM pragma_foreign_key_list(?, ?)';
+const ACTIONS = `SELECT 1 FROM pragma_foreign_key_list(?, ?)
+  WHERE "table" = ? COLLATE NOCASE AND (on_delete <> 'NO ACTION' OR on_update <> 'NO ACTION')`;
 
 export class Constraints {
   readonly #copy: EmptyCopy;
@@ -29,6 +31,18 @@ export class Constraints {
   /** Returns a text for each unique key of the table, which contains the ids of its values. */
   keysOf(table: TracedTable): readonly string[] {
     return this.#checksOf(table).filter((key) => key.startsWith('UNIQUE'));
+  }
+
+  /** Returns true if blue enforces all indexes and keys of the table on the same values. */
+  areAllOfBlue(table: TracedTable): boolean {
+    return this.#checksOf(table).every((key) => this.#ofBlue.has(key));
+  }
+
+  /** Returns the tables that refer to the parent by a foreign key with an action. */
+  childrenOf(parent: TracedTable, tables: readonly TracedTable[]): readonly TracedTable[] {
+    return tables.filter(
+      ({ name, schema }) => this.#copy.queryRows(ACTIONS, [name, schema, parent.name]).length > 0,
+    );
   }
 
   /** Notes that the statement fails unless the table's rows meet its current constraints. */
@@ -75,7 +89,8 @@ export class Constraints {
         const keys = parent?.columns.filter((one) =>
           to === null ? one.isKey : isSameName(one.name, String(to)),
         );
-        const target = parent && withRows(parent, String(keys?.map(({ value }) => value.id)));
+        const target =
+          parent && withRows(parent, `${keys?.map(({ value }) => value.id)} ${parent.refilledBy}`);
         return [{ child, inputs, key: `${id} REFERENCES ${target}` }];
       }),
     );

@@ -25,7 +25,10 @@ export interface Observation {
   readonly hiddenInput: string | null;
   /** The first trigger that it fires and that does more than maintain an index, or null. */
   readonly trigger: string | null;
+  /** Includes window functions, some of which compile to no aggregate. */
   readonly aggregates: boolean;
+  /** False if no value can make its expressions fail. */
+  readonly mayFail: boolean;
   readonly readsView: boolean;
   /** True if any part of it depends on random numbers or the clock. */
   readonly isVolatile: boolean;
@@ -34,6 +37,8 @@ export interface Observation {
 const DETERMINISTIC = 0x800;
 const IMPURE_FUNCTIONS = `SELECT name FROM pragma_function_list WHERE type = 's' AND name NOT GLOB 'current_*'
   GROUP BY name HAVING NOT max(flags & ${DETERMINISTIC})`;
+const FALLIBLE_OPCODES = /^(?:Function|PureFunc|VOpen|MustBeInt|Concat)$/;
+const SAFE_CALLS = /^(?:count|min|max)$/;
 const OF_EARLIER_WRITES = ['changes', 'total_changes', 'last_insert_rowid'];
 const DEFINITIONS = `SELECT type, name, sql FROM (SELECT * FROM sqlite_schema UNION ALL SELECT * FROM temp.sqlite_schema)
   WHERE type IN ('trigger', 'view')`;
@@ -115,7 +120,11 @@ export class StatementObserver {
       readsView: definitions.some(
         ([type, name = '']) => type === 'view' && names.includes(name.toLowerCase()),
       ),
-      aggregates: own.some(({ opcode }) => /^(?:Agg|Count$)/.test(opcode)),
+      aggregates:
+        hasKeyword(statement.sql, 'OVER') || own.some(({ opcode }) => /^(?:Agg|Count$)/.test(opcode)),
+      mayFail:
+        program.some(({ opcode }) => FALLIBLE_OPCODES.test(opcode)) ||
+        texts.some((text) => [...callsIn(text).functions.values()].some((name) => !SAFE_CALLS.test(name))),
       isVolatile:
         texts.some(isVolatile) ||
         reads.some(({ table, column }) => {

@@ -21,6 +21,7 @@ import { recipeOf, renamingMap } from './recipes.ts';
 import type { Trace } from './trace.ts';
 import type { PlacedStatement, TracedTable } from './traced-table.ts';
 import { isMaintained, uncomparedColumns } from './uncompared.ts';
+import { NULL_VALUE } from './values.ts';
 
 export class RequestBuilder {
   readonly warnings: string[] = [];
@@ -60,7 +61,7 @@ export class RequestBuilder {
       (hasWrittenIndex && this.#lists.seeded.length > 0) ||
       online.recipes.length + online.unproven.length > 0 ||
       online.rollbackObstacle !== null ||
-      tables.some(({ hasAddedRows, sql }) => hasAddedRows && hasKeyword(sql, 'REFERENCES'));
+      tables.some(addsReferences);
     return {
       ...this.#lists,
       maps: Object.fromEntries(this.#maps),
@@ -135,7 +136,8 @@ export class RequestBuilder {
 
   #addOwn(table: TracedTable): void {
     this.#lists.own.push(table.name);
-    this.#noteReplacement(table, this.#inBlue(table.name));
+    const renamed = table.isVirtual && table.source !== null ? [table.source] : [];
+    this.#noteReplacement(table, [...this.#inBlue(table.name), ...renamed]);
   }
 
   /** Writes to a table cannot return to one of blue whose name or data it has taken over in an unknown way. */
@@ -170,7 +172,8 @@ export class RequestBuilder {
     const copies = tables.filter((one) => one.source === source);
     const needsMapBack = (isKept || copies.length === 1) && !hasName([...this.#mapsBack.keys()], source);
     if (needsMapBack) this.#noteConversions(table, source);
-    if (table.columns.some(({ value }) => value.computedBy !== null)) this.#noteReplacement(table, []);
+    if (table.hasAddedRows || table.columns.some(({ value }) => value.computedBy !== null))
+      this.#noteReplacement(table, []);
     const isUnmoved = columns.every(
       (name, at) => table.columns[at]?.value.origin === name && table.columns[at]?.name === name,
     );
@@ -216,9 +219,13 @@ export class RequestBuilder {
           : (values.find(({ reads }) => reads.includes(column))?.computedBy ??
             table.column(column)?.value.computedBy ??
             unproven?.statement);
-      if (statement == null) continue;
+      const isReplaced = table.column(column)?.value.origin === null;
+      if (statement == null && !isReplaced) continue;
       this.#rollbackObstacle ??= {
-        message: `${placeOf(statement)} ${heir === undefined ? 'may move' : 'changes'} the values of column '${column}' of table '${source}'`,
+        message:
+          statement == null
+            ? `a new column takes the name of column '${column}' of table '${source}'`
+            : `${placeOf(statement)} ${heir === undefined ? 'may move' : 'changes'} the values of column '${column}' of table '${source}'`,
         nextStep: `Pass ${mapOption('--map-back', source, '…', table.name)} to \`tidemark migrate --online\`, with a value for each column.`,
       };
     }
@@ -241,6 +248,12 @@ export class RequestBuilder {
         },
       );
   }
+}
+
+/** Returns true if the migration may have added values to a foreign key, in new rows or as a new column's default. */
+function addsReferences({ sql, hasAddedRows, columns }: TracedTable): boolean {
+  const hasDefaults = columns.some(({ value }) => value.origin === null && value.id !== NULL_VALUE.id);
+  return (hasAddedRows || hasDefaults) && hasKeyword(sql, 'REFERENCES');
 }
 
 function placeOf({ file, line }: PlacedStatement): string {

@@ -104,7 +104,10 @@ function assignmentsIn(item: SqlTokens): RowStatement['assignments'] {
 export function hasSubquery(tokens: SqlTokens): boolean {
   return tokens.some((token, at) => {
     const word = keywordOf(token);
-    return word === 'SELECT' || (word === 'IN' && keywordOf(tokens[at + 1]) !== '(');
+    if (word === 'VALUES') return keywordOf(tokens[at - 1]) === '(';
+    return (
+      word === 'SELECT' || (word === 'WITH' && at > 0) || (word === 'IN' && keywordOf(tokens[at + 1]) !== '(')
+    );
   });
 }
 

@@ -1,6 +1,6 @@
 /** Records in a traced table what one statement does to its rows. */
 import { isSameName, quoted } from '../../engine/sql/names.ts';
-import { keywordOf } from '../../engine/sql/syntax.ts';
+import { hasKeyword, keywordOf } from '../../engine/sql/syntax.ts';
 import { definitionOf } from '../../engine/sql/table-definition.ts';
 import { tokensOf } from '../../engine/sql/tokens.ts';
 import { hasName } from '../plan/sql.ts';
@@ -63,11 +63,13 @@ export function traceCopy(
   table.source = from.source;
   for (const input of from.inputs) table.inputs.add(input);
   table.isCopy = true;
+  table.refilledBy = from.refilledBy;
   table.keepsRowids = from.keepsRowids && row.some(([name]) => table.isHiddenRowid(name));
   table.hasAddedRows ||= from.hasAddedRows;
   table.filters = [...from.filters, ...(where.length > 0 ? [write.number] : [])];
   table.needsStages =
     needsKey ||
+    (write.mayFail && hasKeyword(write.sql, 'ORDER')) ||
     where.length > 0 ||
     from.stages.length > 0 ||
     from.columns.some(({ storedAs }) => storedAs === null);
@@ -117,6 +119,7 @@ export function traceAddedRows(
   from?: TracedTable,
 ): void {
   table.hasAddedRows = true;
+  if (table.filters.length > 0) table.refilledBy = write.number;
   table.keepsRowids = false;
   for (const column of table.columns) {
     const isVolatile =

@@ -7,10 +7,13 @@
  */
 import { isSameName, quoted } from '../../engine/sql/names.ts';
 import { hasKeyword, keywordOf, textOf } from '../../engine/sql/syntax.ts';
+import { definitionOf } from '../../engine/sql/table-definition.ts';
 import { tokensOf } from '../../engine/sql/tokens.ts';
 import { parseColumnChange } from '../../engine/worker/handle/column-change.ts';
 import { affinityOf } from '../../engine/worker/sqlite/table-layout.ts';
 import { hasName } from '../plan/sql.ts';
+import { objectionToColumn } from './added-columns.ts';
+import { ConflictClauses } from './conflict-clauses.ts';
 import { type EmptyCopy, idOf, type EmptyTable } from './empty-copy.ts';
 import { fillOf } from './index-fills.ts';
 import { StatementObserver } from './observe.ts';
@@ -47,7 +50,7 @@ import { defaultValue, NULL_VALUE, plainColumn } from './values.ts';
 const TRACED_PRAGMAS = /^(?:foreign_keys|legacy_alter_table|recursive_triggers)$/i;
 /** These change no row, and no later statement's rows. */
 const HARMLESS_PRAGMAS =
-  /^(?:user_version|application_id|defer_foreign_keys|(?:foreign_key|integrity|quick)_check|optimize|analysis_limit|busy_timeout|(?:cache|mmap|page)_size|(?:auto|incremental)_vacuum|encoding|(?:journal|locking)_mode|synchronous|temp_store|wal_\w+|\w+_(?:x?info|list))$/i;
+  /^(?:user_version|application_id|defer_foreign_keys|(?:foreign_key|integrity|quick)_check|optimize|analysis_limit|busy_timeout|(?:cache|mmap|page)_size|(?:auto|incremental)_vacuum|encoding|(?:journal|locking)_mode|secure_delete|cache_spill|journal_size_limit|synchronous|temp_store|wal_\w+|\w+_(?:x?info|list))$/i;
 const HARMLESS_VERBS = ['ANALYZE', 'REINDEX', 'SAVEPOINT', 'RELEASE', 'EXPLAIN'];
 const COLUMNS = `
   SELECT name, type, dflt_value, "notnull", pk > 0,
@@ -70,6 +73,7 @@ export class Trace {
   /** The stages that can reject a row, each with what is unproven if no table keeps it. */
   readonly #checks = new Map<TracedStage, Unproven>();
   readonly #indexes: TracedIndexes;
+  readonly #conflicts: ConflictClauses;
   #count = 0;
   /** The last statement that changed rows or the schema. */
   #last: PlacedStatement | null = null;
@@ -94,6 +98,7 @@ export class Trace {
     this.#indexes = new TracedIndexes(copy, () => this.tables);
     this.#observer = new StatementObserver(copy, this.#tables);
     this.#constraints = new Constraints(copy, this.tables);
+    this.#conflicts = new ConflictClauses(copy, this.#constraints);
   }
 
   /** The tables that are not temporary. */
@@ -114,14 +119,10 @@ export class Trace {
     else if (['CREATE', 'DROP', 'ALTER'].includes(verb)) this.#changeSchema(statement, tokens);
     else if (TRACED_PRAGMAS.test(pragma)) this.#copy.execute(statement.sql);
     else if (verb === 'VACUUM') this.#vacuum();
-    else if (['SELECT', 'WITH', 'VALUES'].includes(verb))
-      this.markUnproven(
-        statement,
-        'is a query, which may fail for some rows',
-        [],
-        this.#observer.observe(statement, tokens).inputs,
-      );
-    else if (!HARMLESS_VERBS.includes(verb) && !HARMLESS_PRAGMAS.test(pragma))
+    else if (['SELECT', 'WITH', 'VALUES'].includes(verb)) {
+      const { mayFail, inputs } = this.#observer.observe(statement, tokens);
+      if (mayFail) this.markUnproven(statement, 'is a query, which may fail for some rows', [], inputs);
+    } else if (!HARMLESS_VERBS.includes(verb) && !HARMLESS_PRAGMAS.test(pragma))
       this.markUnproven(statement, 'may change what other statements do', this.tables, [...this.blue.keys()]);
   }
 
@@ -243,9 +244,13 @@ export class Trace {
     if (isFollowed && isColumnChange && table.columns.some(({ storedAs }) => storedAs === null))
       table.append(table.stageFor());
     if (action !== 'ADD' && action !== 'RENAME') table.needsStages ||= table.stages.length > 0;
+    const addsColumn =
+      isFollowed && definitionOf(now.sql).columns.length > definitionOf(table.sql).columns.length;
     const old = table.columns;
     this.#readColumns(table, now);
     if (!isFollowed) return;
+    const objection = addsColumn ? objectionToColumn(this.#copy, table, statement.sql) : null;
+    if (objection !== null) this.markUnproven(statement, objection, [table]);
     if (isColumnChange && table.columns.some(({ affinity }, at) => affinity !== old[at]?.affinity))
       this.markUnproven(statement, 'changes the type of a column without converting its values', [table]);
     const isCheck = isColumnChange
@@ -280,12 +285,16 @@ export class Trace {
     const maintained = written.filter((index) => index.isVirtual && this.#indexes.isCurrent(index));
     // A write to a view has no table, and only the effects of its trigger.
     const table = own[0]?.target;
+    if (table !== undefined) this.#noteSkippedActions(statement, table, rows);
+    const ofShape =
+      table &&
+      (rows.verb === 'INSERT' ? this.#insert(write, table, rows) : this.#change(write, table, rows, own));
+    const isSettled = table !== undefined && ofShape === null && this.#conflicts.settle(write, table, rows);
     const objections = [
       write.hiddenInput,
       write.trigger && `fires the trigger '${write.trigger}'`,
-      table === undefined ? 'writes to a view' : objectionToConflicts(table, rows),
-      table &&
-        (rows.verb === 'INSERT' ? this.#insert(write, table, rows) : this.#change(write, table, rows, own)),
+      table === undefined ? 'writes to a view' : !isSettled && objectionToConflicts(table, rows),
+      ofShape,
       effects.some(({ target }) => !target.isVirtual) && 'changes rows through a foreign key',
     ];
     this.#traceUnknown(write, effects);
@@ -300,8 +309,28 @@ export class Trace {
     }
     const reason = objections.find((objection) => typeof objection === 'string');
     if (reason !== undefined) this.markUnproven(statement, reason, written, write.inputs);
+    else if (isSettled) this.#noteCheck(statement, table);
     else if (table !== undefined && rows.verb !== 'DELETE') this.#constraints.note(table, statement);
     if (this.#copy.hasForeignKeys) this.#constraints.noteReferences([...this.#tables.values()], statement);
+  }
+
+  /** `tidemark migrate` fails if a row needs an action that the file expects, but that cannot run. */
+  #noteSkippedActions(statement: PlacedStatement, table: TracedTable, rows: RowStatement): void {
+    if (!statement.expectsForeignKeys || this.#copy.hasForeignKeys) return;
+    const keys = this.#constraints.keysOf(table).join();
+    const mayAct =
+      rows.verb === 'DELETE' ||
+      (rows.resolvesConflicts && keywordOf(tokensOf(statement.sql)[2]) !== 'IGNORE') ||
+      hasKeyword(table.sql, 'CONFLICT') ||
+      rows.assignments.some(({ column }) => keys.includes(table.target(column)?.value.id ?? ''));
+    const children = mayAct ? this.#constraints.childrenOf(table, this.tables) : [];
+    if (children.length > 0)
+      this.markUnproven(
+        statement,
+        'may need a cascade while foreign keys are off',
+        [],
+        inputsOf([table, ...children]),
+      );
   }
 
   /** Returns why the statement is unproven, or null. So does `#insert`. */
@@ -317,7 +346,7 @@ export class Trace {
       this.orderDependent.push({ statement, reason, inputs: [table.source] });
     }
     traceChange(write, table, rows);
-    if (rows.verb === 'UPDATE') this.#noteCheck(statement, table);
+    if (rows.verb === 'UPDATE' || write.mayFail) this.#noteCheck(statement, table);
     return null;
   }
 

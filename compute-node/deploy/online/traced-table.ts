@@ -7,6 +7,8 @@ export interface PlacedStatement {
   readonly file: string;
   readonly line: number;
   readonly sql: string;
+  /** True if its file has turned foreign keys on, even if they stay off because of a rebuild. */
+  readonly expectsForeignKeys?: true;
 }
 
 /** A statement that is not proven to depend on one row. `reason` continues "the statement …". */
@@ -75,6 +77,8 @@ export class TracedTable {
   filters: readonly number[] = [];
   isCopy = false;
   hasAddedRows = false;
+  /** The number of the last statement that may have added a row in place of one that was left out. */
+  refilledBy = 0;
   /** The last statement that created or wrote it. */
   writtenBy: PlacedStatement | null = null;
 
@@ -114,6 +118,7 @@ export class TracedTable {
     const continues =
       last?.table.definition === this.sql &&
       last.into === undefined &&
+      last.seeds === undefined &&
       this.columns.every(({ name, storedAs }) => name === storedAs);
     return { table: { name: this.name, definition: this.sql }, loads, statements, continues };
   }

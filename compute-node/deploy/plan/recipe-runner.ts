@@ -2,7 +2,7 @@
  * Runs a migration's own statements on rows that arrive from blue. Each stage of a recipe gets TEMP tables with the
  * definitions that the statement saw, so SQLite supplies the affinities, collations, defaults and checks.
  *
- * Invariant: the tables hold one row at a time, so a row's result never depends on the step in which it arrives.
+ * Invariant: the tables hold one of blue's rows at a time, so a row's result never depends on the step in which it arrives.
  */
 import type { Recipe, RecipeStage } from '../../../src/register/deployment.ts';
 import type { ReplayRow } from '../../changes/format/replay.ts';
@@ -58,7 +58,7 @@ export async function runRecipe(
 
 async function runStage(
   connection: EngineConnection,
-  { table, loads, statements, into }: RecipeStage,
+  { table, loads, statements, into, seeds }: RecipeStage,
   results: readonly string[],
   rows: readonly Row[],
 ): Promise<readonly (Row | undefined)[]> {
@@ -75,6 +75,7 @@ async function runStage(
     );
   const values = `(${loads.map(({ name }) => quoted(name)).join()}) VALUES (${placeholders(loads.length)})`;
   const load = `INSERT OR ABORT INTO ${names[0]} ${loads.length === 0 ? 'DEFAULT VALUES' : values}`;
+  const loadOf = (row: Row): Query => ({ sql: load, args: row.slice(0, loads.length) });
   const select = query(`SELECT ${results.map(quoted).join() || 'NULL'} FROM ${names.at(-1)}`);
   const rest = [...statements.map(query), select, ...names.map((name) => query(`DELETE FROM ${name}`))];
   await runAll(connection, ...setup);
@@ -82,9 +83,14 @@ async function runStage(
   const batchRows = Math.ceil(BATCH_STATEMENTS / (rest.length + 1));
   for (let first = 0; first < rows.length; first += batchRows) {
     const batch = rows.slice(first, first + batchRows);
-    const queries = batch.flatMap((row) => [{ sql: load, args: row.slice(0, loads.length) }, ...rest]);
+    const queries = batch.flatMap((row) => [loadOf(row), ...rest]);
     const outcomes = await runQueries(connection, queries);
     migrated.push(...outcomes.filter((_, at) => queries[at] === select).map(([row]) => row));
+  }
+  if (seeds !== undefined && rows.length > 0) {
+    await runAll(connection, ...seeds);
+    for (let first = 0; first < rows.length; first += BATCH_STATEMENTS)
+      await runQueries(connection, rows.slice(first, first + BATCH_STATEMENTS).map(loadOf));
   }
   await runAll(connection, ...names.map((name) => `DROP TABLE ${name}`));
   return migrated;

@@ -117,6 +117,23 @@ it.each<[sql: string, base?: string, writes?: string]>([
     'CREATE TABLE a (id INTEGER PRIMARY KEY); INSERT INTO a DEFAULT VALUES; CREATE TABLE b AS SELECT last_insert_rowid() AS a',
   ],
   ['UPDATE setting SET key = upper(trim(key))'],
+  ['PRAGMA secure_delete = ON; SELECT count(*) FROM user WHERE price < 0'],
+  [
+    'ALTER TABLE user ADD a REAL DEFAULT -1; ALTER TABLE user ADD b TEXT DEFAULT "x"; ALTER TABLE user ADD c BOOLEAN NOT NULL DEFAULT false',
+  ],
+  [
+    'CREATE TABLE n (id INTEGER PRIMARY KEY, name NOT NULL); INSERT OR IGNORE INTO n SELECT id, name FROM user',
+  ],
+  [
+    'ALTER TABLE post ADD editor DEFAULT 2 REFERENCES user ON DELETE SET NULL',
+    '',
+    "REPLACE INTO user VALUES (2, 'new', 0, 0)",
+  ],
+  [
+    rebuild('bag', 'x'),
+    `${BAG} INSERT INTO bag VALUES (1.0); DELETE FROM bag WHERE rowid = 1;`,
+    "DELETE FROM bag WHERE typeof(x) = 'real'",
+  ],
   ['ALTER TABLE user ADD slug; CREATE UNIQUE INDEX slugs ON user (slug); UPDATE user SET slug = name || id'],
   ['UPDATE bag SET x = x * 10 + rowid', BAG, BAG_WRITES],
   ['DELETE FROM bag WHERE x = 1; INSERT INTO bag VALUES (2), (3)', BAG, BAG_WRITES],
@@ -131,6 +148,37 @@ it.each<[sql: string, base?: string, writes?: string]>([
   await run();
   expect(volume.deployment?.rules?.online?.unproven ?? []).toEqual([]);
   await expectOracle();
+});
+
+it.each([
+  ["INSERT OR IGNORE INTO tag VALUES ('a', 'one'), ('b', 'two')", ''],
+  ["INSERT INTO tag (code, label) VALUES ('b', 'one') ON CONFLICT DO NOTHING", 'WITHOUT ROWID'],
+  [
+    "REPLACE INTO tag VALUES ('a', 'ONE'); REPLACE INTO tag VALUES ('b', 'two'); UPDATE tag SET code = upper(code)",
+    '',
+  ],
+])('follows all rows but those that collide with a constant row: %s', async (sql, options) => {
+  const base = `CREATE TABLE tag (code PRIMARY KEY, label) ${options}; CREATE UNIQUE INDEX labels ON tag (lower(label));
+    INSERT INTO tag VALUES ('a', 'ONE'), ('x', 'x');`;
+  const others = "INSERT INTO tag VALUES ('y', 'y'), ('z', 'z'); UPDATE tag SET label = 1 WHERE code = 'x'";
+  const { run, notices, expectOracle } = await prepare(sql, 'switch', base, others);
+  await run();
+  expect(notices.join()).not.toMatch('may fail');
+  await expectOracle();
+  for (const write of ['DELETE FROM tag', "UPDATE tag SET label = 2 WHERE code = 'a'"])
+    expect((await (await prepare(sql, 'switch', base, write)).refusal()).message).toMatch(
+      "code = 'a' fails in the migration",
+    );
+});
+
+it('notices a late reference to a row that a constant row replaces', async () => {
+  const { refusal } = await prepare(
+    "REPLACE INTO user (id, name) VALUES (9, 'bo')",
+    'switch',
+    'CREATE UNIQUE INDEX names ON user (name);',
+    'INSERT INTO post VALUES (2, 2, 2)',
+  );
+  expect((await refusal()).message).toMatch('foreign key');
 });
 
 const COUNTED = 'CREATE TABLE bill (id INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO bill VALUES (1);';
@@ -158,17 +206,23 @@ it.each<[sql: string, reason: string, base?: string, writes?: string]>([
   ],
   ['PRAGMA foreign_keys = ON; DROP TABLE user; ALTER TABLE post DROP user', 'a foreign key'],
   [
-    "INSERT OR REPLACE INTO setting VALUES ('engine', 2)",
+    "INSERT INTO setting VALUES ('a', 2) ON CONFLICT DO UPDATE SET value = 3",
     'conflict clause',
-    "INSERT INTO setting VALUES ('engine', 2);",
-    'UPDATE setting SET value = 1',
+    "INSERT INTO setting VALUES ('a', 1);",
+    'UPDATE setting SET value = 2',
   ],
   [
-    "INSERT INTO setting VALUES ('engine', 2) ON CONFLICT DO NOTHING",
+    'CREATE TABLE n (x UNIQUE); INSERT OR IGNORE INTO n SELECT x FROM bag',
     'conflict clause',
-    "INSERT INTO setting VALUES ('engine', 1);",
-    'DELETE FROM setting',
+    BAG,
+    'DELETE FROM bag WHERE rowid = 1',
   ],
+  ['CREATE TABLE n AS SELECT (first_value(price) OVER ()) AS x FROM user', 'aggregates rows'],
+  ['ALTER TABLE post ADD fee TEXT DEFAULT 1.50', "'1.50' in old rows, but '1.5' in new ones"],
+  ['ALTER TABLE setting ADD n DEFAULT (1 + 1)', 'only to an empty table'],
+  ['ALTER TABLE setting ADD n AS (value) STORED', 'only to an empty table'],
+  ['ALTER TABLE setting ADD n NOT NULL; ALTER TABLE setting DROP n', 'only to an empty table'],
+  ['DELETE FROM setting WHERE json(value); DROP TABLE setting', 'then discards'],
   [
     'INSERT INTO tag VALUES (1)',
     'definition has a conflict clause',
@@ -184,6 +238,18 @@ it.each<[sql: string, reason: string, base?: string, writes?: string]>([
   ['CREATE TEMP TABLE guard (n CHECK (n > 0)); INSERT INTO guard SELECT price FROM user', 'then discards'],
   [
     'PRAGMA foreign_keys = ON; DELETE FROM user WHERE id = 2; DROP TABLE debt',
+    "foreign key of 'debt'",
+    'DROP TABLE post; CREATE TABLE debt (user REFERENCES user);',
+    'INSERT INTO debt VALUES (2)',
+  ],
+  [
+    'PRAGMA foreign_keys = ON; DELETE FROM user WHERE id = 2; INSERT INTO user (id) VALUES (2); PRAGMA foreign_keys = OFF',
+    'may need a cascade',
+    '',
+    'INSERT INTO post VALUES (2, 2, 2)',
+  ],
+  [
+    'PRAGMA foreign_keys = ON; DELETE FROM user WHERE id = 2; INSERT INTO user (id) VALUES (2)',
     "foreign key of 'debt'",
     'DROP TABLE post; CREATE TABLE debt (user REFERENCES user);',
     'INSERT INTO debt VALUES (2)',
@@ -270,6 +336,7 @@ it.each([
     'NOT NULL',
   ],
   ['CREATE TABLE n (id INTEGER PRIMARY KEY); INSERT INTO n SELECT price FROM user', 'its key is NULL'],
+  ['CREATE TABLE n AS SELECT id FROM user ORDER BY json(iif(id = 3, name, 1))', 'malformed JSON'],
 ])('names a late row that the statements reject: %s', async (sql, reason) => {
   expect((await (await prepare(sql)).refusal()).message).toMatch(
     new RegExp(`id = \\d fails in the migration: ${reason}`),
@@ -279,6 +346,7 @@ it.each([
 it.each([
   'UPDATE user SET name = random() || (SELECT count(*) FROM post)',
   'CREATE TABLE n (id PRIMARY KEY); INSERT INTO n SELECT random() FROM post',
+  'UPDATE post SET "end" = (VALUES (random()))',
   'CREATE TABLE n AS SELECT user, coalesce("end", random()) AS x FROM post',
   'UPDATE post SET "end" = random(); CREATE TABLE n AS SELECT * FROM post',
 ])('allows no write at all to the inputs of what a replay cannot compare: %s', async (sql) => {
@@ -378,8 +446,20 @@ it.each([
     "replaces blue's table 'setting'",
   ],
   ['DROP TABLE setting; CREATE TABLE setting (key, value, scope)', "replaces blue's table 'setting'"],
+  [
+    'INSERT INTO post SELECT key, 1, value FROM setting; DROP TABLE setting',
+    "replaces blue's table 'setting'",
+  ],
+  ['ALTER TABLE notes RENAME TO memos', "replaces blue's table 'notes'"],
+  ['ALTER TABLE user DROP price; ALTER TABLE user ADD price', "takes the name of column 'price'"],
+  ['ALTER TABLE user RENAME price TO old; ALTER TABLE user ADD price', "takes the name of column 'price'"],
 ])('says that a rollback cannot keep writes, and refuses it: %s', async (sql, reason) => {
-  const { run, notices, volume } = await prepare(sql, 'switch', '', 'DELETE FROM post');
+  const { run, notices, volume } = await prepare(
+    sql,
+    'switch',
+    `${BAG} CREATE VIRTUAL TABLE notes USING fts5(body);`,
+    BAG_WRITES,
+  );
   expect((await run())?.rollbackObstacle).toMatch(new RegExp(reason));
   expect(notices.join()).toMatch('A rollback would discard');
   await expect(volume.deployment?.move()).rejects.toThrow(new RegExp(reason));
