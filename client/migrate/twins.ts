@@ -72,6 +72,7 @@ function twinsOf({ format, migrations }: MigrationFolder, migration: Migration):
     return effects;
   };
   const subject = subjectOf(name);
+  const title = /[a-z]{2}.*/i.exec(name)?.[0] ?? name;
   const mayUndo = !format.hasIndex && subject.some(mayMeanDown);
   const undoesAll = (done: readonly Effect[]): boolean =>
     own().length > 0 && own().every((one) => undoes(one, done));
@@ -81,6 +82,13 @@ function twinsOf({ format, migrations }: MigrationFolder, migration: Migration):
       return sharesVersion || isHarmfulTwice(own(), subjectOf(other.name).join() === subject.join())
         ? 'copy'
         : null;
+    // A file that was renumbered often has its new number in a comment.
+    if (
+      other.name.endsWith(title) &&
+      withoutCommentLines(other) === withoutCommentLines(migration) &&
+      isHarmfulTwice(own(), false)
+    )
+      return 'copy';
     if (mayUndo) {
       const isPair = isNamedAsDownOf(name, other.name, mayMeanDown);
       const isSameNumber = numberOf(other.name) === numberOf(name);
@@ -117,6 +125,13 @@ function twinsOf({ format, migrations }: MigrationFolder, migration: Migration):
     const relation = other === migration ? null : relationTo(other);
     return relation === null ? [] : { other, relation };
   });
+}
+
+function withoutCommentLines({ file }: Migration): string {
+  return file.lenientText
+    .replace(/^[ \t]*--.*/gm, '')
+    .replace(/\s+/g, ' ')
+    .trim();
 }
 
 function upEffectsOf({ file: { lenientText } }: Migration): readonly Effect[] {

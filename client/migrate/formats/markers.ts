@@ -134,7 +134,9 @@ export function checkMarkers(format: Format, { name, file }: Migration, sections
 
 function likenessOf({ text, isBetweenStatements }: Comment): Likeness | null {
   if (DOWN_OF_A_TOOL.test(text)) return { direction: 'down', form: 'annotation' };
-  const words = wordsOf(text.replace(/roll back/i, 'rollback').replace(/(migrate|goose)(up|down)/i, '$1 $2'));
+  const words = wordsOf(
+    text.replace(/roll (?:\w+ )?back/i, 'rollback').replace(/(migrate|goose)(up|down)/i, '$1 $2'),
+  );
   const [first = '', second = ''] = words;
   const isUp = (word: string): boolean => /^(?:ups?|upgrade)$/.test(word);
   const isTool = (word: string): boolean => TOOLS.some((tool) => resembles(word, tool));
@@ -158,7 +160,8 @@ function likenessOf({ text, isBetweenStatements }: Comment): Likeness | null {
     resembles(words.join(''), 'goosedown')
   )
     return { direction: 'down', form: 'heading' };
-  return core.slice(0, 3).some(mayMeanDown) || resembles(core.join(''), 'down')
+  const namesUndoing = core.some((word) => /^(?:undo|revert|rollback|downgrade)$/.test(word));
+  return namesUndoing || core.slice(0, 3).some(mayMeanDown) || resembles(core.join(''), 'down')
     ? { direction: 'down', form: 'sentence' }
     : null;
 }

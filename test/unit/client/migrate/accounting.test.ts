@@ -204,6 +204,16 @@ describe('names', () => {
   });
 });
 
+it.each(['-- To roll this back:', '-- Run this to undo the migration'])(
+  'refuses a DROP of the new table after "%s"',
+  async (comment) => {
+    const { migrate } = await newVolume();
+    await expect(migrate({ '1_a.sql': `CREATE TABLE a (x);\n${comment}\nDROP TABLE a;` })).rejects.toThrow(
+      /it is unclear/,
+    );
+  },
+);
+
 describe('twins', () => {
   const files = { '1_a.sql': step(1), '2_cents.sql': SCALE };
 
@@ -211,6 +221,7 @@ describe('twins', () => {
     ['2_cents copy', SCALE],
     ['2_cents_v2', SCALE.replace('10', '10 + 0')],
     ['2_prices', `-- Cents\n${SCALE}`],
+    ['3_cents', `-- Migration 3\n${SCALE}`],
     ['3_prices', `\ufeff${SCALE}\r\n`],
   ])('%s repeats an applied file only with --allow-unclear', async (name, text) => {
     const { migrate } = await newVolume();
