@@ -36,7 +36,13 @@ import { hasRowChanges, type TargetChanges, UndecidedColumn } from '../migration
 import { MissedRows } from '../migration/missed-rows.ts';
 import { type MergeInputs, type MigrationPlan, planMigration } from '../migration/plan.ts';
 import { Projector } from '../migration/projector.ts';
-import { isSameVersion, readVersion, withoutSharedEntries } from '../migration/versions.ts';
+import {
+  equalNumberWarnings,
+  isSameVersion,
+  presumedJournalWarnings,
+  readVersion,
+  withoutSharedEntries,
+} from '../migration/versions.ts';
 import { readSchema, type SchemaOnSide } from '../schema.ts';
 import type { DiffSide } from '../side.ts';
 import { collectChanges } from './changes.ts';
@@ -67,7 +73,7 @@ export interface MergeRequest extends Partial<Declarations> {
 const MAX_ATTEMPTS = 3;
 
 const SHARED_ADVICE =
-  'Both sides have run a migration, and these rows differed afterwards. Pass --policy ours to keep them as the target has them, and to merge the rest.';
+  'Both sides have run a migration, and these rows differed afterwards. Pass --policy ours to keep them as the target has them, and to merge the rest. If they are ordinary writes that no journal lists as a migration, pass --as-is instead.';
 
 const mutexes = new WeakMap<Engine, KeyedMutex>();
 
@@ -188,6 +194,7 @@ async function tryMerge(
     const ours = await differences.resolve(into);
     const names = { source: theirs.name, target: into };
     advice = adviceFor(versions, names);
+    const doubts = asIs ? equalNumberWarnings(versions) : presumedJournalWarnings(versions, journals);
     const { start, steps, shared, conflicts, ownChanges } = await findStartingPoint({
       ...{
         history,
@@ -260,7 +267,7 @@ async function tryMerge(
     return {
       ...outcome,
       migrations: [...(shared?.recognized ?? []), ...outcome.migrations],
-      warnings: [...outcome.warnings, ...(shared?.warnings(outcome.tables.length > 0) ?? [])],
+      warnings: [...outcome.warnings, ...doubts, ...(shared?.warnings(outcome.tables.length > 0) ?? [])],
       ...(outcome.unsettled > 0 && nextStep !== null && { nextStep }),
     };
   } catch (error) {

@@ -96,9 +96,20 @@ function standaloneTables({ tables }: Schema): readonly TableShape[] {
 function looksLikeJournal(table: TableShape): boolean {
   const [name, columns] = [wordsOf(table.name), table.columns.map((column) => wordsOf(column.name))];
   if (name === 'version' && columns.length === 1) return true;
+  return JOURNAL_NAME.test(name) && columns.every(isUsualColumn);
+}
+
+function isUsualColumn(words: string): boolean {
+  return [NAMING_COLUMN, DETAIL_COLUMN, RUN_COLUMN].some((kind) => kind.test(words));
+}
+
+/** Returns true if the columns suggest a journal, whatever the table's name is. */
+function hasJournalColumns(columns: readonly string[]): boolean {
+  if (columns.some((one) => /^migration( name| id)?$|^script (name|hash)$/.test(one))) return true;
   return (
-    JOURNAL_NAME.test(name) &&
-    columns.every((column) => [NAMING_COLUMN, DETAIL_COLUMN, RUN_COLUMN].some((kind) => kind.test(column)))
+    columns.every(isUsualColumn) &&
+    columns.some((one) => NAMING_COLUMN.test(one)) &&
+    columns.some((one) => /\b(applied|executed|installed|migrated|ran|script|dirty)\b/.test(one))
   );
 }
 
@@ -115,7 +126,7 @@ async function versionsIn(on: SchemaOnSide, table: string): Promise<string> {
   const versions = columns.filter((name) => VERSION_KEY.test(wordsOf(name)));
   // The history of an application's records names the record in each row.
   const isOfRecords = columns.some((name) => !naming.includes(name) && / id$/.test(wordsOf(name)));
-  if (columns.length > 0 && JOURNAL_NAME.test(words))
+  if (columns.length > 0 && (JOURNAL_NAME.test(words) || hasJournalColumns(columns.map(wordsOf))))
     return (await read(columns)).map(textOfRow).sort().join();
   if (naming.length > 0 && HISTORY_NAME.test(words) && !isOfRecords)
     return (await read(naming)).map(textOfRow).sort().join();

@@ -55,6 +55,15 @@ export class TableTally {
     );
   }
 
+  /** Returns true if this has every kind of change that the other has. */
+  covers(other: TableTally): boolean {
+    return (
+      (this.hasInserts || !other.hasInserts) &&
+      (this.hasDeletes || !other.hasDeletes) &&
+      [...other.columns].every((column) => this.columns.has(column))
+    );
+  }
+
   add(table: ComparedTable, { before, after, hasNullKey }: RowChange, rules: TallyRules): void {
     const counted = [...table.columns.entries()].filter(([, name]) => !rules.isIgnored(table.name, name));
     if (hasNullKey || rules.isUnpaired(table)) {

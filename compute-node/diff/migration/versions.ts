@@ -1,6 +1,6 @@
 /** Reads how far a database has been migrated: its schema, its `user_version` and the entries of its journals. */
 import { createHash } from 'node:crypto';
-import { isSameName, quoted } from '../../engine/sql/names.ts';
+import { quoted } from '../../engine/sql/names.ts';
 import { isSameSql } from '../definitions.ts';
 import type { DiffEvent } from '../diff.ts';
 import { textOfRow } from '../rows.ts';
@@ -8,12 +8,20 @@ import { type Schema, type SchemaChange, type SchemaOnSide, schemaChanges } from
 import { queryOne, type Row } from '../side.ts';
 import { type Journals, namingColumns } from './journals.ts';
 import { findObject } from './plan.ts';
+import type { BySide } from './table-plan.ts';
+
+interface JournalEntry {
+  readonly journal: string;
+  /** The migration's checksum or name. Null means that it has only a number, or that the journal is only presumed. */
+  readonly proof: string | null;
+  readonly hasChecksum: boolean;
+}
 
 export interface MigrationVersion {
   readonly schema: Schema;
   readonly userVersion: number;
-  /** Maps a text for each migration that a journal lists to its checksum or its name. Null means it has only a number. */
-  readonly entries: ReadonlyMap<string, string | null>;
+  /** The migrations that the journals list, by a text that identifies each. */
+  readonly entries: ReadonlyMap<string, JournalEntry>;
   /** A text that changes with any value in a journal. */
   readonly journalRows: string;
 }
@@ -25,19 +33,23 @@ export async function readVersion(
   { side, schema }: SchemaOnSide,
   journals: Journals,
 ): Promise<MigrationVersion> {
-  const entries = new Map<string, string | null>();
+  const entries = new Map<string, JournalEntry>();
   const hash = createHash('sha256');
   for (const table of schema.tables.values()) {
     if (!journals.has(table.name)) continue;
     const columns = table.columns.map(({ name }) => name);
     const naming = namingColumns(table);
-    const checksumAt = columns.findIndex((name) => isSameName(name, 'checksum'));
+    const checksumAt = columns.findIndex((name) => /^(?:checksum|hash)$/i.test(name));
     for (const row of await queryOne(side, `SELECT ${columns.map(quoted)} FROM ${quoted(table.name)}`)) {
       const values = naming.map((name) => row[columns.indexOf(name)] ?? null);
       const checksum = row[checksumAt] ?? null;
       const isNamed = checksum !== null || values.every((value) => DISTINCTIVE.test(String(value)));
       const proof = isNamed && journals.isCertain(table.name) ? textOfRow([checksum, ...values]) : null;
-      entries.set(entryOf(table.name, values), proof);
+      entries.set(entryOf(table.name, values), {
+        journal: table.name,
+        proof,
+        hasChecksum: Boolean(checksum),
+      });
       hash.update(textOfRow(row));
     }
   }
@@ -52,7 +64,7 @@ function entryOf(journal: string, values: Row): string {
 /** Leaves out the journal rows of migrations that both sides list. Their ids and times would only conflict. */
 export async function* withoutSharedEntries(
   events: AsyncIterable<DiffEvent>,
-  { source, target }: Record<'source' | 'target', MigrationVersion>,
+  { base, source, target }: BySide<MigrationVersion>,
   journals: Journals,
 ): AsyncGenerator<DiffEvent> {
   for await (const event of events) {
@@ -67,12 +79,40 @@ export async function* withoutSharedEntries(
               places.map((at) => row[at] ?? null),
             ),
       );
+      // An ordinary table may have several rows with one name.
+      const isRepeated = (entry: string): boolean =>
+        !journals.isCertain(name) && base.entries.has(entry) === source.entries.has(entry);
       const isAgreed = (entry: string | undefined): boolean =>
-        entry === undefined || source.entries.has(entry) === target.entries.has(entry);
+        entry === undefined ||
+        (source.entries.has(entry) === target.entries.has(entry) && !isRepeated(entry));
       if (removed !== added && isAgreed(removed) && isAgreed(added)) continue;
     }
     yield event;
   }
+}
+
+/** Returns a warning for each table that loses rows to `withoutSharedEntries`, and that may not be a journal. */
+export function presumedJournalWarnings(
+  { base, source, target }: BySide<MigrationVersion>,
+  journals: Journals,
+): readonly string[] {
+  const tables = [...source.entries].flatMap(([entry, { journal }]) =>
+    target.entries.has(entry) && !base.entries.has(entry) && !journals.isCertain(journal) ? [journal] : [],
+  );
+  return [...new Set(tables)].map(
+    (table) =>
+      `Table '${table}' looks like a journal, so the merge leaves out the source's rows for entries that both sides have added. Pass --journal ${table} if it is one, and --as-is if it is not.`,
+  );
+}
+
+/** With `--as-is`, an equal `user_version` does not make a migration shared, although it may stand for one. */
+export function equalNumberWarnings({ base, source, target }: BySide<MigrationVersion>): readonly string[] {
+  const haveRisen = [source, target].every(({ userVersion }) => userVersion > base.userVersion);
+  return haveRisen && source.journalRows === base.journalRows
+    ? [
+        'Both sides have raised user_version. If they have run the same migration, --as-is may repeat its changes.',
+      ]
+    : [];
 }
 
 export function isSameVersion(a: MigrationVersion, b: MigrationVersion): boolean {

@@ -11,6 +11,7 @@ import type { Branch, ByBranch } from '../migration/table-plan.ts';
 import { type ComparedTable, type RowChange, sizeOfRow, textOfRow } from '../rows.ts';
 import type { SchemaOnSide } from '../schema.ts';
 import { type Reference, referencesOf } from './references.ts';
+import type { Span } from './runs.ts';
 import { changedColumns, type RowDiff, type SpanChanges } from './span-changes.ts';
 
 export interface EarlierInputs {
@@ -19,6 +20,10 @@ export interface EarlierInputs {
   readonly runs: ByBranch<TableTally>;
   /** True if the source's mixed spans may have migrated the table. Otherwise they count as its own writes. */
   readonly isMixed: boolean;
+  readonly baseColumns: readonly string[];
+  readonly isProven: boolean;
+  /** Reports that one run's change to a row is discarded, without proof that the other run had the same statements. */
+  onGuess(): void;
   readonly source: SchemaOnSide;
   readonly policy: ConflictPolicy;
   readonly conflicts: Conflicts;
@@ -30,7 +35,7 @@ export interface EarlierInputs {
  */
 export async function earlierWrites(
   differences: AsyncIterable<RowDiff>,
-  { changes, runs, isMixed, source, policy, conflicts }: EarlierInputs,
+  { changes, runs, isMixed, baseColumns, isProven, onGuess, source, policy, conflicts }: EarlierInputs,
 ): Promise<Map<string, RowDiff> | null> {
   const carried = new Map<string, RowDiff>();
   const written = async (
@@ -61,10 +66,32 @@ export async function earlierWrites(
     };
     const theirs = await written('source', table.name, key);
     const ours = await written('target', table.name, key);
-    if (theirs !== undefined && ours !== undefined) {
-      const combined = combine(event, { source: theirs, target: ours }, runs);
-      // Two new rows with one key are different rows, which matters to the rows that refer to them.
-      const isNew = change.kind === 'update' && theirs.length >= table.columns.length;
+    const migrated = async (side: Branch): Promise<readonly string[]> =>
+      (await changes[side].written('run', table.name)).get(key) ?? [];
+    const hasInserted = async (side: Branch, kind: Span['kind']): Promise<boolean> =>
+      (await changes[side].inserted(kind, table.name)).has(key);
+    // Two new rows with one key are different rows, which matters to the rows that refer to them.
+    const isNew =
+      change.kind === 'update' &&
+      ((await hasInserted('source', 'own')) || (await hasInserted('source', 'mixed')));
+    const isTaken = isNew && (await hasInserted('target', 'run'));
+    if (!isProven && !isTaken && (theirs === undefined) !== (ours === undefined)) {
+      const differing = changedColumns(table, change);
+      const other = theirs === undefined ? 'source' : 'target';
+      const discarded = (await migrated(other)).filter((name) => differing.includes(name));
+      // A column with a new name is renamed or derived, so a write to any other column may explain its value.
+      const isUnexplained = (name: string): boolean =>
+        baseColumns.includes(name) && runs[other].columns.has(name) && !(theirs ?? ours)?.includes(name);
+      if (change.kind === 'update' && discarded.some(isUnexplained)) {
+        const isCarried = theirs !== undefined && policy === 'theirs';
+        conflicts.add(conflictOf(table, change), isCarried || policy === 'ours');
+        if (isCarried) carry(change);
+        continue;
+      }
+      if (discarded.length > 0) onGuess();
+    }
+    if (theirs !== undefined && (ours !== undefined || isTaken)) {
+      const combined = ours === undefined ? null : combine(event, { source: theirs, target: ours }, runs);
       const conflict = conflictOf(table, change);
       if (combined === null)
         conflicts.add(
@@ -84,6 +111,8 @@ export async function earlierWrites(
         await hasWrittenParent('source', event),
         await hasWrittenParent('target', event),
       ];
+      if (!isProven && isTheirs !== isOurs && (await migrated(isOurs ? 'source' : 'target')).length > 0)
+        onGuess();
       if (isTheirs && !isOurs) carry(change);
       else if (isExtraIn('source', 'target') && policy !== 'ours') carry(change);
       else if (isTheirs === isOurs && !isExtraIn('target', 'source'))

@@ -36,6 +36,8 @@ export interface SideRuns {
 export interface SharedRuns extends ByBranch<SideRuns> {
   /** False if only a number or a schema change says that the migrations are the same. Two authors may choose the same. */
   readonly isProven: boolean;
+  /** True if checksums also prove that no file was edited between the runs. */
+  readonly hasSameSql: boolean;
 }
 
 export interface RunInputs {
@@ -43,7 +45,7 @@ export interface RunInputs {
   readonly steps: ByBranch<readonly MarkedStep[]>;
   readonly journals: Journals;
   readonly reader: CommitComparer;
-  /** If true, an equal change of the schema is not enough to make a migration shared. */
+  /** If true, an equal change of the schema or of `user_version` is not enough to make a migration shared. */
   readonly asIs: boolean;
 }
 
@@ -76,13 +78,17 @@ export async function findSharedRuns(inputs: RunInputs): Promise<SharedRuns | nu
   const isProven = ({ labels, after }: Commit): boolean =>
     labels.length > 0 &&
     labels.every((label) => {
-      const proof = after.version.entries.get(label) ?? null;
-      return proof !== null && ours.some((one) => one.after.version.entries.get(label) === proof);
+      const proof = after.version.entries.get(label)?.proof ?? null;
+      return proof !== null && ours.some((one) => one.after.version.entries.get(label)?.proof === proof);
     });
+  const hasChecksums = ({ labels, after }: Commit): boolean =>
+    labels.every((label) => after.version.entries.get(label)?.hasChecksum);
+  const shared = theirs.filter(({ step }) => source.steps.includes(step));
   return {
     source,
     target,
-    isProven: theirs.filter(({ step }) => source.steps.includes(step)).every(isProven),
+    isProven: shared.every(isProven),
+    hasSameSql: shared.every((commit) => isProven(commit) && hasChecksums(commit)),
   };
 }
 
@@ -99,7 +105,7 @@ async function readCommits(inputs: RunInputs, side: Branch): Promise<readonly Co
     const schemaLabels = schemaChanges(before.version.schema, after.version.schema)
       .filter(({ object }) => !asIs && !journals.has(object.table))
       .map(({ kind, object }) => `${kind} ${tokensOf(object.sql).map(({ text }) => text.toLowerCase())}`);
-    commits.push({ step, before, after, schemaLabels, labels: entries.length > 0 ? entries : added });
+    commits.push({ step, before, after, schemaLabels, labels: entries.length > 0 || asIs ? entries : added });
   }
   return commits;
 }

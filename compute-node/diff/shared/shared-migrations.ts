@@ -10,12 +10,15 @@
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { isInternalName } from '../../engine/sql/names.ts';
+import { isVirtual } from '../../engine/sql/virtual-table-definition.ts';
 import { isSameSql } from '../definitions.ts';
 import type { DiffEvent } from '../diff.ts';
 import type { MarkedStep } from '../identity/history.ts';
+import { hasRowChanges } from '../migration/lost-writes.ts';
 import { findObject, type MigrationPlan } from '../migration/plan.ts';
 import type { TableTally } from '../migration/row-tally.ts';
 import { type Branch, type ByBranch, projectionOf, type TablePlan } from '../migration/table-plan.ts';
+import { indexedTablesOf, shadowsOf } from '../migration/virtual-tables.ts';
 import { schemaChanges } from '../schema.ts';
 import { earlierWrites, withEarlierWrites } from './earlier-writes.ts';
 import type { RunInputs, SharedRuns, State } from './runs.ts';
@@ -31,6 +34,7 @@ export class SharedMigrations {
   readonly #unmatched: UnmatchedRows;
   readonly #earlier = new Map<string, Map<string, RowDiff>>();
   #isSkipped = false;
+  #hasGuessed = false;
 
   constructor(inputs: SharedInputs, runs: SharedRuns) {
     this.#inputs = inputs;
@@ -65,6 +69,10 @@ export class SharedMigrations {
       return [
         "Both sides have run a migration, and the source's history does not separate it from other writes. Check that the merged rows do not repeat it.",
       ];
+    if (this.#hasGuessed)
+      return [
+        "Only a version number or a schema change shows that both sides have run the same migration. A row that one side had written before keeps that side's result. If those commits were ordinary writes, check such rows, or merge with --as-is.",
+      ];
     if (source.hasOnlyRuns || target.hasOnlyRuns || this.#earlier.size === 0) return [];
     return [
       "Both sides wrote rows before they ran the same migration. If it computes values from several rows, each run has missed the other side's.",
@@ -81,8 +89,10 @@ export class SharedMigrations {
   async skip(): Promise<State | null> {
     const { source, target } = this.#changes;
     if (!source.hasOnlyRuns || !this.#hasTargetSchemaChanges()) return null;
+    const candidates = await source.candidates();
+    if (!this.#runs.hasSameSql && (await this.#differOutsideTables(candidates))) return null;
     const migrated = new Map<string, ByBranch<TableTally>>();
-    for (const table of this.#ordinary(await source.candidates())) {
+    for (const table of this.#ordinary(candidates)) {
       const runs = await this.#tallies('run', table);
       if (!runs.source.isChanged) continue;
       if (!this.#isAlike(runs.source, [runs.target, await target.tally('mixed', table, null)])) return null;
@@ -92,7 +102,7 @@ export class SharedMigrations {
       this.#runs.source.end.version.journalRows !== this.#inputs.states.base.version.journalRows;
     if (migrated.size === 0 && !hasEntries) return null;
     for (const [table, runs] of migrated) {
-      if (this.#runs.isProven && runs.source.resembles(runs.target)) continue;
+      if (this.#runs.hasSameSql && runs.target.covers(runs.source)) continue;
       // The source has no earlier writes, so this only finds the conflicts.
       if ((await this.#earlierWrites(table, runs)) === null && !this.#inputs.asIs)
         throw this.#inseparable(table);
@@ -114,6 +124,9 @@ export class SharedMigrations {
       const mayBeMigrated =
         runs.source.isChanged || runs.target.isChanged || (mixed.source.isChanged && mixed.target.isChanged);
       if (!mayBeMigrated || !this.#isAlike(runs.source, [runs.target, mixed.target])) continue;
+      // If only the target's commit has changed a table that was the same on both sides, it has run other statements.
+      const isTargetsAlone = !this.#runs.isProven && !runs.source.isChanged && !mixed.source.isChanged;
+      if (isTargetsAlone && target.hasOnlyRuns && (await source.written('own', table)).size === 0) continue;
       const isMixed = mixed.target.isChanged || mixed.source.resembles(runs.target);
       const earlier = this.#isComparable(table, planned)
         ? await this.#earlierWrites(table, runs, isMixed)
@@ -144,9 +157,21 @@ export class SharedMigrations {
     runs: ByBranch<TableTally>,
     isMixed = false,
   ): ReturnType<typeof earlierWrites> {
-    const { source, target } = this.#runs;
+    const { source, target, isProven } = this.#runs;
+    const columns = this.#inputs.states.base.version.schema.tables.get(table)?.columns ?? [];
+    const onGuess = (): void => {
+      this.#hasGuessed = true;
+    };
     const differences = rowsOf(this.#inputs.reader.compare(target.end.point, source.end.point, table));
-    return earlierWrites(differences, { ...this.#inputs, runs, isMixed, changes: this.#changes });
+    return earlierWrites(differences, {
+      ...this.#inputs,
+      runs,
+      isMixed,
+      baseColumns: columns.map(({ name }) => name),
+      isProven,
+      onGuess,
+      changes: this.#changes,
+    });
   }
 
   #ordinary(tables: Iterable<string>): readonly string[] {
@@ -172,15 +197,30 @@ export class SharedMigrations {
     return !source.isChanged || targets.some((target) => source.resembles(target));
   }
 
+  /** Returns true if the source's runs left another `user_version`, or other rows in a virtual table that is no index. */
+  async #differOutsideTables(changed: ReadonlySet<string>): Promise<boolean> {
+    const { reader, states } = this.#inputs;
+    const [theirs, ours] = [this.#runs.source.end, this.#runs.target.end];
+    const { schema, userVersion } = theirs.version;
+    if ([states.base, ours].every(({ version }) => version.userVersion !== userVersion)) return true;
+    const shadows = schema.objects
+      .filter((object) => isVirtual(object) && indexedTablesOf(schema, object).length === 0)
+      .flatMap(({ name }) => shadowsOf(schema, name));
+    for (const { name } of shadows)
+      if (changed.has(name) && (await hasRowChanges(reader.compare(ours.point, theirs.point, name))))
+        return true;
+    return false;
+  }
+
   #hasTargetSchemaChanges(): boolean {
     const { states, journals } = this.#inputs;
-    const { source, target, isProven } = this.#runs;
+    const { source, target, hasSameSql } = this.#runs;
     const { schema: base } = states.base.version;
     return schemaChanges(base, source.end.version.schema).every(({ kind, object }) => {
       const own = findObject(target.end.version.schema, object);
       if (journals.has(object.table)) return true;
       if (kind === 'dropped' || own === undefined) return kind === 'dropped' && own === undefined;
-      return isSameSql(own.sql, object.sql) || (isProven && own.sql !== findObject(base, object)?.sql);
+      return isSameSql(own.sql, object.sql) || (hasSameSql && own.sql !== findObject(base, object)?.sql);
     });
   }
 

@@ -23,6 +23,7 @@ export class SpanChanges {
   readonly #runs: SideRuns;
   readonly #reader: CommitComparer;
   readonly #written = new Map<string, WrittenRows>();
+  readonly #inserted = new Map<string, ReadonlySet<string>>();
   #heldBytes = 0;
 
   constructor(runs: SideRuns, reader: CommitComparer) {
@@ -86,6 +87,21 @@ export class SpanChanges {
     }
     this.#written.set(`${kind} ${table}`, rows);
     return rows;
+  }
+
+  /** Returns the keys of the rows that the spans of one kind have inserted. */
+  async inserted(kind: Span['kind'], table: string): Promise<ReadonlySet<string>> {
+    const known = this.#inserted.get(`${kind} ${table}`);
+    if (known !== undefined) return known;
+    const keys = new Set<string>();
+    for await (const { change } of this.rows(kind, table)) {
+      if (change.kind !== 'insert') continue;
+      const key = textOfRow(change.key);
+      this.hold(key.length);
+      keys.add(key);
+    }
+    this.#inserted.set(`${kind} ${table}`, keys);
+    return keys;
   }
 
   /** Accounts for a key or a row that stays in memory. Throws TOO_LARGE. */

@@ -66,13 +66,7 @@ export class UnmatchedRows {
   async #keysOf(table: string): Promise<Set<string>> {
     const known = this.#keys.get(table);
     if (known !== undefined) return known;
-    let keys = new Set<string>();
-    for await (const { change } of this.#changes.rows('run', table)) {
-      if (change.kind !== 'insert') continue;
-      const key = textOfRow(change.key);
-      this.#changes.hold(key.length);
-      keys.add(key);
-    }
+    let keys = new Set(await this.#changes.inserted('run', table));
     for (const [ours, theirs] of this.#pairs) {
       const shape = theirs.version.schema.tables.get(table);
       if (keys.size === 0 || shape === undefined) break;

@@ -132,20 +132,23 @@ describe('a row that both sides wrote before the migration', () => {
     expect(lines(branches)[0]).toBe('1|x|1|9');
   });
 
-  it('is a conflict otherwise, and keeps its children', async () => {
-    const target = `INSERT INTO t VALUES (8, 'other', 1); ${run(INVERT)}`;
-    const branches = await branchesOf(
-      BASE,
-      `${add(8)}; INSERT INTO voucher VALUES ('v', 8, 1); ${run(INVERT)}`,
-      target,
-    );
-    expect(await branches.merge()).toMatchObject({ applied: false, conflicts: [{ key: [8n] }] });
-    expect((await branches.merge('ours')).conflicts).toContainEqual(
-      expect.objectContaining({ isReassigned: true }),
-    );
-    await branches.merge('theirs');
-    expect(lines(branches)[3]).toBe('8|new|1');
-  });
+  it.each([INVERT, `${INVERT}; ALTER TABLE t ADD age`])(
+    'is a conflict otherwise, and keeps its children: %s',
+    async (sql) => {
+      const target = `INSERT INTO t VALUES (8, 'other', 1); ${run(sql)}`;
+      const branches = await branchesOf(
+        BASE,
+        `${add(8)}; INSERT INTO voucher VALUES ('v', 8, 1); ${run(sql)}`,
+        target,
+      );
+      expect(await branches.merge()).toMatchObject({ applied: false, conflicts: [{ key: [8n] }] });
+      expect((await branches.merge('ours')).conflicts).toContainEqual(
+        expect.objectContaining({ isReassigned: true }),
+      );
+      await branches.merge('theirs');
+      expect(lines(branches, 'SELECT id, name, mail FROM t')[3]).toBe('8|new|1');
+    },
+  );
 });
 
 describe('several migrations', () => {
@@ -184,6 +187,104 @@ describe('several migrations', () => {
   ])('are not taken for the same because of %s', async (_, theirs, ours) => {
     const branches = await branchesOf(BASE, commit(INVERT, theirs), commit('UPDATE t SET mail = 7', ours));
     expect(await branches.merge()).toMatchObject({ applied: false, conflictCount: 3 });
+  });
+});
+
+it("does not give the target's references to a row that the source inserted before the migration", async () => {
+  const guest = run("INSERT INTO role (name) VALUES ('guest')");
+  const branches = await branchesOf(
+    BASE,
+    `INSERT INTO role VALUES (1, 'admin'); ${guest}`,
+    `${guest}; INSERT INTO note VALUES (1, 1)`,
+  );
+  for (const policy of ['abort', 'theirs'] as const)
+    expect(await branches.merge(policy)).toMatchObject({ applied: false });
+});
+
+it('does not discard an insert in the commit of a migration that only updates', async () => {
+  const branches = await branchesOf(BASE, run(`${INVERT}; ${add(8)}`), run(INVERT));
+  expect(await branches.merge()).toMatchObject({ applied: false, conflicts: [{ key: [8n] }] });
+});
+
+describe('a file that was edited between the runs, with a journal without checksums', () => {
+  const base = `${TABLES}; CREATE TABLE schema_migrations (version PRIMARY KEY); CREATE VIRTUAL TABLE f USING fts5(x)`;
+  const record = "INSERT INTO schema_migrations VALUES ('20240301093000')";
+  const edited = (sql: string, added: string): Promise<Branches> =>
+    branchesOf(base, commit(sql, added, record), commit(sql, record));
+
+  it('conflicts in the rows that differ', async () => {
+    const branches = await edited(add(8), add(9));
+    expect(await branches.merge()).toMatchObject({ applied: false, conflicts: [{ key: [9n] }] });
+  });
+
+  it.each([
+    ['ALTER TABLE t ADD b DEFAULT 7', 'SELECT DISTINCT b FROM t'],
+    ['INSERT INTO f VALUES (7)', 'SELECT x FROM f'],
+    ['PRAGMA user_version = 7', 'PRAGMA user_version'],
+  ])('keeps the effect of %s', async (added, query) => {
+    const branches = await edited('ALTER TABLE t ADD a', added);
+    await branches.merge();
+    expect(lines(branches, query)).toEqual(['7']);
+  });
+});
+
+describe.each(['PRAGMA user_version = 1', 'CREATE INDEX i ON t (name)'])(
+  'ordinary writes beside %s',
+  (mark) => {
+    const set = (mail: number): string => commit(`UPDATE t SET mail = ${mail} WHERE id = 1`, mark);
+    const namesOption = expect.stringContaining('--as-is');
+
+    it('are merged with the option that the refusal names', async () => {
+      const branches = await branchesOf(BASE, commit(add(8), mark), commit(add(9), mark));
+      expect(await branches.merge()).toMatchObject({ applied: false, nextStep: namesOption });
+      await branches.merge('abort', false, { asIs: true });
+      expect(lines(branches, 'SELECT id FROM t WHERE id > 3')).toEqual(['8', '9']);
+    });
+
+    it('are merged if they concern different tables', async () => {
+      const branches = await branchesOf(BASE, commit(NOTE, mark), commit(add(9), mark));
+      expect(await branches.merge()).toMatchObject({ applied: true, tables: [{ table: 'note' }] });
+    });
+
+    it('conflict in a row of which one side had written another column', async () => {
+      const scripts = [set(7), `UPDATE t SET name = 'x' WHERE id = 1; ${set(5)}`];
+      for (const [source, target] of [scripts, scripts.toReversed()])
+        expect(await (await branchesOf(BASE, source!, target)).merge()).toMatchObject({ applied: false });
+    });
+
+    it('cause a warning if an earlier write may explain their difference', async () => {
+      const branches = await branchesOf(BASE, set(7), `${FLIP}; ${set(5)}`);
+      expect((await branches.merge()).warnings).toEqual([namesOption]);
+    });
+  },
+);
+
+it('warns that --as-is may repeat a migration that only user_version records', async () => {
+  const migration = commit(VOUCHERS, 'PRAGMA user_version = 1');
+  const { warnings } = await (await branchesOf(BASE, migration, migration)).merge('abort', true, {
+    asIs: true,
+  });
+  expect(warnings).toEqual([expect.stringContaining('may repeat')]);
+});
+
+describe('an ordinary table that looks like a journal', () => {
+  const job = (id: number, name: string): string =>
+    `INSERT INTO migrations VALUES (${id}, '${name}', 'done')`;
+  const base = `CREATE TABLE migrations (id INTEGER PRIMARY KEY, name, status); ${job(1, 'a')}; ${job(2, 'a')}`;
+
+  it('gains and loses rows whose name it has several times', async () => {
+    const branches = await branchesOf(base, `${job(3, 'a')}; DELETE FROM migrations WHERE id = 1`);
+    await branches.merge();
+    expect(lines(branches, 'SELECT id FROM migrations')).toEqual(['2', '3']);
+  });
+
+  it('is named in a warning if both sides have added a name', async () => {
+    const branches = await branchesOf(base, job(3, 'b'), job(4, 'b'));
+    expect((await branches.merge('abort', true)).warnings).toEqual([
+      expect.stringMatching(/'migrations'.*--as-is/),
+    ]);
+    await branches.merge('abort', false, { asIs: true });
+    expect(lines(branches, 'SELECT count(*) FROM migrations')).toEqual(['4']);
   });
 });
 
@@ -232,6 +333,9 @@ describe("an application's own journal", () => {
     ['app_info (title, dbVersion)', "'shop', 2", 1],
     ['versions (version, notes)', "2, 'x'", 1],
     ['data_migrations (task, outcome)', "'invert', 'ok'", 1],
+    ['phinxlog (version, migration_name, breakpoint)', "2, 'invert', 0", 1],
+    ['updates (name, applied_at)', "'invert', 2", 1],
+    ['candidates (name, email, applied_at)', "'a', 'b', 2", 0],
     ['settings (key PRIMARY KEY, value)', "'theme', 2", 0],
     ['audit_log (name, created_at)', "'invert', 2", 0],
     ['document_versions (document_id, version)', '1, 2', 0],
