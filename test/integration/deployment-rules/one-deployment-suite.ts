@@ -7,6 +7,7 @@ import { Backups } from '../../../compute-node/backup/backups.ts';
 import type { ChangeEvent } from '../../../compute-node/changes/format/events.ts';
 import { parseLines } from '../../../compute-node/changes/format/parse-lines.ts';
 import type { NamedVolume, VolumeDirectory } from '../../../compute-node/cluster/io/directory.ts';
+import { Heartbeats } from '../../../compute-node/cluster/io/heartbeats.ts';
 import { NameMoves } from '../../../compute-node/cluster/io/name-moves.ts';
 import { readRetention } from '../../../compute-node/cluster/io/volume-registers.ts';
 import { VolumeSettingsRegisters } from '../../../compute-node/cluster/io/volume-settings.ts';
@@ -127,6 +128,8 @@ export function oneDeploymentSuite(): void {
       return mirror.rowsOf('users');
     };
     let following: Promise<readonly string[]> | undefined;
+    // The primary falls silent during the switch, as it does when it stalls.
+    vi.spyOn(Heartbeats.prototype, 'whileReopening').mockImplementation((_, work) => work());
     // The other node must not complete the switch itself, so that green has a commit before any second takeover.
     await supervisorOf(other).exclusively('app', async () => {
       beforeNext(NameMoves.prototype, 'bind', async () => {
