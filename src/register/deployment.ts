@@ -74,6 +74,8 @@ export interface RecipeStage {
   readonly statements: readonly string[];
   /** Fills `table` with constant rows with which no row may collide, and makes it discard every further row. */
   readonly seeds?: readonly string[];
+  /** The source's columns on which the outcome of the seeds depends. If absent, it depends on whole rows. */
+  readonly seedReads?: readonly string[];
   /** `needsKey` is true if the statement might leave an INTEGER PRIMARY KEY to SQLite, which it must not. */
   readonly into?: (StageTable & { readonly needsKey: boolean }) | undefined;
 }

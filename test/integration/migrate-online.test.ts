@@ -62,17 +62,18 @@ async function volumesOf(name: string): Promise<string[]> {
 
 it('converts rows without a map, and says how to roll back', async () => {
   await createVolume('shop');
-  const folder = folderWith(CENTS);
+  const files = { '0_seed.sql': "INSERT OR IGNORE INTO item VALUES (1, 'cap', 9)", ...CENTS };
+  const folder = folderWith(files);
   const back = 'item=SELECT *, cents / 100 AS price FROM item';
   const { text } = await tidemark('migrate', folder, 'shop', '--online', '--map-back', back);
   expect(text).toMatch(
-    /applied 1_cents online.*Verified by replay: 3 rows in 3 tables.*keeping later writes: tidemark deploy rollback shop/s,
+    /applied .*1_cents.* online.*Verified by replay: 4 rows in 3 tables.*keeping later writes: tidemark deploy rollback shop/s,
   );
   expect(await volumesOf('shop')).toEqual(['shop', 'shop-old']);
   expect(await sql('shop', "INSERT INTO item VALUES (2, 'ink', 500); SELECT cents FROM item")).toBe(
     '200 500',
   );
-  const next = folderWith({ ...CENTS, '2_more.sql': 'CREATE TABLE more (x)' });
+  const next = folderWith({ ...files, '2_more.sql': 'CREATE TABLE more (x)' });
   const [{ error }] = JSON.parse(
     (await tidemark('migrate', next, 'shop', '--online', '--json')).text,
   ).volumes;

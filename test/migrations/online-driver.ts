@@ -57,7 +57,7 @@ export async function onlineDriver(seed: number): Promise<Verdict> {
 class Run {
   readonly volume: PlainOnline;
   sql: string;
-  /** True once the analysis has accepted the migration without an unproven statement. */
+  /** True once the analysis has accepted the migration without an unproven statement or seeds that may collide. */
   isProven = false;
   readonly #scenario: Scenario;
   readonly #folder: Folder;
@@ -102,7 +102,9 @@ class Run {
     const folder = await readFolder(directory);
     const follow = this.volume.follow.bind(this.volume);
     this.volume.follow = (request) => {
-      this.isProven = (request.online?.unproven.length ?? 0) === 0;
+      const { unproven = [], recipes = [] } = request.online ?? {};
+      this.isProven =
+        unproven.length === 0 && !recipes.some(({ stages }) => stages.some(({ seeds }) => seeds));
       return follow(request);
     };
     await migrateOnline(this.volume, folder, {});

@@ -17,6 +17,7 @@ import { type EngineConnection, SqlFailure } from '../../engine/api.ts';
 import { columnNames } from '../plan/inspect.ts';
 import type { Mapper } from '../plan/mapper.ts';
 import type { ApplyPlan } from '../plan/plan.ts';
+import { sparesSeeds, withoutSeeds } from '../plan/recipe-runner.ts';
 import {
   type Connectable,
   FINISH_AND_MIGRATE,
@@ -248,13 +249,13 @@ export class Applier {
     table: FollowedTable,
     ...lists: readonly NetBatches[]
   ): AsyncGenerator<readonly MappedRow[]> {
-    for await (const batch of chained(lists)) {
+    for await (const [plan, batch] of withPlans(table, chained(lists))) {
       const befores = await this.#versions(
-        table,
+        plan,
         batch.map(([before]) => before),
       );
       const afters = await this.#versions(
-        table,
+        plan,
         batch.map(([, after]) => after),
       );
       yield batch.map((_, at) => ({ before: befores[at] ?? null, after: afters[at] ?? null }));
@@ -307,6 +308,30 @@ export async function dropCursor(engine: Connectable): Promise<void> {
 
 function isUpdate(row: MappedRow): row is { readonly before: Version; readonly after: Version } {
   return row.before !== null && row.after !== null;
+}
+
+/** Sets apart the updates that need no check against the seeds of the table's recipe. */
+async function* withPlans(
+  table: FollowedTable,
+  batches: NetBatches,
+): AsyncGenerator<readonly [FollowedTable, readonly (readonly [RowText | null, RowText | null])[]]> {
+  const { map, source } = table;
+  const recipe = map?.recipe;
+  for await (const batch of batches) {
+    if (map === null || !recipe?.stages.some(({ seedReads }) => seedReads !== undefined)) {
+      yield [table, batch];
+      continue;
+    }
+    const isExempt = batch.map(
+      ([before, after]) =>
+        before !== null && after !== null && sparesSeeds(recipe, source, rowOf(before), rowOf(after)),
+    );
+    yield [table, batch.filter((_, at) => !isExempt[at])];
+    yield [
+      { ...table, map: { ...map, recipe: withoutSeeds(recipe) } },
+      batch.filter((_, at) => isExempt[at]),
+    ];
+  }
 }
 
 async function* chained(lists: readonly NetBatches[]): NetBatches {

@@ -2,7 +2,8 @@
  * Proves two kinds of INSERT with a conflict clause.
  *
  * 1. The outcome of inserting constant rows depends only on the rows that collide with them. A stage with those `seeds`
- *    rejects both the old and the new version of such a row, so green halts if a client writes one.
+ *    rejects both the old and the new version of such a row, so green halts if a client writes one. Unless the
+ *    statement replaces rows, an update that keeps all unique values is exempt.
  * 2. The rows of a copy cannot collide in keys that blue enforces too, so OR IGNORE only filters them one by one.
  */
 import { quoted } from '../../engine/sql/names.ts';
@@ -40,8 +41,7 @@ export class ConflictClauses {
       : this.#watchSeeds(write, table, rows);
     if (!isSettled) return false;
     table.needsStages = true;
-    if (isCopy || [write.sql, table.sql].some((sql) => hasKeyword(sql, 'REPLACE')))
-      table.filters = [...table.filters, write.number];
+    if (isCopy || mayReplace(write, table)) table.filters = [...table.filters, write.number];
     return true;
   }
 
@@ -66,10 +66,18 @@ export class ConflictClauses {
         `DELETE FROM ${name} WHERE ${key.map((part) => `${part} = new.${part} COLLATE BINARY`).join(' AND ')}`,
       ]),
     ];
-    const stage = { ...table.stageFor(), seeds, continues: false };
+    const seedReads = table.columns.flatMap(({ value }) =>
+      keys.some((one) => one.includes(value.id)) ? value.reads : [],
+    );
+    const dependsOnKeys = table.filters.length === 0 && !mayReplace(write, table);
+    const stage = { ...table.stageFor(), seeds, ...(dependsOnKeys && { seedReads }), continues: false };
     this.#seedBytes += Buffer.byteLength(JSON.stringify(stage));
     if (this.#seedBytes > MAX_SEED_BYTES) return false;
     table.append(stage);
     return true;
   }
+}
+
+function mayReplace(write: Write, table: TracedTable): boolean {
+  return [write.sql, table.sql].some((sql) => hasKeyword(sql, 'REPLACE'));
 }

@@ -158,6 +158,10 @@ export class RequestBuilder {
     const pairs = columns.flatMap(({ name, value: { origin } }) =>
       origin === null ? [] : [[origin, name] as const],
     );
+    if (recipe?.stages.some(({ seeds }) => seeds !== undefined))
+      this.warnings.push(
+        `The migration inserts rows into '${name}' with a conflict clause. A client's write to a row that collides with them can make the command fail and change nothing.`,
+      );
     if (recipe !== null) this.#recipes.push(recipe);
     else if (!isSameName(name, source)) this.#maps.set(name, renamingMap(source, pairs));
     if (table.hasAddedRows) this.#lists.seeded.push(name);

@@ -7,6 +7,7 @@
 import type { Recipe, RecipeStage } from '../../../src/register/deployment.ts';
 import type { ReplayRow } from '../../changes/format/replay.ts';
 import { runQueries } from '../../diff/engine-side.ts';
+import { isSameValue } from '../../diff/rows.ts';
 import type { TableShape } from '../../diff/schema.ts';
 import type { Query, Row } from '../../diff/side.ts';
 import type { EngineConnection } from '../../engine/api.ts';
@@ -29,6 +30,25 @@ export function outlineOf(recipe: Recipe): ParsedMap {
   const from = `FROM ${quoted(source)}`;
   const afterSelect = `${results.map(({ sql }) => sql).join() || 'NULL'} ${from}`;
   return { source, afterSelect, functions: [], results, from, hasFilter, recipe };
+}
+
+/** Returns true if an update cannot change what the recipe's seeds do, so that it needs no check against them. */
+export function sparesSeeds(
+  { stages }: Recipe,
+  source: TableShape,
+  before: ReplayRow,
+  after: ReplayRow,
+): boolean {
+  const changed = [...columnNames(source), 'rowid'].filter(
+    (_, at) => !isSameValue(before[at] ?? null, after[at] ?? null),
+  );
+  return stages.every(
+    ({ seeds, seedReads }) => seeds === undefined || seedReads?.every((name) => !changed.includes(name)),
+  );
+}
+
+export function withoutSeeds(recipe: Recipe): Recipe {
+  return { ...recipe, stages: recipe.stages.map(({ seeds: _, ...stage }) => stage) };
 }
 
 /** Returns for each row its rowid and the recipe's columns, or null if the statements leave the row out. */

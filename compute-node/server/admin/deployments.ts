@@ -16,10 +16,20 @@ const stageTable = {
   name: v.string(),
   definition: v.pipe(text, v.startsWith('CREATE TABLE ', 'must define a table')),
 };
-const stage = v.object({
+/** Dropping an unknown field would silently drop a check. */
+const stage = v.strictObject({
   table: v.object(stageTable),
   loads: v.array(v.object(carried)),
   statements: v.array(v.pipe(text, v.regex(/^(?:INSERT|REPLACE|UPDATE|DELETE)\b/i, 'must write rows'))),
+  seeds: v.exactOptional(
+    v.array(
+      v.pipe(
+        text,
+        v.regex(/^(?:INSERT|CREATE UNIQUE INDEX|CREATE TEMP TRIGGER) /, 'must set up constant rows'),
+      ),
+    ),
+  ),
+  seedReads: v.exactOptional(v.array(v.string())),
   into: v.optional(v.object({ ...stageTable, needsKey: v.boolean() })),
 });
 const recipe = v.object({

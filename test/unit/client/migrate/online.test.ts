@@ -117,6 +117,7 @@ it.each<[sql: string, base?: string, writes?: string]>([
     'CREATE TABLE a (id INTEGER PRIMARY KEY); INSERT INTO a DEFAULT VALUES; CREATE TABLE b AS SELECT last_insert_rowid() AS a',
   ],
   ['UPDATE setting SET key = upper(trim(key))'],
+  ["INSERT OR IGNORE INTO user (id, name) VALUES (1, 'root'), (9, 'guest')"],
   ['PRAGMA secure_delete = ON; SELECT count(*) FROM user WHERE price < 0'],
   [
     'ALTER TABLE user ADD a REAL DEFAULT -1; ALTER TABLE user ADD b TEXT DEFAULT "x"; ALTER TABLE user ADD c BOOLEAN NOT NULL DEFAULT false',
@@ -336,6 +337,7 @@ it.each([
     'NOT NULL',
   ],
   ['CREATE TABLE n (id INTEGER PRIMARY KEY); INSERT INTO n SELECT price FROM user', 'its key is NULL'],
+  ["REPLACE INTO user (id, name) VALUES (1, 'root')", 'UNIQUE'],
   ['CREATE TABLE n AS SELECT id FROM user ORDER BY json(iif(id = 3, name, 1))', 'malformed JSON'],
 ])('names a late row that the statements reject: %s', async (sql, reason) => {
   expect((await (await prepare(sql)).refusal()).message).toMatch(
