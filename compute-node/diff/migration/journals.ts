@@ -106,6 +106,8 @@ function isUsualColumn(words: string): boolean {
 /** Returns true if the columns suggest a journal, whatever the table's name is. */
 function hasJournalColumns(columns: readonly string[]): boolean {
   if (columns.some((one) => /^migration( name| id)?$|^script (name|hash)$/.test(one))) return true;
+  const others = columns.filter((one) => !/^(id|app|module)$|\b(at|on)$/.test(one));
+  if (others.join() === 'version') return true;
   return (
     columns.every(isUsualColumn) &&
     columns.some((one) => NAMING_COLUMN.test(one)) &&

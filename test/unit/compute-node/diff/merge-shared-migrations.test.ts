@@ -334,6 +334,8 @@ describe("an application's own journal", () => {
     ['versions (version, notes)', "2, 'x'", 1],
     ['data_migrations (task, outcome)', "'invert', 'ok'", 1],
     ['phinxlog (version, migration_name, breakpoint)', "2, 'invert', 0", 1],
+    ['aerich (id, version, app)', "1, '2_invert', 'shop'", 1],
+    ['orders (id, status, version)', "1, 'open', 2", 0],
     ['updates (name, applied_at)', "'invert', 2", 1],
     ['candidates (name, email, applied_at)', "'a', 'b', 2", 0],
     ['settings (key PRIMARY KEY, value)', "'theme', 2", 0],
