@@ -116,6 +116,18 @@ it('rehearses a rebuild, applies it through another compute node, and prints a c
   expect(await list('shop', 'SELECT who FROM member, visit')).toBe('ana bo');
 });
 
+it('refuses a REPLACE that needs a cascade in a file that rebuilds a table', async () => {
+  await createTenants('league');
+  await list('league', ROWS);
+  const replacing = (id: number) => {
+    const sql = `PRAGMA foreign_keys = ON; REPLACE INTO team(id, title) VALUES (${id}, 'new'); ${REBUILD}`;
+    return tidemark('migrate', folderWith({ '1_init.sql': INIT, '2_replace.sql': sql }), 'league');
+  };
+  expect(await replacing(1)).toEqual({ code: 1, text: expect.stringContaining('needs a cascade') });
+  expect(await replacing(3)).toMatchObject({ code: 0 });
+  expect(await list('league', 'SELECT title FROM team')).toBe('red blue new');
+});
+
 it('stops at the first volume that fails, unless it is told to keep going', async () => {
   await createTenants('stop-2', 'stop-10', 'stop-11');
   await list('stop-2', 'DROP TABLE n');
@@ -201,16 +213,4 @@ it('runs each migration once, although commands race and are killed, and the pri
   for (const { ended } of rivals) expect(await ended).toMatchObject({ code: 0 });
   const counts = 'SELECT x, (SELECT count(*) FROM _tidemark_migrations) FROM n';
   for (const volume of volumes) expect(await list(volume, counts)).toBe(`${count + 1},${count + 1}`);
-});
-
-it('refuses a REPLACE that needs a cascade in a file that rebuilds a table', async () => {
-  await createTenants('league');
-  await list('league', ROWS);
-  const replacing = (id: number) => {
-    const sql = `PRAGMA foreign_keys = ON; REPLACE INTO team(id, title) VALUES (${id}, 'new'); ${REBUILD}`;
-    return tidemark('migrate', folderWith({ '1_init.sql': INIT, '2_replace.sql': sql }), 'league');
-  };
-  expect(await replacing(1)).toEqual({ code: 1, text: expect.stringContaining('needs a cascade') });
-  expect(await replacing(3)).toMatchObject({ code: 0 });
-  expect(await list('league', 'SELECT title FROM team')).toBe('red blue new');
 });

@@ -163,8 +163,8 @@ describe('a second merge', () => {
 });
 
 describe('a migration that both sides have run', () => {
-  const MIGRATION = `BEGIN; CREATE TABLE _prisma_migrations (id TEXT PRIMARY KEY, migration_name);
-    INSERT INTO _prisma_migrations VALUES (random(), 'gift'); INSERT INTO t VALUES (random(), 'gift'); COMMIT`;
+  const MIGRATION = `BEGIN; CREATE TABLE _prisma_migrations (id TEXT PRIMARY KEY, checksum, migration_name);
+    INSERT INTO _prisma_migrations VALUES (random(), 'c0ffee', 'gift'); INSERT INTO t VALUES (random(), 'gift'); COMMIT`;
   const gifts = (volume: string) => sql(node, volume, "SELECT k FROM t WHERE v = 'gift'");
 
   it('counts once through merges in both directions', async () => {
