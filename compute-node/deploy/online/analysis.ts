@@ -6,18 +6,15 @@ import { type ErrorCode, TidemarkError } from '../../../src/base/errors.ts';
 import { SqlFailure } from '../../engine/api.ts';
 import { firstWords } from '../../engine/sql/words.ts';
 import type { FollowRequest, UncomparedColumn } from '../api.ts';
-import { whileUnwritten } from '../check/inputs.ts';
 import { withConnection } from '../plan/sql.ts';
 import { StaleIndex } from '../rules/index-inputs.ts';
 import { type CheckedRules, checkRules } from '../rules/rules.ts';
 import { NeedsMapBack } from '../rules/way-back.ts';
-import { type SchemaDefinition, EmptyCopy, SCHEMA_QUERY } from './empty-copy.ts';
+import { EmptyCopy, type SchemaDefinition } from './empty-copy.ts';
 import { RequestBuilder } from './request.ts';
 import { Trace } from './trace.ts';
 import type { PlacedStatement } from './traced-table.ts';
 import { uncomparedColumns } from './uncompared.ts';
-
-export { type SchemaDefinition, type PlacedStatement, SCHEMA_QUERY, whileUnwritten };
 
 export interface Analysis {
   /** The user's options, and what the SQL proves. */

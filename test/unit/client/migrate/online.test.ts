@@ -186,6 +186,7 @@ const COUNTED = 'CREATE TABLE bill (id INTEGER PRIMARY KEY AUTOINCREMENT); INSER
 
 it.each<[sql: string, reason: string, base?: string, writes?: string]>([
   ['UPDATE user SET price = (SELECT count(*) FROM user)', "has a subquery, and table 'user'"],
+  ['SAVEPOINT s; UPDATE user SET price = 0; ROLLBACK TO s; RELEASE s', 'may change what other statements do'],
   ['UPDATE user SET name = "end" FROM post WHERE post.user = user.id', 'lets one row depend on other rows'],
   [
     'CREATE TABLE n (x); INSERT INTO n SELECT 1 FROM user JOIN user AS other USING (name)',
