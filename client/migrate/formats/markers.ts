@@ -134,8 +134,12 @@ export function checkMarkers(format: Format, { name, file }: Migration, sections
 
 function likenessOf({ text, isBetweenStatements }: Comment): Likeness | null {
   if (DOWN_OF_A_TOOL.test(text)) return { direction: 'down', form: 'annotation' };
+  // Split at its apostrophe, "don't" would resemble "down".
   const words = wordsOf(
-    text.replace(/roll (?:\w+ )?back/i, 'rollback').replace(/(migrate|goose)(up|down)/i, '$1 $2'),
+    text
+      .replace(/n['’]t\b/gi, 'nt')
+      .replace(/roll (?:\w+ )?back/i, 'rollback')
+      .replace(/(migrate|goose)(up|down)/i, '$1 $2'),
   );
   const [first = '', second = ''] = words;
   const isUp = (word: string): boolean => /^(?:ups?|upgrade)$/.test(word);

@@ -78,6 +78,7 @@ describe.each(Object.entries(SOUND_FOLDERS))('a folder of %s', (_, sound) => {
     '-- Rollback:\n-- DROP TABLE a;',
     '-- Revert the default of last week',
     '-- Town',
+    "CREATE TABLE scratch(x);\n-- Don't keep it\nDROP TABLE scratch;",
     '-- Set up',
     '-- Down migration: none',
     '-- down: drop table a',
