@@ -172,6 +172,14 @@ it.each([
     );
 });
 
+it('refuses ROLLBACK TO before it begins', async () => {
+  const { volume, refusal } = await prepare(
+    'SAVEPOINT s; UPDATE user SET price = 0; ROLLBACK TO s; RELEASE s',
+  );
+  expect((await refusal()).message).toContain('1_change.sql:1: a deployment cannot follow ROLLBACK TO');
+  expect(volume.deployment).toBe(null);
+});
+
 it('notices a late reference to a row that a constant row replaces', async () => {
   const { refusal } = await prepare(
     "REPLACE INTO user (id, name) VALUES (9, 'bo')",
@@ -186,7 +194,6 @@ const COUNTED = 'CREATE TABLE bill (id INTEGER PRIMARY KEY AUTOINCREMENT); INSER
 
 it.each<[sql: string, reason: string, base?: string, writes?: string]>([
   ['UPDATE user SET price = (SELECT count(*) FROM user)', "has a subquery, and table 'user'"],
-  ['SAVEPOINT s; UPDATE user SET price = 0; ROLLBACK TO s; RELEASE s', 'may change what other statements do'],
   ['UPDATE user SET name = "end" FROM post WHERE post.user = user.id', 'lets one row depend on other rows'],
   [
     'CREATE TABLE n (x); INSERT INTO n SELECT 1 FROM user JOIN user AS other USING (name)',
