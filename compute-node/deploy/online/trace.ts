@@ -412,7 +412,7 @@ export class Trace {
     if (stage !== undefined) this.#checks.set(stage, { statement, reason, inputs: [...inputs] });
   }
 
-  /** A recipe draws anew for each table and for each version of a row, so no key or other table may depend on that. */
+  /** A recipe generates new random values for each table and row version, so keys and other tables must not use them. */
   #checkDraws(table: TracedTable): void {
     const drawsOf = ({ columns }: TracedTable): readonly object[] =>
       columns.flatMap(({ value }) => value.draws);
