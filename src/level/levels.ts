@@ -48,6 +48,8 @@ export const LEVELS = {
   previews: 7,
   /** A global volume's mode may list more than two regions (compute-node/global/link/pair-format.ts). */
   manyRegions: 7,
+  /** Stored state is laid out for very many volumes (docs/internals/many-volumes.md). */
+  manyVolumes: 8,
 } as const satisfies Readonly<Record<string, number>>;
 
 export const FIRST_LEVEL: number = LEVELS.first;

@@ -2,7 +2,7 @@
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn, PageNumber } from '../../../src/log/lsn.ts';
 import type { Run } from '../../../src/log/run.ts';
-import type { SegmentTable } from '../segment/context.ts';
+import type { SegmentTable } from '../segment/segment-table.ts';
 import type { Segment } from '../segment/segment.ts';
 import { type Level, levelsOf, PageDamage, type PageReadEnv } from './page-read.ts';
 
