@@ -19,10 +19,9 @@ import {
   type Registers,
   joinCluster,
   onRegisterAccept,
-  onRegisterList,
   onRegisterPrepare,
-  onRegisterScan,
 } from './registers/acceptor.ts';
+import { onRegisterList, onRegisterScan } from './registers/listing.ts';
 import { type Scrub, onScrub } from './scrub/scrub.ts';
 import type { NodeRequest, ReplyTo } from './api/effects.ts';
 import { refusal, refuse } from './api/refusals.ts';

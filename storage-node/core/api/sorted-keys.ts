@@ -1,0 +1,53 @@
+/** A set of strings in ascending order. It is split into runs, so that a change moves few of them. */
+const MAX_RUN_LENGTH = 512;
+
+export class SortedKeys {
+  /** No run is empty. */
+  readonly #runs: string[][] = [];
+
+  add(key: string): void {
+    const { runIndex, index } = this.#find(key);
+    const run = this.#runs[runIndex];
+    if (run === undefined) this.#runs.push([key]);
+    else if (run[index] !== key) {
+      run.splice(index, 0, key);
+      if (run.length > MAX_RUN_LENGTH) this.#runs.splice(runIndex + 1, 0, run.splice(MAX_RUN_LENGTH / 2));
+    }
+  }
+
+  delete(key: string): void {
+    const { runIndex, index } = this.#find(key);
+    const run = this.#runs[runIndex];
+    if (run?.[index] !== key) return;
+    run.splice(index, 1);
+    if (run.length === 0) this.#runs.splice(runIndex, 1);
+  }
+
+  /** Yields the keys with this prefix that follow `after`. The set must not change meanwhile. */
+  *range(prefix: string, after: string): Generator<string> {
+    let { runIndex, index } = this.#find(after > prefix ? after : prefix);
+    for (; runIndex < this.#runs.length; runIndex += 1, index = 0) {
+      for (const key of this.#runs[runIndex]!.slice(index)) {
+        if (!key.startsWith(prefix)) return;
+        if (key !== after) yield key;
+      }
+    }
+  }
+
+  /** Returns where the key is or belongs. */
+  #find(key: string): { runIndex: number; index: number } {
+    const runIndex = countWhile(this.#runs.length - 1, (at) => this.#runs[at]!.at(-1)! < key);
+    const run = this.#runs[runIndex] ?? [];
+    return { runIndex, index: countWhile(run.length, (at) => run[at]! < key) };
+  }
+}
+
+function countWhile(length: number, isBefore: (index: number) => boolean): number {
+  let low = 0;
+  for (let high = length; low < high; ) {
+    const middle = (low + high) >>> 1;
+    if (isBefore(middle)) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}

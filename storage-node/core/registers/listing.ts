@@ -1,0 +1,91 @@
+/**
+ * Lists a node's registers page by page: their keys, their accepted values, or only what changed since an
+ * earlier scan. Like a peek, a listing disturbs no proposer, and its reply waits until the state is durable.
+ */
+import { MAX_REGISTER_BYTES } from '../../../src/base/limits.ts';
+import type {
+  AcceptedRegister,
+  RegisterScanReply,
+  RegisterScanRequest,
+} from '../../../src/messages/registers.ts';
+import { refuse } from '../api/refusals.ts';
+import type { NodeContext, Request } from '../segment/context.ts';
+import { type Registers, whyNoVote } from './acceptor.ts';
+
+const MAX_KEYS_PER_PAGE = 10_000;
+/** An upper bound on the bytes that an entry's numbers and framing take in a reply. */
+const ENTRY_OVERHEAD_BYTES = 32;
+
+export function onRegisterList(
+  ctx: NodeContext,
+  registers: Registers,
+  { to, body }: Request<'registerList'>,
+): void {
+  const fault = whyNoVote(ctx, registers);
+  if (fault !== null) {
+    ctx.reply(to, refuse({ method: 'registerList', body }, fault, ctx));
+    return;
+  }
+  // A caller of release 0.5.0 sets no limit, and would mistake a page for the whole list.
+  const maxKeys = body.maxKeys ? Math.min(body.maxKeys, MAX_KEYS_PER_PAGE) : Number.POSITIVE_INFINITY;
+  const keys: string[] = [];
+  let hasMore = false;
+  for (const key of registers.keysAfter(body.prefix, body.after ?? '')) {
+    hasMore = keys.length === maxKeys;
+    if (hasMore) break;
+    keys.push(key);
+  }
+  ctx.persist([], [{ to, reply: { method: 'registerList', body: { keys, hasMore, refusal: null } } }]);
+}
+
+export function onRegisterScan(
+  ctx: NodeContext,
+  registers: Registers,
+  { to, body }: Request<'registerScan'>,
+): void {
+  const fault = whyNoVote(ctx, registers);
+  if (fault !== null) {
+    ctx.reply(to, refuse({ method: 'registerScan', body }, fault, ctx));
+    return;
+  }
+  ctx.persist([], [{ to, reply: { method: 'registerScan', body: scan(registers, ctx.incarnation, body) } }]);
+}
+
+/** Returns the changes since the request's stamp if all of them are known, and otherwise a full scan's page. */
+export function scan(
+  registers: Registers,
+  incarnation: string,
+  request: RegisterScanRequest,
+): RegisterScanReply {
+  const { prefix, after, since } = request;
+  const { changes } = registers;
+  const isDelta = since?.incarnation === incarnation && changes.isCompleteAfter(since.change);
+  const maxBytes = Math.min(request.maxBytes, MAX_REGISTER_BYTES);
+  const entries: AcceptedRegister[] = [];
+  const removed: string[] = [];
+  let bytes = 0;
+
+  const addIfRoom = (key: string): boolean => {
+    const { acceptedBallot: ballot, acceptedVersion: version, value } = registers.get(key);
+    const hasValue = ballot !== null && registers.lostOf(key) === null;
+    if (!hasValue && !isDelta) return true;
+    const size = ENTRY_OVERHEAD_BYTES + key.length + (hasValue ? ballot.writerId.length + value.length : 0);
+    if (bytes > 0 && bytes + size > maxBytes) return false;
+    bytes += size;
+    if (hasValue) entries.push({ key, ballot, version, value });
+    else removed.push(key);
+    return true;
+  };
+  const page = (done: boolean, change: number): RegisterScanReply => {
+    return { entries, removed, done, isDelta, stamp: { incarnation, change }, refusal: null };
+  };
+
+  if (isDelta) {
+    for (const { key, number } of changes.after(since.change))
+      if (key.startsWith(prefix) && !addIfRoom(key)) return page(false, number - 1);
+  } else {
+    for (const key of registers.keysAfter(prefix, after))
+      if (!addIfRoom(key)) return page(false, changes.newest);
+  }
+  return page(true, changes.newest);
+}
