@@ -8,10 +8,11 @@ import { TLSSocket } from 'node:tls';
 import { TidemarkError } from '../src/base/errors.ts';
 import { counter, gauge, prometheusText, type Sample } from '../src/base/prometheus.ts';
 import type { NodeId } from '../src/log/lsn.ts';
-import type { SegmentStatus, StatusReply } from '../src/messages/status.ts';
+import type { SegmentTotals, StatusReply } from '../src/messages/status.ts';
 import type { StorageNodeClient } from '../src/messages/transport.ts';
 import type { Tls } from '../src/adapters/tls/tls.ts';
 import { acceptTls } from '../src/adapters/tls/accept.ts';
+import { totalsOf } from '../src/messages/segment-totals.ts';
 
 interface MeasuredNode {
   readonly nodeId: NodeId;
@@ -93,7 +94,11 @@ interface NodeReading {
 async function readStatuses(nodes: readonly MeasuredNode[]): Promise<readonly NodeReading[]> {
   return Promise.all(
     nodes.map(async ({ nodeId, az, client }) => {
-      const requesting = client.call('status', { clusterId: '' }, { timeoutMs: STATUS_TIMEOUT_MS });
+      const requesting = client.call(
+        'status',
+        { clusterId: '', onlyTotals: true },
+        { timeoutMs: STATUS_TIMEOUT_MS },
+      );
       return { nodeId, az, status: await requesting.catch(() => null) };
     }),
   );
@@ -105,10 +110,8 @@ function storageMetricsText(readings: readonly NodeReading[], tls: Tls | null = 
       const value = status === null ? null : pick(status);
       return value === null ? [] : [[{ node: nodeId, az }, value]];
     });
-  const countOf = (matches: (segment: SegmentStatus) => boolean) => (status: StatusReply) =>
-    status.segments.filter(matches).length;
-  const sumOf = (of: (segment: SegmentStatus) => number) => (status: StatusReply) =>
-    status.segments.reduce((sum, segment) => sum + of(segment), 0);
+  const total = (field: keyof SegmentTotals): readonly Sample[] =>
+    perNode((status) => totalsOf(status)[field]);
   const { user, system } = process.cpuUsage();
   return prometheusText([
     gauge(
@@ -154,30 +157,26 @@ function storageMetricsText(readings: readonly NodeReading[], tls: Tls | null = 
       'Free space required for new transactions to begin.',
       perNode(({ disk }) => disk?.neededBytes ?? null),
     ),
-    gauge(
-      'storage_segments',
-      'Segments stored on the node.',
-      perNode(({ segments }) => segments.length),
-    ),
+    gauge('storage_segments', 'Segments stored on the node.', total('segments')),
     gauge(
       'storage_segments_quarantined',
       'Segments that lost acknowledged data and are recovering it from their peers.',
-      perNode(countOf(({ quarantined }) => quarantined)),
+      total('quarantined'),
     ),
     gauge(
       'storage_segments_filling',
       'Segments that are being copied from peers and do not count in any quorum yet.',
-      perNode(countOf(({ hydrated, isBase }) => !hydrated && !isBase)),
+      total('hydrating'),
     ),
     gauge(
       'storage_pages_in_doubt',
       'Suspect pages, which are not served until they are repaired from peers.',
-      perNode(sumOf(({ pagesInDoubt }) => pagesInDoubt)),
+      total('pagesInDoubt'),
     ),
     gauge(
       'storage_uncoalesced_records',
       'Redo records that have not been coalesced into pages yet.',
-      perNode(sumOf(({ uncoalescedRecords }) => uncoalescedRecords)),
+      total('uncoalescedRecords'),
     ),
     counter(
       'storage_journal_writes_total',

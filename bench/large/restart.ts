@@ -35,7 +35,11 @@ export async function untilVoting(node: ClusterNode): Promise<void> {
 async function isVoting({ address }: ClusterNode): Promise<boolean> {
   const client = new GrpcStorageNodeClient({ address });
   try {
-    const status = await client.call('status', { clusterId: '' }, { timeoutMs: STATUS_TIMEOUT_MS });
+    const status = await client.call(
+      'status',
+      { clusterId: '', onlyTotals: true },
+      { timeoutMs: STATUS_TIMEOUT_MS },
+    );
     return whyNotVoting(status) === null;
   } catch {
     return false;

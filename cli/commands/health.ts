@@ -8,6 +8,7 @@ import { AdminClient } from '../../client/remote/admin.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
+import { totalsOf } from '../../src/messages/segment-totals.ts';
 import { addSharedFlags, resolveSharedSettings } from '../process/settings.ts';
 import { openMutualTls, TLS_SETTINGS, type TlsSettings } from '../process/tls-settings.ts';
 
@@ -65,10 +66,14 @@ async function storageHealth(
   const tls = await openMutualTls(settings, silentLogger);
   const client = new GrpcStorageNodeClient({ address }, undefined, tls);
   try {
-    const status = await client.call('status', { clusterId: '' }, { timeoutMs: TIMEOUT_MS });
+    const status = await client.call(
+      'status',
+      { clusterId: '', onlyTotals: true },
+      { timeoutMs: TIMEOUT_MS },
+    );
     if (mustVote) requireVoting(status);
-    const { nodeId, version, segments } = status;
-    return { text: `${nodeId} is up, version ${version}, ${segments.length} segments` };
+    const { nodeId, version } = status;
+    return { text: `${nodeId} is up, version ${version}, ${totalsOf(status).segments} segments` };
   } catch (error) {
     if (startProgressOf(error) === null) throw error;
     throw new TidemarkError('UNAVAILABLE', (error as Error).message, {

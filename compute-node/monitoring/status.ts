@@ -6,6 +6,7 @@ import type { StatusReply } from '../../src/messages/status.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import type { VolumeDirectory } from '../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
+import { statusWithAllSegments } from '../cluster/io/status/all-segments.ts';
 import type { LevelReport } from '../cluster/level-report.ts';
 import type { EngineStatus } from '../engine/api.ts';
 import type { VolumeLogStatus } from '../log/volume-log.ts';
@@ -76,7 +77,7 @@ async function queryStorageNode(
   try {
     const client = clients.get(nodeId);
     if (client === undefined) throw new TidemarkError('UNAVAILABLE', 'it is not connected yet');
-    const status = await client.call('status', { clusterId: '' }, { timeoutMs: STATUS_TIMEOUT_MS });
+    const status = await statusWithAllSegments(client, '', STATUS_TIMEOUT_MS);
     const error = status.refusal?.message ?? null;
     return { nodeId, az, address, reachable: true, error, starting: null, status };
   } catch (error) {

@@ -6,13 +6,12 @@
 import type { Timer, Timers } from '../../src/env/env.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import { READ_QUORUM, WRITE_QUORUM } from '../../src/quorum/quorum.ts';
+import { NO_VOLUME } from '../../src/messages/status.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
 
 const PROBE_INTERVAL_MS = 2_000;
 /** One slow response on a busy machine is not an outage. */
 const MAX_FAILURES = 2;
-/** No volume has this id, so the reply lists no segments. */
-const NO_VOLUME = '-';
 
 export class StorageProbe {
   /** Consecutive failures, by node. */

@@ -10,6 +10,7 @@ import type { StorageNodeClient } from '../../src/messages/transport.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import type { StatusReply } from '../../src/messages/status.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
+import { totalsOf } from '../../src/messages/segment-totals.ts';
 import { addNode, isBootstrap, markDraining } from '../cluster/io/cluster-nodes.ts';
 import type { VolumeDirectory } from '../cluster/io/directory.ts';
 import { pause } from '../cluster/io/pause.ts';
@@ -101,7 +102,7 @@ export class NodeOperations {
           reachable: status !== null,
           draining: cluster.draining.includes(node.nodeId),
           bootstrap: isBootstrap(cluster, node.nodeId),
-          segments: status?.segments.length ?? null,
+          segments: status && totalsOf(status).segments,
           diskBytes: status?.diskBytes ?? null,
           version: status?.version ?? null,
         };
@@ -193,7 +194,8 @@ export class NodeOperations {
     const { clock, timers } = this.#options;
     const untilMs = clock.now().monotonicMs + CLEAR_TIMEOUT_MS;
     for (;;) {
-      const segments = (await this.#statusOf(nodeId))?.segments.length ?? 0;
+      const status = await this.#statusOf(nodeId);
+      const segments = status === null ? 0 : totalsOf(status).segments;
       if (segments === 0 || isAbandoned() || clock.now().monotonicMs >= untilMs) return segments;
       yield { kind: 'clearing', segments };
       await pause(timers, CLEAR_POLL_MS);
@@ -238,7 +240,7 @@ export class NodeOperations {
     try {
       const call = this.#options.clients
         .get(nodeId)
-        ?.call('status', { clusterId: '' }, { timeoutMs: STATUS_TIMEOUT_MS });
+        ?.call('status', { clusterId: '', onlyTotals: true }, { timeoutMs: STATUS_TIMEOUT_MS });
       const status = await call;
       return status === undefined || status.refusal !== null ? null : status;
     } catch (error) {

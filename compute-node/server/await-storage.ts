@@ -9,6 +9,7 @@ import { isTidemarkError } from '../../src/base/errors.ts';
 import { percentOf } from '../../src/base/format-bytes.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
+import { NO_VOLUME } from '../../src/messages/status.ts';
 
 const PAUSE_MS = 1_000;
 const STATUS_TIMEOUT_MS = 2_000;
@@ -53,7 +54,7 @@ function startingText(nodeId: string, { doneBytes, totalBytes }: StartProgress):
 async function stateOf(node: ClusterNode, tls: Tls | null): Promise<State> {
   const client = new GrpcStorageNodeClient(node, undefined, tls);
   try {
-    await client.call('status', { clusterId: '', onlyVolume: '-' }, { timeoutMs: STATUS_TIMEOUT_MS });
+    await client.call('status', { clusterId: '', onlyVolume: NO_VOLUME }, { timeoutMs: STATUS_TIMEOUT_MS });
     return 'serves';
   } catch (error) {
     return startProgressOf(error) ?? 'away';

@@ -26,6 +26,7 @@ import { type Scrub, onScrub } from './scrub/scrub.ts';
 import type { NodeRequest, ReplyTo } from './api/effects.ts';
 import { refusal, refuse } from './api/refusals.ts';
 import type { NodeContext } from './segment/context.ts';
+import type { SegmentCounter } from './segment/segment-counter.ts';
 import { statusOf } from './status.ts';
 
 /** The parts of the node that handle requests, apart from its segments. */
@@ -33,11 +34,12 @@ export interface RequestHandlers {
   readonly registers: Registers;
   readonly exchange: MemoryExchange;
   readonly scrub: Scrub;
+  readonly counter: SegmentCounter;
 }
 
 export function serve(
   ctx: NodeContext,
-  { registers, exchange, scrub }: RequestHandlers,
+  { registers, exchange, scrub, counter }: RequestHandlers,
   to: ReplyTo,
   request: NodeRequest,
 ): void {
@@ -114,7 +116,7 @@ export function serve(
       onTellRetention(ctx, { to, body: request.body });
       return;
     case 'status':
-      ctx.reply(to, { method: 'status', body: statusOf(ctx, scrub, request.body) });
+      ctx.reply(to, { method: 'status', body: statusOf(ctx, { scrub, counter, registers }, request.body) });
       return;
     default:
       assertNever(request, 'request');

@@ -11,6 +11,7 @@ import type { Timer, Timers } from '../../../src/env/env.ts';
 import type { ProcessLevel } from '../../../src/level/process-level.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import { decodeLevel, encodeLevel } from '../../../src/register/codec.ts';
+import { NO_VOLUME } from '../../../src/messages/status.ts';
 import { type LevelReport, reportLevel, type ReportedLevels, requireUnblocked } from '../level-report.ts';
 import type { ClusterView } from './cluster-view.ts';
 import { pause } from './pause.ts';
@@ -19,8 +20,6 @@ import type { Registers, StorageNodeClients } from './registers.ts';
 
 const LEVEL_KEY = 'level';
 const STATUS_TIMEOUT_MS = 1_500;
-/** No volume has this id, so nodes report their own status without any segments. */
-const NO_VOLUME = '-';
 const RETRY_PAUSE_MS = 5_000;
 /** An operator upgrades right after restarting a storage node, which this process may not have reconnected to. */
 const RECONNECT_MS = 5_000;

@@ -6,6 +6,7 @@ import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { type StorageNodeClient, WrongNodeError } from '../../../src/messages/transport.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { ClusterNode, ClusterValue } from '../../../src/register/values.ts';
+import { NO_VOLUME } from '../../../src/messages/status.ts';
 import { bootstrapSix, zoneOf } from '../placement.ts';
 import type { ClusterView } from './cluster-view.ts';
 
@@ -57,7 +58,7 @@ async function checkResponses(
       nextStep: 'Specify the node id and zone that the node was started with.',
     });
   const status = await client
-    .call('status', { clusterId: '' }, { timeoutMs: STATUS_TIMEOUT_MS })
+    .call('status', { clusterId: '', onlyVolume: NO_VOLUME }, { timeoutMs: STATUS_TIMEOUT_MS })
     .catch((cause: unknown) => {
       if (isTidemarkError(cause, 'WRONG_FORMAT')) throw cause;
       if (cause instanceof WrongNodeError) {

@@ -10,6 +10,7 @@ import type { NodeId } from '../../../src/log/lsn.ts';
 import { decodeCluster, encodeCluster } from '../../../src/register/codec.ts';
 import type { RegisterContent } from '../../../src/register/proposer.ts';
 import { type ClusterNode, type ClusterValue, REGISTER_FORMAT } from '../../../src/register/values.ts';
+import { NO_VOLUME } from '../../../src/messages/status.ts';
 import { bootstrapSix } from '../placement.ts';
 import { Registers, type StorageNodeClients } from './registers.ts';
 
@@ -109,7 +110,9 @@ function newCluster({ nodes, random, settings }: JoinOptions): ClusterValue {
 async function refuseIfAlreadyMember({ clients, nodes }: JoinOptions): Promise<readonly NodeId[]> {
   const responses = await Promise.allSettled(
     nodes.map(({ nodeId }) =>
-      clients.get(nodeId)?.call('status', { clusterId: '' }, { timeoutMs: STATUS_TIMEOUT_MS }),
+      clients
+        .get(nodeId)
+        ?.call('status', { clusterId: '', onlyVolume: NO_VOLUME }, { timeoutMs: STATUS_TIMEOUT_MS }),
     ),
   );
   for (const response of responses) {

@@ -7,6 +7,7 @@ import type { Logger } from '../../../src/adapters/logger.ts';
 import type { Timer, Timers } from '../../../src/env/env.ts';
 import type { StorageNodeClient } from '../../../src/messages/transport.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
+import { NO_VOLUME } from '../../../src/messages/status.ts';
 import { CLUSTER_KEY, type JoinedCluster } from './directory-cluster.ts';
 import type { StorageNodeClients } from './registers.ts';
 
@@ -71,7 +72,7 @@ export class ClusterIntroducer {
     const node = client.nodeId;
     const options = { timeoutMs: CALL_TIMEOUT_MS };
     try {
-      const { clusterId } = await client.call('status', { clusterId: '' }, options);
+      const { clusterId } = await client.call('status', { clusterId: '', onlyVolume: NO_VOLUME }, options);
       if (this.#isClosed || value === null) return;
       if (clusterId !== '' && clusterId !== cluster.clusterId) {
         this.#reported.set(node, version);

@@ -1,10 +1,9 @@
 /** Finds out whether the storage nodes encrypt their data, so that a compute node writes no plaintext copy of it. */
 import { TidemarkError } from '../../../src/base/errors.ts';
+import { NO_VOLUME } from '../../../src/messages/status.ts';
 import type { StorageNodeClients } from './registers.ts';
 
 const STATUS_TIMEOUT_MS = 1_500;
-/** No volume has this id, so the replies list no segments. */
-const NO_VOLUME = '-';
 
 /** Returns true if none of the nodes that respond has a master key. Rejects with NO_QUORUM if none responds. */
 export async function isStoragePlain(clients: StorageNodeClients): Promise<boolean> {
