@@ -67,6 +67,7 @@ import type { CatalogEntry, NewVolumeSettings } from './volumes/catalog.ts';
 import { SqlEngines } from './volumes/engines.ts';
 import type { VolumeModes } from './volumes/modes.ts';
 import type { OpenedPast, OpenedVolume } from './volumes/registry.ts';
+import type { LogLoan } from './volumes/slot.ts';
 import type { MovedVolume } from './volumes/routing/planned-failovers.ts';
 import { localLocator, RoutedConnection, type RoutingOptions } from './volumes/routing/routed-connection.ts';
 
@@ -289,6 +290,11 @@ export class ComputeNode {
    */
   volume(name: string): Promise<OpenedVolume> {
     return this.#parts.volumes.get(name);
+  }
+
+  /** Opens only the log of a closed volume. See `OpenVolumes.borrowLog`. */
+  borrowLog(name: string): LogLoan | null {
+    return this.#parts.volumes.borrowLog(name);
   }
 
   /**

@@ -6,7 +6,7 @@ import type { Clock, Timers } from '../../src/env/env.ts';
 import type { NodeId, PgIndex } from '../../src/log/lsn.ts';
 import type { RegisterPlace } from '../../src/register/place.ts';
 import { callComputeNode, type Credentials } from '../cluster/io/compute-node-request.ts';
-import type { MembersAccess } from './segment-mover.ts';
+import type { MembersAccess, MembersVisit } from './segment-mover.ts';
 import type { VolumePrimary } from '../cluster/io/primary-survey.ts';
 import type { VolumeMembers } from '../log/volume-log.ts';
 import type { VolumeDirectory } from '../cluster/io/directory.ts';
@@ -25,6 +25,23 @@ interface MembersSources {
   readonly remote: RemoteMembers;
   /** Opens the volume on this node. Rejects with VOLUME_HELD if another node is the primary. */
   open(): Promise<{ readonly log: { readonly members: VolumeMembers } }>;
+}
+
+/** A closed volume's log, which is open for as long as nobody else wants the volume. */
+interface BorrowedMembers {
+  readonly log: Promise<{ readonly members: VolumeMembers }>;
+  readonly isOver: boolean;
+  end(): Promise<void>;
+}
+
+/** Uses the borrowed log while that lasts, so that a visit to a closed volume needs no SQL thread. */
+export function visitMembers(
+  name: string,
+  sources: MembersSources,
+  loan: BorrowedMembers | null,
+): MembersVisit {
+  const open = async () => (loan === null || loan.isOver ? sources.open() : { log: await loan.log });
+  return { access: () => accessMembers(name, { ...sources, open }), end: async () => loan?.end() };
 }
 
 export function accessMembers(name: string, sources: MembersSources): Promise<MembersAccess> {

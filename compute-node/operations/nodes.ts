@@ -7,21 +7,22 @@ import type { Logger } from '../../src/adapters/logger.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Clock, Random, Timers } from '../../src/env/env.ts';
 import type { StorageNodeClient } from '../../src/messages/transport.ts';
-import type { NodeId } from '../../src/log/lsn.ts';
+import type { NodeId, VolumeId } from '../../src/log/lsn.ts';
 import type { StatusReply } from '../../src/messages/status.ts';
+import { decodeManifest } from '../../src/register/codec.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { totalsOf } from '../../src/messages/segment-totals.ts';
 import { addNode, isBootstrap, markDraining } from '../cluster/io/cluster-nodes.ts';
-import type { VolumeDirectory } from '../cluster/io/directory.ts';
+import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
 import { pause } from '../cluster/io/pause.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
 import { DroppedMembers, droppedParents } from './dropped-members.ts';
+import { type ListedVolume, planMoves } from './move-plan.ts';
 import {
-  type MembersAccess,
+  type MembersVisit,
   type MoveOptions,
   type MoveProgress,
-  moveRegistersOff,
-  moveSegments,
+  moveVolumes,
   revertMoves,
 } from './segment-mover.ts';
 import { placeReplacement, zoneOf } from '../cluster/placement.ts';
@@ -42,9 +43,7 @@ export interface NodeSummary {
 }
 
 export type OperationProgress =
-  | ({ readonly kind: 'moving' } & MoveProgress)
-  /** The manifest and retention registers of a volume have moved. */
-  | { readonly kind: 'registers'; readonly volume: string }
+  | MoveProgress
   /** Moved segments are deleted in the background. */
   | { readonly kind: 'clearing'; readonly segments: number }
   | {
@@ -60,8 +59,9 @@ export interface OperationsOptions {
   readonly directory: VolumeDirectory;
   readonly clients: StorageNodeClients;
   readonly connect: (node: ClusterNode) => StorageNodeClient;
-  /** Gives access to a volume's membership at its primary. Opens the volume here if it has no primary. */
-  readonly access: (volume: string) => Promise<MembersAccess>;
+  readonly visit: (volume: string) => MembersVisit;
+  /** Returns the manifests that a listing proves to be committed. */
+  readonly manifestsOf: (volumes: readonly NamedVolume[]) => Promise<ReadonlyMap<VolumeId, Uint8Array>>;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
@@ -147,8 +147,15 @@ export class NodeOperations {
   async revert(nodeId: NodeId): Promise<OperationProgress> {
     const { directory, clock, timers } = this.#options;
     await markDraining(directory.view, nodeId, false);
-    const options = { ...(await this.#volumes()), clock, timers, isAbandoned: () => false };
-    const revertedChanges = await revertMoves(options, nodeId);
+    const { volumes, visit } = await this.#volumes();
+    const changing = volumes.filter(
+      ({ manifest }) => manifest?.pgs.some(({ proposed }) => proposed !== null) ?? true,
+    );
+    const options = { leaving: nodeId, visit, clock, timers, isAbandoned: () => false };
+    const revertedChanges = await revertMoves(
+      options,
+      changing.map(({ label }) => label),
+    );
     return { kind: 'end', node: nodeId, movedSegments: 0, revertedChanges, notes: [] };
   }
 
@@ -159,21 +166,17 @@ export class NodeOperations {
     const common = { leaving: nodeId, choose, clock, timers, isAbandoned };
     let moved = 0;
     for (;;) {
-      const move = moveSegments({ ...common, ...(await this.#volumes()) });
+      const { volumes, visit } = await this.#volumes();
       let found = 0;
-      for await (const progress of move) {
-        if (progress.phase === 'done') found += 1;
-        yield { kind: 'moving', ...progress };
+      for await (const progress of moveVolumes({ ...common, visit }, planMoves(volumes, nodeId))) {
+        if (progress.kind === 'moving' && progress.phase === 'done') found += 1;
+        yield progress;
       }
       moved += found;
       if (isAbandoned()) return;
       if (found === 0) break;
       await pause(timers, SETTLE_PAUSE_MS);
     }
-    for await (const volume of moveRegistersOff({ ...common, ...(await this.#volumes()) })) {
-      yield { kind: 'registers', volume };
-    }
-    if (isAbandoned()) return;
     const left = yield* this.#awaitClear(nodeId, isAbandoned);
     yield {
       kind: 'end',
@@ -217,21 +220,27 @@ export class NodeOperations {
     ];
   }
 
-  /**
-   * Dropped parents come last. A clone that was never opened has no segments yet, so until it is opened here,
-   * its members would not keep the parent's pages for it.
-   */
-  async #volumes(): Promise<Pick<MoveOptions, 'volumes' | 'access'>> {
-    const { directory, access } = this.#options;
-    const names = (await directory.list()).map(({ name }) => name);
+  /** Lists the named volumes, and the dropped ones that clones still read. */
+  async #volumes(): Promise<Pick<MoveOptions, 'visit'> & { readonly volumes: readonly ListedVolume[] }> {
+    const { directory, visit, manifestsOf } = this.#options;
+    const named = (await directory.list()).map((record) => [record.name, record] as const);
     const dropped = new Map(
-      (await droppedParents(directory)).map(({ name, volume }) => [`${name} (dropped, ${volume})`, volume]),
+      (await droppedParents(directory)).map((record) => [
+        `${record.name} (dropped, ${record.volume})`,
+        record,
+      ]),
     );
+    const all = [...named, ...dropped];
+    const manifests = await manifestsOf(all.map(([, record]) => record));
     return {
-      volumes: [...names, ...dropped.keys()],
-      access: (name) => {
-        const volume = dropped.get(name);
-        return volume === undefined ? access(name) : DroppedMembers.open(this.#options, volume);
+      volumes: all.map(([label, record]) => {
+        const bytes = manifests.get(record.volume);
+        return { label, record, manifest: bytes === undefined ? null : decodeManifest(bytes) };
+      }),
+      visit: (label) => {
+        const record = dropped.get(label);
+        if (record === undefined) return visit(label);
+        return { access: () => DroppedMembers.open(this.#options, record.volume), end: async () => {} };
       },
     };
   }

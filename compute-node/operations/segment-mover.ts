@@ -1,5 +1,5 @@
 /**
- * Moves segments off a storage node, one PG at a time for every volume. Each move is a membership change that
+ * Moves segments off a storage node, one PG at a time in each of several volumes. Each move is a membership change that
  * the volume's writer carries out and completes on its own (write/writer-manifests.ts). This module only
  * requests changes and waits, so an interrupted caller can run it again and finds the remaining work.
  *
@@ -15,6 +15,8 @@ import type { PgConfig } from '../../src/register/values.ts';
 import type { MemberChange } from '../log/volume-log.ts';
 import { pause } from '../cluster/io/pause.ts';
 import { retryUntilDeadline } from '../cluster/io/retry.ts';
+import { interleave } from './interleave.ts';
+import { isKeptBy, type PlannedVolume } from './move-plan.ts';
 
 /** Reads and changes one volume's membership, locally or through its primary. */
 export interface MembersAccess {
@@ -25,6 +27,12 @@ export interface MembersAccess {
   moveRegisters(members: readonly NodeId[]): Promise<void>;
 }
 
+export interface MembersVisit {
+  /** Gives access at the volume's current primary. Opens the volume if it has none. */
+  access(): Promise<MembersAccess>;
+  end(): Promise<void>;
+}
+
 export interface MembersReading {
   readonly pgs: readonly PgConfig[];
   readonly changes: readonly MemberChange[];
@@ -33,7 +41,13 @@ export interface MembersReading {
 
 type MovePhase = MemberChange['phase'] | 'waiting' | 'done';
 
-export interface MoveProgress {
+export type MoveProgress =
+  | SegmentProgress
+  /** The manifest and retention registers of a volume have moved. */
+  | { readonly kind: 'registers'; readonly volume: string };
+
+interface SegmentProgress {
+  readonly kind: 'moving';
   readonly volume: string;
   readonly pg: PgIndex;
   readonly phase: MovePhase;
@@ -45,9 +59,7 @@ export interface MoveProgress {
 
 export interface MoveOptions {
   readonly leaving: NodeId;
-  readonly volumes: readonly string[];
-  /** Gives access to a volume's membership. Opens the volume if it has no primary. */
-  readonly access: (volume: string) => Promise<MembersAccess>;
+  readonly visit: (volume: string) => MembersVisit;
   /** Chooses the replacement for `leaving` among these members. Rejects with NO_PLACE. */
   readonly choose: (members: readonly NodeId[]) => Promise<NodeId>;
   readonly clock: Clock;
@@ -56,80 +68,118 @@ export interface MoveOptions {
   readonly isAbandoned: () => boolean;
 }
 
-type AccessOptions = Pick<MoveOptions, 'access' | 'clock' | 'timers' | 'isAbandoned'>;
+type AccessOptions = Pick<MoveOptions, 'clock' | 'timers' | 'isAbandoned'>;
 
+/** The move of a small volume mostly waits. The storage nodes limit how many segments they copy at once. */
+const VOLUMES_AT_ONCE = 32;
 const POLL_PAUSE_MS = 100;
 /** Progress is reported at least this often, so that the client knows that the move is still running. */
 const REPORT_INTERVAL_MS = 1_000;
 /** How long to retry while a volume has no responsive writer, as during a failover. */
 const ACCESS_TIMEOUT_MS = 60_000;
 
-interface VolumePg {
-  readonly volume: string;
-  readonly pg: PgIndex;
+interface MoveTotals {
+  doneSegments: number;
+  totalSegments: number;
 }
 
-export async function* moveSegments(options: MoveOptions): AsyncGenerator<MoveProgress> {
-  const pieces: VolumePg[] = [];
-  for (const volume of options.volumes) {
-    const { pgs } = await read(options, volume);
-    for (const config of pgs) {
-      if (isKeptBy(config, options.leaving)) pieces.push({ volume, pg: config.pg });
-    }
-  }
-  for (const [done, piece] of pieces.entries()) {
-    const totals = { doneSegments: done, totalSegments: pieces.length };
-    for await (const { phase, to } of movePiece(options, piece)) {
-      const finished = phase === 'done' ? done + 1 : done;
-      yield { ...piece, phase, to, ...totals, doneSegments: finished };
+/** Moves the segments and then the registers of each volume, in one visit. `groups` is a result of `planMoves`. */
+export async function* moveVolumes(
+  options: MoveOptions,
+  groups: readonly (readonly PlannedVolume[])[],
+): AsyncGenerator<MoveProgress> {
+  const totals = {
+    doneSegments: 0,
+    totalSegments: groups.flat().reduce((sum, { segments }) => sum + segments, 0),
+  };
+  for (const group of groups) {
+    for await (const step of interleave(group, VOLUMES_AT_ONCE, (one) => moveVolume(options, one, totals))) {
+      yield step;
       if (options.isAbandoned()) return;
     }
   }
 }
 
-/** Moves the registers of every volume that has a copy on `leaving`. Yields each volume once it is moved. */
-export async function* moveRegistersOff(
-  options: AccessOptions & Pick<MoveOptions, 'volumes' | 'leaving' | 'choose'>,
-): AsyncGenerator<string> {
-  const { leaving } = options;
-  for (const volume of options.volumes) {
-    const hasMoved = await requestUnlessDropped(options, volume, async (access) => {
-      const { members } = (await access.read()).registers;
-      if (!members.includes(leaving)) return false;
-      const taker = await options.choose(members);
-      await access.moveRegisters(members.map((node) => (node === leaving ? taker : node)));
-      return true;
-    });
-    if (hasMoved === true) yield volume;
-    if (options.isAbandoned()) return;
+async function* moveVolume(
+  options: MoveOptions,
+  { label: volume, segments, hasRegisters }: PlannedVolume,
+  totals: MoveTotals,
+): AsyncGenerator<MoveProgress, void> {
+  const visit = options.visit(volume);
+  try {
+    const pgs = (await read(options, visit)).pgs.filter((config) => isKeptBy(config, options.leaving));
+    totals.totalSegments += pgs.length - segments;
+    for (const { pg } of pgs) {
+      for await (const step of moveSegment(options, visit, pg)) {
+        if (step.phase === 'done') totals.doneSegments += 1;
+        yield { kind: 'moving', volume, pg, ...step, ...totals };
+      }
+    }
+    const hasMoved = await requestUnlessDropped(options, visit, (access) =>
+      moveRegisters(options, access, hasRegisters),
+    );
+    if (hasMoved === true) yield { kind: 'registers', volume };
+  } finally {
+    await visit.end();
   }
+}
+
+/** Returns false if nothing had to move. `isListed` means that the volume's name still led to `leaving`. */
+async function moveRegisters(
+  { leaving, choose }: MoveOptions,
+  access: MembersAccess,
+  isListed: boolean,
+): Promise<boolean> {
+  const { members } = (await access.read()).registers;
+  const isMember = members.includes(leaving);
+  if (!isMember && !isListed) return false;
+  // A request for the same members completes a move that was interrupted before the name followed.
+  const taker = isMember ? await choose(members) : leaving;
+  await access.moveRegisters(members.map((node) => (node === leaving ? taker : node)));
+  return true;
 }
 
 /** Reverts every pending change that moves a segment off `leaving`, and returns their number. */
 export async function revertMoves(
-  options: AccessOptions & Pick<MoveOptions, 'volumes'>,
-  leaving: NodeId,
+  options: Omit<MoveOptions, 'choose'>,
+  volumes: readonly string[],
 ): Promise<number> {
+  const { leaving } = options;
   let reverted = 0;
-  for (const volume of options.volumes) {
-    const { changes } = await read(options, volume);
-    for (const change of changes) {
-      if (change.to.includes(leaving) || !change.from.includes(leaving)) continue;
-      const outcome = await requestUnlessDropped(options, volume, (access) => access.revert(change.pg));
-      if (outcome !== 'dropped') reverted += 1;
+  for (const volume of volumes) {
+    const visit = options.visit(volume);
+    try {
+      for (const change of (await read(options, visit)).changes) {
+        if (change.to.includes(leaving) || !change.from.includes(leaving)) continue;
+        const outcome = await requestUnlessDropped(options, visit, (access) => access.revert(change.pg));
+        if (outcome !== 'dropped') reverted += 1;
+        // A borrowed log would be closed before it has committed the change.
+        await requestUnlessDropped(options, visit, (access) => requireEnded(access, change.pg));
+      }
+    } finally {
+      await visit.end();
     }
   }
   return reverted;
 }
 
+async function requireEnded(access: MembersAccess, pg: PgIndex): Promise<void> {
+  if ((await access.read()).changes.some((change) => change.pg === pg && change.phase === 'ending'))
+    throw new TidemarkError('CHANGE_UNDER_WAY', `the reverted membership of PG ${pg} is not committed yet`);
+}
+
 type MoveStep = { readonly phase: MovePhase; readonly to: NodeId | null };
 
-async function* movePiece(options: MoveOptions, { volume, pg }: VolumePg): AsyncGenerator<MoveStep> {
+async function* moveSegment(
+  options: MoveOptions,
+  visit: MembersVisit,
+  pg: PgIndex,
+): AsyncGenerator<MoveStep> {
   const { leaving, clock, timers } = options;
   let last: MoveStep | null = null;
   let reportedMs = Number.NEGATIVE_INFINITY;
   for (;;) {
-    const step = await requestUnlessDropped(options, volume, (access) => advance(options, access, pg));
+    const step = await requestUnlessDropped(options, visit, (access) => advance(options, access, pg));
     if (step === 'dropped') return;
     const nowMs = clock.now().monotonicMs;
     const isNew = step.phase !== last?.phase || step.to !== last.to;
@@ -165,27 +215,23 @@ async function advance(options: MoveOptions, access: MembersAccess, pg: PgIndex)
   return { phase: 'proposing', to: taker };
 }
 
-function isKeptBy({ members, proposed }: PgConfig, node: NodeId): boolean {
-  return members.includes(node) || proposed?.includes(node) === true;
-}
-
 /** Reads a volume's membership. A volume that was dropped in the meantime has nothing to move. */
 async function read(
   options: AccessOptions,
-  volume: string,
+  visit: MembersVisit,
 ): Promise<Pick<MembersReading, 'pgs' | 'changes'>> {
-  const reading = await requestUnlessDropped(options, volume, (access) => access.read());
+  const reading = await requestUnlessDropped(options, visit, (access) => access.read());
   return reading === 'dropped' ? { pgs: [], changes: [] } : reading;
 }
 
 /** Like `request`, but returns 'dropped' if the volume no longer exists. */
 async function requestUnlessDropped<T>(
   options: AccessOptions,
-  volume: string,
+  visit: MembersVisit,
   call: (access: MembersAccess) => Promise<T>,
 ): Promise<T | 'dropped'> {
   try {
-    return await request(options, volume, call);
+    return await request(options, visit, call);
   } catch (error) {
     const isGone = isTidemarkError(error, 'VOLUME_NOT_FOUND') || isTidemarkError(error, 'VOLUME_DROPPED');
     if (!isGone) throw error;
@@ -196,13 +242,13 @@ async function requestUnlessDropped<T>(
 /** Runs `call` against the volume's current primary, and retries transient errors such as a failover. */
 async function request<T>(
   options: AccessOptions,
-  volume: string,
+  visit: MembersVisit,
   call: (access: MembersAccess) => Promise<T>,
 ): Promise<T> {
   const shouldRetry = (error: unknown): boolean =>
     hasCodeIn(error, SEGMENT_MOVE_RETRIES) && !options.isAbandoned();
   const policy = { timeoutMs: ACCESS_TIMEOUT_MS, pauseMs: 5 * POLL_PAUSE_MS, shouldRetry };
-  return retryUntilDeadline(options, policy, async () => call(await options.access(volume)));
+  return retryUntilDeadline(options, policy, async () => call(await visit.access()));
 }
 
 function abandoned(leaving: NodeId): TidemarkError {

@@ -19,6 +19,7 @@ import { type Reopening, SlotGuard } from './guard.ts';
 import { VolumeOpener, type VolumeOpenerOptions, type VolumeWatcher } from './opener.ts';
 import type { RecentClone } from './recent-clones.ts';
 import { type OnEnded, type OpenedPast, type OpenedVolume, VolumeRegistry } from './registry.ts';
+import type { LogLoan } from './slot.ts';
 import type { SlotState, Transition } from './transitions.ts';
 
 export interface OpenVolumesOptions extends VolumeOpenerOptions {
@@ -79,6 +80,14 @@ export class OpenVolumes {
    */
   get(name: string): Promise<OpenedVolume> {
     return this.#registry.get(name);
+  }
+
+  /**
+   * Takes a closed volume over for maintenance, without an engine and without making room. Whoever wants the volume
+   * meanwhile ends the loan. Returns null if the volume is in use here. The log rejects as `get` does.
+   */
+  borrowLog(name: string): LogLoan | null {
+    return this.#registry.lend(name, () => this.#opener.openLogByName(name));
   }
 
   /** Returns what the volume is doing on this node. */

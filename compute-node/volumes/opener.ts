@@ -108,8 +108,19 @@ export class VolumeOpener {
     return this.open(() => this.#takeOverByName(name), onEnded);
   }
 
+  /** Opens only the volume's log. The watchers are not told, and its mode is not applied. */
+  openLogByName(name: string): Promise<AdministeredLog> {
+    const opening = this.#takeOverByName(name).then((takenOver) => this.#openLog(takenOver));
+    this.#takeoverBackoff.watch(opening);
+    return opening;
+  }
+
   async open(takeOver: () => Promise<TakenOver>, onEnded: OnEnded): Promise<OpenedVolume> {
-    const opening = takeOver().then((takenOver) => this.#openLog(takenOver));
+    const opening = takeOver().then((takenOver) => {
+      const log = this.#openLog(takenOver);
+      for (const watcher of this.#watchers) watcher.onOpened?.(log);
+      return log;
+    });
     this.#takeoverBackoff.watch(opening);
     try {
       let mode: VolumeMode | null = null;
@@ -192,7 +203,6 @@ export class VolumeOpener {
       commitTimeoutMs,
       logger,
     });
-    for (const watcher of this.#watchers) watcher.onOpened?.(log);
     void finishRegisterMove(directory, takenOver.name, log.members, logger);
     return log;
   }

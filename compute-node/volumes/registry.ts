@@ -19,7 +19,7 @@ import type { Lsn } from '../../src/log/lsn.ts';
 import type { VolumeMode } from '../../src/register/mode.ts';
 import type { Engine } from '../engine/api.ts';
 import type { AdministeredLog, VolumeLog } from '../log/volume-log.ts';
-import { CLOSED, type OpenInSlot, VolumeSlot, type SlotEntry, type SlotTurn } from './slot.ts';
+import { CLOSED, type LogLoan, type OpenInSlot, VolumeSlot, type SlotEntry, type SlotTurn } from './slot.ts';
 import type { SlotState, Transition } from './transitions.ts';
 
 /** A volume opened at one past read point. */
@@ -142,9 +142,18 @@ export class VolumeRegistry {
     return slot?.state.kind === 'open' && this.#mayClose(slot) ? slot.opened : null;
   }
 
+  /** Opens only the log of a volume. Returns null if this node is doing anything with the volume. */
+  lend(name: string, open: () => Promise<AdministeredLog>): LogLoan | null {
+    this.#requireRunning();
+    return this.#volumes.has(name) ? null : this.#slotOf(this.#volumes, name).lend(open);
+  }
+
   /** The volume, if it is open or being opened. */
   peek(name: string): Promise<OpenedVolume> | null {
-    const entry = this.#volumes.get(name)?.entry;
+    const slot = this.#volumes.get(name);
+    // The caller may be serving another node, which cannot take the volume over while the log sends heartbeats.
+    slot?.endLoan();
+    const entry = slot?.entry;
     if (entry == null) return null;
     entry.timesRequested += 1;
     return entry.opening;

@@ -10,10 +10,11 @@
  * 3. An engine is closed before its log client, so that nothing is submitted to a closed log.
  * 4. A transition starts as soon as the table in transitions.ts allows it. If it need not wait, it starts
  *    synchronously, so what its caller has just checked still holds.
+ * 5. A volume whose log is lent counts as closed. An opening or a transition first ends the loan.
  */
 import type { TidemarkError } from '../../src/base/errors.ts';
 import type { Engine } from '../engine/api.ts';
-import type { VolumeLog } from '../log/volume-log.ts';
+import type { AdministeredLog, VolumeLog } from '../log/volume-log.ts';
 import type { Peer } from '../peers/messages.ts';
 import { mustWait, PRECEDENCE, type SlotState, type Transition } from './transitions.ts';
 
@@ -52,6 +53,15 @@ export interface SlotTurn {
   readonly onOver: (() => void)[];
 }
 
+/** The log of a closed volume, opened without an engine for maintenance. */
+export interface LogLoan {
+  readonly log: Promise<AdministeredLog>;
+  /** True once the volume is wanted for something else, or the log has ended. */
+  readonly isOver: boolean;
+  /** Closes the log. It never rejects. */
+  end(): Promise<void>;
+}
+
 interface SlotOwner {
   /** Throws UNAVAILABLE if this compute node is stopping. */
   requireRunning(): void;
@@ -68,6 +78,7 @@ export class VolumeSlot<T extends Occupant> {
   readonly #owner: SlotOwner;
   #entry: SlotEntry<T> | null = null;
   #closing: Promise<void> | null = null;
+  #loan: LogLoan | null = null;
   /** The number of operations that are going to write to the volume. */
   #keeps = 0;
   /** The running and the queued transitions, in the order of their arrival. */
@@ -104,6 +115,7 @@ export class VolumeSlot<T extends Occupant> {
   /** Runs `work` as the transition `by`, after the transitions that it must wait for. */
   async transition<Result>(by: Transition, work: (turn: SlotTurn) => Promise<Result>): Promise<Result> {
     const turn: SlotTurn = { by, stage: 'queued', next: null, start: () => {}, onOver: [] };
+    this.endLoan();
     this.#turns.push(turn);
     this.#startTurns();
     if (turn.stage === 'queued') {
@@ -142,6 +154,7 @@ export class VolumeSlot<T extends Occupant> {
   /** Returns the entry, and starts an opening by `open` if there is none. */
   enter(open: OpenInSlot<T>): SlotEntry<T> {
     if (this.#entry !== null) return this.#entry;
+    this.endLoan();
     let ended: Error | null = null;
     const onEnded = (reason: Error): void => {
       ended = reason;
@@ -178,6 +191,34 @@ export class VolumeSlot<T extends Occupant> {
     return entry;
   }
 
+  /** Opens only the volume's log (invariant 5). The slot must be vacant. */
+  lend(open: () => Promise<AdministeredLog>): LogLoan {
+    let closing: Promise<void> | null = null;
+    const loan = {
+      log: open(),
+      isOver: false,
+      end: (): Promise<void> => {
+        if (closing !== null) return closing;
+        loan.isOver = true;
+        this.#loan = null;
+        closing = this.#trackClose(
+          loan.log.then(
+            (log) => log.close(),
+            () => {},
+          ),
+        );
+        return closing;
+      },
+    };
+    this.#loan = loan;
+    loan.log.then((log) => log.onEnded(loan.end), loan.end);
+    return loan;
+  }
+
+  endLoan(): void {
+    void this.#loan?.end();
+  }
+
   /** Closes the volume even if it is in use. An opening in progress is completed first. */
   close(reason: TidemarkError): Promise<void> {
     return this.#afterOpening(() => this.closeNow(reason));
@@ -196,12 +237,7 @@ export class VolumeSlot<T extends Occupant> {
     const { opened } = this;
     if (opened !== null) {
       this.#entry = null;
-      this.#closing = shut(opened, reason)
-        .catch((error: unknown) => this.#owner.onCloseFailed(error))
-        .finally(() => {
-          this.#closing = null;
-          this.#reportIfVacant();
-        });
+      void this.#trackClose(shut(opened, reason));
     }
     return this.#closing ?? Promise.resolve();
   }
@@ -209,12 +245,25 @@ export class VolumeSlot<T extends Occupant> {
   /** Empties the slots of a node that stops. It closes their volumes once all openings have ended. */
   static async closeAll(slots: readonly VolumeSlot<Occupant>[]): Promise<void> {
     const openings = slots.flatMap((slot) => slot.#entry?.opening ?? []);
-    for (const slot of slots) slot.#entry = null;
+    for (const slot of slots) {
+      slot.#entry = null;
+      slot.endLoan();
+    }
     const results = await Promise.allSettled(openings);
     await Promise.allSettled([
       ...results.map((result) => (result.status === 'fulfilled' ? shut(result.value) : null)),
       ...slots.map((slot) => slot.#closing),
     ]);
+  }
+
+  #trackClose(closing: Promise<void>): Promise<void> {
+    this.#closing = closing
+      .catch((error: unknown) => this.#owner.onCloseFailed(error))
+      .finally(() => {
+        this.#closing = null;
+        this.#reportIfVacant();
+      });
+    return this.#closing;
   }
 
   /** Calls `act` at a time when no opening is in progress. */
@@ -243,8 +292,8 @@ export class VolumeSlot<T extends Occupant> {
   }
 
   #reportIfVacant(): void {
-    if (this.#entry === null && this.#closing === null && this.#keeps === 0 && this.#turns.length === 0)
-      this.#owner.onVacant();
+    const isEmpty = this.#entry === null && this.#closing === null && this.#loan === null;
+    if (isEmpty && this.#keeps === 0 && this.#turns.length === 0) this.#owner.onVacant();
   }
 }
 

@@ -12,13 +12,14 @@ it.each([
 ])('ends a drain that leaves %i segments with "%s"', async (segments, note) => {
   const cluster = { nodes: [...TEST_NODES, { nodeId: SPARE, az: 'az1', address: '' }], draining: [] };
   const view = { value: cluster, refresh: async () => cluster, change: async () => cluster };
-  const status = { refusal: null, segments: Array.from({ length: segments }) };
+  const status = { refusal: null, totals: { segments } };
   let readings = 0;
   const operations = new NodeOperations({
     directory: { cluster, view, list: async () => [], records: { list: async () => [] } },
     clients: new Map([[SPARE, { call: async () => status }]]),
     clock: { now: () => ({ monotonicMs: 60_000 * readings++ }) },
     timers: nodeTimers,
+    manifestsOf: async () => new Map(),
   } as unknown as OperationsOptions);
   let last: unknown;
   for await (const progress of operations.drain(SPARE, () => false)) last = progress;

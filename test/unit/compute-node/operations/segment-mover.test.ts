@@ -1,11 +1,11 @@
-/** A drain continues with the other volumes when a volume is dropped at any of its steps. */
+/** Tests which volumes a drain visits, in which order, and how it copes with those that are dropped or fail. */
 import { expect, test } from 'vitest';
+import { type ListedVolume, planMoves } from '../../../../compute-node/operations/move-plan.ts';
 import {
   type MembersAccess,
   type MembersReading,
   type MoveOptions,
-  moveRegistersOff,
-  moveSegments,
+  moveVolumes,
   revertMoves,
 } from '../../../../compute-node/operations/segment-mover.ts';
 import { nodeClock } from '../../../../src/adapters/clock.ts';
@@ -44,12 +44,14 @@ function drain(code: ErrorCode, accessCount: number, changes: readonly object[] 
   let accessesLeft = accessCount;
   return {
     leaving: LEAVING,
-    volumes: ['dropped', 'kept'],
-    access: async (name) => {
-      if (name === 'kept') return kept;
-      if (accessesLeft-- > 0) return dropped;
-      throw new TidemarkError(code, `${name} failed`);
-    },
+    visit: (name) => ({
+      access: async () => {
+        if (name === 'kept') return kept;
+        if (accessesLeft-- > 0) return dropped;
+        throw new TidemarkError(code, `${name} failed`);
+      },
+      end: async () => {},
+    }),
     choose: async () => 'a3' as NodeId,
     clock: nodeClock,
     timers: nodeTimers,
@@ -57,22 +59,59 @@ function drain(code: ErrorCode, accessCount: number, changes: readonly object[] 
   };
 }
 
-async function movedVolumes(options: MoveOptions): Promise<string[]> {
+/** Returns the volumes whose segments and registers have moved. */
+async function movedVolumes(options: MoveOptions, labels = ['dropped', 'kept']): Promise<string[]> {
   const moved: string[] = [];
-  for await (const step of moveSegments(options)) if (step.phase === 'done') moved.push(step.volume);
+  const group = labels.map((label) => ({ label, segments: 1, hasRegisters: true }));
+  for await (const step of moveVolumes(options, [group]))
+    if (step.kind === 'registers') moved.push(step.volume);
   return moved;
 }
 
 test.each(['VOLUME_NOT_FOUND', 'VOLUME_DROPPED'] as const)('%s skips only that volume', async (code) => {
-  for (const accessCount of [0, 1, 2]) expect(await movedVolumes(drain(code, accessCount))).toEqual(['kept']);
-
-  const moved: string[] = [];
-  for await (const name of moveRegistersOff(drain(code, 0))) moved.push(name);
-  expect(moved).toEqual(['kept']);
-
-  expect(await revertMoves(drain(code, 1, [{ pg: 0, from: MEMBERS, to: MOVED }]), LEAVING)).toBe(1);
+  for (const accessCount of [0, 1, 2, 3])
+    expect(await movedVolumes(drain(code, accessCount))).toEqual(['kept']);
+  const changing = drain(code, 1, [{ pg: 0, from: MEMBERS, to: MOVED }]);
+  expect(await revertMoves(changing, ['dropped', 'kept'])).toBe(1);
 });
 
-test('any other permanent error ends the drain', async () => {
-  await expect(movedVolumes(drain('CORRUPT', 1))).rejects.toMatchObject({ code: 'CORRUPT' });
+test('visits a bounded number of volumes at once, and ends every visit, also after a permanent error', async () => {
+  const visiting = new Set<string>();
+  let most = 0;
+  const visit = (name: string) => {
+    const access = volume([]);
+    most = Math.max(most, visiting.add(name).size);
+    return {
+      access: async () => (name === 'bad' ? Promise.reject(new TidemarkError('CORRUPT', 'bad')) : access),
+      end: async () => void visiting.delete(name),
+    };
+  };
+  const options = { ...drain('CORRUPT', 0), visit };
+  const labels = Array.from({ length: 70 }, (_, i) => `v${i}`);
+  expect((await movedVolumes(options, labels)).sort()).toEqual(labels.toSorted());
+  await expect(movedVolumes(options, labels.with(5, 'bad'))).rejects.toMatchObject({ code: 'CORRUPT' });
+  expect([most, visiting.size]).toEqual([32, 0]);
+});
+
+test('plans clones before their parents, and leaves out only what is proven to be elsewhere', () => {
+  const listed = (label: string, parent: string | null, members: string[] | null, registerMembers = MOVED) =>
+    ({
+      label,
+      record: { volume: label, registerMembers },
+      manifest: members && {
+        pgs: [{ members, proposed: null }],
+        runs: [{ parent: parent && { volume: parent } }],
+      },
+    }) as unknown as ListedVolume;
+  const volumes = [
+    listed('root', null, MEMBERS),
+    listed('moved', 'root', MOVED),
+    listed('grandchild', 'moved', MEMBERS),
+    listed('unproven', null, null),
+    listed('registers', null, MOVED, MEMBERS),
+  ];
+  expect(planMoves(volumes, LEAVING).map((group) => group.map(({ label }) => label))).toEqual([
+    ['grandchild', 'unproven', 'registers'],
+    ['root'],
+  ]);
 });

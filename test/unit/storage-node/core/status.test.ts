@@ -1,0 +1,48 @@
+import { expect, it } from 'vitest';
+import { addUp } from '../../../../src/messages/segment-totals.ts';
+import type { StatusRequest } from '../../../../src/messages/status.ts';
+import { StorageCluster, TEST_CLUSTER } from '../../../support/storage-cluster.ts';
+import { TestVolume } from '../../../support/storage-volume.ts';
+
+function writtenCluster() {
+  const cluster = new StorageCluster();
+  const first = cluster.nodeIds[0]!;
+  const add = (name: string) => {
+    const volume = new TestVolume(name);
+    const records = volume.writeMany(2, 4);
+    for (const node of cluster.nodeIds) {
+      cluster.ask(node, 'install', volume.install());
+      cluster.ask(node, 'append', volume.append(records));
+      cluster.ask(node, 'append', volume.append([], { vdl: volume.lastLsn }));
+    }
+  };
+  for (const name of ['vol00003', 'vol00001', 'vol00002']) add(name);
+  const status = (request: Partial<StatusRequest> = {}) =>
+    cluster.ask(first, 'status', { clusterId: TEST_CLUSTER, ...request });
+  return { cluster, first, add, status };
+}
+
+it('lists each segment once in pages, while others are added', () => {
+  const { add, status } = writtenCluster();
+  const { segments, nextSegment = 0 } = status({ maxSegments: 2 });
+  add('vol00000');
+  const last = status({ maxSegments: 2, fromSegment: nextSegment });
+  expect([segments.length, last.nextSegment]).toEqual([2, undefined]);
+  expect([...segments, ...last.segments]).toEqual(status().segments);
+});
+
+it('reports the totals of its list while segments are coalesced, quarantined and repaired', () => {
+  const { cluster, first, status } = writtenCluster();
+  const totals = () => {
+    const reply = status({ onlyTotals: true });
+    expect(reply).toMatchObject({ segments: [], totals: addUp(status().segments) });
+    return reply.totals!;
+  };
+  expect(totals().uncoalescedRecords).toBeGreaterThan(0);
+  cluster.advance(30_000);
+  expect(totals()).toMatchObject({ segments: 3, uncoalescedRecords: 0, notVoting: 0 });
+  for (const segment of cluster.core(first)!.segments.all()) segment.markSuspect();
+  expect(totals().notVoting).toBe(3);
+  cluster.advance(30_000);
+  expect(totals().notVoting).toBe(0);
+});
