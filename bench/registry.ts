@@ -183,6 +183,11 @@ export const SUITES: Readonly<Record<string, Entry>> = {
     about: 'a thousand volumes, ten of them busy: memory, and the first response of idle ones',
     load: async () => (await import('./suites/idle.ts')).idle,
   },
+  tenants: {
+    about:
+      '10,000 volumes: the cost of idling, of managing one, of a restart, a lost disk and a replaced node',
+    load: async () => (await import('./suites/tenants.ts')).tenants,
+  },
   capacity: {
     about: 'many volumes: commits, cache memory, and their balance as compute nodes join and leave',
     load: async () => (await import('./suites/capacity.ts')).capacity,

@@ -189,6 +189,11 @@ function storageMetricsText(readings: readonly NodeReading[], tls: Tls | null = 
       perNode(({ journalWriteMicros }) => journalWriteMicros / MICROS_PER_SECOND),
     ),
     counter(
+      'storage_requests_total',
+      'Requests received from compute nodes and peers.',
+      perNode(({ requests }) => requests ?? null),
+    ),
+    counter(
       'storage_page_reads_total',
       'Pages read for compute nodes.',
       perNode(({ readChains }) => readChains.reduce((sum, count) => sum + count, 0)),

@@ -1,6 +1,7 @@
 /** Restarts storage nodes, and measures the time from the start of a new process to its first vote. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
+import type { StatusReply } from '../../src/messages/status.ts';
 import { whyNotVoting } from '../../src/messages/voting.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { untilAtRest } from '../process-io.ts';
@@ -31,18 +32,18 @@ export async function untilVoting(node: ClusterNode): Promise<void> {
   while (!(await isVoting(node))) await sleep(POLL_MS);
 }
 
+function isVoting(node: ClusterNode): Promise<boolean> {
+  return totalsStatusOf(node).then(
+    (status) => whyNotVoting(status) === null,
+    () => false,
+  );
+}
+
 /** Each attempt has its own client, because a client waits longer after every failed connection. */
-async function isVoting({ address }: ClusterNode): Promise<boolean> {
+export async function totalsStatusOf({ address }: ClusterNode): Promise<StatusReply> {
   const client = new GrpcStorageNodeClient({ address });
   try {
-    const status = await client.call(
-      'status',
-      { clusterId: '', onlyTotals: true },
-      { timeoutMs: STATUS_TIMEOUT_MS },
-    );
-    return whyNotVoting(status) === null;
-  } catch {
-    return false;
+    return await client.call('status', { clusterId: '', onlyTotals: true }, { timeoutMs: STATUS_TIMEOUT_MS });
   } finally {
     client.close();
   }

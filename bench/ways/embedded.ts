@@ -41,19 +41,7 @@ export async function openEmbedded(
   name: string,
   connect?: (node: ClusterNode) => StorageNodeClient,
 ): Promise<EmbeddedVolume> {
-  const node = await ComputeNode.open({
-    computeId: name,
-    advertiseUrl: name,
-    nodes,
-    ...(connect === undefined ? {} : { connect }),
-    workerUrl: ENGINE_WORKER_URL,
-    engineLimits: engineLimits({}, planMemory(containerMemoryBytes())),
-    commitTimeoutMs: DEFAULT_COMMIT_TIMEOUT_MS,
-    maxOpenVolumes: DEFAULT_MAX_OPEN_VOLUMES,
-    pgPages: DEFAULT_PG_PAGES,
-    windowMs: DEFAULT_WINDOW_MS,
-    logger: silentLogger,
-  });
+  const node = await openComputeNode(nodes, name, connect);
   context.closeLater(() => node.close());
   await node.ensureVolume(name);
   const { log, engine } = await node.volume(name);
@@ -66,6 +54,27 @@ export async function openEmbedded(
   );
   await setup.close();
   return { node, log, engine };
+}
+
+/** The caller closes the node. */
+export function openComputeNode(
+  nodes: readonly ClusterNode[],
+  name: string,
+  connect?: (node: ClusterNode) => StorageNodeClient,
+): Promise<ComputeNode> {
+  return ComputeNode.open({
+    computeId: name,
+    advertiseUrl: name,
+    nodes,
+    ...(connect === undefined ? {} : { connect }),
+    workerUrl: ENGINE_WORKER_URL,
+    engineLimits: engineLimits({}, planMemory(containerMemoryBytes())),
+    commitTimeoutMs: DEFAULT_COMMIT_TIMEOUT_MS,
+    maxOpenVolumes: DEFAULT_MAX_OPEN_VOLUMES,
+    pgPages: DEFAULT_PG_PAGES,
+    windowMs: DEFAULT_WINDOW_MS,
+    logger: silentLogger,
+  });
 }
 
 export function connectWriters({ engine }: EmbeddedVolume, count: number): Promise<EngineConnection[]> {

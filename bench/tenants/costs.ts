@@ -1,0 +1,110 @@
+/** Measures what should not depend on the number of volumes: idling, managing one volume, and monitoring. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { primaryOf } from '../compute-pair.ts';
+import { median } from '../contest.ts';
+import { AdminDriver } from '../drivers/admin.ts';
+import type { WsTarget } from '../drivers/ws.ts';
+import { totalsStatusOf } from '../large/restart.ts';
+import { request } from '../many-volumes.ts';
+import { cpuTimeMs, processMemoryBytes, untilAtRest } from '../process-io.ts';
+import type { OwnCluster } from '../suite.ts';
+import { TEMPLATE } from './population.ts';
+
+const OPERATIONS = 60;
+const PROBES = 100;
+const FAILOVERS = 9;
+/** The work that an operation leaves to the background counts too. */
+const AFTERMATH_MS = 1_500;
+
+export interface IdleCost {
+  /** The share of a core that all processes use together. */
+  readonly percent: number;
+  /** The calls that the busiest storage node receives, from compute nodes and from its peers. */
+  readonly callsPerSecond: number;
+  readonly storageNodeBytes: number;
+  readonly computeNodeBytes: number;
+}
+
+/** Milliseconds, by the name of what was measured. */
+export type NamedTimes = Readonly<Record<string, number>>;
+
+const pidsOf = (own: OwnCluster): readonly number[] => [...own.storagePids, ...own.computePids];
+const mostMemory = (pids: readonly number[]): number =>
+  Math.max(...pids.map((pid) => processMemoryBytes(pid) ?? Number.NaN));
+
+export async function idleCost(own: OwnCluster, durationMs: number): Promise<IdleCost> {
+  const calls = () =>
+    Promise.all(own.nodes.map(async (node) => (await totalsStatusOf(node)).requests ?? Number.NaN));
+  await untilAtRest(pidsOf(own));
+  // V8 shrinks a heap some seconds after its thread has become idle.
+  await sleep(durationMs / 2);
+  const before = await calls();
+  const usedMs = await cpuOf(own, () => sleep(durationMs));
+  const received = (await calls()).map((count, i) => count - before[i]!);
+  return {
+    percent: (100 * usedMs) / durationMs,
+    callsPerSecond: (1_000 * Math.max(...received)) / durationMs,
+    storageNodeBytes: mostMemory(own.storagePids),
+    computeNodeBytes: mostMemory(own.computePids),
+  };
+}
+
+/** Returns the CPU time of all processes for each operation, from the second of two rounds. */
+export async function managementCosts(own: OwnCluster, admin: AdminDriver): Promise<NamedTimes> {
+  const each = async (call: (i: number) => Promise<unknown>): Promise<number> => {
+    const usedMs = await cpuOf(own, async () => {
+      for (let i = 0; i < OPERATIONS; i += 1) await call(i);
+      await sleep(AFTERMATH_MS);
+    });
+    return usedMs / OPERATIONS;
+  };
+  const round = async (): Promise<NamedTimes> => ({
+    'create a volume': await each((i) => admin.json('POST', '/-/volumes', { name: `empty-${i}` })),
+    'clone the template': await each((i) =>
+      admin.json('POST', '/-/clones', { source: TEMPLATE, name: `clone-${i}` }),
+    ),
+    'drop a volume': await each((i) => admin.json('DELETE', `/-/volumes/empty-${i}`)),
+    'drop a clone': await each((i) => admin.json('DELETE', `/-/volumes/clone-${i}`)),
+  });
+  await round();
+  return round();
+}
+
+/** Returns median times. A storage node's metrics come from the same call as its health. */
+export async function responseTimes(own: OwnCluster, target: WsTarget): Promise<NamedTimes> {
+  const get = (path: string) => async (): Promise<void> => {
+    const response = await fetch(target.httpOrigin + path);
+    const text = await response.text();
+    if (!response.ok) throw new Error(`${path} responded with status ${response.status}: ${text}`);
+  };
+  const failOver = async (): Promise<void> => {
+    const at = await primaryOf(own, target);
+    const primary = new AdminDriver({ ...target, httpOrigin: own.computeUrls[at]! });
+    await primary.json('POST', `/-/volumes/${target.volume}/failover`, {}).finally(() => primary.close());
+    await request({ ...target, httpOrigin: own.computeUrls[1 - at]! }, 'INSERT INTO notes DEFAULT VALUES');
+  };
+  return {
+    'health of a storage node': await medianMs(PROBES, () => totalsStatusOf(own.nodes[0]!)),
+    '/metrics': await medianMs(PROBES, get('/metrics')),
+    '/readyz': await medianMs(PROBES, get('/readyz')),
+    'planned failover and a write': await medianMs(FAILOVERS, failOver),
+  };
+}
+
+async function cpuOf(own: OwnCluster, work: () => Promise<void>): Promise<number> {
+  const read = (): number => cpuTimeMs(pidsOf(own)) ?? Number.NaN;
+  const beforeMs = read();
+  await work();
+  return read() - beforeMs;
+}
+
+/** Makes twice as many calls, of which the first half only warms the code up. */
+async function medianMs(count: number, call: () => Promise<unknown>): Promise<number> {
+  const times: number[] = [];
+  while (times.length < 2 * count) {
+    const startMs = performance.now();
+    await call();
+    times.push(performance.now() - startMs);
+  }
+  return median(times.slice(count));
+}
