@@ -9,6 +9,7 @@ import { runBackups } from './commands/backup.ts';
 import { runBitrot } from './commands/bitrot.ts';
 import { runCutOff } from './commands/cut-off.ts';
 import { runDisks } from './commands/disks.ts';
+import { runIdle } from './commands/idle.ts';
 import { runMayhem } from './commands/mayhem.ts';
 import { runMembers } from './commands/members.ts';
 import { runNetwork } from './commands/network.ts';
@@ -20,13 +21,21 @@ import { runZombies } from './commands/zombie.ts';
 import { type CommandContext, lastLine, type Report, writeReport } from './report.ts';
 
 type Numbers = Readonly<
-  Record<'kills' | 'powercuts' | 'rounds' | 'nodes' | 'minutes' | 'flips' | 'reads', number | null>
+  Record<
+    'kills' | 'powercuts' | 'rounds' | 'nodes' | 'minutes' | 'flips' | 'reads' | 'volumes',
+    number | null
+  >
 >;
+
+interface Flags {
+  readonly exhaustive: boolean;
+  readonly from?: string;
+}
 
 interface Command {
   readonly usage: string;
   readonly does: string;
-  readonly run: (context: CommandContext, numbers: Numbers, isExhaustive: boolean) => Promise<Report>;
+  readonly run: (context: CommandContext, numbers: Numbers, flags: Flags) => Promise<Report>;
 }
 
 const COMMANDS: Readonly<Record<string, Command>> = {
@@ -71,6 +80,17 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     does: 'processes are upgraded one by one under load; then the level is raised',
     run: (context, { rounds }) => runUpgrades(context, rounds ?? 3),
   },
+  idle: {
+    usage: 'idle --rounds N --minutes M',
+    does: 'faults after --volumes N have idled for M minutes; --from CHECKOUT upgrades from that release',
+    run: (context, { rounds, minutes, volumes }, { from }) =>
+      runIdle(context, {
+        rounds: rounds ?? 8,
+        volumes: volumes ?? 30,
+        idleMs: (minutes ?? 1) * 60_000,
+        from,
+      }),
+  },
   backup: {
     usage: 'backup --rounds N',
     does: 'kills, a store cut off, backtracks, clones, drops; then random points in time are restored',
@@ -89,7 +109,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   bitrot: {
     usage: 'bitrot --flips N | --exhaustive',
     does: 'flipped bits in every file of a stopped node: harmless, or found and repaired',
-    run: (context, { flips }, isExhaustive) => runBitrot(context, isExhaustive ? null : (flips ?? 2_000)),
+    run: (context, { flips }, { exhaustive }) => runBitrot(context, exhaustive ? null : (flips ?? 2_000)),
   },
   slow: {
     usage: 'slow --nodes N --minutes M',
@@ -120,6 +140,8 @@ async function main(): Promise<number> {
       reads: { type: 'string' },
       flips: { type: 'string' },
       exhaustive: { type: 'boolean', default: false },
+      volumes: { type: 'string' },
+      from: { type: 'string' },
       seed: { type: 'string' },
       json: { type: 'string' },
       verbose: { type: 'boolean', default: false },
@@ -146,9 +168,10 @@ async function main(): Promise<number> {
       nodes: number('nodes', values.nodes),
       minutes: number('minutes', values.minutes),
       reads: number('reads', values.reads),
+      volumes: number('volumes', values.volumes),
       flips: number('flips', values.flips),
     };
-    const report = await command.run(context, numbers, values.exhaustive);
+    const report = await command.run(context, numbers, values);
     for (const what of report.skipped) process.stderr.write(`SKIPPED: ${what}\n`);
     if (values.json !== undefined) writeReport(values.json, report);
     process.stdout.write(`${lastLine(report, performance.now() - startedMs)}\n`);

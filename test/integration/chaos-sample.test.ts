@@ -3,6 +3,7 @@
  */
 import { expect, it, type TestContext } from 'vitest';
 import { runBackups } from '../chaos/commands/backup.ts';
+import { runIdle } from '../chaos/commands/idle.ts';
 import { runMayhem } from '../chaos/commands/mayhem.ts';
 import { runRollbacks } from '../chaos/commands/rollback.ts';
 import { runZombies } from '../chaos/commands/zombie.ts';
@@ -55,6 +56,14 @@ it(
   'serves no stale read from a writer that was paused, nor from one that failed over',
   async (test) => {
     expectKept(await runZombies(context(4, test), 2));
+  },
+  LIMIT_MS,
+);
+
+it(
+  'repairs idle volumes without a client, and serves no stale read from a resting primary',
+  async (test) => {
+    expectKept(await runIdle(context(6, test), { rounds: 3, volumes: 4, idleMs: 3_000 }));
   },
   LIMIT_MS,
 );
