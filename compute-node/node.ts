@@ -265,7 +265,7 @@ export class ComputeNode {
       balancer: this.balancer,
       globalVolumes: () => this.global.held,
     });
-    this.#eraser = new PageEraser(context);
+    this.#eraser = new PageEraser(context, parts.timelines.scheduler);
     this.replicaSource = new ReplicaSourceOnNode(context, this.timelines);
     this.differences = new Differences(context, this.timelines);
     const { tempDirectory, tempBytes } = options.engineLimits;

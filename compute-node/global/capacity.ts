@@ -4,13 +4,8 @@ import type { GlobalContext } from './link/context.ts';
 import { globalStateOf } from './link/mode.ts';
 
 /** Returns the names of all global volumes of the cluster. */
-export async function globalNames({ directory }: GlobalContext): Promise<readonly string[]> {
-  const named = await directory.list();
-  const settings = await directory.settings.readAll(named.map(({ volume }) => volume));
-  return named
-    .filter(({ volume }) => globalStateOf(settings.get(volume)?.mode) !== null)
-    .map(({ name }) => name)
-    .sort();
+export function globalNames({ directory }: GlobalContext): Promise<readonly string[]> {
+  return directory.listing.namesByMode((mode) => globalStateOf(mode) !== null);
 }
 
 /** Rejects with OVERLOADED if one more global volume would leave no room to open any other volume. */

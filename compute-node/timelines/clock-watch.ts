@@ -11,13 +11,14 @@
  *   invalid, if it had commits. This is assumed if the clock jumps past the timestamps.
  */
 import { isTidemarkError } from '../../src/base/errors.ts';
-import type { Now, Timer } from '../../src/env/env.ts';
+import type { Now } from '../../src/env/env.ts';
 import type { VolumeId } from '../../src/log/lsn.ts';
 import type { SkewedPeriod } from '../../src/register/values.ts';
 import { CLOCK_TOLERANCE_MICROS, stampLeadMicros } from '../../src/timeline/clock-skew.ts';
 import { headRun } from '../../src/timeline/visibility.ts';
 import type { AdministeredLog, StampsAhead } from '../log/volume-log.ts';
 import type { ComputeContext } from './context.ts';
+import type { Scheduler } from './scheduler.ts';
 
 const LOOK_INTERVAL_MS = 1_000;
 
@@ -35,13 +36,12 @@ export class ClockWatch {
   /** The unresolved episodes, by volume. They are kept when a volume is closed. */
   readonly #episodes = new Map<VolumeId, Episode>();
   readonly #started: Now;
-  readonly #timer: Timer;
   #looking: Promise<void> | null = null;
 
-  constructor(context: ComputeContext) {
+  constructor(context: ComputeContext, scheduler: Scheduler) {
     this.#context = context;
     this.#started = context.clock.now();
-    this.#timer = context.timers.every(LOOK_INTERVAL_MS, () => void this.#look());
+    scheduler.every({ intervalMs: LOOK_INTERVAL_MS, failure: 'could not record clock skew', work: () => this.#look() });
   }
 
   /** Returns the volume's invalid periods, including those that this process has only just noticed. */
@@ -52,10 +52,6 @@ export class ClockWatch {
       await this.#look();
     }
     return this.#context.directory.skewedPeriods.read(volume);
-  }
-
-  stop(): void {
-    this.#timer.cancel();
   }
 
   #look(): Promise<void> {

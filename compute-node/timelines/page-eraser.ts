@@ -15,7 +15,7 @@ import { databasePages } from '../engine/database-file/sqlite-header.ts';
 import type { AdministeredLog } from '../log/volume-log.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
 import type { ComputeContext } from './context.ts';
-import { PeriodicTask } from './periodic-task.ts';
+import type { PeriodicTask, Scheduler } from './scheduler.ts';
 
 const INTERVAL_MS = 5_000;
 /** Fewer pages are not worth a commit. */
@@ -38,9 +38,9 @@ export class PageEraser {
   readonly #extents = new WeakMap<OpenedVolume, Extent>();
   readonly #task: PeriodicTask;
 
-  constructor(context: ComputeContext) {
+  constructor(context: ComputeContext, scheduler: Scheduler) {
     this.#context = context;
-    this.#task = new PeriodicTask(context, {
+    this.#task = scheduler.every({
       intervalMs: INTERVAL_MS,
       failure: 'could not erase freed pages',
       work: () => this.#tick(),

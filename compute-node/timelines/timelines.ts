@@ -17,19 +17,19 @@ import type {
 import { Backtracks } from './backtrack.ts';
 import { ClockWatch } from './clock-watch.ts';
 import { type CloneChoices, type CloneOptions, type CloneSource, cloneAt, cloneVolume } from './clone.ts';
-import { changeExpiry, findExpired } from './clone-expiry.ts';
+import { changeExpiry, ExpiredClones } from './clone-expiry.ts';
 import type { ComputeContext } from './context.ts';
 import { despiteReset } from './despite-reset.ts';
 import { Drops } from './drops.ts';
 import { type Commits, type CommitsOptions, Histories, type Timeline } from './history.ts';
-import { HistoryExpiry } from './history-expiry.ts';
+import { HistoryExpiry } from './history-expiry/history-expiry.ts';
 import { HistoryWindows } from './history-window.ts';
 import { releaseIfAbandoned } from './keepers.ts';
 import { type OpenedPoint, OpenPointsInTime } from './open-points-in-time.ts';
-import { PeriodicTask } from './periodic-task.ts';
 import { PointInTimeResolver, type ResolvedPoint } from './point-in-time-resolver.ts';
 import type { PointInTimeJson } from './primary-access.ts';
 import { RecentPointsInTime } from './recent-points-in-time.ts';
+import { type PeriodicTask, Scheduler } from './scheduler.ts';
 import { SettingsOfVolumes } from './settings.ts';
 import { Snapshots } from './snapshots.ts';
 import { volumeTree } from './volume-tree.ts';
@@ -37,6 +37,7 @@ import { volumeTree } from './volume-tree.ts';
 const SWEEP_INTERVAL_MS = 30_000;
 
 export class TimelinesOnNode implements Timelines {
+  readonly scheduler: Scheduler;
   readonly #context: ComputeContext;
   readonly #resolver: PointInTimeResolver;
   readonly #pointsInTime: OpenPointsInTime;
@@ -49,16 +50,19 @@ export class TimelinesOnNode implements Timelines {
   readonly #drops: Drops;
   readonly #sweeps: PeriodicTask;
   readonly #clockWatch: ClockWatch;
+  readonly #expiredClones: ExpiredClones;
   readonly #expiry: HistoryExpiry;
 
   /** `orphanAgeMs` is how long a nameless volume is assumed to be still in creation. */
   constructor(context: ComputeContext, { orphanAgeMs }: { readonly orphanAgeMs?: number } = {}) {
     this.#context = context;
-    this.#clockWatch = new ClockWatch(context);
+    this.scheduler = new Scheduler(context);
+    this.#expiredClones = new ExpiredClones(context);
+    this.#clockWatch = new ClockWatch(context, this.scheduler);
     this.#resolver = new PointInTimeResolver(context, (volume) => this.#clockWatch.skewedPeriodsOf(volume));
     this.#pointsInTime = new OpenPointsInTime(context);
     this.#recent = new RecentPointsInTime(context.clock);
-    this.#expiry = new HistoryExpiry(context);
+    this.#expiry = new HistoryExpiry(context, this.scheduler);
     const onReleased = (named: NamedVolume): void => this.#expiry.checkSoon(named);
     this.#snapshots = new Snapshots(context, this.#resolver, onReleased);
     this.#windows = new HistoryWindows(context, this.#resolver, onReleased);
@@ -66,7 +70,7 @@ export class TimelinesOnNode implements Timelines {
     this.#settings = new SettingsOfVolumes(context);
     this.#backtracks = new Backtracks(context, this.#resolver);
     this.#drops = new Drops(context, orphanAgeMs, onReleased);
-    this.#sweeps = new PeriodicTask(context, {
+    this.#sweeps = this.scheduler.every({
       intervalMs: SWEEP_INTERVAL_MS,
       failure: 'could not clean up dropped or expired volumes',
       work: () => this.#sweep(),
@@ -185,8 +189,7 @@ export class TimelinesOnNode implements Timelines {
   }
 
   async close(): Promise<void> {
-    this.#expiry.stop();
-    this.#clockWatch.stop();
+    this.scheduler.stop();
     await Promise.all([this.#sweeps.stop(), this.#backtracks.stop()]);
     this.#pointsInTime.close();
   }
@@ -197,11 +200,12 @@ export class TimelinesOnNode implements Timelines {
   }
 
   async #sweep(): Promise<void> {
-    const names = await this.#drops.sweep();
-    const existing = new Set(names.map(({ volume }) => volume));
-    this.#context.forgetCached?.((volume) => !existing.has(volume));
+    const { listing } = this.#context.directory;
+    await this.#drops.sweep();
     if (this.#sweeps.isStopped) return;
-    for (const { named, nowMicros } of await findExpired(this.#context, names)) {
+    this.#context.forgetCached?.((volume) => listing.named(volume) === null);
+    await this.#sweeps.attempt(listing.refresh);
+    for (const { named, nowMicros } of await this.#expiredClones.take()) {
       if (this.#sweeps.isStopped) return;
       await this.#sweeps.attempt(() => releaseIfAbandoned(this.#context, named));
       await this.#sweeps.attempt(() => this.#drops.expire(named, nowMicros));

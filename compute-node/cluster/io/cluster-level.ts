@@ -10,12 +10,13 @@ import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Timer, Timers } from '../../../src/env/env.ts';
 import type { ProcessLevel } from '../../../src/level/process-level.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
+import { READ_QUORUM } from '../../../src/quorum/quorum.ts';
 import { decodeLevel, encodeLevel } from '../../../src/register/codec.ts';
 import { NO_VOLUME } from '../../../src/messages/status.ts';
 import { type LevelReport, reportLevel, type ReportedLevels, requireUnblocked } from '../level-report.ts';
 import type { ClusterView } from './cluster-view.ts';
 import { pause } from './pause.ts';
-import { scanRegisters } from './register-scan.ts';
+import { RegisterMirror } from './listing/register-mirror.ts';
 import type { Registers, StorageNodeClients } from './registers.ts';
 
 const LEVEL_KEY = 'level';
@@ -60,13 +61,20 @@ export class ClusterLevel {
    * WRONG_FORMAT if this build is too old.
    */
   async begin({ isRaised }: { readonly isRaised: boolean }): Promise<void> {
-    const { level, clients, registers, view, members } = this.#options;
+    const { level, registers, members } = this.#options;
     if (level.inForce === level.highest) return;
-    const { clusterId } = view.value;
-    const found = await scanRegisters({ registers, clients, clusterId, members }, LEVEL_KEY);
-    const committed = found.get(LEVEL_KEY);
-    if (committed !== undefined) await this.#actAt(decodeLevel(committed));
+    const committed = (await this.#mayBeStored()) ? (await registers.read(LEVEL_KEY, members)).value : null;
+    if (committed !== null) await this.#actAt(decodeLevel(committed));
     if (isRaised) await this.#raiseAutomatically();
+  }
+
+  /** Scans for the register, because storage nodes of the first release refuse to read its key. */
+  async #mayBeStored(): Promise<boolean> {
+    const { clients, registers, view, members } = this.#options;
+    const { clusterId } = view.value;
+    const mirror = new RegisterMirror({ registers, clients, clusterId }, { prefix: LEVEL_KEY, onChange: () => {} });
+    await mirror.refresh(members);
+    return mirror.newest(LEVEL_KEY) !== null || members.filter((node) => mirror.isResponding(node)).length < READ_QUORUM;
   }
 
   /** Builds the report from status replies that the caller has just collected. */

@@ -6,6 +6,7 @@
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { decodeSkewedPeriods, encodeSkewedPeriods } from '../../../src/register/codec.ts';
 import type { SkewedPeriod } from '../../../src/register/values.ts';
+import { CachedRegisters } from './listing/cached-registers.ts';
 import type { VolumeRecordsOptions } from './volume-records.ts';
 
 const PREFIX = 'retention/clock-';
@@ -13,10 +14,12 @@ const PREFIX = 'retention/clock-';
 const MAX_PERIODS = 64;
 
 export class SkewedPeriodRegisters {
+  readonly cached: CachedRegisters<readonly SkewedPeriod[]>;
   readonly #options: VolumeRecordsOptions;
 
   constructor(options: VolumeRecordsOptions) {
     this.#options = options;
+    this.cached = new CachedRegisters(options, PREFIX, (bytes) => decodeSkewedPeriods(bytes));
   }
 
   async read(volume: VolumeId): Promise<readonly SkewedPeriod[]> {

@@ -14,7 +14,7 @@ import { decodeSettings, encodeSettings } from '../../../src/register/codec.ts';
 import { DEFAULT_MODE, type VolumeMode } from '../../../src/register/mode.ts';
 import type { SettingsChange } from '../../../src/register/settings.ts';
 import { REGISTER_FORMAT, type SettingsValue } from '../../../src/register/values.ts';
-import { scanRegisters } from './register-scan.ts';
+import { CachedRegisters } from './listing/cached-registers.ts';
 import type { VolumeRecordsOptions } from './volume-records.ts';
 
 const PREFIX = 'retention/settings-';
@@ -22,11 +22,13 @@ const PREFIX = 'retention/settings-';
 const MAX_FEATURES_CHARS = 256 * KIB;
 
 export class VolumeSettingsRegisters {
+  readonly cached: CachedRegisters<SettingsValue>;
   readonly #options: VolumeRecordsOptions;
   readonly #level: { readonly inForce: number };
 
   constructor(options: VolumeRecordsOptions, level: { readonly inForce: number }) {
     this.#options = options;
+    this.cached = new CachedRegisters(options, PREFIX, (bytes) => decodeSettings(bytes));
     this.#level = level;
   }
 
@@ -105,15 +107,9 @@ export class VolumeSettingsRegisters {
     );
   }
 
-  /** Returns the settings of all given volumes, using one scan. */
-  async readAll(volumes: readonly VolumeId[]): Promise<ReadonlyMap<VolumeId, SettingsValue>> {
-    const found = await scanRegisters(this.#options, PREFIX);
-    return new Map(
-      volumes.map((volume) => {
-        const value = found.get(PREFIX + volume);
-        return [volume, value === undefined ? ofFirstRelease(volume) : decodeSettings(value)];
-      }),
-    );
+  /** Returns the settings as of the cache's last refresh. */
+  listed(volume: VolumeId): SettingsValue {
+    return this.cached.get(volume) ?? ofFirstRelease(volume);
   }
 }
 

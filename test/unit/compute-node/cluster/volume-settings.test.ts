@@ -70,15 +70,16 @@ describe('the settings of a volume', () => {
     expect(await other.settings.change(volume, { foreignKeys: false })).toMatchObject({ foreignKeys: false });
     expect(await one.settings.change(volume, {})).toMatchObject({ foreignKeys: false });
     await one.settings.change(keyless.volume, { foreignKeys: true });
-    const all = await one.settings.readAll([volume, keyless.volume]);
-    expect([...all.values()].map(({ foreignKeys }) => foreignKeys)).toEqual([false, true]);
+    await one.listing.refresh();
+    const all = [volume, keyless.volume].map((id) => one.settings.listed(id));
+    expect(all.map(({ foreignKeys }) => foreignKeys)).toEqual([false, true]);
   });
 
   it('are those of the first release for a volume that has none', async () => {
     const directory = await directoryOver(network());
     const old = 'volumeofthefirst' as VolumeId;
     expect(await directory.settings.read(old)).toMatchObject({ foreignKeys: false });
-    expect((await directory.settings.readAll([old])).get(old)).toMatchObject({ foreignKeys: false });
+    expect(directory.settings.listed(old)).toMatchObject({ foreignKeys: false });
     expect(await directory.settings.change(old, { foreignKeys: true })).toMatchObject({ foreignKeys: true });
   });
 

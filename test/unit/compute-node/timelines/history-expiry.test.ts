@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import type { NamedVolume } from '../../../../compute-node/cluster/io/directory.ts';
 import type { ComputeContext } from '../../../../compute-node/timelines/context.ts';
-import { HistoryExpiry } from '../../../../compute-node/timelines/history-expiry.ts';
+import { HistoryExpiry } from '../../../../compute-node/timelines/history-expiry/history-expiry.ts';
+import { Scheduler } from '../../../../compute-node/timelines/scheduler.ts';
 import { silentLogger } from '../../../../src/adapters/logger.ts';
 import type { FindCommitRequest } from '../../../../src/messages/history.ts';
 import { decodeRetention, encodeManifest, encodeRetention } from '../../../../src/register/codec.ts';
@@ -38,7 +39,7 @@ function closedVolume({ aheadMs = 0, isHeld = false, laggard = '', settled = VDL
   } as unknown as NamedVolume;
   let nowMs = 0;
   let tick = (): void => {};
-  new HistoryExpiry({
+  const context = {
     logger: silentLogger,
     clock: { now: () => ({ monotonicMs: nowMs, wallMicros: STARTED_MICROS + (nowMs + aheadMs) * 1_000 }) },
     timers: {
@@ -50,8 +51,8 @@ function closedVolume({ aheadMs = 0, isHeld = false, laggard = '', settled = VDL
     clients: new Map(TEST_NODES.map(({ nodeId }) => [nodeId, clientOf(nodeId)])),
     volumes: { opened: () => [], openPointsInTime: () => [], findPrimary: async () => (isHeld ? {} : null) },
     directory: {
-      cluster: { clusterId: 'c' },
-      list: async () => [named],
+      cluster: { clusterId: 'c', nodes: TEST_NODES },
+      listing: { refresh: async () => {}, watch: () => new Set([volume]), named: () => named, retention: () => decodeRetention(retention), manifest: () => manifest },
       registers: {
         readVolume: async (register: string) => ({
           content: { value: register === 'manifest' ? encodeManifest(manifest) : retention },
@@ -67,7 +68,8 @@ function closedVolume({ aheadMs = 0, isHeld = false, laggard = '', settled = VDL
         },
       },
     },
-  } as unknown as ComputeContext);
+  } as unknown as ComputeContext;
+  new HistoryExpiry(context, new Scheduler(context));
   const floorAfter = async (minutes: number): Promise<number> => {
     nowMs = minutes * 60_000;
     tick();

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { PeriodicTask } from '../../../../compute-node/timelines/periodic-task.ts';
+import { Scheduler } from '../../../../compute-node/timelines/scheduler.ts';
 import { silentLogger } from '../../../../src/adapters/logger.ts';
 import { nodeTimers } from '../../../../src/adapters/timers.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
@@ -14,16 +14,16 @@ function start() {
   const logger = { ...silentLogger, log: (_: string, message: string) => void warnings.push(message) };
   const work = () =>
     new Promise<void>((resolve, reject) => runs.push((error) => (error ? reject(error) : resolve())));
-  const task = new PeriodicTask({ timers: nodeTimers, logger }, { intervalMs: 10, failure: 'no luck', work });
+  const task = new Scheduler({ timers: nodeTimers, logger }).every({ intervalMs: 10_000, failure: 'no luck', work });
   return { task, runs, warnings };
 }
 
 it('does not overlap with itself, and runs again after a failure', async () => {
   const { runs, warnings } = start();
-  await vi.advanceTimersByTimeAsync(35);
+  await vi.advanceTimersByTimeAsync(35_000);
   expect(runs).toHaveLength(1);
   runs[0]?.(new TidemarkError('NO_QUORUM', 'down'));
-  await vi.advanceTimersByTimeAsync(10);
+  await vi.advanceTimersByTimeAsync(10_000);
   expect([runs.length, warnings]).toEqual([2, ['no luck; will retry']]);
 });
 
@@ -32,10 +32,10 @@ it('waits for its run when it stops, and logs no failure of that run', async () 
   void task.run();
   const onStopped = vi.fn();
   void task.stop().then(onStopped);
-  await vi.advanceTimersByTimeAsync(35);
+  await vi.advanceTimersByTimeAsync(35_000);
   expect(onStopped).not.toHaveBeenCalled();
   runs[0]?.(new TidemarkError('NO_QUORUM', 'down'));
-  await vi.advanceTimersByTimeAsync(35);
+  await vi.advanceTimersByTimeAsync(35_000);
   expect([onStopped.mock.calls.length, runs.length, warnings]).toEqual([1, 1, []]);
 });
 

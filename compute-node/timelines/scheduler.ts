@@ -1,0 +1,88 @@
+/** Runs a compute node's periodic background work from one timer. A slow task delays no other. */
+import { isTidemarkError } from '../../src/base/errors.ts';
+import type { Timer } from '../../src/env/env.ts';
+import type { ComputeContext } from './context.ts';
+
+const TICK_MS = 1_000;
+/** One outage can fail a step for every volume. */
+const WARNINGS_PER_RUN = 10;
+
+export interface PeriodicWork {
+  /** A whole number of seconds. */
+  readonly intervalMs: number;
+  /** The warning to log when the work fails, such as 'could not expire old history'. */
+  readonly failure: string;
+  readonly work: () => Promise<void>;
+}
+
+export class Scheduler {
+  readonly #logger: ComputeContext['logger'];
+  readonly #intervalsMs = new Map<PeriodicTask, number>();
+  readonly #timer: Timer;
+  #elapsedMs = 0;
+
+  constructor({ timers, logger }: Pick<ComputeContext, 'timers' | 'logger'>) {
+    this.#logger = logger;
+    this.#timer = timers.every(TICK_MS, () => {
+      this.#elapsedMs += TICK_MS;
+      for (const [task, intervalMs] of this.#intervalsMs)
+        if (this.#elapsedMs % intervalMs === 0 && !task.isStopped) void task.run();
+    });
+  }
+
+  every(work: PeriodicWork): PeriodicTask {
+    const task = new PeriodicTask(this.#logger, work);
+    this.#intervalsMs.set(task, work.intervalMs);
+    return task;
+  }
+
+  /** Stops all tasks without waiting for their runs. */
+  stop(): void {
+    this.#timer.cancel();
+    for (const task of this.#intervalsMs.keys()) void task.stop();
+  }
+}
+
+/** Work that never overlaps with itself. The next run retries what failed. */
+export class PeriodicTask {
+  readonly #logger: ComputeContext['logger'];
+  readonly #options: PeriodicWork;
+  #running: Promise<void> | null = null;
+  #isStopped = false;
+  #warnings = 0;
+
+  constructor(logger: ComputeContext['logger'], options: PeriodicWork) {
+    this.#logger = logger;
+    this.#options = options;
+  }
+
+  get isStopped(): boolean {
+    return this.#isStopped;
+  }
+
+  /** Starts a run now, or joins the run in progress. */
+  run(): Promise<void> {
+    this.#running ??= this.attempt(this.#options.work).finally(() => {
+      this.#running = null;
+      this.#warnings = 0;
+    });
+    return this.#running;
+  }
+
+  /** Runs one step of the work and logs its failure, so that the other steps still run. Only a bug rejects. */
+  async attempt(step: () => Promise<void>): Promise<void> {
+    try {
+      await step();
+    } catch (error) {
+      if (!isTidemarkError(error)) throw error;
+      this.#warnings += 1;
+      if (!this.#isStopped && this.#warnings <= WARNINGS_PER_RUN) this.#logger.log('warn', `${this.#options.failure}; will retry`, { error });
+    }
+  }
+
+  /** Starts no further runs. Resolves when the run in progress has ended. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await this.#running;
+  }
+}
