@@ -41,7 +41,11 @@ export class ClockWatch {
   constructor(context: ComputeContext, scheduler: Scheduler) {
     this.#context = context;
     this.#started = context.clock.now();
-    scheduler.every({ intervalMs: LOOK_INTERVAL_MS, failure: 'could not record clock skew', work: () => this.#look() });
+    scheduler.every({
+      intervalMs: LOOK_INTERVAL_MS,
+      failure: 'could not record clock skew',
+      work: () => this.#look(),
+    });
   }
 
   /** Returns the volume's invalid periods, including those that this process has only just noticed. */

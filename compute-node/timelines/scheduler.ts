@@ -76,7 +76,8 @@ export class PeriodicTask {
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
       this.#warnings += 1;
-      if (!this.#isStopped && this.#warnings <= WARNINGS_PER_RUN) this.#logger.log('warn', `${this.#options.failure}; will retry`, { error });
+      if (!this.#isStopped && this.#warnings <= WARNINGS_PER_RUN)
+        this.#logger.log('warn', `${this.#options.failure}; will retry`, { error });
     }
   }
 

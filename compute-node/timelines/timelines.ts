@@ -205,6 +205,10 @@ export class TimelinesOnNode implements Timelines {
     if (this.#sweeps.isStopped) return;
     this.#context.forgetCached?.((volume) => listing.named(volume) === null);
     await this.#sweeps.attempt(listing.refresh);
+    for (const { log } of this.#context.volumes.opened()) {
+      const retention = listing.retention(log.volume);
+      if (retention !== null) log.past.noteRetention(retention);
+    }
     for (const { named, nowMicros } of await this.#expiredClones.take()) {
       if (this.#sweeps.isStopped) return;
       await this.#sweeps.attempt(() => releaseIfAbandoned(this.#context, named));

@@ -72,9 +72,15 @@ export class ClusterLevel {
   async #mayBeStored(): Promise<boolean> {
     const { clients, registers, view, members } = this.#options;
     const { clusterId } = view.value;
-    const mirror = new RegisterMirror({ registers, clients, clusterId }, { prefix: LEVEL_KEY, onChange: () => {} });
+    const mirror = new RegisterMirror(
+      { registers, clients, clusterId },
+      { prefix: LEVEL_KEY, onChange: () => {} },
+    );
     await mirror.refresh(members);
-    return mirror.newest(LEVEL_KEY) !== null || members.filter((node) => mirror.isResponding(node)).length < READ_QUORUM;
+    return (
+      mirror.newest(LEVEL_KEY) !== null ||
+      members.filter((node) => mirror.isResponding(node)).length < READ_QUORUM
+    );
   }
 
   /** Builds the report from status replies that the caller has just collected. */

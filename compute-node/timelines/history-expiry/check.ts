@@ -12,15 +12,13 @@
  */
 import { compareEpochs, NO_EPOCH } from '../../../src/log/epoch.ts';
 import { type Lsn, NO_LSN, type NodeId } from '../../../src/log/lsn.ts';
-import { lastStateOf } from '../../../src/log/run.ts';
 import type { SegmentStatus } from '../../../src/messages/status.ts';
 import { QuorumSet } from '../../../src/quorum/quorum-set.ts';
 import { decodeRetention, encodeRetention } from '../../../src/register/codec.ts';
 import { placeOf } from '../../../src/register/place.ts';
 import type { ManifestValue, RetentionValue } from '../../../src/register/values.ts';
-import { ANY_TIME } from '../../../src/timeline/resolve-point-in-time.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
-import { findCommit, stateAt } from '../../log/read/io/find-commit.ts';
+import { stateAt, stateThrough } from '../../log/read/io/find-commit.ts';
 import type { RequestOptions } from '../../log/read/io/segment-request.ts';
 import { WindowClock } from '../../log/write/io/window-clock.ts';
 import type { ComputeContext } from '../context.ts';
@@ -65,8 +63,9 @@ export class HistoryCheck {
     watched.noteSettled(settled, now);
     if (watched.hasHistory && current.length > 0) {
       const sampled = watched.sampledAt(now);
-      let floor = sampled > retention.floor ? await this.#stateThrough(manifest, sampled) : NO_LSN;
-      if (sampled < settled) floor = Math.max(floor, await this.#stampedStart(watched, manifest, settled)) as Lsn;
+      let floor = sampled > retention.floor ? await stateThrough(this.#request, manifest, sampled) : NO_LSN;
+      if (sampled < settled)
+        floor = Math.max(floor, await this.#stampedStart(watched, manifest, settled)) as Lsn;
       watched.isOpen = !(await this.#isClosed(named, floor, retention.windowMs));
       watched.needsSurvey ||= watched.isOpen;
       if (!watched.isOpen && floor > retention.floor) {
@@ -81,21 +80,10 @@ export class HistoryCheck {
     return { missing, isRefused: !(await this.#send(retention, manifest, reports)) };
   }
 
-  /** Returns the newest state at or below an LSN that was settled, perhaps in an earlier run (invariant 4). */
-  async #stateThrough(manifest: ManifestValue, lsn: Lsn): Promise<Lsn> {
-    const run = manifest.runs.findLast(({ firstLsn }) => firstLsn - 1 <= lsn);
-    if (run === undefined) return NO_LSN;
-    const last = lastStateOf(run);
-    if (last !== null && last <= lsn) return last;
-    const bounds = { run: run.id, throughLsn: lsn, throughMicros: ANY_TIME };
-    const commit = lsn < run.firstLsn ? null : await findCommit(this.#request, manifest, bounds);
-    return commit?.lsn ?? ((run.firstLsn - 1) as Lsn);
-  }
-
   /** Returns the state at the window's start by WindowClock (invariant 2). */
   async #stampedStart(watched: WatchedHistory, manifest: ManifestValue, settled: Lsn): Promise<Lsn> {
     const now = this.#context.clock.now();
-    const vdl = await this.#stateThrough(manifest, settled);
+    const vdl = await stateThrough(this.#request, manifest, settled);
     const at = (micros: number) => stateAt(this.#request, manifest, vdl, micros);
     if (watched.clock === null) {
       // The clock may run from the first report only if every timestamp existed by then.
@@ -151,7 +139,10 @@ export class HistoryCheck {
         const status = await clients.get(node)?.call('status', request, { timeoutMs: CALL_TIMEOUT_MS });
         if (status?.refusal !== null) return;
         // The first release reports all volumes.
-        reports.set(node, status.segments.filter(({ volume }) => volume === manifest.volume));
+        reports.set(
+          node,
+          status.segments.filter(({ volume }) => volume === manifest.volume),
+        );
       }),
     );
     return reports;

@@ -42,7 +42,11 @@ export class HistoryExpiry {
     this.#check = new HistoryCheck(context);
     this.#changed = context.directory.listing.watch();
     this.#startedAtMs = context.clock.now().monotonicMs;
-    this.#task = scheduler.every({ intervalMs: TICK_MS, failure: 'could not expire old history', work: () => this.#tick() });
+    this.#task = scheduler.every({
+      intervalMs: TICK_MS,
+      failure: 'could not expire old history',
+      work: () => this.#tick(),
+    });
   }
 
   /** Schedules an immediate check, because the volume's window or pins have changed. */

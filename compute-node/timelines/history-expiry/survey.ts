@@ -23,10 +23,17 @@ export interface Survey {
 }
 
 /** `total` is the number of volumes in the cluster. */
-export async function survey({ clients, directory }: ComputeContext, wanted: readonly VolumeId[], total: number): Promise<Survey> {
+export async function survey(
+  { clients, directory }: ComputeContext,
+  wanted: readonly VolumeId[],
+  total: number,
+): Promise<Survey> {
   const { clusterId, nodes } = directory.cluster;
   const volumes = new Map<VolumeId, Surveyed>(
-    wanted.map((volume) => [volume, { settled: NO_LSN, lowestFloor: Number.POSITIVE_INFINITY, isOpen: false }]),
+    wanted.map((volume) => [
+      volume,
+      { settled: NO_LSN, lowestFloor: Number.POSITIVE_INFINITY, isOpen: false },
+    ]),
   );
   const note = ({ volume, vdl, floor, isBase, holderId, holderAgeMs }: SegmentStatus): void => {
     const found = volumes.get(volume);
@@ -35,7 +42,10 @@ export async function survey({ clients, directory }: ComputeContext, wanted: rea
     found.lowestFloor = Math.min(found.lowestFloor, floor);
     found.isOpen ||= holderId !== '' && holderAgeMs < SILENCE_MS;
   };
-  const requests = wanted.length * SEGMENTS_PER_CALL > total ? [{ clusterId }] : wanted.map((onlyVolume) => ({ clusterId, onlyVolume }));
+  const requests =
+    wanted.length * SEGMENTS_PER_CALL > total
+      ? [{ clusterId }]
+      : wanted.map((onlyVolume) => ({ clusterId, onlyVolume }));
   const missing = await Promise.all(
     nodes.map(async ({ nodeId }) => {
       for (const request of requests)

@@ -53,7 +53,9 @@ export class WatchedHistory {
     this.#pins = names;
     this.windowMs = windowMs;
     this.floor = Math.max(this.floor, floor) as Lsn;
-    const oldest = runs.find((run) => run.openedAtMicros > 0 && (lastStateOf(run) ?? Number.POSITIVE_INFINITY) > this.floor);
+    const oldest = runs.find(
+      (run) => run.openedAtMicros > 0 && (lastStateOf(run) ?? Number.POSITIVE_INFINITY) > this.floor,
+    );
     this.#oldestMicros = oldest?.openedAtMicros ?? Number.POSITIVE_INFINITY;
   }
 
@@ -74,7 +76,8 @@ export class WatchedHistory {
   mayHaveExpired(now: Now): boolean {
     if (!this.hasHistory) return false;
     if (this.sampledAt(now) > Math.max(this.floor, this.expiredThrough)) return true;
-    const startMicros = this.clock?.windowStartMicros(now, this.windowMs) ?? now.wallMicros - this.windowMs * 1_000;
+    const startMicros =
+      this.clock?.windowStartMicros(now, this.windowMs) ?? now.wallMicros - this.windowMs * 1_000;
     return startMicros >= this.#oldestMicros;
   }
 }

@@ -30,7 +30,11 @@ export async function* inSlices<T>(timers: Timers, items: readonly T[]): AsyncGe
 }
 
 /** Runs `step` for the keys and removes them, until one fails. That key goes last, so it cannot block the others. */
-export async function drain<Key>(timers: Timers, pending: Set<Key>, step: (key: Key) => Promise<void>): Promise<void> {
+export async function drain<Key>(
+  timers: Timers,
+  pending: Set<Key>,
+  step: (key: Key) => Promise<void>,
+): Promise<void> {
   const errors: unknown[] = [];
   const attempt = (key: Key): Promise<void> => {
     pending.delete(key);
@@ -46,4 +50,3 @@ export async function drain<Key>(timers: Timers, pending: Set<Key>, step: (key: 
     }
   }
 }
-

@@ -128,6 +128,12 @@ export class RegisterMirror {
     return proven.value;
   }
 
+  /** Like `committed`, but returns null where that would read the register. */
+  proven(key: string, members: readonly NodeId[]): Packed | null {
+    const entry = this.#entries.get(key);
+    return (entry && this.#proofOf(entry, members)?.value) ?? null;
+  }
+
   /** Returns the newest value that any node has accepted. It may never be committed. */
   newest(key: string): Packed | null {
     const copies = this.#entries.get(key)?.copies ?? [];
@@ -138,7 +144,8 @@ export class RegisterMirror {
     const held = members
       .filter((node) => this.isResponding(node))
       .map((node) => copyAt(this.#sourceOf(node), copies) ?? NOTHING);
-    const isQuorum = (counts: (content: Content) => boolean): boolean => held.filter(counts).length >= WRITE_QUORUM;
+    const isQuorum = (counts: (content: Content) => boolean): boolean =>
+      held.filter(counts).length >= WRITE_QUORUM;
     if (proven !== null && isQuorum((content) => compare(content, proven) <= 0)) return proven;
     // A scan omits lost values, so four nodes without the register do not prove that it is empty.
     if (held.every((content) => content === NOTHING)) return NOTHING;
@@ -203,7 +210,8 @@ export class RegisterMirror {
       const { ballot, version, value } = accepted;
       const same = copies.find((copy) => copy.version === version && compareEpochs(copy, ballot) === 0);
       const { number, writerId } = ballot;
-      if (same === undefined) copies = copies.concat({ number, writerId, version, value: pack(value), holders: source.bit });
+      if (same === undefined)
+        copies = copies.concat({ number, writerId, version, value: pack(value), holders: source.bit });
       else if (same === before) return;
       else same.holders |= source.bit;
     } else if (before === undefined) return;

@@ -12,12 +12,17 @@ import type { NodeId, VolumeId } from '../../../../src/log/lsn.ts';
 import { decodeManifest, decodeName, decodeRetention } from '../../../../src/register/codec.ts';
 import type { VolumeMode } from '../../../../src/register/mode.ts';
 import { movedFrom, placeOf, registerKey, type VolumeRegister } from '../../../../src/register/place.ts';
-import type { ManifestValue, RetentionValue, SettingsValue, SkewedPeriod } from '../../../../src/register/values.ts';
+import type {
+  ManifestValue,
+  RetentionValue,
+  SettingsValue,
+  SkewedPeriod,
+} from '../../../../src/register/values.ts';
 import { NAME_PREFIX } from '../name-moves.ts';
 import type { NamedVolume } from '../volume-records.ts';
 import { CachedRegisters, type CacheOptions } from './cached-registers.ts';
 import { type Packed, pack, unpack } from './packed.ts';
-import { coalesced, drain } from './refreshing.ts';
+import { coalesced, drain, inSlices } from './refreshing.ts';
 import { RegisterMirror } from './register-mirror.ts';
 
 /** Matches what `registerKey` returns. Other kinds of register share the prefix `retention/`. */
@@ -55,7 +60,10 @@ export class VolumeListing {
     });
     this.names.onChange((_name, named, before) => {
       if (before !== null)
-        this.#setNames(before.volume, this.#namesOf(before.volume).filter((other) => other !== before));
+        this.#setNames(
+          before.volume,
+          this.#namesOf(before.volume).filter((other) => other !== before),
+        );
       if (named !== null) this.#setNames(named.volume, this.#namesOf(named.volume).concat(named));
     });
     options.records.onChange((volume) => this.#match(volume as VolumeId));
@@ -119,6 +127,24 @@ export class VolumeListing {
       .flatMap(([volume, mode]) => (isWanted(mode) ? this.#namesOf(volume) : []))
       .map(({ name }) => name)
       .sort();
+  }
+
+  /** Refreshes, and returns those manifests that four nodes prove to be committed at the given places. */
+  async provenManifests(volumes: readonly NamedVolume[]): Promise<ReadonlyMap<VolumeId, Uint8Array>> {
+    await this.refresh();
+    const found = new Map<VolumeId, Uint8Array>();
+    for await (const slice of inSlices(this.#options.timers, volumes)) {
+      for (const named of slice) {
+        const place = placeOf(named);
+        const packed = this.#mirrors.manifest.proven(
+          registerKey('manifest', named.volume, place),
+          place.members,
+        );
+        const bytes = packed === null ? null : unpack(packed);
+        if (bytes !== null && movedFrom(place, bytes) === null) found.set(named.volume, bytes);
+      }
+    }
+    return found;
   }
 
   async #refresh(): Promise<void> {

@@ -1,6 +1,10 @@
 /** Walks through a storage node's segments without keeping more than one page of them in memory. */
 import { isTidemarkError } from '../../../../src/base/errors.ts';
-import { SEGMENTS_PER_STATUS, type SegmentStatus, type StatusRequest } from '../../../../src/messages/status.ts';
+import {
+  SEGMENTS_PER_STATUS,
+  type SegmentStatus,
+  type StatusRequest,
+} from '../../../../src/messages/status.ts';
 import type { StorageNodeClient } from '../../../../src/messages/transport.ts';
 
 /** Returns false if the node did not list all requested segments. The timeout applies to each page. */
@@ -22,7 +26,8 @@ export async function visitSegments(
     incarnation ??= page?.incarnation;
     if (page?.refusal !== null || page.incarnation !== incarnation) return false;
     // The first release ignores `onlyVolume`.
-    for (const segment of page.segments) if ((request.onlyVolume ?? segment.volume) === segment.volume) visit(segment);
+    for (const segment of page.segments)
+      if ((request.onlyVolume ?? segment.volume) === segment.volume) visit(segment);
     fromSegment = page.nextSegment ?? 0;
   } while (fromSegment !== 0);
   return true;

@@ -5,11 +5,12 @@
  */
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { type Lsn, NO_LSN, type NodeId, type PgIndex, type RunId } from '../../../../src/log/lsn.ts';
+import { lastStateOf } from '../../../../src/log/run.ts';
 import type { FindCommitRequest } from '../../../../src/messages/history.ts';
 import type { ManifestValue } from '../../../../src/register/values.ts';
 import { QuorumSet } from '../../../../src/quorum/quorum-set.ts';
 import { ANY_TIME, foundPoint, planTime } from '../../../../src/timeline/resolve-point-in-time.ts';
-import { closingTail, headRun, runById } from '../../../../src/timeline/visibility.ts';
+import { closingTail, runById } from '../../../../src/timeline/visibility.ts';
 import { type RequestOptions, querySegment } from './segment-request.ts';
 
 export interface FoundCommit {
@@ -77,14 +78,17 @@ export async function stateAt(
 }
 
 /**
- * Returns the newest state of the head run at or below an LSN that a storage node has reported as settled. That
+ * Returns the newest state at or below an LSN that a storage node has reported as settled. That
  * LSN may lie inside a large commit, and is then no state.
  */
 export async function stateThrough(options: RequestOptions, manifest: ManifestValue, lsn: Lsn): Promise<Lsn> {
-  const { id, firstLsn } = headRun(manifest.runs);
-  if (lsn < firstLsn) return lsn;
-  const commit = await findCommit(options, manifest, { run: id, throughLsn: lsn, throughMicros: ANY_TIME });
-  return commit?.lsn ?? ((firstLsn - 1) as Lsn);
+  const run = manifest.runs.findLast(({ firstLsn }) => firstLsn - 1 <= lsn);
+  if (run === undefined) return NO_LSN;
+  const last = lastStateOf(run);
+  if (last !== null && last <= lsn) return last;
+  const bounds = { run: run.id, throughLsn: lsn, throughMicros: ANY_TIME };
+  const commit = lsn < run.firstLsn ? null : await findCommit(options, manifest, bounds);
+  return commit?.lsn ?? ((run.firstLsn - 1) as Lsn);
 }
 
 async function queryPg(

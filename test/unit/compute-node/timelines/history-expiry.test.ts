@@ -52,7 +52,13 @@ function closedVolume({ aheadMs = 0, isHeld = false, laggard = '', settled = VDL
     volumes: { opened: () => [], openPointsInTime: () => [], findPrimary: async () => (isHeld ? {} : null) },
     directory: {
       cluster: { clusterId: 'c', nodes: TEST_NODES },
-      listing: { refresh: async () => {}, watch: () => new Set([volume]), named: () => named, retention: () => decodeRetention(retention), manifest: () => manifest },
+      listing: {
+        refresh: async () => {},
+        watch: () => new Set([volume]),
+        named: () => named,
+        retention: () => decodeRetention(retention),
+        manifest: () => manifest,
+      },
       registers: {
         readVolume: async (register: string) => ({
           content: { value: register === 'manifest' ? encodeManifest(manifest) : retention },

@@ -14,7 +14,11 @@ function start() {
   const logger = { ...silentLogger, log: (_: string, message: string) => void warnings.push(message) };
   const work = () =>
     new Promise<void>((resolve, reject) => runs.push((error) => (error ? reject(error) : resolve())));
-  const task = new Scheduler({ timers: nodeTimers, logger }).every({ intervalMs: 10_000, failure: 'no luck', work });
+  const task = new Scheduler({ timers: nodeTimers, logger }).every({
+    intervalMs: 10_000,
+    failure: 'no luck',
+    work,
+  });
   return { task, runs, warnings };
 }
 
