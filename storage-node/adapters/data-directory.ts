@@ -5,6 +5,7 @@
  *     encryption.json, encryption.copy.json  the key of an encrypted directory (directory-keys.ts)
  *     journal/ring                           the preallocated ring of journal entries (journal-entry.ts)
  *     journal/guard-a, journal/guard-b       the hard state (hard-state.ts)
+ *     journal/guard-a.ID, journal/guard-b.ID its parts, from format 8 on (hard-state-parts.ts)
  *     store/                                 LevelDB (level-store.ts)
  *     store.new, store.damaged               present during a repair (leveldb-files/store-repair.ts)
  *     store.doubts                           keys that may have lost their newest value

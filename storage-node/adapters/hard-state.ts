@@ -1,7 +1,7 @@
 /**
  * The hard state ("guard") is the small state that must never be lost: incarnation, promises, register
  * values, GC horizon, drops and watermarks. The newest value per key wins. It is stored in the ring's entries
- * and, so that ring space can be reused, as a full checkpoint in two files.
+ * and, so that ring space can be reused, as a checkpoint in two files (hard-state-checkpoints.ts).
  *
  * A checkpoint writes generation g+1 to `guard-a`, syncs it, and then does the same for `guard-b`. It takes
  * effect and releases ring space only after both. Two files suffice, because one of these always holds:
@@ -13,17 +13,20 @@
  * File format 1, little-endian: "TMG1", u16 format, u16 0, u64 generation, u64 through (sequence of the last
  * entry included), u64 storeFlushed, u32 number of records, u32 CRC-32 of the header; then per record u16 key
  * length, u32 value length, u32 CRC-32 of lengths and key, u32 CRC-32 of lengths, key and value, key, value.
- * A damaged value loses only its own key.
+ * A damaged value loses only its own key. Format 2 has the same layout, and a record PARTS_KEY, which names the
+ * files that hold the rest of the state (hard-state-parts.ts).
  */
 import type { Crc32 } from '../../src/base/crc32.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 
 const MAGIC = 0x3147_4d54;
-const HARD_STATE_FORMAT = 1;
+const WHOLE_FORMAT = 1;
+const PARTS_FORMAT = 2;
+export const PARTS_KEY = 'journal/parts';
 const HEADER_BYTES = 40;
 const RECORD_HEADER_BYTES = 14;
 
-interface HardStateGeneration {
+export interface HardStateGeneration {
   readonly generation: number;
   /** The sequence of the last journal entry that the values include. */
   readonly through: number;
@@ -48,7 +51,7 @@ export function encodeHardState(hardState: HardStateGeneration, crc32: Crc32): U
   const bytes = new Uint8Array(sizeBytes);
   const view = new DataView(bytes.buffer);
   view.setUint32(0, MAGIC, true);
-  view.setUint16(4, HARD_STATE_FORMAT, true);
+  view.setUint16(4, hardState.values.has(PARTS_KEY) ? PARTS_FORMAT : WHOLE_FORMAT, true);
   view.setBigUint64(8, BigInt(hardState.generation), true);
   view.setBigUint64(16, BigInt(hardState.through), true);
   view.setBigUint64(24, BigInt(hardState.storeFlushed), true);
@@ -78,10 +81,10 @@ export function decodeHardState(bytes: Uint8Array, crc32: Crc32): HardStateFile 
   if (view.getUint32(0, true) !== MAGIC || view.getUint32(36, true) !== crc32(bytes.subarray(0, 36)))
     return null;
   const format = view.getUint16(4, true);
-  if (format !== HARD_STATE_FORMAT) {
+  if (format !== WHOLE_FORMAT && format !== PARTS_FORMAT) {
     throw new TidemarkError(
       'WRONG_FORMAT',
-      `the hard state has format ${format}; this build supports ${HARD_STATE_FORMAT}`,
+      `the hard state has format ${format}; this build supports formats up to ${PARTS_FORMAT}`,
       {
         nextStep: 'Start this storage node with the build that wrote its data directory, or a newer one.',
       },

@@ -13,7 +13,6 @@
  *   - M itself may have been in flight when the last process ended or its disk failed, and so may exist only
  *     in the kernel's memory. It must be written again before anything relies on it.
  */
-import type { Encryptor } from '../../src/adapters/encryption/vault.ts';
 import type { Crc32 } from '../../src/base/crc32.ts';
 import type { DurableOp, JournalRecovery } from '../core/api/effects.ts';
 import { HARD_STATE_COPIES, type JournalDisk, SECTOR_BYTES } from './journal-disk.ts';
@@ -27,14 +26,16 @@ import {
   readHeader,
 } from './journal-entry.ts';
 import { decodeHardState, type HardStateFile, isWhole } from './hard-state.ts';
+import { HardStateCheckpoints, type HardStateOp } from './hard-state-checkpoints.ts';
+import type { JournalFiles } from './hard-state-parts.ts';
 import type { LiveEntry } from './journal-ring.ts';
 import { decryptHardState, decryptPayload } from './journal-encryption.ts';
 
 type HomeOp = Extract<DurableOp, { kind: 'home' }>;
-type HardStateOp = Extract<DurableOp, { kind: 'guard' }>;
 
 export interface JournalState {
   readonly recovery: JournalRecovery;
+  readonly checkpoints: HardStateCheckpoints;
   /** The current values of the hard-state keys that the newest entry wrote. The next entry repeats them. */
   readonly lastHardStateOps: readonly HardStateOp[];
   readonly lastSequence: number;
@@ -50,12 +51,6 @@ export interface JournalState {
   readonly headSector: number;
 }
 
-export interface JournalFiles {
-  readonly disk: JournalDisk;
-  readonly crc32: Crc32;
-  readonly encryptor: Encryptor | null;
-}
-
 /** Recovers the journal. `rememberedSequence` is the newest entry that the store has seen, or 0. */
 export async function recoverJournal(files: JournalFiles, rememberedSequence: number): Promise<JournalState> {
   const { disk, crc32 } = files;
@@ -66,8 +61,7 @@ export async function recoverJournal(files: JournalFiles, rememberedSequence: nu
   const newest = ring.at(-1);
   const lastFound = newest?.sequence ?? 0;
   const storeFlushed = Math.max(
-    0,
-    ...ring.map((e) => e.storeFlushed),
+    ring.reduce((most, entry) => Math.max(most, entry.storeFlushed), 0),
     ...hardStateFiles.map((f) => f.storeFlushed),
   );
   const base = hardStateBase(hardStateFiles);
@@ -75,7 +69,7 @@ export async function recoverJournal(files: JournalFiles, rememberedSequence: nu
     lastFound - 1,
     storeFlushed,
     rememberedSequence - 1,
-    ...ring.map((entry) => entry.knownSynced),
+    ring.reduce((most, entry) => Math.max(most, entry.knownSynced), 0),
     ...hardStateFiles.map((file) => file.through),
   );
   const firstNeeded = Math.min(storeFlushed, base.through) + 1;
@@ -84,9 +78,13 @@ export async function recoverJournal(files: JournalFiles, rememberedSequence: nu
   findings.push(...gaps);
 
   const decoded: { readonly sequence: number; readonly ops: readonly DurableOp[] }[] = [];
-  for (const entry of needed) decoded.push({ sequence: entry.sequence, ops: await readOps(files, entry) });
-  const hardState = mergeHardState(hardStateFiles, base, decoded);
-  findings.push(...hardState.findings);
+  const reader = new RingReader(disk, findings);
+  for (const entry of needed) decoded.push({ sequence: entry.sequence, ops: await readOps(files, reader, entry) });
+  const recent = mergeHardState(hardStateFiles, base, decoded);
+  const checkpoints = new HardStateCheckpoints(files);
+  const { values, faults, losses } = await checkpoints.load(recent.changes);
+  const hardState = { values, findings: [...recent.findings, ...losses] };
+  findings.push(...faults, ...hardState.findings);
 
   return {
     recovery: {
@@ -98,6 +96,7 @@ export async function recoverJournal(files: JournalFiles, rememberedSequence: nu
       damaged: gaps.length > 0 || hardState.findings.length > 0,
       findings,
     },
+    checkpoints,
     lastHardStateOps: presentOf(hardState.values, decoded.at(-1)?.ops ?? []),
     lastSequence: Math.max(lastFound, knownSynced),
     lastChecksum: newest?.checksum ?? 0,
@@ -105,6 +104,7 @@ export async function recoverJournal(files: JournalFiles, rememberedSequence: nu
     hardStateThrough: base.through,
     hardStateGeneration: Math.max(0, ...hardStateFiles.map((file) => file.generation)),
     hardStateNeedsRepair:
+      faults.length > 0 ||
       hardStateFiles.length < 2 ||
       new Set(hardStateFiles.map((f) => f.generation)).size > 1 ||
       !hardStateFiles.every(isWhole),
@@ -209,8 +209,11 @@ class RingReader {
   }
 }
 
-async function readOps({ disk, encryptor }: JournalFiles, entry: EntryHeader): Promise<readonly DurableOp[]> {
-  const payload = await disk.readRing(entry.offset + ENTRY_HEADER_BYTES, entry.payloadBytes);
+async function readOps({ disk, encryptor }: JournalFiles, reader: RingReader, entry: EntryHeader): Promise<readonly DurableOp[]> {
+  const offset = entry.offset + ENTRY_HEADER_BYTES;
+  const ahead = await reader.read(offset, entry.payloadBytes);
+  // The scan could read this entry, so an error now is the caller's to report.
+  const payload = ahead === null ? await disk.readRing(offset, entry.payloadBytes) : Buffer.from(ahead);
   return decodeOps(decryptPayload(payload, encryptor));
 }
 
@@ -251,7 +254,8 @@ function hardStateBase(files: readonly HardStateFile[]): HardStateBase {
 }
 
 interface MergedHardState {
-  readonly values: ReadonlyMap<string, Uint8Array>;
+  /** The state apart from what its parts hold. Null stands for a deletion. */
+  readonly changes: Map<string, Uint8Array | null>;
   /** Findings about keys whose newest value may be lost. It is empty if the hard state is complete. */
   readonly findings: readonly string[];
 }
@@ -262,43 +266,35 @@ function mergeHardState(
   entries: readonly { readonly sequence: number; readonly ops: readonly DurableOp[] }[],
 ): MergedHardState {
   const [newer, older] = files;
-  const values = new Map<string, Uint8Array>();
-  const written = new Set<string>();
+  const changes = new Map<string, Uint8Array | null>();
   const apply = (from: number, through: number): void => {
     for (const { sequence, ops } of entries) {
-      if (sequence > from && sequence <= through) for (const op of ops) applyHardState(values, written, op);
+      if (sequence <= from || sequence > through) continue;
+ for (const op of ops) if (op.kind === 'guard') changes.set(op.key, op.value);
     }
   };
   if (newer !== undefined && !isWhole(newer) && older !== undefined) {
-    copyInto(values, older.values);
+    copyInto(changes, older.values);
     apply(base.through, newer.through);
   }
-  if (newer !== undefined) copyInto(values, newer.values);
+  if (newer !== undefined) copyInto(changes, newer.values);
   apply(Math.max(base.through, newer?.through ?? 0), Number.POSITIVE_INFINITY);
-  return { values, findings: hardStateFindings(newer, older, values, written) };
+  return { changes, findings: hardStateFindings(newer, older, changes) };
 }
 
 function hardStateFindings(
   newer: HardStateFile | undefined,
   older: HardStateFile | undefined,
-  values: ReadonlyMap<string, Uint8Array>,
-  written: ReadonlySet<string>,
+  changes: ReadonlyMap<string, unknown>,
 ): readonly string[] {
   if (newer === undefined || isWhole(newer)) return [];
   const keys = new Set([...newer.damagedKeys, ...(older?.damagedKeys ?? [])]);
-  const lost = [...keys].filter((key) => !values.has(key) && !written.has(key));
+  const lost = [...keys].filter((key) => !changes.has(key));
   const findings = lost.map((key) => `the hard state value of ${key} is damaged in every copy`);
   if (newer.lostRecords > 0 && (older === undefined || older.lostRecords > 0)) {
     findings.push(`${newer.lostRecords} hard state values and their keys are lost in every copy`);
   }
   return findings;
-}
-
-function applyHardState(values: Map<string, Uint8Array>, written: Set<string>, op: DurableOp): void {
-  if (op.kind !== 'guard') return;
-  written.add(op.key);
-  if (op.value === null) values.delete(op.key);
-  else values.set(op.key, op.value);
 }
 
 /**
@@ -313,7 +309,7 @@ function presentOf(
   return [...keys].map((key) => ({ kind: 'guard', key, value: values.get(key) ?? null }));
 }
 
-function copyInto(target: Map<string, Uint8Array>, source: ReadonlyMap<string, Uint8Array>): void {
+function copyInto(target: Map<string, Uint8Array | null>, source: ReadonlyMap<string, Uint8Array>): void {
   for (const [key, value] of source) target.set(key, value);
 }
 

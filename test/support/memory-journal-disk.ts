@@ -4,13 +4,13 @@
  */
 import {
   HARD_STATE_COPIES,
-  type HardStateCopy,
+  type HardStateFileName,
   type JournalDisk,
 } from '../../storage-node/adapters/journal-disk.ts';
 
 export interface JournalImage {
   readonly ring: Uint8Array;
-  readonly guards: ReadonlyMap<HardStateCopy, Uint8Array>;
+  readonly guards: ReadonlyMap<HardStateFileName, Uint8Array>;
 }
 
 export function emptyImage(ringBytes: number): JournalImage {
@@ -26,14 +26,14 @@ export function copyImage(image: JournalImage): JournalImage {
  * let it succeed.
  */
 export type PowerCut = (write: {
-  readonly target: 'ring' | HardStateCopy;
+  readonly target: 'ring' | HardStateFileName;
   readonly sizeBytes: number;
 }) => number | null;
 
 export class MemoryJournalDisk implements JournalDisk {
   readonly isNew: boolean;
   readonly #ring: Uint8Array;
-  readonly #guards: Map<HardStateCopy, Uint8Array>;
+  readonly #guards: Map<HardStateFileName, Uint8Array>;
   #isDead = false;
   powerCut: PowerCut = () => null;
   unreadable: { readonly from: number; readonly to: number } | null = null;
@@ -67,21 +67,26 @@ export class MemoryJournalDisk implements JournalDisk {
     this.onRingWritten(offset, bytes);
   }
 
-  async readHardState(copy: HardStateCopy): Promise<Uint8Array | null> {
+  async readHardState(copy: HardStateFileName): Promise<Uint8Array | null> {
     return this.#guards.get(copy)?.slice() ?? null;
   }
 
-  async replaceHardState(copy: HardStateCopy, bytes: Uint8Array): Promise<void> {
+  async replaceHardState(copy: HardStateFileName, bytes: Uint8Array): Promise<void> {
     await this.#arrive(copy, bytes.length, (reached) => {
       // A rename is atomic.
       if (reached === bytes.length) this.#guards.set(copy, bytes.slice());
     });
   }
 
+  async removePartsExcept(kept: ReadonlySet<string>): Promise<void> {
+    if (this.#isDead) await new Promise(() => {});
+    for (const name of this.#guards.keys()) if (name.includes('.') && !kept.has(name)) this.#guards.delete(name);
+  }
+
   async close(): Promise<void> {}
 
   async #arrive(
-    target: 'ring' | HardStateCopy,
+    target: 'ring' | HardStateFileName,
     sizeBytes: number,
     apply: (reached: number) => void,
   ): Promise<void> {

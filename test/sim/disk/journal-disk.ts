@@ -7,7 +7,7 @@
 import { Buffer } from 'node:buffer';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import {
-  type HardStateCopy,
+  type HardStateFileName,
   type JournalDisk,
   SECTOR_BYTES,
 } from '../../../storage-node/adapters/journal-disk.ts';
@@ -25,7 +25,7 @@ interface Write {
 
 export class JournalFiles {
   ring: Uint8Array;
-  readonly guards: Map<HardStateCopy, Uint8Array>;
+  readonly guards: Map<HardStateFileName, Uint8Array>;
   isNew: boolean;
   /** The write in flight, which a crash tears. */
   inFlight: Write | null = null;
@@ -95,13 +95,16 @@ export class JournalFiles {
     return Buffer.compare(there, bytes) === 0 ? bytes : null;
   }
 
-  flipBit(where: 'ring' | HardStateCopy, chance: Chance): void {
+  flipBit(where: 'ring' | HardStateFileName, chance: Chance): void {
     if (where === 'ring') flip(this.ring, chance);
     else {
-      const bytes = this.guards.get(where)?.slice();
+      // The damage hits the hard-state file or one of its parts.
+      const parts = [...this.guards.keys()].filter((name) => name.startsWith(`${where}.`));
+      const name = parts.length === 0 ? where : chance.pick([where, ...parts]);
+      const bytes = this.guards.get(name)?.slice();
       if (bytes === undefined || bytes.length === 0) return;
       flip(bytes, chance);
-      this.guards.set(where, bytes);
+      this.guards.set(name, bytes);
     }
   }
 }
@@ -166,16 +169,23 @@ export class SimJournalDisk implements JournalDisk {
     });
   }
 
-  readHardState(copy: HardStateCopy): Promise<Uint8Array | null> {
+  readHardState(copy: HardStateFileName): Promise<Uint8Array | null> {
     return this.#later('guard-read', 0.1, () => this.#files.guards.get(copy) ?? null);
   }
 
   /** Replaces the file atomically, like a rename. */
-  replaceHardState(copy: HardStateCopy, bytes: Uint8Array): Promise<void> {
+  replaceHardState(copy: HardStateFileName, bytes: Uint8Array): Promise<void> {
     return this.#later('guard-write', 1, () => {
       if (this.#state.failsWrites) throw ioError(`writing ${copy} failed`);
       this.#files.isNew = false;
       this.#files.guards.set(copy, bytes.slice());
+    });
+  }
+
+  removePartsExcept(kept: ReadonlySet<string>): Promise<void> {
+    const { guards } = this.#files;
+    return this.#later('guard-remove', 0.1, () => {
+      for (const name of guards.keys()) if (name.includes('.') && !kept.has(name)) guards.delete(name);
     });
   }
 
