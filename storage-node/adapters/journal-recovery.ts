@@ -79,7 +79,8 @@ export async function recoverJournal(files: JournalFiles, rememberedSequence: nu
 
   const decoded: { readonly sequence: number; readonly ops: readonly DurableOp[] }[] = [];
   const reader = new RingReader(disk, findings);
-  for (const entry of needed) decoded.push({ sequence: entry.sequence, ops: await readOps(files, reader, entry) });
+  for (const entry of needed)
+    decoded.push({ sequence: entry.sequence, ops: await readOps(files, reader, entry) });
   const recent = mergeHardState(hardStateFiles, base, decoded);
   const checkpoints = new HardStateCheckpoints(files);
   const { values, faults, losses } = await checkpoints.load(recent.changes);
@@ -209,7 +210,11 @@ class RingReader {
   }
 }
 
-async function readOps({ disk, encryptor }: JournalFiles, reader: RingReader, entry: EntryHeader): Promise<readonly DurableOp[]> {
+async function readOps(
+  { disk, encryptor }: JournalFiles,
+  reader: RingReader,
+  entry: EntryHeader,
+): Promise<readonly DurableOp[]> {
   const offset = entry.offset + ENTRY_HEADER_BYTES;
   const ahead = await reader.read(offset, entry.payloadBytes);
   // The scan could read this entry, so an error now is the caller's to report.
@@ -270,7 +275,7 @@ function mergeHardState(
   const apply = (from: number, through: number): void => {
     for (const { sequence, ops } of entries) {
       if (sequence <= from || sequence > through) continue;
- for (const op of ops) if (op.kind === 'guard') changes.set(op.key, op.value);
+      for (const op of ops) if (op.kind === 'guard') changes.set(op.key, op.value);
     }
   };
   if (newer !== undefined && !isWhole(newer) && older !== undefined) {

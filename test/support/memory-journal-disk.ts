@@ -80,7 +80,8 @@ export class MemoryJournalDisk implements JournalDisk {
 
   async removePartsExcept(kept: ReadonlySet<string>): Promise<void> {
     if (this.#isDead) await new Promise(() => {});
-    for (const name of this.#guards.keys()) if (name.includes('.') && !kept.has(name)) this.#guards.delete(name);
+    for (const name of this.#guards.keys())
+      if (name.includes('.') && !kept.has(name)) this.#guards.delete(name);
   }
 
   async close(): Promise<void> {}

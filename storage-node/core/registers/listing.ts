@@ -2,17 +2,23 @@
  * Lists a node's registers page by page: their keys, their accepted values, or only what changed since an
  * earlier scan. Like a peek, a listing disturbs no proposer, and its reply waits until the state is durable.
  */
-import { MAX_REGISTER_BYTES } from '../../../src/base/limits.ts';
+import { KIB, MAX_REGISTER_BYTES } from '../../../src/base/limits.ts';
 import type {
   AcceptedRegister,
+  RegisterListReply,
+  RegisterListRequest,
   RegisterScanReply,
   RegisterScanRequest,
+  RegisterState,
 } from '../../../src/messages/registers.ts';
+import { EMPTY_ACCEPTOR } from '../../../src/register/acceptor.ts';
 import { refuse } from '../api/refusals.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
 import { type Registers, whyNoVote } from './acceptor.ts';
 
 const MAX_KEYS_PER_PAGE = 10_000;
+/** A page of states ends at this size, unless its only value is larger. */
+const STATES_PAGE_BYTES = 512 * KIB;
 /** An upper bound on the bytes that an entry's numbers and framing take in a reply. */
 const ENTRY_OVERHEAD_BYTES = 32;
 
@@ -26,6 +32,10 @@ export function onRegisterList(
     ctx.reply(to, refuse({ method: 'registerList', body }, fault, ctx));
     return;
   }
+  if (body.withStates === true) {
+    ctx.persist([], [{ to, reply: { method: 'registerList', body: listStates(registers, body) } }]);
+    return;
+  }
   // A caller of release 0.5.0 sets no limit, and would mistake a page for the whole list.
   const maxKeys = body.maxKeys ? Math.min(body.maxKeys, MAX_KEYS_PER_PAGE) : Number.POSITIVE_INFINITY;
   const keys: string[] = [];
@@ -36,6 +46,24 @@ export function onRegisterList(
     keys.push(key);
   }
   ctx.persist([], [{ to, reply: { method: 'registerList', body: { keys, hasMore, refusal: null } } }]);
+}
+
+function listStates(registers: Registers, { prefix, after = '' }: RegisterListRequest): RegisterListReply {
+  const states: RegisterState[] = [];
+  let bytes = 0;
+  let hasMore = false;
+  for (const key of registers.keysAfter(prefix, after)) {
+    const state = registers.get(key);
+    const { promised } = state;
+    const { acceptedBallot, acceptedVersion, value } =
+      registers.lostOf(key) === null ? state : EMPTY_ACCEPTOR;
+    const ballotBytes = promised.writerId.length + (acceptedBallot?.writerId.length ?? 0);
+    bytes += 2 * ENTRY_OVERHEAD_BYTES + key.length + ballotBytes + value.length;
+    hasMore = states.length > 0 && bytes > STATES_PAGE_BYTES;
+    if (hasMore) break;
+    states.push({ key, promised, acceptedBallot, acceptedVersion, value });
+  }
+  return { keys: [], states, hasStates: true, hasMore, refusal: null };
 }
 
 export function onRegisterScan(

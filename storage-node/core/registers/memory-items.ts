@@ -11,16 +11,26 @@ import { packStrict, unpackStrict } from '../../../src/base/strict-msgpack.ts';
 import { type Epoch, NO_EPOCH, compareEpochs } from '../../../src/log/epoch.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import type { MemoryRegister, MemorySegment } from '../../../src/messages/memory.ts';
+import { parseSegmentName } from '../api/keys.ts';
 
 export type MemoryItem =
   | ({ readonly kind: 'segment' } & MemorySegment)
   | ({ readonly kind: 'register' } & MemoryRegister);
 type SegmentItem = Extract<MemoryItem, { kind: 'segment' }>;
 type RegisterItem = Extract<MemoryItem, { kind: 'register' }>;
+/** The segment or register that an item is about. */
+export type ItemSubject = Pick<SegmentItem, 'kind' | 'volume' | 'pg'> | Pick<RegisterItem, 'kind' | 'key'>;
 
 /** Returns the item's name, which also determines its paging order and its hard-state key. */
 export function itemName(item: MemoryItem): string {
   return item.kind === 'segment' ? `segment/${item.volume}/${item.pg}` : `register/${item.key}`;
+}
+
+export function parseItemName(name: string): ItemSubject | null {
+  const rest = name.slice(name.indexOf('/') + 1);
+  if (name.startsWith('register/')) return { kind: 'register', key: rest };
+  const segment = name.startsWith('segment/') ? parseSegmentName(rest) : null;
+  return segment === null ? null : { kind: 'segment', volume: segment.volume, pg: segment.pg };
 }
 
 /** Returns whether `cached` has something that `own` lacks, which means that the node has lost it. */
@@ -42,6 +52,7 @@ export function contradicts(cached: MemoryItem, reported: MemoryItem): boolean {
 /** Merges a newly reported item into the remembered one. */
 export function merged(known: MemoryItem | undefined, reported: MemoryItem): MemoryItem {
   if (known === undefined) return reported;
+  if (!exceeds(reported, known)) return known;
   const promised = later(known.promised, reported.promised);
   if (known.kind === 'segment' && reported.kind === 'segment') {
     const order = compareInstalled(reported, known);
@@ -71,10 +82,7 @@ export function encodeItem(item: MemoryItem): Uint8Array {
 }
 
 /** Decodes the item that `blank` identifies. Throws CORRUPT if it is malformed. */
-export function decodeItem(
-  blank: Pick<SegmentItem, 'kind' | 'volume' | 'pg'> | Pick<RegisterItem, 'kind' | 'key'>,
-  bytes: Uint8Array,
-): MemoryItem {
+export function decodeItem(blank: ItemSubject, bytes: Uint8Array): MemoryItem {
   const fields = new FieldReader('peer memory item', unpackStrict(bytes));
   const number = fields.int('number', 0);
   const promised = readEpoch(fields);
@@ -104,6 +112,6 @@ function packed({ number, writerId }: Epoch): readonly [number, string] {
   return [number, writerId];
 }
 
-function readEpoch(fields: FieldReader): Epoch {
+export function readEpoch(fields: FieldReader): Epoch {
   return { number: fields.int('epoch number', 0), writerId: fields.string('writer id', 64, 0) };
 }

@@ -88,7 +88,7 @@ export class JournalScenario {
       (this.#isDivisionDue ? this.#divide() : Promise.resolve())
         .then(() =>
           openJournal({
- mayAddParts: () => true,
+            mayAddParts: () => true,
             store,
             journalDisk: new SimJournalDisk({ ...parts, files: this.#journalFiles }),
             crc32: nodeCrc32,

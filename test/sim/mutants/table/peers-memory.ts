@@ -109,8 +109,8 @@ export const PEERS_MEMORY: readonly Mutant[] = [
     edits: [
       {
         file: MEMORY,
-        find: "const ops = [...this.#changed].map(([key, value]): DurableOp => ({ kind: 'guard', key, value }));",
-        replace: 'const ops: DurableOp[] = [];',
+        find: 'const groups = [this.#incarnationOps, ...changes];',
+        replace: 'const groups: DurableOp[][] = [];',
       },
     ],
   },

@@ -99,7 +99,7 @@ export const STORAGE: readonly Mutant[] = [
       {
         file: RECOVERY,
         find: 'replayChunks(ctx, segment, journaled);',
-        replace: '',
+        replace: ';',
       },
     ],
   },
@@ -204,7 +204,7 @@ export const STORAGE: readonly Mutant[] = [
     name: 'log-left-behind-the-pages',
     rule: 'At startup, coalesced records that the log store lost are restored from the journal.',
     arena: 'pages',
-    edits: [{ file: RECOVERY, find: 'yield* restoreLog(ctx, segment, journaled);', replace: '' }],
+    edits: [{ file: RECOVERY, find: 'at < lostLog.length;', replace: 'false;' }],
   },
   {
     name: 'lost-round-not-noticed',

@@ -1,0 +1,119 @@
+/**
+ * Adopts the promises and accepted values of all registers of one peer, for a repair (repair.ts). The copy keeps its
+ * position, so after a failed call it goes on where it stopped.
+ *
+ * A peer sends its states in pages. One of release 0.5.0 or earlier shows a promise only to a peek at that key, and
+ * cannot page its list, so it is asked for the keys of one short prefix at a time.
+ */
+import { TidemarkError, isTidemarkError } from '../../../src/base/errors.ts';
+import { NO_EPOCH } from '../../../src/log/epoch.ts';
+import type { NodeId } from '../../../src/log/lsn.ts';
+import type { RegisterListReply } from '../../../src/messages/registers.ts';
+import { type AcceptorState, EMPTY_ACCEPTOR } from '../../../src/register/acceptor.ts';
+import { type Coroutine, callPeer, journaled } from '../api/coroutine.ts';
+import type { DurableOp } from '../api/effects.ts';
+import type { NodeContext } from '../segment/context.ts';
+import { CLUSTER_KEY, type Registers } from './acceptor.ts';
+
+const FIRST_CHARACTERS = [...'-0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_abcdefghijklmnopqrstuvwxyz'];
+/** These cover every key that release 0.5.0 accepts. */
+const OLD_PREFIXES: readonly string[] = [
+  CLUSTER_KEY,
+  'level',
+  ...['name', 'volume', 'manifest', 'retention'].flatMap((kind) =>
+    FIRST_CHARACTERS.map((first) => `${kind}/${first}`),
+  ),
+];
+
+export class PeerCopy {
+  isComplete = false;
+  readonly #peer: NodeId;
+  readonly #registers: Registers;
+  /** The last key of the adopted pages. */
+  #after = '';
+  /** What remains to be listed and peeked at on an older peer. */
+  readonly #prefixes = [...OLD_PREFIXES];
+  #keys: string[] = [];
+
+  constructor(peer: NodeId, registers: Registers) {
+    this.#peer = peer;
+    this.#registers = registers;
+  }
+
+  /** Copies until the copy is complete or a call fails. */
+  *resume(ctx: NodeContext): Coroutine<void> {
+    if (this.isComplete) return;
+    try {
+      const { hasStates } = yield* this.#list(ctx, CLUSTER_KEY, '');
+      yield* hasStates === true ? this.#copyPages(ctx) : this.#copyKeys(ctx);
+      this.isComplete = true;
+    } catch (error) {
+      if (!isTidemarkError(error, 'UNAVAILABLE')) throw error;
+    }
+  }
+
+  *#copyPages(ctx: NodeContext): Coroutine<void> {
+    for (;;) {
+      const { states = [], hasStates, hasMore } = yield* this.#list(ctx, '', this.#after);
+      // The peer may have been downgraded between two pages.
+      if (hasStates !== true) throw notServed(this.#peer);
+      const ops = states.flatMap((state) => adopt(this.#registers, state.key, state));
+      ctx.persist(ops, []);
+      this.#after = states.at(-1)?.key ?? this.#after;
+      if (hasMore !== true) return;
+      yield* journaled();
+    }
+  }
+
+  *#copyKeys(ctx: NodeContext): Coroutine<void> {
+    for (;;) {
+      const [key, prefix] = [this.#keys.at(-1), this.#prefixes.at(-1)];
+      if (key !== undefined) {
+        yield* copyRegister(ctx, this.#registers, this.#peer, key);
+        this.#keys.pop();
+      } else if (prefix !== undefined) {
+        const { keys, hasStates } = yield* this.#list(ctx, prefix, '');
+        // The peer was upgraded, and now sends states instead of keys.
+        if (hasStates === true) return yield* this.#copyPages(ctx);
+        this.#keys = [...keys];
+        this.#prefixes.pop();
+      } else return;
+    }
+  }
+
+  *#list({ clusterId }: NodeContext, prefix: string, after: string): Coroutine<RegisterListReply> {
+    const body = { clusterId, prefix, after, withStates: true };
+    const reply = yield* callPeer(this.#peer, { method: 'registerList', body });
+    if (reply.method !== 'registerList' || reply.body.refusal !== null) throw notServed(this.#peer);
+    return reply.body;
+  }
+}
+
+/** Adopts one register by a peek. Throws UNAVAILABLE if the peer does not report it. */
+export function* copyRegister(
+  ctx: NodeContext,
+  registers: Registers,
+  peer: NodeId,
+  key: string,
+): Coroutine<void> {
+  const body = { clusterId: ctx.clusterId, key, ballot: NO_EPOCH };
+  const reply = yield* callPeer(peer, { method: 'registerPrepare', body });
+  if (reply.method !== 'registerPrepare') throw notServed(peer);
+  const { refusal, promisedBallot, acceptedBallot, acceptedVersion, acceptedValue: value } = reply.body;
+  if (refusal === null) {
+    const promised = promisedBallot ?? NO_EPOCH;
+    ctx.persist(adopt(registers, key, { promised, acceptedBallot, acceptedVersion, value }), []);
+  } else if (refusal.code === 'QUARANTINED' && refusal.promised !== null) {
+    ctx.persist(adopt(registers, key, { ...EMPTY_ACCEPTOR, promised: refusal.promised }), []);
+  } else throw notServed(peer);
+}
+
+/** Copies the value, which would otherwise keep the whole message in memory. */
+function adopt(registers: Registers, key: string, state: AcceptorState): DurableOp[] {
+  const { promised, acceptedBallot, acceptedVersion, value } = state;
+  return registers.merge(key, { promised, acceptedBallot, acceptedVersion, value: new Uint8Array(value) });
+}
+
+function notServed(peer: NodeId): TidemarkError {
+  return new TidemarkError('UNAVAILABLE', `${peer} does not report its registers`);
+}
