@@ -26,6 +26,7 @@ import { type Scrub, onScrub } from './scrub/scrub.ts';
 import type { NodeRequest, ReplyTo } from './api/effects.ts';
 import { refusal, refuse } from './api/refusals.ts';
 import type { NodeContext } from './segment/context.ts';
+import type { Segment } from './segment/segment.ts';
 import type { SegmentCounter } from './segment/segment-counter.ts';
 import { statusOf } from './status.ts';
 
@@ -34,12 +35,14 @@ export interface RequestHandlers {
   readonly registers: Registers;
   readonly exchange: MemoryExchange;
   readonly scrub: Scrub;
+  /** The segments that have changed since the standing leases were last checked. */
+  readonly unchecked: Set<Segment>;
   readonly counter: SegmentCounter;
 }
 
 export function serve(
   ctx: NodeContext,
-  { registers, exchange, scrub, counter }: RequestHandlers,
+  { registers, exchange, scrub, counter, unchecked }: RequestHandlers,
   to: ReplyTo,
   request: NodeRequest,
 ): void {
@@ -56,7 +59,7 @@ export function serve(
       onReadPages(ctx, { to, body: request.body });
       return;
     case 'heartbeat':
-      onHeartbeat(ctx, { to, body: request.body });
+      onHeartbeat(ctx, unchecked, { to, body: request.body });
       return;
     case 'registerPrepare':
       onRegisterPrepare(ctx, registers, { to, body: request.body });

@@ -77,10 +77,14 @@ function soundRequest(random: SeededRandom, method: StorageNodeMethod, volume: T
         computeId: 'compute-1',
         computeUrl: 'http://localhost:8080',
         reopening: [volume.volume],
+        session: random.below(3),
+        leaves: random.chance(0.2) ? [volume.volume] : [],
+        resumes: random.chance(0.2),
         volumes: [
           {
             volume: volume.volume,
             epoch: volume.epoch,
+            stands: random.chance(0.8),
             release: random.chance(0.1),
             pgs: [{ pg: 0 as never, vdl: volume.lastLsn, tail: volume.lastLsn }],
             retention: random.chance(0.3) ? encodeRetention(retention(random)) : new Uint8Array(0),

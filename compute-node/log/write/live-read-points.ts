@@ -8,6 +8,11 @@ export class LiveReadPoints {
   #ownLowest: Lsn | null = null;
   readonly #held = new Map<string, { readonly lsn: Lsn; readonly untilMs: number }>();
 
+  /** The engine's lowest read point, or null if it has not reported yet. */
+  get ownLowest(): Lsn | null {
+    return this.#ownLowest;
+  }
+
   report(lowest: Lsn): void {
     this.#ownLowest = lowest;
   }

@@ -30,11 +30,21 @@ export class FloorWindow {
   }
 
   onDurable(vdl: Lsn, nowMs: number, windowMs: number): void {
-    const spacingMs = Math.max(MIN_SPACING_MS, windowMs / MAX_SAMPLES);
     assert(vdl >= this.#newest.lsn, `VDL ${vdl} below the sample ${this.#newest.lsn}`);
-    if (vdl === this.#newest.lsn || nowMs - this.#newest.atMs < spacingMs) return;
+    if (nowMs < this.sampleDueAtMs(vdl, windowMs)) return;
     this.#newest = { atMs: nowMs, lsn: vdl };
     this.#samples.push(this.#newest);
+  }
+
+  /** Returns the time from which `onDurable` samples this VDL, or infinity if it has done so. */
+  sampleDueAtMs(vdl: Lsn, windowMs: number): number {
+    if (vdl === this.#newest.lsn) return Number.POSITIVE_INFINITY;
+    return this.#newest.atMs + Math.max(MIN_SPACING_MS, windowMs / MAX_SAMPLES);
+  }
+
+  /** Returns the time of the first sample above `lsn`, or infinity if there is none. */
+  exceededAtMs(lsn: Lsn): number {
+    return this.#samples.find((sample) => sample.lsn > lsn)?.atMs ?? Number.POSITIVE_INFINITY;
   }
 
   /** Returns true if the samples cover the time `atMs`. */

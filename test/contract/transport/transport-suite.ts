@@ -183,7 +183,16 @@ export function transportSuite(name: string, start: (response: Reply) => Promise
     it('carries pages and heartbeats on streams of their own', async () => {
       const page = { page: 7 as PageNumber, lsn: 9 as Lsn, data: new Uint8Array(4096).fill(5) };
       const { client } = await open((method) => {
-        if (method === 'heartbeat') return { sequence: 4, incarnation: 'i', grants: [], shortage: null };
+        if (method === 'heartbeat')
+          return {
+            sequence: 4,
+            incarnation: 'i',
+            grants: [],
+            shortage: null,
+            session: 2,
+            previous: 3,
+            recalled: [VOLUME],
+          };
         return { requestId: 11, pages: [page], scl: 9 as Lsn, refusal: null } satisfies ReadPagesReply;
       });
       const pages = new StreamLog<'readPages'>();
@@ -214,7 +223,15 @@ export function transportSuite(name: string, start: (response: Reply) => Promise
         beats.until(() => beats.replies.length === 1),
       ]);
       expect(new Uint8Array(pages.replies[0]!.pages[0]!.data)).toEqual(page.data);
-      expect(beats.replies[0]).toEqual({ sequence: 4, incarnation: 'i', grants: [], shortage: null });
+      expect(beats.replies[0]).toEqual({
+        sequence: 4,
+        incarnation: 'i',
+        grants: [],
+        shortage: null,
+        session: 2,
+        previous: 3,
+        recalled: [VOLUME],
+      });
     });
 
     it('opens a stream again after the node was down', async () => {
@@ -235,7 +252,17 @@ export function transportSuite(name: string, start: (response: Reply) => Promise
 
     it('notifies the node of requests that no longer need a response', async () => {
       const node = await open((method) =>
-        method === 'append' ? undefined : { sequence: 1, incarnation: 'i', grants: [], shortage: null },
+        method === 'append'
+          ? undefined
+          : {
+              sequence: 1,
+              incarnation: 'i',
+              grants: [],
+              shortage: null,
+              session: 2,
+              previous: 3,
+              recalled: [VOLUME],
+            },
       );
       const log = new StreamLog<'append'>();
       const stream = node.client.openStream('append', log);

@@ -43,6 +43,7 @@ export type SeedBias = Pick<SeedOptions, 'weights' | 'faultCount' | 'scenario'>;
  * - quorums: a writer's quorums during membership changes (arenas/quorums.ts).
  * - inventories: how a takeover evaluates the inventories of segments (arenas/inventories.ts).
  * - leases: read leases while writers depose each other (arenas/leases.ts).
+ * - lease-cases: fixed cases of standing leases and resting logs (arenas/lease-cases.ts).
  * - registers: a volume's registers, which move while messages are lost (arenas/registers.ts).
  * - staleness: the age of a read replica's reads while its primary is slow (arenas/staleness.ts).
  * - levels: processes of several releases while the cluster's level rises (arenas/levels.ts).
@@ -73,6 +74,7 @@ export type ArenaName =
   | 'quorums'
   | 'inventories'
   | 'leases'
+  | 'lease-cases'
   | 'registers'
   | 'staleness'
   | 'levels'

@@ -19,6 +19,7 @@ import { READS_AND_HISTORY } from './table/reads-and-history.ts';
 import { REGISTERS_AND_LEASES } from './table/registers-and-leases.ts';
 import { SEALED_RUN_MUTANTS } from './table/sealed-runs.ts';
 import { SPAN_MUTANTS } from './table/spans.ts';
+import { STANDING_LEASES } from './table/standing-leases.ts';
 import { STORAGE } from './table/storage.ts';
 import { TAKE_OVER_MUTANTS } from './table/take-over.ts';
 import { TIMELINE_MUTANTS } from './table/timelines.ts';
@@ -28,6 +29,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...WRITE_PATH,
   ...TAKE_OVER_MUTANTS,
   ...REGISTERS_AND_LEASES,
+  ...STANDING_LEASES,
   ...STORAGE,
   ...LEVELDB_MUTANTS,
   ...PEERS_MEMORY,

@@ -44,6 +44,8 @@ export async function arenaOf(name: ArenaName, hint: Readonly<Record<string, unk
       return (await import('./inventories.ts')).inventories;
     case 'leases':
       return (await import('./leases.ts')).leases;
+    case 'lease-cases':
+      return (await import('./lease-cases.ts')).leaseCases(hint);
     case 'registers':
       return (await import('./registers.ts')).registers;
     case 'staleness':

@@ -29,7 +29,8 @@ it('counts a response that takes a second, although waiting reads have requested
     volume,
     heartbeatFor: () => ({ pgs: [], retention: new Uint8Array() }) as unknown as HeartbeatVolume,
     onGrant: (_node, { sentAt }) => sentAtMs.push(sentAt.monotonicMs),
-    onSpace: () => {},
+    onRecalled: () => {},
+    wake: () => {},
   });
   for (nowMs = 2; nowMs < 1_000; nowMs += 2) heartbeats.requestRound();
   expect(heartbeats.lastSequence).toBe(500);

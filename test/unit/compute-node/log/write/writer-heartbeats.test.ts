@@ -88,7 +88,8 @@ function memberOf(volume = VOLUME): HeartbeatMember & { readonly heard: [NodeId,
     heard,
     heartbeatFor: () => heartbeatOf(volume),
     onGrant: (node, { sequence, sentAt }) => heard.push([node, sequence, sentAt.monotonicMs]),
-    onSpace: () => {},
+    onRecalled: () => {},
+    wake: () => {},
   };
 }
 
