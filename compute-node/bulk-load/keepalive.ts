@@ -1,6 +1,6 @@
 /**
  * A keepalive for a volume that has no name yet, which would otherwise be deleted as an orphan left by a
- * crash (timelines/drops.ts). It periodically rewrites the retention register with its current value.
+ * crash (timelines/sweep.ts). It periodically rewrites the retention register with its current value.
  */
 import { isTidemarkError } from '../../src/base/errors.ts';
 import type { Timer, Timers } from '../../src/env/env.ts';

@@ -11,7 +11,7 @@ import { mapSettings, sqlSettingsOf } from '../../src/register/settings.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
 import { removeExpiry } from '../timelines/clone-expiry.ts';
-import { changeRetention } from '../timelines/pins.ts';
+import { changeRetention } from '../timelines/pins/pins.ts';
 import { namedOf, readRetention } from '../cluster/io/volume-registers.ts';
 import type { DeployContext } from './context.ts';
 import { liveOf } from './members.ts';

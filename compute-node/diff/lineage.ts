@@ -15,7 +15,7 @@ import {
 } from '../../src/timeline/visibility.ts';
 import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
 import { readManifest, readRetention } from '../cluster/io/volume-registers.ts';
-import { samePoint } from '../timelines/pins.ts';
+import { samePoint } from '../timelines/pins/pins.ts';
 import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
 
 export class Lineage {

@@ -11,7 +11,7 @@ import { isTidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import { SNAPSHOT_PIN_PREFIX } from '../../src/timeline/resolve-point-in-time.ts';
 import { removeExpiry } from '../timelines/clone-expiry.ts';
-import { pinPoint } from '../timelines/pins.ts';
+import { pinPoint } from '../timelines/pins/pins.ts';
 import { pointOf } from '../timelines/retained-state.ts';
 import { namedOf, readRetention } from '../cluster/io/volume-registers.ts';
 import type { RegionLink } from './link/link.ts';

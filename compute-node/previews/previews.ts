@@ -1,6 +1,6 @@
 /**
  * Makes previews: clones that can be reset, and masked copies. Either is first built as a volume without a name,
- * which no client can reach and which the sweep (timelines/drops.ts) removes after a crash. It gets the name last.
+ * which no client can reach and which the sweep (timelines/sweep.ts) removes after a crash. It gets the name last.
  */
 import { isTidemarkError } from '../../src/base/errors.ts';
 import { LEVELS } from '../../src/level/levels.ts';
@@ -13,10 +13,10 @@ import { checkVolumeName, type NamedVolume, volumeExists } from '../cluster/io/d
 import { KeyedMutex } from '../cluster/io/keyed-mutex.ts';
 import { creationTimedOut } from '../cluster/io/volume-records.ts';
 import type { Clone } from '../timelines/api.ts';
-import { type CloneSource, refuseCycle } from '../timelines/clone.ts';
+import { type CloneSource, namesLsn, refuseCycle } from '../timelines/clone.ts';
 import { despiteReset } from '../timelines/despite-reset.ts';
 import { type KeptSnapshot, modeWithOrigin } from '../timelines/origin.ts';
-import { changeRetention } from '../timelines/pins.ts';
+import { changeRetention } from '../timelines/pins/pins.ts';
 import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
 import { interrupted, MaskedCopies, type MaskingOptions, type MaskObserver } from './masked-copies.ts';
 import {
@@ -89,10 +89,16 @@ export class Previews {
     let old = await this.#replaced(name, choices);
     const from = await context.timelines.resolveKept(source.name, source.pointInTime);
     let plan = await planPreview(context, from, old, choices);
-    const { volume, warnings } =
-      mask === undefined
-        ? { ...(await context.timelines.cloneAt(from, name, { isUnnamed: true })), warnings: [] }
-        : await this.#copies.make(from, name, mask, watch);
+    const {
+      volume,
+      warnings,
+      from: branch,
+    } = mask === undefined
+      ? {
+          ...(await context.timelines.cloneAt(from, name, { isUnnamed: true, isExact: namesLsn(source) })),
+          warnings: [],
+        }
+      : { ...(await this.#copies.make(from, name, mask, watch)), from };
     const named = await context.directory.records.read(volume);
     if (named === null) throw creationTimedOut(name);
     const keepers: KeptSnapshot[] = [];
@@ -119,9 +125,9 @@ export class Previews {
     return {
       name,
       volume,
-      from,
+      from: branch,
       ...(expiresAtMicros !== undefined && { expiresAtMicros }),
-      startLsn: mask === undefined ? from.point.lsn : BULK_LOADED_LSN,
+      startLsn: mask === undefined ? branch.point.lsn : BULK_LOADED_LSN,
       wasReset: old !== null,
       warnings: isNewlyMasked ? [...warnings, EARLIER_VOLUME_WARNING] : warnings,
     };

@@ -23,7 +23,7 @@ import { keepName } from '../timelines/despite-reset.ts';
 import { keeperName } from '../timelines/keepers.ts';
 import { keyPrefix } from '../timelines/open-points-in-time.ts';
 import { type KeptSnapshot, modeWithOrigin } from '../timelines/origin.ts';
-import type { Pin } from '../timelines/pins.ts';
+import type { Pin } from '../timelines/pins/pins.ts';
 import type { TimelinesOnNode } from '../timelines/timelines.ts';
 import { modeOf, type VolumeModes } from '../volumes/modes.ts';
 import type { VolumeWatcher } from '../volumes/opener.ts';

@@ -9,7 +9,7 @@ import { expiryAfter } from '../timelines/clone-expiry.ts';
 import type { ComputeContext } from '../timelines/context.ts';
 import { keptSnapshots } from '../timelines/keepers.ts';
 import { type NameLineage, originOf, readNameLineage, type VolumeOrigin } from '../timelines/origin.ts';
-import { isSnapshotPin, type Pin } from '../timelines/pins.ts';
+import { isSnapshotPin, type Pin } from '../timelines/pins/pins.ts';
 import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
 import { modeOf } from '../volumes/modes.ts';
 import { changedDuringReset, type ReplacedVolume } from './replace-volume.ts';

@@ -88,6 +88,11 @@ export function metricsText(
     counter('balancing_moves_total', 'Volumes given to other compute nodes to balance the load.', [
       [{}, node.balancer.status.moved],
     ]),
+    gauge(
+      'pin_space_used_ratio',
+      'Used share of the space for the pins of snapshots and clones, from 0.1 on. At 1, new ones are refused.',
+      node.timelines.pinSpace.uses.map(({ name, ratio }) => [{ volume: name }, ratio]),
+    ),
     gauge('streams', 'Open client streams.', [[{}, sessions.streams]]),
     gauge(
       'engines',

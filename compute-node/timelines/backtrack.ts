@@ -26,7 +26,7 @@ import { VolumeHeld } from '../cluster/io/primary-survey.ts';
 import type { Backtracked, BacktrackOptions } from './api.ts';
 import type { ComputeContext } from './context.ts';
 import type { PointInTimeResolver } from './point-in-time-resolver.ts';
-import { backtrackPin, replaceBacktrackPin, unpin } from './pins.ts';
+import { backtrackPin, replaceBacktrackPin, unpin } from './pins/pins.ts';
 import { rewind } from './rewind.ts';
 
 const ATTEMPT_CHARS = 16;

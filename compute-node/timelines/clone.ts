@@ -3,7 +3,7 @@
  * and does not interrupt the parent. It costs a few register writes, whatever the volume's size.
  *
  * Invariants
- * 1. The pin in the parent is written before the name, which makes the clone visible.
+ * 1. The branch point is pinned (pins/) before the name is written, which makes the clone visible.
  * 2. The clone's record (volume-records.ts) and its manifest, which names the parent, are written before the
  *    pin. A clone that a crash leaves half made therefore has a record and no name. It is cleaned up like a
  *    dropped volume, and no pin is leaked.
@@ -14,7 +14,8 @@ import type { Now, Random } from '../../src/env/env.ts';
 import { LEVELS } from '../../src/level/levels.ts';
 import type { Epoch } from '../../src/log/epoch.ts';
 import { type NodeId, toRunId, type VolumeId } from '../../src/log/lsn.ts';
-import { encodeManifest, encodeRetention } from '../../src/register/codec.ts';
+import type { ReadPoint } from '../../src/log/run.ts';
+import { decodeRetention, encodeManifest, encodeRetention } from '../../src/register/codec.ts';
 import type { VolumeMode } from '../../src/register/mode.ts';
 import { placeOf } from '../../src/register/place.ts';
 import { REGISTER_FORMAT, type RetentionValue } from '../../src/register/values.ts';
@@ -27,13 +28,13 @@ import { cloneManifest } from '../cluster/manifests.ts';
 import { placeSix } from '../cluster/placement.ts';
 import type { Clone } from './api.ts';
 import { expiryAfter } from './clone-expiry.ts';
+import { type ClonePins, SharedPointGone } from './pins/clone-pins.ts';
 import type { ComputeContext } from './context.ts';
 import { modeWithOrigin } from './origin.ts';
-import { clonePin, pinPoint } from './pins.ts';
 import type { PointInTimeResolver, ResolvedPoint } from './point-in-time-resolver.ts';
 
 const ID_CHARS = 16;
-/** A clone this young cannot have been cleaned up as an orphan, because that takes minutes (drops.ts). */
+/** A clone this young cannot have been cleaned up as an orphan, because that takes minutes (sweep.ts). */
 const ORPHANS_ARE_OLDER_MS = 500;
 
 export interface CloneSource {
@@ -56,11 +57,17 @@ export interface CloneChoices extends Partial<ManagedClone> {
   readonly snapshot?: string;
   /** If true, the caller gives the clone its name, before the sweep takes it for an orphan. */
   readonly isUnnamed?: boolean;
+  /**
+   * If true, the clone never branches at a lower LSN with the same data in order to share a pin. Nor does a
+   * managed clone.
+   */
+  readonly isExact?: boolean;
 }
 
 export interface CloneOptions extends CloneChoices {
   readonly context: ComputeContext;
   readonly resolver: PointInTimeResolver;
+  readonly pins: ClonePins;
   /** Cleans up the remains of a clone whose creation failed. */
   readonly giveUp: (volume: NamedVolume) => Promise<void>;
 }
@@ -76,13 +83,18 @@ export function refuseCycle(source: CloneSource, name: string): void {
   });
 }
 
+/** Returns true if the client has chosen the LSN of the branch point. */
+export function namesLsn({ pointInTime }: CloneSource): boolean {
+  return pointInTime?.kind === 'lsn' || pointInTime?.kind === 'snapshot';
+}
+
 export async function cloneVolume(options: CloneOptions, source: CloneSource, name: string): Promise<Clone> {
   checkVolumeName(name);
   refuseCycle(source, name);
   const resolving = options.resolver.resolveKept(source.name, source.pointInTime);
   resolving.catch(() => undefined);
   if ((await options.context.directory.lookup(name)) !== null) throw volumeExists(name);
-  return cloneAt(options, await resolving, name);
+  return cloneAt({ isExact: namesLsn(source), ...options }, await resolving, name);
 }
 
 export async function cloneAt(options: CloneOptions, from: ResolvedPoint, name: string): Promise<Clone> {
@@ -105,17 +117,25 @@ export async function cloneAt(options: CloneOptions, from: ResolvedPoint, name: 
   };
   const epoch: Epoch = { number: 1, writerId: random.id(ID_CHARS) };
   const startedAt = context.clock.now();
-  try {
-    const pin = { name: clonePin(child.volume), point: from.point };
-    // Each write waits for the previous one, but runs its prepare phase concurrently.
-    const entered = settled([
+  const enter = (point: ReadPoint, cloneGroup?: VolumeId): Promise<void> =>
+    settled([
       directory.records.enter(child),
-      ...firstValues(context, child, epoch, from, expiry, snapshot),
+      ...firstValues(
+        context,
+        child,
+        epoch,
+        { ...from, point },
+        { ...expiry, ...(cloneGroup && { cloneGroup }) },
+        snapshot,
+      ),
       settings.then(({ mode: _, ...ofParent }) =>
         directory.settings.create(child.volume, { ...ofParent, ...(mode && { mode }) }),
       ),
     ]);
-    const pinned = pinPoint(directory.registers, from.named, from.manifest, pin, entered);
+  const isExact = options.isExact === true || options.volume !== undefined;
+  // Each write waits for the previous one, but runs its prepare phase concurrently.
+  const pinned = options.pins.pin({ child, from, isExact, enter });
+  try {
     await (isUnnamed ? pinned : directory.giveName(child, pinned));
     const isQuick = elapsedMs(startedAt, context.clock.now()) < ORPHANS_ARE_OLDER_MS;
     if (!isQuick && (await readRetention(directory.registers, child)).dropped) throw creationTimedOut(name);
@@ -124,11 +144,13 @@ export async function cloneAt(options: CloneOptions, from: ResolvedPoint, name: 
       if (!isTidemarkError(cause)) throw cause;
       context.logger.log('warn', 'cleanup of an incomplete clone is deferred', { name, error: cause });
     });
+    if (error instanceof SharedPointGone) return cloneAt({ ...options, isExact: true }, from, name);
     throw error;
   }
+  const point = await pinned;
   if (!isUnnamed) context.volumes.noteClone({ named: child, epoch });
-  context.logger.log('info', 'cloned a volume', { from: from.name, lsn: from.point.lsn, name });
-  return { name, volume: child.volume, from, ...expiry };
+  context.logger.log('info', 'cloned a volume', { from: from.name, lsn: point.lsn, name });
+  return { name, volume: child.volume, from: { ...from, point }, ...expiry };
 }
 
 /**
@@ -157,7 +179,7 @@ function firstValues(
   child: NamedVolume,
   epoch: Epoch,
   { point, manifest, retention, committedAtMicros }: ResolvedPoint,
-  expiry: Pick<RetentionValue, 'expiresAtMicros'>,
+  optional: Pick<RetentionValue, 'expiresAtMicros' | 'cloneGroup'>,
   snapshot: string | undefined,
 ): readonly Promise<unknown>[] {
   const { volume } = child;
@@ -170,7 +192,7 @@ function firstValues(
     windowMs: retention.windowMs,
     dropped: false,
     pins: snapshot === undefined ? [] : [{ name: SNAPSHOT_PIN_PREFIX + snapshot, point: start }],
-    ...expiry,
+    ...optional,
   };
   const origin = cloneManifest({
     volume,
@@ -180,7 +202,13 @@ function firstValues(
     lastCommitTimeMicros: committedAtMicros ?? 0,
   });
   return [
-    registers.createVolume('retention', volume, placeOf(child), encodeRetention(first)),
+    registers
+      .createVolume('retention', volume, placeOf(child), encodeRetention(first))
+      .then(({ content }) => {
+        // If a cleanup wrote first, the value names no group, so no later cleanup would find the membership.
+        if (content.value === null || decodeRetention(content.value).dropped)
+          throw creationTimedOut(child.name);
+      }),
     registers.createVolume('manifest', volume, placeOf(child), encodeManifest(origin)),
   ];
 }

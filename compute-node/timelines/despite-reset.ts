@@ -10,7 +10,7 @@ import { deploymentOf } from '../../src/register/deployment.ts';
 import type { VolumeMode } from '../../src/register/mode.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import type { ComputeContext } from './context.ts';
-import { droppedMeanwhile } from './pins.ts';
+import { droppedMeanwhile } from './pins/pins.ts';
 
 const MAX_ATTEMPTS = 5;
 

@@ -14,7 +14,7 @@ import type { HistoryWindow } from './api.ts';
 import type { ComputeContext } from './context.ts';
 import { despiteSwitch } from './despite-switch.ts';
 import type { PointInTimeResolver } from './point-in-time-resolver.ts';
-import { changeRetention } from './pins.ts';
+import { changeRetention } from './pins/pins.ts';
 
 const STATUS_TIMEOUT_MS = 1_000;
 const MS_PER_HOUR = 3_600_000;

@@ -6,9 +6,10 @@ import type { PointInTime } from '../../src/timeline/point-in-time.ts';
 import { ANY_TIME } from '../../src/timeline/resolve-point-in-time.ts';
 import { type VisibleStretch, visiblePath } from '../../src/timeline/visibility.ts';
 import { type FoundCommit, findCommit } from '../log/read/io/find-commit.ts';
+import { clonesOf } from './pins/release.ts';
 import type { ComputeContext } from './context.ts';
 import type { PointInTimeResolver, ResolvedPoint } from './point-in-time-resolver.ts';
-import { childOf, isClonePin } from './pins.ts';
+import { isClonePin, type Pin } from './pins/pins.ts';
 
 export interface Timeline {
   /** The runs, oldest first. Each continues from its `parent`. */
@@ -52,24 +53,27 @@ export class Histories {
 
   async timeline(name: string): Promise<Omit<Timeline, 'backups'>> {
     const { manifest, retention } = await this.#resolver.known(name);
-    const children = retention.pins.filter(isClonePin);
-    const names =
-      children.length === 0
-        ? new Map<string, string>()
-        : new Map<string, string>(
-            (await this.#context.directory.list()).map((named) => [named.volume, named.name]),
-          );
     return {
       runs: manifest.runs.map((run) => {
         const { id, parent, firstLsn, openedAtMicros } = run;
         return { run: id, parent, firstLsn, lastLsn: lastStateOf(run), openedAtMicros };
       }),
-      clones: children.flatMap((pin) => {
-        const clone = names.get(childOf(pin));
-        // A dropped clone has no name, but keeps its pin until it is cleaned up.
-        return clone === undefined ? [] : [{ name: clone, run: pin.point.run, lsn: pin.point.lsn }];
-      }),
+      clones: await this.#clonesAt(retention.pins.filter(isClonePin)),
     };
+  }
+
+  async #clonesAt(pins: readonly Pin[]): Promise<Timeline['clones']> {
+    const { directory } = this.#context;
+    if (pins.length > 0) await directory.listing.names.refresh();
+    const clones: Timeline['clones'][number][] = [];
+    for (const pin of pins) {
+      for (const clone of await clonesOf(directory, pin)) {
+        const name = directory.listing.named(clone)?.name;
+        // A dropped clone has no name, but keeps its pin until it is cleaned up.
+        if (name !== undefined) clones.push({ name, run: pin.point.run, lsn: pin.point.lsn });
+      }
+    }
+    return clones;
   }
 
   async commits(name: string, { at, before, limit }: CommitsOptions): Promise<Commits> {

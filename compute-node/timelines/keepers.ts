@@ -13,7 +13,7 @@ import type { NamedVolume } from '../cluster/io/directory.ts';
 import { readRetention } from '../cluster/io/volume-registers.ts';
 import type { ComputeContext } from './context.ts';
 import { type KeptSnapshot, originOf, readNameLineage } from './origin.ts';
-import { unpin } from './pins.ts';
+import { unpin } from './pins/pins.ts';
 
 /** With the suffix, a keeper's name has at most 63 characters. */
 const STEM_CHARS = 51;

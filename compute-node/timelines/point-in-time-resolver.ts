@@ -44,7 +44,7 @@ import type { ResolvedPointInTime } from './api.ts';
 import type { ComputeContext } from './context.ts';
 import { refuseKeptSnapshot, SnapshotIsKept } from './keepers.ts';
 import { isLiveSide, sinceSwitch } from './name-history.ts';
-import { droppedMeanwhile } from './pins.ts';
+import { droppedMeanwhile } from './pins/pins.ts';
 import type { PointInTimeJson } from './primary-access.ts';
 
 /** A resolved point in time, with the values of the volume's registers at resolution. */

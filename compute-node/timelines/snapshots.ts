@@ -12,7 +12,7 @@ import type { Snapshot } from './api.ts';
 import type { ComputeContext } from './context.ts';
 import { confirmChange } from './despite-reset.ts';
 import { keptSnapshots } from './keepers.ts';
-import { changeRetention, droppedMeanwhile, type Pin, pinPoint, samePoint } from './pins.ts';
+import { changeRetention, droppedMeanwhile, type Pin, pinPoint, samePoint } from './pins/pins.ts';
 import type { PointInTimeResolver, ResolvedPoint } from './point-in-time-resolver.ts';
 
 /** The number of timestamps that a listing looks up concurrently. */

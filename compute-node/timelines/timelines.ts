@@ -18,6 +18,8 @@ import { Backtracks } from './backtrack.ts';
 import { ClockWatch } from './clock-watch.ts';
 import { type CloneChoices, type CloneOptions, type CloneSource, cloneAt, cloneVolume } from './clone.ts';
 import { changeExpiry, ExpiredClones } from './clone-expiry.ts';
+import { ClonePins, type GroupLimits } from './pins/clone-pins.ts';
+import { PinSpace } from './pins/pin-space.ts';
 import type { ComputeContext } from './context.ts';
 import { despiteReset } from './despite-reset.ts';
 import { Drops } from './drops.ts';
@@ -36,8 +38,15 @@ import { volumeTree } from './volume-tree.ts';
 
 const SWEEP_INTERVAL_MS = 30_000;
 
+export interface TimelinesTuning {
+  /** How long a nameless volume is assumed to be still in creation. */
+  readonly orphanAgeMs?: number;
+  readonly groupLimits?: GroupLimits;
+}
+
 export class TimelinesOnNode implements Timelines {
   readonly scheduler: Scheduler;
+  readonly pinSpace: PinSpace;
   readonly #context: ComputeContext;
   readonly #resolver: PointInTimeResolver;
   readonly #pointsInTime: OpenPointsInTime;
@@ -46,6 +55,7 @@ export class TimelinesOnNode implements Timelines {
   readonly #windows: HistoryWindows;
   readonly #histories: Histories;
   readonly #settings: SettingsOfVolumes;
+  readonly #clonePins: ClonePins;
   readonly #backtracks: Backtracks;
   readonly #drops: Drops;
   readonly #sweeps: PeriodicTask;
@@ -53,8 +63,7 @@ export class TimelinesOnNode implements Timelines {
   readonly #expiredClones: ExpiredClones;
   readonly #expiry: HistoryExpiry;
 
-  /** `orphanAgeMs` is how long a nameless volume is assumed to be still in creation. */
-  constructor(context: ComputeContext, { orphanAgeMs }: { readonly orphanAgeMs?: number } = {}) {
+  constructor(context: ComputeContext, { orphanAgeMs, groupLimits }: TimelinesTuning = {}) {
     this.#context = context;
     this.scheduler = new Scheduler(context);
     this.#expiredClones = new ExpiredClones(context);
@@ -68,6 +77,8 @@ export class TimelinesOnNode implements Timelines {
     this.#windows = new HistoryWindows(context, this.#resolver, onReleased);
     this.#histories = new Histories(context, this.#resolver);
     this.#settings = new SettingsOfVolumes(context);
+    this.pinSpace = new PinSpace(context);
+    this.#clonePins = new ClonePins(context, groupLimits);
     this.#backtracks = new Backtracks(context, this.#resolver);
     this.#drops = new Drops(context, orphanAgeMs, onReleased);
     this.#sweeps = this.scheduler.every({
@@ -205,6 +216,7 @@ export class TimelinesOnNode implements Timelines {
     if (this.#sweeps.isStopped) return;
     this.#context.forgetCached?.((volume) => listing.named(volume) === null);
     await this.#sweeps.attempt(listing.refresh);
+    this.pinSpace.update();
     for (const { log } of this.#context.volumes.opened()) {
       const retention = listing.retention(log.volume);
       if (retention !== null) log.past.noteRetention(retention);
@@ -225,7 +237,7 @@ export class TimelinesOnNode implements Timelines {
 
   #cloneOptions(choices?: CloneChoices): CloneOptions {
     const giveUp = this.#drops.clearAway.bind(this.#drops);
-    return { context: this.#context, resolver: this.#resolver, giveUp, ...choices };
+    return { context: this.#context, resolver: this.#resolver, pins: this.#clonePins, giveUp, ...choices };
   }
 
   async #resolveAndNote(name: string, pointInTime: PointInTime): Promise<ResolvedPoint> {

@@ -30,7 +30,12 @@ export class RecentClones {
 
   add(clone: RecentClone): void {
     const now = readClocks(this.#clock);
-    for (const [name, { madeAt }] of this.#clones) if (!isRecent(madeAt, now)) this.#clones.delete(name);
+    // The map is ordered by age.
+    this.#clones.delete(clone.named.name);
+    for (const [name, { madeAt }] of this.#clones) {
+      if (isRecent(madeAt, now)) break;
+      this.#clones.delete(name);
+    }
     this.#clones.set(clone.named.name, { ...clone, madeAt: now });
   }
 

@@ -42,6 +42,8 @@ const MANIFEST_V2: Format = { ...MANIFEST, version: 2 };
 const RETENTION: Format = { what: 'retention value', tag: 0x13, version: REGISTER_FORMAT };
 /** From level 6 on. It is written only for a volume that has an expiry. */
 const RETENTION_V2: Format = { ...RETENTION, version: 2 };
+/** From level 8 on. It is written only for a clone that has a group. */
+const RETENTION_V3: Format = { ...RETENTION, version: 3 };
 const SETTINGS: Format = { what: 'volume settings', tag: 0x16, version: REGISTER_FORMAT };
 /** From level 5 on. It is written only while its third field is true. */
 const SETTINGS_V2: Format = { ...SETTINGS, version: 2 };
@@ -197,12 +199,18 @@ export function decodeManifest(bytes: Uint8Array): ManifestValue {
 export function encodeRetention(value: RetentionValue): Uint8Array {
   const pins = value.pins.map(({ name, point }) => [name, point.volume, point.run, point.lsn]);
   const fields = [value.volume, value.floor, value.windowMs, value.dropped, pins];
+  if (value.cloneGroup !== undefined)
+    return encodeEnvelope(
+      RETENTION_V3,
+      [...fields, value.expiresAtMicros ?? null, value.cloneGroup],
+      softCrc32,
+    );
   if (value.expiresAtMicros === undefined) return encodeEnvelope(RETENTION, fields, softCrc32);
   return encodeEnvelope(RETENTION_V2, [...fields, value.expiresAtMicros], softCrc32);
 }
 
 export function decodeRetention(bytes: Uint8Array): RetentionValue {
-  const format = bytes[0] === RETENTION_V2.version ? RETENTION_V2 : RETENTION;
+  const format = [RETENTION_V2, RETENTION_V3].find(({ version }) => version === bytes[0]) ?? RETENTION;
   const fields = new FieldReader(format.what, openEnvelope(format, bytes, softCrc32));
   const value: RetentionValue = {
     format: REGISTER_FORMAT,
@@ -212,6 +220,7 @@ export function decodeRetention(bytes: Uint8Array): RetentionValue {
     dropped: fields.bool('dropped'),
     pins: fields.list('pin', readPin),
     ...(format === RETENTION_V2 ? { expiresAtMicros: fields.int('expiry', 0) } : {}),
+    ...(format === RETENTION_V3 ? readExpiryAndGroup(fields) : {}),
   };
   fields.end();
   fields.check(areDistinct(value.pins.map((pin) => pin.name)), 'duplicate pin name');
@@ -453,6 +462,14 @@ function readClusterNode(element: unknown, what: string): ClusterNode {
   };
   fields.end();
   return node;
+}
+
+function readExpiryAndGroup(fields: FieldReader): Pick<RetentionValue, 'expiresAtMicros' | 'cloneGroup'> {
+  const expiresAtMicros = fields.nullable('expiry', (time, what) =>
+    new FieldReader(what, [time]).int('time', 0),
+  );
+  const cloneGroup = fields.string('clone group', MAX_ID_CHARS) as VolumeId;
+  return expiresAtMicros === null ? { cloneGroup } : { expiresAtMicros, cloneGroup };
 }
 
 function readPin(element: unknown, what: string): { readonly name: string; readonly point: ReadPoint } {

@@ -109,6 +109,8 @@ export interface RetentionValue {
   readonly pins: readonly { readonly name: string; readonly point: ReadPoint }[];
   /** When a clone is dropped automatically. Absent if it is not. */
   readonly expiresAtMicros?: number;
+  /** The clone group that this clone joined, or tried to join, when it was created. It never changes. */
+  readonly cloneGroup?: VolumeId;
 }
 
 /** A period stamped by a wrong clock. Times strictly between the bounds may resolve to the wrong state. */

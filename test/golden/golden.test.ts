@@ -12,7 +12,13 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { GOLDEN_CASES } from './cases.ts';
 import type { GoldenCase } from './golden-case.ts';
-import { LEVEL_2_CASES, LEVEL_4_CASES, LEVEL_5_CASES, LEVEL_6_CASES } from './register-cases.ts';
+import {
+  CLONE_GROUP_CASES,
+  LEVEL_2_CASES,
+  LEVEL_4_CASES,
+  LEVEL_5_CASES,
+  LEVEL_6_CASES,
+} from './register-cases.ts';
 import { level5Cases } from './store-cases.ts';
 import { LEVEL_7_CASES } from './value-file-cases.ts';
 
@@ -54,6 +60,7 @@ const LEVELS: readonly Level[] = [
     cases: LEVEL_7_CASES,
     frozen: 'd6f89c10bdcc2bdb138376c6af06d4238efb2cd031f9fefd7a42ce95b93851c7',
   },
+  { folder: 'v8', cases: [...CLONE_GROUP_CASES], frozen: null },
 ];
 const BYTES_PER_LINE = 32;
 const isUpdating = process.env.UPDATE_GOLDEN === '1';

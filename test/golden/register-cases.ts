@@ -1,8 +1,9 @@
 /** Golden cases for register values and an acceptor's state. */
 import { bulkLoadedManifest, bulkLoadedRetention } from '../../compute-node/bulk-load/first-values.ts';
 import { NO_EPOCH } from '../../src/log/epoch.ts';
-import { NO_LSN, type NodeId, type PgIndex, type RunId, toLsn } from '../../src/log/lsn.ts';
+import { NO_LSN, type NodeId, type PgIndex, type RunId, toLsn, type VolumeId } from '../../src/log/lsn.ts';
 import { decodeAcceptor, encodeAcceptor } from '../../src/register/acceptor.ts';
+import { decodeCloneGroup, encodeCloneGroup } from '../../src/register/clone-group.ts';
 import {
   decodeCluster,
   decodeComputeNodes,
@@ -321,6 +322,26 @@ export const LEVEL_6_CASES: readonly GoldenCase[] = [
       name: `register-settings-${name}`,
       encode: () => encodeSettings(value),
       decode: decodeSettings,
+      value,
+    };
+  }),
+];
+
+const CLONES = ['clone00000000001', 'clone00000000002'] as VolumeId[];
+
+export const CLONE_GROUP_CASES: readonly GoldenCase[] = [
+  {
+    name: 'register-clone-group',
+    encode: () => encodeCloneGroup(CLONES),
+    decode: decodeCloneGroup,
+    value: CLONES,
+  },
+  ...Object.entries({ group: BULK_LOADED_RETENTION, 'group-expiry': EXPIRING }).map(([name, retention]) => {
+    const value = { ...retention, cloneGroup: 'group00000000001' as VolumeId };
+    return {
+      name: `register-retention-${name}`,
+      encode: () => encodeRetention(value),
+      decode: decodeRetention,
       value,
     };
   }),

@@ -9,6 +9,7 @@
  *     -- coverage [--seeds N] [--from S]                      how often each kind of fault occurred
  *     -- regions [--seeds N] [--from S] [--trace]             several regions (cli/story.ts)
  *     -- deployments [--seeds N] [--from S] [--trace]         a deployment (cli/story.ts)
+ *     -- clones [--count N] [--drop-all]                      many clones of one template (clones/)
  *     -- mutants [--only NAME…] [--sample N] [--seeds 200]    removes rules one by one (mutants/run.ts)
  */
 import { writeFileSync } from 'node:fs';
@@ -18,6 +19,7 @@ import { SeedPool } from './cli/seed-pool.ts';
 import { inMacrotask } from './cli/macrotask.ts';
 import { biasOf, minimise } from './cli/minimise.ts';
 import { runStory } from './cli/story.ts';
+import { runClones } from './clones/many-clones.ts';
 import { runDeploymentSeed } from './deployments/run-seed.ts';
 import { FAULT_KINDS, type FaultWeights } from './faults/plan.ts';
 import { runMutants } from './mutants/run.ts';
@@ -41,6 +43,7 @@ interface Options {
 
 async function main(args: readonly string[]): Promise<boolean> {
   if (args[0] === 'mutants') return runMutants(args.slice(1));
+  if (args[0] === 'clones') return runClones(args.slice(1));
   if (args[0] === 'regions') return runStory('regions', runRegionSeed, args.slice(1));
   if (args[0] === 'deployments') return runStory('deployments', runDeploymentSeed, args.slice(1));
   const { values, positionals } = parseArgs({
@@ -74,7 +77,7 @@ async function main(args: readonly string[]): Promise<boolean> {
       return twice(options);
     default:
       throw new Error(
-        `unknown mode '${mode}'. Use one of: determinism, coverage, regions, deployments, mutants, --seeds N, --seed S`,
+        `unknown mode '${mode}'. Use one of: determinism, coverage, regions, deployments, clones, mutants, --seeds N, --seed S`,
       );
   }
 }

@@ -11,6 +11,7 @@ import type { SqlValue } from '../../compute-node/engine/api.ts';
 import { ComputeNode } from '../../compute-node/node.ts';
 import type { ComputeNodeOptions } from '../../compute-node/node-options.ts';
 import { type CloneSource, cloneVolume } from '../../compute-node/timelines/clone.ts';
+import { ClonePins } from '../../compute-node/timelines/pins/clone-pins.ts';
 import type { ComputeContext } from '../../compute-node/timelines/context.ts';
 import { Drops } from '../../compute-node/timelines/drops.ts';
 import { PointInTimeResolver } from '../../compute-node/timelines/point-in-time-resolver.ts';
@@ -159,12 +160,13 @@ export class InProcessCluster {
       readMode: (volume: VolumeId) => directory.settings.readMode(volume),
     } as unknown as ComputeContext;
     const resolver = new PointInTimeResolver(context);
+    const pins = new ClonePins(context);
     const drops = new Drops(context, 0);
     return {
       clone: (source, name) =>
-        cloneVolume({ context, resolver, giveUp: (child) => drops.clearAway(child) }, source, name),
+        cloneVolume({ context, resolver, pins, giveUp: (child) => drops.clearAway(child) }, source, name),
       drop: (name) => drops.drop(name),
-      sweep: async () => void (await drops.sweep()),
+      sweep: () => drops.sweep(),
       directory,
       dieAfter: (writes) => {
         mortal.left = writes;

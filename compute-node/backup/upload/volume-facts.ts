@@ -6,7 +6,7 @@ import { sqlSettingsOf } from '../../../src/register/settings.ts';
 import type { NamedVolume, VolumeDirectory } from '../../cluster/io/directory.ts';
 import { volumeDropped } from '../../log/write/writer-errors.ts';
 import { readRetention } from '../../cluster/io/volume-registers.ts';
-import { isSnapshotPin } from '../../timelines/pins.ts';
+import { isSnapshotPin } from '../../timelines/pins/pins.ts';
 import type { VolumeFacts } from '../archive/label.ts';
 
 /** Rejects with VOLUME_DROPPED after a drop, which removes snapshots that the backup must keep. */

@@ -11,7 +11,7 @@ import type { ReadPoint } from '../../../src/log/run.ts';
 import { namingOf } from '../../../src/register/deployment.ts';
 import type { MergeRecord } from '../../../src/register/merges.ts';
 import type { ComputeContext } from '../../timelines/context.ts';
-import { samePoint } from '../../timelines/pins.ts';
+import { samePoint } from '../../timelines/pins/pins.ts';
 import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
 import type { Lineage } from '../lineage.ts';
 import { divergenceOf, namedVolumes, noCommonAncestor } from './divergence.ts';

@@ -21,7 +21,7 @@
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { KeyedMutex } from '../../cluster/io/keyed-mutex.ts';
 import { type ConflictPolicy, type Engine, type MergeConnection, SqlFailure } from '../../engine/api.ts';
-import { samePoint } from '../../timelines/pins.ts';
+import { samePoint } from '../../timelines/pins/pins.ts';
 import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
 import type { Comparer } from '../comparer.ts';
 import { sqlSide } from '../engine-side.ts';

@@ -3,7 +3,7 @@ import { Deposed } from '../../../src/base/deposed.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import { headRun } from '../../../src/timeline/visibility.ts';
-import { backtrackPin, changeRetention, pinPoint, unpin } from '../../timelines/pins.ts';
+import { backtrackPin, changeRetention, pinPoint, unpin } from '../../timelines/pins/pins.ts';
 import { pointOf } from '../../timelines/retained-state.ts';
 import { namedOf } from '../../cluster/io/volume-registers.ts';
 import type { RegionLink } from '../link/link.ts';

@@ -22,7 +22,7 @@ import { stateAt, stateThrough } from '../../log/read/io/find-commit.ts';
 import type { RequestOptions } from '../../log/read/io/segment-request.ts';
 import { WindowClock } from '../../log/write/io/window-clock.ts';
 import type { ComputeContext } from '../context.ts';
-import { changeRetention } from '../pins.ts';
+import { changeRetention } from '../pins/pins.ts';
 import { readManifest } from '../../cluster/io/volume-registers.ts';
 import type { WatchedHistory } from './watched-history.ts';
 

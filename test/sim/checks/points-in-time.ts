@@ -2,7 +2,7 @@
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { type Lsn, toPageNumber, type VolumeId } from '../../../src/log/lsn.ts';
 import { formatPointInTime, type PointInTime } from '../../../src/timeline/point-in-time.ts';
-import type { ReadPoint, Run } from '../../../src/log/run.ts';
+import { isSealed, type ReadPoint, type Run } from '../../../src/log/run.ts';
 import { headRun, runById, visiblePath } from '../../../src/timeline/visibility.ts';
 import type { ResolvedPointInTime } from '../../../compute-node/timelines/api.ts';
 import type { MicroOperation } from '../../checkers/history.ts';
@@ -28,7 +28,9 @@ export function checkResolved(
   if (point.volume !== volume) return `${says} of another volume`;
   const runs = oracle.runsOf(volume);
   const run = runById(runs, point.run);
-  if (run === null || point.lsn > (run.lastLsn ?? point.lsn)) return `${says}, which ends before`;
+  // A pinned start of an empty run lies after the end of the sealed run that has absorbed it.
+  if (run === null || (!isSealed(run) && point.lsn > (run.lastLsn ?? point.lsn)))
+    return `${says}, which ends before`;
   if (pointInTime === null || pointInTime.kind === 'time') {
     if (point.lsn < newestLsn) return `${says}; lsn:${newestLsn} was durable by then`;
     const isLater =

@@ -11,16 +11,25 @@ import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
 import type { RegisterAcceptRequest } from '../../../src/messages/registers.ts';
 import type { InstallRequest } from '../../../src/messages/take-over.ts';
 import { WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
+import type { ReadPoint } from '../../../src/log/run.ts';
+import { decodeCloneGroup } from '../../../src/register/clone-group.ts';
 import { decodeManifest, decodeRetention } from '../../../src/register/codec.ts';
 import { decodeMoved } from '../../../src/register/place.ts';
 import type { ManifestValue, RetentionValue } from '../../../src/register/values.ts';
-import { childOf, isClonePin } from '../../../compute-node/timelines/pins.ts';
+import {
+  childOf,
+  groupOf,
+  isClonePin,
+  isGroupPin,
+  type Pin,
+} from '../../../compute-node/timelines/pins/pins.ts';
 import type { World } from '../world/world.ts';
 
 const MANIFEST_PREFIX = 'manifest/';
 const RETENTION_PREFIX = 'retention/';
+const GROUP_PREFIX = 'retention/clones-';
 /** Registers of other kinds whose keys have the same prefix. */
-const NO_RETENTION = /^retention\/(settings|cluster|compute)-/;
+const NO_RETENTION = /^retention\/(clones|settings|cluster|compute)-/;
 
 interface ManifestListener {
   onManifestHeardOf(manifest: ManifestValue): void;
@@ -44,6 +53,7 @@ export class ChosenValues {
   /** Retention values, as text. */
   readonly #retentions = new Set<string>();
   readonly #newestRetention = new Map<VolumeId, Place & { readonly value: RetentionValue }>();
+  readonly #groups = new Map<string, { readonly version: number; readonly clones: readonly VolumeId[] }>();
 
   /** Called after a value was chosen. */
   onChosen: (key: string, version: number, value: Uint8Array) => void = () => {};
@@ -74,6 +84,12 @@ export class ChosenValues {
     return this.#newestRetention.get(volume)?.value ?? null;
   }
 
+  /** True if the clone has or shares a pin at `point`. */
+  isPinnedFor(clone: VolumeId, { volume, lsn }: ReadPoint): boolean {
+    const pins = this.retentionOf(volume)?.pins.filter(isClonePin) ?? [];
+    return pins.some((pin) => pin.point.lsn === lsn && this.#clonesOf(pin).includes(clone));
+  }
+
   #onAccepted(node: NodeId, { key, version, ballot, value }: Omit<RegisterAcceptRequest, 'clusterId'>): void {
     const name = `${key} ${version}`;
     const inBallot = `${name} ${formatEpoch(ballot)}`;
@@ -97,6 +113,8 @@ export class ChosenValues {
       this.#onRetentionChosen(key, version, decodeRetention(content));
     }
     if (key.startsWith(MANIFEST_PREFIX)) this.#onManifestChosen(content);
+    if (key.startsWith(GROUP_PREFIX))
+      this.#onGroupChosen(key.slice(GROUP_PREFIX.length), version, decodeCloneGroup(content));
     this.onChosen(key, version, content);
   }
 
@@ -123,13 +141,27 @@ export class ChosenValues {
     this.#newestRetention.set(value.volume, { generation, version, value });
     for (const pin of before?.value.pins ?? []) {
       if (!isClonePin(pin) || value.pins.some(({ name }) => name === pin.name)) continue;
-      const child = this.retentionOf(childOf(pin) as VolumeId);
-      if (child?.dropped !== true || child.pins.length > 0)
-        this.#world.violate(
-          'pin',
-          `pin ${pin.name} of ${value.volume} was removed before that clone was finally dropped`,
-        );
+      for (const clone of this.#clonesOf(pin))
+        this.#checkReleased(clone, `pin ${pin.name} of ${value.volume}`);
     }
+  }
+
+  #onGroupChosen(group: string, version: number, clones: readonly VolumeId[]): void {
+    const before = this.#groups.get(group);
+    if (before !== undefined && version <= before.version) return;
+    this.#groups.set(group, { version, clones });
+    for (const clone of before?.clones ?? [])
+      if (!clones.includes(clone)) this.#checkReleased(clone, `group ${group}`);
+  }
+
+  #clonesOf(pin: Pin): readonly VolumeId[] {
+    return isGroupPin(pin) ? (this.#groups.get(groupOf(pin))?.clones ?? []) : [childOf(pin)];
+  }
+
+  #checkReleased(clone: VolumeId, what: string): void {
+    const retention = this.retentionOf(clone);
+    if (retention?.dropped !== true || retention.pins.length > 0)
+      this.#world.violate('pin', `clone ${clone} lost ${what} before it was finally dropped`);
   }
 
   #onInstalled(node: NodeId, { volume, manifest }: InstallRequest): void {

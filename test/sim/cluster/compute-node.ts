@@ -96,6 +96,8 @@ const OPERATOR_TIMEOUT_MS = 3_000;
 const PRIMARY_TIMEOUT_MS = 6_000;
 /** Short enough that clones are sometimes abandoned while they are still being created. */
 const ORPHAN_AGE_MS = 1_200;
+/** Most compute nodes put even the first clone into a small group. The others only join existing groups. */
+const GROUP_LIMITS = [0, 0, 0, 16].map((minPins) => ({ minPins, minSamePins: 0, clonesPerGroup: 3 }));
 /** Keepalives are as frequent, relative to the orphan age, as in production. */
 const KEEPALIVE_MS = 200;
 /**
@@ -402,7 +404,10 @@ export class SimComputeNode implements LinkAcceptor {
           : (node) => new Backups({ ...node, ...backups.contextOf(self, clients), isIncluded: () => true }),
       tuning: {
         volumes: { takeOver: (options) => this.#takeOver(options) },
-        timelines: { orphanAgeMs: ORPHAN_AGE_MS },
+        timelines: {
+          orphanAgeMs: ORPHAN_AGE_MS,
+          groupLimits: world.chance(`groups of ${computeId}`).pick(GROUP_LIMITS),
+        },
         bulkLoads: { maxCallMs: BULK_LOAD_CALL_MS, keepaliveMs: KEEPALIVE_MS },
       },
     });

@@ -9,7 +9,7 @@ import { formatPointInTime, type PointInTime } from '../../../src/timeline/point
 import { isRetained } from '../../../src/timeline/retained.ts';
 import type { TimelinesOnNode } from '../../../compute-node/timelines/timelines.ts';
 import type { OpenedPointInTime, ResolvedPointInTime } from '../../../compute-node/timelines/api.ts';
-import { clonePin } from '../../../compute-node/timelines/pins.ts';
+import { clonePin } from '../../../compute-node/timelines/pins/pins.ts';
 import { type Requested, checkResolved, contentAt } from '../checks/points-in-time.ts';
 import type { Chance } from '../world/random.ts';
 import type { World } from '../world/world.ts';
@@ -47,6 +47,8 @@ export class TimelineOperators {
   /** The undo bookmarks of backtracks. */
   readonly #bookmarks: { readonly workload: Workload; readonly undo: PointInTime }[] = [];
   readonly #snapshots: { readonly workload: Workload; readonly name: string }[] = [];
+  /** The last branch point in each volume. Clones that use it again share a pin. */
+  readonly #branchPoints = new Map<Workload, PointInTime>();
   /** The volumes whose drop was requested and may or may not have happened. */
   readonly #dropping: Workload[] = [];
   #names = 0;
@@ -126,7 +128,8 @@ export class TimelineOperators {
   async clone(compute: SimComputeNode): Promise<void> {
     const workload = this.#anyWorkload();
     if (workload === null || this.#cluster.workloads.length >= this.#shape.maxVolumes) return;
-    const pointInTime = this.#chance.chance(0.5) ? null : this.#anyPointInTime(compute, workload);
+    const again = this.#chance.chance(0.5) ? this.#branchPoints.get(workload) : undefined;
+    const pointInTime = again ?? (this.#chance.chance(0.5) ? null : this.#anyPointInTime(compute, workload));
     this.#names += 1;
     const name = `clone${this.#names}`;
     const requested = this.#requestedFrom(workload, pointInTime);
@@ -138,7 +141,8 @@ export class TimelineOperators {
     this.#check(requested, from);
     const { chosen, historyReaders } = this.#cluster;
     const pin = clonePin(volume);
-    if (chosen.retentionOf(from.point.volume)?.pins.some((each) => each.name === pin) !== true)
+    this.#branchPoints.set(workload, { kind: 'lsn', lsn: from.point.lsn });
+    if (!chosen.isPinnedFor(volume, from.point))
       this.#world.violate('pin', `clone ${name} was there before its point in ${workload.name} was pinned`);
     if (!workload.isDropped) historyReaders.pinned(pin, from.point);
     const clone = this.#cluster.addClone(workload, name, volume);

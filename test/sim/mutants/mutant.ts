@@ -48,6 +48,7 @@ export type SeedBias = Pick<SeedOptions, 'weights' | 'faultCount' | 'scenario'>;
  * - staleness: the age of a read replica's reads while its primary is slow (arenas/staleness.ts).
  * - levels: processes of several releases while the cluster's level rises (arenas/levels.ts).
  * - deployment-cases: fixed cases of deployments between plain databases (arenas/deployment-cases.ts).
+ * - clone-cases: fixed cases of clones that share pins (arenas/clone-cases.ts).
  * - region-cases: fixed cases of three or more regions in memory (arenas/region-cases.ts).
  * - regions: two to four whole clusters with a global database (test/sim/regions).
  * - deployments: a whole cluster with a deployment that switches and rolls back (test/sim/deployments).
@@ -79,6 +80,7 @@ export type ArenaName =
   | 'staleness'
   | 'levels'
   | 'deployment-cases'
+  | 'clone-cases'
   | 'region-cases'
   | 'regions'
   | 'deployments';

@@ -3,6 +3,7 @@ import type { Mutant } from './mutant.ts';
 import { BACKUP_MUTANTS } from './table/backups.ts';
 import { BULK_LOAD_MUTANTS } from './table/bulk-load.ts';
 import { REPLICA_MUTANTS } from './table/read-replicas.ts';
+import { CLONE_GROUP_MUTANTS } from './table/clone-groups.ts';
 import { CONCURRENT_MUTANTS } from './table/concurrent.ts';
 import { DEPLOYMENT_APPLY_MUTANTS } from './table/deployment-apply.ts';
 import { DEPLOYMENT_SWITCH_MUTANTS } from './table/deployment-switch.ts';
@@ -39,6 +40,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...MISS_MUTANTS,
   ...CONCURRENT_MUTANTS,
   ...TIMELINE_MUTANTS,
+  ...CLONE_GROUP_MUTANTS,
   ...QUORUM_SETS_AND_DAMAGE,
   ...LEVELS,
   ...SEALED_RUN_MUTANTS,

@@ -1,7 +1,7 @@
 /** A region returns to data whose last record has left its history window, if a backtrack has shown that data since. */
 import assert from 'node:assert/strict';
 import { namedOf } from '../../../compute-node/cluster/io/volume-registers.ts';
-import { changeRetention } from '../../../compute-node/timelines/pins.ts';
+import { changeRetention } from '../../../compute-node/timelines/pins/pins.ts';
 import { pointOf } from '../../../compute-node/timelines/retained-state.ts';
 import { rewind } from '../../../compute-node/timelines/rewind.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { globalLsnOf } from '../../../compute-node/global/link/anchors.ts';
 import { ROLLED_BACK } from '../../../compute-node/global/link/messages.ts';
-import { unpin } from '../../../compute-node/timelines/pins.ts';
+import { unpin } from '../../../compute-node/timelines/pins/pins.ts';
 import { pointOf } from '../../../compute-node/timelines/retained-state.ts';
 import { rewind } from '../../../compute-node/timelines/rewind.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';

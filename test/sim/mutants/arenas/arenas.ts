@@ -54,6 +54,8 @@ export async function arenaOf(name: ArenaName, hint: Readonly<Record<string, unk
       return (await import('./levels.ts')).levels;
     case 'deployment-cases':
       return (await import('./deployment-cases.ts')).deploymentCases;
+    case 'clone-cases':
+      return (await import('./clone-cases.ts')).cloneCases(hint);
     case 'region-cases':
       return (await import('./region-cases.ts')).regionCases(hint);
     case 'regions':

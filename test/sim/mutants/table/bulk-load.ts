@@ -95,7 +95,7 @@ export const BULK_LOAD_MUTANTS: readonly Mutant[] = [
     hint: AMONG_SWEEPS,
     edits: [
       {
-        file: 'compute-node/timelines/drops.ts',
+        file: 'compute-node/timelines/sweep.ts',
         find: 'if (seen.version !== null && seen.version !== version) seen.sinceMs = nowMs;',
         replace: '',
       },

@@ -5,7 +5,7 @@ import type { Style } from '../../../../cli/terminal/style.ts';
 import type { GlobalStatus } from '../../../../compute-node/global/api.ts';
 import { NO_REGIONS } from '../../../../compute-node/global/link/context.ts';
 import { Ineligible } from '../../../../compute-node/volumes/eligibility.ts';
-import { unpin } from '../../../../compute-node/timelines/pins.ts';
+import { unpin } from '../../../../compute-node/timelines/pins/pins.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { toLsn } from '../../../../src/log/lsn.ts';
 import { SNAPSHOT_PIN_PREFIX } from '../../../../src/timeline/resolve-point-in-time.ts';

@@ -11,7 +11,7 @@ import { READER_EXPIRY_MS } from '../../../../compute-node/log/write/io/floor-ke
 import { SlotGuard } from '../../../../compute-node/volumes/guard.ts';
 import { modeOf, VolumeModes } from '../../../../compute-node/volumes/modes.ts';
 import { Drops } from '../../../../compute-node/timelines/drops.ts';
-import { pinPoint } from '../../../../compute-node/timelines/pins.ts';
+import { pinPoint } from '../../../../compute-node/timelines/pins/pins.ts';
 import { pointOf, RetainedState } from '../../../../compute-node/timelines/retained-state.ts';
 import { rewind } from '../../../../compute-node/timelines/rewind.ts';
 import { DEFAULT_DEADLINES } from '../../../../src/base/deadlines.ts';

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { ComputeContext } from '../../../../compute-node/timelines/context.ts';
 import { Drops } from '../../../../compute-node/timelines/drops.ts';
-import { pinPoint } from '../../../../compute-node/timelines/pins.ts';
+import { pinPoint } from '../../../../compute-node/timelines/pins/pins.ts';
 import type { NamedVolume } from '../../../../compute-node/cluster/io/directory.ts';
 import type { Registers } from '../../../../compute-node/cluster/io/registers.ts';
 import { silentLogger } from '../../../../src/adapters/logger.ts';
@@ -65,12 +65,17 @@ function setUp({
     registers,
     cluster: { clusterId: 'c', nodes: [] },
     records: {
-      list: async () => (record === 'stands' ? [NAMED] : []),
       read: async (volume: string) =>
         record === 'stands' && (volume === VOLUME || volume === 'alive') ? NAMED : null,
       giveUp: async (volume: string) => void gone.push(volume),
     },
-    list: async () => (listed ? [NAMED] : []),
+    listing: {
+      unmatched: async () => ({
+        nameless: record === 'stands' && !listed ? [NAMED] : [],
+        recordless: record !== 'stands' && listed ? [NAMED] : [],
+      }),
+      hasRecord: (volume: string) => record === 'stands' && volume === VOLUME,
+    },
     lookup: async () => (named ? NAMED : null),
     takeName: async ({ name }: NamedVolume) => void taken.push(name),
   };

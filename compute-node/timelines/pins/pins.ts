@@ -1,6 +1,6 @@
 /**
  * A pin is a read point that a volume's retention register keeps regardless of the GC horizon. A snapshot is
- * a pin, every clone has one in its parent, and a backtrack has one while it runs.
+ * a pin, every clone has or shares one in its parent (clone-pins.ts), and a backtrack has one while it runs.
  *
  * Invariants
  * 1. The register change that adds a pin also checks that the point is still retained. This orders it with
@@ -8,31 +8,46 @@
  * 2. A dropped volume keeps only the points that its clones have pinned. Another clone may pin one of those
  *    points. Other pins are refused, because they could never be removed.
  */
-import { TidemarkError } from '../../src/base/errors.ts';
-import { decodeRetention, encodeRetention } from '../../src/register/codec.ts';
-import { placeOf } from '../../src/register/place.ts';
-import type { ManifestValue, RetentionValue } from '../../src/register/values.ts';
-import { SNAPSHOT_PIN_PREFIX } from '../../src/timeline/resolve-point-in-time.ts';
-import { isRetained } from '../../src/timeline/retained.ts';
-import type { ReadPoint } from '../../src/log/run.ts';
-import type { NamedVolume } from '../cluster/io/directory.ts';
-import type { Registers } from '../cluster/io/registers.ts';
-import { written } from '../cluster/io/volume-registers.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { KIB, MAX_REGISTER_BYTES } from '../../../src/base/limits.ts';
+import type { VolumeId } from '../../../src/log/lsn.ts';
+import { decodeRetention, encodeRetention } from '../../../src/register/codec.ts';
+import { placeOf } from '../../../src/register/place.ts';
+import type { ManifestValue, RetentionValue } from '../../../src/register/values.ts';
+import { SNAPSHOT_PIN_PREFIX } from '../../../src/timeline/resolve-point-in-time.ts';
+import { isRetained } from '../../../src/timeline/retained.ts';
+import type { ReadPoint } from '../../../src/log/run.ts';
+import type { NamedVolume } from '../../cluster/io/directory.ts';
+import type { Registers } from '../../cluster/io/registers.ts';
+import { written } from '../../cluster/io/volume-registers.ts';
 
 export type Pin = RetentionValue['pins'][number];
 
 /** The prefix of a clone's pin in its parent. */
 const CLONE_PREFIX = 'clone:';
+/** The prefix of the pin that the members of a clone group share. */
+const GROUP_PREFIX = 'clones:';
 /** The prefix of the pin on the target of a running backtrack. */
 const BACKTRACK_PREFIX = 'backtrack:';
 
+/** The size of a retention value beyond which a volume gets no more snapshots, or clones with their own pins. */
+export const PIN_SPACE_BYTES = MAX_REGISTER_BYTES - 20 * KIB;
+/** Clone groups may go further. The rest is for a backtrack's pin, a higher GC horizon and a move's tombstone. */
+const GROUP_SPACE_BYTES = MAX_REGISTER_BYTES - 2 * KIB;
+export const PIN_SPACE_ADVICE =
+  'Drop snapshots or clones of the volume, and make new clones from one snapshot. Clones of the same state share their pins from level 8 on: see `tidemark upgrade`.';
+
+export const groupPin = (group: VolumeId): string => GROUP_PREFIX + group;
 export const clonePin = (child: string): string => CLONE_PREFIX + child;
 export const backtrackPin = (attempt: string): string => BACKTRACK_PREFIX + attempt;
-export const isClonePin = ({ name }: Pin): boolean => name.startsWith(CLONE_PREFIX);
+export const isGroupPin = ({ name }: Pin): boolean => name.startsWith(GROUP_PREFIX);
+/** Returns true for the pin of one clone or of a clone group. */
+export const isClonePin = (pin: Pin): boolean => pin.name.startsWith(CLONE_PREFIX) || isGroupPin(pin);
 export const isSnapshotPin = ({ name }: Pin): boolean => name.startsWith(SNAPSHOT_PIN_PREFIX);
 export const isBacktrackPin = ({ name }: Pin): boolean => name.startsWith(BACKTRACK_PREFIX);
 /** Returns the volume id of the clone that owns the pin. */
-export const childOf = ({ name }: Pin): string => name.slice(CLONE_PREFIX.length);
+export const childOf = ({ name }: Pin): VolumeId => name.slice(CLONE_PREFIX.length) as VolumeId;
+export const groupOf = ({ name }: Pin): VolumeId => name.slice(GROUP_PREFIX.length) as VolumeId;
 
 /**
  * Applies `change` and returns the committed retention value. `change` returns the next value, or null to
@@ -56,7 +71,7 @@ export async function changeRetention(
 
 /**
  * Adds a pin. An existing pin of the same name is kept, and the returned value shows its point. Rejects with
- * GONE or VOLUME_DROPPED. See changeRetention for `after`.
+ * GONE, VOLUME_DROPPED or TOO_LARGE. See changeRetention for `after`.
  */
 export async function pinPoint(
   registers: Registers,
@@ -82,7 +97,7 @@ export async function replaceBacktrackPin(
 }
 
 /** Returns the value with the pin added, or null if a pin of that name exists. */
-function withPin(
+export function withPin(
   named: NamedVolume,
   runs: ManifestValue['runs'],
   current: RetentionValue,
@@ -91,7 +106,10 @@ function withPin(
   if (current.pins.some(({ name }) => name === pin.name)) return null;
   if (current.dropped && !isClonePin(pin)) throw droppedMeanwhile(named);
   if (!isRetained(runs, current, pin.point)) throw notKept(named, current, pin.point);
-  return { ...current, pins: [...current.pins, pin] };
+  const next = { ...current, pins: [...current.pins, pin] };
+  const maxBytes = isGroupPin(pin) ? GROUP_SPACE_BYTES : PIN_SPACE_BYTES;
+  if (!isBacktrackPin(pin) && encodeRetention(next).length > maxBytes) throw tooManyPins(named, current);
+  return next;
 }
 
 export async function unpin(
@@ -119,6 +137,13 @@ function notKept(named: NamedVolume, { floor, dropped }: RetentionValue, { lsn }
       nextStep: 'Specify a later point in time, or a snapshot.',
     },
   );
+}
+
+function tooManyPins({ name }: NamedVolume, { pins }: RetentionValue): TidemarkError {
+  const counts = `${pins.filter(isSnapshotPin).length} for snapshots and ${pins.filter(isClonePin).length} for clones`;
+  return new TidemarkError('TOO_LARGE', `volume '${name}' has reached its limit of pins, with ${counts}`, {
+    nextStep: PIN_SPACE_ADVICE,
+  });
 }
 
 export function droppedMeanwhile({ name }: NamedVolume): TidemarkError {
