@@ -29,7 +29,7 @@ import type { NodeContext } from '../segment/context.ts';
 import type { Hydration } from '../segment/hydration-state.ts';
 import { COMMIT_INDEX } from '../api/keys.ts';
 import { adoptManifest, freshHydrationId, keepBases } from './membership.ts';
-import { peersOf } from '../segment/manifests.ts';
+import { gossipPeers } from './gossip-needs.ts';
 import { PageBatch } from '../pages/page-batch.ts';
 import { type Coroutine, callPeer, readRange, writeStore, writeStoreDurably } from '../api/coroutine.ts';
 import type { Segment } from '../segment/segment.ts';
@@ -48,7 +48,7 @@ export function isCopyDue(ctx: NodeContext, segment: Segment): boolean {
   // Wait for earlier rounds, collections and repairs, including those of the segment that this one replaced:
   // they would write data based on the old state.
   if (segment.isAtWork || segment.isBeingBulkLoaded) return false;
-  return ctx.copies.in < ctx.limits.copiesIn && hydration.sources.isDue(ctx.now.monotonicMs);
+  return hydration.sources.isDue(ctx.now.monotonicMs);
 }
 
 /** Copies pages until the copy ends, fails or hits the rate limit. It is called again to continue. */
@@ -82,8 +82,8 @@ export function* copyPages(ctx: NodeContext, segment: Segment, hydration: Hydrat
 
 /** Returns the nodes that may have the data that this segment lacks. */
 export function sourcesOf(ctx: NodeContext, segment: Segment): readonly NodeId[] {
-  if (!segment.isInForce) return neededBaseOf(ctx, segment)?.peers ?? [];
-  return segment.manifest === null ? [] : peersOf(segment.manifest.value, segment.pg, ctx.options.nodeId);
+  const hosts = segment.isInForce ? gossipPeers(ctx, segment) : (neededBaseOf(ctx, segment)?.hosts ?? []);
+  return ctx.peerNodes.preferUp(hosts.filter((host) => host !== ctx.options.nodeId));
 }
 
 /**
@@ -214,7 +214,10 @@ function* finish(
   ops.push({ type: 'put', key: keys.progress, value: ctx.values.encodeProgress(keys.progress, progress) });
   const copied = { ...hydration.progress, cursor: null, highestPage, isCopied: true };
   ops.push({ type: 'put', key: keys.hydration, value: ctx.values.encodeHydration(keys.hydration, copied) });
+  // The next segments copy meanwhile, so that many small ones share a flush.
+  ctx.copies.in -= 1;
   yield* writeStoreDurably(ops);
+  ctx.copies.in += 1;
   if (segment.hydration !== hydration) return;
   ctx.cache.dropSegment(segment.name);
   ctx.persist(segment.rebase(throughLsn, highestPage), []);

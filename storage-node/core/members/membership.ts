@@ -24,7 +24,7 @@ import type { Refusal } from '../../../src/messages/refusal.ts';
 import { sameBytes } from '../../../src/register/bytes.ts';
 import { decodeManifest } from '../../../src/register/codec.ts';
 import { FIRST_CONFIG_VERSION, type ManifestValue } from '../../../src/register/values.ts';
-import { isBaseSufficient, isNeededAsBase, neededBases } from './bases.ts';
+import { isBaseSufficient, isNeededAsBase } from './bases.ts';
 import type { NodeContext } from '../segment/context.ts';
 import type { DurableOp } from '../api/effects.ts';
 import { InstalledManifest } from '../segment/installed-manifest.ts';
@@ -243,11 +243,16 @@ export function* removeData(ctx: NodeContext, tombstone: Segment): Coroutine<voi
 
 /** Creates the bases that local clones lack, and removes those that no clone needs any more. */
 export function keepBases(ctx: NodeContext): void {
-  const needed = neededBases(ctx);
-  for (const wanted of needed.values()) {
-    const { volume, pg, throughLsn } = wanted;
-    const known = ctx.segments.known(volume, pg);
+  for (const name of ctx.segments.clones.takeAffected()) {
+    const known = ctx.segments.named(name);
     if (known?.isInForce === true) continue;
+    const wanted = ctx.segments.clones.neededOf(name);
+    if (wanted === null) {
+      if (known?.left?.isBase === true)
+        replaceWithTombstone(ctx, known, { ...LEFT, configVersion: known.left.configVersion });
+      continue;
+    }
+    const { volume, pg, throughLsn } = wanted;
     if (known?.left?.isBase === true && known.isHydrated && isBaseSufficient(known, wanted)) continue;
     // The clone that depends on this base was dropped too, but this node has not learned that yet.
     if (known?.left?.isDropped === true) continue;
@@ -257,10 +262,5 @@ export function keepBases(ctx: NodeContext): void {
     const ops = base.leave({ ...LEFT, configVersion: known?.left?.configVersion ?? 0, isBase: true });
     ctx.persist([...ops, ...base.hydrate(freshHydrationId(ctx))], []);
     ctx.log('info', 'copying a base segment for clones', { segment: base.name, throughLsn });
-  }
-  for (const segment of [...ctx.segments.all()]) {
-    const { left } = segment;
-    if (left?.isBase === true && !needed.has(segment.name))
-      replaceWithTombstone(ctx, segment, { ...LEFT, configVersion: left.configVersion });
   }
 }

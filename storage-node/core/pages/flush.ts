@@ -2,7 +2,7 @@
  * Flushes the store and determines which part of the log is no longer needed. That part may be deleted
  * (collect.ts) and its runs sealed (src/timeline/sealed-runs.ts). Until a flush, the store can lose its
  * newest rounds, which must then be redone from the log. Each segment tracks its own flushed LSN (`flushedLsn`)
- * and learns its peers' through gossip.
+ * and learns its peers' from their summaries.
  *
  * Invariants
  * 1. Flushed data survives a simultaneous power failure of all nodes.
@@ -37,7 +37,7 @@ export function isFlushDue(segment: Segment, { flushAfterRuns, flushAfterLogByte
   return count >= flushAfterRuns;
 }
 
-/** Flushes the store once for all of the node's segments. */
+/** Flushes the store once for all of these segments. */
 export function* flush(segments: readonly Segment[]): Coroutine<void> {
   const before = segments.map((segment) => {
     const { coalesced, log } = segment;

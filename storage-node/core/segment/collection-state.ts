@@ -39,7 +39,12 @@ export class CollectionState {
   sweepFrom: PageNumber | null = null;
   #holds: Holds | null = null;
   #hasAssumedDeleted = false;
-  readonly #deleted = new Map<number, Deleted>();
+  #deleted: Map<number, Deleted> | null = null;
+
+  /** True if deleted entries may still take disk space. */
+  get mayHoldDeleted(): boolean {
+    return !this.#hasAssumedDeleted || this.#deleted !== null;
+  }
 
   /** Starts a sweep when a hold has ended, and after a restart, when that is unknown. */
   noteHolds(holds: Holds): void {
@@ -53,6 +58,7 @@ export class CollectionState {
 
   noteDeleted(page: PageNumber, bytes: number, fileBytes = 0): void {
     const range = Math.floor(page / PAGES_PER_RANGE);
+    this.#deleted ??= new Map();
     const before = this.#deleted.get(range) ?? { bytes: 0, fileBytes: 0 };
     this.#deleted.set(range, { bytes: before.bytes + bytes, fileBytes: before.fileBytes + fileBytes });
   }
@@ -68,6 +74,7 @@ export class CollectionState {
 
   /** Returns the page ranges that are worth compacting, and forgets them. */
   takeReclaimable(leastBytes = RECLAIM_BYTES): readonly PageRange[] {
+    if (this.#deleted === null) return [];
     const due = [...this.#deleted].filter(([, { bytes }]) => bytes >= leastBytes).sort(([a], [b]) => a - b);
     const groups: { readonly first: number; last: number; readonly isOfPointers: boolean }[] = [];
     for (const [range, { bytes, fileBytes }] of due) {
@@ -78,6 +85,7 @@ export class CollectionState {
       if (isNext && isOfPointers && group.isOfPointers) group.last = range;
       else groups.push({ first: range, last: range, isOfPointers });
     }
+    if (this.#deleted.size === 0) this.#deleted = null;
     return groups.map(({ first, last }) => ({
       first: (first * PAGES_PER_RANGE) as PageNumber,
       last: ((last + 1) * PAGES_PER_RANGE - 1) as PageNumber,

@@ -6,7 +6,6 @@
  */
 import { type Epoch, compareEpochs, sameEpoch } from '../../../src/log/epoch.ts';
 import { type Lsn, NO_LSN, type NodeId, type PgIndex } from '../../../src/log/lsn.ts';
-import { QuorumSet } from '../../../src/quorum/quorum-set.ts';
 import type { ManifestValue, PgConfig } from '../../../src/register/values.ts';
 import { isSealed, type Run } from '../../../src/log/run.ts';
 import { lastSealed, sealedTail } from '../../../src/timeline/sealed-runs.ts';
@@ -73,7 +72,9 @@ export function configOf(manifest: ManifestValue, pg: PgIndex): PgConfig | null 
 /** Returns the PG's hosts: its members and, during a membership change, the incoming members. */
 export function hostsOf(manifest: ManifestValue, pg: PgIndex): readonly NodeId[] {
   const config = configOf(manifest, pg);
-  return config === null ? [] : QuorumSet.of(config).nodes;
+  if (config === null) return [];
+  const { members, proposed } = config;
+  return proposed === null ? members : members.concat(proposed.filter((node) => !members.includes(node)));
 }
 
 export function peersOf(manifest: ManifestValue, pg: PgIndex, self: NodeId): readonly NodeId[] {

@@ -10,7 +10,19 @@ import type { Segment } from './segment.ts';
 export function overfillsNode({ limits, segments }: NodeContext, { held, settledLsn }: Segment): boolean {
   const { roundBytes, nodeHeldBytes } = limits;
   if (held.bytes + held.beyondBytes <= roundBytes) return false;
-  let nodeBytes = 0;
-  for (const segment of segments.all()) nodeBytes += segment.held.bytes + segment.held.beyondBytes;
-  return nodeBytes > nodeHeldBytes && held.bytesThrough(settledLsn) + held.beyondBytes > roundBytes;
+  return (
+    segments.heldBytes.total > nodeHeldBytes && held.bytesThrough(settledLsn) + held.beyondBytes > roundBytes
+  );
+}
+
+/**
+ * Returns true if a segment of a closed volume should not begin to fetch records yet. After a lost disk, thousands
+ * of small backlogs would otherwise fill the memory together.
+ */
+export function waitsForMemory(
+  { limits, segments, leases }: NodeContext,
+  { held, volume }: Segment,
+): boolean {
+  if (held.bytes + held.beyondBytes > 0 || leases.primaryOf(volume) !== null) return false;
+  return segments.heldBytes.total > limits.nodeHeldBytes;
 }

@@ -15,6 +15,7 @@ import { DividedStore } from '../../../storage-node/driver/divided-store.ts';
 import { DiskState } from '../disk/disk-state.ts';
 import { JournalFiles, SimJournalDisk } from '../disk/journal-disk.ts';
 import { KvFiles, SimKv } from '../disk/kv.ts';
+import { checkSleep } from '../checks/sleep.ts';
 import type { Durability } from '../checks/durability.ts';
 import { SimClient, type Host, type Tap } from '../world/client.ts';
 import type { Links } from '../world/links.ts';
@@ -250,6 +251,7 @@ export class SimStorageNode implements Host {
     core.step = (event, now) => {
       const effects = step(event, now);
       this.#options.onStep(this);
+      if (event.kind === 'tick') checkSleep(world, core);
       return effects;
     };
     this.core = core;

@@ -1,0 +1,104 @@
+/** What this node knows of each other node as a whole: whether it is up, and whether its summaries arrive. */
+import { incarnationCounter, incarnationSeed } from '../../../src/log/incarnation.ts';
+import type { NodeId } from '../../../src/log/lsn.ts';
+import type { ExchangeMemoryReply, ExchangeMemoryRequest } from '../../../src/messages/memory.ts';
+
+/** Without changes, a node calls each peer at this interval, to show that it is up. */
+export const ALIVE_INTERVAL_MS = 15_000;
+/** A peer that responds to this node but has not called for this long cannot reach it. */
+const ONE_WAY_AFTER_MS = 3 * ALIVE_INTERVAL_MS;
+/** Bounds what callers can make this node store. It is far above any real cluster's size. */
+const MAX_CALLERS = 1_000;
+
+export class PeerNode {
+  readonly nodeId: NodeId;
+  /** Counts the peer's incarnations that this node has seen. Each one reports all its segments again. */
+  generation = 0;
+  heardAtMs: number | null = null;
+  /** False from a failed call until the peer's next message. */
+  isReachable = true;
+  /** True once this generation has summarized every segment that it shares with this node. */
+  hasReportedAll = false;
+  /** True if no summaries arrive, because the peer runs an older release or cannot call this node. */
+  isPolled = false;
+  #seed = '';
+  #isStarting = false;
+  #sequence = 0;
+  #awaitedSinceMs: number | null = null;
+
+  constructor(nodeId: NodeId) {
+    this.nodeId = nodeId;
+  }
+
+  get isUp(): boolean {
+    return this.isReachable && !this.#isStarting;
+  }
+
+  /** Returns false for a request that a later one has overtaken. The peer sends its summaries again. */
+  noteRequest(request: ExchangeMemoryRequest, ownIncarnation: string, nowMs: number): boolean {
+    const { incarnation, sequence = 0, reportedAllTo } = request;
+    if (incarnationSeed(incarnation) === this.#seed && sequence < this.#sequence) return false;
+    this.#noteIncarnation(incarnation, nowMs);
+    this.#sequence = sequence;
+    this.#awaitedSinceMs = null;
+    this.isPolled = sequence === 0;
+    this.hasReportedAll ||= reportedAllTo === incarnationSeed(ownIncarnation);
+    return true;
+  }
+
+  noteReply({ incarnation, summarizes, sharesNothing = false }: ExchangeMemoryReply, nowMs: number): void {
+    this.#noteIncarnation(incarnation, nowMs);
+    if (this.#awaitedSinceMs === null || sharesNothing || this.#isStarting) this.#awaitedSinceMs = nowMs;
+    this.isPolled = summarizes !== true || nowMs - this.#awaitedSinceMs > ONE_WAY_AFTER_MS;
+    this.hasReportedAll ||= sharesNothing;
+  }
+
+  noteHeard(nowMs: number): void {
+    this.heardAtMs = nowMs;
+    this.isReachable = true;
+  }
+
+  noteFailure(): void {
+    this.isReachable = false;
+    this.#awaitedSinceMs = null;
+  }
+
+  #noteIncarnation(incarnation: string, nowMs: number): void {
+    this.noteHeard(nowMs);
+    const seed = incarnationSeed(incarnation);
+    const isNew = seed !== this.#seed;
+    this.#isStarting = (isNew || this.#isStarting) && incarnationCounter(incarnation) === 0;
+    if (!isNew) return;
+    this.#seed = seed;
+    this.#sequence = 0;
+    this.generation += 1;
+    this.hasReportedAll = false;
+  }
+}
+
+export class PeerNodes {
+  readonly #nodes = new Map<NodeId, PeerNode>();
+
+  get(nodeId: NodeId): PeerNode {
+    const known = this.#nodes.get(nodeId);
+    if (known !== undefined) return known;
+    const node = new PeerNode(nodeId);
+    this.#nodes.set(nodeId, node);
+    return node;
+  }
+
+  /** Like `get`, for an id that only a request names. */
+  caller(nodeId: NodeId): PeerNode | null {
+    return this.#nodes.has(nodeId) || this.#nodes.size < MAX_CALLERS ? this.get(nodeId) : null;
+  }
+
+  all(): Iterable<PeerNode> {
+    return this.#nodes.values();
+  }
+
+  /** Leaves out the nodes that are down, unless all are. A call to one would hold a slot until its deadline. */
+  preferUp(nodeIds: readonly NodeId[]): readonly NodeId[] {
+    const up = nodeIds.filter((nodeId) => this.get(nodeId).isUp);
+    return up.length > 0 ? up : nodeIds;
+  }
+}
