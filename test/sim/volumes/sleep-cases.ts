@@ -1,0 +1,254 @@
+/** Fixed cases of summaries and sleeping segments. They are unit tests, and the arena of their mutants. */
+import assert from 'node:assert/strict';
+import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
+import { unpackBoxcar } from '../../../src/log/codec.ts';
+import type { Lsn, NodeId, PageNumber, PgIndex } from '../../../src/log/lsn.ts';
+import { encodeRetention } from '../../../src/register/codec.ts';
+import type { RetentionValue } from '../../../src/register/values.ts';
+import type { CoreEffect, CoreEvent } from '../../../storage-node/core/api/effects.ts';
+import type { CoreLimits } from '../../../storage-node/core/api/limits.ts';
+import type { StorageNodeCore } from '../../../storage-node/core/node.ts';
+import { InstalledManifest } from '../../../storage-node/core/segment/installed-manifest.ts';
+import type { Segment } from '../../../storage-node/core/segment/segment.ts';
+import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../support/storage-cluster.ts';
+import { TestVolume } from '../../support/storage-volume.ts';
+
+const PG = 0 as PgIndex;
+const PAGE = 1 as PageNumber;
+const SIX = TEST_NODES.map(({ nodeId }) => nodeId);
+const [FIRST, ...OTHERS] = SIX as [NodeId, ...NodeId[]];
+const SPARE = 'az1-c' as NodeId;
+
+/** Six nodes and a spare, with one written volume. The audit is off, because it would hide a missing wake-up. */
+class IdleCluster extends StorageCluster {
+  readonly volume = new TestVolume();
+
+  constructor(limits: Partial<CoreLimits> = {}) {
+    const nodes = [...TEST_NODES, { nodeId: SPARE, az: 'az1', address: 'az1-c:7100' }];
+    super({ nodes, bootstrap: TEST_NODES, limits: { auditStepMs: Number.POSITIVE_INFINITY, ...limits } });
+    this.install(SIX);
+    this.write(SIX);
+    this.rest();
+  }
+
+  get pulls(): number {
+    return this.callCounts.get('pullRecords') ?? 0;
+  }
+
+  segment(node = FIRST, { volume } = this.volume): Segment {
+    return this.core(node)?.segments.known(volume, PG) ?? assert.fail(`${node} lacks ${volume}`);
+  }
+
+  install(nodes: readonly NodeId[], volume = this.volume): void {
+    for (const node of nodes) this.call(node, 'install', volume.install());
+  }
+
+  write(nodes: readonly NodeId[], volume = this.volume): void {
+    const append = volume.append(volume.writeMany(2, 4), { vdl: volume.lastLsn });
+    for (const node of nodes) assert.equal(this.ask(node, 'append', append).refusal, null);
+  }
+
+  tell(nodes: readonly NodeId[], value: RetentionValue): void {
+    const body = { clusterId: TEST_CLUSTER, volume: value.volume, retention: encodeRetention(value) };
+    for (const node of nodes) this.ask(node, 'tellRetention', body);
+  }
+
+  isolateFirst(): void {
+    for (const other of [...OTHERS, SPARE]) this.cut(FIRST, other);
+  }
+
+  /** Lets time pass, after which all segments must be asleep, and rightly so. */
+  rest(ms = 8_000): void {
+    this.advance(ms);
+    for (const core of this.nodeIds.flatMap((node) => this.core(node) ?? [])) {
+      assert.equal(core.awakeSegments, 0, `segments are awake on ${core.options.nodeId}`);
+      for (const segment of core.segments.all()) assert.equal(core.whyNeglected(segment), null);
+    }
+  }
+}
+
+/** Makes the node send and receive only the fields that release 0.5.0 knows. */
+function withoutSummaries(core: StorageNodeCore): void {
+  const strip = (carrier: CoreEvent | CoreEffect): void => {
+    if (carrier.kind === 'persist') carrier.whenDurable.forEach(strip);
+    const message = 'request' in carrier ? carrier.request : 'reply' in carrier ? carrier.reply : null;
+    if (message?.method !== 'exchangeMemory') return;
+    for (const field of ['summaries', 'sequence', 'reportedAllTo', 'summarizes', 'sharesNothing'])
+      Reflect.deleteProperty(message.body, field);
+  };
+  const step = core.step.bind(core);
+  core.step = (event, now) => {
+    strip(event);
+    const effects = step(event, now);
+    effects.forEach(strip);
+    return effects;
+  };
+}
+
+function keepsGhostOut(openRun: (volume: TestVolume, vdl: Lsn) => void): void {
+  const cluster = new IdleCluster();
+  const { volume } = cluster;
+  const vdl = volume.lastLsn;
+  cluster.ask(FIRST, 'append', volume.append([volume.write(1, 9)]));
+  cluster.rest();
+  openRun(volume, vdl);
+  cluster.install(OTHERS);
+  cluster.write(OTHERS);
+  cluster.rest();
+  assert.equal(cluster.segment().coalesced, volume.lastLsn);
+  const at = { volume: volume.volume, run: volume.headRun, lsn: volume.lastLsn };
+  const [page] = cluster.ask(FIRST, 'readPages', volume.readPages([1], at)).pages;
+  assert.deepEqual([...(page?.data ?? [])], [...(volume.replay(at, 1) ?? [])]);
+}
+
+function learnsOfRemoval(restarted: readonly NodeId[]): void {
+  const cluster = new IdleCluster();
+  cluster.isolateFirst();
+  cluster.volume.propose(FIRST, SPARE);
+  cluster.install([...OTHERS, SPARE]);
+  cluster.advance(1_200);
+  assert.ok(cluster.segment(SPARE).isHydrated);
+  cluster.volume.endChange('new');
+  cluster.install([...OTHERS, SPARE]);
+  for (const node of restarted) cluster.restart(node);
+  cluster.rest();
+  cluster.heal();
+  cluster.rest();
+  assert.equal(cluster.segment().isInForce, false);
+}
+
+export const SLEEP_CASES: Readonly<Record<string, () => void>> = {
+  'healthy segments do not gossip, even after a restart'() {
+    const cluster = new IdleCluster();
+    cluster.restart(FIRST);
+    cluster.rest(70_000);
+    assert.equal(cluster.pulls, 0);
+  },
+
+  'a copy that missed the last write and a new volume is repaired'() {
+    const cluster = new IdleCluster();
+    const created = new TestVolume('vol00001');
+    cluster.isolateFirst();
+    cluster.install(OTHERS, created);
+    for (const volume of [cluster.volume, created]) cluster.write(OTHERS, volume);
+    cluster.rest(30_000);
+    cluster.heal();
+    cluster.rest();
+    for (const volume of [cluster.volume, created])
+      assert.equal(cluster.segment(FIRST, volume).coalesced, volume.lastLsn);
+  },
+
+  'a VDL from another epoch does not make a ghost durable': () =>
+    keepsGhostOut((volume, vdl) => volume.takeOver('w2', vdl)),
+  'a VDL from another run does not make a ghost durable': () =>
+    keepsGhostOut((volume, vdl) => volume.branch(vdl)),
+  'a node that missed its removal is told by its former peers': () => learnsOfRemoval([]),
+  'a node that missed its removal asks the peers that have restarted since': () => learnsOfRemoval(OTHERS),
+
+  'a new GC horizon is collected in a sleeping segment'() {
+    const cluster = new IdleCluster();
+    cluster.tell(SIX, cluster.volume.retention(2));
+    cluster.rest();
+    assert.equal(cluster.segment().collected, 1);
+  },
+
+  'a sleeping segment deletes the log that it kept for a peer that stays away'() {
+    const cluster = new IdleCluster({ cachedRounds: 1, flushAfterLogBytes: 1, absentLogMs: 90_000 });
+    cluster.crash(FIRST);
+    for (let round = 0; round < 2; round += 1) {
+      cluster.write(OTHERS);
+      cluster.rest(30_000);
+    }
+    assert.equal(cluster.segment(OTHERS[0]).log.collected, 2);
+    cluster.rest(40_000);
+    assert.equal(cluster.segment(OTHERS[0]).log.collected, 4);
+  },
+
+  'the scrub finds damage in a sleeping segment, which repairs it'() {
+    const cluster = new IdleCluster({ scrubIntervalMs: 60_000 });
+    const range = cluster.segment().keys.pagesBetween(PAGE, 8 as PageNumber);
+    const stored = () => [...(cluster.disk(FIRST).query([range])[0] ?? [])];
+    const before = stored();
+    cluster.disk(FIRST).put(before[0]!.key, before[0]!.value.toReversed());
+    cluster.rest();
+    assert.deepEqual(stored(), before);
+  },
+
+  'segments poll a peer of release 0.5.0, less and less often, and sleep once it is upgraded'() {
+    const cluster = new IdleCluster();
+    const created = new TestVolume('vol00001');
+    for (const node of OTHERS) {
+      cluster.restart(node);
+      withoutSummaries(cluster.core(node)!);
+    }
+    cluster.advance(90_000);
+    const { pulls } = cluster;
+    cluster.advance(10_000);
+    assert.ok(cluster.pulls - pulls <= SIX.length);
+    cluster.install(OTHERS, created);
+    for (const volume of [cluster.volume, created]) cluster.write(OTHERS, volume);
+    cluster.advance(15_000);
+    for (const volume of [cluster.volume, created])
+      assert.equal(cluster.segment(FIRST, volume).scl, volume.lastLsn);
+    for (const node of OTHERS) cluster.restart(node);
+    cluster.rest();
+  },
+
+  'the audit makes up for a forgotten wake-up'() {
+    const cluster = new IdleCluster({ auditStepMs: 5_000 });
+    const segment = cluster.segment();
+    const { onChange } = segment;
+    segment.onChange = () => {};
+    cluster.write([FIRST]);
+    segment.onChange = onChange;
+    assert.equal(cluster.core(FIRST)?.whyNeglected(segment), 'sleeps although it has work');
+    cluster.rest();
+    assert.equal(segment.coalesced, cluster.volume.lastLsn);
+  },
+
+  'the segments that were idle longest lose their page heads first'() {
+    const cluster = new IdleCluster({ nodePageHeads: 3 });
+    const busy = new TestVolume('vol00001');
+    cluster.install(SIX, busy);
+    cluster.write(SIX, busy);
+    cluster.rest();
+    assert.deepEqual(
+      [cluster.volume, busy].map((volume) => cluster.segment(FIRST, volume).chains.heads.size),
+      [1, 2],
+    );
+  },
+
+  'every change of a segment is announced'() {
+    const cluster = new IdleCluster();
+    const { volume } = cluster;
+    const segment = cluster.segment();
+    const changed = cluster.core(FIRST)!.segments.watch();
+    const boxcar = volume.boxcar([volume.write(1, 9)]);
+    const admission = segment.sift(unpackBoxcar(boxcar, nodeCrc32));
+    assert.ok(admission.kind === 'admitted');
+    const { lastLsn, epoch } = volume;
+    segment.storedPages.forget();
+    for (const change of [
+      () => segment.take(admission, boxcar, 0),
+      () => segment.learnVdl(lastLsn, lastLsn),
+      () => segment.endRound({ endLsn: lastLsn, logBytes: 1 }, 0, 0),
+      () => segment.noteFlushed(lastLsn, lastLsn),
+      () => segment.mayStore(PAGE),
+      () => segment.install(new InstalledManifest(volume.manifest(), volume.install().manifest, PG)),
+      () => segment.promise({ ...epoch, number: 2 }),
+      () => segment.learnRetention(volume.retention(1), Uint8Array.of(1)),
+      () => segment.recall({ promised: epoch, watermark: 9 as Lsn }),
+      () => segment.markSuspect(),
+      () => segment.notePeer(SPARE, lastLsn, true, epoch),
+      () => segment.distrust('a test'),
+      () => segment.hydrate('1'),
+      () => segment.rebase(lastLsn, 1),
+      () => segment.leave({ configVersion: 2, isBase: true, isDropped: false }),
+      () => segment.rejoin(),
+    ]) {
+      changed.clear();
+      change();
+      assert.ok(changed.has(segment), `${change} announces nothing`);
+    }
+  },
+};
