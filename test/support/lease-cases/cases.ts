@@ -16,6 +16,8 @@ function segmentAt(rig: LeaseRig, node: NodeId, pg = 0): Segment {
 }
 
 function fence(rig: LeaseRig, node: NodeId): void {
+  // A tick deals with earlier changes, so only the fence can cause a recall.
+  rig.storage.advance(1);
   const { volume, pg, configVersion } = segmentAt(rig, node);
   const request = { clusterId: rig.links.clusterId, volume, pg, configVersion, epoch: RIVAL };
   assert(rig.storage.ask(node, 'fence', request).promised);
@@ -169,7 +171,7 @@ export const LEASE_CASES: Readonly<Record<string, (rig: LeaseRig) => Promise<voi
     rig.setStreams(false, [FIRST]);
     await rig.commit();
     await rig.pass(1_000);
-    assert.equal((await rig.measure(2_000)).entries, 0);
+    assert.equal((await rig.measure(40_000)).entries, 0);
     rig.setStreams(true, [FIRST]);
     await expectRest(rig);
     assert.equal(segmentAt(rig, FIRST).settledLsn, rig.log.vdl);

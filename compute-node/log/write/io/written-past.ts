@@ -52,8 +52,8 @@ export class WrittenPast implements VolumePast {
     if (this.manifest.pgs.length > 1) await this.#options.notices.announce();
   }
 
-  noteRetention({ windowMs }: RetentionValue): void {
-    this.#options.floor.noteWindow(windowMs, this.#nowMs());
+  noteRetention(committed: RetentionValue): void {
+    this.#options.floor.noteRetention(committed, this.#nowMs());
   }
 
   /** Runs before each commit, because the clock may be wrong for just one commit. */

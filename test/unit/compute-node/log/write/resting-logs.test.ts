@@ -42,12 +42,14 @@ describe('a resting log', () => {
     expect((await rig.measure(70_000)).messages).toBe(70 * 60);
   });
 
-  it('follows a shorter window', async () => {
+  it('wakes for a shorter window, and ends at the notice of a drop', async () => {
     const rig = await LeaseRig.start();
     await rig.commit();
     await rig.pass(20_000);
     rig.log.past.noteRetention({ ...rig.takenOver.retention, windowMs: 0 });
     expect((await rig.measure(2_000)).messages).toBeGreaterThan(2 * 60);
+    rig.log.past.noteRetention({ ...rig.takenOver.retention, dropped: true });
+    expect(rig.log.writable).toBe(false);
   });
 
   it('knows of a disk shortage and of its end, without waking', async () => {
