@@ -2,6 +2,7 @@
 import { splitByEra } from '../checkers/eras.ts';
 import { judge } from '../checkers/judge.ts';
 import { SimCluster, type Scenario } from './cluster/cluster.ts';
+import { drawIdleScenario, planIdlePeriod } from './cluster/idle-period.ts';
 import { drawPlan, Faults, type FaultWeights } from './faults/plan.ts';
 import type { PlannedFault } from './faults/fault.ts';
 import { checkConvergence } from './checks/convergence.ts';
@@ -40,10 +41,14 @@ const CHAOS_MS = 7_000;
 /** Faults start in this first fraction of the fault phase. The rest lets lasting faults take effect. */
 const STRIKING = 0.85;
 const CALM_LIMIT_MS = 60_000;
+/** All logs count as resting once no heartbeat has had an entry for this long. */
+const RESTING_MS = 250;
 
 export function runSeed(seed: number, options: SeedOptions = {}): SeedResult {
   const world = new World(seed, options.trace ?? null);
-  const scenario = { ...drawScenario(world), ...options.scenario };
+  const idle =
+    options.scenario === undefined ? drawIdleScenario(seed, world.chance('scenario of idleness')) : {};
+  const scenario = { ...drawScenario(world), ...idle, ...options.scenario };
   const cluster = new SimCluster(world, scenario);
   const onRejection = (error: unknown): void => world.fail('an unhandled rejection', error);
   process.on('unhandledRejection', onRejection);
@@ -93,13 +98,18 @@ function play(world: World, cluster: SimCluster, { weights, without, faultCount 
   if (!makeVolumes(world, cluster)) return { plan: [], faults: null };
   for (const workload of cluster.workloads) workload.start();
   cluster.historyReaders.start();
-  const fromMs = world.nowMs;
-  const plan = drawPlan(world.seed, fromMs, fromMs + CHAOS_MS * STRIKING, { weights, faultCount });
+  const idle = planIdlePeriod(cluster, weights);
+  const fromMs = idle.untilMs;
+  const plan = [
+    ...idle.plan,
+    ...drawPlan(world.seed, fromMs, fromMs + CHAOS_MS * STRIKING, { weights, faultCount }),
+  ];
   const faults = new Faults(
     cluster,
     plan.filter(({ index }) => without?.has(index) !== true),
   );
   cluster.isQuiet = plan.length === 0;
+  if (fromMs > world.nowMs) world.run(fromMs);
   cluster.operators.start();
   cluster.fillers.start();
   cluster.backups?.start();
@@ -169,6 +179,11 @@ function settle(world: World, cluster: SimCluster): void {
   const { backups } = cluster;
   if (backups !== null) done('a backup of every volume', () => backups.settle());
   checkConvergence(world, cluster, limitMs);
+  if (!world.run(limitMs, () => world.nowMs - cluster.lastEntry.atMs > RESTING_MS))
+    world.violate(
+      'liveness',
+      `heartbeats to ${cluster.lastEntry.node} still name ${cluster.lastEntry.volume}`,
+    );
 }
 
 /** From one data centre to distant zones. On a slower network, more is in flight when a fault occurs. */

@@ -74,6 +74,8 @@ export class Workload {
   volume: VolumeId | null = null;
   /** True once a drop was requested. The volume may still exist. */
   isDropped = false;
+  /** No transaction starts before this time. */
+  pausedUntilMs = 0;
   readonly recorder = new HistoryRecorder(Object.fromEntries(ACCOUNTS.map((key) => [key, OPENING_BALANCE])));
   readonly #world: World;
   readonly #links: Links;
@@ -163,8 +165,12 @@ export class Workload {
 
   #next(client: Client): void {
     const pauseMs = -Math.log(1 - this.#chance.next()) * this.#shape.pauseMs;
-    this.#world.after(pauseMs, null, 'client', () => {
+    this.#world.after(Math.max(0, this.pausedUntilMs - this.#world.nowMs) + pauseMs, null, 'client', () => {
       if (this.#isStopped) return;
+      if (this.#world.nowMs < this.pausedUntilMs) {
+        this.#next(client);
+        return;
+      }
       // Some clients move to another node, so that a new writer has clients while others still use the old
       // one.
       if (this.#chance.chance(HOPS)) this.#leave(client);

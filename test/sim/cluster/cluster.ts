@@ -25,6 +25,8 @@ export interface Scenario extends ClusterShape {
   readonly spareNodes: number;
   readonly computeNodes: number;
   readonly volumes: number;
+  /** The length of the idle period before the fault phase (idle-period.ts), if the run has one. */
+  readonly idleMs?: number;
   readonly workload: WorkloadShape;
   readonly network: NetworkShape;
   /** The largest factor by which a healthy disk may be slower than others. */
@@ -77,6 +79,8 @@ export class SimCluster {
   readonly fillers: BulkLoadOperators;
   /** True if this run has no faults. */
   isQuiet = false;
+  /** The last heartbeat entry that a storage node has answered. */
+  lastEntry = { atMs: 0, node: '', volume: '' };
   readonly scenario: Scenario;
   readonly backups: BackupChecks | null;
   readonly historyReaders: HistoryReaders;
@@ -116,6 +120,9 @@ export class SimCluster {
           onExchange: (node, request, reply) => {
             oracle.filled.onExchange(request, reply);
             chosen.onExchange(node, request, reply);
+            const entry = request.method === 'heartbeat' ? request.body.volumes[0] : undefined;
+            if (entry !== undefined)
+              this.lastEntry = { atMs: world.nowMs, node: config.nodeId, volume: entry.volume };
             if (request.method === 'readPages' && reply.method === 'readPages')
               oracle.onServed(node, request.body, reply.body);
           },

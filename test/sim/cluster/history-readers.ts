@@ -14,6 +14,8 @@ const LOOK_EVERY_MS = 40;
 const MAX_PAGES = 3;
 
 export class HistoryReaders {
+  /** No read starts before this time. */
+  pausedUntilMs = 0;
   readonly #world: World;
   readonly #cluster: SimCluster;
   readonly #chance: Chance;
@@ -30,7 +32,7 @@ export class HistoryReaders {
   /** Keeps reading until the run ends. */
   start(): void {
     this.#world.after(this.#chance.between(0.5, 1.5) * LOOK_EVERY_MS, null, 'onlooker', () => {
-      this.#look();
+      if (this.#world.nowMs >= this.pausedUntilMs) this.#look();
       this.start();
     });
   }
