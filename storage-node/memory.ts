@@ -1,11 +1,11 @@
 /** Divides the memory of a storage process among its nodes and their budgets, and keeps its heap small. */
-import { setFlagsFromString } from 'node:v8';
+import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { governHeapGrowth } from '../src/adapters/heap-growth.ts';
 import { MIB } from '../src/base/limits.ts';
 import { type CoreLimits, DEFAULT_CORE_LIMITS } from './core/api/limits.ts';
 
 export interface StorageMemoryPlan {
-  readonly coreLimits: Pick<CoreLimits, 'nodeHeldBytes' | 'pageCacheBytes' | 'nodePageHeads'>;
+  readonly coreLimits: Pick<CoreLimits, 'nodeHeldBytes' | 'pageCacheBytes' | 'nodePageHeads' | 'maxItems'>;
   /** True if the log store can have its large write buffers (store-files.ts). */
   readonly hasLargeBuffers: boolean;
 }
@@ -23,17 +23,29 @@ const HELD_SHARE = 1 / 4;
 const CACHE_SHARE = 1 / 32;
 const MAX_CACHE_BYTES = 32 * MIB;
 
+/** The live memory of a segment or register, averaged over a volume's six and with the peers' reports about it. */
+const ITEM_BYTES = 2_500;
+/** Items may take these shares of a node's memory and of V8's heap limit. The rest is for garbage and for a start. */
+const ITEMS_MEMORY_SHARE = 1 / 3;
+const ITEMS_HEAP_SHARE = 3 / 4;
+
 /** Returns the smallest memory in which a process with this many storage nodes works. */
 export function minStorageMemoryBytes(nodes: number): number {
   return BASE_BYTES + nodes * MIN_NODE_BYTES;
 }
 
 /** Returns the budgets of each of the `nodes` that share `memoryBytes`. */
-export function planStorageMemory(memoryBytes: number, nodes: number): StorageMemoryPlan {
+export function planStorageMemory(
+  memoryBytes: number,
+  nodes: number,
+  heapBytes: number = getHeapStatistics().heap_size_limit,
+): StorageMemoryPlan {
   const nodeBytes = Math.max(MIN_NODE_BYTES, (memoryBytes - BASE_BYTES) / nodes);
   const scale = Math.min(1, nodeBytes / FULL_NODE_BYTES);
+  const itemsBytes = Math.min(nodeBytes * ITEMS_MEMORY_SHARE, (heapBytes / nodes) * ITEMS_HEAP_SHARE);
   return {
     coreLimits: {
+      maxItems: Math.min(DEFAULT_CORE_LIMITS.maxItems, Math.floor(itemsBytes / ITEM_BYTES)),
       nodeHeldBytes: Math.floor(nodeBytes * HELD_SHARE),
       pageCacheBytes: Math.floor(Math.min(nodeBytes * CACHE_SHARE, MAX_CACHE_BYTES)),
       nodePageHeads: Math.floor(DEFAULT_CORE_LIMITS.nodePageHeads * scale),

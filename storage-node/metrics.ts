@@ -157,6 +157,16 @@ function storageMetricsText(readings: readonly NodeReading[], tls: Tls | null = 
       'Free space required for new transactions to begin.',
       perNode(({ disk }) => disk?.neededBytes ?? null),
     ),
+    gauge(
+      'storage_items',
+      'Segments and registers that the node holds or remembers for its peers; about six per volume.',
+      perNode(({ items }) => items ?? null),
+    ),
+    gauge(
+      'storage_max_items',
+      'Number of items from which the node refuses new volumes; it depends on its memory.',
+      perNode(({ maxItems }) => maxItems ?? null),
+    ),
     gauge('storage_segments', 'Segments stored on the node.', total('segments')),
     gauge(
       'storage_segments_quarantined',

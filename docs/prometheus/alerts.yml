@@ -73,6 +73,14 @@ groups:
           summary: 'A certificate of {{ $labels.instance }} expires within two weeks'
           description: 'Renew it or its CA: see docs/tls.md. If you already have, the log shows why the new files were rejected.'
 
+      - alert: TidemarkNearVolumeLimit
+        expr: tidemark_storage_items >= 0.8 * tidemark_storage_max_items
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Storage node {{ $labels.node }} has memory for few further volumes'
+          description: 'Drop volumes, or give the storage nodes more memory. At the limit, new volumes fail with TOO_MANY_VOLUMES.'
+
       - alert: TidemarkDiskFillsUp
         expr: >-
           tidemark_storage_disk_free_bytes < 2 * tidemark_storage_disk_needed_bytes

@@ -13,6 +13,7 @@ import { onDigestPages } from './pages/digests.ts';
 import { onPullHistory } from './pages/history.ts';
 import { onPullPages } from './pages/page-copies.ts';
 import { onReadPages } from './pages/read-requests.ts';
+import type { ItemLimit } from './recovery/item-limit.ts';
 import type { MemoryExchange } from './recovery/memory-exchange.ts';
 import {
   CLUSTER_KEY,
@@ -35,6 +36,7 @@ export interface RequestHandlers {
   readonly registers: Registers;
   readonly exchange: MemoryExchange;
   readonly scrub: Scrub;
+  readonly itemLimit: ItemLimit;
   /** The segments that have changed since the standing leases were last checked. */
   readonly unchecked: Set<Segment>;
   readonly counter: SegmentCounter;
@@ -42,7 +44,7 @@ export interface RequestHandlers {
 
 export function serve(
   ctx: NodeContext,
-  { registers, exchange, scrub, counter, unchecked }: RequestHandlers,
+  { registers, exchange, scrub, itemLimit, counter, unchecked }: RequestHandlers,
   to: ReplyTo,
   request: NodeRequest,
 ): void {
@@ -64,9 +66,12 @@ export function serve(
     case 'registerPrepare':
       onRegisterPrepare(ctx, registers, { to, body: request.body });
       return;
-    case 'registerAccept':
-      onRegisterAccept(ctx, registers, { to, body: request.body });
+    case 'registerAccept': {
+      const full = itemLimit.whyRefused(ctx, request.body);
+      if (full === null) onRegisterAccept(ctx, registers, { to, body: request.body });
+      else ctx.reply(to, refuse(request, full, ctx));
       return;
+    }
     case 'registerList':
       onRegisterList(ctx, registers, { to, body: request.body });
       return;
@@ -119,7 +124,10 @@ export function serve(
       onTellRetention(ctx, { to, body: request.body });
       return;
     case 'status':
-      ctx.reply(to, { method: 'status', body: statusOf(ctx, { scrub, counter, registers }, request.body) });
+      ctx.reply(to, {
+        method: 'status',
+        body: statusOf(ctx, { itemLimit, scrub, counter, registers }, request.body),
+      });
       return;
     default:
       assertNever(request, 'request');

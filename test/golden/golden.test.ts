@@ -12,6 +12,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { GOLDEN_CASES } from './cases.ts';
 import type { GoldenCase } from './golden-case.ts';
+import { HARD_STATE_PART_CASES } from './hard-state-cases.ts';
 import {
   CLONE_GROUP_CASES,
   LEVEL_2_CASES,
@@ -60,7 +61,7 @@ const LEVELS: readonly Level[] = [
     cases: LEVEL_7_CASES,
     frozen: 'd6f89c10bdcc2bdb138376c6af06d4238efb2cd031f9fefd7a42ce95b93851c7',
   },
-  { folder: 'v8', cases: [...CLONE_GROUP_CASES], frozen: null },
+  { folder: 'v8', cases: [...CLONE_GROUP_CASES, ...HARD_STATE_PART_CASES], frozen: null },
 ];
 const BYTES_PER_LINE = 32;
 const isUpdating = process.env.UPDATE_GOLDEN === '1';

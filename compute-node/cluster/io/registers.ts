@@ -158,7 +158,12 @@ export class Registers {
    */
   async create(key: string, members: readonly NodeId[], value: Uint8Array): Promise<Changed> {
     const writerId = this.#options.random.id(WRITER_ID_CHARS);
-    const { end } = await runProposer(this.#target(key, members), { kind: 'create', writerId, value });
+    const { end, problems } = await runProposer(this.#target(key, members), {
+      kind: 'create',
+      writerId,
+      value,
+    });
+    failIfFull(end, problems);
     return end.kind === 'done'
       ? end
       : this.change(key, members, (current) => (current === null ? value : null));
@@ -283,6 +288,7 @@ function failAtOnce(
   failure: FailedProposal,
   problems: ReadonlyMap<NodeId, TidemarkError>,
 ): void {
+  failIfFull(failure, problems);
   if (failure.code === 'CORRUPT') {
     throw new TidemarkError('CORRUPT', `register ${key}: ${failure.message}`, {
       nextStep: 'Do not modify the data directories of the storage nodes, and report this error.',
@@ -301,6 +307,16 @@ function failAtOnce(
       },
     );
   }
+}
+
+/** Throws if full nodes refused the caller's own value. A reader that completes another's value may retry. */
+function failIfFull(end: ProposerEnd, problems: ReadonlyMap<NodeId, TidemarkError>): void {
+  if (end.kind !== 'failed' || !end.outcomeUnknown) return;
+  const full = [...problems.values()].find(({ code }) => code === 'TOO_MANY_VOLUMES');
+  if (full === undefined) return;
+  throw new TidemarkError('TOO_MANY_VOLUMES', `the cluster cannot take another volume: ${full.message}`, {
+    nextStep: 'Drop volumes, or give the storage nodes more memory.',
+  });
 }
 
 function queueTimeout(key: string): TidemarkError {

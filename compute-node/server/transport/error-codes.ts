@@ -399,6 +399,11 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
       "A write exceeds the volume's maximum size, the limit of one transaction, or the quota of scratch files.",
     advice: 'Delete rows, write less at a time, or raise the limit that the message names.',
   },
+  TOO_MANY_VOLUMES: {
+    status: 507,
+    meaning: 'The storage nodes have no memory for another volume. Existing volumes keep working.',
+    advice: 'Drop volumes, or give the storage nodes more memory.',
+  },
   DISK_FULL: {
     status: 507,
     meaning: 'A disk has too little free space.',

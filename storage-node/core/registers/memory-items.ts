@@ -70,27 +70,39 @@ export function sameItem(a: MemoryItem, b: MemoryItem): boolean {
 }
 
 export function encodeItem(item: MemoryItem): Uint8Array {
-  return packStrict(
-    item.kind === 'segment'
-      ? [item.watermark, ...packed(item.promised), item.installed === null ? null : packed(item.installed)]
-      : [
-          item.acceptedVersion,
-          ...packed(item.promised),
-          item.acceptedBallot === null ? null : packed(item.acceptedBallot),
-        ],
-  );
+  return packStrict(itemFields(item));
+}
+
+export function itemFields(item: MemoryItem): readonly unknown[] {
+  return item.kind === 'segment'
+    ? [item.watermark, ...packed(item.promised), item.installed === null ? null : packed(item.installed)]
+    : [
+        item.acceptedVersion,
+        ...packed(item.promised),
+        item.acceptedBallot === null ? null : packed(item.acceptedBallot),
+      ];
 }
 
 /** Decodes the item that `blank` identifies. Throws CORRUPT if it is malformed. */
 export function decodeItem(blank: ItemSubject, bytes: Uint8Array): MemoryItem {
-  const fields = new FieldReader('peer memory item', unpackStrict(bytes));
+  return readItem(blank, new FieldReader('peer memory item', unpackStrict(bytes)));
+}
+
+export function readItem(blank: ItemSubject, fields: FieldReader): MemoryItem {
   const number = fields.int('number', 0);
   const promised = readEpoch(fields);
   const other = fields.nullable('epoch', (element, what) => readEpoch(new FieldReader(what, element)));
   fields.end();
   return blank.kind === 'segment'
-    ? { ...blank, watermark: number as Lsn, promised, installed: other }
-    : { ...blank, promised, acceptedBallot: other, acceptedVersion: number };
+    ? {
+        kind: 'segment',
+        volume: blank.volume,
+        pg: blank.pg,
+        watermark: number as Lsn,
+        promised,
+        installed: other,
+      }
+    : { kind: 'register', key: blank.key, promised, acceptedBallot: other, acceptedVersion: number };
 }
 
 function compareInstalled(a: SegmentItem, b: SegmentItem): number {

@@ -1,0 +1,61 @@
+/**
+ * Limits the number of volumes by the *items*, segments and registers, that a node keeps in memory for itself or for
+ * its peers. A full node refuses only the record with which every new volume begins. Existing volumes still get new
+ * items, and can be dropped.
+ */
+import { isTidemarkError } from '../../../src/base/errors.ts';
+import type { Refusal } from '../../../src/messages/refusal.ts';
+import type { RegisterAcceptRequest } from '../../../src/messages/registers.ts';
+import { isNearItemLimit } from '../../../src/messages/status.ts';
+import { decodeName } from '../../../src/register/codec.ts';
+import { refusal } from '../api/refusals.ts';
+import type { Registers } from '../registers/acceptor.ts';
+import type { NodeContext } from '../segment/context.ts';
+import type { PeerMemory } from './peer-memory.ts';
+
+const WARNING_INTERVAL_MS = 3_600_000;
+
+export class ItemLimit {
+  readonly #registers: Registers;
+  readonly #memory: PeerMemory;
+  #warnAtMs = 0;
+
+  constructor(registers: Registers, memory: PeerMemory) {
+    this.#registers = registers;
+    this.#memory = memory;
+  }
+
+  usage({ segments, limits }: NodeContext): { readonly items: number; readonly maxItems: number } {
+    const items = Math.max(this.#memory.size, this.#registers.size + segments.size);
+    return { items, maxItems: limits.maxItems };
+  }
+
+  onTick(ctx: NodeContext): void {
+    if (ctx.now.monotonicMs < this.#warnAtMs || !isNearItemLimit(this.usage(ctx))) return;
+    this.#warnAtMs = ctx.now.monotonicMs + WARNING_INTERVAL_MS;
+    ctx.log('warn', 'this node has memory for few further volumes, and refuses new ones at its limit', {
+      ...this.usage(ctx),
+      nextStep: 'Drop volumes, or give the storage nodes more memory.',
+    });
+  }
+
+  whyRefused(ctx: NodeContext, { key, version, value }: RegisterAcceptRequest): Refusal | null {
+    const { items, maxItems } = this.usage(ctx);
+    if (items < maxItems || version !== 1 || !key.startsWith('volume/') || !isLiveRecord(value)) return null;
+    // A record that any node has accepted may be committed, and its readers must be able to complete it.
+    if (this.#registers.itemOf(key).acceptedBallot !== null || this.#memory.hasAccepted(key)) return null;
+    return refusal(
+      'TOO_MANY_VOLUMES',
+      `storage node ${ctx.options.nodeId} has ${items} segments and registers, and memory for ${maxItems}`,
+    );
+  }
+}
+
+function isLiveRecord(value: Uint8Array): boolean {
+  try {
+    return decodeName(value).volume !== null;
+  } catch (error) {
+    if (isTidemarkError(error)) return false;
+    throw error;
+  }
+}
