@@ -10,6 +10,7 @@
  *     -- regions [--seeds N] [--from S] [--trace]             several regions (cli/story.ts)
  *     -- deployments [--seeds N] [--from S] [--trace]         a deployment (cli/story.ts)
  *     -- clones [--count N] [--drop-all]                      many clones of one template (clones/)
+ *     -- volumes [--count N]                                  very many volumes (volumes/run.ts)
  *     -- mutants [--only NAME…] [--sample N] [--seeds 200]    removes rules one by one (mutants/run.ts)
  */
 import { writeFileSync } from 'node:fs';
@@ -25,6 +26,7 @@ import { FAULT_KINDS, type FaultWeights } from './faults/plan.ts';
 import { runMutants } from './mutants/run.ts';
 import { runRegionSeed } from './regions/run-seed.ts';
 import { runSeed, type SeedResult } from './run-seed.ts';
+import { runVolumes } from './volumes/run.ts';
 import { LastLines } from './world/world.ts';
 
 const DEFAULT_SEEDS = 200;
@@ -44,6 +46,7 @@ interface Options {
 async function main(args: readonly string[]): Promise<boolean> {
   if (args[0] === 'mutants') return runMutants(args.slice(1));
   if (args[0] === 'clones') return runClones(args.slice(1));
+  if (args[0] === 'volumes') return runVolumes(args.slice(1));
   if (args[0] === 'regions') return runStory('regions', runRegionSeed, args.slice(1));
   if (args[0] === 'deployments') return runStory('deployments', runDeploymentSeed, args.slice(1));
   const { values, positionals } = parseArgs({
@@ -77,7 +80,7 @@ async function main(args: readonly string[]): Promise<boolean> {
       return twice(options);
     default:
       throw new Error(
-        `unknown mode '${mode}'. Use one of: determinism, coverage, regions, deployments, clones, mutants, --seeds N, --seed S`,
+        `unknown mode '${mode}'. Use one of: determinism, coverage, regions, deployments, clones, volumes, mutants, --seeds N, --seed S`,
       );
   }
 }

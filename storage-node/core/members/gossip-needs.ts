@@ -12,7 +12,7 @@ const MIN_REMEMBERED_PEERS = 3;
 /** Returns whether an exchange is due, or becomes due if nothing changes. */
 export function needsGossip(ctx: NodeContext, segment: Segment): boolean {
   if (segment.manifest === null || !segment.isInForce) return false;
-  if (lacksRecords(segment) || peersWithNews(segment).length > 0) return true;
+  if (lacksRecords(ctx, segment) || peersWithNews(segment).length > 0) return true;
   return gossipPeers(ctx, segment).some((peer) => isPolled(ctx, peer) || omits(ctx, peer, segment));
 }
 
@@ -24,7 +24,7 @@ export function peersToAsk(ctx: NodeContext, segment: Segment): readonly NodeId[
   learnFromSummaries(segment);
   const peers = gossipPeers(ctx, segment);
   const omitting = peers.filter((peer) => omits(ctx, peer, segment));
-  gossip.look(segment, lacksRecords(segment), nowMs, ctx.limits);
+  gossip.look(segment, lacksRecords(ctx, segment), nowMs, ctx.limits);
   gossip.noteOmitted(omitting.length > 0, nowMs);
   if (!gossip.isDue(nowMs)) return [];
   const withNews = peersWithNews(segment);
@@ -39,9 +39,14 @@ export function gossipPeers(ctx: NodeContext, { manifest, pg }: Segment): readon
   return manifest === null ? [] : peersOf(manifest.value, pg, ctx.options.nodeId);
 }
 
-export function lacksRecords(segment: Segment): boolean {
-  if (wantsPages(segment)) return false;
-  return segment.held.hasGap || segment.scl < segment.tail || segment.isQuarantined;
+/** Returns whether the segment lacks records that gossip can bring. */
+export function lacksRecords({ leases }: NodeContext, segment: Segment): boolean {
+  if (segment.isQuarantined) return !wantsPages(segment);
+  if (!segment.isInEpoch) return false;
+  const { scl, tail, held, peers, volume } = segment;
+  if (scl < tail) return true;
+  // A writer that died may have left a gap that no peer can fill. It stays until the next takeover.
+  return held.hasGap && (leases.primaryOf(volume) !== null || peers.all.some((peer) => peer.scl > scl));
 }
 
 /** Returns whether pages are being copied. No records are needed yet: the log starts where the copy ends. */

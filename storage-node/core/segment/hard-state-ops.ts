@@ -4,26 +4,27 @@ import type { DurableOp } from '../api/effects.ts';
 import { type SegmentHardState, segmentHardStateKey } from '../api/keys.ts';
 
 export class SegmentHardStates {
-  readonly #keys: Readonly<Record<SegmentHardState, string>>;
+  readonly #volume: VolumeId;
+  readonly #pg: PgIndex;
+  /** Every append needs this key. The others are not worth their memory. */
+  #marksKey: string | null = null;
 
   constructor(volume: VolumeId, pg: PgIndex) {
-    const key = (what: SegmentHardState) => segmentHardStateKey(volume, pg, what);
-    this.#keys = {
-      promise: key('promise'),
-      installed: key('installed'),
-      marks: key('marks'),
-      distrust: key('distrust'),
-      hydration: key('hydration'),
-      left: key('left'),
-      doubts: key('doubts'),
-    };
+    this.#volume = volume;
+    this.#pg = pg;
   }
 
   put(what: SegmentHardState, value: Uint8Array): DurableOp {
-    return { kind: 'guard', key: this.#keys[what], value };
+    return { kind: 'guard', key: this.#keyOf(what), value };
   }
 
   drop(what: SegmentHardState): DurableOp {
-    return { kind: 'guard', key: this.#keys[what], value: null };
+    return { kind: 'guard', key: this.#keyOf(what), value: null };
+  }
+
+  #keyOf(what: SegmentHardState): string {
+    if (what !== 'marks') return segmentHardStateKey(this.#volume, this.#pg, what);
+    this.#marksKey ??= segmentHardStateKey(this.#volume, this.#pg, what);
+    return this.#marksKey;
   }
 }

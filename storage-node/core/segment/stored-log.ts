@@ -86,7 +86,7 @@ export class StoredLog {
       const [one, next] = this.#pastRounds.splice(0, 2) as [CachedRound, CachedRound];
       this.#pastRounds.unshift({ endLsn: next.endLsn, logBytes: one.logBytes + next.logBytes });
     }
-    this.#rounds = [...this.#rounds.slice(forgotten), round];
+    this.#rounds = this.#rounds.slice(forgotten).concat(round);
   }
 
   /** Forgets all rounds. The caller has flushed them. */

@@ -28,6 +28,7 @@ export type SeedBias = Pick<SeedOptions, 'weights' | 'faultCount' | 'scenario'>;
  * - take-over: storage cores and takeovers over a lossy network (arenas/take-over.ts).
  * - installs: like `take-over`, and nothing may be installed before it is committed.
  * - losses: like `take-over`, and nodes lose acknowledged data just before a takeover.
+ * - sleep: fixed cases of summaries and sleeping segments (test/sim/volumes).
  * - copies: a segment's pages, copied in parts (arenas/copies.ts).
  * - engine: the SQL engine against plain SQLite, with delayed durability (arenas/engine.ts).
  * - concurrent: concurrent transactions against a serial run in commit order (arenas/concurrent.ts).
@@ -60,6 +61,7 @@ export type ArenaName =
   | 'take-over'
   | 'installs'
   | 'losses'
+  | 'sleep'
   | 'copies'
   | 'engine'
   | 'concurrent'

@@ -19,6 +19,7 @@ import { READERS } from './table/readers.ts';
 import { READS_AND_HISTORY } from './table/reads-and-history.ts';
 import { REGISTERS_AND_LEASES } from './table/registers-and-leases.ts';
 import { SEALED_RUN_MUTANTS } from './table/sealed-runs.ts';
+import { SLEEP_MUTANTS } from './table/sleep.ts';
 import { SPAN_MUTANTS } from './table/spans.ts';
 import { STANDING_LEASES } from './table/standing-leases.ts';
 import { STORAGE } from './table/storage.ts';
@@ -35,6 +36,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LEVELDB_MUTANTS,
   ...PEERS_MEMORY,
   ...MEMBERS,
+  ...SLEEP_MUTANTS,
   ...READS_AND_HISTORY,
   ...READERS,
   ...MISS_MUTANTS,

@@ -145,6 +145,27 @@ export const SLEEP_CASES: Readonly<Record<string, () => void>> = {
   'a node that missed its removal is told by its former peers': () => learnsOfRemoval([]),
   'a node that missed its removal asks the peers that have restarted since': () => learnsOfRemoval(OTHERS),
 
+  'a segment sleeps with a gap that no peer can fill, and fills it once a peer can'() {
+    const cluster = new IdleCluster();
+    const { volume } = cluster;
+    const [lost, later] = [volume.write(1, 1), volume.write(1, 2)];
+    cluster.ask(FIRST, 'append', volume.append([later]));
+    cluster.rest();
+    cluster.ask(OTHERS[0]!, 'append', volume.append([lost]));
+    cluster.rest();
+    assert.equal(cluster.segment().scl, volume.lastLsn);
+  },
+
+  'a segment polls peers that respond to its node but cannot call it'() {
+    const cluster = new IdleCluster();
+    const core = cluster.core(FIRST)!;
+    const step = core.step.bind(core);
+    core.step = (event, now) => (event.kind === 'request' ? [] : step(event, now));
+    cluster.write(OTHERS);
+    cluster.advance(90_000);
+    assert.equal(cluster.segment().scl, cluster.volume.lastLsn);
+  },
+
   'a new GC horizon is collected in a sleeping segment'() {
     const cluster = new IdleCluster();
     cluster.tell(SIX, cluster.volume.retention(2));

@@ -14,6 +14,8 @@ export async function arenaOf(name: ArenaName, hint: Readonly<Record<string, unk
       return (await import('./take-over.ts')).installs;
     case 'losses':
       return (await import('./take-over.ts')).losses;
+    case 'sleep':
+      return (await import('../../volumes/sleep-arena.ts')).sleep(hint);
     case 'copies':
       return (await import('./copies.ts')).copies;
     case 'engine':

@@ -56,3 +56,25 @@ test('nothing is saved below level 6', () => {
   cluster.advance(MINUTE_MS + 5_000);
   expect(scrub().running).toBe(false);
 });
+
+test('an automatic scrub spreads many segments over half its period, and gives way to an operator', () => {
+  const cluster = new StorageCluster({ limits: { scrubIntervalMs: 3 * MINUTE_MS } });
+  for (let index = 10; index < 40; index += 1) {
+    const volume = new TestVolume(`vol000${index}`);
+    const append = volume.append([volume.write(1, 1)], { vdl: volume.lastLsn });
+    for (const node of cluster.nodeIds) {
+      cluster.ask(node, 'install', volume.install());
+      cluster.ask(node, 'append', append);
+    }
+  }
+  const scrub = (start = false) =>
+    cluster.ask(NODE, 'scrub', { clusterId: TEST_CLUSTER, start, onlyVolume: 'vol00039' });
+  // The scrub starts after 30 seconds, and takes a segment every three.
+  cluster.advance(89_000);
+  expect(scrub()).toMatchObject({ running: true, checkedPages: 20, totalPages: 30 });
+  scrub(true);
+  cluster.advance(500);
+  expect(scrub()).toMatchObject({ running: false, checkedPages: 1 });
+  cluster.advance(MINUTE_MS + 35_000);
+  expect(scrub()).toMatchObject({ running: false, checkedPages: 11 });
+});
