@@ -40,8 +40,8 @@ export interface GroupLimits {
   readonly clonesPerGroup: number;
 }
 
-/** With 100,000 clones, a group's register and the parent's both have about 9 KB. */
-const GROUP_LIMITS: GroupLimits = { minPins: 16, minSamePins: 1, clonesPerGroup: 500 };
+/** A clone rewrites up to 4 KB of members. It only reads the parent's pins, which are 20 KB for 100,000 clones. */
+const GROUP_LIMITS: GroupLimits = { minPins: 16, minSamePins: 1, clonesPerGroup: 250 };
 /** Besides the newest group, this many random ones are checked for the vacancies that drops have left. */
 const RANDOM_PROBES = 2;
 const MAX_CACHED_GROUPS = 1_000;

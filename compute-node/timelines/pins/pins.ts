@@ -31,7 +31,7 @@ const GROUP_PREFIX = 'clones:';
 const BACKTRACK_PREFIX = 'backtrack:';
 
 /** The size of a retention value beyond which a volume gets no more snapshots, or clones with their own pins. */
-export const PIN_SPACE_BYTES = MAX_REGISTER_BYTES - 20 * KIB;
+export const PIN_SPACE_BYTES = MAX_REGISTER_BYTES - 24 * KIB;
 /** Clone groups may go further. The rest is for a backtrack's pin, a higher GC horizon and a move's tombstone. */
 const GROUP_SPACE_BYTES = MAX_REGISTER_BYTES - 2 * KIB;
 export const PIN_SPACE_ADVICE =

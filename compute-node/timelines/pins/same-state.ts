@@ -21,11 +21,13 @@ export function pinsOfSameState(
   const stateAt = ({ volume, run, lsn }: ReadPoint) =>
     newestVisibleLsn(visiblePath(runs, run, lsn, volume), volume);
   const state = stateAt(point);
+  const sameLsns = new Set([point.lsn]);
   return pins.filter(({ point: pinned }) => {
-    if (pinned.lsn === point.lsn) return true;
+    if (sameLsns.has(pinned.lsn)) return true;
     if (pinned.lsn < lastWritten || pinned.lsn > point.lsn || runById(runs, pinned.run) === null)
       return false;
     // A backtrack changes the data without a record.
-    return stateAt(pinned) === state;
+    if (stateAt(pinned) === state) sameLsns.add(pinned.lsn);
+    return sameLsns.has(pinned.lsn);
   });
 }

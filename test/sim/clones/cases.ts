@@ -215,6 +215,27 @@ export const CLONE_CASES = {
     );
     await checkPinned(node);
   },
+  'a group outlasts a move of the parent’s registers': alone(['first'], async (node) => {
+    const { volume, registerMembers: members } = await node.volumes.lookup('template');
+    await node.context.directory.registers.moveVolume(
+      'retention',
+      volume,
+      { members, generation: 0 },
+      { members, generation: 1 },
+    );
+    await cloneLate(node);
+    equal((await pinsOf(node)).length, 1);
+  }),
+  'an expired member stays while it has a group of its own': alone([], async (node) => {
+    const { directory } = node.context;
+    await node.timelines.clone({ name: 'template', pointInTime: null }, 'first', { expiresInMs: 0 });
+    await clone(node, 'grandchild', 'first');
+    await node.timelines.sweep();
+    ok((await directory.lookup('first')) !== null);
+    await drop(node, 'grandchild');
+    await node.timelines.sweep();
+    equal(await directory.lookup('first'), null);
+  }),
   'a clone does not trust members whose pin is gone': alone(['first'], async (node) => {
     const from = await node.timelines.resolve('template', null);
     await unpin(node.context.directory.registers, from.named, (from.retention.pins[0] as Pin).name);

@@ -12,7 +12,7 @@ import { close, type LeanCluster, type LeanNode, read, withCluster, write } from
 const TEMPLATE = 'template';
 const [CLONED_BYTE, LATER_BYTE] = [1, 2];
 const EARLY = 100;
-/** Costs are medians of this many operations, which leaves out background work. The progress lines include it. */
+/** Costs are medians of this many operations, which leaves out most background work. The progress lines include it. */
 const MEASURED = 21;
 const REOPENINGS = 20;
 const SAMPLE = 20;
