@@ -22,10 +22,12 @@ export interface BackupLimits {
   readonly mergePieces: number;
   /** Less log than this replays quickly, so it never triggers a new base copy, however small the base. */
   readonly minLogBytes: number;
-  /** The interval between checks for pending backup work on an open volume. */
+  /** The interval between checks for pending backup work on a volume that is being written. */
   readonly roundMs: number;
-  /** The interval between listings of a volume's backup, which reveal lost and expired objects. */
+  /** The interval between listings of such a volume's backup, which reveal lost and expired objects. */
   readonly surveyMs: number;
+  /** The interval between inspections of a backup whose volume is not written. Each takes up to eight requests. */
+  readonly restMs: number;
   /** The interval between scans for volumes that have no primary and whose backup is behind. */
   readonly sweepMs: number;
   /** The delay before a retry. */
@@ -46,6 +48,7 @@ export const DEFAULT_BACKUP_LIMITS: BackupLimits = {
   minLogBytes: 64 * MIB,
   roundMs: 10_000,
   surveyMs: 3_600_000,
+  restMs: 7 * DAY_MS,
   sweepMs: 30_000,
   retryMs: 1_000,
   timeoutMs: 5_000,

@@ -1,4 +1,6 @@
 /** A label holds a backup's metadata. Each change writes a new label object, and the newest one is valid. */
+import type { BackupLimits } from '../../../src/backup/limits.ts';
+import type { State } from '../../../src/backup/piece.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import type { StoredSettings } from '../../../src/register/settings.ts';
 import type { SkewedPeriod } from '../../../src/register/values.ts';
@@ -34,6 +36,8 @@ export interface BackupLabel extends VolumeFacts {
   readonly isFinished: boolean;
   readonly droppedAtMicros: number | null;
   readonly verified: Verification | null;
+  /** The newest state when that trial began. Older releases record none. */
+  readonly verifiedLsn?: Lsn | undefined;
   /** The names of pieces that were found unreadable. The catalogue excludes them. */
   readonly damaged: readonly string[];
 }
@@ -41,7 +45,17 @@ export interface BackupLabel extends VolumeFacts {
 /** The delay after a failed trial restore. By then the damage is repaired, and a new trial can confirm it. */
 const AFTER_FAILURE_MS = 6 * 3_600_000;
 
-export function isVerificationDue(label: BackupLabel, nowMicros: number, verifyMs: number): boolean {
-  const pauseMs = label.verified?.problem == null ? verifyMs : Math.min(verifyMs, AFTER_FAILURE_MS);
-  return verifyMs > 0 && nowMicros >= (label.verified?.atMicros ?? label.begunAtMicros) + pauseMs * 1_000;
+/**
+ * Returns the time of the next trial restore, which may be infinite. A state that has passed one gets only spot
+ * checks, unless trials are configured to be more frequent than those.
+ */
+export function verificationDueMicros(
+  { verified, verifiedLsn, begunAtMicros }: BackupLabel,
+  newest: State | null,
+  { verifyMs, restMs }: BackupLimits,
+): number {
+  const hasPassed = verified?.problem === null && newest !== null && newest.lsn === verifiedLsn;
+  if (verifyMs === 0 || (hasPassed && verifyMs >= restMs)) return Number.POSITIVE_INFINITY;
+  const pauseMs = verified?.problem == null ? verifyMs : Math.min(verifyMs, AFTER_FAILURE_MS);
+  return (verified?.atMicros ?? begunAtMicros) + pauseMs * 1_000;
 }

@@ -135,6 +135,20 @@ export class VolumeArchive {
     return names;
   }
 
+  /** Returns true if the store lists all parts of the copy, and the one that `turn` selects is readable. */
+  async seemsIntact({ name }: Piece, turn: number): Promise<boolean> {
+    try {
+      const { folder, parts } = await this.#getJson<CopyIndex>('pieces', name);
+      const listed = new Set((await this.#list(folder)).objects);
+      const part = parts.find((each) => !listed.has(each)) ?? parts[turn % parts.length];
+      if (part !== undefined) await this.#get(folder, part);
+      return true;
+    } catch (error) {
+      if (!isTidemarkError(error, 'CORRUPT')) throw error;
+      return false;
+    }
+  }
+
   async putLabel(label: BackupLabel): Promise<void> {
     const stem = `${sortable(label.epoch)}_${sortable(label.sequence)}`;
     this.#ownLabel = await this.#put('labels', stem, Buffer.from(JSON.stringify(label)));

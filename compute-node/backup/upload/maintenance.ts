@@ -5,10 +5,11 @@
  * Invariant: nothing is deleted until its replacement has been read from the store.
  */
 import type { Piece } from '../../../src/backup/piece.ts';
-import { expiryOf, isBaseDue, mergeable } from '../../../src/backup/maintenance.ts';
+import { type Expiry, expiryOf, isBaseDue, mergeable } from '../../../src/backup/maintenance.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import type { VolumeFacts } from '../archive/label.ts';
+import type { VolumeArchive } from '../archive/volume-archive.ts';
 import type { BackupTenure } from './repair.ts';
 
 /** Returns the LSNs of snapshots from before the backup began or inside a gap. The log covers later ones. */
@@ -34,6 +35,15 @@ export async function relist({ inventory, context, log }: BackupTenure): Promise
       has: ranges,
     });
   return damaged;
+}
+
+/** Returns true if the store still lists every piece and none has expired. It takes one request. */
+export async function isUnchanged({ inventory, context }: BackupTenure): Promise<boolean> {
+  const { archive, catalogue, label } = inventory;
+  const listed = new Set((await archive.pieces()).map(({ name }) => name));
+  const snapshots = label.snapshots.map(({ lsn }) => lsn);
+  const expired = expiryOf(catalogue, await context.retention.horizon(), snapshots)?.expired ?? [];
+  return expired.length === 0 && catalogue.pieces.every(({ name }) => listed.has(name));
 }
 
 export async function copySnapshots(epoch: BackupTenure): Promise<void> {
@@ -73,7 +83,7 @@ export async function deleteExpired(
   const snapshots = facts.snapshots.map(({ lsn }) => lsn);
   const expiry = expiryOf(inventory.catalogue, await epoch.context.retention.horizon(), snapshots);
   if (expiry === null) return;
-  const { base, expired, kept } = expiry;
+  const { base, expired } = expiry;
   const readBase = async (): Promise<void> => {
     for await (const _ of inventory.archive.readCopy(base));
   };
@@ -81,14 +91,21 @@ export async function deleteExpired(
   // A newer primary may have snapshots that this node does not know, so confirm the epoch first.
   await epoch.log.confirmReadable();
   await inventory.delete([...expired, ...damaged.filter(({ to }) => to.lsn < base.to.lsn)]);
+  await deleteExpiredParts(inventory.archive, expiry, snapshots);
+}
+
+export async function deleteExpiredParts(
+  archive: VolumeArchive,
+  { base, kept }: Expiry,
+  snapshots: readonly Lsn[],
+): Promise<void> {
   const copied = new Set([...kept].filter(({ kind }) => kind !== 'log').map(({ to }) => to.lsn));
-  await inventory.archive.deleteParts(
-    (lsn) => lsn < base.to.lsn && !copied.has(lsn) && !snapshots.includes(lsn),
-  );
+  await archive.deleteParts((lsn) => lsn < base.to.lsn && !copied.has(lsn) && !snapshots.includes(lsn));
 }
 
 export async function verify(epoch: BackupTenure, readsAll: boolean): Promise<void> {
   const { context, inventory, log } = epoch;
+  const lsn = inventory.newest?.lsn;
   const trial = context.tryRestore(inventory.archive.place, readsAll);
   const { problem, damaged } = await trial.catch((error: unknown) => {
     // A local problem would also fail an immediate retry, so record it and wait for the next trial.
@@ -101,7 +118,8 @@ export async function verify(epoch: BackupTenure, readsAll: boolean): Promise<vo
   else if (damaged !== null && problem !== null && problem !== inventory.label.verified?.problem)
     await copyBase(epoch);
   if (problem !== null) context.logger.log('error', 'a trial restore failed', { name: log.name, problem });
-  await inventory.relabel({ verified: { atMicros: context.clock.now().wallMicros, problem } });
+  const verified = { atMicros: context.clock.now().wallMicros, problem };
+  await inventory.relabel({ verified, verifiedLsn: lsn });
 }
 
 async function copyBase({ inventory, copies, backlog }: BackupTenure): Promise<void> {

@@ -1,6 +1,7 @@
 /**
  * Runs one volume's backup during one epoch of its primary. Two tasks run concurrently, so that a long copy
  * does not delay the log: one uploads commits as they become durable, and the other does all maintenance.
+ * Without commits, maintenance rests between inspections, until the sweep or a request wakes it.
  */
 import type { State } from '../../../src/backup/piece.ts';
 import { openingOf } from '../../../src/backup/states.ts';
@@ -8,7 +9,8 @@ import { isTidemarkError, type TidemarkError } from '../../../src/base/errors.ts
 import { headRun } from '../../../src/timeline/visibility.ts';
 import { pause } from '../../cluster/io/pause.ts';
 import type { AdministeredLog } from '../../log/volume-log.ts';
-import { isVerificationDue, type Verification } from '../archive/label.ts';
+import { type Verification, verificationDueMicros } from '../archive/label.ts';
+import { passesSpotCheck } from '../archive/spot-check.ts';
 import type { ArchiveSurvey } from '../archive/volume-archive.ts';
 import { Backlog } from './backlog.ts';
 import { BackgroundTask } from './background-task.ts';
@@ -20,13 +22,14 @@ import {
   copyBaseIfDue,
   copySnapshots,
   deleteExpired,
+  isUnchanged,
   mergeLogs,
   missingSnapshots,
   relist,
   verify,
 } from './maintenance.ts';
 import { namedOf } from '../../cluster/io/volume-registers.ts';
-import { readFacts } from './volume-facts.ts';
+import { hasFacts, listedFacts, readFacts } from './volume-facts.ts';
 
 const LOOK_MS = 20;
 
@@ -35,7 +38,7 @@ export class VolumeBackup {
   /** Resolves when the epoch has ended and the backlog has been uploaded or abandoned. */
   readonly finished: Promise<void>;
   readonly #context: BackupContext;
-  readonly #backupName: string;
+  readonly backupName: string;
   readonly #backlog: Backlog;
   readonly #shipping: BackgroundTask;
   readonly #maintaining: BackgroundTask;
@@ -47,12 +50,14 @@ export class VolumeBackup {
   #completeRound = 0;
   #surveyedAtMs = Number.NEGATIVE_INFINITY;
   #isVerificationWanted = false;
+  /** True if nothing was uploaded or requested since the last round began. */
+  #isResting = false;
   /** The time since which the oldest commit that is not yet restorable has waited. */
   #behindSinceMs: number | null;
 
   /** Must be called before any commit is submitted to `log`. */
   constructor(context: BackupContext, log: AdministeredLog, backupName = log.name) {
-    this.#backupName = backupName;
+    this.backupName = backupName;
     this.#context = context;
     this.log = log;
     this.#behindSinceMs = this.#nowMs();
@@ -96,9 +101,21 @@ export class VolumeBackup {
     return this.#shipping.error ?? this.#maintaining.error;
   }
 
+  /** True if the listing shows metadata that the label lacks, because another compute node has changed it. */
+  get hasOldFacts(): boolean {
+    const facts = listedFacts(this.#context.directory, this.log.volume);
+    return this.#epoch !== null && facts !== null && !hasFacts(this.#epoch.inventory.label, facts);
+  }
+
   /** True if closing the volume now would discard work in progress. */
   get isBusy(): boolean {
     return this.copying !== null || (this.#maintaining.isRunning && this.error === null);
+  }
+
+  /** Starts a round of maintenance within `delayMs`. */
+  wake(delayMs = 0): void {
+    this.#isResting = false;
+    this.#maintaining.within(delayMs);
   }
 
   /**
@@ -109,7 +126,7 @@ export class VolumeBackup {
     const { lsn } = this.#backlog.durable;
     const round = this.#round;
     this.#shipping.within(0);
-    this.#maintaining.within(0);
+    this.wake();
     const isDone = (): boolean => this.#completeRound > round && (this.newest?.lsn ?? -1) >= lsn;
     return this.#until(() => isDone() || this.#ended !== null, timeoutMs).then(isDone);
   }
@@ -127,7 +144,7 @@ export class VolumeBackup {
     const obstacle = () =>
       this.#ended ?? (this.#maintaining.error === before ? null : this.#maintaining.error);
     this.#isVerificationWanted = true;
-    this.#maintaining.within(0);
+    this.wake();
     await this.#until(() => !this.#isVerificationWanted || obstacle() !== null);
     const verified = this.#isVerificationWanted ? null : this.survey?.label?.verified;
     this.#isVerificationWanted = false;
@@ -138,7 +155,7 @@ export class VolumeBackup {
   #open(): Promise<BackupTenure> {
     const { log } = this;
     const context = this.#context;
-    this.#opening ??= BackupInventory.open(context, log, this.#backupName).then(
+    this.#opening ??= BackupInventory.open(context, log, this.backupName).then(
       (inventory) => {
         const copies = new PageCopies(context, log, inventory.archive);
         this.#epoch = { context, log, backlog: this.#backlog, inventory, copies };
@@ -161,15 +178,46 @@ export class VolumeBackup {
       const { from, to, steps } = batch;
       epoch.inventory.append(await epoch.inventory.archive.putLog({ from, to, level: 0 }, steps));
       this.#backlog.done(batch);
+      this.wake(this.#context.limits.roundMs);
     }
-    if (hasHole(epoch)) this.#maintaining.within(0);
+    if (hasHole(epoch)) this.wake();
     else this.#behindSinceMs = this.#backlog.isEmpty ? null : takenAtMs;
   }
 
   async #maintain(): Promise<void> {
-    const { directory, limits, clock, archive } = this.#context;
+    const { limits } = this.#context;
+    const wasResting = this.#isResting && this.error === null;
+    this.#isResting = true;
     this.#round += 1;
     const epoch = await this.#open();
+    if (!wasResting || !(await this.#passesInspection(epoch))) await this.#updateBackup(epoch);
+    await copyBaseIfDue(epoch);
+    if (this.#isVerificationWanted || this.#untilTrialMs(epoch) <= 0) {
+      await verify(epoch, this.#isVerificationWanted);
+      this.#isVerificationWanted = false;
+    }
+    const { label, newest } = epoch.inventory;
+    if (hasHole(epoch)) this.wake();
+    else if (missingSnapshots(epoch).length > 0 || label.checkedLsn !== (newest?.lsn ?? null))
+      this.wake(limits.roundMs);
+    else
+      this.#maintaining.within(Math.max(limits.roundMs, Math.min(limits.restMs, this.#untilTrialMs(epoch))));
+  }
+
+  async #passesInspection(epoch: BackupTenure): Promise<boolean> {
+    const { clock, limits } = this.#context;
+    const { inventory } = epoch;
+    const turn = Math.floor(clock.now().wallMicros / 1_000 / limits.restMs);
+    if ((await isUnchanged(epoch)) && !(await inventory.archive.hasLostLabel())) {
+      if (limits.verifyMs === 0 || (await passesSpotCheck(inventory, turn))) return true;
+      this.#isVerificationWanted = true;
+    }
+    this.#surveyedAtMs = Number.NEGATIVE_INFINITY;
+    return false;
+  }
+
+  async #updateBackup(epoch: BackupTenure): Promise<void> {
+    const { directory, limits, archive } = this.#context;
     const { inventory } = epoch;
     // A store may have lost objects during a failure, so an error also triggers a listing.
     const isSurveyDue =
@@ -195,15 +243,13 @@ export class VolumeBackup {
       this.#surveyedAtMs = this.#nowMs();
     }
     await mergeLogs(epoch);
-    await copyBaseIfDue(epoch);
-    if (
-      this.#isVerificationWanted ||
-      isVerificationDue(inventory.label, clock.now().wallMicros, limits.verifyMs)
-    ) {
-      await verify(epoch, this.#isVerificationWanted);
-      this.#isVerificationWanted = false;
-    }
-    this.#maintaining.within(hasHole(epoch) ? 0 : limits.roundMs);
+  }
+
+  #untilTrialMs({ inventory }: BackupTenure): number {
+    const { clock, limits } = this.#context;
+    return (
+      (verificationDueMicros(inventory.label, inventory.newest, limits) - clock.now().wallMicros) / 1_000
+    );
   }
 
   async #finish(reason: TidemarkError): Promise<void> {

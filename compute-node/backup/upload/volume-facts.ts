@@ -1,4 +1,7 @@
 /** Reads the metadata that a backup needs from its volume's registers. */
+import { isDeepStrictEqual } from 'node:util';
+import type { VolumeId } from '../../../src/log/lsn.ts';
+import type { RetentionValue, SettingsValue, SkewedPeriod } from '../../../src/register/values.ts';
 import { SNAPSHOT_PIN_PREFIX } from '../../../src/timeline/resolve-point-in-time.ts';
 import { deploymentOf, namingOf } from '../../../src/register/deployment.ts';
 import type { VolumeMode } from '../../../src/register/mode.ts';
@@ -7,16 +10,39 @@ import type { NamedVolume, VolumeDirectory } from '../../cluster/io/directory.ts
 import { volumeDropped } from '../../log/write/writer-errors.ts';
 import { readRetention } from '../../cluster/io/volume-registers.ts';
 import { isSnapshotPin } from '../../timelines/pins/pins.ts';
-import type { VolumeFacts } from '../archive/label.ts';
+import type { BackupLabel, VolumeFacts } from '../archive/label.ts';
 
 /** Rejects with VOLUME_DROPPED after a drop, which removes snapshots that the backup must keep. */
 export async function readFacts(directory: VolumeDirectory, named: NamedVolume): Promise<VolumeFacts> {
-  const [{ pins, dropped }, settings, skewedPeriods] = await Promise.all([
+  const [retention, settings, skewedPeriods] = await Promise.all([
     readRetention(directory.registers, named),
     directory.settings.read(named.volume),
     directory.skewedPeriods.read(named.volume),
   ]);
-  if (dropped) throw volumeDropped(named.name);
+  if (retention.dropped) throw volumeDropped(named.name);
+  return factsOf(retention, settings, skewedPeriods);
+}
+
+/** Returns the metadata as of the listing's last refresh, or null if the volume is dropped or not listed yet. */
+export function listedFacts(
+  { listing, settings, skewedPeriods }: VolumeDirectory,
+  volume: VolumeId,
+): VolumeFacts | null {
+  const retention = listing.retention(volume);
+  if (retention === null || retention.dropped) return null;
+  return factsOf(retention, settings.listed(volume), skewedPeriods.cached.get(volume) ?? []);
+}
+
+export function hasFacts(label: BackupLabel, facts: VolumeFacts): boolean {
+  const stored = { ...label, ...sqlSettingsOf(label) };
+  return isDeepStrictEqual({ ...stored, ...facts }, stored);
+}
+
+function factsOf(
+  { pins }: RetentionValue,
+  settings: SettingsValue,
+  skewedPeriods: readonly SkewedPeriod[],
+): VolumeFacts {
   const snapshots = pins
     .filter(isSnapshotPin)
     .map(({ name, point }) => ({ name: name.slice(SNAPSHOT_PIN_PREFIX.length), lsn: point.lsn }));

@@ -34,6 +34,12 @@ interface ComputeNodesOptions {
   readonly logger: Logger;
 }
 
+/** A node's place among the `count` registered nodes, counted from 0. */
+export interface Position {
+  readonly rank: number;
+  readonly count: number;
+}
+
 export class ComputeNodes {
   readonly #options: ComputeNodesOptions;
   readonly #timer: Timer;
@@ -76,6 +82,15 @@ export class ComputeNodes {
     }
     const { incarnation } = this.#options.self;
     return (await this.#listed.nodes).filter((node) => node.incarnation !== incarnation);
+  }
+
+  /** Lets the nodes take turns at work that any of them can do. Rejects with NO_QUORUM. */
+  async position(): Promise<Position> {
+    const others = await this.others();
+    return {
+      rank: others.filter(({ url }) => url < this.#options.self.url).length,
+      count: others.length + 1,
+    };
   }
 
   /** Returns the other compute nodes with this label, or null if this node has it. */

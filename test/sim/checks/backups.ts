@@ -33,7 +33,7 @@ export interface BackupShape extends Pick<BackupLimits, 'keepMs' | 'backlogBytes
   readonly isStorageForgetful: boolean;
 }
 
-const LIMITS: Omit<BackupLimits, keyof BackupShape> = {
+const LIMITS: Omit<BackupLimits, keyof BackupShape | 'restMs'> = {
   ...{
     intervalMs: 80,
     verifyMs: 3_000,
@@ -100,6 +100,8 @@ export class BackupChecks {
       limits: {
         ...LIMITS,
         ...this.#shape,
+        // Spot checks would not find all damage within a run, so trial restores go on where objects rot.
+        restMs: this.#shape.rots ? LIMITS.verifyMs + 1 : LIMITS.surveyMs,
         ...(this.#cluster.scenario.largeCommits > 0 && { maxPulledRecords: 2 }),
       },
       tryRestore: (place) => this.#tryRestore(place),

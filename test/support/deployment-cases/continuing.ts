@@ -1,6 +1,6 @@
 /** How backups, change streams and merges continue after the name has moved. */
 import { deepStrictEqual } from 'node:assert';
-import { maintainDropped } from '../../../compute-node/backup/dropped.ts';
+import { maintainDropped } from '../../../compute-node/backup/closed/dropped.ts';
 import { commitsAcross } from '../../../compute-node/changes/switches.ts';
 import { divergenceOf } from '../../../compute-node/diff/merge/divergence.ts';
 import type { DurableEnd } from '../../../compute-node/log/read/durable-end.ts';

@@ -163,6 +163,6 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     'backup-goes-with-its-volume',
     'A backup outlives its volume by the retention period.',
     bias({}, { timelines: OPERATORS }),
-    ['compute-node/backup/dropped.ts', 'if (lastMicros > horizonMicros) return;', ''],
+    ['compute-node/backup/closed/dropped.ts', 'lastMicros > horizonMicros', 'false'],
   ),
 ];

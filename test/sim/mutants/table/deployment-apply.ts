@@ -14,7 +14,7 @@ const SESSION = 'compute-node/deploy/session.ts';
 const VERIFY = 'compute-node/deploy/check/verify.ts';
 const COMMANDS = 'compute-node/deploy/deployments.ts';
 const SWITCH = 'compute-node/deploy/switch.ts';
-const DROPPED = 'compute-node/backup/dropped.ts';
+const DROPPED = 'compute-node/backup/closed/dropped.ts';
 const STREAM = 'compute-node/changes/switches.ts';
 const MERGE = 'compute-node/diff/merge/divergence.ts';
 

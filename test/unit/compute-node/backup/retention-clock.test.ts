@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { Archive } from '../../../../compute-node/backup/archive/archive.ts';
 import { objectCodec } from '../../../../compute-node/backup/archive/codec.ts';
 import { DataKeys } from '../../../../compute-node/backup/archive/data-keys.ts';
-import { maintainDropped } from '../../../../compute-node/backup/dropped.ts';
+import { maintainDropped } from '../../../../compute-node/backup/closed/dropped.ts';
 import { RetentionClock } from '../../../../compute-node/backup/retention-clock.ts';
 import type { BackupContext } from '../../../../compute-node/backup/upload/context.ts';
 import type { BackupTenure } from '../../../../compute-node/backup/upload/repair.ts';
@@ -51,7 +51,7 @@ class Scene {
   }
 
   async isKept(): Promise<boolean> {
-    await maintainDropped(this.#context, null);
+    await maintainDropped(this.#context, 'old');
     return (await this.#archive.names()).includes('old');
   }
 
