@@ -19,14 +19,17 @@ export class Scheduler {
   readonly #logger: ComputeContext['logger'];
   readonly #intervalsMs = new Map<PeriodicTask, number>();
   readonly #timer: Timer;
-  #elapsedMs = 0;
 
-  constructor({ timers, logger }: Pick<ComputeContext, 'timers' | 'logger'>) {
+  constructor({ clock, timers, logger }: Pick<ComputeContext, 'clock' | 'timers' | 'logger'>) {
     this.#logger = logger;
+    const startedAtMs = clock.now().monotonicMs;
+    let elapsedMs = 0;
     this.#timer = timers.every(TICK_MS, () => {
-      this.#elapsedMs += TICK_MS;
+      const beforeMs = elapsedMs;
+      // A late tick must not postpone the tasks with long intervals.
+      elapsedMs = Math.max(beforeMs + TICK_MS, clock.now().monotonicMs - startedAtMs);
       for (const [task, intervalMs] of this.#intervalsMs)
-        if (this.#elapsedMs % intervalMs === 0 && !task.isStopped) void task.run();
+        if (elapsedMs - (elapsedMs % intervalMs) > beforeMs && !task.isStopped) void task.run();
     });
   }
 

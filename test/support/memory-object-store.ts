@@ -1,5 +1,7 @@
 /** In-memory implementations of the object store and of a restore's page sink. */
+import type { ObjectCodec } from '../../compute-node/backup/archive/codec.ts';
 import type { PageSink } from '../../compute-node/backup/restore/replay.ts';
+import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import type { FolderListing, ObjectStore } from '../../src/env/object-store.ts';
 import { applyChange } from '../../src/log/page-diff.ts';
@@ -34,6 +36,17 @@ export class MemoryObjectStore implements ObjectStore {
   }
 
   close(): void {}
+}
+
+/** Replaces the real codec, which works in other threads and so outside virtual time. */
+export function plainCodec(): ObjectCodec {
+  let count = 0;
+  return {
+    prepare: async () => {},
+    encode: async (content) => Buffer.concat([new Uint8Array(Uint32Array.of(count++).buffer), content]),
+    decode: async (stored) => stored.subarray(Uint32Array.BYTES_PER_ELEMENT),
+    hash: async (stored) => nodeCrc32(stored).toString(16),
+  };
 }
 
 export class MemoryPages implements PageSink {

@@ -36,8 +36,6 @@ export interface BackupLabel extends VolumeFacts {
   readonly isFinished: boolean;
   readonly droppedAtMicros: number | null;
   readonly verified: Verification | null;
-  /** The newest state when that trial began. Older releases record none. */
-  readonly verifiedLsn?: Lsn | undefined;
   /** The names of pieces that were found unreadable. The catalogue excludes them. */
   readonly damaged: readonly string[];
 }
@@ -46,15 +44,15 @@ export interface BackupLabel extends VolumeFacts {
 const AFTER_FAILURE_MS = 6 * 3_600_000;
 
 /**
- * Returns the time of the next trial restore, which may be infinite. A state that has passed one gets only spot
- * checks, unless trials are configured to be more frequent than those.
+ * Returns the time of the next trial restore, which may be infinite. A backup without a state since it passed one gets
+ * only spot checks, unless trials are configured to be more frequent than those.
  */
 export function verificationDueMicros(
-  { verified, verifiedLsn, begunAtMicros }: BackupLabel,
+  { verified, begunAtMicros }: BackupLabel,
   newest: State | null,
   { verifyMs, restMs }: BackupLimits,
 ): number {
-  const hasPassed = verified?.problem === null && newest !== null && newest.lsn === verifiedLsn;
+  const hasPassed = verified?.problem === null && newest !== null && newest.micros <= verified.atMicros;
   if (verifyMs === 0 || (hasPassed && verifyMs >= restMs)) return Number.POSITIVE_INFINITY;
   const pauseMs = verified?.problem == null ? verifyMs : Math.min(verifyMs, AFTER_FAILURE_MS);
   return (verified?.atMicros ?? begunAtMicros) + pauseMs * 1_000;

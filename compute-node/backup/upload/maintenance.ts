@@ -105,7 +105,6 @@ export async function deleteExpiredParts(
 
 export async function verify(epoch: BackupTenure, readsAll: boolean): Promise<void> {
   const { context, inventory, log } = epoch;
-  const lsn = inventory.newest?.lsn;
   const trial = context.tryRestore(inventory.archive.place, readsAll);
   const { problem, damaged } = await trial.catch((error: unknown) => {
     // A local problem would also fail an immediate retry, so record it and wait for the next trial.
@@ -118,8 +117,7 @@ export async function verify(epoch: BackupTenure, readsAll: boolean): Promise<vo
   else if (damaged !== null && problem !== null && problem !== inventory.label.verified?.problem)
     await copyBase(epoch);
   if (problem !== null) context.logger.log('error', 'a trial restore failed', { name: log.name, problem });
-  const verified = { atMicros: context.clock.now().wallMicros, problem };
-  await inventory.relabel({ verified, verifiedLsn: lsn });
+  await inventory.relabel({ verified: { atMicros: context.clock.now().wallMicros, problem } });
 }
 
 async function copyBase({ inventory, copies, backlog }: BackupTenure): Promise<void> {

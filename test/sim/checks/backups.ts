@@ -7,17 +7,15 @@
  * - every backup catches up after the faults end, and has no gap in a run without faults.
  */
 import { Archive } from '../../../compute-node/backup/archive/archive.ts';
-import type { ObjectCodec } from '../../../compute-node/backup/archive/codec.ts';
 import type { ArchivePlace, ArchiveSurvey } from '../../../compute-node/backup/archive/volume-archive.ts';
 import { replay } from '../../../compute-node/backup/restore/replay.ts';
 import type { BackupContext, TrialOutcome } from '../../../compute-node/backup/upload/context.ts';
-import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
 import type { Bound } from '../../../src/backup/catalogue.ts';
 import type { BackupLimits } from '../../../src/backup/limits.ts';
 import type { State } from '../../../src/backup/piece.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
-import { MemoryPages } from '../../support/memory-object-store.ts';
+import { MemoryPages, plainCodec } from '../../support/memory-object-store.ts';
 import type { SimCluster } from '../cluster/cluster.ts';
 import { forgetfulClients } from '../cluster/forgetful-clients.ts';
 import { SimObjectStore, type Spell } from '../world/object-store.ts';
@@ -45,17 +43,6 @@ const LIMITS: Omit<BackupLimits, keyof BackupShape | 'restMs'> = {
   ...{ roundMs: 400, surveyMs: 1_000, sweepMs: 1_500, retryMs: 100, timeoutMs: 1_500 },
 };
 const LOOK_EVERY_MS = 150;
-
-/** Replaces the real codec, which works in other threads and so outside virtual time. */
-function plainCodec(): ObjectCodec {
-  let count = 0;
-  return {
-    prepare: async () => {},
-    encode: async (content) => Buffer.concat([new Uint8Array(Uint32Array.of(count++).buffer), content]),
-    decode: async (stored) => stored.subarray(Uint32Array.BYTES_PER_ELEMENT),
-    hash: async (stored) => nodeCrc32(stored).toString(16),
-  };
-}
 
 interface Promised {
   readonly place: ArchivePlace;

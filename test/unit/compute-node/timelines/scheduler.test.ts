@@ -3,6 +3,7 @@ import { Scheduler } from '../../../../compute-node/timelines/scheduler.ts';
 import { silentLogger } from '../../../../src/adapters/logger.ts';
 import { nodeTimers } from '../../../../src/adapters/timers.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
+import { ManualClock } from '../../../support/manual-clock.ts';
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
@@ -14,7 +15,7 @@ function start() {
   const logger = { ...silentLogger, log: (_: string, message: string) => void warnings.push(message) };
   const work = () =>
     new Promise<void>((resolve, reject) => runs.push((error) => (error ? reject(error) : resolve())));
-  const task = new Scheduler({ timers: nodeTimers, logger }).every({
+  const task = new Scheduler({ clock: new ManualClock(), timers: nodeTimers, logger }).every({
     intervalMs: 10_000,
     failure: 'no luck',
     work,
