@@ -37,7 +37,7 @@ export const BACKUP_SETTINGS = {
   backupVerifyMs: {
     key: 'backupVerifyMs',
     placeholder: 'MS',
-    help: 'interval between trial restores of each volume, 0 to disable them; default a week',
+    help: 'interval between trial restores of a changed volume, 0 to disable them; default a week',
     parse: wholeNumber(0),
   },
   ...ENCRYPTION_SETTINGS,

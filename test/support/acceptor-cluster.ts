@@ -44,7 +44,10 @@ export class AcceptorNode {
       const page = scan(registers, String(this.#starts), isOld ? { ...request, since: null } : request);
       return isOld ? { ...page, stamp: null } : page;
     }
-    const { state, reply } = method === 'registerPrepare' ? prepare(registers.get(key), request.ballot) : accept(registers.get(key), request);
+    const { state, reply } =
+      method === 'registerPrepare'
+        ? prepare(registers.get(key), request.ballot)
+        : accept(registers.get(key), request);
     registers.put(key, state);
     return reply;
   }
@@ -58,7 +61,9 @@ export class AcceptorCluster {
   #ballots = 0;
   readonly #parts = {
     ...{ clusterId: 'c', members: SIX, timers: nodeTimers, clock: nodeClock, random: new SeededRandom(1) },
-    clients: new Map(NINE.map((id, index) => [id, { call: this.#call.bind(this, index) }])) as unknown as StorageNodeClients,
+    clients: new Map(
+      NINE.map((id, index) => [id, { call: this.#call.bind(this, index) }]),
+    ) as unknown as StorageNodeClients,
   };
   readonly options = { ...this.#parts, registers: new Proposers(this.#parts) };
 
@@ -74,7 +79,14 @@ export class AcceptorCluster {
     const volume = this.options.random.id(16) as VolumeId;
     const named = { format: 1, name, volume, registerMembers: members, registerGeneration: 0 } as const;
     const manifest = originManifest({ volume, epoch: { number: 1, writerId: 'w' }, pgPages: 16, members });
-    const retention = { format: 1, volume, floor: NO_LSN, windowMs: 86_400_000, dropped: false, pins: [] } as const;
+    const retention = {
+      format: 1,
+      volume,
+      floor: NO_LSN,
+      windowMs: 86_400_000,
+      dropped: false,
+      pins: [],
+    } as const;
     for (const key of [`volume/${volume}`, `name/${name}`]) this.put(key, encodeName(named));
     this.put(`retention/settings-${volume}`, encodeSettings({ format: 1, volume, foreignKeys: true }));
     this.put(`manifest/${volume}`, encodeManifest(manifest), members);
@@ -99,9 +111,16 @@ export class AcceptorCluster {
     return { ...this.#counts };
   }
 
-  async #call(index: number, method: string, request: RegisterScanRequest & RegisterAcceptRequest): Promise<object> {
+  async #call(
+    index: number,
+    method: string,
+    request: RegisterScanRequest & RegisterAcceptRequest,
+  ): Promise<object> {
     this.#counts[method === 'registerScan' ? 'scans' : 'others'] += 1;
-    const reply = this.nodes[index]!.respond(method, { ...request, maxBytes: Math.min(request.maxBytes, this.pageBytes) });
+    const reply = this.nodes[index]!.respond(method, {
+      ...request,
+      maxBytes: Math.min(request.maxBytes, this.pageBytes),
+    });
     this.#counts.entries += (reply as { entries?: unknown[] }).entries?.length ?? 0;
     this.afterCall();
     return reply;

@@ -63,18 +63,33 @@ export class SkippingCluster {
     let isAlive = true;
     const startedAtMs = this.storage.nowMs;
     const uptimeMs = (): number => this.storage.nowMs - startedAtMs;
-    const clock: Clock = { uptimeMs, now: () => ({ monotonicMs: uptimeMs(), wallMicros: this.storage.nowMs * 1_000 }) };
+    const clock: Clock = {
+      uptimeMs,
+      now: () => ({ monotonicMs: uptimeMs(), wallMicros: this.storage.nowMs * 1_000 }),
+    };
     const timers = this.#timersWhile(() => isAlive);
     const environment = { clock, timers, random: this.#random, crc32: nodeCrc32, logger: silentLogger };
     const connect = ({ nodeId }: ClusterNode): StorageNodeClient => this.#clientOf(nodeId);
     const nodes = new NodeClients(connect, TEST_NODES);
     const parts = assembleNode({
       incarnation: this.#random.id(16),
-      settings: { advertiseUrl: url, commitTimeoutMs: 4_000, maxOpenVolumes: 64, pgPages: 16, windowMs: 24 * HOUR_MS },
+      settings: {
+        advertiseUrl: url,
+        commitTimeoutMs: 4_000,
+        maxOpenVolumes: 64,
+        pgPages: 16,
+        windowMs: 24 * HOUR_MS,
+      },
       environment,
-      directory: await this.finish(openDirectory({ ...environment, clients: nodes.clients, nodes: TEST_NODES })),
+      directory: await this.finish(
+        openDirectory({ ...environment, clients: nodes.clients, nodes: TEST_NODES }),
+      ),
       transports: { nodes, connect, dial: {} } as unknown as AssemblyOptions['transports'],
-      sql: { engines: NO_SQL, scratch: {}, workerUrl: new URL('file:///none') } as unknown as AssemblyOptions['sql'],
+      sql: {
+        engines: NO_SQL,
+        scratch: {},
+        workerUrl: new URL('file:///none'),
+      } as unknown as AssemblyOptions['sql'],
       startBackups,
     });
     const write = async (name: string, byte: number): Promise<Lsn> => {
@@ -123,7 +138,9 @@ export class SkippingCluster {
       nodeId,
       call: (method, request) =>
         new Promise((resolve, reject) => {
-          const { key, volume, onlyVolume } = request as Partial<Record<'key' | 'volume' | 'onlyVolume', string>>;
+          const { key, volume, onlyVolume } = request as Partial<
+            Record<'key' | 'volume' | 'onlyVolume', string>
+          >;
           this.calls.push(`${method} ${key ?? volume ?? onlyVolume ?? ''}`);
           if (this.unreachable.has(nodeId)) return reject(new TidemarkError('UNAVAILABLE', 'unreachable'));
           this.storage.send(nodeId, method, request, resolve);
@@ -134,7 +151,9 @@ export class SkippingCluster {
         return {
           isUp: true,
           send: (request) => {
-            this.storage.send(nodeId, method, request, (reply) => queueMicrotask(() => handlers.onReply(reply)));
+            this.storage.send(nodeId, method, request, (reply) =>
+              queueMicrotask(() => handlers.onReply(reply)),
+            );
             this.storage.pump();
             return true;
           },

@@ -43,10 +43,14 @@ async function backedUp(nodeCount: number) {
   const start = async (rank: number): Promise<void> => {
     // The entries in the list of compute nodes do not outlast a skip.
     const computeNodes = { position: async () => ({ rank, count: nodeCount }) };
-    nodes[rank] = await cluster.startNode(`n${rank}`, (node) => new Backups({ ...node, ...options, computeNodes }));
+    nodes[rank] = await cluster.startNode(
+      `n${rank}`,
+      (node) => new Backups({ ...node, ...options, computeNodes }),
+    );
   };
   for (let rank = 0; rank < nodeCount; rank += 1) await start(rank);
-  const isVisiting = (): boolean => nodes.some(({ volumes }) => volumes.names().some((name) => !name.startsWith('open')));
+  const isVisiting = (): boolean =>
+    nodes.some(({ volumes }) => volumes.names().some((name) => !name.startsWith('open')));
   const pass = (ms: number) => cluster.pass(ms, ms < DAY_MS ? 10_000 : DAY_MS, isVisiting);
   const node = nodes[0]!;
   for (const name of ['open', 'closed']) {
@@ -77,7 +81,10 @@ it('expires old pieces, then costs at most ten requests a week with three comput
   expect([await restored('open'), await restored('closed')]).toEqual([7, 7]);
   const { archive: backup, catalogue } = (await archive.survey('closed'))[0]!;
   for (const { backups } of nodes)
-    expect(backups?.statusOfClosed(backup.place)).toMatchObject({ state: 'complete', backup: { restorable: catalogue.ranges } });
+    expect(backups?.statusOfClosed(backup.place)).toMatchObject({
+      state: 'complete',
+      backup: { restorable: catalogue.ranges },
+    });
 });
 
 it.each(['damaged', 'lost'])('repairs a resting backup whose objects are %s', async (fault) => {
@@ -113,27 +120,32 @@ it('catches up with all volumes of a primary that died', async () => {
 
 it('records settings that another compute node has changed', async () => {
   const { cluster, node, pass, archive } = await backedUp(1);
-  for (const { archive: { place } } of await archive.survey(null))
+  for (const {
+    archive: { place },
+  } of await archive.survey(null))
     await cluster.finish(node.context.directory.settings.change(place.volume, { foreignKeys: false }));
   await pass(60_000);
   expect((await archive.survey(null)).map(({ label }) => label?.foreignKeys)).toEqual([false, false]);
 });
 
-it.each([false, true])('leaves the backup of a dropped volume alone until it expires (restart: %s)', async (restarts) => {
-  const { cluster, node, start, pass, requests, requestsFor, archive } = await backedUp(1);
-  const { directory } = node.context;
-  // The drop gets no further than the name.
-  await cluster.finish(directory.lookup('closed').then((named) => directory.takeName(named!)));
-  if (restarts) {
-    node.kill();
-    await start(0);
-  }
-  await pass(3 * DAY_MS);
-  requests.length = 0;
-  await pass(32 * DAY_MS);
-  expect([requestsFor('closed'), await archive.names()]).toEqual([0, ['closed', 'open']]);
-  await pass(4 * DAY_MS);
-  requests.length = 0;
-  await pass(WEEK_MS);
-  expect([requestsFor('closed'), await archive.names()]).toEqual([0, ['open']]);
-});
+it.each([false, true])(
+  'leaves the backup of a dropped volume alone until it expires (restart: %s)',
+  async (restarts) => {
+    const { cluster, node, start, pass, requests, requestsFor, archive } = await backedUp(1);
+    const { directory } = node.context;
+    // The drop gets no further than the name.
+    await cluster.finish(directory.lookup('closed').then((named) => directory.takeName(named!)));
+    if (restarts) {
+      node.kill();
+      await start(0);
+    }
+    await pass(3 * DAY_MS);
+    requests.length = 0;
+    await pass(32 * DAY_MS);
+    expect([requestsFor('closed'), await archive.names()]).toEqual([0, ['closed', 'open']]);
+    await pass(4 * DAY_MS);
+    requests.length = 0;
+    await pass(WEEK_MS);
+    expect([requestsFor('closed'), await archive.names()]).toEqual([0, ['open']]);
+  },
+);

@@ -14,7 +14,8 @@ async function written(count: number) {
     await node.close(`t${index}`);
   }
   const { clusterId } = node.context.directory.cluster;
-  const segments = () => cluster.storage.nodeIds.flatMap((id) => cluster.storage.ask(id, 'status', { clusterId }).segments);
+  const segments = () =>
+    cluster.storage.nodeIds.flatMap((id) => cluster.storage.ask(id, 'status', { clusterId }).segments);
   const uncollected = (): number => segments().filter(({ floor, vdl }) => floor < vdl).length;
   return { cluster, node, uncollected };
 }
@@ -68,7 +69,9 @@ it('tries only a few overdue clones in each sweep, and drops one as soon as noth
   const { cluster, node } = await written(1);
   const { timelines } = node;
   for (let index = 0; index < 20; index += 1) {
-    await cluster.finish(timelines.clone({ name: 't0', pointInTime: null }, `c${index}`, { expiresInMs: 60_000 }));
+    await cluster.finish(
+      timelines.clone({ name: 't0', pointInTime: null }, `c${index}`, { expiresInMs: 60_000 }),
+    );
     await cluster.finish(timelines.createSnapshot(`c${index}`, 'kept', null));
   }
   await cluster.pass(120_000, 30_000);

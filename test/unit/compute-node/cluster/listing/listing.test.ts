@@ -9,40 +9,48 @@ import { SeededRandom } from '../../../../support/seeded-random.ts';
 function start() {
   const cluster = new AcceptorCluster();
   const newCache = () => new CachedRegisters(cluster.options, 'name/', ([byte], key) => `${key}=${byte}`);
-  const put = (key: string, byte: number, nodes = SIX) => cluster.put(`name/${key}`, Uint8Array.of(byte), nodes);
+  const put = (key: string, byte: number, nodes = SIX) =>
+    cluster.put(`name/${key}`, Uint8Array.of(byte), nodes);
   return { cluster, nodes: cluster.nodes, newCache, cache: newCache(), put };
 }
 
 describe('cached registers', () => {
-  it.each([1, 2, 3])('equal a full scan and the committed values after any faults (seed %d)', async (seed) => {
-    const { cluster, nodes, cache, newCache, put } = start();
-    const random = new SeededRandom(seed);
-    const committed = new Map<string, string>();
-    cluster.pageBytes = 100;
-    for (let step = 0; step < 200; step += 1) {
-      const key = random.pick([...'klmnopqr']);
-      const node = nodes[random.below(6)]!;
-      const { registers } = nodes[0]!;
-      const write = (): void => {
-        const skipped = random.pick(NINE);
-        put(key, step, SIX.filter((id) => id !== skipped));
-        committed.set(key, `${key}=${step}`);
-      };
-      random.pick<() => unknown>([
-        ...[write, write, write],
-        () => node.restart(),
-        () => nodes[0]!.restart({ losesDisk: true }),
-        () => registers.recall({ ...registers.itemOf(`name/${key}`), acceptedVersion: 2 }),
-        () => Object.assign(node, { isOld: !node.isOld }),
-        () => nodes.map((other) => Object.assign(other, { isDown: other === node && !node.isDown })),
-        () => committed.delete(key) && nodes.map((other) => other.registers.remove(`name/${key}`)),
-      ])();
-      if (random.chance(0.5)) continue;
-      const listed = await cache.list();
-      expect(listed).toEqual([...committed.values()].sort());
-      expect(await newCache().list()).toEqual(listed);
-    }
-  });
+  it.each([1, 2, 3])(
+    'equal a full scan and the committed values after any faults (seed %d)',
+    async (seed) => {
+      const { cluster, nodes, cache, newCache, put } = start();
+      const random = new SeededRandom(seed);
+      const committed = new Map<string, string>();
+      cluster.pageBytes = 100;
+      for (let step = 0; step < 200; step += 1) {
+        const key = random.pick([...'klmnopqr']);
+        const node = nodes[random.below(6)]!;
+        const { registers } = nodes[0]!;
+        const write = (): void => {
+          const skipped = random.pick(NINE);
+          put(
+            key,
+            step,
+            SIX.filter((id) => id !== skipped),
+          );
+          committed.set(key, `${key}=${step}`);
+        };
+        random.pick<() => unknown>([
+          ...[write, write, write],
+          () => node.restart(),
+          () => nodes[0]!.restart({ losesDisk: true }),
+          () => registers.recall({ ...registers.itemOf(`name/${key}`), acceptedVersion: 2 }),
+          () => Object.assign(node, { isOld: !node.isOld }),
+          () => nodes.map((other) => Object.assign(other, { isDown: other === node && !node.isDown })),
+          () => committed.delete(key) && nodes.map((other) => other.registers.remove(`name/${key}`)),
+        ])();
+        if (random.chance(0.5)) continue;
+        const listed = await cache.list();
+        expect(listed).toEqual([...committed.values()].sort());
+        expect(await newCache().list()).toEqual(listed);
+      }
+    },
+  );
 
   it('cost one empty scan per node while some nodes are down and others lack registers', async () => {
     const { cluster, nodes, cache, put } = start();
@@ -127,7 +135,9 @@ describe('the listing of volumes', () => {
     await listing.refresh();
     for (const register of ['manifest', 'retention'] as const)
       await registers.moveVolume(register, volume, placeOf(named), { members: NINE.slice(3), generation: 1 });
-    await registers.changeVolume('retention', volume, placeOf(named), (bytes) => encodeRetention({ ...decodeRetention(bytes!), windowMs: 5 }));
+    await registers.changeVolume('retention', volume, placeOf(named), (bytes) =>
+      encodeRetention({ ...decodeRetention(bytes!), windowMs: 5 }),
+    );
     cluster.put(`retention/${volume}-1`, encodeRetention(listing.retention(volume)!), NINE.slice(0, 4));
     expect((await cluster.costOf(listing.refresh)).others).toBe(0);
     expect([listing.retention(volume)?.windowMs, listing.manifest(volume)?.volume]).toEqual([5, volume]);

@@ -8,7 +8,8 @@ it('lists keys in pages, and all at once for a caller that sets no limit', () =>
   const [node, clusterId] = [cluster.nodeIds[0]!, TEST_CLUSTER];
   for (const key of ['name/c', 'volume/x', 'name/a', 'name/b'])
     cluster.ask(node, 'registerPrepare', { clusterId, key, ballot: { number: 1, writerId: 'w' } });
-  const list = (after: string, maxKeys: number) => cluster.ask(node, 'registerList', { clusterId, prefix: 'name/', after, maxKeys });
+  const list = (after: string, maxKeys: number) =>
+    cluster.ask(node, 'registerList', { clusterId, prefix: 'name/', after, maxKeys });
   expect(list('', 2)).toMatchObject({ keys: ['name/a', 'name/b'], hasMore: true });
   expect(list('name/a', 2)).toMatchObject({ keys: ['name/b', 'name/c'], hasMore: false });
   expect(list('', 0)).toMatchObject({ keys: ['name/a', 'name/b', 'name/c'], hasMore: false });
@@ -25,5 +26,7 @@ it('keeps keys in the order that sorting gives', () => {
   const all = [...plain].sort();
   for (const prefix of ['', '1', 'k', all[9]!])
     for (const after of ['', 'k5', 'z', all[700]!])
-      expect([...sorted.range(prefix, after)]).toEqual(all.filter((key) => key.startsWith(prefix) && key > after));
+      expect([...sorted.range(prefix, after)]).toEqual(
+        all.filter((key) => key.startsWith(prefix) && key > after),
+      );
 });
