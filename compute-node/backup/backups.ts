@@ -19,7 +19,7 @@ import { maintainDropped } from './closed/dropped.ts';
 import { hasAll, type Seen, seenIn } from './closed/seen.ts';
 import { BackupSweep, type SweepOptions } from './closed/sweep.ts';
 import { RetentionClock } from './retention-clock.ts';
-import type { VolumeBackupStatus } from './status.ts';
+import { statusOfClosed, type VolumeBackupStatus } from './status.ts';
 import { BackgroundTask } from './upload/background-task.ts';
 import type { BackupContext } from './upload/context.ts';
 import { VolumeBackup } from './upload/volume-backup.ts';
@@ -62,7 +62,11 @@ export class Backups implements VolumeWatcher, BackupHooks {
 
   /** Returns the cached status without contacting the store. */
   statusOfClosed({ name, volume }: { readonly name: string; readonly volume: string }): VolumeBackupStatus {
-    return this.#sweep.statusOf(name, volume as VolumeId);
+    const state = this.#sweep.stateOf(volume as VolumeId);
+    if (state === null) return statusOfClosed(name, this.#options.isIncluded(name) ? 'waiting' : 'excluded');
+    const { seen, isComplete, error } = state;
+    if (error !== null) return statusOfClosed(name, 'failing', seen?.summary, error);
+    return statusOfClosed(name, isComplete ? 'complete' : 'waiting', seen?.summary);
   }
 
   onOpened(log: AdministeredLog): void {

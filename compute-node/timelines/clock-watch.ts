@@ -18,7 +18,7 @@ import { CLOCK_TOLERANCE_MICROS, stampLeadMicros } from '../../src/timeline/cloc
 import { headRun } from '../../src/timeline/visibility.ts';
 import type { AdministeredLog, StampsAhead } from '../log/volume-log.ts';
 import type { ComputeContext } from './context.ts';
-import type { Scheduler } from './scheduler.ts';
+import type { TaskScheduler } from './scheduling/scheduler.ts';
 
 const LOOK_INTERVAL_MS = 1_000;
 
@@ -38,7 +38,7 @@ export class ClockWatch {
   readonly #started: Now;
   #looking: Promise<void> | null = null;
 
-  constructor(context: ComputeContext, scheduler: Scheduler) {
+  constructor(context: ComputeContext, scheduler: TaskScheduler) {
     this.#context = context;
     this.#started = context.clock.now();
     scheduler.every({

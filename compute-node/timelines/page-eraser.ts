@@ -15,7 +15,7 @@ import { databasePages } from '../engine/database-file/sqlite-header.ts';
 import type { AdministeredLog } from '../log/volume-log.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
 import type { ComputeContext } from './context.ts';
-import type { PeriodicTask, Scheduler } from './scheduler.ts';
+import type { PeriodicTask, TaskScheduler } from './scheduling/scheduler.ts';
 
 const INTERVAL_MS = 5_000;
 /** Fewer pages are not worth a commit. */
@@ -38,7 +38,7 @@ export class PageEraser {
   readonly #extents = new WeakMap<OpenedVolume, Extent>();
   readonly #task: PeriodicTask;
 
-  constructor(context: ComputeContext, scheduler: Scheduler) {
+  constructor(context: ComputeContext, scheduler: TaskScheduler) {
     this.#context = context;
     this.#task = scheduler.every({
       intervalMs: INTERVAL_MS,

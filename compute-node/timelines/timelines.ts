@@ -31,7 +31,7 @@ import { type OpenedPoint, OpenPointsInTime } from './open-points-in-time.ts';
 import { PointInTimeResolver, type ResolvedPoint } from './point-in-time-resolver.ts';
 import type { PointInTimeJson } from './primary-access.ts';
 import { RecentPointsInTime } from './recent-points-in-time.ts';
-import { type PeriodicTask, Scheduler } from './scheduler.ts';
+import { type PeriodicTask, TaskScheduler } from './scheduling/scheduler.ts';
 import { SettingsOfVolumes } from './settings.ts';
 import { Snapshots } from './snapshots.ts';
 import { volumeTree } from './volume-tree.ts';
@@ -45,7 +45,7 @@ export interface TimelinesTuning {
 }
 
 export class TimelinesOnNode implements Timelines {
-  readonly scheduler: Scheduler;
+  readonly scheduler: TaskScheduler;
   readonly pinSpace: PinSpace;
   readonly #context: ComputeContext;
   readonly #resolver: PointInTimeResolver;
@@ -65,7 +65,7 @@ export class TimelinesOnNode implements Timelines {
 
   constructor(context: ComputeContext, { orphanAgeMs, groupLimits }: TimelinesTuning = {}) {
     this.#context = context;
-    this.scheduler = new Scheduler(context);
+    this.scheduler = new TaskScheduler(context);
     this.#expiredClones = new ExpiredClones(context);
     this.#clockWatch = new ClockWatch(context, this.scheduler);
     this.#resolver = new PointInTimeResolver(context, (volume) => this.#clockWatch.skewedPeriodsOf(volume));

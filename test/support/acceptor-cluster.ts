@@ -1,5 +1,5 @@
 /** Nine storage nodes that consist of their registers alone. A test sets their states directly. */
-import { VolumeListing } from '../../compute-node/cluster/io/listing/volume-listing.ts';
+import { VolumeListing } from '../../compute-node/cluster/io/volume-listing.ts';
 import { Registers as Proposers, type StorageNodeClients } from '../../compute-node/cluster/io/registers.ts';
 import { SkewedPeriodRegisters } from '../../compute-node/cluster/io/skewed-periods.ts';
 import { type NamedVolume, VolumeRecords } from '../../compute-node/cluster/io/volume-records.ts';

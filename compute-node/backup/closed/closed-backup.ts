@@ -9,7 +9,7 @@ import { Catalogue } from '../../../src/backup/catalogue.ts';
 import { expiryOf, isBaseDue } from '../../../src/backup/maintenance.ts';
 import { parsePiece } from '../../../src/backup/piece.ts';
 import { isTidemarkError, type TidemarkError } from '../../../src/base/errors.ts';
-import type { Position } from '../../cluster/io/compute-nodes.ts';
+import type { NodePosition } from '../../cluster/io/compute-nodes.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
 import { verificationDueMicros } from '../archive/label.ts';
 import { passesSpotCheck } from '../archive/spot-check.ts';
@@ -20,7 +20,7 @@ import { hasAll, hasAllListed, type Seen, seenIn } from './seen.ts';
 
 /** What the sweep knows for all volumes. */
 export interface Outlook {
-  readonly position: Position;
+  readonly position: NodePosition;
   readonly horizonMicros: number;
   readonly backupsNamed: (name: string) => Promise<readonly VolumeArchive[]>;
 }

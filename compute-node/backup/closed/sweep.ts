@@ -10,7 +10,6 @@ import { Agenda } from '../../cluster/io/listing/agenda.ts';
 import { drain } from '../../cluster/io/listing/refreshing.ts';
 import { namedOf } from '../../cluster/io/volume-registers.ts';
 import type { OpenVolumes } from '../../volumes/open.ts';
-import { statusOfClosed, type VolumeBackupStatus } from '../status.ts';
 import type { BackupContext } from '../upload/context.ts';
 import type { VolumeBackup } from '../upload/volume-backup.ts';
 import { backupNameOf } from '../upload/volume-facts.ts';
@@ -63,13 +62,10 @@ export class BackupSweep {
     return failing.size - [...this.#held.values()].filter(({ log }) => failing.has(log.volume)).length;
   }
 
-  statusOf(name: string, volume: VolumeId): VolumeBackupStatus {
+  stateOf(volume: VolumeId): Pick<ClosedBackup, 'seen' | 'isComplete' | 'error'> | null {
     const backup = this.#backups.get(volume);
-    if (backup === undefined)
-      return statusOfClosed(name, this.#options.isIncluded(name) ? 'waiting' : 'excluded');
-    const error = this.#storeError ?? backup.error;
-    if (error !== null) return statusOfClosed(name, 'failing', backup.seen?.summary, error);
-    return statusOfClosed(name, backup.isComplete ? 'complete' : 'waiting', backup.seen?.summary);
+    if (backup === undefined) return null;
+    return { seen: backup.seen, isComplete: backup.isComplete, error: this.#storeError ?? backup.error };
   }
 
   /** Takes over from a backup whose epoch on this node has ended. */

@@ -35,7 +35,7 @@ interface ComputeNodesOptions {
 }
 
 /** A node's place among the `count` registered nodes, counted from 0. */
-export interface Position {
+export interface NodePosition {
   readonly rank: number;
   readonly count: number;
 }
@@ -85,7 +85,7 @@ export class ComputeNodes {
   }
 
   /** Lets the nodes take turns at work that any of them can do. Rejects with NO_QUORUM. */
-  async position(): Promise<Position> {
+  async position(): Promise<NodePosition> {
     const others = await this.others();
     return {
       rank: others.filter(({ url }) => url < this.#options.self.url).length,

@@ -21,7 +21,7 @@ import type { NamedVolume } from '../../cluster/io/directory.ts';
 import { stateAt, stateThrough } from '../../log/read/io/find-commit.ts';
 import type { RequestOptions } from '../../log/read/io/segment-request.ts';
 import { WindowClock } from '../../log/write/io/window-clock.ts';
-import type { ComputeContext } from '../context.ts';
+import type { ExpiryContext } from './context.ts';
 import { changeRetention } from '../pins/pins.ts';
 import { readManifest } from '../../cluster/io/volume-registers.ts';
 import type { WatchedHistory } from './watched-history.ts';
@@ -40,9 +40,9 @@ export interface Sent {
 }
 
 export class HistoryCheck {
-  readonly #context: ComputeContext;
+  readonly #context: ExpiryContext;
 
-  constructor(context: ComputeContext) {
+  constructor(context: ExpiryContext) {
     this.#context = context;
   }
 

@@ -7,8 +7,8 @@ import { NO_LSN, type NodeId, type VolumeId } from '../../../src/log/lsn.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
 import { Agenda } from '../../cluster/io/listing/agenda.ts';
 import { drain, inSlices } from '../../cluster/io/listing/refreshing.ts';
-import type { ComputeContext } from '../context.ts';
-import type { PeriodicTask, Scheduler } from '../scheduler.ts';
+import type { ExpiryContext } from './context.ts';
+import type { PeriodicTask, TaskScheduler } from '../scheduling/scheduler.ts';
 import { HistoryCheck } from './check.ts';
 import { survey } from './survey.ts';
 import { QUIET_INTERVAL_MS, WatchedHistory } from './watched-history.ts';
@@ -22,7 +22,7 @@ const FULL_SURVEY_MS = 24 * 3_600_000;
 const AUDIT_MS = 300_000;
 
 export class HistoryExpiry {
-  readonly #context: ComputeContext;
+  readonly #context: ExpiryContext;
   readonly #check: HistoryCheck;
   readonly #task: PeriodicTask;
   readonly #changed: Set<VolumeId>;
@@ -37,7 +37,7 @@ export class HistoryExpiry {
   #rollCallAtMs = 0;
   #auditAtMs = AUDIT_MS;
 
-  constructor(context: ComputeContext, scheduler: Scheduler) {
+  constructor(context: ExpiryContext, scheduler: TaskScheduler) {
     this.#context = context;
     this.#check = new HistoryCheck(context);
     this.#changed = context.directory.listing.watch();

@@ -2,7 +2,7 @@
 import { type Lsn, NO_LSN, type NodeId, type VolumeId } from '../../../src/log/lsn.ts';
 import type { SegmentStatus } from '../../../src/messages/status.ts';
 import { visitSegments } from '../../cluster/io/status/visit-segments.ts';
-import type { ComputeContext } from '../context.ts';
+import type { ExpiryContext } from './context.ts';
 
 const CALL_TIMEOUT_MS = 2_000;
 /** A call costs about as much as this many segments in a reply. */
@@ -24,7 +24,7 @@ export interface Survey {
 
 /** `total` is the number of volumes in the cluster. */
 export async function survey(
-  { clients, directory }: ComputeContext,
+  { clients, directory }: ExpiryContext,
   wanted: readonly VolumeId[],
   total: number,
 ): Promise<Survey> {

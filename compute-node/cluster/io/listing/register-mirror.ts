@@ -11,8 +11,9 @@ import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import { compareEpochs, type Epoch, NO_EPOCH } from '../../../../src/log/epoch.ts';
 import type { NodeId } from '../../../../src/log/lsn.ts';
 import type { AcceptedRegister, RegisterScanReply, ScanStamp } from '../../../../src/messages/registers.ts';
+import type { StorageNodeClient } from '../../../../src/messages/transport.ts';
 import { COPIES, WRITE_QUORUM } from '../../../../src/quorum/quorum.ts';
-import type { Registers, StorageNodeClients } from '../registers.ts';
+import type { RegisterContent } from '../../../../src/register/proposer.ts';
 import { type Packed, pack } from './packed.ts';
 import { coalesced } from './refreshing.ts';
 
@@ -20,8 +21,8 @@ const CALL_TIMEOUT_MS = 2_000;
 const REPLY_BYTES = 512 * 1024;
 
 export interface MirrorOptions {
-  readonly registers: Pick<Registers, 'read'>;
-  readonly clients: StorageNodeClients;
+  readonly registers: { read(key: string, members: readonly NodeId[]): Promise<RegisterContent> };
+  readonly clients: ReadonlyMap<NodeId, StorageNodeClient>;
   readonly clusterId: string;
 }
 

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { NamedVolume } from '../../../../compute-node/cluster/io/directory.ts';
 import type { ComputeContext } from '../../../../compute-node/timelines/context.ts';
 import { HistoryExpiry } from '../../../../compute-node/timelines/history-expiry/history-expiry.ts';
-import { Scheduler } from '../../../../compute-node/timelines/scheduler.ts';
+import { TaskScheduler } from '../../../../compute-node/timelines/scheduling/scheduler.ts';
 import { silentLogger } from '../../../../src/adapters/logger.ts';
 import type { FindCommitRequest } from '../../../../src/messages/history.ts';
 import { decodeRetention, encodeManifest, encodeRetention } from '../../../../src/register/codec.ts';
@@ -75,7 +75,7 @@ function closedVolume({ aheadMs = 0, isHeld = false, laggard = '', settled = VDL
       },
     },
   } as unknown as ComputeContext;
-  new HistoryExpiry(context, new Scheduler(context));
+  new HistoryExpiry(context, new TaskScheduler(context));
   const floorAfter = async (minutes: number): Promise<number> => {
     nowMs = minutes * 60_000;
     tick();

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { Scheduler } from '../../../../compute-node/timelines/scheduler.ts';
+import { TaskScheduler } from '../../../../compute-node/timelines/scheduling/scheduler.ts';
 import { silentLogger } from '../../../../src/adapters/logger.ts';
 import { nodeTimers } from '../../../../src/adapters/timers.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
@@ -15,7 +15,7 @@ function start() {
   const logger = { ...silentLogger, log: (_: string, message: string) => void warnings.push(message) };
   const work = () =>
     new Promise<void>((resolve, reject) => runs.push((error) => (error ? reject(error) : resolve())));
-  const task = new Scheduler({ clock: new ManualClock(), timers: nodeTimers, logger }).every({
+  const task = new TaskScheduler({ clock: new ManualClock(), timers: nodeTimers, logger }).every({
     intervalMs: 10_000,
     failure: 'no luck',
     work,

@@ -8,22 +8,22 @@
  * 2. A manifest is the newest that any node has accepted, because proving it could depose the volume's writer. It
  *    shows what to check, and never justifies a change. All other values are committed.
  */
-import type { NodeId, VolumeId } from '../../../../src/log/lsn.ts';
-import { decodeManifest, decodeName, decodeRetention } from '../../../../src/register/codec.ts';
-import type { VolumeMode } from '../../../../src/register/mode.ts';
-import { movedFrom, placeOf, registerKey, type VolumeRegister } from '../../../../src/register/place.ts';
+import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
+import { decodeManifest, decodeName, decodeRetention } from '../../../src/register/codec.ts';
+import type { VolumeMode } from '../../../src/register/mode.ts';
+import { movedFrom, placeOf, registerKey, type VolumeRegister } from '../../../src/register/place.ts';
 import type {
   ManifestValue,
   RetentionValue,
   SettingsValue,
   SkewedPeriod,
-} from '../../../../src/register/values.ts';
-import { NAME_PREFIX } from '../name-moves.ts';
-import type { NamedVolume } from '../volume-records.ts';
-import { CachedRegisters, type CacheOptions } from './cached-registers.ts';
-import { type Packed, pack, unpack } from './packed.ts';
-import { coalesced, drain, inSlices } from './refreshing.ts';
-import { RegisterMirror } from './register-mirror.ts';
+} from '../../../src/register/values.ts';
+import { NAME_PREFIX } from './name-moves.ts';
+import type { NamedVolume } from './volume-records.ts';
+import { CachedRegisters, type CacheOptions } from './listing/cached-registers.ts';
+import { type Packed, pack, unpack } from './listing/packed.ts';
+import { coalesced, drain, inSlices } from './listing/refreshing.ts';
+import { RegisterMirror } from './listing/register-mirror.ts';
 
 /** Matches what `registerKey` returns. Other kinds of register share the prefix `retention/`. */
 const VOLUME_KEY = /^\w+\/([^-]+)(?:-\d+)?$/;

@@ -1,7 +1,7 @@
 /** Runs a compute node's periodic background work from one timer. A slow task delays no other. */
-import { isTidemarkError } from '../../src/base/errors.ts';
-import type { Timer } from '../../src/env/env.ts';
-import type { ComputeContext } from './context.ts';
+import type { Logger } from '../../../src/adapters/logger.ts';
+import { isTidemarkError } from '../../../src/base/errors.ts';
+import type { Clock, Timer, Timers } from '../../../src/env/env.ts';
 
 const TICK_MS = 1_000;
 /** One outage can fail a step for every volume. */
@@ -15,12 +15,12 @@ export interface PeriodicWork {
   readonly work: () => Promise<void>;
 }
 
-export class Scheduler {
-  readonly #logger: ComputeContext['logger'];
+export class TaskScheduler {
+  readonly #logger: Logger;
   readonly #intervalsMs = new Map<PeriodicTask, number>();
   readonly #timer: Timer;
 
-  constructor({ clock, timers, logger }: Pick<ComputeContext, 'clock' | 'timers' | 'logger'>) {
+  constructor({ clock, timers, logger }: { clock: Clock; timers: Timers; logger: Logger }) {
     this.#logger = logger;
     const startedAtMs = clock.now().monotonicMs;
     let elapsedMs = 0;
@@ -48,13 +48,13 @@ export class Scheduler {
 
 /** Work that never overlaps with itself. The next run retries what failed. */
 export class PeriodicTask {
-  readonly #logger: ComputeContext['logger'];
+  readonly #logger: Logger;
   readonly #options: PeriodicWork;
   #running: Promise<void> | null = null;
   #isStopped = false;
   #warnings = 0;
 
-  constructor(logger: ComputeContext['logger'], options: PeriodicWork) {
+  constructor(logger: Logger, options: PeriodicWork) {
     this.#logger = logger;
     this.#options = options;
   }
