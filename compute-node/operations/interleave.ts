@@ -3,7 +3,7 @@
 /** The first failure is thrown once the other running generators have been ended at their next value. */
 export async function* interleave<Item, Value>(
   items: readonly Item[],
-  atOnce: number,
+  atOnce: () => number,
   start: (item: Item) => AsyncGenerator<Value, void>,
 ): AsyncGenerator<Value> {
   type Source = AsyncGenerator<Value, void>;
@@ -21,7 +21,7 @@ export async function* interleave<Item, Value>(
   };
   try {
     for (let next = 0; next < items.length || running.size > 0; ) {
-      while (next < items.length && running.size < atOnce) pull(start(items[next++] as Item));
+      while (next < items.length && running.size < atOnce()) pull(start(items[next++] as Item));
       if (settled.length === 0)
         await new Promise<void>((resolve) => {
           onSettled = resolve;

@@ -71,16 +71,20 @@ export interface MoveOptions {
 type AccessOptions = Pick<MoveOptions, 'clock' | 'timers' | 'isAbandoned'>;
 
 /** The move of a small volume mostly waits. The storage nodes limit how many segments they copy at once. */
-const VOLUMES_AT_ONCE = 32;
+const MAX_VOLUMES_AT_ONCE = 32;
+/** A cluster that takes longer than this for a takeover is busy, so fewer volumes are moved at once. */
+const SLOW_ACCESS_MS = 750;
+const SLOW_DOWN = 0.75;
 const POLL_PAUSE_MS = 100;
 /** Progress is reported at least this often, so that the client knows that the move is still running. */
 const REPORT_INTERVAL_MS = 1_000;
 /** How long to retry while a volume has no responsive writer, as during a failover. */
 const ACCESS_TIMEOUT_MS = 60_000;
 
-interface MoveTotals {
-  doneSegments: number;
-  totalSegments: number;
+/** What the concurrent moves share. */
+interface MoveState {
+  readonly totals: { doneSegments: number; totalSegments: number };
+  atOnce: number;
 }
 
 /** Moves the segments and then the registers of each volume, in one visit. `groups` is a result of `planMoves`. */
@@ -92,8 +96,10 @@ export async function* moveVolumes(
     doneSegments: 0,
     totalSegments: groups.flat().reduce((sum, { segments }) => sum + segments, 0),
   };
+  const state = { totals, atOnce: 1 };
+  const atOnce = (): number => state.atOnce;
   for (const group of groups) {
-    for await (const step of interleave(group, VOLUMES_AT_ONCE, (one) => moveVolume(options, one, totals))) {
+    for await (const step of interleave(group, atOnce, (one) => moveVolume(options, one, state))) {
       yield step;
       if (options.isAbandoned()) return;
     }
@@ -103,11 +109,17 @@ export async function* moveVolumes(
 async function* moveVolume(
   options: MoveOptions,
   { label: volume, segments, hasRegisters }: PlannedVolume,
-  totals: MoveTotals,
+  state: MoveState,
 ): AsyncGenerator<MoveProgress, void> {
+  const { totals } = state;
+  const startMs = options.clock.now().monotonicMs;
   const visit = options.visit(volume);
   try {
     const pgs = (await read(options, visit)).pgs.filter((config) => isKeptBy(config, options.leaving));
+    const isBusy = options.clock.now().monotonicMs - startMs > SLOW_ACCESS_MS;
+    state.atOnce = isBusy
+      ? Math.max(1, state.atOnce * SLOW_DOWN)
+      : Math.min(MAX_VOLUMES_AT_ONCE, state.atOnce + 1);
     totals.totalSegments += pgs.length - segments;
     for (const { pg } of pgs) {
       for await (const step of moveSegment(options, visit, pg)) {

@@ -75,7 +75,7 @@ test.each(['VOLUME_NOT_FOUND', 'VOLUME_DROPPED'] as const)('%s skips only that v
   expect(await revertMoves(changing, ['dropped', 'kept'])).toBe(1);
 });
 
-test('visits a bounded number of volumes at once, and ends every visit, also after a permanent error', async () => {
+test('visits fewer volumes at once in a slow cluster, and ends every visit, also after an error', async () => {
   const visiting = new Set<string>();
   let most = 0;
   const visit = (name: string) => {
@@ -86,7 +86,17 @@ test('visits a bounded number of volumes at once, and ends every visit, also aft
       end: async () => void visiting.delete(name),
     };
   };
-  const options = { ...drain('CORRUPT', 0), visit };
+  let [monotonicMs, stepMs] = [0, 1_000];
+  const clock = {
+    now: () => {
+      monotonicMs += stepMs;
+      return { monotonicMs, wallMicros: 0 };
+    },
+  };
+  const options = { ...drain('CORRUPT', 0), visit, clock };
+  await movedVolumes(options, ['a', 'b', 'c']);
+  expect(most).toBe(1);
+  stepMs = 0;
   const labels = Array.from({ length: 70 }, (_, i) => `v${i}`);
   expect((await movedVolumes(options, labels)).sort()).toEqual(labels.toSorted());
   await expect(movedVolumes(options, labels.with(5, 'bad'))).rejects.toMatchObject({ code: 'CORRUPT' });
