@@ -4,6 +4,7 @@ import { formatWindow, pointInTimeText } from '../terminal/points-in-time.ts';
 import { formatBytes, percentOf } from '../../src/base/format-bytes.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import { isShort, shortageText } from '../../src/messages/shortages.ts';
+import { isNearItemLimit } from '../../src/messages/status.ts';
 import { formatDuration } from '../terminal/progress.ts';
 import type { Style } from '../terminal/style.ts';
 import { displayWidth, padEnd, padStart, printableFields } from '../terminal/width.ts';
@@ -24,7 +25,10 @@ export function renderStatus(received: ClusterReport, style: Style): string {
     ...computeNodes(report, style),
     ...balancingMoves(report, style),
     style.bold('Storage nodes'),
-    nodeTable(report, style) + shortages(report, style) + unusedKeys(report, style),
+    nodeTable(report, style) +
+      shortages(report, style) +
+      fullNodes(report, style) +
+      unusedKeys(report, style),
     style.bold('Volumes'),
     report.volumes.length === 0
       ? '  none yet\n'
@@ -161,6 +165,14 @@ function shortages({ nodes }: ClusterReport, style: Style): string {
     ),
   );
   return short.size === 0 ? '' : `  ${style.red(shortageText(short))}\n`;
+}
+
+function fullNodes({ nodes }: ClusterReport, style: Style): string {
+  const full = nodes
+    .filter(({ status }) => status !== null && isNearItemLimit(status))
+    .map(({ nodeId }) => nodeId);
+  const warning = `Near or at the limit of volumes: ${full.join(', ')}. Drop volumes, or add memory.`;
+  return full.length === 0 ? '' : `  ${style.yellow(warning)}\n`;
 }
 
 function unusedKeys({ nodes }: ClusterReport, style: Style): string {

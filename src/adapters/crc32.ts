@@ -21,6 +21,17 @@ export function loadFastestCrc32(load: (name: string) => unknown = createRequire
   }
 }
 
+/** Returns the addon's CRC-32C, or null where the addon is not used. */
+export function loadNativeCrc32c(): ((bytes: Uint8Array) => number) | null {
+  try {
+    return isMainThread
+      ? (createRequire(import.meta.url)('@node-rs/crc32') as { readonly crc32c: Crc32 }).crc32c
+      : null;
+  } catch {
+    return null;
+  }
+}
+
 /** The addon is loaded on first use. Worker threads do without it, because they may be terminated at any point. */
 let fastest: Crc32 | null = isMainThread ? null : zlibCrc32;
 

@@ -1,9 +1,14 @@
 /**
- * CRC-32C (Castagnoli), which LevelDB puts on every block and log record. Node has no implementation. This
- * slicing-by-8 version was measured at 1.2 GiB/s, faster than the disk.
+ * CRC-32C (Castagnoli), which LevelDB puts on every block and log record. Node has no implementation. Large
+ * inputs go to the checksum addon if it loads, and all others to a slicing-by-8 version.
  */
+import { loadNativeCrc32c } from '../../../src/adapters/crc32.ts';
+
+const NATIVE_FROM_BYTES = 1_024;
 const POLYNOMIAL = 0x82f63b78;
 const MASK_DELTA = 0xa282_ead8;
+
+let native: ((bytes: Uint8Array) => number) | null = null;
 
 const tables = Array.from({ length: 8 }, () => new Int32Array(256));
 for (let i = 0; i < 256; i += 1) {
@@ -56,7 +61,9 @@ export function crc32c(bytes: Uint8Array, start = 0, end = bytes.length): number
 
 /** Returns the checksum masked as LevelDB stores it: a plain CRC of data that contains CRCs is weak. */
 export function maskedCrc32c(bytes: Uint8Array, start: number, end: number): number {
-  const crc = crc32c(bytes, start, end);
+  const isLarge = end - start >= NATIVE_FROM_BYTES;
+  if (isLarge) native ??= loadNativeCrc32c() ?? crc32c;
+  const crc = isLarge && native !== null ? native(bytes.subarray(start, end)) : crc32c(bytes, start, end);
   return (((crc >>> 15) | (crc << 17)) + MASK_DELTA) >>> 0;
 }
 

@@ -13,7 +13,7 @@ export class SegmentSearch {
 
   hasMatch(segments: SegmentTable): boolean {
     for (let last = this.#found.at(-1); last !== undefined; last = this.#found.at(-1)) {
-      if (segments.named(last.name) === last && this.#matches(last)) return true;
+      if (segments.has(last) && this.#matches(last)) return true;
       this.#found.pop();
     }
     this.#found = [...segments.all()].filter(this.#matches);

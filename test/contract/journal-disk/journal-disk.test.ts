@@ -49,6 +49,11 @@ function suite(name: string, subject: () => Subject): void {
       await disk.replaceHardState('guard-a', Uint8Array.of(1, 2, 3));
       await disk.replaceHardState('guard-b', Uint8Array.of(4));
       await disk.replaceHardState('guard-a', Uint8Array.of(5));
+      for (const part of ['guard-a.1', 'guard-a.12'] as const)
+        await disk.replaceHardState(part, Uint8Array.of(6));
+      await disk.removePartsExcept(new Set(['guard-a.12']));
+      expect(await disk.readHardState('guard-a.1')).toBeNull();
+      expect(await disk.readHardState('guard-a.12')).toHaveLength(1);
       disk = await reopen(disk);
       expect([...((await disk.readHardState('guard-a')) ?? [])]).toEqual([5]);
       expect([...((await disk.readHardState('guard-b')) ?? [])]).toEqual([4]);
