@@ -66,6 +66,13 @@ export class LeaseRig {
     return openWrittenLog({ ...this.#common, takenOver, cluster: () => this.#cluster, links: this.links });
   }
 
+  takeOverAsRival(): Promise<TakenOver> {
+    const { name } = this.takenOver;
+    return this.finish(
+      takeOverVolume({ ...this.#common, computeId: 'rival', name, cluster: this.#cluster, force: true }),
+    );
+  }
+
   async pass(ms: number, isDone?: () => boolean): Promise<void> {
     await inMacrotask(() => this.world.run(this.world.nowMs + ms, isDone));
     if (this.world.violation !== null) throw new Error(this.world.violation.message);

@@ -1,6 +1,6 @@
 /** Mutants of replicated registers, read leases and confirmation. */
 import type { Mutant } from '../mutant.ts';
-import { FAILOVERS, RESTARTS, ZOMBIES } from './biases.ts';
+import { FAILOVERS, RESTARTS } from './biases.ts';
 
 const ACCEPTOR = 'src/register/acceptor.ts';
 const PROPOSER = 'src/register/proposer.ts';
@@ -86,8 +86,8 @@ export const REGISTERS_AND_LEASES: readonly Mutant[] = [
   {
     name: 'lease-counted-from-receipt',
     rule: 'A lease counts from the time when its heartbeat was sent.',
-    arena: 'cluster',
-    hint: ZOMBIES,
+    arena: 'lease-cases',
+    hint: { title: 'a delayed reply' },
     edits: [
       {
         file: HEARTBEATS,
@@ -111,8 +111,8 @@ export const REGISTERS_AND_LEASES: readonly Mutant[] = [
   {
     name: 'install-acknowledged-under-a-lease',
     rule: 'Acknowledgements of a new epoch’s install and appends wait until the last lease promise has run out.',
-    arena: 'cluster',
-    hint: ZOMBIES,
+    arena: 'lease-cases',
+    hint: { title: 'a takeover waits' },
     edits: [
       {
         file: NODE,
@@ -137,8 +137,8 @@ export const REGISTERS_AND_LEASES: readonly Mutant[] = [
   {
     name: 'lease-of-one',
     rule: 'A lease needs three promises, because 3 + 4 > 6.',
-    arena: 'cluster',
-    hint: ZOMBIES,
+    arena: 'lease-cases',
+    hint: { title: 'two nodes that' },
     edits: [
       {
         file: LEASE,
@@ -150,8 +150,8 @@ export const REGISTERS_AND_LEASES: readonly Mutant[] = [
   {
     name: 'lease-outlives-its-term',
     rule: 'A lease expires after its term minus the allowed clock error.',
-    arena: 'cluster',
-    hint: ZOMBIES,
+    arena: 'lease-cases',
+    hint: { title: 'two nodes that' },
     edits: [
       {
         file: LEASE,
@@ -163,8 +163,8 @@ export const REGISTERS_AND_LEASES: readonly Mutant[] = [
   {
     name: 'diverging-clocks-trusted',
     rule: 'A lease is void when the process’s clocks diverge.',
-    arena: 'cluster',
-    hint: ZOMBIES,
+    arena: 'lease-cases',
+    hint: { title: 'a suspended machine' },
     edits: [
       {
         file: LEASE,
@@ -176,15 +176,15 @@ export const REGISTERS_AND_LEASES: readonly Mutant[] = [
   {
     name: 'strong-read-unconfirmed',
     rule: 'A strong read needs a lease, or its epoch confirmed by three segments.',
-    arena: 'cluster',
-    hint: ZOMBIES,
+    arena: 'lease-cases',
+    hint: { title: 'three new answers' },
     edits: [{ file: CONFIRMATION, find: 'if (this.#lease.isHeld(now)) return;', replace: 'return;' }],
   },
   {
     name: 'confirmed-by-an-earlier-heartbeat',
     rule: 'A read is confirmed by a request that starts after it arrived.',
-    arena: 'cluster',
-    hint: ZOMBIES,
+    arena: 'lease-cases',
+    hint: { title: 'three new answers' },
     edits: [
       {
         file: CONFIRMATION,

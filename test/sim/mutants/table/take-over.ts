@@ -137,8 +137,8 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
   {
     name: 'old-epoch-served',
     rule: 'A node that has promised a newer epoch gives an older one neither a lease nor an SCL.',
-    arena: 'cluster',
-    hint: ZOMBIES,
+    arena: 'lease-cases',
+    hint: { title: 'of its successor' },
     edits: [
       ...OLD_EPOCH_REPORTED_IN_HEARTBEATS,
       {
