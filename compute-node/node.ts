@@ -354,6 +354,11 @@ export class ComputeNode {
     return this.#parts.links.appendsSent;
   }
 
+  /** The number of dropped volumes that wait to be forgotten. */
+  get unforgottenVolumes(): number {
+    return this.#parts.forgetter.waitingVolumes;
+  }
+
   /** Returns the volumes that are open here, without contacting other nodes. */
   opened(): readonly OpenedVolume[] {
     return this.#parts.volumes.opened();

@@ -19,7 +19,9 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import { FieldReader } from '../../src/base/field-reader.ts';
 import type { Clock } from '../../src/env/env.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
+import { REPLICAS_PREFIX } from '../../src/register/forgetting.ts';
 import type { Registers } from '../cluster/io/registers.ts';
+import type { ReplicaRegisters } from '../timelines/forget/forgetter.ts';
 
 const FORMAT: Format = { what: 'embedded replica clients', tag: 0x2e, version: 1 };
 const REGISTERS_PER_NAME = 16;
@@ -157,8 +159,21 @@ export function digestOf(text: string): string {
 
 /** The key has a form that storage nodes of the first release accept (cluster/io/volume-settings.ts). */
 function keyOf(name: string, client: string): string {
-  return `retention/replicas-${digestOf(name)}-${client.charCodeAt(0) % REGISTERS_PER_NAME}`;
+  return keyPrefixOf(name) + (client.charCodeAt(0) % REGISTERS_PER_NAME);
 }
+
+function keyPrefixOf(name: string): string {
+  return `${REPLICAS_PREFIX}${digestOf(name)}-`;
+}
+
+export const REPLICA_REGISTERS: ReplicaRegisters = {
+  keysOf(name) {
+    const prefix = keyPrefixOf(name);
+    return Array.from({ length: REGISTERS_PER_NAME }, (_, index) => prefix + index);
+  },
+  empty: encodeListings([]),
+  abandonedAfterMs: ABANDONED_AFTER_MS,
+};
 
 /** Evicts the oldest of the listings that matter least (invariant 2). Returns null if none may be evicted. */
 function withoutOne(

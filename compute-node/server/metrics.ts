@@ -248,6 +248,11 @@ export function metricsText(
       perGlobal(({ isBlocked }) => (isBlocked ? 1 : 0)),
     ),
     gauge(
+      'unforgotten_volumes',
+      'Dropped volumes whose tombstones wait for their hour to pass, or for a storage node.',
+      [[{}, node.unforgottenVolumes]],
+    ),
+    gauge(
       'backup_lag_seconds',
       'Age of the oldest commit that cannot be restored from the backup yet.',
       perBackup(({ lagMs }) => lagMs / 1000),

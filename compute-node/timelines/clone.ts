@@ -138,7 +138,7 @@ export async function cloneAt(options: CloneOptions, from: ResolvedPoint, name: 
   try {
     await (isUnnamed ? pinned : directory.giveName(child, pinned));
     const isQuick = elapsedMs(startedAt, context.clock.now()) < ORPHANS_ARE_OLDER_MS;
-    if (!isQuick && (await readRetention(directory.registers, child)).dropped) throw creationTimedOut(name);
+    if (!isQuick && (await isCleanedUp(context, child))) throw creationTimedOut(name);
   } catch (error) {
     await options.giveUp(child).catch((cause: unknown) => {
       if (!isTidemarkError(cause)) throw cause;
@@ -151,6 +151,12 @@ export async function cloneAt(options: CloneOptions, from: ResolvedPoint, name: 
   if (!isUnnamed) context.volumes.noteClone({ named: child, epoch });
   context.logger.log('info', 'cloned a volume', { from: from.name, lsn: point.lsn, name });
   return { name, volume: child.volume, from: { ...from, point }, ...expiry };
+}
+
+/** The mark of the drop may have been forgotten, together with the record. */
+async function isCleanedUp({ directory }: ComputeContext, child: NamedVolume): Promise<boolean> {
+  if ((await readRetention(directory.registers, child)).dropped) return true;
+  return (await directory.records.read(child.volume)) === null;
 }
 
 /**

@@ -50,7 +50,7 @@ export function modeWithOrigin({ random }: Pick<ComputeContext, 'random'>, origi
   return { ...DEFAULT_MODE, id: random.id(MODE_ID_CHARS), features: { origin } };
 }
 
-/** The volume may have been dropped, because its mode outlives it. */
+/** The volume may have been dropped, because its mode stays while another one names it (forget/referenced.ts). */
 export async function readNameLineage({ readMode }: ComputeContext, volume: VolumeId): Promise<NameLineage> {
   const mode = await readMode?.(volume);
   const switched = namingOf(mode)?.switches.flatMap(({ from, to }) => [from, to]) ?? [];

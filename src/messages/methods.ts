@@ -41,7 +41,7 @@ import type {
   RegisterScanReply,
   RegisterScanRequest,
 } from './registers.ts';
-import type { TellRetentionReply, TellRetentionRequest } from './retention.ts';
+import type { ForgetReply, ForgetRequest, TellRetentionReply, TellRetentionRequest } from './retention.ts';
 import type { ScrubReply, ScrubRequest } from './scrub.ts';
 import type { StatusReply, StatusRequest } from './status.ts';
 import type {
@@ -80,6 +80,7 @@ export interface StorageNodeMethods {
   checkFilling: { request: CheckFillingRequest; reply: CheckFillingReply };
   scrub: { request: ScrubRequest; reply: ScrubReply };
   tellRetention: { request: TellRetentionRequest; reply: TellRetentionReply };
+  forget: { request: ForgetRequest; reply: ForgetReply };
   status: { request: StatusRequest; reply: StatusReply };
 }
 export type StorageNodeMethod = keyof StorageNodeMethods;

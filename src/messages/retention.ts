@@ -14,3 +14,16 @@ export interface TellRetentionReply {
   readonly segments: number;
   readonly refusal: Refusal | null;
 }
+
+export interface ForgetRequest {
+  readonly clusterId: string;
+  /** A committed round (src/register/forgetting.ts). If it is empty, the node only reports its own. */
+  readonly round: Uint8Array;
+}
+
+/** Without a refusal, the node has durably deleted what the request's round lists. */
+export interface ForgetReply {
+  /** The node's round if the request had none, and otherwise empty. */
+  readonly round: Uint8Array;
+  readonly refusal: Refusal | null;
+}

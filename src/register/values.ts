@@ -29,7 +29,7 @@ export interface ClusterValue {
   readonly constants: { readonly lal: number; readonly leaseTermMs: number; readonly defaultPgPages: number };
 }
 
-/** Maps a name to a volume. A released name keeps a tombstone (`volume` null), so its versions continue. */
+/** Maps a name to a volume. A released name keeps a tombstone (`volume` null) until it is forgotten. */
 export interface NameValue {
   readonly format: typeof REGISTER_FORMAT;
   readonly name: string;

@@ -30,11 +30,14 @@ import type { NodeContext } from './segment/context.ts';
 import type { Segment } from './segment/segment.ts';
 import type { SegmentCounter } from './segment/segment-counter.ts';
 import { statusOf } from './status.ts';
+import type { Coroutine } from './api/coroutine.ts';
+import type { Forgetting } from './forget/forgetting.ts';
 
 /** The parts of the node that handle requests, apart from its segments. */
 export interface RequestHandlers {
   readonly registers: Registers;
   readonly exchange: MemoryExchange;
+  readonly forgetting: Forgetting;
   readonly scrub: Scrub;
   readonly itemLimit: ItemLimit;
   /** The segments that have changed since the standing leases were last checked. */
@@ -44,7 +47,7 @@ export interface RequestHandlers {
 
 export function serve(
   ctx: NodeContext,
-  { registers, exchange, scrub, itemLimit, counter, unchecked }: RequestHandlers,
+  { registers, exchange, forgetting, scrub, itemLimit, counter, unchecked }: RequestHandlers,
   to: ReplyTo,
   request: NodeRequest,
 ): void {
@@ -79,13 +82,13 @@ export function serve(
       onRegisterScan(ctx, registers, { to, body: request.body });
       return;
     case 'fence':
-      onFence(ctx, { to, body: request.body });
+      ctx.run(unlessForgotten(ctx, to, request, () => onFence(ctx, { to, body: request.body })));
       return;
     case 'inventory':
       onInventory(ctx, { to, body: request.body });
       return;
     case 'install':
-      onInstall(ctx, { to, body: request.body });
+      ctx.run(unlessForgotten(ctx, to, request, () => onInstall(ctx, { to, body: request.body })));
       return;
     case 'findCommit':
       onFindCommit(ctx, { to, body: request.body });
@@ -109,7 +112,7 @@ export function serve(
       onDigestPages(ctx, { to, body: request.body });
       return;
     case 'beginFilling':
-      onBeginFilling(ctx, { to, body: request.body });
+      ctx.run(unlessForgotten(ctx, to, request, () => onBeginFilling(ctx, { to, body: request.body })));
       return;
     case 'fillPages':
       onFillPages(ctx, { to, body: request.body });
@@ -123,6 +126,9 @@ export function serve(
     case 'tellRetention':
       onTellRetention(ctx, { to, body: request.body });
       return;
+    case 'forget':
+      ctx.run(forgetting.onForget({ to, body: request.body }));
+      return;
     case 'status':
       ctx.reply(to, {
         method: 'status',
@@ -133,6 +139,18 @@ export function serve(
       assertNever(request, 'request');
       return;
   }
+}
+
+/** Guards the requests that can create a segment. */
+function* unlessForgotten(
+  ctx: NodeContext,
+  to: ReplyTo,
+  request: Extract<NodeRequest, { method: 'fence' | 'install' | 'beginFilling' }>,
+  handle: () => void,
+): Coroutine<void> {
+  const because = yield* ctx.whyForgotten(request.body.volume);
+  if (because === null) handle();
+  else ctx.reply(to, refuse(request, because, ctx));
 }
 
 /**
@@ -147,6 +165,7 @@ function whyForeign(ctx: NodeContext, request: NodeRequest): Refusal | null {
       request.method === 'status' ||
       request.method === 'exchangeMemory' ||
       request.method === 'scrub' ||
+      (request.method === 'forget' && request.body.round.length === 0) ||
       ((request.method === 'registerPrepare' || request.method === 'registerAccept') &&
         request.body.key === CLUSTER_KEY);
     return isOpen ? null : refusal('WRONG_CLUSTER', 'the request has no cluster id');

@@ -22,6 +22,7 @@ import {
 } from './register-cases.ts';
 import { level5Cases } from './store-cases.ts';
 import { LEVEL_7_CASES } from './value-file-cases.ts';
+import { FORGETTING_CASES } from './forgetting-cases.ts';
 
 interface Level {
   readonly folder: string;
@@ -61,7 +62,11 @@ const LEVELS: readonly Level[] = [
     cases: LEVEL_7_CASES,
     frozen: 'd6f89c10bdcc2bdb138376c6af06d4238efb2cd031f9fefd7a42ce95b93851c7',
   },
-  { folder: 'v8', cases: [...CLONE_GROUP_CASES, ...HARD_STATE_PART_CASES], frozen: null },
+  {
+    folder: 'v8',
+    cases: [...CLONE_GROUP_CASES, ...FORGETTING_CASES, ...HARD_STATE_PART_CASES],
+    frozen: null,
+  },
 ];
 const BYTES_PER_LINE = 32;
 const isUpdating = process.env.UPDATE_GOLDEN === '1';

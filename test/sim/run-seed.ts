@@ -231,6 +231,7 @@ function drawScenario(world: World): Scenario {
     keptRuns: chance.pick([1, 1, 2, 16]),
     sealWaitManifestBytes: chance.pick([0, 1_000, 100_000]),
     peerMessageBytes: chance.pick([100, 100, 1_000_000]),
+    forgetAfterMs: world.chance('scenario of forgetting').pick([undefined, 1, 1, 1_500]),
     largeCommits: world.chance('scenario of large commits').pick([0, 0, 0.05, 0.4]),
   };
 }

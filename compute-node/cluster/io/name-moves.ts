@@ -92,7 +92,9 @@ export class NameMoves {
         : decodeName(bytes);
     const { content } = await registers.change(NAME_PREFIX + name, members, (bytes) => {
       const next = change(decode(bytes));
-      return next === null ? null : encodeName(next);
+      // A bare promise would stay for ever, while a tombstone is listed and forgotten.
+      if (next === null) return bytes === null ? encodeName(decode(null)) : null;
+      return encodeName(next);
     });
     return decode(content.value);
   }

@@ -24,6 +24,7 @@ import type { FailedProposal, RegisterContent, RegisterOperation } from '../../.
 import { pause } from './pause.ts';
 import { type ProposerEnd, ProposerSession, type ProposerTarget, runProposer } from './run-proposer.ts';
 import { KeyedMutex } from './keyed-mutex.ts';
+import { FLOOR_WRITER, hasFloor } from '../../../src/register/forgetting.ts';
 
 /** The timeout of one prepare or accept, which costs the acceptor one journal write. */
 const CALL_TIMEOUT_MS = 2_000;
@@ -36,6 +37,10 @@ const WRITER_ID_CHARS = 16;
 /** A live writer commits a manifest change within this time. */
 const PEEK_TIMEOUT_MS = 1_000;
 const PEEK_PAUSE_MS = 20;
+/** A register whose ballot is no longer cached costs one rejected attempt. */
+const MAX_CACHED_BALLOTS = 10_000;
+/** A record whose first write began this long ago may since have been retired and forgotten. */
+const FIRST_WRITE_WITHIN_MS = 120_000;
 
 export type StorageNodeClients = ReadonlyMap<NodeId, StorageNodeClient>;
 
@@ -62,8 +67,10 @@ interface PlacedContent {
 
 export class Registers {
   readonly #options: RegistersOptions;
-  /** The highest ballot number seen for each register. The next attempt starts above it. */
+  /** The highest ballot number seen for each recently used register. The next attempt starts above it. */
   readonly #highestBallot = new Map<string, number>();
+  /** The highest ballot floor (src/register/forgetting.ts) that an acceptor has reported. */
+  #floor = 0;
   /**
    * Serializes this process's changes per register. Concurrent changes would keep preempting each other, so
    * that simultaneous clones of one volume would never finish.
@@ -153,20 +160,26 @@ export class Registers {
 
   /**
    * Writes the first value of a register whose random key the caller has just generated. No other process can
-   * have proposed a value, so the prepare phase is skipped. Call it only once per key. `content` holds a
-   * different value if another process learned the key and wrote first.
+   * have proposed a value, so the prepare phase is skipped unless a ballot floor applies. Call it only once per key.
+   * `content` holds a different value if another process learned the key and wrote first, and none if a record comes too late.
    */
   async create(key: string, members: readonly NodeId[], value: Uint8Array): Promise<Changed> {
-    const writerId = this.#options.random.id(WRITER_ID_CHARS);
-    const { end, problems } = await runProposer(this.#target(key, members), {
-      kind: 'create',
-      writerId,
-      value,
-    });
-    failIfFull(end, problems);
-    return end.kind === 'done'
-      ? end
-      : this.change(key, members, (current) => (current === null ? value : null));
+    const { clock, random } = this.#options;
+    // The uptime also counts the time for which the machine was suspended.
+    const startedMs = clock.uptimeMs();
+    if (this.#floorOf(key) === 0) {
+      const writerId = random.id(WRITER_ID_CHARS);
+      const { end, problems } = await runProposer(this.#target(key, members), {
+        kind: 'create',
+        writerId,
+        value,
+      });
+      failIfFull(end, problems);
+      if (end.kind === 'done') return end;
+      this.#noteBallot(key, end);
+    }
+    const isLate = (): boolean => hasFloor(key) && clock.uptimeMs() - startedMs > FIRST_WRITE_WITHIN_MS;
+    return this.change(key, members, (current) => (current === null && !isLate() ? value : null));
   }
 
   /**
@@ -191,11 +204,11 @@ export class Registers {
       }
       const early = after === undefined ? null : await this.#changeAfter(key, members, change, after);
       if (early !== null) return early;
-      return this.#attempt(key, members, (ballot) => ({
-        kind: 'change',
-        ballot,
-        change: (current) => change(current.value),
-      }));
+      return this.#attempt(key, members, (ballot) => {
+        // The acceptors promise this ballot even if the value stays, and the next change must not tie with it.
+        this.#cacheBallot(key, ballot.number);
+        return { kind: 'change', ballot, change: (current) => change(current.value) };
+      });
     });
   }
 
@@ -230,13 +243,25 @@ export class Registers {
   }
 
   #nextBallot(key: string): Epoch {
-    const number = (this.#highestBallot.get(key) ?? 0) + 1;
+    const number = Math.max(this.#highestBallot.get(key) ?? 0, this.#floorOf(key)) + 1;
     return { number, writerId: this.#options.random.id(WRITER_ID_CHARS) };
   }
 
   #noteBallot(key: string, end: ProposerEnd): void {
     const seen = end.kind === 'done' ? end.content.ballot.number : (end.promised?.number ?? 0);
-    this.#highestBallot.set(key, Math.max(this.#highestBallot.get(key) ?? 0, seen));
+    if (end.kind === 'failed' && end.promised?.writerId === FLOOR_WRITER)
+      this.#floor = Math.max(this.#floor, seen);
+    this.#cacheBallot(key, seen);
+  }
+
+  #cacheBallot(key: string, seen: number): void {
+    if (seen <= (this.#highestBallot.get(key) ?? 0)) return;
+    if (this.#highestBallot.size >= MAX_CACHED_BALLOTS) this.#highestBallot.clear();
+    this.#highestBallot.set(key, seen);
+  }
+
+  #floorOf(key: string): number {
+    return hasFloor(key) ? this.#floor : 0;
   }
 
   /** Runs `act` at the register's location, and repeats it at the next location after each tombstone. */

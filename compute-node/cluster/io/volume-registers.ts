@@ -17,14 +17,18 @@ export async function readRetention(registers: Registers, named: NamedVolume): P
 }
 
 /**
- * Returns `value`, or throws CORRUPT if it is null: a volume is named only after both registers are
- * committed.
+ * Returns `value`, or throws VOLUME_DROPPED if it is null. A volume is named only after both registers are
+ * committed, so it has been forgotten since.
  */
 export function written(named: NamedVolume, register: VolumeRegister, value: Uint8Array | null): Uint8Array {
   if (value !== null) return value;
-  throw new TidemarkError('CORRUPT', `the ${register} register of volume '${named.name}' is empty`, {
-    nextStep: 'Do not modify the data directories of the storage nodes, and report this error.',
-  });
+  throw new TidemarkError(
+    'VOLUME_DROPPED',
+    `volume '${named.name}' was dropped: its ${register} register is empty`,
+    {
+      nextStep: 'Run `tidemark volumes` to list the volumes that exist.',
+    },
+  );
 }
 
 /** Returns the name and the place of the registers of an open volume's log. */

@@ -196,6 +196,7 @@ export class TakeOver {
     this.#replication ??= new Replication(this.#context, base, this.#fencing);
     this.#stamp ??= new StampProbe(this.#context, base, this.#fencing);
     this.#retention.decide();
+    if (this.#fencing.isDropped) throw dropped(this.#options.name.name);
     this.#fencing.decide();
     const { newerInstalled } = this.#fencing;
     if (newerInstalled !== null) {

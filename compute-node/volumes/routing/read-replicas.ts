@@ -114,6 +114,12 @@ export class ReadReplicas {
     return null;
   }
 
+  /** Forgets the backoff of a volume that was dropped. */
+  forgetFailures(name: string): void {
+    if (this.#entries.get(name)?.kind === 'failed') this.#entries.delete(name);
+    this.#rejectedAtMs.delete(name);
+  }
+
   /** Works like `peek`, but waits up to `timeoutMs` for the replica to open. */
   async whenOpen(name: string, primary: Peer, timeoutMs: number): Promise<ReadReplica | null> {
     const open = this.peek(name, primary);

@@ -47,6 +47,7 @@ export const WIRE_METHODS: Readonly<
   fillPages: { name: 'FillPages', isStream: false },
   checkFilling: { name: 'CheckFilling', isStream: false },
   scrub: { name: 'Scrub', isStream: false },
+  forget: { name: 'Forget', isStream: false },
   tellRetention: { name: 'TellRetention', isStream: false },
   status: { name: 'Status', isStream: false },
 };

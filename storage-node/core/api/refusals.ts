@@ -180,6 +180,8 @@ export function refuse(request: NodeRequest, because: Refusal, self: Refuser): N
       return { method, body: { digest: 0, refusal: because } };
     case 'scrub':
       return { method, body: { ...NO_SCRUB, refusal: because } };
+    case 'forget':
+      return { method, body: { round: new Uint8Array(0), refusal: because } };
     case 'tellRetention':
       return { method, body: { segments: 0, refusal: because } };
     case 'status':

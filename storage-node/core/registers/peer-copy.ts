@@ -57,7 +57,8 @@ export class PeerCopy {
       const { states = [], hasStates, hasMore } = yield* this.#list(ctx, '', this.#after);
       // The peer may have been downgraded between two pages.
       if (hasStates !== true) throw notServed(this.#peer);
-      const ops = states.flatMap((state) => adopt(this.#registers, state.key, state));
+      const current = states.filter(({ key }) => !this.#registers.round.mayBeOutdatedAt(this.#peer, key));
+      const ops = current.flatMap((state) => adopt(this.#registers, state.key, state));
       ctx.persist(ops, []);
       this.#after = states.at(-1)?.key ?? this.#after;
       if (hasMore !== true) return;

@@ -1,7 +1,7 @@
 /** Builds the operations on a segment's hard state, which become durable in order with all other persists. */
 import type { PgIndex, VolumeId } from '../../../src/log/lsn.ts';
 import type { DurableOp } from '../api/effects.ts';
-import { type SegmentHardState, segmentHardStateKey } from '../api/keys.ts';
+import { SEGMENT_HARD_STATES, type SegmentHardState, segmentHardStateKey } from '../api/keys.ts';
 
 export class SegmentHardStates {
   readonly #volume: VolumeId;
@@ -16,6 +16,10 @@ export class SegmentHardStates {
 
   put(what: SegmentHardState, value: Uint8Array): DurableOp {
     return { kind: 'guard', key: this.#keyOf(what), value };
+  }
+
+  dropAll(): DurableOp[] {
+    return SEGMENT_HARD_STATES.map((what) => this.drop(what));
   }
 
   drop(what: SegmentHardState): DurableOp {

@@ -24,12 +24,18 @@ import {
   type Pin,
 } from '../../../compute-node/timelines/pins/pins.ts';
 import type { World } from '../world/world.ts';
+import {
+  decodeRound,
+  type ForgettingRound,
+  keysOfVolume,
+  ROUND_KEY,
+} from '../../../src/register/forgetting.ts';
 
 const MANIFEST_PREFIX = 'manifest/';
 const RETENTION_PREFIX = 'retention/';
 const GROUP_PREFIX = 'retention/clones-';
 /** Registers of other kinds whose keys have the same prefix. */
-const NO_RETENTION = /^retention\/(clones|settings|cluster|compute)-/;
+const NO_RETENTION = /^retention\/(forgetting$|(clock|merges|replicas|clones|settings|cluster|compute)-)/;
 
 interface ManifestListener {
   onManifestHeardOf(manifest: ManifestValue): void;
@@ -54,6 +60,9 @@ export class ChosenValues {
   readonly #retentions = new Set<string>();
   readonly #newestRetention = new Map<VolumeId, Place & { readonly value: RetentionValue }>();
   readonly #groups = new Map<string, { readonly version: number; readonly clones: readonly VolumeId[] }>();
+
+  /** The registers that were forgotten. Their versions start again. */
+  readonly #forgotten = new Set<string>();
 
   /** Called after a value was chosen. */
   onChosen: (key: string, version: number, value: Uint8Array) => void = () => {};
@@ -101,7 +110,7 @@ export class ChosenValues {
     if (acceptors.size !== WRITE_QUORUM) return;
     const before = this.#chosen.get(name);
     if (before !== undefined) {
-      if (Buffer.compare(before, value) !== 0)
+      if (Buffer.compare(before, value) !== 0 && !this.#forgotten.has(key))
         this.#world.violate('register', `register ${key} has chosen two values for version ${version}`);
       return;
     }
@@ -115,7 +124,18 @@ export class ChosenValues {
     if (key.startsWith(MANIFEST_PREFIX)) this.#onManifestChosen(content);
     if (key.startsWith(GROUP_PREFIX))
       this.#onGroupChosen(key.slice(GROUP_PREFIX.length), version, decodeCloneGroup(content));
+    if (key === ROUND_KEY) this.#onRoundChosen(decodeRound(content));
     this.onChosen(key, version, content);
+  }
+
+  #onRoundChosen({ volumes, values }: ForgettingRound): void {
+    for (const key of [...volumes.flatMap(keysOfVolume), ...values.map(({ key }) => key)])
+      this.#forgotten.add(key);
+    for (const { volume } of volumes) {
+      const retention = this.retentionOf(volume);
+      if (retention !== null && (!retention.dropped || retention.pins.length > 0))
+        this.#world.violate('forgetting', `${volume} is being forgotten although it is still needed`);
+    }
   }
 
   #onManifestChosen(content: Uint8Array): void {

@@ -66,6 +66,8 @@ export interface ClusterShape {
   readonly peerMessageBytes: number;
   /** The share of the transactions that take the path of large ones. */
   readonly largeCommits: number;
+  /** The grace period of dropped volumes. If absent, they are not forgotten within a run. */
+  readonly forgetAfterMs?: number | undefined;
 }
 
 export interface ComputeNodeOptions {
@@ -408,11 +410,18 @@ export class SimComputeNode implements LinkAcceptor {
           orphanAgeMs: ORPHAN_AGE_MS,
           groupLimits: world.chance(`groups of ${computeId}`).pick(GROUP_LIMITS),
         },
+        forgetAfterMs: shape.forgetAfterMs,
         bulkLoads: { maxCallMs: BULK_LOAD_CALL_MS, keepaliveMs: KEEPALIVE_MS },
       },
     });
     this.serve = (channel) => parts.servedLinks.serve(channel);
     this.backups = parts.backups ?? null;
+    if (shape.forgetAfterMs !== undefined)
+      parts.timelines.scheduler.every({
+        intervalMs: 1_000,
+        failure: 'could not look for tombstones between two sweeps',
+        work: async () => void (await parts.context.directory.listing.unmatched()),
+      });
     this.onJoined(parts);
     void parts.global.resume();
     world.note(computeId, () => 'has joined the cluster');

@@ -25,6 +25,7 @@ export type SeedBias = Pick<SeedOptions, 'weights' | 'faultCount' | 'scenario'>;
  * - cluster: whole clusters in the simulator (test/sim).
  * - pages: storage cores on random timelines, with backtracks, pins and GC (arenas/pages.ts).
  * - members: storage cores during membership changes (arenas/members.ts).
+ * - forgetting: fixed cases of dropped volumes on the simulator's cluster (arenas/forgetting.ts).
  * - take-over: storage cores and takeovers over a lossy network (arenas/take-over.ts).
  * - installs: like `take-over`, and nothing may be installed before it is committed.
  * - losses: like `take-over`, and nodes lose acknowledged data just before a takeover.
@@ -58,6 +59,7 @@ export type ArenaName =
   | 'cluster'
   | 'pages'
   | 'members'
+  | 'forgetting'
   | 'take-over'
   | 'installs'
   | 'losses'

@@ -7,6 +7,7 @@ import { CLONE_GROUP_MUTANTS } from './table/clone-groups.ts';
 import { CONCURRENT_MUTANTS } from './table/concurrent.ts';
 import { DEPLOYMENT_APPLY_MUTANTS } from './table/deployment-apply.ts';
 import { DEPLOYMENT_SWITCH_MUTANTS } from './table/deployment-switch.ts';
+import { FORGETTING_MUTANTS } from './table/forgetting.ts';
 import { GLOBAL_MUTANTS } from './table/global.ts';
 import { MANY_REGION_MUTANTS } from './table/global-many.ts';
 import { LEVELDB_MUTANTS } from './table/leveldb.ts';
@@ -36,6 +37,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LEVELDB_MUTANTS,
   ...PEERS_MEMORY,
   ...MEMBERS,
+  ...FORGETTING_MUTANTS,
   ...SLEEP_MUTANTS,
   ...READS_AND_HISTORY,
   ...READERS,

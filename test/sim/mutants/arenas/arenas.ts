@@ -8,6 +8,8 @@ export async function arenaOf(name: ArenaName, hint: Readonly<Record<string, unk
       return (await import('./pages.ts')).pages;
     case 'members':
       return (await import('./members.ts')).members;
+    case 'forgetting':
+      return (await import('./forgetting.ts')).forgetting(hint);
     case 'take-over':
       return (await import('./take-over.ts')).takeOver;
     case 'installs':

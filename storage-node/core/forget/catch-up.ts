@@ -1,0 +1,83 @@
+/**
+ * Finds what a node must forget after it has missed rounds, because its disk is an old image or because it was
+ * drained and switched off. The lists of those rounds no longer exist, so the node compares all that it holds with
+ * the registers of the bootstrap nodes (witnesses.ts).
+ *
+ * Invariants
+ * 1. Only what the node held before it asked can go. A volume has its record before it has any segment.
+ * 2. A name or record that still exists takes the witness's value if that is newer. Other nodes may have forgotten
+ *    the tombstone in between, and this node's old value would win against their empty registers.
+ */
+import { compareEpochs } from '../../../src/log/epoch.ts';
+import type { NodeId } from '../../../src/log/lsn.ts';
+import type { MemoryRegister } from '../../../src/messages/memory.ts';
+import { hasFloor, RECORD_PREFIX, proofKeyOf } from '../../../src/register/forgetting.ts';
+import type { Coroutine } from '../api/coroutine.ts';
+import { parseItemName } from '../registers/memory-items.ts';
+import type { NodeState, Remains } from './erase.ts';
+import type { Witnesses } from './witnesses.ts';
+
+type Held = Pick<Remains, 'volumes' | 'keys'>;
+
+/** Returns what the missed rounds forgot. The node must not vote until that is erased. Throws UNAVAILABLE. */
+export function* findMissed(
+  state: NodeState,
+  witnesses: Witnesses,
+  members: readonly NodeId[],
+): Coroutine<Remains> {
+  const { ctx, registers, memory } = state;
+  const held = heldBy(state);
+  // A node outside any cluster has a blank disk, and only current peers have reported to it.
+  const asked = ctx.clusterId === '' ? [] : proofKeysOf(held);
+  const gone = yield* witnesses.findAbsent(ctx, members, asked, ({ key, ballot, version, value }) => {
+    if (!hasFloor(key)) return;
+    const isOlder = ({ acceptedBallot, promised }: MemoryRegister): boolean =>
+      compareEpochs(acceptedBallot ?? promised, ballot) < 0;
+    ctx.persist(memory.forgetRegister(key, isOlder), []);
+    if (registers.get(key).acceptedBallot === null) return;
+    const found = {
+      promised: ballot,
+      acceptedBallot: ballot,
+      acceptedVersion: version,
+      value: new Uint8Array(value),
+    };
+    ctx.persist(registers.merge(key, found), []);
+  });
+  return remainsOf(held, gone);
+}
+
+/**
+ * Returns the forgotten segments and remembered items that damage has brought back, by undoing their deletion. It
+ * spares the node's registers, so the node may vote meanwhile. Throws UNAVAILABLE.
+ */
+export function* findRevived(state: NodeState, witnesses: Witnesses): Coroutine<Remains> {
+  const { ctx, registers } = state;
+  const held = heldBy(state);
+  const asked = proofKeysOf(held).filter((key) => !registers.states().has(key));
+  const gone = yield* witnesses.findAbsent(ctx, registers.round.value.members, asked, () => {});
+  return { ...remainsOf(held, gone), isOwnGone: () => false };
+}
+
+function heldBy({ ctx, registers, memory }: NodeState): Held {
+  const volumes = new Set([...ctx.segments.all()].map(({ volume }) => volume));
+  const keys = new Set(registers.keys(''));
+  for (const name of memory.names('')) {
+    const subject = parseItemName(name);
+    if (subject?.kind === 'segment') volumes.add(subject.volume);
+    else if (subject !== null) keys.add(subject.key);
+  }
+  return { volumes: [...volumes], keys: [...keys] };
+}
+
+function proofKeysOf({ volumes, keys }: Held): readonly string[] {
+  return volumes.map((volume) => RECORD_PREFIX + volume).concat(keys.flatMap((key) => proofKeyOf(key) ?? []));
+}
+
+function remainsOf({ volumes, keys }: Held, gone: ReadonlySet<string | null>): Remains {
+  return {
+    volumes: volumes.filter((volume) => gone.has(RECORD_PREFIX + volume)),
+    keys: keys.filter((key) => gone.has(proofKeyOf(key))),
+    isOwnGone: () => true,
+    isRememberedGone: () => true,
+  };
+}

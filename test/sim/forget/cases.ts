@@ -1,0 +1,384 @@
+/** Fixed cases of forgetting dropped volumes. They are tests, and the arena of the mutants in table/forgetting.ts. */
+import assert from 'node:assert/strict';
+import { markDraining } from '../../../compute-node/cluster/io/cluster-nodes.ts';
+import type { NamedVolume } from '../../../compute-node/cluster/io/directory.ts';
+import {
+  ClientRegister,
+  REPLICA_REGISTERS,
+} from '../../../compute-node/embedded-replicas/client-register.ts';
+import { Forgetter } from '../../../compute-node/timelines/forget/forgetter.ts';
+import { type ForgottenBatch, Rounds } from '../../../compute-node/timelines/forget/rounds.ts';
+import { findTombstone } from '../../../compute-node/timelines/forget/tombstones.ts';
+import { modeWithOrigin, readNameLineage } from '../../../compute-node/timelines/origin.ts';
+import type { NodeId } from '../../../src/log/lsn.ts';
+import {
+  decodeRound,
+  encodeRound,
+  type ForgettingRound,
+  NO_ROUND,
+} from '../../../src/register/forgetting.ts';
+import { decodeName } from '../../../src/register/codec.ts';
+import { DEFAULT_MODE } from '../../../src/register/mode.ts';
+import { placeOf } from '../../../src/register/place.ts';
+import { HARD_STATE, parseKey } from '../../../storage-node/core/api/keys.ts';
+import type { SimStorageNode } from '../cluster/storage-node.ts';
+import { GRACE_MS, type Stage, staged } from './stage.ts';
+
+/** The compute nodes forget nothing by themselves in these cases. */
+const BY_HAND = { forgetAfterMs: undefined };
+const REPORTED_MS = 1_500;
+
+export const FORGETTING_CASES: Readonly<Record<string, () => Promise<void>>> = {
+  'returns every node to its earlier state, and then makes no calls': staged(
+    async (stage) => {
+      const { directory, parts } = stage;
+      await stage.forgotten(await dropped(stage, 'first'));
+      const before = await stage.state();
+      for (let i = 0; i < 6; i += 1) {
+        const named = await stage.create(`used-${i}`);
+        await parts.timelines.clone({ name: named.name, pointInTime: null }, `clone-${i}`);
+        await stage.write(`clone-${i}`, stage.second);
+        await directory.skewedPeriods.add(named.volume, { afterMicros: 1, beforeMicros: 2 });
+        await directory.merges.write(named.volume, 'merge', []);
+        await directory.names.release(`${named.name}-old`, named.volume);
+        const moved = { members: membersOf(stage), generation: 1 };
+        await directory.registers.moveVolume('retention', named.volume, placeOf(named), moved);
+      }
+      for (let i = 0; i < 130; i += 1) await directory.createVolume(`idle-${i}`);
+      for (const { name } of await directory.list()) if (name !== 'kept') await stage.drop(name);
+      await parts.timelines.sweep();
+      assert.ok(parts.forgetter.waitingVolumes > 0);
+      await stage.eventually(async () => {
+        await parts.timelines.sweep();
+        assert.deepEqual(await stage.state(), before);
+      });
+      await stage.pause(GRACE_MS);
+      assert.deepEqual([directory.records.cached.vacant.size, directory.listing.names.vacant.size], [0, 0]);
+      assert.equal(parts.forgetter.waitingVolumes, 0);
+      assert.deepEqual((await roundAt(stage, stage.nodes[0])).volumes, []);
+      const methods = new Set<string>();
+      stage.cluster.messageListeners.add((_from, _to, method) => methods.add(method));
+      await stage.pause(2 * GRACE_MS);
+      assert.ok(!methods.has('forget'));
+      await stage.restart();
+      assert.deepEqual([await stage.state(), [...stage.alarmed]], [before, []]);
+    },
+    { storageNodes: 7 },
+  ),
+
+  'finds nothing of a forgotten volume after a power cut': staged(async (stage) => {
+    const gone = await dropped(stage, 'gone');
+    await new Rounds(stage.parts.context, membersOf(stage)).forget(NO_ROUND, await batchOf(stage, gone));
+    await stage.restart();
+    assert.deepEqual([await stage.traces(gone.volume), [...stage.alarmed]], [[], []]);
+  }, BY_HAND),
+
+  'rejects the ballots of a stalled proposer, also on a wiped node': staged(async (stage) => {
+    const gone = await stage.create('gone');
+    const keys = ['name/gone', `volume/${gone.volume}`];
+    const stalled = await Promise.all(
+      keys.map(async (key) => ({ key, ...(await stage.peek(stage.nodes[0], key)) })),
+    );
+    await stage.drop('gone');
+    await stage.forgotten(gone);
+    await stage.restore(stage.nodes[0], null);
+    for (const node of stage.nodes) {
+      for (const { key, acceptedBallot, acceptedValue: value } of stalled) {
+        const reply = await stage.call(node, 'registerAccept', {
+          key,
+          ballot: acceptedBallot!,
+          version: 2,
+          value,
+        });
+        assert.equal(reply.accepted, false);
+      }
+    }
+    assert.deepEqual(await stage.traces(...keys), []);
+    await stage.create('gone');
+  }),
+
+  'acknowledges no write of a paused primary': staged(
+    async (stage) => {
+      const gone = await stage.directory.createVolume('gone');
+      const { log } = await (await stage.second.parts()).volumes.get('gone');
+      stage.second.process.stop(true);
+      await stage.drop('gone');
+      await stage.forgotten(gone);
+      stage.second.process.goOn();
+      await assert.rejects(stage.write('gone', stage.second));
+      await assert.rejects(log.confirmReadable());
+      assert.deepEqual(await stage.traces(`holds ${gone.volume}`), []);
+    },
+    { storageNodes: 9 },
+  ),
+
+  'fails a stalled creator, and forgets what it wrote': staged(async (stage) => {
+    const { directory } = (await stage.second.parts()).context;
+    const enter = directory.records.enter.bind(directory.records);
+    const entered: Parameters<typeof enter>[0][] = [];
+    directory.records.enter = async (named) => {
+      entered.push(named);
+      await enter(named);
+      await stage.forgotten(named);
+    };
+    await assert.rejects(directory.createVolume('late'), /timed out/);
+    await stage.forgotten(entered[0]!);
+  }),
+
+  'writes no record long after its first attempt': staged(async (stage) => {
+    const gone = await dropped(stage, 'gone');
+    await stage.forgotten(gone);
+    const entering = (await stage.second.parts()).context.directory.records.enter(gone);
+    const { process } = stage.second;
+    const uptimeMs = process.uptimeMs.bind(process);
+    process.uptimeMs = () => uptimeMs() + 3_600_000;
+    await assert.rejects(entering, /timed out/);
+  }),
+
+  'spares a name that is used again, and a higher promise': staged(async (stage) => {
+    const [reused, promised] = [await dropped(stage, 'reused'), await dropped(stage, 'promised')];
+    const batch = { ...(await batchOf(stage, reused, promised)), floor: 50 };
+    const { volume } = await stage.create('reused');
+    const ballot = { number: 60, writerId: 'rival' };
+    await stage.call(stage.nodes[0], 'registerPrepare', { key: 'name/promised', ballot });
+    await new Rounds(stage.parts.context, membersOf(stage)).forget(NO_ROUND, batch);
+    assert.equal((await stage.directory.lookup('reused'))?.volume, volume);
+    assert.deepEqual((await stage.peek(stage.nodes[0], 'name/promised')).promisedBallot, ballot);
+  }, BY_HAND),
+
+  'takes a tombstone only from all six acceptors': staged(async (stage) => {
+    const gone = await stage.create('gone');
+    await stage.without([stage.nodes[5]], async () => {
+      await stage.directory.takeName(gone);
+      await stage.pause(3_000);
+    });
+    const find = () => findTombstone(stage.parts.context, membersOf(stage), 'name/gone', () => true);
+    assert.equal(await find(), null);
+    await stage.pause(100);
+    assert.notEqual(await find(), null);
+  }, BY_HAND),
+
+  'begins no round while a node is down, or after a rival': staged(async (stage) => {
+    const gone = await dropped(stage, 'gone');
+    const batch = await batchOf(stage, gone);
+    const rounds = new Rounds(stage.parts.context, membersOf(stage));
+    await stage.without([stage.nodes[5]], () => assert.rejects(rounds.forget(NO_ROUND, batch)));
+    assert.notEqual((await stage.peek(stage.nodes[0], 'name/gone')).acceptedBallot, null);
+    await rounds.forget((await rounds.settle())!, batch);
+    assert.equal(await rounds.forget(NO_ROUND, batch), null);
+  }, BY_HAND),
+
+  'raises no alarm in the middle of a round': staged(async (stage) => {
+    const gone = await dropped(stage, 'gone');
+    const round = { ...(await batchOf(stage, gone)), members: membersOf(stage) };
+    const empty = { ...round, volumes: [], values: [] };
+    for (const node of stage.nodes)
+      await stage.call(node, 'forget', { round: encodeRound({ ...empty, number: 1 }) });
+    for (const node of stage.nodes.slice(0, 3))
+      await stage.call(node, 'forget', { round: encodeRound({ ...round, number: 2 }) });
+    await stage.restart();
+    assert.deepEqual([...stage.alarmed], []);
+    const remembered = await stage.traces(`${stage.nodes[0].nodeId} ${HARD_STATE.sharedItemPrefix}`);
+    assert.ok(remembered.length > 0 && !remembered.some((line) => line.includes(gone.volume)));
+  }, BY_HAND),
+
+  'brings nothing back from old disk images': staged(async (stage) => {
+    const gone = await stage.create('gone');
+    const [one, other, witness] = stage.nodes;
+    const unseen = await stage.without([witness], async () => {
+      const named = await stage.create('unseen');
+      await stage.pause(3_000);
+      return named;
+    });
+    const image = one.image();
+    const later = await stage.create('later');
+    await stage.pause(REPORTED_MS);
+    const otherImage = other.image();
+    for (const named of [gone, later]) await stage.drop(named.name);
+    for (const named of [gone, later]) await stage.forgotten(named);
+    one.replaceDisks(image);
+    other.replaceDisks(otherImage);
+    let isUnseenLost = false;
+    stage.cluster.world.afterEvent = () => {
+      isUnseenLost ||= one.core?.segments.knownOf(unseen.volume)[0]?.left != null;
+    };
+    await stage.restart();
+    assert.deepEqual([...stage.alarmed].sort(), [one.nodeId, other.nodeId]);
+    assert.deepEqual(await stage.traces(gone.volume, later.volume, 'name/gone'), []);
+    assert.equal(isUnseenLost, false);
+  }),
+
+  'replaces an old name by a tombstone that one node has kept': staged(async (stage) => {
+    const gone = await stage.create('gone');
+    await stage.pause(REPORTED_MS);
+    const [node, witness] = stage.nodes;
+    const image = node.image();
+    await stage.drop('gone');
+    const round = { ...(await batchOf(stage, gone)), members: membersOf(stage) };
+    await stage.call(witness, 'registerPrepare', {
+      key: 'name/gone',
+      ballot: { number: 60, writerId: 'rival' },
+    });
+    // No register records these rounds, so the peers remember nothing that would make the node repair itself.
+    for (const number of [1, 2, 3]) {
+      const bytes = encodeRound({ ...round, number, ...(number !== 2 && { volumes: [], values: [] }) });
+      for (const each of stage.nodes) await stage.call(each, 'forget', { round: bytes });
+    }
+    await stage.restore(node, image);
+    assert.equal(decodeName((await stage.peek(node, 'name/gone')).acceptedValue).volume, null);
+  }, BY_HAND),
+
+  'deletes nothing, and does not vote, while too few nodes can say what exists': staged(async (stage) => {
+    const [node, ...others] = stage.nodes;
+    const before = (await stage.traces(node.nodeId)).filter((line) => /holds| register/.test(line));
+    await stage.without(others.slice(0, 2), async () => {
+      await stage.directory.createVolume('unseen');
+      await stage.pause(3_000);
+    });
+    const first = encodeRound({ ...NO_ROUND, number: 1, members: membersOf(stage) });
+    for (const other of others) await stage.call(other, 'forget', { round: first });
+    for (const other of others.slice(2)) other.kill();
+    await stage.call(node, 'forget', {
+      round: encodeRound({ ...NO_ROUND, number: 2, members: membersOf(stage) }),
+    });
+    await stage.pause(10_000);
+    assert.equal((await stage.peek(node, 'name/unseen')).refusal?.code, 'UNAVAILABLE');
+    for (const other of others) other.start();
+    await stage.eventually(async () =>
+      assert.notEqual((await stage.peek(node, 'name/unseen')).acceptedBallot, null),
+    );
+    assert.deepEqual(await stage.traces(...before), before);
+  }, BY_HAND),
+
+  'cleans a drained node that was switched off': staged(
+    async (stage) => {
+      const drained = stage.nodes[6]!;
+      const gone = await stage.create('gone');
+      await stage.pause(REPORTED_MS);
+      await markDraining(stage.directory.view, drained.nodeId, true);
+      drained.kill();
+      await stage.drop('gone');
+      await stage.forgotten(gone);
+      await stage.restart([drained]);
+      assert.deepEqual([await stage.traces(gone.volume), [...stage.alarmed]], [[], []]);
+    },
+    { storageNodes: 7 },
+  ),
+
+  'repairs no name from a node outside the bootstrap six': staged(
+    async (stage) => {
+      const gone = await stage.create('gone');
+      const { acceptedValue: value } = await stage.peek(stage.nodes[0], 'name/gone');
+      await stage.drop('gone');
+      await stage.forgotten(gone);
+      const copy = { key: 'name/gone', ballot: { number: 99, writerId: 'copy' }, version: 1, value };
+      await stage.call(stage.nodes[6]!, 'registerAccept', copy);
+      await stage.restore(stage.nodes[0], null);
+      assert.equal((await stage.peek(stage.nodes[0], 'name/gone')).acceptedBallot, null);
+    },
+    { storageNodes: 7 },
+  ),
+
+  'deletes a segment that a damaged store revives': staged(async (stage) => {
+    const gone = await stage.create('gone');
+    await stage.pause(REPORTED_MS);
+    const [node] = stage.nodes;
+    const entries = node.files.stores.flatMap((store) =>
+      store.entries.filter(({ key }) => parseKey(key)?.volume === gone.volume),
+    );
+    await stage.drop('gone');
+    await stage.forgotten(gone);
+    node.kill();
+    const { key, value } = entries.find((entry) => parseKey(entry.key)?.kind === 'manifest')!;
+    const store = node.files.stores[stage.cluster.world.nowMs < node.files.dividedFromMs ? 0 : 1];
+    store.apply([{ type: 'put', key, value }]);
+    store.sync();
+    store.suspectRanges = [{ gte: key, lt: Uint8Array.of(...key, 0) }];
+    await stage.restart([node]);
+    await stage.pause(REPORTED_MS);
+    assert.deepEqual(await stage.traces(gone.volume), []);
+  }),
+
+  'keeps what others still read': staged(async (stage) => {
+    const { directory, parts } = stage;
+    const [source, preview, parent] = [
+      await stage.create('source'),
+      await stage.create('preview'),
+      await stage.create('parent'),
+    ];
+    await directory.settings.swapMode(
+      source.volume,
+      DEFAULT_MODE,
+      modeWithOrigin(parts.context, { isMasked: true }),
+    );
+    await directory.settings.swapMode(
+      preview.volume,
+      DEFAULT_MODE,
+      modeWithOrigin(parts.context, { source: source.volume }),
+    );
+    await parts.timelines.clone({ name: 'parent', pointInTime: null }, 'child');
+    await directory.names.reserve('reserved', preview.volume, 1);
+    const replicas = new ClientRegister(directory.registers, membersOf(stage), parts.context.clock);
+    const listing = {
+      id: 'open',
+      owner: null,
+      subject: 'app',
+      mayWrite: true,
+      isInTransaction: true,
+      hasState: false,
+    };
+    await replicas.replace('parent', 'client', null, listing);
+    for (const name of ['source', 'parent']) await stage.drop(name);
+    await stage.forgotten(await dropped(stage, 'other'));
+
+    assert.equal((await readNameLineage(parts.context, source.volume)).origin.isMasked, true);
+    assert.equal((await replicas.find('parent', 'client')).listing?.id, 'open');
+    await assert.rejects(directory.createVolume('reserved'), /reserved by a deployment/);
+    await stage.write('child');
+
+    for (const name of ['preview', 'child']) await stage.drop(name);
+    await new Forgetter(parts.context, { ...REPLICA_REGISTERS, abandonedAfterMs: 0 }, 0).run();
+    for (const named of [source, parent]) await stage.forgotten(named);
+    assert.deepEqual(await stage.traces('replicas-'), []);
+  }),
+
+  'waits for level 8 and for the grace period': staged(async (stage) => {
+    const gone = await dropped(stage, 'gone');
+    const { context, timelines, forgetter } = stage.parts;
+    await timelines.sweep();
+    const { cluster, records, listing, settings, registers, view } = context.directory;
+    const directory = { cluster, records, listing, settings, registers, view, level: { inForce: 7 } };
+    await new Forgetter({ ...context, directory } as typeof context, REPLICA_REGISTERS, 0).run();
+    stage.first.process.wallSkewMs += 7_200_000;
+    await forgetter.run();
+    stage.first.process.wallSkewMs -= 7_200_000;
+    assert.equal((await roundAt(stage, stage.nodes[0])).number, 0);
+    await new Forgetter(context, REPLICA_REGISTERS, 0).run();
+    assert.deepEqual(await stage.traces(gone.volume), []);
+  }, BY_HAND),
+};
+
+function membersOf({ nodes }: Stage): readonly NodeId[] {
+  return nodes.slice(0, 6).map(({ nodeId }) => nodeId);
+}
+
+/** Creates, writes and drops a volume, and waits until the peers remember that. */
+async function dropped(stage: Stage, name: string): Promise<NamedVolume> {
+  const named = await stage.create(name);
+  await stage.pause(REPORTED_MS);
+  await stage.drop(name);
+  await stage.pause(REPORTED_MS);
+  return named;
+}
+
+async function batchOf(stage: Stage, ...gone: readonly NamedVolume[]): Promise<ForgottenBatch> {
+  const find = async ({ name }: NamedVolume) =>
+    (await findTombstone(stage.parts.context, membersOf(stage), `name/${name}`, () => true))!;
+  const values = await Promise.all(gone.map(find));
+  const floor = Math.max(...values.map((value) => value.floor));
+  return { floor, values, volumes: gone.map(({ volume }) => ({ volume, generation: 0 })) };
+}
+
+async function roundAt(stage: Stage, node: SimStorageNode): Promise<ForgettingRound> {
+  return decodeRound((await stage.call(node, 'forget', { round: new Uint8Array(0) })).round);
+}
