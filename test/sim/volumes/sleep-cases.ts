@@ -143,7 +143,8 @@ export const SLEEP_CASES: Readonly<Record<string, () => void>> = {
   'a VDL from another run does not make a ghost durable': () =>
     keepsGhostOut((volume, vdl) => volume.branch(vdl)),
   'a node that missed its removal is told by its former peers': () => learnsOfRemoval([]),
-  'a node that missed its removal asks the peers that have restarted since': () => learnsOfRemoval(OTHERS),
+  'a node that missed its removal asks the peers that have restarted since': () =>
+    learnsOfRemoval([...OTHERS, SPARE]),
 
   'a segment sleeps with a gap that no peer can fill, and fills it once a peer can'() {
     const cluster = new IdleCluster();
@@ -164,6 +165,31 @@ export const SLEEP_CASES: Readonly<Record<string, () => void>> = {
     cluster.write(OTHERS);
     cluster.advance(90_000);
     assert.equal(cluster.segment().scl, cluster.volume.lastLsn);
+  },
+
+  'a fenced segment takes no records from its peers'() {
+    const cluster = new IdleCluster();
+    const { scl } = cluster.segment();
+    cluster.write(OTHERS);
+    cluster.write(SIX);
+    cluster.ask(FIRST, 'fence', cluster.volume.fence(PG, { number: 2, writerId: 'w2' }));
+    cluster.rest();
+    assert.equal(cluster.segment().scl, scl);
+  },
+
+  'a segment takes no cut records from a peer that missed the takeover'() {
+    const cluster = new IdleCluster();
+    const { volume } = cluster;
+    const [stale, ...current] = OTHERS as [NodeId, ...NodeId[]];
+    const vdl = volume.lastLsn;
+    cluster.ask(stale, 'append', volume.append([volume.write(1, 9)]));
+    // A higher promise keeps the peer from adopting the manifest.
+    cluster.ask(stale, 'fence', volume.fence(PG, { number: 3, writerId: 'w3' }));
+    volume.takeOver('w2', vdl);
+    cluster.install([FIRST, ...current]);
+    cluster.write(current);
+    cluster.rest();
+    assert.equal(cluster.segment().coalesced, volume.lastLsn);
   },
 
   'a new GC horizon is collected in a sleeping segment'() {

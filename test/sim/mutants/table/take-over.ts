@@ -176,10 +176,16 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
   {
     name: 'gossip-admitted-before-install',
     rule: 'Between promise and install, a segment admits nothing by gossip and reports nothing to the deposed writer.',
-    arena: 'take-over',
+    arena: 'sleep',
+    hint: { title: 'a fenced segment' },
     edits: [
       ...OLD_EPOCH_REPORTED_IN_HEARTBEATS,
       { file: GOSSIP, find: 'if (segment.isInEpoch) {', replace: 'if (true) {' },
+      {
+        file: 'storage-node/core/members/gossip-needs.ts',
+        find: 'if (!segment.isInEpoch) return false;',
+        replace: '',
+      },
     ],
   },
   {
@@ -204,7 +210,8 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
   {
     name: 'cut-admitted-in-gossip',
     rule: 'Gossip admits by runs: a ghost that a straggler still holds does not come back.',
-    arena: 'take-over',
+    arena: 'sleep',
+    hint: { title: 'no cut records' },
     edits: [
       ...LAX_ADMISSION,
       {
