@@ -18,7 +18,10 @@ import { type Packed, pack } from './packed.ts';
 import { coalesced } from './refreshing.ts';
 
 const CALL_TIMEOUT_MS = 2_000;
-const REPLY_BYTES = 512 * 1024;
+/** Two dozen pages can arrive at once, and together must not hold up the main thread's heartbeats. */
+const PAGE_BYTES = 64 * 1024;
+/** A node of release 0.5.0 sorts all its keys for each page. */
+const OLD_PAGE_BYTES = 512 * 1024;
 
 export interface MirrorOptions {
   readonly registers: { read(key: string, members: readonly NodeId[]): Promise<RegisterContent> };
@@ -185,17 +188,22 @@ export class RegisterMirror {
       for (const { key } of page.entries) listed.add(key);
       const last = page.entries.at(-1);
       if (page.done || last === undefined) break;
-      page = await this.#page(node, source, last.key);
+      page = await this.#page(node, source, last.key, stamp === null ? OLD_PAGE_BYTES : PAGE_BYTES);
     }
     for (const key of this.#entries.keys()) if (!listed.has(key)) this.#note(source, key, null);
     source.stamp = stamp;
   }
 
   /** Requests one page and records its contents. */
-  async #page(node: NodeId, source: Source, after: string): Promise<RegisterScanReply> {
+  async #page(
+    node: NodeId,
+    source: Source,
+    after: string,
+    maxBytes = PAGE_BYTES,
+  ): Promise<RegisterScanReply> {
     const { clients, clusterId } = this.#options;
     const { prefix, isWanted } = this.#keys;
-    const request = { clusterId, prefix, after, maxBytes: REPLY_BYTES, since: source.stamp };
+    const request = { clusterId, prefix, after, maxBytes, since: source.stamp };
     const page = await clients.get(node)?.call('registerScan', request, { timeoutMs: CALL_TIMEOUT_MS });
     if (page?.refusal !== null || this.#sources.get(node) !== source)
       throw new TidemarkError('UNAVAILABLE', `storage node ${node} did not list its registers`);
