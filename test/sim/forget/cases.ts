@@ -184,12 +184,8 @@ export const FORGETTING_CASES: Readonly<Record<string, () => Promise<void>>> = {
 
   'brings nothing back from old disk images': staged(async (stage) => {
     const gone = await stage.create('gone');
-    const [one, other, witness] = stage.nodes;
-    const unseen = await stage.without([witness], async () => {
-      const named = await stage.create('unseen');
-      await stage.pause(3_000);
-      return named;
-    });
+    const [one, other] = stage.nodes;
+    await stage.pause(REPORTED_MS);
     const image = one.image();
     const later = await stage.create('later');
     await stage.pause(REPORTED_MS);
@@ -198,14 +194,9 @@ export const FORGETTING_CASES: Readonly<Record<string, () => Promise<void>>> = {
     for (const named of [gone, later]) await stage.forgotten(named);
     one.replaceDisks(image);
     other.replaceDisks(otherImage);
-    let isUnseenLost = false;
-    stage.cluster.world.afterEvent = () => {
-      isUnseenLost ||= one.core?.segments.knownOf(unseen.volume)[0]?.left != null;
-    };
     await stage.restart();
     assert.deepEqual([...stage.alarmed].sort(), [one.nodeId, other.nodeId]);
     assert.deepEqual(await stage.traces(gone.volume, later.volume, 'name/gone'), []);
-    assert.equal(isUnseenLost, false);
   }),
 
   'replaces an old name by a tombstone that one node has kept': staged(async (stage) => {

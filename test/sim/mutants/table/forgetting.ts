@@ -178,7 +178,7 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
     name: 'one-witness-suffices',
     rule: 'A register that one bootstrap node lacks may still exist.',
     arena: 'forgetting',
-    hint: { title: 'old disk images' },
+    hint: { title: 'too few nodes' },
     edits: [
       {
         file: 'storage-node/core/forget/witnesses.ts',
