@@ -4,8 +4,11 @@ import { Archive } from '../../../../compute-node/backup/archive/archive.ts';
 import type { ArchivePlace } from '../../../../compute-node/backup/archive/volume-archive.ts';
 import { Backups } from '../../../../compute-node/backup/backups.ts';
 import { replay } from '../../../../compute-node/backup/restore/replay.ts';
+import { changeRetention } from '../../../../compute-node/timelines/pins/pins.ts';
 import { DAY_MS, DEFAULT_BACKUP_LIMITS } from '../../../../src/backup/limits.ts';
 import type { ObjectStore } from '../../../../src/env/object-store.ts';
+import { toLsn } from '../../../../src/log/lsn.ts';
+import { SNAPSHOT_PIN_PREFIX } from '../../../../src/timeline/resolve-point-in-time.ts';
 import { MemoryObjectStore, MemoryPages, plainCodec } from '../../../support/memory-object-store.ts';
 import { SkippingCluster, type SkippingNode } from '../../../support/skipping-cluster.ts';
 
@@ -149,3 +152,23 @@ it.each([false, true])(
     expect([requestsFor('closed'), await archive.names()]).toEqual([0, ['open']]);
   },
 );
+
+it('keeps the old pieces of a snapshot that the cached listing does not show yet', async () => {
+  const { cluster, node, pass, archive } = await backedUp(1);
+  await node.close('open');
+  await pass(9 * WEEK_MS);
+  Object.assign(node.context.directory.listing, { refresh: async () => {} });
+  await cluster.finish(
+    node.volumes.lookup('closed').then((named) => {
+      const { volume } = named;
+      const { listing, registers } = node.context.directory;
+      const point = { volume, run: listing.manifest(volume)!.runs[0]!.id, lsn: toLsn(1) };
+      return changeRetention(registers, named, (current) => ({
+        ...current,
+        pins: [{ name: `${SNAPSHOT_PIN_PREFIX}old`, point }],
+      }));
+    }),
+  );
+  await pass(4 * WEEK_MS);
+  expect((await archive.survey('closed'))[0]?.catalogue.covers({ by: 'lsn', value: 1 })).toBe(true);
+});
