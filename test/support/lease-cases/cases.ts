@@ -167,6 +167,14 @@ export const LEASE_CASES: Readonly<Record<string, (rig: LeaseRig) => Promise<voi
     await expectLeaseToEndFirst(rig);
   },
 
+  async 'a removed segment supports no lease'(rig) {
+    intercept(rig, (node, request) => {
+      rig.core(node).segments.remove(segmentAt(rig, node));
+      return rig.deliver(node, request);
+    });
+    await expectLeaseToEndFirst(rig);
+  },
+
   async 'quarantined segments support no lease'(rig) {
     for (const node of NODES) segmentAt(rig, node).distrust('a conflict');
     await rig.pass(600);

@@ -127,6 +127,13 @@ export const STANDING_LEASES: readonly Mutant[] = [
     edits: [{ file: NODE_HEARTBEATS, find: 'segment.isQuarantined,', replace: '' }],
   },
   {
+    name: 'removal-recalls-nothing',
+    rule: 'The removal of a segment recalls the standing lease.',
+    arena: 'lease-cases',
+    hint: { title: 'a removed segment' },
+    edits: [{ file: 'storage-node/core/node.ts', find: 'this.#unchecked.add(segment)', replace: 'segment' }],
+  },
+  {
     name: 'drop-recalls-nothing',
     rule: 'A drop recalls the standing lease.',
     arena: 'lease-cases',
