@@ -124,7 +124,8 @@ export const REGISTERS_AND_LEASES: readonly Mutant[] = [
   {
     name: 'lease-delays-fence',
     rule: 'Leases never delay fencing: a cut-off writer that still sends heartbeats is deposed anyway.',
-    arena: 'take-over',
+    arena: 'lease-cases',
+    hint: { title: 'a takeover waits' },
     edits: [
       {
         file: NODE_TAKE_OVER,
