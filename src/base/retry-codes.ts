@@ -76,6 +76,8 @@ export const SEGMENT_MOVE_RETRIES = codes(
   'VOLUME_HELD',
   'NO_QUORUM',
   'CHANGE_UNDER_WAY',
+  // Another compute node learns of a new storage node within seconds.
+  'NODE_NOT_FOUND',
 );
 
 /**

@@ -1,5 +1,5 @@
 /** Tests which volumes a drain visits, in which order, and how it copes with those that are dropped or fail. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { type ListedVolume, planMoves } from '../../../../compute-node/operations/move-plan.ts';
 import {
   type MembersAccess,
@@ -73,6 +73,13 @@ test.each(['VOLUME_NOT_FOUND', 'VOLUME_DROPPED'] as const)('%s skips only that v
     expect(await movedVolumes(drain(code, accessCount))).toEqual(['kept']);
   const changing = drain(code, 1, [{ pg: 0, from: MEMBERS, to: MOVED }]);
   expect(await revertMoves(changing, ['dropped', 'kept'])).toBe(1);
+});
+
+test('waits for a primary that has not learned of the new storage node yet', async () => {
+  const access = volume([]);
+  vi.spyOn(access, 'propose').mockRejectedValueOnce(new TidemarkError('NODE_NOT_FOUND', 'a3 is unknown'));
+  const visit = () => ({ access: async () => access, end: async () => {} });
+  expect(await movedVolumes({ ...drain('CORRUPT', 0), visit }, ['kept'])).toEqual(['kept']);
 });
 
 test('visits fewer volumes at once in a slow cluster, and ends every visit, also after an error', async () => {
