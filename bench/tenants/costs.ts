@@ -83,12 +83,15 @@ export async function responseTimes(own: OwnCluster, target: WsTarget): Promise<
     await primary.json('POST', `/-/volumes/${target.volume}/failover`, {}).finally(() => primary.close());
     await request({ ...target, httpOrigin: own.computeUrls[1 - at]! }, 'INSERT INTO notes DEFAULT VALUES');
   };
-  return {
+  const times = {
     'health of a storage node': await medianMs(PROBES, () => totalsStatusOf(own.nodes[0]!)),
     '/metrics': await medianMs(PROBES, get('/metrics')),
     '/readyz': await medianMs(PROBES, get('/readyz')),
     'planned failover and a write': await medianMs(FAILOVERS, failOver),
   };
+  // Each compute node with an open volume sends heartbeats, so the idle costs are comparable only with one such node.
+  if ((await primaryOf(own, target)) !== 0) await failOver();
+  return times;
 }
 
 async function cpuOf(own: OwnCluster, work: () => Promise<void>): Promise<number> {

@@ -21,7 +21,7 @@ const SCHEMA = `CREATE TABLE owner (name TEXT); CREATE TABLE notes (id INTEGER P
   INSERT INTO owner VALUES ('${PLACEHOLDER}')`;
 const PAGES = [1, 2, 3].map(toPageNumber);
 const OWNER_PAGE = toPageNumber(2);
-const MAKERS = 32;
+const MAKERS = 64;
 const PROGRESS_STEP = 500;
 const DIGEST_TIMEOUT_MS = 30_000;
 
