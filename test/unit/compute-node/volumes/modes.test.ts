@@ -9,6 +9,7 @@ import { OpenVolumes } from '../../../../compute-node/volumes/open.ts';
 import { cloneVolume } from '../../../../compute-node/timelines/clone.ts';
 import type { ComputeContext } from '../../../../compute-node/timelines/context.ts';
 import { Drops } from '../../../../compute-node/timelines/drops.ts';
+import { ClonePins } from '../../../../compute-node/timelines/pins/clone-pins.ts';
 import { PointInTimeResolver } from '../../../../compute-node/timelines/point-in-time-resolver.ts';
 import { rewind } from '../../../../compute-node/timelines/rewind.ts';
 import { nodeClock } from '../../../../src/adapters/clock.ts';
@@ -106,7 +107,12 @@ describe('the mode of a volume', () => {
     const opened = await modes.change(await volumes.get('main'), modeFor('following'));
     await directory.settings.change(id, { concurrentTransactions: true });
     expect(await directory.settings.readMode(id)).toEqual({ ...modeFor('following'), id: modeOf(opened).id });
-    const options = { context, resolver: new PointInTimeResolver(context), giveUp: async () => {} };
+    const options = {
+      context,
+      resolver: new PointInTimeResolver(context),
+      pins: new ClonePins(context),
+      giveUp: async () => {},
+    };
     const clone = await cloneVolume(options, { name: 'main', pointInTime: null }, 'copy');
     expect(await directory.settings.readMode(clone.volume)).toBe(DEFAULT_MODE);
   });

@@ -57,7 +57,7 @@ it('describes a malformed request in JSON', async () => {
 it('lets an upload take as long as its bytes keep coming, and no other request', async () => {
   const received: number[] = [];
   const node = {
-    volumes: async () => [],
+    hasVolume: async () => false,
     bulkLoader: { isPossible: false },
     runningOperations: new RunningOperations(nodeClock, 'test'),
     ensureVolume: async () => {},
@@ -94,7 +94,7 @@ it("creates no volume for a refused file, and uses the sender's name for the fil
   const made: string[] = [];
   const node = {
     timelines: {},
-    volumes: async () => [],
+    hasVolume: async () => false,
     ensureVolume: async (name: string) => void made.push(name),
     openImport: async ({ name }: ImportFile) => {
       throw new TidemarkError('UNSUPPORTED', `${name} cannot be used here`);
