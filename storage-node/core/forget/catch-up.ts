@@ -7,12 +7,21 @@
  * 1. Only what the node held before it asked can go. A volume has its record before it has any segment.
  * 2. A name or record that still exists takes the witness's value if that is newer. Other nodes may have forgotten
  *    the tombstone in between, and this node's old value would win against their empty registers.
+ * 3. The node remembers nothing of its peers that a tombstone covers. They may have deleted it, because a late
+ *    cleanup writes a forgotten tombstone again. They would then all take themselves for suspect.
  */
 import { compareEpochs } from '../../../src/log/epoch.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { MemoryRegister } from '../../../src/messages/memory.ts';
-import { hasFloor, RECORD_PREFIX, proofKeyOf } from '../../../src/register/forgetting.ts';
+import {
+  hasFloor,
+  keysOfVolume,
+  RECORD_PREFIX,
+  proofKeyOf,
+  volumeOfKey,
+} from '../../../src/register/forgetting.ts';
 import type { Coroutine } from '../api/coroutine.ts';
+import { isLiveRecord } from '../recovery/item-limit.ts';
 import { parseItemName } from '../registers/memory-items.ts';
 import type { NodeState, Remains } from './erase.ts';
 import type { Witnesses } from './witnesses.ts';
@@ -27,10 +36,10 @@ export function* findMissed(
 ): Coroutine<Remains> {
   const { ctx, registers, memory } = state;
   const held = heldBy(state);
-  // A node outside any cluster has a blank disk, and only current peers have reported to it.
-  const asked = ctx.clusterId === '' ? [] : proofKeysOf(held);
+  const asked = proofKeysOf(held);
   const gone = yield* witnesses.findAbsent(ctx, members, asked, ({ key, ballot, version, value }) => {
     if (!hasFloor(key)) return;
+    if (!isLiveRecord(value)) forgetReportsUnder(state, key);
     const isOlder = ({ acceptedBallot, promised }: MemoryRegister): boolean =>
       compareEpochs(acceptedBallot ?? promised, ballot) < 0;
     ctx.persist(memory.forgetRegister(key, isOlder), []);
@@ -56,6 +65,16 @@ export function* findRevived(state: NodeState, witnesses: Witnesses): Coroutine<
   const asked = proofKeysOf(held).filter((key) => !registers.states().has(key));
   const gone = yield* witnesses.findAbsent(ctx, registers.round.value.members, asked, () => {});
   return { ...remainsOf(held, gone), isOwnGone: () => false };
+}
+
+function forgetReportsUnder({ ctx, memory }: NodeState, tombstoneKey: string): void {
+  ctx.persist(memory.forget(`register/${tombstoneKey}`), []);
+  const volume = volumeOfKey(tombstoneKey);
+  if (volume === null) return;
+  // The keys of later generations begin with those of the first.
+  const prefixes = keysOfVolume({ volume, generation: 0 }).map((key) => `register/${key}`);
+  for (const prefix of [`segment/${volume}/`, ...prefixes])
+    for (const name of [...memory.names(prefix)]) ctx.persist(memory.forget(name), []);
 }
 
 function heldBy({ ctx, registers, memory }: NodeState): Held {

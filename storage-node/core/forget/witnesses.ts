@@ -7,6 +7,7 @@ import { MAX_REGISTER_BYTES } from '../../../src/base/limits.ts';
 import { NO_EPOCH } from '../../../src/log/epoch.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { AcceptedRegister } from '../../../src/messages/registers.ts';
+import { NO_VOLUME } from '../../../src/messages/status.ts';
 import { READ_QUORUM } from '../../../src/quorum/quorum.ts';
 import { type Coroutine, callPeer } from '../api/coroutine.ts';
 import type { PeerReply, PeerRequest } from '../api/effects.ts';
@@ -20,11 +21,14 @@ export class Witnesses {
 
   /** Returns a value that one of the members has accepted, or null if none has any. Throws UNAVAILABLE. */
   *find(ctx: NodeContext, members: readonly NodeId[], key: string): Coroutine<AcceptedRegister | null> {
-    const body = { clusterId: ctx.clusterId, key, ballot: NO_EPOCH };
+    const body = { key, ballot: NO_EPOCH };
     let empty = 0;
     for (const peer of this.#inOrder(ctx, members)) {
       if (empty >= READ_QUORUM && this.#isAvoided(ctx, peer)) break;
-      const reply = yield* this.#call(ctx, peer, { method: 'registerPrepare', body });
+      const reply = yield* this.#call(ctx, peer, (clusterId) => ({
+        method: 'registerPrepare',
+        body: { clusterId, ...body },
+      }));
       if (reply?.method !== 'registerPrepare' || reply.body.refusal !== null) continue;
       const { acceptedBallot: ballot, acceptedVersion: version, acceptedValue: value } = reply.body;
       if (ballot !== null) return { key, ballot, version, value };
@@ -60,8 +64,11 @@ export class Witnesses {
     let after = '';
     for (const peer of this.#inOrder(ctx, members)) {
       for (;;) {
-        const body = { clusterId: ctx.clusterId, prefix: '', after, maxBytes: MAX_REGISTER_BYTES };
-        const reply = yield* this.#call(ctx, peer, { method: 'registerScan', body });
+        const body = { prefix: '', after, maxBytes: MAX_REGISTER_BYTES };
+        const reply = yield* this.#call(ctx, peer, (clusterId) => ({
+          method: 'registerScan',
+          body: { clusterId, ...body },
+        }));
         if (reply?.method !== 'registerScan' || reply.body.refusal !== null) break;
         for (const entry of reply.body.entries) visit(entry);
         const last = reply.body.entries.at(-1);
@@ -82,10 +89,14 @@ export class Witnesses {
   }
 
   /** Later lookups avoid the peer while the call is in flight, so a peer that hangs delays only one of them. */
-  *#call(ctx: NodeContext, peer: NodeId, request: PeerRequest): Coroutine<PeerReply | null> {
+  *#call(
+    ctx: NodeContext,
+    peer: NodeId,
+    requestFor: (clusterId: string) => PeerRequest,
+  ): Coroutine<PeerReply | null> {
     this.#avoidedUntilMs.set(peer, ctx.now.monotonicMs + AVOIDED_MS);
     try {
-      const reply = yield* callPeer(peer, request);
+      const reply = yield* callPeer(peer, requestFor(ctx.clusterId || (yield* clusterIdOf(peer))));
       this.#avoidedUntilMs.delete(peer);
       return reply;
     } catch (error) {
@@ -93,6 +104,12 @@ export class Witnesses {
       return null;
     }
   }
+}
+
+/** A node that was never added to the cluster has no id of its own, but its peers may report to it. */
+function* clusterIdOf(peer: NodeId): Coroutine<string> {
+  const reply = yield* callPeer(peer, { method: 'status', body: { clusterId: '', onlyVolume: NO_VOLUME } });
+  return reply.method === 'status' ? reply.body.clusterId : '';
 }
 
 function tooFew(): TidemarkError {

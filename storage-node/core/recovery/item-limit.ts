@@ -51,7 +51,8 @@ export class ItemLimit {
   }
 }
 
-function isLiveRecord(value: Uint8Array): boolean {
+/** Returns whether the value is a record or a name that leads to a volume. */
+export function isLiveRecord(value: Uint8Array): boolean {
   try {
     return decodeName(value).volume !== null;
   } catch (error) {

@@ -3,10 +3,10 @@
  * begins only when the nodes have finished the previous one, so two intact nodes differ by one round at most.
  *
  * Invariants
- * 1. A node neither reports nor remembers an item that its round lists, and disregards what peers recall of one
+ * 1. A node never reports, takes or recalls an item that its round lists, and disregards what peers recall of one
  *    (rollback-detection.ts). A peer that has yet to reach the round thus cannot make a deletion look like a loss.
  * 2. A node that is two rounds behind a peer may hold anything that was forgotten. The peer ignores its items,
- *    and the node catches up (forget/catch-up.ts).
+ *    and the node catches up (forget/catch-up.ts) and reports them again.
  */
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { ExchangeMemoryReply, ExchangeMemoryRequest } from '../../../src/messages/memory.ts';
