@@ -167,7 +167,7 @@ export class Registers {
     const { clock, random } = this.#options;
     // The uptime also counts the time for which the machine was suspended.
     const startedMs = clock.uptimeMs();
-    if (this.#floorOf(key) === 0) {
+    if (!this.knowsFloorOf(key)) {
       const writerId = random.id(WRITER_ID_CHARS);
       const { end, problems } = await runProposer(this.#target(key, members), {
         kind: 'create',
@@ -180,6 +180,11 @@ export class Registers {
     }
     const isLate = (): boolean => hasFloor(key) && clock.uptimeMs() - startedMs > FIRST_WRITE_WITHIN_MS;
     return this.change(key, members, (current) => (current === null && !isLate() ? value : null));
+  }
+
+  /** Returns whether `create` needs a prepare phase for this key. */
+  knowsFloorOf(key: string): boolean {
+    return this.#floorOf(key) > 0;
   }
 
   /**
@@ -334,9 +339,12 @@ function failAtOnce(
   }
 }
 
-/** Throws if full nodes refused the caller's own value. A reader that completes another's value may retry. */
+/**
+ * Throws if full nodes refused the caller's own value. A reader that completes another's value may retry, and so
+ * may a proposer whose ballot was too low for other nodes.
+ */
 function failIfFull(end: ProposerEnd, problems: ReadonlyMap<NodeId, TidemarkError>): void {
-  if (end.kind !== 'failed' || !end.outcomeUnknown) return;
+  if (end.kind !== 'failed' || !end.outcomeUnknown || end.code === 'STALE_EPOCH') return;
   const full = [...problems.values()].find(({ code }) => code === 'TOO_MANY_VOLUMES');
   if (full === undefined) return;
   throw new TidemarkError('TOO_MANY_VOLUMES', `the cluster cannot take another volume: ${full.message}`, {
