@@ -23,6 +23,8 @@ export interface Scenario extends ClusterShape {
   readonly storageNodes: number;
   /** The number of storage nodes beyond those that the cluster starts with. */
   readonly spareNodes: number;
+  /** If true, the configuration of every storage node lists the spare nodes too. */
+  readonly listsSpares?: boolean;
   readonly computeNodes: number;
   readonly volumes: number;
   /** The length of the idle period before the fault phase (idle-period.ts), if the run has one. */
@@ -100,6 +102,7 @@ export class SimCluster {
     this.backups = scenario.backups === null ? null : new BackupChecks(world, this, scenario.backups);
     const all = nodeConfigs(prefix, scenario.storageNodes + scenario.spareNodes);
     const configs = all.slice(0, scenario.storageNodes);
+    const listed = scenario.listsSpares === true ? all : configs;
     const hosts = new Map<NodeId, SimStorageNode>();
     const hostOf = (node: NodeId): SimStorageNode => hosts.get(node) as SimStorageNode;
     const tap = (from: string, to: string, method: string, phase: 'request' | 'reply'): void => {
@@ -111,7 +114,7 @@ export class SimCluster {
           world,
           links: this.links,
           config,
-          nodes: configs.includes(config) ? configs : [...configs, config],
+          nodes: listed.includes(config) ? listed : [...listed, config],
           hostOf,
           tap,
           durability,

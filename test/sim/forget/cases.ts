@@ -26,6 +26,7 @@ import { GRACE_MS, type Stage, staged } from './stage.ts';
 
 /** The compute nodes forget nothing by themselves in these cases. */
 const BY_HAND = { forgetAfterMs: undefined };
+const SEVEN_BY_HAND = { ...BY_HAND, storageNodes: 7 };
 const REPORTED_MS = 1_500;
 
 export const FORGETTING_CASES: Readonly<Record<string, () => Promise<void>>> = {
@@ -256,6 +257,93 @@ export const FORGETTING_CASES: Readonly<Record<string, () => Promise<void>>> = {
     { storageNodes: 7 },
   ),
 
+  'ends a drop without a draining node, which deletes its copy later': staged(async (stage) => {
+    const { directory, parts } = stage;
+    const drained = stage.nodes[6]!;
+    const { volume } = await stage.create('gone');
+    await stage.pause(REPORTED_MS);
+    const stored = `${drained.nodeId} stores ${volume}`;
+    assert.deepEqual(await stage.traces(stored), [stored]);
+    drained.kill();
+    await stage.drop('gone');
+    await parts.timelines.sweep();
+    assert.notEqual(await directory.records.read(volume), null);
+    await markDraining(directory.view, drained.nodeId, true);
+    await parts.timelines.sweep();
+    assert.equal(await directory.records.read(volume), null);
+    await stage.restart([drained]);
+    await stage.eventually(async () => assert.deepEqual(await stage.traces(stored), []));
+  }, SEVEN_BY_HAND),
+
+  'raises no alarm through a node that is configured but not added': staged(
+    async (stage) => {
+      await stage.restart(stage.cluster.spares);
+      await stage.forgotten(await dropped(stage, 'gone'));
+      await stage.pause(REPORTED_MS);
+      await stage.restart();
+      assert.deepEqual([...stage.alarmed], []);
+    },
+    { spareNodes: 1, listsSpares: true },
+  ),
+
+  'raises no alarm through a drained node that left a round unfinished': staged(async (stage) => {
+    const [drained, six] = [stage.nodes[6]!, stage.nodes.slice(0, 6)];
+    const { volume } = await stage.create('gone');
+    await stage.pause(REPORTED_MS);
+    const listed = [{ volume, generation: 0 }];
+    await sendRound(stage, stage.nodes, 1);
+    // A node that has missed the drop enters the round, and waits for a repetition that never comes.
+    await sendRound(stage, [drained], 2, listed);
+    await stage.drop('gone');
+    await stage.pause(REPORTED_MS);
+    await sendRound(stage, six, 2, listed);
+    await sendRound(stage, six, 3);
+    await stage.restart(six);
+    assert.deepEqual([...stage.alarmed], []);
+  }, SEVEN_BY_HAND),
+
+  'raises no alarm through a drained node after a late cleanup': staged(async (stage) => {
+    const drained = stage.nodes[6]!;
+    const gone = await dropped(stage, 'gone');
+    await markDraining(stage.directory.view, drained.nodeId, true);
+    drained.kill();
+    await new Rounds(stage.parts.context, membersOf(stage)).forget(NO_ROUND, await batchOf(stage, gone));
+    await stage.directory.records.giveUp(gone.volume);
+    await stage.restart([drained]);
+    await stage.restart(stage.nodes.slice(0, 6));
+    assert.deepEqual([...stage.alarmed], []);
+  }, SEVEN_BY_HAND),
+
+  'repeats a report that was two rounds behind': staged(async (stage) => {
+    await stage.pause(REPORTED_MS);
+    for (const number of [1, 2]) await sendRound(stage, stage.nodes.slice(0, 6), number);
+    const key = 'retention/reported';
+    await stage.call(stage.nodes[6]!, 'registerPrepare', { key, ballot: { number: 1, writerId: 'p' } });
+    await stage.eventually(async () =>
+      assert.equal((await stage.traces(`${HARD_STATE.sharedItemPrefix}register/${key}`)).length, 6),
+    );
+  }, SEVEN_BY_HAND),
+
+  'learns the ballot floor although two nodes are full': staged(async (stage) => {
+    const batch = await batchOf(stage, await dropped(stage, 'gone'));
+    await new Rounds(stage.parts.context, membersOf(stage)).forget(NO_ROUND, batch);
+    for (const { core } of stage.nodes.slice(0, 2)) Object.assign(core!.limits, { maxItems: 1 });
+    await stage.create('other');
+  }, BY_HAND),
+
+  'keeps nothing of a creation that full nodes refused': staged(async (stage) => {
+    await stage.forgotten(await dropped(stage, 'gone'));
+    await stage.create('other');
+    await stage.pause(REPORTED_MS);
+    const before = await stage.traces('volume/');
+    for (const { core } of stage.nodes) Object.assign(core!.limits, { maxItems: 1 });
+    await assert.rejects(stage.directory.createVolume('refused'), { code: 'TOO_MANY_VOLUMES' });
+    await stage.eventually(async () => {
+      await stage.parts.timelines.sweep();
+      assert.deepEqual(await stage.traces('volume/'), before);
+    });
+  }),
+
   'repairs no name from a node outside the bootstrap six': staged(
     async (stage) => {
       const gone = await stage.create('gone');
@@ -368,6 +456,16 @@ async function batchOf(stage: Stage, ...gone: readonly NamedVolume[]): Promise<F
   const values = await Promise.all(gone.map(find));
   const floor = Math.max(...values.map((value) => value.floor));
   return { floor, values, volumes: gone.map(({ volume }) => ({ volume, generation: 0 })) };
+}
+
+async function sendRound(
+  stage: Stage,
+  nodes: readonly SimStorageNode[],
+  number: number,
+  volumes: ForgettingRound['volumes'] = [],
+): Promise<void> {
+  const round = encodeRound({ ...NO_ROUND, number, members: membersOf(stage), volumes });
+  for (const node of nodes) await stage.call(node, 'forget', { round });
 }
 
 async function roundAt(stage: Stage, node: SimStorageNode): Promise<ForgettingRound> {

@@ -319,4 +319,63 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'unadded-node-keeps-memory',
+    rule: 'A node without a cluster id catches up like any other.',
+    arena: 'forgetting',
+    hint: { title: 'not added' },
+    edits: [
+      {
+        file: 'storage-node/core/forget/catch-up.ts',
+        find: 'const asked = proofKeysOf(held);',
+        replace: 'const asked = ctx.clusterId ? proofKeysOf(held) : [];',
+      },
+    ],
+  },
+  {
+    name: 'listed-item-recalled',
+    rule: 'A node does not recall an item that its round lists.',
+    arena: 'forgetting',
+    hint: { title: 'round unfinished' },
+    edits: [
+      {
+        file: 'storage-node/core/recovery/memory-exchange.ts',
+        find: 'registers.round.forgets(item)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'memory-kept-under-tombstone',
+    rule: 'A node that catches up remembers nothing under a tombstone.',
+    arena: 'forgetting',
+    hint: { title: 'late cleanup' },
+    edits: [
+      {
+        file: 'storage-node/core/forget/catch-up.ts',
+        find: 'if (!isLiveRecord(value))',
+        replace: 'if (false)',
+      },
+    ],
+  },
+  {
+    name: 'ignored-report-not-repeated',
+    rule: 'A node repeats the reports that its peers ignored.',
+    arena: 'forgetting',
+    hint: { title: 'repeats a report' },
+    edits: [{ file: 'storage-node/core/recovery/memory-exchange.ts', find: ' && !isIgnored', replace: '' }],
+  },
+  {
+    name: 'drop-awaits-draining-node',
+    rule: 'From level 8 on, a drop does not wait for a draining node.',
+    arena: 'forgetting',
+    hint: { title: 'ends a drop' },
+    edits: [
+      {
+        file: 'compute-node/timelines/cleanup.ts',
+        find: '!cluster.draining.includes(node)',
+        replace: 'true',
+      },
+    ],
+  },
 ];
