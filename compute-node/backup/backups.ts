@@ -62,6 +62,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
 
   /** Returns the cached status without contacting the store. */
   statusOfClosed({ name, volume }: { readonly name: string; readonly volume: string }): VolumeBackupStatus {
+    this.#sweep.onReportedClosed(volume as VolumeId);
     const state = this.#sweep.stateOf(volume as VolumeId);
     if (state === null) return statusOfClosed(name, this.#options.isIncluded(name) ? 'waiting' : 'excluded');
     const { seen, isComplete, error } = state;

@@ -10,6 +10,7 @@ const PROBES_PER_PRIMARY = 4;
 
 export class OtherPrimaries {
   readonly #volumes = new Map<string, Set<VolumeId>>();
+  readonly #doubted = new Map<VolumeId, string>();
 
   has(volume: VolumeId): boolean {
     return [...this.#volumes.values()].some((volumes) => volumes.has(volume));
@@ -19,7 +20,14 @@ export class OtherPrimaries {
     this.#volumes.set(primary, (this.#volumes.get(primary) ?? new Set<VolumeId>()).add(volume));
   }
 
+  /** Has the next `takeReleased` probe the volume out of turn. */
+  doubt(volume: VolumeId): void {
+    for (const [primary, volumes] of this.#volumes)
+      if (volumes.has(volume)) this.#doubted.set(volume, primary);
+  }
+
   delete(volume: VolumeId): void {
+    this.#doubted.delete(volume);
     for (const [primary, volumes] of this.#volumes)
       if (volumes.delete(volume) && volumes.size === 0) this.#volumes.delete(primary);
   }
@@ -42,6 +50,8 @@ export class OtherPrimaries {
         await Promise.all(rotate(volumes, PROBES_PER_PRIMARY).map((volume) => probe(volume, primary)));
       }
     }
+    for (const [volume, primary] of [...this.#doubted])
+      if (this.#doubted.delete(volume)) await probe(volume, primary);
     return released;
   }
 }

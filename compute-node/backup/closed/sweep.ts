@@ -80,6 +80,11 @@ export class BackupSweep {
     this.#changed.add(volume);
   }
 
+  /** Call it if no compute node has reported the volume as open. */
+  onReportedClosed(volume: VolumeId): void {
+    this.#elsewhere.doubt(volume);
+  }
+
   /** Call it if the backup of a dropped volume could not be marked. */
   onUnmarked(backupName: string): void {
     this.#dropped.checkSoon(backupName);

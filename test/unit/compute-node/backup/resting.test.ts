@@ -172,3 +172,18 @@ it('keeps the old pieces of a snapshot that the cached listing does not show yet
   await pass(4 * WEEK_MS);
   expect((await archive.survey('closed'))[0]?.catalogue.covers({ by: 'lsn', value: 1 })).toBe(true);
 });
+
+it('soon reports the backup of a volume that a primary of many others has closed', async () => {
+  const { node, nodes, pass, archive } = await backedUp(2);
+  const names = Array.from({ length: 24 }, (_, index) => `open-${index}`);
+  for (const name of names) await node.write(name, 1);
+  await pass(60_000);
+  for (const name of ['open-3', 'open-11', 'open-19']) {
+    await node.close(name);
+    const { place } = (await archive.named(name))[0]!;
+    const state = () => nodes[1]?.backups?.statusOfClosed(place).state;
+    expect(state()).toBe('waiting');
+    await pass(40_000);
+    expect(state()).toBe('complete');
+  }
+});
