@@ -21,6 +21,27 @@ export function isRetained(
 }
 
 /**
+ * Returns true if only openings of the volume lead from `point` to a pinned point. Both show the same state, and a
+ * reader of that pin asks storage nodes for the earlier one.
+ */
+export function leadsToPin(
+  runs: readonly Run[],
+  { pins }: Pick<RetentionValue, 'pins'>,
+  point: ReadPoint,
+): boolean {
+  return pins.some((pin) => {
+    for (let at: ReadPoint | null = pin.point; at?.volume === point.volume && at.lsn >= point.lsn; ) {
+      const run = runById(runs, at.run);
+      if (run === null) return false;
+      const lsn: number = Math.min(at.lsn, run.lastLsn ?? at.lsn);
+      if (lsn === point.lsn) return true;
+      at = lsn < run.firstLsn ? run.parent : null;
+    }
+    return false;
+  });
+}
+
+/**
  * Returns the newest LSN at which a read sees the same state as at (run, lsn). If the point is the end of a
  * closed run that other runs continue, this is the end of the LSN gap before the newest of them. There can be
  * several: a backtrack to the very end of an older run leaves both the undone run and the head. A read point

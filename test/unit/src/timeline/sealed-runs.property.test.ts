@@ -6,11 +6,13 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { nextManifest } from '../../../../compute-node/cluster/manifests.ts';
+import { runsSeenBy } from '../../../../compute-node/log/read/io/past-log.ts';
+import { readPointAt } from '../../../../compute-node/log/read-point.ts';
 import type { Lsn, RunId } from '../../../../src/log/lsn.ts';
 import { isSealed, type ReadPoint, type Run } from '../../../../src/log/run.ts';
 import { decodeManifest, encodeManifest } from '../../../../src/register/codec.ts';
 import type { ManifestValue, RetentionValue } from '../../../../src/register/values.ts';
-import { isRetained } from '../../../../src/timeline/retained.ts';
+import { isRetained, leadsToPin } from '../../../../src/timeline/retained.ts';
 import { sealedTail, sealRuns } from '../../../../src/timeline/sealed-runs.ts';
 import { headRun, isVisible, runById, visiblePath } from '../../../../src/timeline/visibility.ts';
 import { epoch, manifestOf, run, VOLUME } from '../../../support/takeover-fixtures.ts';
@@ -171,6 +173,18 @@ function check(volumeHistory: VolumeHistory): void {
   expect(sealedTail(sealed.runs, 0 as never)).toBe(closed?.closingTails?.[0] ?? 0);
 }
 
+/** A pin admits the point that its readers ask for, and no commit but its newest. */
+function checkPins(volumeHistory: VolumeHistory): void {
+  const { plain, sealed, retention, records } = volumeHistory;
+  for (const pin of retention.pins) {
+    const admits = (lsn: Lsn): boolean => leadsToPin(sealed.runs, { pins: [pin] }, { ...pin.point, lsn });
+    const asked = readPointAt({ volume: VOLUME, runs: runsSeenBy(sealed.runs, pin.point) }, pin.point.lsn);
+    expect(asked === null || admits(asked.lsn)).toBe(true);
+    const newest = volumeHistory.seenBy(plain.runs, pin.point).at(-1);
+    expect(records.filter((lsn) => lsn !== newest && admits(lsn))).toEqual([]);
+  }
+}
+
 describe('sealed runs', () => {
   test('show each kept read point what it showed', () => {
     fc.assert(
@@ -179,6 +193,7 @@ describe('sealed runs', () => {
         for (const act of story) {
           perform(volumeHistory, act);
           check(volumeHistory);
+          checkPins(volumeHistory);
         }
       }),
       { numRuns: scaledRuns(250) },
