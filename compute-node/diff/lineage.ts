@@ -9,6 +9,7 @@ import type { LsnStretch } from '../../src/timeline/ancestry.ts';
 import { isRetained } from '../../src/timeline/retained.ts';
 import {
   closingTail,
+  newestVisibleLsn,
   runById,
   type VisibleStretch,
   visiblePathAcross,
@@ -64,11 +65,11 @@ export class Lineage {
   }
 
   /**
-   * Resolves a read point by its volume id. Rejects with GONE if the point is no longer retained, or with
-   * VOLUME_DROPPED if its volume was dropped.
+   * Resolves a read point by its volume id. If it is no longer retained, a pinned point with the same state takes its
+   * place. Rejects with GONE if there is none, or with VOLUME_DROPPED if its volume was dropped.
    */
-  async resolve(point: ReadPoint): Promise<ResolvedPoint> {
-    const named = await this.#named(point.volume);
+  async resolve(wanted: ReadPoint): Promise<ResolvedPoint> {
+    const named = await this.#named(wanted.volume);
     const { registers } = this.#directory;
     const [manifest, retention] = await Promise.all([
       readManifest(registers, named),
@@ -79,7 +80,10 @@ export class Lineage {
         nextStep: 'Their common history can no longer be opened.',
       });
     }
-    if (!isRetained(manifest.runs, retention, point)) throw gone(point);
+    const point = isRetained(manifest.runs, retention, wanted)
+      ? wanted
+      : retention.pins.find((pin) => this.#shows(pin.point, wanted))?.point;
+    if (point === undefined) throw gone(wanted);
     const run = runById(manifest.runs, point.run);
     const requiredScls = manifest.pgs.map(({ pg }) => {
       const tail = run === null ? null : closingTail(run, pg);
@@ -100,7 +104,7 @@ export class Lineage {
       const [first] = clone.manifest.runs;
       const parent = first?.parent;
       if (first === undefined || parent === null || parent === undefined) continue;
-      if (!samePoint(parent, point)) continue;
+      if (!this.#shows(parent, point)) continue;
       const start = {
         volume: clone.manifest.volume,
         run: first.id,
@@ -119,6 +123,11 @@ export class Lineage {
     const { runs } = await readManifest(this.#directory.registers, await this.#named(volume));
     this.#runs.set(volume, runs);
     await this.#learnParents(runs);
+  }
+
+  /** Returns true if `point` shows the state after `commit`. A point after an opening does so with a higher LSN. */
+  #shows(point: ReadPoint, commit: ReadPoint): boolean {
+    return samePoint(point, commit) || newestVisibleLsn(this.pathAt(point), commit.volume) === commit.lsn;
   }
 
   async #learnParents(runs: readonly Run[]): Promise<void> {

@@ -67,6 +67,38 @@ async function failOver(): Promise<void> {
   node = await cluster.openCompute(`after-${pairs}`);
 }
 
+describe('clones of a volume that was reopened after its last commit', () => {
+  async function reopenedFamily() {
+    pairs += 1;
+    const [main, dev, other] = [`main-${pairs}`, `dev-${pairs}`, `other-${pairs}`];
+    await node.createVolume(main);
+    await sql(node, main, 'CREATE TABLE t (k TEXT PRIMARY KEY, v)');
+    await failOver();
+    for (const name of [dev, other]) await clone(main, name);
+    await add(dev, 'a');
+    return { main, dev, other };
+  }
+
+  it('merge after that commit has left the history window', async () => {
+    const { main, dev } = await reopenedFamily();
+    await node.timelines.createSnapshot(main, 'opened', null);
+    await add(main, 'b');
+    await expire(main, await lsnOf(main));
+    expect(await merged(dev, main, { base: `${main}@opened`, dryRun: true })).toMatchObject({ tables: [{}] });
+    await node.timelines.dropSnapshot(main, 'opened');
+    await merged(dev, main);
+    expect(await keys(main)).toEqual(['a', 'b']);
+  });
+
+  it('merge with each other after the volume was dropped', async () => {
+    const { main, dev, other } = await reopenedFamily();
+    await add(other, 'b');
+    await node.timelines.drop(main);
+    await merged(dev, other);
+    expect(await keys(other)).toEqual(['a', 'b']);
+  });
+});
+
 describe('a second merge', () => {
   it('keeps deleted rows deleted and carries undone changes, on another compute node too', async () => {
     const [main, dev] = await pair();
