@@ -2,11 +2,13 @@
  * Takes this node through the rounds in which the cluster forgets dropped volumes (docs/internals/many-volumes.md).
  *
  * Invariants
- * 1. The node's round only rises. It is durable before anything that it lists is deleted, and all of that is
+ * 1. The stored round only rises. It is durable before anything that it lists is deleted, and all of that is
  *    deleted before the node acknowledges the round or leaves it.
  * 2. A node that has missed a round neither votes nor reports its state until it has caught up.
  * 3. From the first round on, a volume gets its first segment here only while its record is live. A primary that
  *    was paused would otherwise install a forgotten volume again, and get its writes acknowledged.
+ * 4. A node that starts as suspect counts as having missed every round, because it may have lost any deletion.
+ *    Its peers would otherwise take what it recalls for their own loss, and none would be left to repair the others.
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
@@ -16,6 +18,7 @@ import {
   decodeRound,
   encodeRound,
   type ForgettingRound,
+  NO_ROUND,
   RECORD_PREFIX,
 } from '../../../src/register/forgetting.ts';
 import { type Coroutine, callPeer } from '../api/coroutine.ts';
@@ -65,6 +68,15 @@ export class Forgetting {
       if (!isTidemarkError(error, 'CORRUPT')) throw error;
     }
     this.#isAuditDue = this.#round.number > 0 && (damaged || suspectRanges.length > 0);
+    if (damaged || hardState.has(HARD_STATE.markSuspect)) this.#fallBehind();
+  }
+
+  /** Gives up the round until the node has caught up with it (invariant 4). The first round deletes nothing. */
+  #fallBehind(): void {
+    if (this.#round.number < 2) return;
+    this.#target = this.#round;
+    this.#watch.note(this.#round.number);
+    this.#state.registers.round = new ReachedRound(NO_ROUND);
   }
 
   /** False while a starting node might report something forgotten, which its peers would then remember. */
@@ -74,7 +86,10 @@ export class Forgetting {
 
   whyBehind(): Refusal | null {
     if (!this.#watch.isBehind) return null;
-    return refusal('UNAVAILABLE', 'this node is finding out which volumes were dropped in its absence');
+    return refusal(
+      'UNAVAILABLE',
+      'this node was absent or lost data, and needs three intact bootstrap nodes to learn which volumes were dropped',
+    );
   }
 
   onTick(): void {
@@ -162,6 +177,7 @@ export class Forgetting {
       if (this.#failures === WARN_AT_FAILURES)
         ctx.log('warn', 'could not find out which volumes were forgotten; will retry', {
           why: error.message,
+          nextStep: 'Start the other storage nodes. If four disks of six are lost, restore from a backup.',
         });
       this.#attemptAtMs = ctx.now.monotonicMs + RETRY_PAUSE_MS * Math.min(this.#failures, WARN_AT_FAILURES);
     } finally {

@@ -84,6 +84,7 @@ export class SimStorageNode implements Host {
   readonly #options: StorageNodeOptions;
   readonly #chance: Chance;
   readonly #usualSlowness: number;
+  #closeJournal: (() => Promise<void>) | null = null;
 
   get config(): ClusterNode {
     return this.#options.config;
@@ -133,6 +134,12 @@ export class SimStorageNode implements Host {
   /** Simulates SIGKILL: data that the operating system already has is kept. */
   kill(): void {
     this.#end('killed');
+  }
+
+  /** Stops the node after a checkpoint, so that its next start finds no damage in the ring. */
+  async stop(): Promise<void> {
+    await this.#closeJournal?.();
+    this.#end('stopped');
   }
 
   cutPower(): void {
@@ -198,7 +205,7 @@ export class SimStorageNode implements Host {
       }
       return client;
     };
-    const { core, driver, storeWriter, recovery } = await assembleNode({
+    const { core, driver, journal, storeWriter, recovery } = await assembleNode({
       node: {
         nodeId,
         az: config.az,
@@ -255,6 +262,10 @@ export class SimStorageNode implements Host {
       return effects;
     };
     this.core = core;
+    this.#closeJournal = () => {
+      driver.stop();
+      return journal.close();
+    };
     const server = new SimServer(driver, (request, reply) =>
       this.#options.onExchange(nodeId, request, reply),
     );

@@ -378,6 +378,26 @@ export const FORGETTING_CASES: Readonly<Record<string, () => Promise<void>>> = {
     assert.deepEqual(await stage.traces(gone.volume), []);
   }),
 
+  'raises no alarm through a damaged journal, with two nodes down': staged(async (stage) => {
+    const [node] = stage.nodes;
+    const gone = await reviveInJournal(stage, node);
+    for (const down of stage.nodes.slice(4)) down.kill();
+    await stage.restart(stage.nodes.slice(0, 4));
+    await stage.restart();
+    assert.deepEqual([await stage.traces(gone.volume, 'name/gone'), [...stage.alarmed]], [[], [node.nodeId]]);
+  }, BY_HAND),
+
+  'raises no alarm through a damaged journal whose repair is interrupted': staged(async (stage) => {
+    const [node] = stage.nodes;
+    const gone = await reviveInJournal(stage, node);
+    for (const each of stage.nodes) each.kill();
+    node.start();
+    await stage.pause(3_000);
+    await node.stop();
+    await stage.restart();
+    assert.deepEqual([await stage.traces(gone.volume, 'name/gone'), [...stage.alarmed]], [[], [node.nodeId]]);
+  }, BY_HAND),
+
   'keeps what others still read': staged(async (stage) => {
     const { directory, parts } = stage;
     const [source, preview, parent] = [
@@ -448,6 +468,22 @@ async function dropped(stage: Stage, name: string): Promise<NamedVolume> {
   await stage.drop(name);
   await stage.pause(REPORTED_MS);
   return named;
+}
+
+/** Forgets a volume, kills the node, and destroys its journal entries of that time. A later round survives. */
+async function reviveInJournal(stage: Stage, node: SimStorageNode): Promise<NamedVolume> {
+  const gone = await dropped(stage, 'gone');
+  const batch = await batchOf(stage, gone);
+  const { journal } = node.files;
+  const before = journal.copy();
+  await new Rounds(stage.parts.context, membersOf(stage)).forget(NO_ROUND, batch);
+  const after = journal.copy();
+  await sendRound(stage, stage.nodes, 4);
+  node.kill();
+  journal.ring = journal.ring.map((byte, at) => (before.ring[at] === after.ring[at] ? byte : 0));
+  journal.guards.clear();
+  for (const [name, bytes] of before.guards) journal.guards.set(name, bytes);
+  return gone;
 }
 
 async function batchOf(stage: Stage, ...gone: readonly NamedVolume[]): Promise<ForgottenBatch> {

@@ -272,6 +272,26 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: 'damaged-journal-believed',
+    rule: 'A node with a damaged journal catches up before its peers believe it.',
+    arena: 'forgetting',
+    hint: { title: 'two nodes down' },
+    edits: [{ file: 'storage-node/core/forget/forgetting.ts', find: 'this.#fallBehind();', replace: ';' }],
+  },
+  {
+    name: 'catch-up-ends-at-restart',
+    rule: 'A node that is still suspect catches up again after a restart.',
+    arena: 'forgetting',
+    hint: { title: 'repair is interrupted' },
+    edits: [
+      {
+        file: 'storage-node/core/forget/forgetting.ts',
+        find: ' || hardState.has(HARD_STATE.markSuspect)',
+        replace: '',
+      },
+    ],
+  },
+  {
     name: 'referenced-volume-forgotten',
     rule: "A dropped volume stays while another volume's mode names it.",
     arena: 'forgetting',
