@@ -348,7 +348,8 @@ function failIfFull(end: ProposerEnd, problems: ReadonlyMap<NodeId, TidemarkErro
   const full = [...problems.values()].find(({ code }) => code === 'TOO_MANY_VOLUMES');
   if (full === undefined) return;
   throw new TidemarkError('TOO_MANY_VOLUMES', `the cluster cannot take another volume: ${full.message}`, {
-    nextStep: 'Drop volumes, or give the storage nodes more memory.',
+    nextStep:
+      'Drop volumes, or give the storage nodes more memory. To free the room of dropped volumes, keep one compute node running for 75 minutes at level 8 or higher.',
   });
 }
 

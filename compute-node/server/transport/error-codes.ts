@@ -402,7 +402,8 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
   TOO_MANY_VOLUMES: {
     status: 507,
     meaning: 'The storage nodes have no memory for another volume. Existing volumes keep working.',
-    advice: 'Drop volumes, or give the storage nodes more memory.',
+    advice:
+      'Drop volumes, or give the storage nodes more memory. To free the room of dropped volumes, keep one compute node running for 75 minutes at level 8 or higher.',
   },
   DISK_FULL: {
     status: 507,

@@ -35,7 +35,8 @@ export class ItemLimit {
     this.#warnAtMs = ctx.now.monotonicMs + WARNING_INTERVAL_MS;
     ctx.log('warn', 'this node has memory for few further volumes, and refuses new ones at its limit', {
       ...this.usage(ctx),
-      nextStep: 'Drop volumes, or give the storage nodes more memory.',
+      nextStep:
+        'Drop volumes, or give the storage nodes more memory. To free the room of dropped volumes, keep one compute node running for 75 minutes at level 8 or higher.',
     });
   }
 
