@@ -95,6 +95,7 @@ test('visits fewer volumes at once in a slow cluster, and ends every visit, also
   };
   let [monotonicMs, stepMs] = [0, 1_000];
   const clock = {
+    ...nodeClock,
     now: () => {
       monotonicMs += stepMs;
       return { monotonicMs, wallMicros: 0 };
