@@ -8,6 +8,8 @@ import { untilAtRest } from '../process-io.ts';
 import type { OwnCluster } from '../suite.ts';
 
 const POLL_MS = 20;
+/** Each question opens a connection, which takes CPU time from the node that is starting. */
+const VOTE_POLL_MS = 100;
 const STATUS_TIMEOUT_MS = 2_000;
 
 export async function timeRestart(own: OwnCluster, node: ClusterNode): Promise<number> {
@@ -29,7 +31,7 @@ export async function restartStorage(own: OwnCluster): Promise<void> {
 }
 
 export async function untilVoting(node: ClusterNode): Promise<void> {
-  while (!(await isVoting(node))) await sleep(POLL_MS);
+  while (!(await isVoting(node))) await sleep(VOTE_POLL_MS);
 }
 
 function isVoting(node: ClusterNode): Promise<boolean> {
