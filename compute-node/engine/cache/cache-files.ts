@@ -178,7 +178,7 @@ export class CacheFiles {
   }
 
   /** Frees space if the budget has shrunk or is wanted elsewhere, and replaces deleted files. A timer calls this. */
-  async maintain(): Promise<void> {
+  async maintain(checksAllFiles = true): Promise<void> {
     await this.#measure().catch((error: unknown) => this.#warn(error));
     const files = [...this.#open];
     for (const file of files) file.sample();
@@ -198,7 +198,8 @@ export class CacheFiles {
         void open.file.empty().then(() => this.#account());
       }
     }
-    for (const { file } of files) file.repair();
+    // A deleted file still works through its handle, so that check can wait.
+    for (const { file } of files) if (checksAllFiles || file.index.get('isWritable') !== 1) file.repair();
     this.#account();
   }
 
@@ -255,7 +256,7 @@ export class CacheFiles {
       if (interval % KEY_CHECK_INTERVALS === 0) void this.checkKeys();
       if (interval % TOUCH_INTERVALS === 0)
         for (const { file } of this.#open) void touch(file.index.buffers.path);
-      await this.maintain();
+      await this.maintain(interval % TOUCH_INTERVALS === 0);
       if (interval % TIDY_INTERVALS === 0) await this.#directory.tidy().catch(() => undefined);
       this.#schedule(interval + 1);
     };
