@@ -42,6 +42,8 @@ export interface BackupLabel extends VolumeFacts {
 
 /** The delay after a failed trial restore. By then the damage is repaired, and a new trial can confirm it. */
 const AFTER_FAILURE_MS = 6 * 3_600_000;
+/** Timestamps rise strictly, so states within one tick of the clock are stamped slightly ahead of it. */
+const STAMP_LEAD_MICROS = 1_000;
 
 /**
  * Returns the time of the next trial restore, which may be infinite. A backup without a state since it passed one gets
@@ -52,7 +54,8 @@ export function verificationDueMicros(
   newest: State | null,
   { verifyMs, restMs }: BackupLimits,
 ): number {
-  const hasPassed = verified?.problem === null && newest !== null && newest.micros <= verified.atMicros;
+  const hasPassed =
+    verified?.problem === null && newest !== null && newest.micros <= verified.atMicros + STAMP_LEAD_MICROS;
   if (verifyMs === 0 || (hasPassed && verifyMs >= restMs)) return Number.POSITIVE_INFINITY;
   const pauseMs = verified?.problem == null ? verifyMs : Math.min(verifyMs, AFTER_FAILURE_MS);
   return (verified?.atMicros ?? begunAtMicros) + pauseMs * 1_000;
