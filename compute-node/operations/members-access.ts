@@ -27,7 +27,7 @@ interface MembersSources {
   open(): Promise<{ readonly log: { readonly members: VolumeMembers } }>;
 }
 
-/** A closed volume's log, which is open for as long as nobody else wants the volume. */
+/** A closed volume's log, which stays open until a request needs the volume. */
 interface BorrowedMembers {
   readonly log: Promise<{ readonly members: VolumeMembers }>;
   readonly isOver: boolean;

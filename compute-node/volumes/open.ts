@@ -83,7 +83,7 @@ export class OpenVolumes {
   }
 
   /**
-   * Takes a closed volume over for maintenance, without an engine and without making room. Whoever wants the volume
+   * Takes a closed volume over for maintenance, without an engine and without making room. A request for the volume
    * meanwhile ends the loan. Returns null if the volume is in use here. The log rejects as `get` does.
    */
   borrowLog(name: string): LogLoan | null {
