@@ -255,7 +255,7 @@ export class CacheFiles {
     const run = async (): Promise<void> => {
       if (interval % KEY_CHECK_INTERVALS === 0) void this.checkKeys();
       if (interval % TOUCH_INTERVALS === 0)
-        for (const { file } of this.#open) void touch(file.index.buffers.path);
+        for (const { file } of this.#open) if (!file.isDeferred) void touch(file.index.buffers.path);
       await this.maintain(interval % TOUCH_INTERVALS === 0);
       if (interval % TIDY_INTERVALS === 0) await this.#directory.tidy().catch(() => undefined);
       this.#schedule(interval + 1);
@@ -321,7 +321,7 @@ export class CacheFiles {
     if (open.heir !== null) open.heir(kept);
     else if (kept !== null && isNewest) this.#addKept(kept);
     else if (kept !== null) this.#remove(kept);
-    this.#account();
+    if (!open.file.isDeferred) this.#account();
   }
 
   #addKept(kept: KeptFile): void {

@@ -350,8 +350,8 @@ export class SqliteLibrary {
   }
 
   /**
-   * Turns a JavaScript function into a C function pointer. Pointers are never freed, but only a few are
-   * created per volume (engine-workers.ts).
+   * Turns a JavaScript function into a C function pointer. Pointers are never freed, so none may be
+   * created per volume (handle/library-bindings.ts).
    */
   callback(signature: string, fn: (...args: never[]) => number): Pointer {
     return this.sqlite3.wasm.installFunction(signature, fn) as unknown as Pointer;

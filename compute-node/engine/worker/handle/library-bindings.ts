@@ -1,0 +1,50 @@
+/**
+ * What the cores of one thread register with their instance of SQLite. A callback is never freed, so each exists once,
+ * and leads to the core that is running.
+ */
+import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
+import type { TempFile } from '../vfs/plain-file.ts';
+import { installVfs, type Vfs } from '../vfs/vfs.ts';
+import { ChangesetApplier } from './apply-changeset.ts';
+import { ChangeCounts } from './change-counts.ts';
+
+export interface CoreCallbacks {
+  onAuthorize(handle: number, action: number, first: Pointer, second: Pointer): number;
+  onProgress(handle: number): number;
+  onBug(error: unknown): void;
+  openTemp(): TempFile;
+}
+
+const instances = new WeakMap<SqliteLibrary, LibraryBindings>();
+
+export class LibraryBindings {
+  /** A core sets this before it calls into SQLite. */
+  current: CoreCallbacks;
+  readonly vfs: Vfs;
+  readonly authorizerCallback: Pointer;
+  readonly progressCallback: Pointer;
+  readonly changesets: ChangesetApplier;
+  readonly changeCounts: ChangeCounts;
+
+  private constructor(lib: SqliteLibrary, first: CoreCallbacks) {
+    this.current = first;
+    this.vfs = installVfs(
+      lib,
+      (error) => this.current.onBug(error),
+      () => this.current.openTemp(),
+    );
+    this.authorizerCallback = lib.callback(
+      'i(pipppp)',
+      (id: number, action: number, a: Pointer, b: Pointer) => this.current.onAuthorize(id, action, a, b),
+    );
+    this.progressCallback = lib.callback('i(p)', (id: number) => this.current.onProgress(id));
+    this.changesets = new ChangesetApplier(lib);
+    this.changeCounts = new ChangeCounts(lib);
+  }
+
+  static of(lib: SqliteLibrary, core: CoreCallbacks): LibraryBindings {
+    const bindings = instances.get(lib) ?? new LibraryBindings(lib, core);
+    instances.set(lib, bindings);
+    return bindings;
+  }
+}
