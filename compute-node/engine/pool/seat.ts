@@ -1,0 +1,110 @@
+/**
+ * A seat is a volume's place in one SQL thread. Through one shared cell, that thread and the main thread agree on who
+ * may touch the volume. The main thread needs no help to take a seat away, since the SQL thread may never return from
+ * another volume's statement.
+ *
+ * Invariants
+ * 1. The thread takes messages only while it has claimed the seat, and touches the volume's shared memory only then or
+ *    while it is tidying.
+ * 2. A seat is revoked only at a rest that the main thread has acknowledged. All output has arrived by then, and the
+ *    unconfirmed messages are exactly those that the thread never takes.
+ * 3. A thread whose claimed seat has ended cannot rest, so it claims no other before it is terminated.
+ */
+
+/** The cell holds the number of the latest rest, or one of these states. */
+const CLAIMED = -1;
+const TIDYING = -2;
+const REVOKED = -3;
+const ENDED = -4;
+const REST_NUMBERS = 0x4000_0000;
+
+/** The main thread's side. */
+export class Seat<Message> {
+  readonly cell = new Int32Array(new SharedArrayBuffer(4));
+  readonly #unconfirmed: Message[] = [];
+  #confirmed = 0;
+  #rest = 0;
+  #isAtRest = true;
+
+  /** The messages that the thread is not known to have taken. */
+  get unconfirmed(): readonly Message[] {
+    return this.#unconfirmed;
+  }
+
+  /** True if the thread's latest post has reported a rest. The thread may have claimed the seat again since. */
+  get isAtRest(): boolean {
+    return this.#isAtRest;
+  }
+
+  get isClaimed(): boolean {
+    return Atomics.load(this.cell, 0) === CLAIMED;
+  }
+
+  /** True once a thread that was tidying at the end has finished. */
+  get isReleased(): boolean {
+    return Atomics.load(this.cell, 0) === REVOKED;
+  }
+
+  add(message: Message): void {
+    this.#unconfirmed.push(message);
+  }
+
+  /** Call it for each post, with the thread's count of taken messages. Returns those that are newly confirmed. */
+  confirm(taken: number): readonly Message[] {
+    const messages = this.#unconfirmed.splice(0, taken - this.#confirmed);
+    this.#confirmed = taken;
+    this.#isAtRest = false;
+    return messages;
+  }
+
+  /** Call it once the output before this rest has been handled. */
+  acknowledge(rest: number): void {
+    this.#rest = rest;
+    this.#isAtRest = true;
+  }
+
+  revoke(): boolean {
+    return Atomics.compareExchange(this.cell, 0, this.#rest, REVOKED) === this.#rest;
+  }
+
+  /** Gives the seat up in any state, and returns what the thread was doing with it. */
+  end(): 'free' | 'claimed' | 'tidying' {
+    const before = Atomics.exchange(this.cell, 0, ENDED);
+    if (before === CLAIMED) return 'claimed';
+    return before === TIDYING ? 'tidying' : 'free';
+  }
+}
+
+/** The SQL thread's side. */
+export class SeatClaim {
+  readonly #cell: Int32Array;
+  #rest = 0;
+
+  constructor(cell: Int32Array) {
+    this.#cell = cell;
+  }
+
+  claim(): boolean {
+    return this.#change(this.#rest, CLAIMED);
+  }
+
+  /** Ends the claim. Returns the number to report, or null if the seat has ended. */
+  rest(): number | null {
+    this.#rest = (this.#rest + 1) % REST_NUMBERS;
+    return this.#change(CLAIMED, this.#rest) ? this.#rest : null;
+  }
+
+  /** Tidying is brief work on the page cache of a volume at rest. It runs no SQL, and has no output. */
+  beginTidying(): boolean {
+    return this.#change(this.#rest, TIDYING);
+  }
+
+  endTidying(): void {
+    // The main thread never writes to the cell of a seat that has ended.
+    if (!this.#change(TIDYING, this.#rest)) Atomics.store(this.#cell, 0, REVOKED);
+  }
+
+  #change(from: number, to: number): boolean {
+    return Atomics.compareExchange(this.#cell, 0, from, to) === from;
+  }
+}
