@@ -18,7 +18,7 @@ import { DEFAULT_SESSION_LIMITS } from '../compute-node/session/limits.ts';
 import { idleTimers } from '../compute-node/session/idle-timers.ts';
 import { Sessions } from '../compute-node/session/sessions.ts';
 import { type MemoryPlan, planMemory } from '../compute-node/memory-plan.ts';
-import { engineLimits } from '../compute-node/server/node-limits.ts';
+import { engineLimits, poolLimits } from '../compute-node/server/node-limits.ts';
 import { ENGINE_WORKER_URL } from '../compute-node/server/start.ts';
 import { containerMemoryBytes } from '../src/adapters/container-memory.ts';
 import { setMemoryAllowance } from '../src/adapters/process-memory.ts';
@@ -144,6 +144,7 @@ async function joinCluster(
     dialBy,
     workerUrl: ENGINE_WORKER_URL,
     engineLimits: engineLimits(config, plan),
+    poolLimits: poolLimits(plan),
     cacheFiles: cacheFilesOf(config),
     commitTimeoutMs: config.commitTimeoutMs ?? DEFAULT_COMMIT_TIMEOUT_MS,
     deadlines: deadlinesIn(config),

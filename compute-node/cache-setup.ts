@@ -76,7 +76,7 @@ export async function openDiskCache(
   };
 }
 
-/** Call it as the volume's engine opens. `current` returns the volume's durable state. */
+/** Call it as the volume's engine wakes. `current` returns the volume's durable state. */
 export function historyOf(
   context: HistoryContext,
   volume: VolumeId,

@@ -8,6 +8,7 @@ import type { BackupConfig } from './backup/config.ts';
 import type { CacheFileOptions } from './cache-setup.ts';
 import type { EngineLimits } from './engine/api.ts';
 import type { ModelProvider } from './engine/model-calls.ts';
+import type { PoolLimits } from './engine/pool/limits.ts';
 import type { Regions } from './global/link/messages.ts';
 import type { Dial } from './peers/links.ts';
 import type { Deadlines } from '../src/base/deadlines.ts';
@@ -42,6 +43,8 @@ export interface ComputeNodeOptions {
   /** The built engine worker. */
   readonly workerUrl: URL;
   readonly engineLimits: EngineLimits;
+  /** The defaults suit a large machine. */
+  readonly poolLimits?: Partial<PoolLimits>;
   /** The node has no cache files if this is absent. */
   readonly cacheFiles?: CacheFileOptions | undefined;
   readonly commitTimeoutMs: number;

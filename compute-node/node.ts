@@ -42,6 +42,7 @@ import { ReplicaSourceOnNode } from './embedded-replicas/source.ts';
 import type { EngineConnection, ImportFile, ImportSource } from './engine/api.ts';
 import type { CacheFiles } from './engine/cache/cache-files.ts';
 import { openImport } from './engine/import-database.ts';
+import type { PoolStatus } from './engine/pool/thread-pool.ts';
 import type { RunningBatches } from './engine/running-batches.ts';
 import { ScratchSpace } from './engine/scratch/scratch-space.ts';
 import { prepareTempDirectory } from './engine/scratch/temp-directory.ts';
@@ -188,6 +189,8 @@ export class ComputeNode {
       meterOf: (volume) => this.insights.meterOf(volume),
       workerUrl: options.workerUrl,
       limits: options.engineLimits,
+      poolLimits: options.poolLimits,
+      logger,
       settings: directory.settings,
       level: directory.level,
       models: options.models,
@@ -383,13 +386,17 @@ export class ComputeNode {
     return this.#directory.level;
   }
 
-  /** The number of SQL engines on this node, each of which uses a thread and memory. */
+  /** The number of SQL engines on this node, and of spare threads. */
   get engines(): { readonly volumes: number; readonly moments: number; readonly spare: number } {
     return {
       volumes: this.#parts.volumes.opened().length,
       moments: this.#parts.volumes.openPointsInTime().length,
-      spare: this.#engines.spares,
+      spare: this.#engines.status.spares,
     };
+  }
+
+  get sqlThreads(): PoolStatus {
+    return this.#engines.status;
   }
 
   /** Runs a full scrub. A null `volume` or `nodeId` selects all volumes or all storage nodes. */

@@ -124,8 +124,20 @@ const SETTINGS = {
   maxOpenVolumes: {
     key: 'maxOpenVolumes',
     placeholder: 'N',
-    help: 'maximum number of open volumes; default 64, or fewer in a small container',
+    help: 'maximum number of open volumes, asleep or awake; default 16384, or fewer in a small container',
     parse: wholeNumber(1),
+  },
+  maxSqlThreads: {
+    key: 'maxSqlThreads',
+    placeholder: 'N',
+    help: 'maximum number of volumes that have a running statement, an open transaction or session state at one time; default 64, or fewer in a small container',
+    parse: wholeNumber(1),
+  },
+  threadPerVolume: {
+    key: 'threadPerVolume',
+    placeholder: 'yes|no',
+    help: 'never let two volumes use the same SQL thread and its memory, at 20 MiB for each awake volume; default no',
+    parse: yesOrNo(),
   },
   pgPages: {
     key: 'pgPages',
@@ -209,7 +221,7 @@ const SETTINGS = {
   idleCloseMs: {
     key: 'idleCloseMs',
     placeholder: 'MS',
-    help: 'close a volume that has been idle for this long (it reopens on demand), 0 to disable; default 300000',
+    help: 'close a volume that has been idle for this long (it reopens on demand), 0 to disable; by default it stays open and sleeps',
     parse: wholeNumber(0),
   },
   defaultConsistency: {

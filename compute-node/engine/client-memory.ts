@@ -1,5 +1,6 @@
-/** The state that a client's connection keeps between statements, across SQLite handles and threads. */
+/** The state that a client's connection and its volume keep between statements, across SQLite handles and threads. */
 import type { Lsn } from '../../src/log/lsn.ts';
+import type { SqlError } from './api.ts';
 
 /** The row counts that changes() and total_changes() return. */
 export interface Changes {
@@ -17,4 +18,31 @@ export interface ClientMemory {
   readonly busyTimeoutMs: number;
   /** The client's `PRAGMA foreign_keys`, or null to use the volume's setting. */
   readonly foreignKeys: boolean | null;
+  /** The argument of `PRAGMA auto_vacuum`, which takes effect at the next VACUUM. */
+  readonly autoVacuum?: string | null;
+}
+
+/** All state of a connection that needs no particular thread. */
+export interface ClientState {
+  readonly connection: number;
+  readonly memory: ClientMemory | null;
+  readonly hasState: boolean;
+  /** The reason why its transaction was rolled back, until the client ends it. */
+  readonly lost: SqlError | null;
+}
+
+/** SQL texts, each with a time, oldest first. */
+export type TimedTexts = readonly (readonly [sql: string, atMs: number])[];
+/** Only the newest texts follow a volume to another thread. The others are learned again. */
+export const MAX_CARRIED_TEXTS = 16;
+
+/** What a writer thread has learned about its volume. A field's value is replaced when it changes, never modified. */
+export interface VolumeMemory {
+  /** Reader threads outlive a writer's seat, so the next seat must not use a number for another schema. */
+  readonly schemaVersion: number;
+  /** See MaxSize. */
+  readonly maxBytes: number | null;
+  readonly smallestBytes: number;
+  readonly longReads: TimedTexts | null;
+  readonly contended: TimedTexts;
 }

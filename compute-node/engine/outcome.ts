@@ -19,3 +19,11 @@ export function outcomeUnknown(cause: unknown): unknown {
 export function interrupted(): TidemarkError {
   return new TidemarkError('INTERRUPTED', 'the batch was interrupted');
 }
+
+export function brokenError(cause: unknown): TidemarkError {
+  const message = cause instanceof Error ? cause.message : String(cause);
+  return new TidemarkError('UNAVAILABLE', `the SQL engine crashed: ${message}`, {
+    cause,
+    nextStep: 'Reconnect to reopen the volume. Please report this error, and include the log.',
+  });
+}

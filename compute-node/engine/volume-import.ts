@@ -6,10 +6,9 @@ import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import type { VolumeLog } from '../log/volume-log.ts';
 import type { ImportSource, TransferProgress } from './api.ts';
-import { brokenError } from './engine-thread.ts';
 import { submitPages, type PresentHeader } from './import-database.ts';
 import type { MtrIntake } from './mtr-intake.ts';
-import { outcomeUnknown } from './outcome.ts';
+import { brokenError, outcomeUnknown } from './outcome.ts';
 import type { FromWorker, ToWorker } from './worker-messages.ts';
 
 /** How long an import waits for earlier MTRs to be submitted. */
@@ -76,7 +75,7 @@ export class VolumeImport {
     else this.#inFlight?.onRefused(new TidemarkError(message.error.code, message.error.message));
   }
 
-  /** Fails the current import because the engine has ended. */
+  /** Fails the current import because the engine has ended or has found no thread for it. */
   abandon(reason: TidemarkError): void {
     this.#inFlight?.onRefused(reason);
     this.#inFlight?.onEnded();

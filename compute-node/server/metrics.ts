@@ -50,6 +50,7 @@ export function metricsText(
         return [{ volume: name, region, other_region: other }, pick({ ...status, ...secondary })];
       }),
     );
+  const pool = node.sqlThreads;
   const files = node.cacheFiles?.status;
   const ofFiles = (field: keyof CacheFilesStatus): readonly Sample[] =>
     files === undefined ? [] : [[{}, files[field]]];
@@ -99,6 +100,30 @@ export function metricsText(
       'SQL engines by kind: for volumes, for past points in time, and spare ones.',
       Object.entries(node.engines).map(([kind, count]) => [{ kind }, count]),
     ),
+    gauge('sql_threads', 'SQL threads by role: writer or reader.', [
+      [{ role: 'writer' }, pool.writers],
+      [{ role: 'reader' }, pool.readers],
+    ]),
+    gauge('sql_threads_limit', 'Maximum number of writer threads (--max-sql-threads).', [
+      [{}, pool.maxWriters],
+    ]),
+    gauge('sql_thread_waiting_volumes', 'Volumes with work that no SQL thread has started yet.', [
+      [{}, pool.waitingVolumes],
+    ]),
+    counter('sql_thread_moves_total', 'Moves of a volume from a busy SQL thread to another.', [
+      [{}, pool.moves],
+    ]),
+    counter(
+      'sql_thread_refusals_total',
+      'Times that the waiting work of a volume was refused with OVERLOADED for lack of a SQL thread.',
+      [[{}, pool.refusals]],
+    ),
+    gauge('awake_volumes', 'Open volumes, read replicas and points in time that have a page cache.', [
+      [{}, pool.awakeVolumes],
+    ]),
+    counter('volume_wakes_total', 'Times that a sleeping or newly opened volume got a page cache.', [
+      [{}, pool.wakes],
+    ]),
     gauge('websockets', 'Open WebSockets.', [[{}, sessions.webSockets]]),
     gauge(
       'vcl',

@@ -4,6 +4,7 @@ import { resolve } from 'node:path';
 import { scaledToMemory } from '../../src/adapters/process-memory.ts';
 import { DEFAULT_COMMIT_TIMEOUT_MS, MAX_SQL_BYTES, MIB } from '../../src/base/limits.ts';
 import type { EngineLimits } from '../engine/api.ts';
+import type { PoolLimits } from '../engine/pool/limits.ts';
 import type { MemoryPlan, MemorySettings } from '../memory-plan.ts';
 import { DEFAULT_SESSION_LIMITS, type SessionLimits } from '../session/limits.ts';
 import { DEFAULT_HRANA_LIMITS, type HranaLimits } from './transport/limits.ts';
@@ -57,4 +58,12 @@ export function hranaLimits({ requestsBytes, resultsBytes, allowance }: MemoryPl
 export function sessionLimits({ allowance }: MemoryPlan): SessionLimits {
   const full = DEFAULT_SESSION_LIMITS;
   return { ...full, maxStreams: Math.floor(full.maxStreams * allowance.scale) };
+}
+
+export function poolLimits({
+  maxSqlThreads,
+  threadPerVolume,
+  maxAwakeVolumes,
+}: MemoryPlan): Partial<PoolLimits> {
+  return { maxSqlThreads, threadPerVolume, maxAwakeVolumes };
 }

@@ -23,7 +23,7 @@ import type { BackupConfig } from '../backup/config.ts';
 import { memoryWarning, planMemory } from '../memory-plan.ts';
 import type { DefaultConsistencies } from './http/consistency.ts';
 import { startHttpServer } from './http-server.ts';
-import { type EngineSettings, engineLimits, hranaLimits, sessionLimits } from './node-limits.ts';
+import { type EngineSettings, engineLimits, hranaLimits, poolLimits, sessionLimits } from './node-limits.ts';
 import { DEFAULT_VOLUME } from './http/routes.ts';
 import { metricsText } from './metrics.ts';
 import { Ineligible } from '../volumes/eligibility.ts';
@@ -90,7 +90,7 @@ export interface ComputeNodeConfig extends EngineSettings, ExpectedClaims, Regio
   readonly balance?: boolean;
   /** The consistency level of reads whose clients specify none. */
   readonly defaultConsistency?: DefaultConsistencies;
-  /** An idle volume is closed after this time. The default is 5 minutes, and 0 means never. */
+  /** An idle volume is closed after this time. If this is absent or 0, it only sleeps. */
   readonly idleCloseMs?: number;
   /** See `isLevelRaised` in ComputeNodeOptions. */
   readonly autoUpgrade?: boolean;
@@ -112,7 +112,6 @@ export interface RunningComputeNode {
 /** Where the build puts the engine's worker, beside this module. */
 export const ENGINE_WORKER_URL = new URL('../engine/worker/main.js', import.meta.url);
 const DEFAULT_AUDIT_LOG_BYTES = 64 * MIB;
-const DEFAULT_IDLE_CLOSE_MS = 5 * 60_000;
 /** The part of a shutdown in which clients can finish. The rest is for closing the volumes and the last uploads. */
 const CLIENTS_FINISH_MS = 0.7 * CLOSE_PROCESS_TIMEOUT_MS;
 
@@ -211,6 +210,8 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       dialBy,
       workerUrl: ENGINE_WORKER_URL,
       engineLimits: engineLimits(config, plan),
+      // An operator who has set --idle-close-ms expects warm caches until then.
+      poolLimits: { ...poolLimits(plan), keepsLargeCaches: config.idleCloseMs !== undefined },
       cacheFiles: isSet(config.cacheDir)
         ? {
             directory: resolve(config.cacheDir),
@@ -224,7 +225,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       pgPages: config.pgPages ?? DEFAULT_PG_PAGES,
       windowMs: config.windowMs ?? DEFAULT_WINDOW_MS,
       ...(config.label === undefined ? {} : { label: config.label }),
-      ...(config.idleCloseMs === 0 ? {} : { idleCloseMs: config.idleCloseMs ?? DEFAULT_IDLE_CLOSE_MS }),
+      ...(config.idleCloseMs ? { idleCloseMs: config.idleCloseMs } : {}),
       ...(config.slowStatementMs ? { slowStatementMs: config.slowStatementMs } : {}),
       backup: config.backup,
       models,

@@ -2,6 +2,8 @@
  * Remembers the clones that this node has just created. A clone is usually opened right away, before any
  * other node has used it, so its first opening skips the name lookup and the search for a primary. If another
  * node was faster after all, the higher epoch wins as usual.
+ *
+ * An empty volume skips only the lookup, because several nodes often create and open one at the same time.
  */
 import { isTidemarkError } from '../../src/base/errors.ts';
 import type { Clock } from '../../src/env/env.ts';
@@ -16,8 +18,8 @@ const RECENT_MS = 1_000;
 
 export interface RecentClone {
   readonly named: NamedVolume;
-  /** The epoch of the clone's origin manifest. */
-  readonly epoch: Epoch;
+  /** The epoch of the clone's origin manifest, or null to search for a primary. */
+  readonly epoch: Epoch | null;
 }
 
 export class RecentClones {

@@ -5,7 +5,7 @@
  * Each has a slot (slot.ts), which holds its state.
  *
  * Invariants
- * 1. The number of entries is bounded, because each holds an engine worker and a page cache. To make room,
+ * 1. The number of entries is bounded, because each takes memory even while it sleeps. To make room,
  *    one without connections is closed, or else one whose connections are all idle and have no state.
  * 2. A volume is not closed as idle, or to make room, while it could not be opened again: reads need three
  *    storage nodes, but a takeover needs four.
@@ -57,7 +57,6 @@ interface VolumeRegistryOptions {
    * NO_QUORUM and DATA_AT_RISK. It must call `onEnded` when the engine fails or the epoch ends.
    */
   readonly open: (name: string, onEnded: OnEnded) => Promise<OpenedVolume>;
-  /** Each open volume holds an engine worker and a page cache. */
   readonly maxOpenVolumes: number;
   /** Returns true if the volume could be reopened (invariant 2). The default is always true. */
   readonly canReopen?: (volume: OpenedVolume) => boolean;
@@ -106,7 +105,7 @@ export class VolumeRegistry {
 
   /**
    * Returns the point in time with this key, and opens it with `open` if necessary. It stays open at least
-   * until it is released. If all its uses are brief, it is closed then, which frees its thread for the next one.
+   * until it is released. If all its uses are brief, it is closed then, which frees its page cache.
    */
   async holdPast(
     key: string,
@@ -279,14 +278,18 @@ export class VolumeRegistry {
   }
 
   async #makeRoom(): Promise<void> {
-    for (;;) {
+    // Every entry has a slot, so below the limit nothing needs to be counted.
+    while (this.#volumes.size + this.#pointsInTime.size >= this.#options.maxOpenVolumes) {
       const volumes = occupied(this.#volumes);
       const pointsInTime = occupied(this.#pointsInTime);
       if (volumes.length + pointsInTime.length < this.#options.maxOpenVolumes) return;
-      const candidates = [...volumes.filter(({ slot }) => this.#mayClose(slot)), ...pointsInTime];
-      const closing =
-        longestIdle(candidates, isUnused)?.closeNow() ??
-        longestIdle(candidates, isAtRest)?.closeNow(evicted());
+      const byLastUse = [...volumes, ...pointsInTime].sort((a, b) => a.entry.lastUsed - b.entry.lastUsed);
+      const longestIdle = (isIdle: typeof isUnused): VolumeSlot<OpenedPast> | undefined =>
+        byLastUse.find(({ key, slot, entry }) => {
+          const volume = this.#volumes.get(key);
+          return isIdle(entry) && (volume !== slot || this.#mayClose(volume));
+        })?.slot;
+      const closing = longestIdle(isUnused)?.closeNow() ?? longestIdle(isAtRest)?.closeNow(evicted());
       if (closing === undefined) {
         throw new TidemarkError(
           'OVERLOADED',
@@ -341,15 +344,6 @@ function isUnused({ state, holds }: SlotEntry<OpenedPast>): boolean {
 
 function isAtRest({ state, holds }: SlotEntry<OpenedPast>): boolean {
   return state.kind === 'open' && holds === 0 && state.volume.engine.isAtRest;
-}
-
-/** Returns the least recently used slot whose entry satisfies `isIdle`. */
-function longestIdle(
-  candidates: readonly Occupied<OpenedPast>[],
-  isIdle: (entry: SlotEntry<OpenedPast>) => boolean,
-): VolumeSlot<OpenedPast> | undefined {
-  const byLastUse = [...candidates].sort((a, b) => a.entry.lastUsed - b.entry.lastUsed);
-  return byLastUse.find(({ entry }) => isIdle(entry))?.slot;
 }
 
 /** DEPOSED makes an idle connection reopen the volume with its next statement. */

@@ -4,7 +4,7 @@ import { createRequire } from 'node:module';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Engine } from '../../compute-node/engine/api.ts';
-import { openEngine } from '../../compute-node/engine/engine.ts';
+import { openEngine } from '../support/open-engine.ts';
 import { testLimits } from '../support/core-harness.ts';
 import { engineWorkerUrl } from '../support/engine-worker.ts';
 import { startTestServer, type TestServer } from '../support/hrana-server.ts';

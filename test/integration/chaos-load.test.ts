@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, it } from 'vitest';
-import { openEngine } from '../../compute-node/engine/engine.ts';
+import { openEngine } from '../support/open-engine.ts';
 import { type Judgement, Load } from '../chaos/load.ts';
 import { connect } from '../chaos/workload/connection.ts';
 import { testLimits } from '../support/core-harness.ts';

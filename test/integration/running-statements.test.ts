@@ -6,7 +6,7 @@ import { connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Engine } from '../../compute-node/engine/api.ts';
-import { openEngine } from '../../compute-node/engine/engine.ts';
+import { openEngine } from '../support/open-engine.ts';
 import type { RunningStatement } from '../../compute-node/engine/running-batches.ts';
 import { adminHandler } from '../../compute-node/server/admin/handler.ts';
 import type { ComputeNode } from '../../compute-node/node.ts';

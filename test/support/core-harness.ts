@@ -16,6 +16,7 @@ import { unpackChanges } from '../../compute-node/engine/mtr-packing.ts';
 import type { FileBuffers } from '../../compute-node/engine/cache/file-index.ts';
 import { SharedPages } from '../../compute-node/engine/cache/shared-pages.ts';
 import { avoidWasmInliningBug } from '../../compute-node/engine/wasm/v8-flags.ts';
+import { CarriedState } from '../../compute-node/engine/pool/carried-state.ts';
 import { EngineCore } from '../../compute-node/engine/worker/core.ts';
 import type { Host } from '../../compute-node/engine/worker/vfs/host.ts';
 import type { LongReads } from '../../compute-node/engine/worker/long-reads.ts';
@@ -73,7 +74,9 @@ export interface StepResult {
 
 export class CoreHarness {
   readonly volume: MemoryVolume;
-  readonly core: EngineCore;
+  core: EngineCore;
+  readonly #newCore: () => EngineCore;
+  readonly #carried = new CarriedState();
   readonly messages: FromWorker[] = [];
   readonly outputs = new Map<number, ProgramOutput>();
   readonly interrupted = new Map<number, number>();
@@ -147,16 +150,39 @@ export class CoreHarness {
         return this.#responsesAtMs > this.nowMs ? null : (this.#responses.shift() ?? null);
       },
     };
-    this.core = new EngineCore(lib, host, {
-      limits,
-      headLsn: volume.headLsn,
-      databaseName: 'test',
-      readonlyReason: null,
-      enforcesForeignKeys: true,
-      level,
-      pages: this.pages,
-      ...(longReads === undefined ? {} : { longReads }),
-    });
+    this.#newCore = () =>
+      new EngineCore(lib, host, {
+        restoration: this.#carried.restoration,
+        limits,
+        headLsn: volume.headLsn,
+        databaseName: 'test',
+        readonlyReason: null,
+        enforcesForeignKeys: true,
+        level,
+        pages: this.pages,
+        ...(longReads === undefined ? {} : { longReads }),
+      });
+    this.core = this.#startCore();
+  }
+
+  #startCore(): EngineCore {
+    const core = this.#newCore();
+    const accept = core.accept.bind(core);
+    core.accept = (message) => {
+      this.#carried.noteMessage(message);
+      accept(message);
+    };
+    return core;
+  }
+
+  /** Replaces the core as a move to another thread does, if it is at rest. */
+  #move(): void {
+    const state = this.core.isDurable && this.#responses.length === 0 ? this.core.tryRest() : null;
+    if (state === null) return;
+    this.#carried.noteRest({ number: 0, ...state });
+    this.core.tidy();
+    assert(this.core.closeHandles(), 'a core at rest could not close its handles');
+    this.core = this.#startCore();
   }
 
   static async create(
@@ -206,6 +232,7 @@ export class CoreHarness {
     this.#lastRun += 1;
     this.outputs.set(this.#lastRun, { events: [], lsn: 0, needsConfirmation: [], bytes: 0, done: null });
     this.#runConnections.set(this.#lastRun, connection);
+    if (process.env.TIDEMARK_TEST_MOVES === '1') this.#move();
     this.core.accept({ kind: 'run', connection, run: this.#lastRun, source });
     return this.#lastRun;
   }

@@ -6,8 +6,8 @@ import { freeSpaceOf, requireFreeSpace } from '../../../src/adapters/free-space.
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { sqlSettingsOf } from '../../../src/register/settings.ts';
 import { checkDatabase } from '../../engine/worker/import/check-database.ts';
-import { failThread } from '../../engine/worker/fail-thread.ts';
-import { lowerThreadPriority } from '../../engine/worker/thread-priority.ts';
+import { failThread } from '../../engine/worker/thread/fail-thread.ts';
+import { lowerThreadPriority } from '../../engine/worker/thread/thread-priority.ts';
 import { openArchive } from '../archive/archive.ts';
 import { chooseState, stateText } from './choose.ts';
 import { labelDamage, olderDamage } from './inspect.ts';

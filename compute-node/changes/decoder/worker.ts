@@ -4,7 +4,7 @@ import { assert } from '../../../src/base/assert.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { ScratchSpace } from '../../engine/scratch/scratch-space.ts';
 import { SqliteLibrary } from '../../engine/worker/sqlite/sqlite-library.ts';
-import { lowerThreadPriority } from '../../engine/worker/thread-priority.ts';
+import { lowerThreadPriority } from '../../engine/worker/thread/thread-priority.ts';
 import { CatalogReader } from './catalog.ts';
 import { LineProducer } from './line-producer.ts';
 import {

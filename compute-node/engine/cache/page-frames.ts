@@ -18,8 +18,8 @@ export interface ChunkUpdate {
 
 /** The origin of the updates for a cache that changes its size. */
 export interface ChunkSource {
-  /** Returns the next update without waiting for the event loop. */
-  receive(): ChunkUpdate | undefined;
+  /** Applies the updates that have been posted, without waiting for the event loop. */
+  catchUp(): void;
   onDropped(chunks: readonly ArrayBufferLike[]): void;
 }
 
@@ -46,10 +46,9 @@ export class PageFrames {
   }
 
   #chunkOf(slot: number, generation: number): Uint8Array {
-    while (this.#generation < generation) {
-      const update = this.#source?.receive();
-      assert(update !== undefined, 'a change of the page cache was announced before it was sent');
-      this.apply(update);
+    if (this.#generation < generation) {
+      this.#source?.catchUp();
+      assert(this.#generation >= generation, 'a change of the page cache was announced before it was sent');
     }
     return this.#chunks[slot >>> CHUNK_BITS] as Uint8Array;
   }

@@ -161,6 +161,15 @@ export class PageSlots {
     return slot >>> this.#partBits < (this.#cells[(slot & this.partMask) * PART_CELLS + USED] as number);
   }
 
+  /** Returns the cached pages, except those that were fetched ahead and never read. No thread may have the cache. */
+  pagesInUse(): number[] {
+    const pages: number[] = [];
+    for (let slot = 0, end = this.capacity; slot < end; slot += 1)
+      if (this.isUsed(slot) && ((this.flags[slot] as number) & (VACANT | AHEAD)) === 0)
+        pages.push(this.page[slot] as number);
+    return pages;
+  }
+
   /** Makes `isUsed` false for a part that may be half changed. */
   abandon(part: number): void {
     this.#cells[part * PART_CELLS + USED] = 0;

@@ -1,7 +1,7 @@
 /**
  * One budget for the memory of SQLite in all threads of the process: its WebAssembly heaps and its temporary
  * files. What counts is the size of a heap, not what is in use, because a heap never shrinks
- * (worker/heap-renewal.ts replaces it).
+ * (worker/thread/heap-renewal.ts replaces it).
  *
  * Invariants
  * 1. Each thread writes only its own cell, and the main thread clears it at the thread's exit, so a terminated

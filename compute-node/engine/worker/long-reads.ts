@@ -3,6 +3,7 @@
  * the next time. Exceeding the limit in the writer thread is weak evidence: the statement may have waited for
  * a CPU, or been the first of its kind.
  */
+import { MAX_CARRIED_TEXTS, type TimedTexts } from '../client-memory.ts';
 
 /** Twice the time after which a read is offloaded (TIMEOUT_MS in connection.ts). */
 const LONG_MS = 20;
@@ -18,6 +19,13 @@ const LONG_LITERAL_LENGTH = 256;
 export class LongReads {
   /** Each text with its expiry time, oldest first. */
   readonly #texts = new Map<string, number>();
+  /** The texts that follow the volume to its next seat. */
+  newest: TimedTexts = [];
+
+  restore(texts: TimedTexts): void {
+    this.newest = texts;
+    for (const [text, endMs] of texts) this.#texts.set(text, endMs);
+  }
 
   has(sql: string, nowMs: number): boolean {
     if (this.#texts.size === 0) return false;
@@ -32,9 +40,10 @@ export class LongReads {
   /** Records how long a statement took in a reader thread. */
   note(sql: string, tookMs: number, nowMs: number): void {
     const text = withoutLongLiterals(sql);
-    this.#texts.delete(text);
+    if (this.#texts.delete(text)) this.newest = this.newest.filter(([other]) => other !== text);
     if (tookMs < LONG_MS || text.length > MAX_TEXT_LENGTH) return;
     this.#texts.set(text, nowMs + CACHED_MS);
+    this.newest = [...this.#texts].slice(-MAX_CARRIED_TEXTS);
     const oldest = this.#texts.keys().next();
     if (this.#texts.size > MAX_TEXTS && oldest.done !== true) this.#texts.delete(oldest.value);
   }

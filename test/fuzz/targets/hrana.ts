@@ -8,7 +8,7 @@ import type { SeededRandom } from '../../support/seeded-random.ts';
 import { type HttpServer, startHttpServer } from '../../../compute-node/server/http-server.ts';
 import { DEFAULT_HRANA_LIMITS } from '../../../compute-node/server/transport/limits.ts';
 import type { Engine } from '../../../compute-node/engine/api.ts';
-import { openEngine } from '../../../compute-node/engine/engine.ts';
+import { openEngine } from '../../support/open-engine.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../compute-node/session/limits.ts';
 import { idleTimers } from '../../../compute-node/session/idle-timers.ts';
 import { Sessions } from '../../../compute-node/session/sessions.ts';

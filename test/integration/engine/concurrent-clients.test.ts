@@ -6,7 +6,7 @@ import { LibsqlDialect } from '@libsql/kysely-libsql';
 import { type Generated, Kysely, sql } from 'kysely';
 import { afterAll, expect, it, onTestFinished } from 'vitest';
 import { isConflict, retryOnConflict } from '../../../client/retry.ts';
-import { openEngine } from '../../../compute-node/engine/engine.ts';
+import { openEngine } from '../../support/open-engine.ts';
 import { AuditLog } from '../../../compute-node/server/audit/audit-log.ts';
 import { silentLogger } from '../../../src/adapters/logger.ts';
 import { testLimits } from '../../support/core-harness.ts';

@@ -6,7 +6,7 @@ import type {
   BatchEvent,
   SqlValue,
 } from '../../../compute-node/engine/api.ts';
-import { openEngine } from '../../../compute-node/engine/engine.ts';
+import { openEngine } from '../../support/open-engine.ts';
 import { stepOf, testLimits } from '../../support/core-harness.ts';
 import { engineWorkerUrl } from '../../support/engine-worker.ts';
 import { MemoryVolume, type MemoryVolumeOptions } from '../../support/memory-volume.ts';

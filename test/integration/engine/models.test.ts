@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { BatchEvent, EngineConnection } from '../../../compute-node/engine/api.ts';
-import { openEngine } from '../../../compute-node/engine/engine.ts';
+import { openEngine } from '../../support/open-engine.ts';
 import type { StatementUse } from '../../../compute-node/engine/statement-use.ts';
 import { openModels } from '../../../compute-node/models/models.ts';
 import type { ComputeNode } from '../../../compute-node/node.ts';

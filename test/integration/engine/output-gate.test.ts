@@ -2,7 +2,7 @@
  * Tests when output is sent. It is held until VDL covers it, confirmed after it was computed, and never sent
  * after the epoch has ended.
  */
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import type {
   Engine,
   EngineConnection,
@@ -11,7 +11,7 @@ import type {
   RunOptions,
 } from '../../../compute-node/engine/api.ts';
 import { SqlFailure } from '../../../compute-node/engine/api.ts';
-import { openEngine } from '../../../compute-node/engine/engine.ts';
+import { openEngine } from '../../support/open-engine.ts';
 import { STRONG } from '../../../compute-node/session/consistency.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../compute-node/session/limits.ts';
 import { idleTimers } from '../../../compute-node/session/idle-timers.ts';
@@ -311,7 +311,11 @@ describe('a volume that is full', () => {
     const [a, b] = [await connect(), await connect()];
     await rows(a, 'CREATE TABLE t (x)');
     volume.submitError = 'OVERLOADED';
-    volume.setWritable(false);
+    // If the engine learned earlier that the volume is full, it would not start the first write.
+    vi.spyOn(volume, 'submit').mockImplementationOnce((mtr) => {
+      volume.setWritable(false);
+      return volume.submit(mtr);
+    });
     const first = start(a, 'INSERT INTO t VALUES (1)');
     await until(() => volume.submits === 2);
     await settle();

@@ -1,9 +1,7 @@
 /** Long reads continue in threads of their own, with the same results. */
-import type { Worker } from 'node:worker_threads';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { Engine, EngineConnection, BatchEvent, SqlValue } from '../../../compute-node/engine/api.ts';
-import { startEngineWorker } from '../../../compute-node/engine/engine-workers.ts';
-import { openEngine } from '../../../compute-node/engine/engine.ts';
+import { openEngine } from '../../support/open-engine.ts';
 import { stepOf, testLimits } from '../../support/core-harness.ts';
 import { engineWorkerUrl } from '../../support/engine-worker.ts';
 import { MemoryVolume } from '../../support/memory-volume.ts';
@@ -20,11 +18,11 @@ afterEach(async () => {
 
 async function open(maxReaders = Number.POSITIVE_INFINITY, volume = new MemoryVolume()) {
   let readers = 0;
-  const takeReader = (): Worker | null => {
+  const mayTakeReader = (): boolean => {
     readers += 1;
-    return readers > maxReaders ? null : startEngineWorker(engineWorkerUrl);
+    return readers <= maxReaders;
   };
-  const engine = await openEngine({ volume, workerUrl: engineWorkerUrl, limits: testLimits, takeReader });
+  const engine = await openEngine({ volume, workerUrl: engineWorkerUrl, limits: testLimits, mayTakeReader });
   opened.push(engine);
   return { volume, engine, connect: () => engine.connect({ readonly: false }) };
 }
@@ -63,6 +61,12 @@ describe('long reads', () => {
     stop.abort();
     expect((await ended).map(({ status }) => status)).toEqual(['rejected', 'rejected']);
     expect(await query(a, 'SELECT count(*) FROM t')).toEqual([[50n]]);
+  });
+
+  it('stay in the writer thread if other volumes have all reader threads', async () => {
+    const a = await (await open(0)).connect();
+    await query(a, 'CREATE TABLE t AS SELECT 1 AS v');
+    expect(await query(a, LONG)).toEqual([[300_000n, '1']]);
   });
 
   it('run beside a write that takes long, short ones too', async () => {

@@ -4,7 +4,7 @@ import { RowWriter } from '../../../compute-node/deploy/apply/row-writer.ts';
 import type { FollowedTable } from '../../../compute-node/deploy/plan/table-plan.ts';
 import { runAll } from '../../../compute-node/deploy/plan/sql.ts';
 import { SpillPool } from '../../../compute-node/deploy/spill/spill-pool.ts';
-import { openEngine } from '../../../compute-node/engine/engine.ts';
+import { openEngine } from '../../support/open-engine.ts';
 import { testLimits } from '../../support/core-harness.ts';
 import { engineWorkerUrl } from '../../support/engine-worker.ts';
 import { MemoryVolume } from '../../support/memory-volume.ts';

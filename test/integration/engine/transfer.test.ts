@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Engine, EngineConnection, TransferProgress } from '../../../compute-node/engine/api.ts';
-import { openEngine } from '../../../compute-node/engine/engine.ts';
+import { openEngine } from '../../support/open-engine.ts';
 import { openImport } from '../../../compute-node/engine/import-database.ts';
 import { stepOf, testLimits } from '../../support/core-harness.ts';
 import { engineWorkerUrl } from '../../support/engine-worker.ts';

@@ -3,8 +3,7 @@ import { afterEach, expect, it } from 'vitest';
 import { writeDump } from '../../../compute-node/dump/dump.ts';
 import { type DumpSource, query } from '../../../compute-node/dump/sql-client.ts';
 import type { Engine } from '../../../compute-node/engine/api.ts';
-import { startEngineWorker } from '../../../compute-node/engine/engine-workers.ts';
-import { type OpenEngineOptions, openEngine } from '../../../compute-node/engine/engine.ts';
+import { type TestEngineOptions, openEngine } from '../../support/open-engine.ts';
 import { LEVELS } from '../../../src/level/levels.ts';
 import { ProcessLevel } from '../../../src/level/process-level.ts';
 import { stepOf, testLimits } from '../../support/core-harness.ts';
@@ -20,7 +19,7 @@ const search = (k: string): string => `SELECT id FROM vector_top_k('near', vecto
 const opened: Engine[] = [];
 afterEach(() => Promise.all(opened.splice(0).map((engine) => engine.close())));
 
-async function open(options: Partial<OpenEngineOptions> = {}) {
+async function open(options: Partial<TestEngineOptions> = {}) {
   const engine = await openEngine({
     volume: new MemoryVolume(),
     workerUrl: engineWorkerUrl,
@@ -43,9 +42,9 @@ it('reaches the writer thread and a running reader thread when the level rises',
   let readers = 0;
   const { values } = await open({
     level,
-    takeReader: () => {
+    mayTakeReader: () => {
       readers += 1;
-      return startEngineWorker(engineWorkerUrl);
+      return true;
     },
   });
   await values('CREATE TABLE t (id INTEGER PRIMARY KEY, v F16_BLOB(2))');

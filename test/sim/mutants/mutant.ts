@@ -34,6 +34,8 @@ export type SeedBias = Pick<SeedOptions, 'weights' | 'faultCount' | 'scenario'>;
  * - engine: the SQL engine against plain SQLite, with delayed durability (arenas/engine.ts).
  * - concurrent: concurrent transactions against a serial run in commit order (arenas/concurrent.ts).
  * - readers: reads on a reader thread while other connections commit (arenas/readers.ts).
+ * - seats: both sides of a seat in a SQL thread, in every order (arenas/pool.ts).
+ * - moves: fixed cases of volumes that move and sleep, on real SQL threads (arenas/pool.ts).
  * - reruns: statements that run again after a miss, against plain SQLite (arenas/reruns.ts).
  * - cache-file: a page cache with its file, whose threads preempt each other (arenas/cache-file.ts).
  * - output: what output a batch releases, and when (arenas/output.ts).
@@ -68,6 +70,8 @@ export type ArenaName =
   | 'engine'
   | 'concurrent'
   | 'readers'
+  | 'seats'
+  | 'moves'
   | 'reruns'
   | 'cache-file'
   | 'output'

@@ -15,6 +15,7 @@ import { LEVELS } from './table/levels.ts';
 import { MEMBERS } from './table/members.ts';
 import { MISS_MUTANTS } from './table/misses.ts';
 import { PEERS_MEMORY } from './table/peers-memory.ts';
+import { POOL_MUTANTS } from './table/pool.ts';
 import { QUORUM_SETS_AND_DAMAGE } from './table/quorum-sets-and-damage.ts';
 import { READERS } from './table/readers.ts';
 import { READS_AND_HISTORY } from './table/reads-and-history.ts';
@@ -41,6 +42,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...SLEEP_MUTANTS,
   ...READS_AND_HISTORY,
   ...READERS,
+  ...POOL_MUTANTS,
   ...MISS_MUTANTS,
   ...CONCURRENT_MUTANTS,
   ...TIMELINE_MUTANTS,

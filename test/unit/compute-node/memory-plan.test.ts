@@ -27,7 +27,9 @@ it.each([8, 24, 512])('gives a machine of %i GiB the full defaults', (gib) => {
     cacheMemoryBytes: (gib * GIB) / 4,
     sqlMemoryBytes: GIB,
     transactionMemoryBytes: 32 * MIB,
-    maxOpenVolumes: 64,
+    maxOpenVolumes: 16_384,
+    maxSqlThreads: 64,
+    maxAwakeVolumes: 2_048,
   });
   expect(hranaLimits(plan)).toEqual({ ...DEFAULT_HRANA_LIMITS, maxBufferedRequestBytes: plan.requestsBytes });
   expect(sessionLimits(plan)).toEqual(DEFAULT_SESSION_LIMITS);
@@ -45,6 +47,8 @@ it('obeys settings, takes their memory from the page caches, and warns if they d
     cacheMemoryBytes: GIB,
     transactionMemoryBytes: 64 * MIB,
     maxOpenVolumes: 99,
+    maxSqlThreads: 70,
+    threadPerVolume: true,
   };
   const plan = planMemory(512 * MIB, settings);
   expect(plan).toMatchObject(settings);

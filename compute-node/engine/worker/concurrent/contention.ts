@@ -10,6 +10,7 @@
  *    overtaken, and its later changes would have no earlier run to be compared with (overtaking.ts).
  */
 import type { SqlValue, Statement } from '../../api.ts';
+import { MAX_CARRIED_TEXTS, type TimedTexts } from '../../client-memory.ts';
 import type { Transcript } from './transcript.ts';
 
 /** A statement is contended for this long after its last conflict. */
@@ -36,9 +37,16 @@ export class Contention {
   readonly #contended = new Map<string, number>();
   readonly #queues = new Map<string, Queue>();
   readonly #claims = new Map<Transcript, Claim>();
+  /** The contended statements that follow the volume to its next seat. */
+  newest: TimedTexts = [];
 
   constructor(nowMs: () => number) {
     this.#nowMs = nowMs;
+  }
+
+  restore(texts: TimedTexts): void {
+    this.newest = texts;
+    for (const [sql, atMs] of texts) this.#contended.set(sql, atMs);
   }
 
   /** Records that the replay of this statement gave another result. A read blames the next write. */
@@ -47,6 +55,7 @@ export class Contention {
     if (sql === undefined || sql.length > MAX_SQL_CHARS) return;
     this.#contended.delete(sql);
     this.#contended.set(sql, this.#nowMs());
+    this.newest = [...this.#contended].slice(-MAX_CARRIED_TEXTS);
     const [oldest = ''] = this.#contended.keys();
     if (this.#contended.size > MAX_CONTENDED) this.#contended.delete(oldest);
   }

@@ -34,6 +34,15 @@ export class MaxSize {
     return this.#bytes;
   }
 
+  get smallestBytes(): number {
+    return this.#smallestBytes;
+  }
+
+  restore(bytes: number | null, smallestBytes: number): void {
+    this.#bytes = bytes;
+    this.#smallestBytes = smallestBytes;
+  }
+
   set(bytes: number | null): void {
     if (bytes !== this.#bytes) this.#smallestBytes = Number.POSITIVE_INFINITY;
     this.#bytes = bytes;

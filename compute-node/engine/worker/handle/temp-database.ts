@@ -37,7 +37,7 @@ export class TempDatabase {
    * puts back the client's own choice, or else the volume's present mode.
    */
   beforeVacuum(): void {
-    if (!this.#hasSetAutoVacuum) return;
+    if (!this.#hasSetAutoVacuum && this.#authorizer.requestedAutoVacuum === null) return;
     const mode =
       this.#authorizer.requestedAutoVacuum ?? String(this.#connection.queryNumber('PRAGMA main.auto_vacuum'));
     this.#authorizer.bypass(() =>

@@ -26,6 +26,10 @@ export async function arenaOf(name: ArenaName, hint: Readonly<Record<string, unk
       return (await import('./concurrent.ts')).concurrent;
     case 'readers':
       return (await import('./readers.ts')).readers;
+    case 'seats':
+      return (await import('./pool.ts')).seats;
+    case 'moves':
+      return (await import('./pool.ts')).moves(hint);
     case 'reruns':
       return (await import('./reruns.ts')).reruns;
     case 'cache-file':

@@ -10,7 +10,7 @@ import type { MergeOutcome } from '../../../../compute-node/diff/merge/outcome.t
 import { restoreRows } from '../../../../compute-node/diff/restore-rows.ts';
 import type { Row } from '../../../../compute-node/diff/side.ts';
 import type { ConflictPolicy, Engine } from '../../../../compute-node/engine/api.ts';
-import { openEngine } from '../../../../compute-node/engine/engine.ts';
+import { openEngine } from '../../../support/open-engine.ts';
 import { decodeExactText, encodeExactText } from '../../../../compute-node/engine/exact-text.ts';
 import { testLimits } from '../../../support/core-harness.ts';
 import { engineWorkerUrl } from '../../../support/engine-worker.ts';

@@ -1,8 +1,7 @@
 /** Tests which long reads get a thread and when, and how long the others wait. */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import type { EngineThread } from '../../../../compute-node/engine/engine-thread.ts';
 import type { OutputMessage } from '../../../../compute-node/engine/batch-run.ts';
-import { ReaderPool } from '../../../../compute-node/engine/reader-pool.ts';
+import { ReaderPool, type ReaderSeat } from '../../../../compute-node/engine/volume/reader-pool.ts';
 import type {
   FromWorker,
   OffloadedRead,
@@ -49,7 +48,7 @@ function bench(maxThreads = Number.POSITIVE_INFINITY, areSlowToStart = false) {
   const interrupted = new Set<number>();
   const pool = new ReaderPool({
     volume,
-    start: (say) => {
+    start: (say, holder) => {
       if (threads.length >= maxThreads) return null;
       const thread: FakeThread = { sent: [], say, isOver: false };
       threads.push(thread);
@@ -57,10 +56,15 @@ function bench(maxThreads = Number.POSITIVE_INFINITY, areSlowToStart = false) {
       return {
         shared: { get: () => 7 },
         send: (message: ToWorker) => void thread.sent.push(message),
+        evict: () => {
+          thread.isOver = true;
+          holder.onEvicted([]);
+          return true;
+        },
         end: () => {
           thread.isOver = true;
         },
-      } as unknown as EngineThread;
+      } as unknown as ReaderSeat;
     },
     isInterrupted: ({ run }) => interrupted.has(run),
     onOutput: (message, credit) => {

@@ -304,6 +304,14 @@ describe('a volume that takes no writes', () => {
 });
 
 describe('a transaction that stays open too long', () => {
+  it('leaves a handle that can be closed, so that its volume frees the heap when it moves', async () => {
+    const own = await CoreHarness.create({ limits: { transactionTimeoutMs: 10 } });
+    own.ok(own.connect(), 'BEGIN IMMEDIATE');
+    own.nowMs += 20;
+    own.core.turn(1);
+    expect([own.core.closeHandles(), own.core.handles]).toEqual([true, 0]);
+  });
+
   it('is rolled back while idle; its statements are refused until it is ended', async () => {
     const { h, a, b } = await withRows({ transactionTimeoutMs: 5_000, busyTimeoutMs: 60_000 });
     h.ok(a, 'BEGIN', 'DELETE FROM t');

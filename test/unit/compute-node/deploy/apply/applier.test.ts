@@ -3,7 +3,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import type { FollowRequest } from '../../../../../compute-node/deploy/api.ts';
 import { Session, withWideningReach } from '../../../../../compute-node/deploy/session.ts';
 import { runQueries } from '../../../../../compute-node/diff/engine-side.ts';
-import { openEngine } from '../../../../../compute-node/engine/engine.ts';
+import { openEngine } from '../../../../support/open-engine.ts';
 import type { FollowRules } from '../../../../../src/register/deployment.ts';
 import { testLimits } from '../../../../support/core-harness.ts';
 import { engineWorkerUrl } from '../../../../support/engine-worker.ts';

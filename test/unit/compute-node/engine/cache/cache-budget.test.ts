@@ -1,9 +1,13 @@
 import fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
 import { CacheBudget } from '../../../../../compute-node/engine/cache/cache-budget.ts';
-import { CHUNK_BYTES, CHUNK_PAGES } from '../../../../../compute-node/engine/cache/page-frames.ts';
+import {
+  CHUNK_BYTES,
+  CHUNK_PAGES,
+  type ChunkUpdate,
+} from '../../../../../compute-node/engine/cache/page-frames.ts';
 import { shareOut } from '../../../../../compute-node/engine/cache/shares.ts';
-import { openCacheView } from '../../../../../compute-node/engine/worker/cache-view.ts';
+import { openCacheView } from '../../../../../compute-node/engine/worker/thread/cache-view.ts';
 
 const closers: (() => void)[] = [];
 afterEach(() => {
@@ -20,7 +24,13 @@ function budgetOf(chunks: number) {
 function volumeIn(budget: CacheBudget, mark: number, limitChunks = 1_000) {
   let busyMs = 0;
   const cache = budget.open(limitChunks * CHUNK_BYTES, () => busyMs);
-  const view = openCacheView(cache.attach());
+  const posted: ChunkUpdate[] = [];
+  const view = openCacheView(
+    cache.attach((update) => posted.push(update)),
+    () => {
+      for (const update of posted.splice(0)) view.apply(update);
+    },
+  );
   const close = () => {
     view.close();
     budget.close(cache);

@@ -1,7 +1,7 @@
 /** The memory budget of the process, over real SQL threads and volumes in memory. */
 import { afterEach, expect, it } from 'vitest';
 import { type Engine, type EngineConnection, SqlFailure } from '../../../../../compute-node/engine/api.ts';
-import { openEngine } from '../../../../../compute-node/engine/engine.ts';
+import { openEngine } from '../../../../support/open-engine.ts';
 import { processMemoryBudget } from '../../../../../compute-node/engine/wasm/memory-budget.ts';
 import { runQueries } from '../../../../../compute-node/diff/engine-side.ts';
 import { MIB } from '../../../../../src/base/limits.ts';

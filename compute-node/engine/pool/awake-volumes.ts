@@ -1,0 +1,77 @@
+/** Limits the number of volumes that are awake, and puts idle ones to sleep. */
+import { processCacheBudget } from '../cache/cache-budget.ts';
+import type { PoolLimits } from './limits.ts';
+
+/** A small cache is filled again with one request, and a large one with many. */
+const SMALL_IDLE_MS = 60_000;
+const LARGE_IDLE_MS = 300_000;
+/** To make room, this many of the least recently used volumes are considered. */
+const CANDIDATES = 16;
+
+export interface Sleeper {
+  readonly hasSmallCache: boolean;
+  /** Called periodically while the volume is awake. */
+  tick(): void;
+  /** Returns false if the volume is in use. */
+  trySleep(): boolean;
+}
+
+export class AwakeVolumes {
+  wakes = 0;
+  readonly #limits: PoolLimits;
+  /** Each volume with the time of the last tick before its latest use, least recently used first. */
+  readonly #volumes = new Map<Sleeper, number>();
+  #newest: Sleeper | null = null;
+  #tickedAtMs = performance.now();
+
+  constructor(limits: PoolLimits) {
+    this.#limits = limits;
+  }
+
+  get size(): number {
+    return this.#volumes.size;
+  }
+
+  /** Returns false if there is no room, because the other volumes are in use. */
+  admit(volume: Sleeper): boolean {
+    if (this.#volumes.size >= this.#limits.maxAwakeVolumes && !this.#makeRoom(true)) return false;
+    if (processCacheBudget.hasTooManyCaches) this.#makeRoom(false);
+    this.wakes += 1;
+    this.#volumes.set(volume, this.#tickedAtMs);
+    this.#newest = volume;
+    return true;
+  }
+
+  noteUse(volume: Sleeper): void {
+    if (volume === this.#newest || !this.#volumes.delete(volume)) return;
+    this.#volumes.set(volume, this.#tickedAtMs);
+    this.#newest = volume;
+  }
+
+  remove(volume: Sleeper): void {
+    this.#volumes.delete(volume);
+  }
+
+  tick(nowMs: number): void {
+    this.#tickedAtMs = nowMs;
+    this.#newest = null;
+    const largeIdleMs = this.#limits.keepsLargeCaches ? Number.POSITIVE_INFINITY : LARGE_IDLE_MS;
+    for (const [volume, usedAtMs] of this.#volumes) {
+      volume.tick();
+      if (nowMs - usedAtMs >= (volume.hasSmallCache ? SMALL_IDLE_MS : largeIdleMs)) volume.trySleep();
+    }
+    if (this.#volumes.size > CANDIDATES && processCacheBudget.hasTooManyCaches) this.#makeRoom(false);
+  }
+
+  #makeRoom(prefersSmall: boolean): boolean {
+    const oldest: Sleeper[] = [];
+    for (const volume of this.#volumes.keys()) {
+      if (volume.hasSmallCache === prefersSmall && volume.trySleep()) return true;
+      if (oldest.push(volume) === CANDIDATES) break;
+    }
+    if (oldest.some((volume) => volume.trySleep())) return true;
+    // They are all in use, so the next attempt considers others.
+    for (const volume of oldest) this.noteUse(volume);
+    return false;
+  }
+}

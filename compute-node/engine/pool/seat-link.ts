@@ -1,0 +1,158 @@
+/** Connects a volume to its seat in one thread: it exchanges messages, serves page requests and shares the page cache. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { TidemarkError } from '../../../src/base/errors.ts';
+import type { VolumeLog } from '../../log/volume-log.ts';
+import type { ChunkUpdate } from '../cache/page-frames.ts';
+import type { VolumeCache } from '../cache/volume-cache.ts';
+import { brokenError } from '../outcome.ts';
+import { fetchPages } from '../page-service.ts';
+import type { SharedState } from '../shared-state.ts';
+import type { FromWorker, ToWorker } from '../worker-messages.ts';
+import { Seat } from './seat.ts';
+import type { Occupant, SqlThread } from './sql-thread.ts';
+import type { Rest, Restoration, SeatReport, VolumeSetup } from '../thread-messages.ts';
+
+/** Tidying takes this long only if a crashed thread has left the cache locked. */
+const TIDYING_TIMEOUT_MS = 10_000;
+const TIDYING_LOOK_MS = 2;
+const NOTHING_TO_RESTORE: Restoration = { messages: [], clients: [], memory: null };
+
+/** What any seat needs from its volume's engine. */
+export interface SeatedVolume {
+  readonly log: VolumeLog;
+  readonly shared: SharedState;
+  cache(): VolumeCache;
+  setup(): VolumeSetup;
+  /** Receives the messages that the thread posted together. */
+  onMessages(messages: readonly FromWorker[]): void;
+  /** Called when the thread has failed. Its messages can no longer be trusted. */
+  onBroken(reason: TidemarkError): void;
+}
+
+export interface SeatHolder {
+  isIdle(): boolean;
+  /** The seat is gone, and its thread never takes these messages. */
+  onEvicted(untaken: readonly ToWorker[]): void;
+  onTaken?(messages: readonly ToWorker[]): void;
+  onRest?(rest: Rest): void;
+}
+
+export class SeatLink implements Occupant {
+  readonly thread: SqlThread;
+  readonly shared: SharedState;
+  readonly seat = new Seat<ToWorker>();
+  readonly #id: number;
+  readonly #volume: SeatedVolume;
+  readonly #holder: SeatHolder;
+  readonly #cache: VolumeCache;
+  readonly #postUpdate = (update: ChunkUpdate): void =>
+    this.thread.postNow({ kind: 'chunks', seat: this.#id, update });
+  #isOver = false;
+
+  constructor(thread: SqlThread, volume: SeatedVolume, holder: SeatHolder, restoration = NOTHING_TO_RESTORE) {
+    this.thread = thread;
+    this.shared = volume.shared;
+    this.#volume = volume;
+    this.#holder = holder;
+    this.#id = thread.admit(this);
+    this.#cache = volume.cache();
+    thread.postNow({
+      kind: 'setup',
+      seat: this.#id,
+      cell: this.seat.cell,
+      shared: this.shared.buffers,
+      cache: this.#cache.attach(this.#postUpdate),
+      volume: volume.setup(),
+      restoration,
+    });
+  }
+
+  send(message: ToWorker): void {
+    if (this.#isOver) return;
+    // A batch must see every commit that was acknowledged before it was called.
+    this.shared.vdl = this.#volume.log.vdl;
+    this.seat.add(message);
+    this.thread.send(this.#id, message);
+  }
+
+  /** Tells other volumes whether this one is expected to keep the thread. */
+  setReserved(isReserved: boolean): void {
+    if (isReserved) this.thread.reservations.add(this.#id);
+    else this.thread.reservations.delete(this.#id);
+  }
+
+  isIdle(): boolean {
+    return this.#holder.isIdle();
+  }
+
+  evict(): boolean {
+    if (!this.seat.revoke()) return this.#isOver;
+    this.#leave();
+    this.#holder.onEvicted(this.seat.unconfirmed);
+    return true;
+  }
+
+  /** Gives up the seat of an engine that has ended. Resolves when the thread no longer touches the page cache. */
+  async end(): Promise<void> {
+    if (this.#isOver) return;
+    const use = this.seat.end();
+    this.shared.setFlag('closed', 1);
+    this.shared.announcePageResponse();
+    this.#leave();
+    if (use === 'free') return;
+    if (use === 'claimed') this.thread.end();
+    else if (await this.#isTidiedInTime()) return;
+    else this.thread.terminate();
+    await this.thread.exited;
+  }
+
+  receive(messages: readonly FromWorker[], { taken, rest }: SeatReport): void {
+    const confirmed = this.seat.confirm(taken);
+    this.#holder.onTaken?.(confirmed);
+    let failure: TidemarkError | null = null;
+    for (const message of messages) {
+      if (message.kind === 'fetch') void this.#serve(message);
+      else if (message.kind === 'failed') failure = brokenBy(message);
+    }
+    // Messages posted before the failure are still valid.
+    this.#volume.onMessages(messages);
+    if (failure !== null) this.#volume.onBroken(failure);
+    if (rest === null || this.#isOver) return;
+    this.seat.acknowledge(rest.number);
+    this.#holder.onRest?.(rest);
+  }
+
+  onLost(cause: unknown): void {
+    this.#volume.onBroken(brokenError(cause));
+  }
+
+  async #serve({ request, at, pages }: Extract<FromWorker, { readonly kind: 'fetch' }>): Promise<void> {
+    const response = await fetchPages(this.#volume.log, request, at, pages);
+    if (this.#isOver) return;
+    const transfers = response.error === null ? [response.data.buffer] : [];
+    this.thread.postNow({ kind: 'pages', seat: this.#id, response }, transfers);
+    this.shared.announcePageResponse();
+  }
+
+  async #isTidiedInTime(): Promise<boolean> {
+    for (
+      let waitedMs = 0;
+      waitedMs < TIDYING_TIMEOUT_MS && !this.seat.isReleased;
+      waitedMs += TIDYING_LOOK_MS
+    )
+      await sleep(TIDYING_LOOK_MS, undefined, { ref: false });
+    return this.seat.isReleased;
+  }
+
+  #leave(): void {
+    this.#isOver = true;
+    this.#cache.detach(this.#postUpdate);
+    this.thread.remove(this.#id);
+  }
+}
+
+function brokenBy({ message, stack }: Extract<FromWorker, { readonly kind: 'failed' }>): TidemarkError {
+  const cause = new Error(message);
+  if (stack !== null) cause.stack = stack;
+  return brokenError(cause);
+}

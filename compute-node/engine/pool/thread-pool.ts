@@ -1,0 +1,153 @@
+/**
+ * The SQL threads that all volumes of a compute node share. It starts threads as they are needed, and ends those that
+ * no longer are. Reader threads are a set of their own, because their priority cannot be raised again.
+ */
+import { brokenError } from '../outcome.ts';
+import { processMemoryBudget } from '../wasm/memory-budget.ts';
+import type { ThreadRole } from '../worker-messages.ts';
+import { AwakeVolumes } from './awake-volumes.ts';
+import { Dispatcher, least } from './dispatcher.ts';
+import type { EngineWorkers } from './engine-workers.ts';
+import { DEFAULT_POOL_LIMITS, type PoolLimits } from './limits.ts';
+import { SqlThread } from './sql-thread.ts';
+
+export interface PoolStatus {
+  readonly writers: number;
+  readonly maxWriters: number;
+  readonly readers: number;
+  readonly spares: number;
+  readonly awakeVolumes: number;
+  readonly waitingVolumes: number;
+  readonly moves: number;
+  readonly wakes: number;
+  readonly refusals: number;
+}
+
+const TICK_MS = 500;
+/** A writer thread ends when the others have been enough for this long. */
+const UNNEEDED_MS = 30_000;
+const NEEDED_LOAD = 0.2;
+/** A start takes a core for a quarter of a second, and the need may have passed by then. */
+const MAX_STARTING = 2;
+/** A volume gets its first reader even beyond this. It keeps a writer thread during its reads, which bounds those. */
+const MAX_READERS = 16;
+/** The operator is warned, at most once in the interval, when this share of the writer threads is in use. */
+const WARNING_SHARE = 0.8;
+const WARNING_INTERVAL_MS = 600_000;
+
+export class ThreadPool {
+  readonly dispatcher: Dispatcher;
+  readonly awake: AwakeVolumes;
+  readonly #workers: EngineWorkers;
+  readonly #limits: PoolLimits;
+  readonly #onScarce: (status: PoolStatus) => void;
+  readonly #threads: Record<ThreadRole, readonly SqlThread[]> = { writer: [], reader: [] };
+  readonly #timer = setInterval(() => this.tick(performance.now()), TICK_MS).unref();
+  #warnedAtMs = Number.NEGATIVE_INFINITY;
+  #isClosed = false;
+
+  constructor(
+    workers: EngineWorkers,
+    limits: Partial<PoolLimits> = {},
+    onScarce: (status: PoolStatus) => void = () => {},
+  ) {
+    this.#workers = workers;
+    this.#limits = { ...DEFAULT_POOL_LIMITS, ...limits };
+    this.#onScarce = onScarce;
+    this.dispatcher = new Dispatcher(this, this.#limits.maxWaitMs);
+    this.awake = new AwakeVolumes(this.#limits);
+  }
+
+  get writers(): readonly SqlThread[] {
+    return this.#threads.writer;
+  }
+
+  get status(): PoolStatus {
+    const { moves, refusals, waiting } = this.dispatcher;
+    return {
+      writers: this.writers.length,
+      maxWriters: this.#limits.maxSqlThreads,
+      readers: this.#threads.reader.length,
+      spares: this.#workers.spares,
+      awakeVolumes: this.awake.size,
+      waitingVolumes: waiting,
+      moves,
+      wakes: this.awake.wakes,
+      refusals,
+    };
+  }
+
+  /** Resolves once `count` more volumes could run statements without waiting for a thread to start. */
+  async whenReady(count: 1 | 2 = 1): Promise<void> {
+    const free = this.writers.filter((thread) => thread.takesSeats && !thread.isSlow).length;
+    if (free < count) await this.#workers.whenReady(count - free);
+  }
+
+  grow(volumes: number): void {
+    const { maxSqlThreads, threadPerVolume } = this.#limits;
+    const live = this.writers.filter(({ state }) => state !== 'ending');
+    const starting = live.filter(({ state }) => state === 'starting').length;
+    if (this.#isClosed || starting >= Math.min(volumes, MAX_STARTING)) return;
+    if (live.length >= maxSqlThreads) {
+      const idle = threadPerVolume ? live.filter((thread) => thread.seats > 0 && thread.isIdle) : [];
+      if (least(idle, ({ neededAtMs }) => neededAtMs)?.evictAll() !== true) return;
+    }
+    this.#start('writer');
+  }
+
+  /** Returns a reader thread without a seat, or null at the limit. `isFirst` means that the volume has none yet. */
+  takeReader(isFirst: boolean): SqlThread | null {
+    const live = this.#threads.reader.filter(({ state }) => state !== 'ending');
+    const hasMemory = live.length === 0 || this.#workers.spares > 0 || processMemoryBudget.hasRoomForThread;
+    const hasRoom = hasMemory && live.length < MAX_READERS;
+    if (this.#isClosed) return null;
+    if (this.#limits.threadPerVolume && hasRoom) return this.#start('reader');
+    const freed = live.find((thread) => thread.isIdle && thread.evictAll());
+    if (freed !== undefined) return freed.state === 'ending' ? this.#start('reader') : freed;
+    return hasRoom || (isFirst && hasMemory) ? this.#start('reader') : null;
+  }
+
+  /** A timer calls this. */
+  tick(nowMs: number): void {
+    this.awake.tick(nowMs);
+    for (const thread of this.#threads.reader) if (thread.seats === 0) thread.end();
+    const ready = this.writers.filter(({ state }) => state === 'ready');
+    const claimed = ready.filter(({ isClaimed }) => isClaimed).length;
+    if (
+      claimed >= WARNING_SHARE * this.#limits.maxSqlThreads &&
+      nowMs - this.#warnedAtMs >= WARNING_INTERVAL_MS
+    ) {
+      this.#warnedAtMs = nowMs;
+      this.#onScarce(this.status);
+    }
+    const shared = ready.filter(({ takesSeats }) => takesSeats);
+    for (const thread of shared) {
+      thread.measureLoad();
+      if (thread.load >= NEEDED_LOAD || thread.isSlow) thread.neededAtMs = nowMs;
+    }
+    this.dispatcher.noteLoads();
+    // The first free thread stays, and takes the volumes of the others.
+    const further = shared.filter(({ isClaimed }) => !isClaimed).slice(1);
+    const unneeded = further.findLast((thread) => nowMs - thread.neededAtMs >= UNNEEDED_MS && thread.isIdle);
+    if (unneeded?.evictAll() === true) unneeded.end();
+  }
+
+  /** Resolves when all threads have exited. */
+  close(): Promise<void> {
+    this.#isClosed = true;
+    clearInterval(this.#timer);
+    return this.#workers.close();
+  }
+
+  #start(role: ThreadRole): SqlThread {
+    const started = this.#workers.take();
+    const thread = new SqlThread(started, role, this.#limits.threadPerVolume);
+    this.#threads[role] = [...this.#threads[role], thread];
+    void thread.exited.then((cause) => {
+      this.#threads[role] = this.#threads[role].filter((other) => other !== thread);
+      // If threads cannot start at all, clients must learn why.
+      if (!thread.hasHadSeat && this.writers.length === 0) this.dispatcher.refuseUnseated(brokenError(cause));
+    });
+    return thread;
+  }
+}

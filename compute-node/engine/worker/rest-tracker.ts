@@ -1,0 +1,41 @@
+/** Finds out whether a core's connections allow a rest, and what has changed since the last, without visiting them all. */
+import type { ClientState, VolumeMemory } from '../client-memory.ts';
+import type { Rest } from '../thread-messages.ts';
+import type { Connection } from './connection.ts';
+
+export type RestingState = Omit<Rest, 'number'>;
+
+export class RestTracker {
+  /** The connections that have been used since the last rest. */
+  readonly #used = new Set<Connection>();
+  /** The connection that prevented the latest rest, and probably prevents the next. */
+  #obstacle: Connection | null = null;
+  #reported: VolumeMemory | null = null;
+
+  noteUse(connection: Connection): void {
+    this.#used.add(connection);
+  }
+
+  forget(connection: Connection): void {
+    this.#used.delete(connection);
+    if (connection === this.#obstacle) this.#obstacle = null;
+  }
+
+  /** Returns null if a connection needs this thread. No batch may be running. */
+  tryRest(memory: VolumeMemory): RestingState | null {
+    if (this.#obstacle?.needsThread === true) return null;
+    const clients: ClientState[] = [];
+    for (const connection of this.#used) {
+      this.#obstacle = connection.needsThread ? connection : null;
+      if (this.#obstacle !== null) return null;
+      clients.push(connection.state);
+    }
+    this.#used.clear();
+    const before = this.#reported;
+    this.#reported = memory;
+    const isSame = (Object.keys(memory) as (keyof VolumeMemory)[]).every(
+      (key) => memory[key] === before?.[key],
+    );
+    return { clients, memory: isSame ? null : memory };
+  }
+}

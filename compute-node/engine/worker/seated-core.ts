@@ -1,0 +1,128 @@
+/** One volume in a SQL thread: its seat, its waiting messages, and its core, which is built at the first claim. */
+import { SeatClaim } from '../pool/seat.ts';
+import type { SeatSetup } from '../thread-messages.ts';
+import { SharedState } from '../shared-state.ts';
+import type { ThreadRole, ToWorker } from '../worker-messages.ts';
+import { EngineCore } from './core.ts';
+import { LongReads } from './long-reads.ts';
+import type { SqliteLibrary } from './sqlite/sqlite-library.ts';
+import { type CacheView, openCacheView } from './thread/cache-view.ts';
+import { SeatHost, type ThreadServices } from './thread/seat-host.ts';
+
+/**
+ * Buffered responses are posted after this long, so that the main thread can process them in parallel. Each
+ * post costs both threads more than a small transaction does, and concurrent writers wait for one another
+ * anyway (ADR 10).
+ */
+const TIME_SLICE_MS = 2;
+const COUNTERS = [
+  'cacheHits',
+  'cacheFileHits',
+  'cacheMisses',
+  'statements',
+  'commits',
+  'replays',
+  'conflicts',
+] as const;
+
+export class SeatedCore {
+  readonly host: SeatHost;
+  readonly cache: CacheView;
+  inbox: ToWorker[] = [];
+  core: EngineCore | null = null;
+  readonly #setup: Pick<SeatSetup, 'volume' | 'restoration'>;
+  readonly #claim: SeatClaim;
+  readonly #shared: SharedState;
+  /** The counts that this core has added to those of the volume's earlier seats. */
+  readonly #published: number[] = COUNTERS.map(() => 0);
+
+  constructor({ seat, cell, shared, cache, volume, restoration }: SeatSetup, thread: ThreadServices) {
+    this.#setup = { volume, restoration };
+    this.#claim = new SeatClaim(cell);
+    this.#shared = new SharedState(shared);
+    this.cache = openCacheView(cache, () => thread.takePosts());
+    this.host = new SeatHost(seat, this.#shared, thread, () => this.#deliver());
+  }
+
+  claim(): boolean {
+    this.host.checks = 0;
+    return this.#claim.claim();
+  }
+
+  /** Gives the claimed volume one time slice, and posts its output. After 'broken', the thread must do nothing more. */
+  turn(lib: SqliteLibrary, role: ThreadRole, takesMessages: boolean): 'rested' | 'busy' | 'broken' {
+    const { host } = this;
+    host.lap();
+    this.core ??= this.#build(lib, role);
+    const { core } = this;
+    if (takesMessages) this.#deliver();
+    core.turn(TIME_SLICE_MS);
+    if (core.hasFailed) return 'broken';
+    this.#publish(core);
+    const state = core.tryRest();
+    if (state === null) {
+      host.flush();
+      return 'busy';
+    }
+    host.countWork();
+    const number = this.#claim.rest();
+    if (number === null) return 'broken';
+    host.report({ number, clients: state.clients, memory: state.memory });
+    return 'rested';
+  }
+
+  /** Moves the pages of a volume at rest to its shared cache, where its next seat finds them. Returns false if it is too early. */
+  tidy(): boolean {
+    const { core } = this;
+    if (core?.isDurable === false) return false;
+    if (core === null || !this.#claim.beginTidying()) return true;
+    core.tidy();
+    this.#shared.set('submittedPages', 0);
+    this.#claim.endTidying();
+    return true;
+  }
+
+  close(): void {
+    this.core?.closeHandles();
+    this.cache.close();
+  }
+
+  #build(lib: SqliteLibrary, role: ThreadRole): EngineCore {
+    const { volume, restoration } = this.#setup;
+    const core = new EngineCore(lib, this.host, {
+      ...volume,
+      restoration,
+      pages: this.cache.pages,
+      role,
+      ...(role === 'writer' ? { longReads: new LongReads() } : {}),
+    });
+    if (role === 'reader') {
+      this.host.post({ kind: 'ready' });
+      this.host.flush();
+    }
+    return core;
+  }
+
+  #deliver(): void {
+    const { inbox } = this;
+    if (inbox.length === 0) return;
+    this.inbox = [];
+    this.host.taken += inbox.length;
+    for (const message of inbox) this.core?.accept(message);
+  }
+
+  #publish({ statistics }: EngineCore): void {
+    const shared = this.#shared;
+    COUNTERS.forEach((name, i) => {
+      const added = statistics[name] - (this.#published[i] as number);
+      if (added > 0) shared.add(name, added);
+      this.#published[i] = statistics[name];
+    });
+    shared.set('lowestReadPoint', statistics.lowestReadPoint);
+    shared.set('submittedPages', statistics.submittedPages);
+    if (statistics.databasePages > 0) shared.set('databasePages', statistics.databasePages);
+    shared.set('openTransactions', statistics.openTransactions);
+    shared.set('writerLockWanted', statistics.isWriterLockWanted ? 1 : 0);
+    this.host.isWriting ||= statistics.openTransactions > 0;
+  }
+}

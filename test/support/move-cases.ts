@@ -1,0 +1,101 @@
+/** What must survive a move or a sleep. The mutants in test/sim/mutants/table/pool.ts each fail one of these cases. */
+import { deepStrictEqual as same, ok, rejects } from 'node:assert/strict';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { KIB } from '../../src/base/limits.ts';
+import { SLOW_ONE, type Tenants, until, valuesOf } from './tenants.ts';
+
+const SETTINGS = { foreignKeys: true, concurrentTransactions: false, maxBytes: null };
+
+export const MOVE_CASES: Readonly<Record<string, (tenants: Tenants) => Promise<void>>> = {
+  async "a client's state follows it, and ends with a renewal"(tenants) {
+    const { run, connection } = await tenants.open();
+    const state = 'SELECT last_insert_rowid(), changes(), foreign_keys FROM pragma_foreign_keys';
+    await run('PRAGMA foreign_keys = OFF');
+    await run('PRAGMA busy_timeout = 7');
+    await run('INSERT INTO t VALUES (7, 1), (8, 2)');
+    await tenants.sleep();
+    same(
+      [await run(state), await run('PRAGMA busy_timeout'), connection.hasState],
+      [[8n, 2n, 0n], [7n], true],
+    );
+    connection.renew();
+    await tenants.unseat();
+    same(await run(state), [0n, 0n, 1n]);
+  },
+
+  async 'a requested auto_vacuum waits for its VACUUM'(tenants) {
+    const { run } = await tenants.open();
+    await run('PRAGMA auto_vacuum = FULL');
+    await tenants.unseat();
+    await run('VACUUM');
+    same(await run('PRAGMA auto_vacuum'), [1n]);
+  },
+
+  async 'a lost transaction stays lost'(tenants) {
+    const { run } = await tenants.open({ limits: { transactionTimeoutMs: 50 } });
+    await run('BEGIN IMMEDIATE');
+    await tenants.unseat();
+    await rejects(run('INSERT INTO t VALUES (1, 1)'), /TRANSACTION_TIMEOUT/);
+  },
+
+  async 'session state keeps its seat'(tenants) {
+    const { run } = await tenants.open();
+    await run('CREATE TEMP TABLE own AS SELECT 5');
+    for (const thread of tenants.pool.writers) thread.evictAll();
+    same(await run('SELECT * FROM own'), [5n]);
+  },
+
+  async 'a new seat waits until the commits are durable'(tenants) {
+    const { run, volume, engine } = await tenants.open();
+    const other = await engine.connect({ readonly: false });
+    volume.hold();
+    const first = run('INSERT INTO t VALUES (1, 1)');
+    await until(() => volume.waiting > 0);
+    await tenants.unseat();
+    const second = valuesOf(other, 'INSERT INTO t VALUES (2, 2)');
+    await Promise.all([first, second, sleep(300).then(() => volume.release())]);
+    same(await run('SELECT id FROM t'), [1n, 2n]);
+  },
+
+  async 'a reader thread notices a schema change across a move'(tenants) {
+    const { run, engine } = await tenants.open();
+    await run('CREATE VIEW w AS SELECT 1 AS a');
+    await tenants.unseat();
+    same(await run(`SELECT a, ${SLOW_ONE} FROM w`), [1n, 1n]);
+    await run('DROP VIEW w');
+    await run('CREATE VIEW w AS SELECT 2 AS a, 3 AS b');
+    await tenants.unseat();
+    same(await run(`SELECT *, ${SLOW_ONE} FROM w UNION ALL SELECT 0, 0, 0`), [2n, 3n, 1n, 0n, 0n, 0n]);
+    ok(engine.status().readerThreads > 0);
+  },
+
+  async 'deletions cannot grow a full volume further after each move'(tenants) {
+    const { run, engine } = await tenants.open();
+    await run('CREATE TABLE trash (v)');
+    await run('CREATE TRIGGER keep AFTER DELETE ON t BEGIN INSERT INTO trash VALUES (zeroblob(30000)); END');
+    await run('INSERT INTO t (id) SELECT value FROM generate_series(1, 10)');
+    engine.applySettings({ ...SETTINGS, maxBytes: 64 * KIB });
+    await rejects(async () => {
+      for (let id = 1; id <= 10; id += 1) {
+        await run(`DELETE FROM t WHERE id = ${id}`);
+        await tenants.unseat();
+      }
+    }, /maximum size/);
+  },
+
+  async 'volumes in one thread keep their data, settings and roles apart'(tenants) {
+    const [a, b] = [await tenants.open(), await tenants.open()];
+    a.engine.applySettings({ ...SETTINGS, foreignKeys: false });
+    const limited = await b.engine.connect({ readonly: false, role: 'write' });
+    for (const between of [async () => {}, () => tenants.unseat(), () => tenants.sleep()]) {
+      await a.run("INSERT INTO t (v) VALUES (replace(hex(zeroblob(5000)), '00', 'secret'))");
+      await between();
+      await rejects(valuesOf(limited, 'DROP TABLE t'), /SQLITE_AUTH/);
+      await b.run('INSERT INTO t (v) VALUES (zeroblob(9000))');
+      await b.run('VACUUM');
+      same([await a.run('PRAGMA foreign_keys'), await b.run('PRAGMA foreign_keys')], [[0n], [1n]]);
+      same(await b.run("SELECT sql FROM sqlite_stmt WHERE sql LIKE '%sec' || 'ret%'"), []);
+    }
+    ok(!Buffer.from(b.volume.replay()).includes('secret'));
+  },
+};
