@@ -53,12 +53,18 @@ export function scaledToMemory(bytes: number, scale: number = allowance.scale): 
   return Math.min(bytes, Math.ceil((bytes * scale) / MIB) * MIB);
 }
 
+/** Reports memory outside the heap that only a collection frees. One follows within a second if memory is short. */
+export function expectGarbage(): void {
+  if (allowance.ceilingBytes === Number.POSITIVE_INFINITY) return;
+  if (collectionsLeft === 0) setTimeout(collectIfShort, COLLECTION_INTERVAL_MS).unref();
+  collectionsLeft = COLLECTIONS;
+}
+
 /** Returns true if the process can take `bytes` more and stay below its ceiling. */
 export function hasMemoryFor(bytes: number): boolean {
   const { ceilingBytes } = allowance;
   if (bytes < CHECKED_FROM_BYTES || ceilingBytes === Number.POSITIVE_INFINITY) return true;
-  if (collectionsLeft === 0) setTimeout(collectIfShort, COLLECTION_INTERVAL_MS).unref();
-  collectionsLeft = COLLECTIONS;
+  expectGarbage();
   const marginBytes = MARGIN * ceilingBytes;
   return process.memoryUsage.rss() + bytes <= ceilingBytes + (bytes <= marginBytes / 4 ? marginBytes : 0);
 }

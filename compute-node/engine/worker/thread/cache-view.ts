@@ -1,5 +1,6 @@
 /** Connects a SQL thread to a volume's page cache, whose memory grows and shrinks (cache/volume-cache.ts). */
 import { discard } from '../../../../src/adapters/garbage.ts';
+import { expectGarbage } from '../../../../src/adapters/process-memory.ts';
 import { CHUNK_BYTES, type ChunkUpdate, PageFrames } from '../../cache/page-frames.ts';
 import { SharedPages } from '../../cache/shared-pages.ts';
 import type { CacheAccess } from '../../cache/volume-cache.ts';
@@ -24,6 +25,7 @@ export function openCacheView({ buffers, chunks }: CacheAccess, catchUp: () => v
     close: () => {
       pages.close();
       frames.dropFrom(0);
+      expectGarbage();
     },
   };
 }
