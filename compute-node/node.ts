@@ -68,7 +68,7 @@ import type { CatalogEntry, NewVolumeSettings } from './volumes/catalog.ts';
 import { SqlEngines } from './volumes/engines.ts';
 import type { VolumeModes } from './volumes/modes.ts';
 import type { OpenedPast, OpenedVolume } from './volumes/registry.ts';
-import type { LogLoan } from './volumes/slot.ts';
+import type { LogLoan } from './log/volume-log.ts';
 import type { MovedVolume } from './volumes/routing/planned-failovers.ts';
 import { localLocator, RoutedConnection, type RoutingOptions } from './volumes/routing/routed-connection.ts';
 

@@ -147,6 +147,15 @@ export interface AdministeredLog extends VolumeLog {
   whileReopening<T>(work: () => Promise<T>): Promise<T>;
 }
 
+/** The log of a closed volume, opened without an engine for maintenance. */
+export interface LogLoan {
+  readonly log: Promise<AdministeredLog>;
+  /** True once the volume is wanted for something else, or the log has ended. */
+  readonly isOver: boolean;
+  /** Closes the log. It never rejects. */
+  end(): Promise<void>;
+}
+
 /** What is needed to resolve a point in time of the volume (src/timeline/resolve-point-in-time.ts). */
 export interface VolumePast {
   /** The committed manifest. */

@@ -8,7 +8,7 @@ import type { RegisterPlace } from '../../src/register/place.ts';
 import { callComputeNode, type Credentials } from '../cluster/io/compute-node-request.ts';
 import type { MembersAccess, MembersVisit } from './segment-mover.ts';
 import type { VolumePrimary } from '../cluster/io/primary-survey.ts';
-import type { VolumeMembers } from '../log/volume-log.ts';
+import type { LogLoan, VolumeMembers } from '../log/volume-log.ts';
 import type { VolumeDirectory } from '../cluster/io/directory.ts';
 import { atPrimary } from '../cluster/io/at-primary.ts';
 import { pointNameAt } from '../log/write/io/register-mover.ts';
@@ -27,19 +27,8 @@ interface MembersSources {
   open(): Promise<{ readonly log: { readonly members: VolumeMembers } }>;
 }
 
-/** A closed volume's log, which stays open until a request needs the volume. */
-interface BorrowedMembers {
-  readonly log: Promise<{ readonly members: VolumeMembers }>;
-  readonly isOver: boolean;
-  end(): Promise<void>;
-}
-
 /** Uses the borrowed log while that lasts, so that a visit to a closed volume needs no SQL thread. */
-export function visitMembers(
-  name: string,
-  sources: MembersSources,
-  loan: BorrowedMembers | null,
-): MembersVisit {
+export function visitMembers(name: string, sources: MembersSources, loan: LogLoan | null): MembersVisit {
   const open = async () => (loan === null || loan.isOver ? sources.open() : { log: await loan.log });
   return { access: () => accessMembers(name, { ...sources, open }), end: async () => loan?.end() };
 }

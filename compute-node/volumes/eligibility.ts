@@ -10,6 +10,9 @@ import type { VolumeMode } from '../../src/register/mode.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import { VolumeHeld, type VolumePrimary } from '../cluster/io/primary-survey.ts';
 
+/** A volume that is no longer remembered only costs one more takeover that is given up. */
+const MAX_REMEMBERED_REFUSALS = 16_384;
+
 /** Another compute node must open the volume. */
 export class Ineligible extends TidemarkError {
   constructor(message: string, nextStep: string) {
@@ -42,8 +45,11 @@ export class Eligibility {
   /** Throws Ineligible. */
   require({ name, volume }: Pick<NamedVolume, 'name' | 'volume'>, mode: VolumeMode): void {
     const refusal = this.rule?.(name, mode) ?? null;
-    if (refusal === null) return void this.#refused.delete(volume);
+    this.#refused.delete(volume);
+    if (refusal === null) return;
     this.#refused.add(volume);
+    if (this.#refused.size > MAX_REMEMBERED_REFUSALS)
+      this.#refused.delete(this.#refused.values().next().value!);
     throw refusal;
   }
 

@@ -13,13 +13,12 @@ import { pause } from '../cluster/io/pause.ts';
 import { surveyVolume, type VolumePrimary } from '../cluster/io/primary-survey.ts';
 import type { EngineConnection } from '../engine/api.ts';
 import { ReplicaLog } from '../log/replica/io/replica-log.ts';
-import type { AdministeredLog, VolumeLog } from '../log/volume-log.ts';
+import type { AdministeredLog, LogLoan, VolumeLog } from '../log/volume-log.ts';
 import { Eligibility } from './eligibility.ts';
 import { type Reopening, SlotGuard } from './guard.ts';
 import { VolumeOpener, type VolumeOpenerOptions, type VolumeWatcher } from './opener.ts';
 import type { RecentClone } from './recent-clones.ts';
 import { type OnEnded, type OpenedPast, type OpenedVolume, VolumeRegistry } from './registry.ts';
-import type { LogLoan } from './slot.ts';
 import type { SlotState, Transition } from './transitions.ts';
 
 export interface OpenVolumesOptions extends VolumeOpenerOptions {
@@ -172,7 +171,15 @@ export class OpenVolumes {
     return opened !== null && kind === 'writable' && manager === null && !opened.engine.hasClientState;
   }
 
-  /** Returns the volume if it is open or being opened here, without any network request. */
+  /** Returns true if this node is doing nothing with the volume, and has not lent its log. */
+  isVacant(name: string): boolean {
+    return this.#registry.isVacant(name);
+  }
+
+  /**
+   * Returns the volume if it is open or being opened here, without any network request. It counts as a request for
+   * the volume and ends a loan, so background work uses `isVacant` or `stateOf`.
+   */
   peek(name: string): Promise<OpenedVolume> | null {
     return this.#registry.peek(name);
   }

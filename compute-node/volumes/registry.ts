@@ -18,8 +18,8 @@ import type { Logger } from '../../src/adapters/logger.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import type { VolumeMode } from '../../src/register/mode.ts';
 import type { Engine } from '../engine/api.ts';
-import type { AdministeredLog, VolumeLog } from '../log/volume-log.ts';
-import { CLOSED, type LogLoan, type OpenInSlot, VolumeSlot, type SlotEntry, type SlotTurn } from './slot.ts';
+import type { AdministeredLog, LogLoan, VolumeLog } from '../log/volume-log.ts';
+import { CLOSED, type OpenInSlot, VolumeSlot, type SlotEntry, type SlotTurn } from './slot.ts';
 import type { SlotState, Transition } from './transitions.ts';
 
 /** A volume opened at one past read point. */
@@ -144,7 +144,11 @@ export class VolumeRegistry {
   /** Opens only the log of a volume. Returns null if this node is doing anything with the volume. */
   lend(name: string, open: () => Promise<AdministeredLog>): LogLoan | null {
     this.#requireRunning();
-    return this.#volumes.has(name) ? null : this.#slotOf(this.#volumes, name).lend(open);
+    return this.isVacant(name) ? this.#slotOf(this.#volumes, name).lend(open) : null;
+  }
+
+  isVacant(name: string): boolean {
+    return !this.#volumes.has(name);
   }
 
   /** The volume, if it is open or being opened. */

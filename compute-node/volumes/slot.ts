@@ -14,7 +14,7 @@
  */
 import type { TidemarkError } from '../../src/base/errors.ts';
 import type { Engine } from '../engine/api.ts';
-import type { AdministeredLog, VolumeLog } from '../log/volume-log.ts';
+import type { AdministeredLog, LogLoan, VolumeLog } from '../log/volume-log.ts';
 import type { Peer } from '../peers/messages.ts';
 import { mustWait, PRECEDENCE, type SlotState, type Transition } from './transitions.ts';
 
@@ -51,15 +51,6 @@ export interface SlotTurn {
   start: () => void;
   /** Called when the transition has ended, successfully or not. */
   readonly onOver: (() => void)[];
-}
-
-/** The log of a closed volume, opened without an engine for maintenance. */
-export interface LogLoan {
-  readonly log: Promise<AdministeredLog>;
-  /** True once the volume is wanted for something else, or the log has ended. */
-  readonly isOver: boolean;
-  /** Closes the log. It never rejects. */
-  end(): Promise<void>;
 }
 
 interface SlotOwner {
@@ -196,10 +187,11 @@ export class VolumeSlot<T extends Occupant> {
     let closing: Promise<void> | null = null;
     const loan = {
       log: open(),
-      isOver: false,
+      get isOver(): boolean {
+        return closing !== null;
+      },
       end: (): Promise<void> => {
         if (closing !== null) return closing;
-        loan.isOver = true;
         this.#loan = null;
         closing = this.#trackClose(
           loan.log.then(

@@ -196,7 +196,7 @@ export class BackupSweep {
       this.#elsewhere.add(volume, primary);
       this.#failing.delete(volume);
       backup.forget();
-    } else if (!this.#isStopped && volumes.peek(name) === null) {
+    } else if (!this.#isStopped && volumes.isVacant(name)) {
       await volumes.visit(name, async () => {
         if (isDamaged) await this.#held.get(name)?.verify();
         await this.#held.get(name)?.settle();
