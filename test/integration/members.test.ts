@@ -190,8 +190,6 @@ describe('the storage nodes of a cluster', () => {
     // The newcomer stops before it is hydrated. The change stays open, and the load continues.
     await own.signal('az3-c', 'SIGSTOP');
     const replacing = node(own, 'replace', 'az3-b', 'az3-c');
-    await sleep(1_500);
-    await load.until(30);
     const members = async () => {
       const response = await fetch(`${own.url()}/-/volumes/main/members`);
       return (await response.json()) as {
@@ -199,6 +197,8 @@ describe('the storage nodes of a cluster', () => {
         changes: { phase: string }[];
       };
     };
+    await expect.poll(async () => (await members()).changes[0]?.phase).toBe('filling');
+    await load.until(30);
     expect((await members()).changes[0]?.phase).toBe('filling');
 
     await own.signal('compute-1', 'SIGKILL');
