@@ -184,9 +184,12 @@ export const SUITES: Readonly<Record<string, Entry>> = {
     load: async () => (await import('./suites/idle.ts')).idle,
   },
   tenants: {
-    about:
-      '10,000 volumes: the cost of idling, of managing one, of a restart, a lost disk and a replaced node',
+    about: '10,000 volumes: load, wakes, idling, migrations and failures, compared with PostgreSQL',
     load: async () => (await import('./suites/tenants.ts')).tenants,
+  },
+  release: {
+    about: "one volume's throughput and failover time, compared with the release that --beside names",
+    load: async () => (await import('./suites/release.ts')).release,
   },
   capacity: {
     about: 'many volumes: commits, cache memory, and their balance as compute nodes join and leave',

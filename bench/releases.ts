@@ -12,10 +12,12 @@ import { type Compared, measurePairs, mediansOfPairs } from './pairs.ts';
 import type { SuiteContext, Table } from './suite.ts';
 import type { Target } from './target.ts';
 
+export const THIS_RELEASE = fileURLToPath(new URL('../..', import.meta.url));
 const LOADS = [
   { name: 'selects by 32 clients in process', kind: 'select', clients: 32 },
+  { name: 'selects by 1 client in process', kind: 'select', clients: 1 },
   { name: 'write-only batches by 32 clients in process', kind: 'batch', clients: 32 },
-  { name: 'commits by 64 clients in process', kind: 'update', clients: 64 },
+  { name: 'commits by 32 clients in process', kind: 'update', clients: 32 },
   { name: 'commits by 1 client in process', kind: 'update', clients: 1 },
 ] as const;
 const TURN = { warmUpMs: 20, durationMs: 120 };
@@ -73,8 +75,7 @@ async function measureRound(context: SuiteContext, root: string, directory: stri
     return child;
   };
   try {
-    const here = fileURLToPath(new URL('../..', import.meta.url));
-    const sides = { off: await start(root, 'theirs'), on: await start(here, 'ours') };
+    const sides = { off: await start(root, 'theirs'), on: await start(THIS_RELEASE, 'ours') };
     const pairs = Math.ceil((LENGTH_FACTOR * context.load.durationMs) / TURN.durationMs);
     const found: Compared[] = [];
     for (const { kind, clients } of LOADS) {

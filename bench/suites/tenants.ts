@@ -1,14 +1,15 @@
 /**
- * Measures whether a cluster's costs follow its work rather than its number of volumes. One cluster with two compute
- * nodes grows from one volume to 10,000 (1,000 with --quick), and is compared with itself.
+ * Measures whether a cluster's costs follow its work rather than its number of volumes. A first cluster gets the chores
+ * and disturbances of 1,000 customers. A second grows from one volume to 10,000, and is compared with itself and with
+ * PostgreSQL. --quick has 200 and 1,000. Only --quick and --full include the repairs, which take longest.
  */
 import { MIB } from '../../src/base/limits.ts';
-import { AdminDriver } from '../drivers/admin.ts';
 import { timeRestart } from '../large/restart.ts';
 import { request } from '../many-volumes.ts';
 import { ownCluster } from '../own-cluster.ts';
-import type { Suite, SuiteOutcome } from '../suite.ts';
+import type { Suite, SuiteContext, SuiteOutcome } from '../suite.ts';
 import { atMost, ratio } from '../target.ts';
+import { AT_ONCE, choresOutcome, measureChores, timeMigration } from '../tenants/chores.ts';
 import {
   type IdleCost,
   idleCost,
@@ -16,63 +17,103 @@ import {
   type NamedTimes,
   responseTimes,
 } from '../tenants/costs.ts';
-import { Population } from '../tenants/population.ts';
-import { repairs, type TenantCluster } from '../tenants/repairs.ts';
+import { besideNuisances, killOwner } from '../tenants/disturbances.ts';
+import { repairs } from '../tenants/repairs.ts';
+import { BUSY, measureSpread, useAll } from '../tenants/spread.ts';
+import { TenantCluster, withTenantCluster } from '../tenants/tenant-cluster.ts';
+import { measureWakes } from '../tenants/wakes.ts';
 
 /** A full measurement of idling is as long as the longest interval between sweeps. */
-const FULL = { volumes: 10_000, idleMs: 60_000 };
-const QUICK = { volumes: 1_000, idleMs: 15_000 };
+const FULL = { customers: BUSY, volumes: 10_000, idleMs: 60_000 };
+const QUICK = { customers: AT_ONCE.ours, volumes: BUSY, idleMs: 15_000 };
 const OPEN_VOLUMES = 60;
 
 export const tenants: Suite = {
   name: 'tenants',
   run: async (context) => {
-    const { volumes, idleMs } = context.isQuick ? QUICK : FULL;
+    await measureCustomers(context);
     const { own, target } = await ownCluster(context, 'this suite wipes and replaces storage nodes', {
       isApart: true,
       computeNodes: 2,
-      computeArgs: ['--idle-close-ms=0'],
     });
-    const admin = new AdminDriver(target);
-    context.closeLater(() => admin.close());
-    const population = new Population(own.nodes, (text) => context.say(text));
-    const cluster = { own, target, admin, population };
-    const idling = (what: string): Promise<IdleCost> => {
-      context.say(`Idling with ${what}…`);
-      return idleCost(own, idleMs);
-    };
-
-    await request(target, 'CREATE TABLE notes (id INTEGER PRIMARY KEY)');
-    // A new process idles at a higher cost, until V8 has compiled its code.
-    await responseTimes(own, target);
-    const one = await idling('one volume');
-    const open = await withOpenVolumes(cluster, () => idling(`${OPEN_VOLUMES} open volumes`));
-    await population.growTo(10);
-    const fewResponses = await responseTimes(own, target);
-    await population.growTo(100);
-    const hundred = await idling('100 volumes');
-    const fewCosts = await managementCosts(own, admin);
-
-    await population.growTo(volumes);
-    const many = await idling(`${volumes} volumes`);
-    context.found(idleOutcome(volumes, { one, open, hundred, many }));
-    context.found(
-      compared('response time', 2, [10, fewResponses], [volumes, await responseTimes(own, target)]),
-    );
-    context.found(compared('CPU time', 1.5, [100, fewCosts], [volumes, await managementCosts(own, admin)]));
-
-    context.say('Restarting a storage node…');
-    const startSeconds = (await timeRestart(own, own.nodes[1]!)) / 1_000;
-    const start = atMost(
-      `a storage node's start to its first vote, with ${volumes} volumes`,
-      10,
-      's',
-      startSeconds,
-    );
-    context.found({ tables: [], targets: [start], results: { startSeconds } });
+    const cluster = new TenantCluster(own, target, (text) => context.say(text));
+    context.closeLater(() => cluster.close());
+    await measureGrowth(context, cluster);
+    const spread = await measureSpread(context, cluster);
+    if (context.shortLoad !== null) return spread;
+    context.found(spread);
     return repairs(context, cluster);
   },
 };
+
+async function measureCustomers(context: SuiteContext): Promise<void> {
+  const { customers } = context.isQuick ? QUICK : FULL;
+  const theirs =
+    context.beside === null
+      ? null
+      : await withTenantCluster(context, context.beside, (old) =>
+          measureChores(old, customers, AT_ONCE.theirs),
+        );
+  await withTenantCluster(context, null, async (cluster) => {
+    const ours = await measureChores(cluster, customers, AT_ONCE.ours);
+    const migrateAgainSeconds = await timeMigration(cluster, 2);
+    context.found(choresOutcome(customers, { ...ours, migrateAgainSeconds }, theirs));
+    context.found(await besideNuisances(cluster));
+    context.found(await killOwner(cluster));
+  });
+}
+
+async function measureGrowth(context: SuiteContext, cluster: TenantCluster): Promise<void> {
+  const { volumes, idleMs } = context.isQuick ? QUICK : FULL;
+  const idling = (what: string): Promise<IdleCost> => {
+    context.say(`Idling with ${what}…`);
+    return idleCost(cluster, idleMs);
+  };
+  await request(cluster.target, 'CREATE TABLE notes (id INTEGER PRIMARY KEY)');
+  // A new process idles at a higher cost, until V8 has compiled its code.
+  await responseTimes(cluster);
+  const one = await idling('one volume');
+  const open = await withOpenVolumes(cluster, () => idling(`${OPEN_VOLUMES} open volumes`));
+  await cluster.growTo(10);
+  const fewResponses = await responseTimes(cluster);
+  await cluster.growTo(100);
+  const hundred = await idling('100 volumes');
+  const fewCosts = await managementCosts(cluster);
+  await cluster.growTo(BUSY);
+  await useAll(context, cluster);
+  context.found(memoryOutcome(cluster, 500));
+
+  await cluster.growTo(volumes);
+  const many = await idling(`${volumes} volumes`);
+  context.found(idleOutcome(volumes, { one, open, hundred, many }));
+  context.found(await measureWakes(cluster));
+  context.found(compared('response time', 2, [10, fewResponses], [volumes, await responseTimes(cluster)]));
+  context.found(compared('CPU time', 1.5, [100, fewCosts], [volumes, await managementCosts(cluster)]));
+
+  context.say('Restarting a storage node…');
+  const startSeconds = (await timeRestart(cluster.own, cluster.own.nodes[1]!)) / 1_000;
+  const start = atMost(
+    `a storage node's start to its first vote, with ${volumes} volumes`,
+    10,
+    's',
+    startSeconds,
+  );
+  context.found({ tables: [], targets: [start], results: { startSeconds } });
+  if (volumes > BUSY) {
+    await useAll(context, cluster);
+    context.found(memoryOutcome(cluster, 1_536));
+  }
+}
+
+function memoryOutcome({ size, memoryBytes }: TenantCluster, mostMib: number): SuiteOutcome {
+  const target = atMost(
+    `a compute node's memory with ${size} busy volumes`,
+    mostMib,
+    'MiB',
+    memoryBytes / MIB,
+  );
+  return { tables: [], targets: [target], results: { [`memoryBytes${size}`]: memoryBytes } };
+}
 
 async function withOpenVolumes<T>({ admin, target }: TenantCluster, measure: () => Promise<T>): Promise<T> {
   const names = Array.from({ length: OPEN_VOLUMES - 1 }, (_, i) => `open-${i}`);
@@ -110,7 +151,7 @@ function idleOutcome(
         ],
         rows: [
           row('1', one),
-          row(`${OPEN_VOLUMES}, all open`, open),
+          row(String(OPEN_VOLUMES), open),
           row('100', hundred),
           row(String(volumes), many),
         ],

@@ -3,12 +3,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { primaryOf } from '../compute-pair.ts';
 import { median } from '../contest.ts';
 import { AdminDriver } from '../drivers/admin.ts';
-import type { WsTarget } from '../drivers/ws.ts';
 import { totalsStatusOf } from '../large/restart.ts';
 import { request } from '../many-volumes.ts';
-import { cpuTimeMs, processMemoryBytes, untilAtRest } from '../process-io.ts';
+import { processMemoryBytes, untilAtRest } from '../process-io.ts';
 import type { OwnCluster } from '../suite.ts';
-import { TEMPLATE } from './population.ts';
+import { TEMPLATE_VOLUME } from './template.ts';
+import type { TenantCluster } from './tenant-cluster.ts';
 
 const OPERATIONS = 60;
 const PROBES = 100;
@@ -28,19 +28,22 @@ export interface IdleCost {
 /** Milliseconds, by the name of what was measured. */
 export type NamedTimes = Readonly<Record<string, number>>;
 
-const pidsOf = (own: OwnCluster): readonly number[] => [...own.storagePids, ...own.computePids];
 const mostMemory = (pids: readonly number[]): number =>
   Math.max(...pids.map((pid) => processMemoryBytes(pid) ?? Number.NaN));
 
-export async function idleCost(own: OwnCluster, durationMs: number): Promise<IdleCost> {
-  const calls = () =>
-    Promise.all(own.nodes.map(async (node) => (await totalsStatusOf(node)).requests ?? Number.NaN));
-  await untilAtRest(pidsOf(own));
+/** Returns the number of calls that each storage node has received. */
+export function storageCalls({ nodes }: OwnCluster): Promise<number[]> {
+  return Promise.all(nodes.map(async (node) => (await totalsStatusOf(node)).requests ?? Number.NaN));
+}
+
+export async function idleCost(cluster: TenantCluster, durationMs: number): Promise<IdleCost> {
+  const { own } = cluster;
+  await untilAtRest(cluster.pids);
   // V8 shrinks a heap some seconds after its thread has become idle.
   await sleep(durationMs / 2);
-  const before = await calls();
-  const usedMs = await cpuOf(own, () => sleep(durationMs));
-  const received = (await calls()).map((count, i) => count - before[i]!);
+  const before = await storageCalls(own);
+  const usedMs = await cluster.cpuMsOf(() => sleep(durationMs));
+  const received = (await storageCalls(own)).map((count, i) => count - before[i]!);
   return {
     percent: (100 * usedMs) / durationMs,
     callsPerSecond: (1_000 * Math.max(...received)) / durationMs,
@@ -50,9 +53,10 @@ export async function idleCost(own: OwnCluster, durationMs: number): Promise<Idl
 }
 
 /** Returns the CPU time of all processes for each operation, from the second of two rounds. */
-export async function managementCosts(own: OwnCluster, admin: AdminDriver): Promise<NamedTimes> {
+export async function managementCosts(cluster: TenantCluster): Promise<NamedTimes> {
+  const { admin } = cluster;
   const each = async (call: (i: number) => Promise<unknown>): Promise<number> => {
-    const usedMs = await cpuOf(own, async () => {
+    const usedMs = await cluster.cpuMsOf(async () => {
       for (let i = 0; i < OPERATIONS; i += 1) await call(i);
       await sleep(AFTERMATH_MS);
     });
@@ -61,7 +65,7 @@ export async function managementCosts(own: OwnCluster, admin: AdminDriver): Prom
   const round = async (): Promise<NamedTimes> => ({
     'create a volume': await each((i) => admin.json('POST', '/-/volumes', { name: `empty-${i}` })),
     'clone the template': await each((i) =>
-      admin.json('POST', '/-/clones', { source: TEMPLATE, name: `clone-${i}` }),
+      admin.json('POST', '/-/clones', { source: TEMPLATE_VOLUME, name: `clone-${i}` }),
     ),
     'drop a volume': await each((i) => admin.json('DELETE', `/-/volumes/empty-${i}`)),
     'drop a clone': await each((i) => admin.json('DELETE', `/-/volumes/clone-${i}`)),
@@ -71,7 +75,7 @@ export async function managementCosts(own: OwnCluster, admin: AdminDriver): Prom
 }
 
 /** Returns median times. A storage node's metrics come from the same call as its health. */
-export async function responseTimes(own: OwnCluster, target: WsTarget): Promise<NamedTimes> {
+export async function responseTimes({ own, target }: TenantCluster): Promise<NamedTimes> {
   const get = (path: string) => async (): Promise<void> => {
     const response = await fetch(target.httpOrigin + path);
     const text = await response.text();
@@ -92,13 +96,6 @@ export async function responseTimes(own: OwnCluster, target: WsTarget): Promise<
   // Each compute node with an open volume sends heartbeats, so the idle costs are comparable only with one such node.
   if ((await primaryOf(own, target)) !== 0) await failOver();
   return times;
-}
-
-async function cpuOf(own: OwnCluster, work: () => Promise<void>): Promise<number> {
-  const read = (): number => cpuTimeMs(pidsOf(own)) ?? Number.NaN;
-  const beforeMs = read();
-  await work();
-  return read() - beforeMs;
 }
 
 /** Makes twice as many calls, of which the first half only warms the code up. */

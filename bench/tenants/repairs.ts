@@ -12,22 +12,16 @@ import { WsConnection, type WsTarget } from '../drivers/ws.ts';
 import { Histogram } from '../histogram.ts';
 import { joinStorageNode } from '../joining-node.ts';
 import { totalsStatusOf } from '../large/restart.ts';
-import type { OwnCluster, SuiteContext, SuiteOutcome } from '../suite.ts';
+import type { SuiteContext, SuiteOutcome } from '../suite.ts';
 import { atMost } from '../target.ts';
-import { type Population, tenantName } from './population.ts';
+import { noteCopies } from './copies.ts';
+import { type TenantCluster, tenantName } from './tenant-cluster.ts';
 
 const WRITERS = 4;
 const WRITE_PAUSE_MS = 200;
 const POLL_MS = 1_000;
 const PROGRESS_MS = 10_000;
 const REPAIR_TIMEOUT_MS = 30 * 60_000;
-
-export interface TenantCluster {
-  readonly own: OwnCluster;
-  readonly target: WsTarget;
-  readonly admin: AdminDriver;
-  readonly population: Population;
-}
 
 interface RepairCost {
   readonly seconds: number;
@@ -37,17 +31,15 @@ interface RepairCost {
 }
 
 export async function repairs(context: SuiteContext, cluster: TenantCluster): Promise<SuiteOutcome> {
-  const { own, target, admin, population } = cluster;
+  const { own, target, admin, size } = cluster;
   const [leaving, ...staying] = own.nodes as [ClusterNode, ...ClusterNode[]];
+  const countBadCopies = await noteCopies(cluster, leaving);
   const wipe = await whileWriting(target, () => wipeDisk(context, cluster, staying.at(-1)!));
   const taker = await joinStorageNode(context, own, leaving.az);
   await admin.json('POST', '/-/nodes', { node: formatNodeList([taker]) });
   const replacement = await whileWriting(target, () => replaceNode(context, admin, leaving, taker));
   context.say('Checking every copy of every volume…');
-  const { clusterId } = await totalsStatusOf(taker);
-  const bad = await Promise.all(
-    [taker, ...staying].map((node) => population.countBadCopies(node, clusterId)),
-  );
+  const bad = await Promise.all([taker, ...staying].map(countBadCopies));
   const badCopies = bad.reduce((sum, count) => sum + count, 0);
   const row = (name: string, { seconds, commits }: RepairCost): readonly string[] => [
     name,
@@ -58,13 +50,13 @@ export async function repairs(context: SuiteContext, cluster: TenantCluster): Pr
   return {
     tables: [
       {
-        title: `Repairs with ${population.size} volumes, ${WRITERS} of them written`,
+        title: `Repairs with ${size} volumes, ${WRITERS} of them written`,
         head: ['', 'seconds', 'commits', 'p50 ms', 'p99 ms', 'max ms'],
         rows: [row('a disk is wiped', wipe), row('a node is replaced', replacement)],
       },
     ],
     targets: [
-      atMost(`missing or wrong copies, of ${bad.length * population.size}`, 0, '', badCopies),
+      atMost(`missing or wrong copies, of ${bad.length * size}`, 0, '', badCopies),
       atMost('writes that failed during the repairs', 0, '', wipe.failed + replacement.failed),
       atMost('acknowledged writes that were lost', 0, '', wipe.lost + replacement.lost),
     ],
@@ -74,7 +66,7 @@ export async function repairs(context: SuiteContext, cluster: TenantCluster): Pr
 
 async function wipeDisk(
   context: SuiteContext,
-  { own, population }: TenantCluster,
+  { own, size }: TenantCluster,
   node: ClusterNode,
 ): Promise<void> {
   const pid = own.pid(node.nodeId);
@@ -84,7 +76,7 @@ async function wipeDisk(
     await sleep(POLL_MS);
     const status = await totalsStatusOf(node).catch(() => null);
     const why = status === null ? 'it does not respond' : whyNotVoting(status);
-    if (status !== null && why === null && totalsOf(status).segments > population.size) return;
+    if (status !== null && why === null && totalsOf(status).segments > size) return;
     if (waitedMs % PROGRESS_MS === 0)
       context.say(`${node.nodeId} has lost its disk: ${why ?? 'it lacks segments'}…`);
   }

@@ -39,8 +39,8 @@ export const postgresTemplate = (schema: string): readonly string[] => [
   ),
 ];
 
-/** The load. Each statement ends before its one parameter, which is a row's id. */
+/** The load. `prefix` is empty, or a schema with its dot. */
 export const STATEMENTS = {
-  select: (schema: string) => `SELECT name, amount FROM ${schema}.records_0 WHERE id = `,
-  update: (schema: string) => `UPDATE ${schema}.records_0 SET amount = amount + 1 WHERE id = `,
+  select: (prefix: string) => `SELECT name, amount FROM ${prefix}records_0 WHERE id = ?`,
+  update: (prefix: string) => `UPDATE ${prefix}records_0 SET amount = amount + 1 WHERE id = ?`,
 } as const;

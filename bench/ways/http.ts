@@ -25,13 +25,13 @@ export function httpWay(target: WsTarget): SqlWay {
   };
 }
 
-class HttpClient implements SqlClient {
+export class HttpClient implements SqlClient {
   readonly #target: WsTarget;
   readonly #agent: Agent;
 
-  constructor(target: WsTarget) {
+  constructor(target: WsTarget, agent: Agent = agentOf(target, { keepAlive: true, maxSockets: 1 })) {
     this.#target = target;
-    this.#agent = agentOf(target, { keepAlive: true, maxSockets: 1 });
+    this.#agent = agent;
   }
 
   async run(sql: string, args: readonly Arg[]): Promise<number> {

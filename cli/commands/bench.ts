@@ -70,7 +70,7 @@ export function addBenchCommand(program: Command, context: CliContext): void {
     )
     .option(
       '--beside <DIR>',
-      'compare with a built checkout of another release (suites readers, scan and storage)',
+      'compare with a built checkout of another release (suites readers, release, scan, storage and tenants)',
     )
     .option('--json <FILE>', 'write all results to this file')
     .option('--report <DIR>', 'write an HTML report with charts to this directory')
