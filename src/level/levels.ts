@@ -50,6 +50,8 @@ export const LEVELS = {
   manyRegions: 7,
   /** Stored state is laid out for very many volumes (docs/internals/many-volumes.md). */
   manyVolumes: 8,
+  /** Several calls may share a message to a node that supports this level (src/adapters/grpc/bundles.ts). */
+  bundledCalls: 8,
 } as const satisfies Readonly<Record<string, number>>;
 
 export const FIRST_LEVEL: number = LEVELS.first;

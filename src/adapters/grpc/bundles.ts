@@ -1,12 +1,12 @@
 /**
- * Lets the appends of several volumes share one gRPC message, and likewise their replies. The first message carries the
+ * Lets several appends or several calls share one gRPC message, and likewise their replies. The first message carries the
  * others, serialized, in its field `more`. Only the transport knows that field.
  */
 import { KIB } from '../../base/limits.ts';
 import type { Decoded } from './wire.ts';
 
 const MAX_MESSAGES = 64;
-/** A larger boxcar gains nothing from sharing a message. With MAX_MESSAGES, this keeps a bundle near 1 MiB at most. */
+/** A larger payload gains nothing from sharing a message. With MAX_MESSAGES, this keeps a bundle near 1 MiB at most. */
 export const MAX_BUNDLED_BYTES = 15 * KIB;
 
 interface BundlerOptions {

@@ -1,7 +1,8 @@
 /**
  * Multiplexes unary calls to one storage node over a single stream. A separate gRPC call makes both sides
  * handle headers, trailers and a deadline. A message on an open stream was measured at a quarter of that
- * cost, which matters because register traffic consists only of small messages.
+ * cost, which matters because register traffic consists only of small messages. The calls of one iteration of the
+ * event loop share a message (bundles.ts).
  *
  * Invariants
  * 1. Every call ends with its reply, its deadline or the loss of the stream.
@@ -14,11 +15,12 @@
  */
 import { type ClientDuplexStream, type Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { TidemarkError } from '../../base/errors.ts';
-import { FIRST_LEVEL } from '../../level/levels.ts';
+import { FIRST_LEVEL, LEVELS } from '../../level/levels.ts';
 import { type ProcessLevel, type StreamPeer, storageNodeName } from '../../level/process-level.ts';
 import { LevelGate, LevelAnnouncer } from '../../level/stream-level.ts';
 import type { NodeId } from '../../log/lsn.ts';
 import type { UnaryMethod } from '../../messages/methods.ts';
+import { Bundler, MAX_BUNDLED_BYTES, unbundle } from './bundles.ts';
 import type { NodeChannel } from './channel.ts';
 import { MAX_BODY_BYTES } from './channel-options.ts';
 import { headOf, streamPeerOf } from './handshake.ts';
@@ -36,7 +38,8 @@ const NO_BODY = new Uint8Array(0);
 
 interface CallStream {
   readonly call: ClientDuplexStream<object, Decoded>;
-  readonly announcer: LevelAnnouncer;
+  readonly write: (request: object) => void;
+  readonly bundler: Bundler;
   /** The node at the other end, or null until the stream is up. */
   node: StreamPeer | null;
   /** The requests that wait for the stream to come up. */
@@ -96,7 +99,15 @@ export class GrpcClientCalls {
     this.#stream ??= this.#open();
     const stream = this.#stream;
     if (stream.node === null && this.#level.inForce > FIRST_LEVEL) stream.unsent.push(request);
-    else stream.call.write(stream.announcer.levelled(request));
+    else if (
+      (stream.node?.highest ?? FIRST_LEVEL) >= LEVELS.bundledCalls &&
+      request.body.length <= MAX_BUNDLED_BYTES
+    )
+      stream.bundler.add(request);
+    else {
+      stream.bundler.flush();
+      stream.write(request);
+    }
   }
 
   #open(): CallStream {
@@ -107,10 +118,17 @@ export class GrpcClientCalls {
       responseDeserialize,
       headOf(this.#level),
     );
-    const stream: CallStream = { call, announcer: new LevelAnnouncer(this.#level), node: null, unsent: [] };
+    const announcer = new LevelAnnouncer(this.#level);
+    const write = (request: object): void => {
+      if (this.#stream === stream) call.write(announcer.levelled(request));
+    };
+    const bundler = new Bundler({ serialize: requestSerialize, write, schedule: setImmediate });
+    const stream: CallStream = { call, write, bundler, node: null, unsent: [] };
     const gate = new LevelGate<Decoded>(
       this.#level,
-      (reply) => this.#onReply(stream, reply),
+      (reply) => {
+        for (const one of unbundle(reply, responseDeserialize)) this.#onReply(stream, one);
+      },
       (why) => this.#giveUpOn(stream, statusOfError(why as TidemarkError)),
     );
     this.#watchdog = setTimeout(
@@ -137,7 +155,7 @@ export class GrpcClientCalls {
       return;
     }
     if (this.#leaveIfOlder(stream)) return;
-    for (const request of stream.unsent.splice(0)) stream.call.write(stream.announcer.levelled(request));
+    for (const request of stream.unsent.splice(0)) this.#send(request);
   }
 
   #leaveIfOlder(stream: CallStream): boolean {

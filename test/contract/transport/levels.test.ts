@@ -83,6 +83,59 @@ describe('levels between processes', () => {
     },
   );
 
+  it.each([
+    [7, false],
+    [8, true],
+  ])('calls keep their order, and share messages to a node of level %i: %s', async (level, isBundled) => {
+    const seen: number[] = [];
+    const handlers: ServerHandlers = {
+      onRequest: (id, request) => {
+        if (request.method !== 'registerAccept') return;
+        const { version, value } = request.body;
+        seen.push(version);
+        const refusal = { code: 'BEHIND', message: `${version} ${value.length}`, promised: null };
+        server.reply(id, { method: 'registerAccept', body: { refusal } } as OutgoingReply);
+      },
+      onAbandoned: () => {},
+    };
+    const server = await StorageNodeServer.listen('127.0.0.1:0', handlers, knows(level, 7, 'node'));
+    opened.push(server);
+    const client = connect(server.address, knows(8, 7));
+    const bundled = vi.spyOn(Bundler.prototype, 'add');
+    const versions = Array.from({ length: 200 }, (_, i) => i);
+    // The large values together would exceed the size limit of a message.
+    const sizeOf = (version: number): number => (version >= 100 && version < 110 ? 500_000 : 10);
+    const register = { clusterId: '', key: 'k', ballot: { number: 1, writerId: 'w' } };
+    const replies = await Promise.all(
+      versions.map((version) =>
+        client.call(
+          'registerAccept',
+          { ...register, version, value: new Uint8Array(sizeOf(version)) },
+          { timeoutMs: 60_000 },
+        ),
+      ),
+    );
+    expect(seen).toEqual(versions);
+    expect(replies.map(({ refusal }) => refusal?.message)).toEqual(
+      versions.map((at) => `${at} ${sizeOf(at)}`),
+    );
+    expect(bundled).toHaveBeenCalledTimes(isBundled ? 190 + 200 : 0);
+    bundled.mockRestore();
+  });
+
+  it('large replies to calls that shared a message stay within the size limit', async () => {
+    const body = { keys: Array.from({ length: 100 }, () => 'k'.repeat(4_000)), refusal: null };
+    const handlers: ServerHandlers = {
+      onRequest: (id) => server.reply(id, { method: 'registerList', body }),
+      onAbandoned: () => {},
+    };
+    const server = await StorageNodeServer.listen('127.0.0.1:0', handlers, knows(8, 8, 'node'));
+    opened.push(server);
+    const client = connect(server.address, knows(8, 8));
+    const calls = Array.from({ length: 12 }, () => client.call('registerList', LIST, { timeoutMs: 60_000 }));
+    for (const { keys } of await Promise.all(calls)) expect(keys).toHaveLength(100);
+  });
+
   it.each(['call', 'stream'] as const)(
     'a node accepts nothing before its disk has the level: %s',
     async (way) => {
