@@ -15,6 +15,8 @@ import { scriptOf } from './script.ts';
 export interface PendingHooks {
   /** Gets each reading of the journal. */
   readonly onJournal?: (state: JournalState) => void;
+  /** Runs before each change, outside its transaction. If it returns false, the rest stays pending. */
+  readonly mayChange?: (state: JournalState) => Promise<boolean>;
   readonly onBegin?: (migration: Migration) => void;
   /** Runs under the writer lock, before a migration changes anything. */
   readonly onLocked?: () => Promise<void>;
@@ -29,6 +31,10 @@ export interface PendingHooks {
 const MAY_HAVE_COMMITTED: CodeSet = new Set(['OUTCOME_UNKNOWN', 'UNAVAILABLE', 'DEPOSED', 'TIMEOUT']);
 /** Another command's migration may hold the writer lock for long. Each attempt waits for it for five seconds by default. */
 const MAX_BUSY_ATTEMPTS = 500;
+
+export function isBehind(state: JournalState): boolean {
+  return state.pending.length > 0 || needsRecords(state);
+}
 
 /** Reads the journal, and checks that the pending files can run. It changes nothing. */
 export function pendingOf(
@@ -70,6 +76,7 @@ export async function applyPending(
       await finish(connection);
       return false;
     }
+    if (isBehind(state) && (await hooks.mayChange?.(state)) === false) return true;
     if (needsRecords(state)) {
       const assumed = await recordDeclared(connection, folder, options);
       hooks.onAssumed?.(assumed);

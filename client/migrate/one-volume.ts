@@ -5,7 +5,7 @@ import { HranaSqlClient } from '../remote/hrana-client.ts';
 import type { Target } from '../remote/target.ts';
 import { TimelinesClient } from '../remote/timelines.ts';
 import type { RunOptions, VolumeResult } from './api.ts';
-import { applyPending, type PendingHooks, pendingOf } from './apply-pending.ts';
+import { applyPending, isBehind, type PendingHooks, pendingOf } from './apply-pending.ts';
 import type { Connect } from './connection.ts';
 import type { MigrationFolder } from './folder.ts';
 import { refusal } from './formats/errors.ts';
@@ -58,29 +58,29 @@ export async function migrateVolume({
     },
   };
 
-  const state = await pendingOf(connect, folder, options, hooks);
-  onJournal(state);
-  const hasWork = state.pending.length > 0 || state.assumed.length > 0 || state.dirty !== null;
-  result.state = hasWork ? 'behind' : 'current';
-  if (!hasWork || options.status) return;
-  if (!(await turn())) {
-    result.state = 'skipped';
+  if (options.status || options.dryRun) {
+    const state = await pendingOf(connect, folder, options, hooks);
+    onJournal(state);
+    result.state = isBehind(state) ? 'behind' : 'current';
+    if (!isBehind(state) || options.status) return;
+    if (await turn()) result.rehearsal = await rehearse(target, folder, options, hooks);
+    else result.state = 'skipped';
     return;
   }
-  if (options.dryRun) {
-    result.rehearsal = await rehearse(target, folder, options, hooks);
-    return;
-  }
-  if ((await new TimelinesClient(target).settings(volume)).deployment === 'live') {
-    throw refusal(
-      'the volume has a deployment, whose standby could not follow a migration',
-      `If the deployment is meant for this migration, migrate ${volume}-green. Otherwise end it with \`tidemark deploy finish ${volume}\`, which drops the side that clients do not use.`,
-    );
-  }
+  let [hasBegun, isSkipped, wasDirty] = [false, false, false];
   let before: string | null = null;
   await applyPending(connect, folder, options, {
     ...hooks,
     onJournal,
+    mayChange: async ({ dirty }) => {
+      if (hasBegun) return true;
+      isSkipped = !(await turn());
+      if (isSkipped) return false;
+      await refuseDeployment(target);
+      hasBegun = true;
+      wasDirty = dirty !== null;
+      return true;
+    },
     onLocked: async () => {
       if (result.undo !== null) return;
       before = `lsn:${(await new AdminClient(target).call('GET /-/volumes/NAME/moment', { names: [volume] })).lsn}`;
@@ -93,6 +93,17 @@ export async function migrateVolume({
     onAssumed: (migrations) => void result.assumed.push(...migrations.map(({ name }) => name)),
   });
   // Another command may have been faster.
-  result.state =
-    result.applied.length + result.assumed.length > 0 || state.dirty !== null ? 'migrated' : 'current';
+  const isChanged = result.applied.length + result.assumed.length > 0 || wasDirty;
+  if (isSkipped) result.state = 'skipped';
+  else result.state = isChanged ? 'migrated' : 'current';
+}
+
+async function refuseDeployment(target: Target): Promise<void> {
+  const { volume } = target;
+  if ((await new TimelinesClient(target).settings(volume)).deployment === 'live') {
+    throw refusal(
+      'the volume has a deployment, whose standby could not follow a migration',
+      `If the deployment is meant for this migration, migrate ${volume}-green. Otherwise end it with \`tidemark deploy finish ${volume}\`, which drops the side that clients do not use.`,
+    );
+  }
 }
