@@ -309,6 +309,7 @@ export class OpenVolumes {
    */
   async close(): Promise<void> {
     for (const timer of this.#idleTimers) timer.cancel();
+    this.#opener.stop();
     await this.#registry.close();
   }
 

@@ -24,6 +24,7 @@ import { type RecentClone, RecentClones } from './recent-clones.ts';
 import type { OnEnded, OpenedVolume } from './registry.ts';
 import { RestrictedEngine } from './restricted-engine.ts';
 import { TakeoverBackoff } from './takeover-backoff.ts';
+import { TakeoverQueue } from './takeover-queue.ts';
 
 export interface VolumeOpenerOptions {
   /** The id of this compute node's incarnation. */
@@ -71,6 +72,7 @@ export class VolumeOpener {
   readonly #options: VolumeOpenerOptions;
   readonly #eligibility: Eligibility;
   readonly #takeoverBackoff: TakeoverBackoff;
+  readonly #queue: TakeoverQueue;
   readonly #recentClones: RecentClones;
   readonly #watchers: VolumeWatcher[] = [];
 
@@ -78,6 +80,7 @@ export class VolumeOpener {
     this.#options = options;
     this.#eligibility = eligibility;
     this.#takeoverBackoff = new TakeoverBackoff(options.clock);
+    this.#queue = new TakeoverQueue(options.timers);
     this.#recentClones = new RecentClones(options.clock);
   }
 
@@ -92,6 +95,11 @@ export class VolumeOpener {
 
   noteClone(clone: RecentClone): void {
     this.#recentClones.add(clone);
+  }
+
+  /** Refuses the openings that still wait for their turn. */
+  stop(): void {
+    this.#queue.refuseWaiting(new TidemarkError('UNAVAILABLE', 'this compute node is stopping'));
   }
 
   /** Looks up a volume by name. Rejects with VOLUME_NOT_FOUND. */
@@ -214,8 +222,10 @@ export class VolumeOpener {
       if (this.#eligibility.wasRefused(found.volume)) await this.#eligibility.beforeTakeover(found);
       return found;
     };
-    return this.#recentClones.takeOver(name, find, (named, ownLastEpoch) =>
-      this.takeOver(named, { ownLastEpoch }),
+    return this.#queue.run(name, () =>
+      this.#recentClones.takeOver(name, find, (named, ownLastEpoch) =>
+        this.takeOver(named, { ownLastEpoch }),
+      ),
     );
   }
 }

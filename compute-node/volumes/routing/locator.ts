@@ -96,6 +96,12 @@ export class VolumeLocator {
     return this.#primaries.get(name) ?? null;
   }
 
+  /** Forgets an unreachable node for all its volumes, so that they do not each wait for a connection to it. */
+  #forget({ computeId }: Peer): void {
+    for (const [name, primary] of this.#primaries)
+      if (primary.computeId === computeId) this.#primaries.delete(name);
+  }
+
   async #connectAtAnother(name: string, role: Role, candidates: readonly Peer[]): Promise<PrimaryConnection> {
     const { peers, incarnation } = this.#options;
     let failure: unknown = null;
@@ -121,7 +127,7 @@ export class VolumeLocator {
     if (known !== undefined) {
       const link = await peers.to(known).catch(() => null);
       if (link !== null) return { connection: link.connect(name, role), isHere: false };
-      this.#primaries.delete(name);
+      if (this.#primaries.get(name) === known) this.#forget(known);
     }
     if (!isHere && this.#successors.length > 0)
       return this.#connectAtAnother(name, role, inTurn(this.#successors, this.#successorTurn++));

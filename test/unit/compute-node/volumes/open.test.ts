@@ -1,5 +1,5 @@
 /** Opening, closing and rewinding volumes over real storage-node cores, with doubles of the SQL engines. */
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { openDirectory, type VolumeDirectory } from '../../../../compute-node/cluster/io/directory.ts';
 import { VolumeHeld } from '../../../../compute-node/cluster/io/primary-survey.ts';
 import { StorageLinks } from '../../../../compute-node/cluster/io/storage-links.ts';
@@ -9,6 +9,7 @@ import type { VolumeLog } from '../../../../compute-node/log/volume-log.ts';
 import { rewind } from '../../../../compute-node/timelines/rewind.ts';
 import type { Engines } from '../../../../compute-node/volumes/engines.ts';
 import { OpenVolumes, type OpenVolumesOptions } from '../../../../compute-node/volumes/open.ts';
+import { MAX_RUNNING } from '../../../../compute-node/volumes/takeover-queue.ts';
 import { nodeClock } from '../../../../src/adapters/clock.ts';
 import { nodeCrc32 } from '../../../../src/adapters/crc32.ts';
 import { silentLogger } from '../../../../src/adapters/logger.ts';
@@ -88,6 +89,24 @@ const commit = async (log: VolumeLog): Promise<number> => {
 };
 
 describe('open volumes', () => {
+  it('wait for their turn to be opened, but do not delay a shutdown', async () => {
+    let respond = (_: null): void => {};
+    const response = new Promise<null>((resolve) => {
+      respond = resolve;
+    });
+    const lookup = vi.spyOn(directory, 'lookup').mockReturnValue(response);
+    const timers = { ...nodeTimers, after: () => ({ cancel: () => {} }) };
+    const volumes = computeNode('c1', {}, { maxOpenVolumes: 1_000, timers });
+    const codes = Array.from({ length: MAX_RUNNING + 1 }, (_, at) =>
+      volumes.get(`v-${at}`).catch(({ code }: TidemarkError) => code),
+    );
+    await expect.poll(() => lookup.mock.calls.length).toBe(MAX_RUNNING);
+    const closed = volumes.close();
+    respond(null);
+    await closed;
+    expect((await Promise.all(codes)).slice(-2)).toEqual(['VOLUME_NOT_FOUND', 'UNAVAILABLE']);
+  });
+
   it('are left to a successor that has fenced them and whose heartbeats have not arrived yet', async () => {
     // With this clock the timeout outlasts the test, however busy this machine is.
     const clock = {

@@ -39,3 +39,21 @@ it('asks the other nodes to open the volume, and connects to the one that does',
 it.each([[[]], [['program']]])('fails with its own reason among %j', async (others) => {
   await expect(locatorAmong(...others).connect('main', 'admin')).rejects.toBe(REFUSAL);
 });
+
+it('waits for an unreachable primary once, not once for each of its volumes', async () => {
+  let dials = 0;
+  const locator = new VolumeLocator({
+    volumes: {
+      stateOf: () => ({ kind: 'closed' }),
+      peek: () => null,
+      get: async () => ({ engine: { connect: () => 'a local connection' } }),
+    },
+    peers: { to: () => Promise.reject(new TidemarkError('UNAVAILABLE', `dial ${++dials}`)) },
+    clock: { now: () => ({ monotonicMs: 0 }) },
+    timers: nodeTimers,
+  } as unknown as ConstructorParameters<typeof VolumeLocator>[0]);
+  for (const name of ['a', 'b']) locator.hasMoved(name, { computeId: 'lost', url: '' });
+  locator.hasMoved('c', { computeId: 'alive', url: '' });
+  for (const name of ['a', 'b']) expect((await locator.connect(name, 'admin')).isHere).toBe(true);
+  expect([dials, locator.primaryOf('c')?.computeId]).toEqual([1, 'alive']);
+});
