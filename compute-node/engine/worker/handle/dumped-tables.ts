@@ -94,7 +94,8 @@ export class DumpedTables {
     const trial = PlainDatabase.open(this.#lib, ':memory:');
     let why = 'the statement does not create a virtual table of that name';
     try {
-      trial.execute(definition);
+      // The trial has no authorizer, and a PRAGMA could change the instance of SQLite that other volumes use.
+      if (definition.startsWith('CREATE VIRTUAL TABLE ')) trial.query(definition);
       const made = trial.query(
         "SELECT sql FROM sqlite_schema WHERE type = 'table' AND rootpage = 0 AND name = ?1",
         [name],

@@ -46,7 +46,8 @@ export function layoutOf(lib: SqliteLibrary, table: string, sql: string, index: 
   const trial = PlainDatabase.open(lib, ':memory:');
   try {
     lib.sqlite3.capi.sqlite3_db_config(trial.pointer, DBCONFIG_DQS_DDL as never, 1, 0);
-    trial.execute(sql);
+    // An imported definition may be followed by other statements, which must not run without an authorizer.
+    trial.query(sql);
     const text = (query: string, ...args: SqlValue[]): string =>
       trial
         .query(query, args)
