@@ -10,7 +10,7 @@
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import { LEVELS } from '../../../../src/level/levels.ts';
 import { foldName } from '../../sql/names.ts';
-import { CODE_NO_MEMORY, noMemory } from '../sqlite/sql-errors.ts';
+import { CODE_NO_MEMORY, noMemory, rethrowTrap } from '../sqlite/sql-errors.ts';
 import type { Pointer, RemovableExtension, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { BuiltIns } from './built-ins.ts';
 import {
@@ -148,6 +148,7 @@ class SqleanExtension implements RemovableExtension {
   }
 
   #fail(context: Pointer, thrown: unknown): void {
+    rethrowTrap(thrown);
     const lib = this.#lib;
     const { c } = lib;
     if (thrown === NULL_RESULT) return;

@@ -3,6 +3,7 @@ import { isTidemarkError } from '../../../../src/base/errors.ts';
 import { KIB } from '../../../../src/base/limits.ts';
 import { isMatch } from '../regexp/match.ts';
 import { compilePattern, type Instruction, PatternError } from '../regexp/pattern.ts';
+import { rethrowTrap } from './sql-errors.ts';
 import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
 
 /** SQLITE_UTF8, SQLITE_DETERMINISTIC and SQLITE_INNOCUOUS, so that a schema can use the functions. */
@@ -104,6 +105,7 @@ export class RegexpFunctions {
   }
 
   #fail(context: Pointer, thrown: unknown): void {
+    rethrowTrap(thrown);
     const lib = this.#lib;
     if (thrown === INTERRUPTED) lib.c.sqlite3_result_error_code(context, CODE_INTERRUPT);
     else if (isTidemarkError(thrown, 'OVERLOADED')) lib.c.sqlite3_result_error_nomem(context);

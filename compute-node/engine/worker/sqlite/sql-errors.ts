@@ -63,6 +63,13 @@ export function asSqlFailure(thrown: unknown): SqlFailure {
   throw thrown;
 }
 
+declare const WebAssembly: { readonly RuntimeError: ErrorConstructor };
+
+/** A callback must not turn a trap into a statement's error, because other volumes would go on with a damaged heap. */
+export function rethrowTrap(thrown: unknown): void {
+  if (thrown instanceof WebAssembly.RuntimeError) throw thrown;
+}
+
 /** If an expression fails while a changeset is applied, SQLite replaces its message with a generic one. */
 export function explainChangesetFailure(failed: SqlFailure): SqlFailure {
   if (failed.error.message !== 'SQL logic error') return failed;

@@ -1,7 +1,7 @@
 /** Reads the arguments of SQL functions from SQLite's memory, and passes back results and errors. */
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import { SqlFailure } from '../../api.ts';
-import { CODE_NO_MEMORY } from '../sqlite/sql-errors.ts';
+import { CODE_NO_MEMORY, rethrowTrap } from '../sqlite/sql-errors.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { decodeVector, type Vector, vectorError } from './formats.ts';
 import { parseVector } from './text.ts';
@@ -21,8 +21,9 @@ export class NestedFailure extends Error {
   }
 }
 
-/** Converts anything that a callback has thrown, because an exception must not unwind SQLite's stack. */
+/** Converts what a callback has thrown, except a trap, because an exception must not unwind SQLite's stack. */
 export function resultCodeOf(thrown: unknown): { readonly code: number; readonly message: string } {
+  rethrowTrap(thrown);
   if (thrown instanceof NestedFailure) return thrown;
   if (isTidemarkError(thrown, 'OVERLOADED')) return { code: CODE_NO_MEMORY, message: thrown.message };
   if (!(thrown instanceof SqlFailure)) return { code: CODE_INTERNAL, message: `vector: ${String(thrown)}` };
