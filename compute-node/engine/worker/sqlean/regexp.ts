@@ -34,7 +34,10 @@ function patternOf(call: Call): Pattern {
   const known = patterns.get(source);
   if (known !== undefined) return known;
   if (!isValid(source)) throw new FunctionError('the pattern is not UTF-8');
-  const pattern = new Pattern(Buffer.from(source, 'latin1').toString(), (steps) => call.spend(steps));
+  let compiling: Call | null = call;
+  const pattern = new Pattern(Buffer.from(source, 'latin1').toString(), (steps) => compiling?.spend(steps));
+  // The cached pattern would keep the call's volume and SQLite's whole heap alive.
+  compiling = null;
   if (patterns.size >= MAX_CACHED_PATTERNS) patterns.clear();
   patterns.set(source, pattern);
   return pattern;

@@ -145,6 +145,11 @@ export class PageSource {
     this.#host.release?.(response.data);
   }
 
+  /** Ends the read-ahead of scans that stopped early, which refers to their connections and so to SQLite's heap. */
+  forgetScans(): void {
+    this.#markers.clear();
+  }
+
   /** Sends the request for the misses that have been collected. Call it at the end of each time slice. */
   sendGroup(): void {
     const group = this.#group;
