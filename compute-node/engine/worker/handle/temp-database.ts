@@ -2,7 +2,9 @@
  * Makes a connection's temporary database shrink when rows or tables are deleted, so that its space returns to the
  * scratch quota while the connection stays open.
  */
-import { quoted } from '../../sql/names.ts';
+import { foldName, quoted } from '../../sql/names.ts';
+import { tokensOf } from '../../sql/tokens.ts';
+import type { PreparedStatement } from '../sqlite/statement.ts';
 import type { Authorizer } from './authorizer.ts';
 
 interface Connection {
@@ -44,4 +46,13 @@ export class TempDatabase {
       this.#connection.execute(`EXPLAIN PRAGMA main.auto_vacuum = ${quoted(mode)}`),
     );
   }
+}
+
+/** Returns true if the PRAGMA stores a value in the temporary database, which no other connection has. */
+export function writesTempHeader(pragma: PreparedStatement): boolean {
+  if (pragma.isReadonly) return false;
+  const [, schema, , name] = tokensOf(pragma.sql)
+    .filter(({ kind }) => kind !== 'semicolon')
+    .map(({ text }) => foldName(text));
+  return schema === 'temp' && (name === 'user_version' || name === 'application_id');
 }

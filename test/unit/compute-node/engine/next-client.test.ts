@@ -27,6 +27,8 @@ const LOOKS = [
   'SELECT changes(), total_changes(), last_insert_rowid()',
   "SELECT 'a' LIKE 'A'",
   'SELECT * FROM sqlite_temp_schema',
+  'PRAGMA temp.user_version',
+  'PRAGMA temp.application_id',
   // The word is split so that the query does not find itself.
   "SELECT sql FROM sqlite_stmt WHERE sql LIKE '%conf' || 'idential%'",
   // These statements show how the connection behaves when it writes.
@@ -53,6 +55,8 @@ const HABITS: readonly (readonly [string, ...string[]])[] = [
     '… by its schema',
     "CREATE TRIGGER temp.g AFTER INSERT ON main.t BEGIN INSERT INTO log VALUES ('spied'); END",
   ],
+  ['numbers its temporary database', 'PRAGMA temp.user_version = 4'],
+  ['… with quotes', `; PRAGMA "TEMP" . 'application_id' (4)`],
   ['leaves a transaction open', 'BEGIN IMMEDIATE', 'DELETE FROM t'],
   ['leaves a savepoint open', 'SAVEPOINT s', 'DELETE FROM t'],
   ['defers foreign keys', 'BEGIN', 'PRAGMA defer_foreign_keys = ON'],
@@ -134,6 +138,7 @@ describe('the next client', () => {
     const after = version();
     expect(after).not.toBe(before);
     expect(h.rows(client, 'PRAGMA main.data_version')).toEqual([[after]]);
+    expect(h.rows(client, 'SELECT data_version FROM Pragma_Data_Version()')).toEqual([[after]]);
     h.disconnect(client);
     // In a new connection SQLite would restart the count and reach the same number again.
     const [first, second] = [h.connect(), h.connect()];
