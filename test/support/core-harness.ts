@@ -193,13 +193,16 @@ export class CoreHarness {
       readonly longReads?: LongReads;
       readonly level?: number;
       readonly file?: FileBuffers | null;
+      /** An instance to share with other cores. */
+      readonly lib?: SqliteLibrary;
     } = {},
   ): Promise<CoreHarness> {
     avoidWasmInliningBug();
     const limits = { ...testLimits, ...options.limits };
     const budget = new MemoryBudget();
     budget.setLimit(limits.sqlMemoryBytes);
-    const lib = await SqliteLibrary.load(await compiledSqlite(), new MemoryShare(budget.takeSlot()));
+    const lib =
+      options.lib ?? (await SqliteLibrary.load(await compiledSqlite(), new MemoryShare(budget.takeSlot())));
     return new CoreHarness(
       lib,
       options.volume ?? new MemoryVolume(),
