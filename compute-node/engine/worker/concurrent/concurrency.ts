@@ -7,7 +7,7 @@ import type { PreparedStatement } from '../sqlite/statement.ts';
 import { Contention } from './contention.ts';
 import { ReservedRowids } from './reserved-rowids.ts';
 import { ChangeWatcher, type RowChanges } from './row-changes.ts';
-import { InputSource, type StatementInputs } from './statement-inputs.ts';
+import { InputSource, PublicTime, type StatementInputs } from './statement-inputs.ts';
 import { TableScans } from './table-scans.ts';
 import { Transcript, type TranscriptMemory } from './transcript.ts';
 
@@ -30,6 +30,7 @@ export class Concurrency {
   conflicts = 0;
   readonly #volume: Volume;
   readonly #memory: TranscriptMemory = { bytes: 0 };
+  readonly #publicTime = new PublicTime();
   #inputs: InputSource;
   #open = 0;
 
@@ -51,6 +52,11 @@ export class Concurrency {
 
   get newestSchema(): SchemaVersion {
     return this.#volume.schemas.at(this.#volume.head());
+  }
+
+  /** Call it before the volume's statements run, because other volumes share the source of inputs. */
+  beginTurn(): void {
+    this.#inputs.publicTime = this.#publicTime;
   }
 
   replaceLibrary(lib: SqliteLibrary): void {

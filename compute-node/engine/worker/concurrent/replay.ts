@@ -123,7 +123,7 @@ function replayInOrder(
   opening = transcript.opening,
 ): boolean {
   const isNewest = handle.isWriting && handle.file.isNewest;
-  const latestTimeMs = isNewest ? 0 : concurrency.inputs.latestTimeMs;
+  const latestTimeMs = isNewest ? 0 : concurrency.inputs.publicTime.latestMs;
   let reruns = replay(concurrency, handle, transcript, opening);
   if (reruns === null) return false;
   let tables = overtakenTables(reruns, latestTimeMs);

@@ -31,11 +31,16 @@ export class StatementInputs {
   firstRowid: bigint | null = null;
 }
 
+/** The latest time that a volume's statements have read, not counting the private runs of concurrent transactions. */
+export class PublicTime {
+  latestMs = Date.now();
+}
+
 const sources = new WeakMap<SqliteLibrary, InputSource>();
 
 export class InputSource {
-  /** The latest time that a statement has read, not counting the private runs of concurrent transactions. */
-  latestTimeMs = Date.now();
+  /** It belongs to the volume that is running. */
+  publicTime = new PublicTime();
   readonly #lib: SqliteLibrary;
   readonly #rowidFunction: Pointer;
   readonly #handlesWithFunction = new WeakSet<SqlHandle>();
@@ -72,7 +77,7 @@ export class InputSource {
   }
 
   notePublicTime(timeMs: number): void {
-    this.latestTimeMs = Math.max(this.latestTimeMs, timeMs);
+    this.publicTime.latestMs = Math.max(this.publicTime.latestMs, timeMs);
   }
 
   /** Defines ROWID_FUNCTION on a handle that lacks it. */

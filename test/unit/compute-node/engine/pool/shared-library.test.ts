@@ -1,6 +1,6 @@
 /** The volumes of a thread share one instance of SQLite, which none of them may damage or keep alive. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { SqliteLibrary } from '../../../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import { layoutOf } from '../../../../../compute-node/engine/worker/sqlite/table-layout.ts';
 import { collectGarbage } from '../../../../../src/adapters/garbage.ts';
@@ -127,4 +127,22 @@ it("shows another client's commit in pragma_data_version on a new SQLite connect
   expect(version()).toEqual(before);
   h.ok(h.connect(), 'INSERT INTO t VALUES (2)');
   expect(version()).not.toEqual(before);
+});
+
+it("lets only a time of the transaction's own volume overtake it", async () => {
+  const lib = await newLibrary();
+  const [[h, c], [neighbour, n]] = [await volumeOn(lib), await volumeOn(lib)];
+  const other = h.connect();
+  h.ok(c, 'CREATE TABLE t (v)', 'CREATE TABLE u (v)', 'INSERT INTO t VALUES (0)');
+  vi.useFakeTimers({ toFake: ['Date'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const commitAfter = (sql: string): string | undefined => {
+    h.ok(c, 'BEGIN CONCURRENT', 'UPDATE t SET v = datetime() RETURNING v');
+    vi.advanceTimersByTime(5_000);
+    neighbour.ok(n, 'SELECT datetime()');
+    h.ok(other, sql);
+    return h.errorOf(c, 'COMMIT')?.code;
+  };
+  expect(commitAfter('INSERT INTO u VALUES (1)')).toBeUndefined();
+  expect(commitAfter('INSERT INTO u VALUES (datetime())')).toBe('SQLITE_BUSY');
 });
