@@ -51,6 +51,10 @@ export interface OpenConfig {
   readonly tempBytes?: number;
   /** The memory limit for SQL statements, shared by all volumes that the process has open. */
   readonly sqlMemoryBytes?: number;
+  /** The limit on volumes with a running statement, an open transaction or session state. The default is up to 64. */
+  readonly maxSqlThreads?: number;
+  /** If true, two volumes never use the same SQL thread and its memory. */
+  readonly threadPerVolume?: boolean;
   /** The time limit for one statement, or 0 for none. */
   readonly statementTimeoutMs?: number;
   readonly transactionTimeoutMs?: number;

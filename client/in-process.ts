@@ -85,6 +85,7 @@ async function startNode(config: OpenConfig, volume: string): Promise<ClientNode
       nextStep: 'Set nodes to connect to running storage nodes, or directory to run them on this machine.',
     });
   }
+  checkThreadOptions(config);
   const { factor } = deadlinesIn(config);
   const tlsOptions = config.tls === undefined ? null : tlsOptionsOf(config.tls);
   const tls = tlsOptions === null ? null : await Tls.open(tlsOptions, config.logger ?? silentLogger);
@@ -104,6 +105,13 @@ async function startNode(config: OpenConfig, volume: string): Promise<ClientNode
     await shared?.leave();
     throw error;
   }
+}
+
+function checkThreadOptions({ maxSqlThreads = 1, threadPerVolume = false }: OpenConfig): void {
+  if (!Number.isInteger(maxSqlThreads) || maxSqlThreads < 1)
+    throw new TidemarkError('BAD_REQUEST', 'maxSqlThreads must be a whole number of at least 1');
+  if (typeof threadPerVolume !== 'boolean')
+    throw new TidemarkError('BAD_REQUEST', 'threadPerVolume must be true or false');
 }
 
 function deadlinesIn({ deadlineFactor }: OpenConfig): Deadlines {

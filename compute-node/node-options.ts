@@ -51,6 +51,8 @@ export interface ComputeNodeOptions {
   /** How long this node waits for other processes. The default has the factor 1. */
   readonly deadlines?: Deadlines;
   readonly maxOpenVolumes: number;
+  /** Up to this many open volumes all have their own series in the metrics. */
+  readonly metricsVolumes?: number | undefined;
   /** See OpenVolumesOptions. */
   readonly idleCloseMs?: number;
   /** Statements that take at least this long are logged. By default none are. */

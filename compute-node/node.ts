@@ -67,7 +67,7 @@ import type { TimelinesOnNode } from './timelines/timelines.ts';
 import type { CatalogEntry, NewVolumeSettings } from './volumes/catalog.ts';
 import { SqlEngines } from './volumes/engines.ts';
 import type { VolumeModes } from './volumes/modes.ts';
-import type { OpenedPast, OpenedVolume } from './volumes/registry.ts';
+import type { OpenedVolume } from './volumes/registry.ts';
 import type { LogLoan } from './log/volume-log.ts';
 import type { MovedVolume } from './volumes/routing/planned-failovers.ts';
 import { localLocator, RoutedConnection, type RoutingOptions } from './volumes/routing/routed-connection.ts';
@@ -266,6 +266,7 @@ export class ComputeNode {
       credentials: this.#credentials,
       deadlines: this.deadlines,
       balancer: this.balancer,
+      metricsVolumes: options.metricsVolumes,
       globalVolumes: () => this.global.held,
     });
     this.#eraser = new PageEraser(context, parts.timelines.scheduler);
@@ -367,8 +368,13 @@ export class ComputeNode {
     return this.#parts.volumes.opened();
   }
 
-  openedReplicas(): readonly OpenedPast[] {
-    return this.#parts.volumes.openedReplicas();
+  /** Returns the names of the open volumes that were used last. */
+  recentlyUsed(count: number): readonly string[] {
+    const { volumes } = this.#parts;
+    return volumes
+      .names()
+      .filter((name) => volumes.stateOf(name).volume !== null)
+      .slice(0, count);
   }
 
   /** The batches that clients are running: locally, per volume and point in time, and on other nodes. */
@@ -389,8 +395,8 @@ export class ComputeNode {
   /** The number of SQL engines on this node, and of spare threads. */
   get engines(): { readonly volumes: number; readonly moments: number; readonly spare: number } {
     return {
-      volumes: this.#parts.volumes.opened().length,
-      moments: this.#parts.volumes.openPointsInTime().length,
+      volumes: this.#parts.volumes.counts.volumes,
+      moments: this.#parts.volumes.counts.pointsInTime,
       spare: this.#engines.status.spares,
     };
   }

@@ -139,6 +139,12 @@ const SETTINGS = {
     help: 'never let two volumes use the same SQL thread and its memory, at 20 MiB for each awake volume; default no',
     parse: yesOrNo(),
   },
+  metricsVolumes: {
+    key: 'metricsVolumes',
+    placeholder: 'N',
+    help: 'up to this many open volumes all have their own series in /metrics; beyond it, the busiest N/4 do; default 64',
+    parse: wholeNumber(1),
+  },
   pgPages: {
     key: 'pgPages',
     placeholder: 'PAGES',

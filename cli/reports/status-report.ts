@@ -1,10 +1,11 @@
 /** Formats the cluster status for display. */
+import type { HistoryWindow } from '../../compute-node/timelines/api.ts';
 import type { ClusterReport, NodeReport, VolumeReport } from '../../compute-node/server/admin/api.ts';
 import { formatWindow, pointInTimeText } from '../terminal/points-in-time.ts';
 import { formatBytes, percentOf } from '../../src/base/format-bytes.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import { isShort, shortageText } from '../../src/messages/shortages.ts';
-import { isNearItemLimit } from '../../src/messages/status.ts';
+import { isNearItemLimit, type SegmentStatus } from '../../src/messages/status.ts';
 import { formatDuration } from '../terminal/progress.ts';
 import type { Style } from '../terminal/style.ts';
 import { displayWidth, padEnd, padStart, printableFields } from '../terminal/width.ts';
@@ -12,6 +13,9 @@ import { unusedKeyWarning } from './encryption-report.ts';
 
 const MAX_LISTED = 5;
 const MAX_MOVES = 20;
+
+/** Beyond this many open volumes, those that were not used recently get one line and their warnings. */
+const MAX_DETAILED_VOLUMES = 64;
 
 export function renderStatus(received: ClusterReport, style: Style): string {
   const report = printableFields(received);
@@ -30,9 +34,7 @@ export function renderStatus(received: ClusterReport, style: Style): string {
       fullNodes(report, style) +
       unusedKeys(report, style),
     style.bold('Volumes'),
-    report.volumes.length === 0
-      ? '  none yet\n'
-      : report.volumes.map((volume) => volumeText(report, volume, style)).join('\n'),
+    report.volumes.length === 0 ? '  none yet\n' : volumesText(report, style),
   ];
   return `${parts.join('\n')}`;
 }
@@ -193,16 +195,45 @@ function shareText(hydrating: readonly { hydratedPages: number; hydrationPages: 
   return total === 0 ? '' : ` (${Math.floor((100 * done) / total)} %)`;
 }
 
-function volumeText(report: ClusterReport, volume: VolumeReport, style: Style): string {
+/** What the report says about one volume outside its own entry. */
+interface VolumeFacts {
+  readonly primary: string | undefined;
+  readonly window: HistoryWindow | undefined;
+  /** The volume's segments on each storage node that has some. */
+  readonly keepers: readonly (readonly SegmentStatus[])[];
+  readonly isBrief: boolean;
+}
+
+function volumesText({ volumes, nodes, windows, computeNodes = [] }: ClusterReport, style: Style): string {
+  const primaries = new Map<string, string>();
+  for (const node of computeNodes.toReversed())
+    for (const { name, role } of node.volumes) if (role === 'holder') primaries.set(name, node.computeId);
+  const segmentsOfNodes = nodes.map(({ status }) => {
+    const byVolume = new Map<string, SegmentStatus[]>();
+    for (const segment of status?.segments ?? [])
+      byVolume.set(segment.volume, [...(byVolume.get(segment.volume) ?? []), segment]);
+    return byVolume;
+  });
+  const hasMany = volumes.filter(({ open }) => open).length > MAX_DETAILED_VOLUMES;
+  const texts = volumes.map((volume) => {
+    const window = windows[volume.name];
+    const keepers = segmentsOfNodes
+      .map((segments) => segments.get(volume.status?.volume ?? '') ?? [])
+      .filter(({ length }) => length > 0);
+    // Only the most recently used volumes have a window in the report.
+    const isBrief = hasMany && window === undefined;
+    return volumeText(volume, { primary: primaries.get(volume.name), window, keepers, isBrief }, style);
+  });
+  return texts.join('\n');
+}
+
+function volumeText(volume: VolumeReport, facts: VolumeFacts, style: Style): string {
   const { status, engine } = volume;
   if (status === null) {
-    const elsewhere = report.computeNodes?.find(({ volumes }) =>
-      volumes.some(({ name, role }) => name === volume.name && role === 'holder'),
-    );
     const where =
-      elsewhere === undefined
+      facts.primary === undefined
         ? 'not open: opens on first use'
-        : `its primary is compute node ${elsewhere.computeId}`;
+        : `its primary is compute node ${facts.primary}`;
     return `  ${style.bold(volume.name)}   ${style.dim(volume.open ? 'opening' : where)}\n`;
   }
   const lines = [
@@ -210,7 +241,7 @@ function volumeText(report: ClusterReport, volume: VolumeReport, style: Style): 
       `epoch ${status.epoch.number}.${status.epoch.writerId}   ${status.pgCount} PG   ` +
       `read lease ${status.hasReadLease ? style.green('held') : style.yellow('not held')}`,
   ];
-  if (engine !== null) {
+  if (engine !== null && !facts.isBrief) {
     // A compute node of an older release has no cache file.
     const { bytes, limitBytes, hits, misses, fileHits = 0, fileBytes = 0 } = engine.pageCache;
     const shareOf = (count: number): string =>
@@ -229,7 +260,8 @@ function volumeText(report: ClusterReport, volume: VolumeReport, style: Style): 
     const warning = `Warning: commit timestamps are ${formatDuration(status.stampsAheadMs)} ahead of this compute node's clock. Check the clocks. Until they agree, specify recent points in time by LSN or snapshot.`;
     lines.push(`  ${style.yellow(warning)}`);
   }
-  lines.push(`  ${historyText(report, volume)}`);
+  if (facts.isBrief) return `${lines.join('\n')}\n`;
+  lines.push(`  ${historyText(volume, facts)}`);
   const rows = status.nodes.map((node) => [
     node.az,
     node.nodeId,
@@ -245,12 +277,7 @@ function volumeText(report: ClusterReport, volume: VolumeReport, style: Style): 
 }
 
 /** Describes the volume's history and its size: all stored bytes minus each replica's current pages. */
-function historyText({ nodes, windows }: ClusterReport, { name, status, engine }: VolumeReport): string {
-  const window = windows[name];
-  const keepers = nodes.flatMap((node) => {
-    const kept = (node.status?.segments ?? []).filter(({ volume }) => volume === status?.volume);
-    return kept.length === 0 ? [] : [kept];
-  });
+function historyText({ status, engine }: VolumeReport, { window, keepers }: VolumeFacts): string {
   const segments = keepers.flat();
   const logBytes = segments.reduce((sum, { storedBytes }) => sum + storedBytes, 0);
   const pageBytes = segments.reduce((sum, segment) => sum + segment.pageBytes, 0);

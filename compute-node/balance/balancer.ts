@@ -21,7 +21,11 @@ const LISTED_MOVES = 20;
 
 /** The node whose load is balanced. */
 export interface BalancedNode {
+  /** Returns the engines for one sample. It may omit those that have long been idle. */
   engines(): readonly MeteredEngine[];
+  /** Returns the number of open volumes and points in time. */
+  openCount(): number;
+  isOpen(name: string): boolean;
   /** Returns false if the volume has client state, or something else ties it to this node. */
   mayMove(name: string): boolean;
   /** Returns the loads of the other nodes that respond. */
@@ -80,16 +84,13 @@ export class Balancer {
 
   get own(): NodeLoad {
     const { incarnation, label, maxOpenVolumes, node } = this.#options;
-    const engines = node.engines();
-    const coming = this.#meter.arriving.filter(
-      (name) => !engines.some(({ primaryOf }) => primaryOf === name),
-    );
+    const coming = this.#meter.arriving.filter((name) => !node.isOpen(name));
     return {
       id: incarnation,
       label,
       load: this.#meter.load,
       isBalancing: this.#isBalancing,
-      hasRoom: engines.length + coming.length < maxOpenVolumes,
+      hasRoom: node.openCount() + coming.length < maxOpenVolumes,
     };
   }
 
@@ -155,7 +156,7 @@ export class Balancer {
             .map((volume) => ({ ...volume, wasMoved: this.#recentlyMoved.has(volume.name) }));
     const plan = planMoves({ self: this.own, others, volumes, overloadedRounds: this.#overloadedRounds });
     this.#overloadedRounds = plan.overloadedRounds;
-    // A receiver starts a thread for each volume, so it gets one at a time.
+    // A receiver checks each offer against the earlier ones, so it gets one at a time.
     const receivers = new Set(plan.moves.map(({ to }) => to));
     await Promise.all(
       [...receivers].map(async (receiver) => {

@@ -14,13 +14,14 @@ export interface MeteredEngine {
 
 interface Reading {
   readonly primaryOf: string | null;
-  readonly times: EngineTimes;
   readonly load: number;
   readonly writeLoad: number;
 }
 
 export class LoadMeter {
   #readings = new Map<MeteredEngine['engine'], Reading>();
+  /** The times at each engine's last sample, which may be long ago if it has been idle since. */
+  readonly #times = new WeakMap<MeteredEngine['engine'], EngineTimes>();
   readonly #arriving = new Map<string, { readonly load: number; readonly untilMs: number }>();
   #sampledAtMs: number;
 
@@ -57,12 +58,14 @@ export class LoadMeter {
     const readings = engines.map(({ primaryOf, engine }): [MeteredEngine['engine'], Reading] => {
       const { times } = engine;
       const last = this.#readings.get(engine);
-      const smoothed = (before: number | undefined, key: keyof EngineTimes): number => {
-        const current = (times[key] - (last?.times[key] ?? 0)) / elapsedMs;
-        return before === undefined ? current : before + (current - before) * weight;
+      const lastTimes = this.#times.get(engine);
+      this.#times.set(engine, times);
+      const smoothed = (before: number, key: keyof EngineTimes): number => {
+        const current = (times[key] - (lastTimes?.[key] ?? 0)) / elapsedMs;
+        return lastTimes === undefined ? current : before + (current - before) * weight;
       };
-      const load = smoothed(last?.load, 'workMs');
-      return [engine, { primaryOf, times, load, writeLoad: smoothed(last?.writeLoad, 'writeMs') }];
+      const load = smoothed(last?.load ?? 0, 'workMs');
+      return [engine, { primaryOf, load, writeLoad: smoothed(last?.writeLoad ?? 0, 'writeMs') }];
     });
     this.#readings = new Map(readings);
     for (const [name, { untilMs }] of this.#arriving) if (untilMs <= nowMs) this.#arriving.delete(name);

@@ -21,9 +21,9 @@ const EVEN = 1.05;
 const LASTING_ROUNDS = 30;
 const SEVERE = 1.5;
 const SEVERE_ROUND = 10;
-/** Each move costs the next primary a thread and a cold cache. */
+/** Each move costs the next primary a takeover and a cold cache. */
 const MAX_MOVES = 8;
-/** Moving a volume with less load is not worth the pause. */
+/** Moving a volume with less load is not worth the pause, unless the node's load consists of such volumes. */
 const MIN_VOLUME_LOAD = 0.001;
 
 export interface NodeLoad {
@@ -103,7 +103,8 @@ function shed(
   meanLoad: number,
 ): PlannedMove[] {
   const loads = new Map(receivers.map(({ id, load }) => [id, load]));
-  const left = new Set(volumes.filter(({ load }) => load >= MIN_VOLUME_LOAD));
+  const minLoad = Math.min(MIN_VOLUME_LOAD, self.load / volumes.length / 2);
+  const left = new Set(volumes.filter(({ load }) => load >= minLoad));
   const moves: PlannedMove[] = [];
   let fromLoad = self.load;
   while (moves.length < MAX_MOVES && fromLoad > meanLoad * EVEN) {

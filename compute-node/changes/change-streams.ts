@@ -35,6 +35,8 @@ import {
 const MAX_STREAMS = 32;
 /** One client's share of them. Without tokens, all clients count as one. */
 const MAX_STREAMS_PER_CLIENT = 16;
+/** The limit on readers of net changes. Each deployment has one, with a thread. */
+const MAX_NET_READERS = 64;
 
 export interface ChangeStreamOptions {
   /** A cursor or a point in time. Without it, the stream starts now. */
@@ -75,6 +77,7 @@ export class ChangeStreams {
   readonly #bounded = new Map<ChangeStream, string>();
   /** The followed volumes, by id. */
   readonly #ends = new Map<string, LiveEnd>();
+  readonly #netReaders = new Set<NetChanges>();
   #isClosed = false;
 
   constructor(context: ChangeStreamsContext) {
@@ -103,13 +106,26 @@ export class ChangeStreams {
   async openNet(name: string, cursor: ChangeCursor): Promise<NetChanges> {
     const now = await this.#context.timelines.resolve(name, null);
     await checkCursor(this.#historyOptions(), now, cursor);
+    if (this.#netReaders.size >= MAX_NET_READERS) {
+      throw new TidemarkError(
+        'OVERLOADED',
+        `this compute node already follows ${MAX_NET_READERS} deployments`,
+        {
+          nextStep: 'End another deployment, or move this volume with `tidemark failover`.',
+        },
+      );
+    }
     const thread = this.#threads.take();
-    const changes = new NetChanges({
+    const changes: NetChanges = new NetChanges({
       commits: new CommitReader(this.#historyOptions(), cursor),
       pages: new StateReader(this.#context, endOf(now)),
       thread,
-      onClosed: () => this.#threads.release(thread),
+      onClosed: () => {
+        this.#netReaders.delete(changes);
+        return this.#threads.release(thread);
+      },
     });
+    this.#netReaders.add(changes);
     try {
       const format = { kind: 'replay' } as const;
       await changes.begin(

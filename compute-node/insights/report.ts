@@ -1,5 +1,5 @@
 /** The insights for a time range, both as compute nodes exchange them and as merged into a report. */
-import { type Insights, MINUTE_MS, SLOT_MS, type Slot } from './insights.ts';
+import { type Insights, MINUTE_MS, OTHER_VOLUMES, SLOT_MS, type Slot } from './insights.ts';
 import { SUMMED, type Sums, Totals, type TotalsJson } from './totals.ts';
 
 export interface InsightsSpan {
@@ -56,7 +56,10 @@ export interface InsightsReport {
 const MAX_STATEMENTS = 200;
 
 export function insightsToJson(insights: Insights, { volume, fromMs, toMs }: InsightsSpan): InsightsJson {
-  const wanted = insights.volumes().filter(({ name }) => volume === null || name === volume);
+  // Only a caller that may read all volumes gets the statements of the others.
+  const wanted = insights
+    .volumes()
+    .filter(({ name }) => volume === null || (name === volume && name !== OTHER_VOLUMES));
   const found = wanted.map((one) => ({ name: one.name, ...one.between(fromMs, toMs) }));
   return {
     statements: found.flatMap(({ name, minutes }) => {

@@ -121,8 +121,11 @@ export interface VolumeLog {
   onDeposed(listener: (reason: Error) => void): () => void;
 
   status(): VolumeLogStatus;
-  /** Waits a bounded time for submitted MTRs to become durable, releases the lease promises, and stops. */
-  close(): Promise<void>;
+  /**
+   * Waits a bounded time for submitted MTRs to become durable, releases the lease promises, and stops. With
+   * `mayKeepLeases`, a resting log stops at once, and its leases expire.
+   */
+  close(mayKeepLeases?: boolean): Promise<void>;
 }
 
 /** The change notifications of a volume that another compute node writes to. */

@@ -17,6 +17,7 @@ import { StaleCache } from './stale-cache.ts';
 import { type ComputeNodeStatus, readStatus } from './status.ts';
 import { StorageProbe } from './storage-probe.ts';
 import { type OwnTopology, readTopology, type Topology } from './topology.ts';
+import { VolumeSeries } from './volume-series.ts';
 import type { Deadlines } from '../../src/base/deadlines.ts';
 
 interface MonitorOptions {
@@ -24,23 +25,26 @@ interface MonitorOptions {
   readonly directory: VolumeDirectory;
   readonly clients: StorageNodeClients;
   readonly links: Pick<StorageLinks, 'isConnected'>;
-  readonly volumes: Pick<OpenVolumes, 'opened'>;
-  readonly replicas: Pick<ReadReplicas, 'list'>;
+  readonly volumes: Pick<OpenVolumes, 'opened' | 'stateOf' | 'watchUse'>;
+  readonly replicas: Pick<ReadReplicas, 'list' | 'logOf'>;
   readonly locator: VolumeLocator;
   readonly computeNodes: ComputeNodes;
   readonly credentials: Credentials;
   readonly deadlines: Deadlines;
   readonly balancer: Pick<Balancer, 'status'>;
+  readonly metricsVolumes: number | undefined;
   readonly globalVolumes: () => readonly GlobalStatus[];
 }
 
 export class Monitor {
   /** Cached responses of other nodes, for status requests. */
   readonly cache = new StaleCache(nodeClock, nodeTimers);
+  readonly series: VolumeSeries;
   readonly #options: MonitorOptions;
 
   constructor(options: MonitorOptions) {
     this.#options = options;
+    this.series = new VolumeSeries(options.volumes, nodeClock, options.metricsVolumes);
   }
 
   status(): Promise<ComputeNodeStatus> {
@@ -55,8 +59,8 @@ export class Monitor {
       computeId: self.computeId,
       cluster: directory.cluster,
       isConnected: (node) => links.isConnected(node),
-      held: volumes.opened().find((volume) => volume.name === name)?.log ?? null,
-      replicaLog: replicas.list().get(name) ?? null,
+      held: volumes.stateOf(name).volume?.log ?? null,
+      replicaLog: replicas.logOf(name),
     });
     if (own || local.role === 'holder') return local;
     const search = { primary: locator.primaryOf(name), others: computeNodes, credentials };

@@ -59,6 +59,10 @@ export class ServedConnection {
     );
   }
 
+  get isRunning(): boolean {
+    return this.#runs.size > 0;
+  }
+
   async run(request: RunRequest): Promise<void> {
     const { run: id, program: batch } = request;
     const run: ServedRun = { stopper: new AbortController(), unconsumed: 0, goOn: null };

@@ -23,6 +23,8 @@ import { deadlinesOf } from '../../src/base/deadlines.ts';
  * compute nodes forward their reads.
  */
 export const MAX_REPLICAS = 15;
+/** Each interval checks the epochs of this many connections and feeds in turn, besides those that are in use. */
+const IDLE_PROOFS = 64;
 
 interface HeldVolume {
   readonly log: AdministeredLog;
@@ -81,7 +83,6 @@ export interface ServedLinkOptions {
 
 /** Tracks how long the primary has waited to confirm its epoch, for a volume that this link uses. */
 interface Proof {
-  isAwaited: boolean;
   awaitedMs: number;
   /** The VCL at the previous check during this wait, or null before the first check. */
   vcl: Lsn | null;
@@ -94,6 +95,7 @@ interface ReplicaSubscription {
   readonly feed: ServedFeed;
   /** Returns true if another volume may have a newer state. The replica then forwards its strong reads. */
   readonly mayBeBehind: () => boolean;
+  readonly stopWatching: () => void;
 }
 
 export class ServedLink {
@@ -102,6 +104,11 @@ export class ServedLink {
   readonly #following = new Map<number, ReplicaSubscription>();
   /** The log that each connection and feed uses, by its number. */
   readonly #used = new Map<number, AdministeredLog>();
+  /** The connections and feeds that had a message since the last interval, or run a batch. */
+  readonly #active = new Set<number>();
+  #inTurn = this.#used.keys();
+  /** The logs whose confirmation is outstanding. */
+  readonly #awaited = new Set<AdministeredLog>();
   readonly #proofs = new WeakMap<AdministeredLog, Proof>();
   readonly #aliveTimer: Timer;
   readonly #liveness: LivenessMeter;
@@ -114,6 +121,8 @@ export class ServedLink {
     channel.onMessages = (messages) => {
       this.#liveness.reset();
       for (const message of messages) {
+        if (message.kind === 'run') this.#active.add(message.connection);
+        else if ('feed' in message) this.#active.add(message.feed);
         try {
           this.#handle(message);
         } catch (error) {
@@ -193,46 +202,57 @@ export class ServedLink {
       this.close();
       return;
     }
-    for (const log of new Set(this.#used.values())) this.#prove(log);
+    this.#activateInTurn();
+    const logs = new Set([...this.#awaited, ...[...this.#active].flatMap((id) => this.#used.get(id) ?? [])]);
+    for (const id of this.#active) if (this.#connections.get(id)?.isRunning !== true) this.#active.delete(id);
+    const lost = new Set([...logs].filter((log) => !this.#prove(log)));
+    if (lost.size > 0) for (const [id, log] of [...this.#used]) if (lost.has(log)) this.#giveUp(id, log);
   }
 
-  #prove(log: AdministeredLog): void {
-    const proof = this.#proofs.get(log) ?? { isAwaited: false, awaitedMs: 0, vcl: null, sequence: 0 };
+  #activateInTurn(): void {
+    for (let left = Math.min(IDLE_PROOFS, this.#used.size); left > 0; ) {
+      const next = this.#inTurn.next();
+      if (next.done === true) this.#inTurn = this.#used.keys();
+      else {
+        this.#active.add(next.value);
+        left -= 1;
+      }
+    }
+  }
+
+  /** Returns false if the log has been unable to confirm its epoch for too long. */
+  #prove(log: AdministeredLog): boolean {
+    const proof = this.#proofs.get(log) ?? { awaitedMs: 0, vcl: null, sequence: 0 };
     this.#proofs.set(log, proof);
     const hasResponses = log.confirmedSequence > proof.sequence;
     proof.sequence = log.confirmedSequence;
-    if (proof.isAwaited) {
+    if (this.#awaited.has(log)) {
       // The confirmation may be queued behind a large transaction or earlier heartbeats. While VCL advances
       // or those are answered, a quorum is slow but reachable.
       const { vcl } = log.status();
       const hasMoved = proof.vcl !== null && vcl > proof.vcl;
       proof.vcl = vcl;
       proof.awaitedMs = hasMoved || hasResponses ? 0 : proof.awaitedMs + ALIVE_INTERVAL_MS;
-      if (proof.awaitedMs >= deadlinesOf(this.#options.timers).silentMs) this.#giveUp(log);
-      return;
+      return proof.awaitedMs < deadlinesOf(this.#options.timers).silentMs;
     }
-    proof.isAwaited = true;
+    this.#awaited.add(log);
     proof.awaitedMs = 0;
     proof.vcl = null;
-    const onEnd = (): void => {
-      proof.isAwaited = false;
-    };
+    const onEnd = (): void => void this.#awaited.delete(log);
     log.confirmReadable().then(onEnd, onEnd);
+    return true;
   }
 
-  #giveUp(log: AdministeredLog): void {
+  #giveUp(id: number, log: AdministeredLog): void {
     const { silentMs } = deadlinesOf(this.#options.timers);
     const reason = new TidemarkError(
       'UNAVAILABLE',
       `the primary of volume '${log.name}' cannot reach enough storage nodes: fewer than three responded for ${silentMs} ms`,
       { nextStep: 'Retry. If the nodes are up but their machines are busy, raise --deadline-factor.' },
     );
-    for (const [id, used] of [...this.#used]) {
-      if (used !== log) continue;
-      this.#connections.get(id)?.giveUp(reason);
-      this.#forget(id);
-      this.#endFeed(id, reason);
-    }
+    this.#connections.get(id)?.giveUp(reason);
+    this.#forget(id);
+    this.#endFeed(id, reason);
   }
 
   /** Ends only that connection: the link also carries other clients' transactions. */
@@ -283,10 +303,10 @@ export class ServedLink {
       const served = feeds.of(log);
       const mayBeBehind = (): boolean =>
         mode?.kind === 'frozen' || mode?.kind === 'secondary' || gate?.isOpen === false;
-      this.#following.set(feed, { replica, feed: served, mayBeBehind });
+      const stopWatching = log.onEnded((reason) => this.#endFeed(feed, reason));
+      this.#following.set(feed, { replica, feed: served, mayBeBehind, stopWatching });
       this.#used.set(feed, log);
       served.add(replica);
-      log.onEnded((reason) => this.#endFeed(feed, reason));
     } catch (error) {
       this.#send({ kind: 'feed-ends', feed, error: serializeError(error) });
     }
@@ -302,6 +322,7 @@ export class ServedLink {
     const following = this.#following.get(feed);
     this.#following.delete(feed);
     this.#used.delete(feed);
+    following?.stopWatching();
     following?.feed.remove(following.replica);
   }
 

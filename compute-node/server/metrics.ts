@@ -2,12 +2,11 @@
 import { requestBugCount } from '../../src/adapters/request-bugs.ts';
 import { counter, gauge, histogram, prometheusText, type Sample } from '../../src/base/prometheus.ts';
 import type { VolumeBackup } from '../backup/upload/volume-backup.ts';
-import type { VolumeInsights } from '../insights/insights.ts';
-import type { EngineStatus } from '../engine/api.ts';
 import type { CacheFilesStatus } from '../engine/cache/cache-files.ts';
 import { type GlobalStatus, secondariesOf } from '../global/api.ts';
 import type { ComputeNode } from '../node.ts';
 import type { StorageProbe } from '../monitoring/storage-probe.ts';
+import { highest, type Summed } from '../monitoring/volume-series.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 
 export function metricsText(
@@ -16,17 +15,15 @@ export function metricsText(
   tls: Tls | null,
   probe: StorageProbe | null,
 ): string {
-  const volumes = node
-    .opened()
-    .map(({ name, log, engine }) => ({ volume: name, log: log.status(), engine: engine.status() }));
-  const measured = node.insights.volumes();
+  const { series } = node.monitor;
+  const { primaries: volumes, readings } = series.read();
+  const measured = node.insights.cumulative(new Set(readings.map(({ volume }) => volume)), series.limit);
   const perVolume = (pick: (volume: (typeof volumes)[number]) => number): readonly Sample[] =>
     volumes.map((volume) => [{ volume: volume.volume }, pick(volume)]);
-  const replicas = node
-    .openedReplicas()
-    .map(({ name, engine }) => ({ volume: name, engine: engine.status() }));
-  const perCache = (field: keyof EngineStatus['pageCache']): readonly Sample[] =>
-    [...volumes, ...replicas].map(({ volume, engine }) => [{ volume }, engine.pageCache[field]]);
+  const summed = (field: Summed): readonly Sample[] =>
+    readings.flatMap(({ volume, values }) =>
+      values[field] === undefined ? [] : [[{ volume }, values[field]] as const],
+    );
   const perNode = (
     pick: (node: (typeof volumes)[number]['log']['nodes'][number]) => number | null,
   ): readonly Sample[] =>
@@ -38,12 +35,14 @@ export function metricsText(
           : [[{ volume, node: storageNode.nodeId, az: storageNode.az }, value] as const];
       }),
     );
-  const perStatement = (pick: (volume: VolumeInsights) => number): readonly Sample[] =>
+  const perStatement = (pick: (volume: (typeof measured)[number]) => number): readonly Sample[] =>
     measured.map((volume) => [{ volume: volume.name }, pick(volume)]);
+  const backups = node.backup?.volumes.held ?? [];
   const perBackup = (pick: (backup: VolumeBackup) => number): readonly Sample[] =>
-    node.backup?.volumes.held.map((backup) => [{ volume: backup.log.name }, pick(backup)]) ?? [];
+    highest(backups, series.limit, pick).map((backup) => [{ volume: backup.log.name }, pick(backup)]);
+  const globals = highest(node.global.held, series.limit, urgencyOf);
   const perGlobal = (pick: (status: GlobalStatus) => number): readonly Sample[] =>
-    node.global.held.flatMap((status) =>
+    globals.flatMap((status) =>
       secondariesOf(status).map((secondary): Sample => {
         const { name, region, otherRegion } = status;
         const other = secondary.region === region ? otherRegion : secondary.region;
@@ -153,31 +152,23 @@ export function metricsText(
     counter(
       'redo_bytes_total',
       'Bytes of redo written; each byte is sent to six segments.',
-      perVolume(({ log }) => log.redoBytes),
+      summed('redoBytes'),
     ),
-    counter(
-      'commits_total',
-      'Mini-transactions submitted.',
-      perVolume(({ engine }) => engine.commits),
-    ),
+    counter('commits_total', 'Mini-transactions submitted.', summed('commits')),
     counter(
       'transaction_replays_total',
       'Replays of concurrent and deferred transactions.',
-      perVolume(({ engine }) => engine.replays),
+      summed('replays'),
     ),
     counter(
       'transaction_conflicts_total',
       'Conflicts between transactions (SQLITE_BUSY_SNAPSHOT).',
-      perVolume(({ engine }) => engine.conflicts),
+      summed('conflicts'),
     ),
     counter('append_messages_total', 'Messages with redo records, summed over all storage nodes.', [
       [{}, node.appendsSent],
     ]),
-    counter(
-      'statements_total',
-      'Statements executed.',
-      perVolume(({ engine }) => engine.statements),
-    ),
+    counter('statements_total', 'Statements executed.', summed('statements')),
     histogram(
       'statement_seconds',
       'Statement latency, from submission to SQLite until the client has the result.',
@@ -195,23 +186,19 @@ export function metricsText(
         Object.entries(ever.waitSeconds).map(([state, spent]) => [{ volume: name, state }, spent] as const),
       ),
     ),
-    gauge(
-      'connections',
-      'Open SQL engine connections.',
-      perVolume(({ engine }) => engine.connections),
-    ),
-    gauge('page_cache_bytes', 'Size of the cached pages.', perCache('bytes')),
+    gauge('connections', 'Open SQL engine connections.', summed('connections')),
+    gauge('page_cache_bytes', 'Size of the cached pages.', summed('bytes')),
     counter(
       'page_cache_hits_total',
       'Page reads served by the cache, from memory or from the cache file.',
-      perCache('hits'),
+      summed('hits'),
     ),
     counter(
       'page_cache_file_hits_total',
       'Page reads served by the cache file. They are part of the hits.',
-      perCache('fileHits'),
+      summed('fileHits'),
     ),
-    counter('page_cache_misses_total', 'Page reads that went to storage nodes.', perCache('misses')),
+    counter('page_cache_misses_total', 'Page reads that went to storage nodes.', summed('misses')),
     gauge(
       'cache_files_bytes',
       'Disk space of all cache files, including those of closed volumes.',
@@ -288,6 +275,14 @@ export function metricsText(
       node.backup === null ? [] : [[{}, node.backup.volumes.failingCount]],
     ),
   ]);
+}
+
+/** Ranks a global volume by its lag, and above all others if it is blocked or does not replicate. */
+function urgencyOf(status: GlobalStatus): number {
+  const lagsMs = secondariesOf(status).map(({ state, isBlocked, lagMs }) =>
+    isBlocked || state !== 'replicating' ? Number.MAX_SAFE_INTEGER : lagMs,
+  );
+  return Math.max(0, ...lagsMs);
 }
 
 function seconds(milliseconds: number | null): number | null {

@@ -86,6 +86,7 @@ export interface ComputeNodeConfig extends EngineSettings, ExpectedClaims, Regio
   readonly slowStatementMs?: number;
   /** See ComputeNodeOptions. */
   readonly label?: string;
+  readonly metricsVolumes?: number;
   /** See `isBalanced` in ComputeNodeOptions. */
   readonly balance?: boolean;
   /** The consistency level of reads whose clients specify none. */
@@ -222,6 +223,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       commitTimeoutMs: config.commitTimeoutMs ?? DEFAULT_COMMIT_TIMEOUT_MS,
       deadlines: scaledDeadlines(config.deadlineFactor),
       maxOpenVolumes: plan.maxOpenVolumes,
+      metricsVolumes: config.metricsVolumes,
       pgPages: config.pgPages ?? DEFAULT_PG_PAGES,
       windowMs: config.windowMs ?? DEFAULT_WINDOW_MS,
       ...(config.label === undefined ? {} : { label: config.label }),

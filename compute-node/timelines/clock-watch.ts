@@ -35,12 +35,16 @@ export class ClockWatch {
   readonly #context: ComputeContext;
   /** The unresolved episodes, by volume. They are kept when a volume is closed. */
   readonly #episodes = new Map<VolumeId, Episode>();
+  /** The logs that may have timestamps ahead of the clock. For any other, the clock would have to go back first. */
+  readonly #suspects = new Set<AdministeredLog>();
   readonly #started: Now;
+  #noticedAtMicros = 0;
   #looking: Promise<void> | null = null;
 
   constructor(context: ComputeContext, scheduler: TaskScheduler) {
     this.#context = context;
     this.#started = context.clock.now();
+    context.volumes.watch({ onReady: ({ log }) => this.#watch(log), needs: () => false });
     scheduler.every({
       intervalMs: LOOK_INTERVAL_MS,
       failure: 'could not record clock skew',
@@ -67,10 +71,23 @@ export class ClockWatch {
     return this.#looking;
   }
 
+  #watch(log: AdministeredLog): void {
+    const suspect = (): void => void this.#suspects.add(log);
+    suspect();
+    log.onSubmitted(suspect);
+    log.onSpanSubmitted(suspect);
+    log.onEnded(() => this.#suspects.delete(log));
+  }
+
   #notice(): void {
-    for (const { log } of this.#context.volumes.opened()) {
+    const { clock, volumes } = this.#context;
+    const { wallMicros } = clock.now();
+    if (wallMicros < this.#noticedAtMicros) for (const { log } of volumes.opened()) this.#suspects.add(log);
+    this.#noticedAtMicros = wallMicros;
+    for (const log of this.#suspects) {
       const known = this.#episodes.get(log.volume);
       const ahead = log.past.takeStampsAhead();
+      if (known === undefined && ahead === null) this.#suspects.delete(log);
       if (known !== undefined) known.log = log;
       if (known !== undefined || ahead === null) continue;
       const isOwn = stampLeadMicros(ahead.stampMicros, headRun(log.past.manifest.runs).openedAtMicros) > 0;

@@ -27,19 +27,19 @@ const PROBE_PAGES = 32;
 
 /** What the eraser knows about the size of one open volume. */
 interface Extent {
-  /** No page above this one has content. The value is infinite until the first check. */
+  /** No page above this one has content. The value is infinite while it is unknown. */
   highestPage: number;
-  /** True if the database may have shrunk since the last check. */
-  isDue: boolean;
 }
 
 export class PageEraser {
   readonly #context: ComputeContext;
-  readonly #extents = new WeakMap<OpenedVolume, Extent>();
+  /** The volumes whose database may have shrunk since their last check. */
+  readonly #due = new Map<OpenedVolume, Extent>();
   readonly #task: PeriodicTask;
 
   constructor(context: ComputeContext, scheduler: TaskScheduler) {
     this.#context = context;
+    context.volumes.watch({ onReady: (opened) => this.#watch(opened), needs: () => false });
     this.#task = scheduler.every({
       intervalMs: INTERVAL_MS,
       failure: 'could not erase freed pages',
@@ -52,14 +52,13 @@ export class PageEraser {
   }
 
   async #tick(): Promise<void> {
-    for (const opened of this.#context.volumes.opened()) {
-      if (opened.unrestricted !== undefined) continue;
-      const extent = this.#extentOf(opened);
-      if (!extent.isDue || !opened.log.writable || opened.engine.status().transfers > 0) continue;
+    for (const [opened, extent] of [...this.#due]) {
+      if (this.#context.volumes.stateOf(opened.name).volume !== opened) this.#due.delete(opened);
+      if (!this.#due.has(opened) || !opened.log.writable || opened.engine.status().transfers > 0) continue;
       const { highestPage } = extent;
-      // Commits during the erase set both fields again.
+      // Commits during the erase raise the extent and make the volume due again.
       extent.highestPage = 0;
-      extent.isDue = false;
+      this.#due.delete(opened);
       const left = await this.#erase(opened, highestPage).catch((error: unknown) => {
         if (!isTidemarkError(error)) throw error;
         this.#context.logger.log('debug', 'could not erase freed pages; will retry', {
@@ -69,28 +68,28 @@ export class PageEraser {
         return null;
       });
       extent.highestPage = Math.max(extent.highestPage, left ?? highestPage);
-      if (left === null) extent.isDue = true;
+      if (left === null) this.#due.set(opened, extent);
     }
   }
 
-  #extentOf(opened: OpenedVolume): Extent {
-    const known = this.#extents.get(opened);
-    if (known !== undefined) return known;
-    const extent = { highestPage: Number.POSITIVE_INFINITY, isDue: true };
-    this.#extents.set(opened, extent);
+  #watch(opened: OpenedVolume): void {
+    if (opened.unrestricted !== undefined) return;
+    // Before its first run, a volume has no pages of its own.
+    const isNew = opened.log.past.manifest.runs.length === 1;
+    const extent = { highestPage: isNew ? 0 : Number.POSITIVE_INFINITY };
+    if (!isNew) this.#due.set(opened, extent);
     opened.log.onSubmitted(({ changes }) => {
       for (const { page, kind, body } of changes) {
         const grows = page > extent.highestPage && !(kind === 'image' && isAllZeros(body));
         if (grows) extent.highestPage = page;
         // Page 1 holds the database size.
-        if (grows || page === 1) extent.isDue = true;
+        if (grows || page === 1) this.#due.set(opened, extent);
       }
     });
     opened.log.onSpanSubmitted(({ highestPage }) => {
       extent.highestPage = Math.max(extent.highestPage, highestPage);
-      extent.isDue = true;
+      this.#due.set(opened, extent);
     });
-    return extent;
   }
 
   /** Returns the highest page that may still have content, or null if the SQL thread was busy. */

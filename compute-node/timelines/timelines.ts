@@ -1,4 +1,5 @@
 /** Implements Timelines for the volumes that this compute node can reach. Each operation has its own file. */
+import type { VolumeId } from '../../src/log/lsn.ts';
 import type { SettingsChange } from '../../src/register/settings.ts';
 import type { PointInTime } from '../../src/timeline/point-in-time.ts';
 import type { AgoFrom } from '../../src/timeline/resolve-point-in-time.ts';
@@ -58,6 +59,8 @@ export class TimelinesOnNode implements Timelines {
   readonly #clonePins: ClonePins;
   readonly #backtracks: Backtracks;
   readonly #drops: Drops;
+  /** The volumes that were opened, or whose registers have changed, since the last sweep. */
+  readonly #changed: Set<VolumeId>;
   readonly #sweeps: PeriodicTask;
   readonly #clockWatch: ClockWatch;
   readonly #expiredClones: ExpiredClones;
@@ -81,6 +84,8 @@ export class TimelinesOnNode implements Timelines {
     this.#clonePins = new ClonePins(context, groupLimits);
     this.#backtracks = new Backtracks(context, this.#resolver);
     this.#drops = new Drops(context, orphanAgeMs, onReleased);
+    this.#changed = context.directory.listing.watch();
+    context.volumes.watch({ onReady: ({ log }) => void this.#changed.add(log.volume), needs: () => false });
     this.#sweeps = this.scheduler.every({
       intervalMs: SWEEP_INTERVAL_MS,
       failure: 'could not clean up dropped or expired volumes',
@@ -217,9 +222,11 @@ export class TimelinesOnNode implements Timelines {
     this.#context.forgetCached?.((volume) => listing.named(volume) === null);
     await this.#sweeps.attempt(listing.refresh);
     this.pinSpace.update();
-    for (const { log } of this.#context.volumes.opened()) {
-      const retention = listing.retention(log.volume);
-      if (retention !== null) log.past.noteRetention(retention);
+    for (const volume of this.#changed) {
+      this.#changed.delete(volume);
+      const opened = this.#context.volumes.withId(volume);
+      const retention = opened && listing.retention(volume);
+      if (retention !== null) opened?.log.past.noteRetention(retention);
     }
     for (const { named, nowMicros } of await this.#expiredClones.take()) {
       if (this.#sweeps.isStopped) return;

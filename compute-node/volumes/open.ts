@@ -6,6 +6,7 @@ import type { Role } from '../../src/access/roles.ts';
 import { Deposed } from '../../src/base/deposed.ts';
 import type { TidemarkError } from '../../src/base/errors.ts';
 import type { Timer } from '../../src/env/env.ts';
+import type { VolumeId } from '../../src/log/lsn.ts';
 import { QuorumSet } from '../../src/quorum/quorum-set.ts';
 import { DEFAULT_MODE } from '../../src/register/mode.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
@@ -18,7 +19,14 @@ import { Eligibility } from './eligibility.ts';
 import { type Reopening, SlotGuard } from './guard.ts';
 import { VolumeOpener, type VolumeOpenerOptions, type VolumeWatcher } from './opener.ts';
 import type { RecentClone } from './recent-clones.ts';
-import { type OnEnded, type OpenedPast, type OpenedVolume, VolumeRegistry } from './registry.ts';
+import {
+  closedAsIdle,
+  type OnEnded,
+  type OpenedPast,
+  type OpenedVolume,
+  type UseWatcher,
+  VolumeRegistry,
+} from './registry.ts';
 import type { SlotState, Transition } from './transitions.ts';
 
 export interface OpenVolumesOptions extends VolumeOpenerOptions {
@@ -59,14 +67,21 @@ export class OpenVolumes {
       canReopen: ({ log }) => hasWriteQuorum(log),
       logger,
     });
+    options.engines.watchUse?.((log) => this.#registry.noteUse(log));
     this.#idleTimers = [
-      timers.every(IDLE_POINTS_IN_TIME_INTERVAL_MS, () => this.#registry.closeIdlePointsInTime()),
+      timers.every(IDLE_POINTS_IN_TIME_INTERVAL_MS, () =>
+        this.#registry.closeIdlePointsInTime(isSleepingReplica),
+      ),
     ];
     const { idleCloseMs } = options;
     if (idleCloseMs !== undefined) {
       const lookMs = Math.min(IDLE_POINTS_IN_TIME_INTERVAL_MS, Math.ceil(idleCloseMs / 4));
       this.#idleTimers.push(timers.every(lookMs, () => this.#closeIdle(idleCloseMs)));
     }
+  }
+
+  get counts(): VolumeRegistry['counts'] {
+    return this.#registry.counts;
   }
 
   get maxOpenVolumes(): number {
@@ -131,6 +146,10 @@ export class OpenVolumes {
     this.#opener.watch(watcher);
   }
 
+  watchUse(watcher: UseWatcher): void {
+    this.#registry.watchUse(watcher);
+  }
+
   /** Opens the volume for `work`, then closes it again unless another caller has requested it. */
   async visit(name: string, work: () => Promise<void>): Promise<void> {
     const opened = await this.get(name);
@@ -189,25 +208,28 @@ export class OpenVolumes {
     return (await this.peek(name)?.catch(() => null)) ?? null;
   }
 
+  /** Returns the volume with this id if it is open here. */
+  withId(volume: VolumeId): OpenedVolume | null {
+    return this.#registry.withId(volume);
+  }
+
+  /** Returns true if the volume, a read replica of it or one of its points in time is open here. */
+  isRead(volume: VolumeId): boolean {
+    return this.#registry.isRead(volume);
+  }
+
+  /** There can be thousands, so periodic work uses `watch` or `watchUse` instead. */
   opened(): readonly OpenedVolume[] {
     return this.#registry.opened();
   }
 
-  /** Returns the names of the volumes that are open or being opened here. */
+  /** Returns the names of the volumes that are open or being opened here, the most recently used first. */
   names(): readonly string[] {
     return this.#registry.names();
   }
 
   openPointsInTime(): readonly OpenedPast[] {
     return this.#registry.openPointsInTime();
-  }
-
-  /** Returns the read replicas of volumes that are not also open here. */
-  openedReplicas(): readonly OpenedPast[] {
-    const primaries = new Set(this.opened().map(({ name }) => name));
-    return this.openPointsInTime().filter(
-      ({ name, log }) => log instanceof ReplicaLog && !primaries.has(name),
-    );
   }
 
   /** Looks up a volume by name. Rejects with VOLUME_NOT_FOUND. */
@@ -304,6 +326,11 @@ export class OpenVolumes {
     return this.#options.engines.whenReady(count);
   }
 
+  /** Announces that all volumes are about to be closed. */
+  beginStop(): void {
+    this.#registry.beginStop();
+  }
+
   /**
    * Waits a bounded time for submitted commits to become durable, releases leases, and stops every engine.
    */
@@ -320,12 +347,13 @@ export class OpenVolumes {
   }
 
   #closeUnused(name: string): Promise<void> {
-    // DEPOSED lets idle connections continue on whichever node reopens the volume.
-    const reason = new Deposed('idle', `volume '${name}' was closed because it was idle`, {
-      nextStep: 'Retry the request; the volume reopens automatically.',
-    });
-    return this.end(name, reason).catch(() => undefined);
+    return this.end(name, closedAsIdle(name)).catch(() => undefined);
   }
+}
+
+/** A replica without a cache gains nothing from its feed, which costs both nodes messages. */
+function isSleepingReplica({ log, engine }: OpenedPast): boolean {
+  return log instanceof ReplicaLog && engine.isAsleep === true;
 }
 
 /** Returns true if every PG has a write quorum of connected nodes that accept records. */

@@ -15,12 +15,19 @@
 import { Deposed } from '../../src/base/deposed.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
-import type { Lsn } from '../../src/log/lsn.ts';
+import type { Lsn, VolumeId } from '../../src/log/lsn.ts';
 import type { VolumeMode } from '../../src/register/mode.ts';
+import { ByVolume } from '../cluster/by-volume.ts';
 import type { Engine } from '../engine/api.ts';
 import type { AdministeredLog, LogLoan, VolumeLog } from '../log/volume-log.ts';
 import { CLOSED, type OpenInSlot, VolumeSlot, type SlotEntry, type SlotTurn } from './slot.ts';
 import type { SlotState, Transition } from './transitions.ts';
+import { UseOrder } from './use-order.ts';
+
+/** To make room, an entry without connections is preferred among this many of the least recently used. */
+const EVICTION_CANDIDATES = 64;
+/** A node that stops releases the leases of this many volumes. More would take longer than the leases last. */
+const MAX_LAST_RELEASES = 1_024;
 
 /** A volume opened at one past read point. */
 export interface OpenedPast {
@@ -51,6 +58,13 @@ export interface Gate {
 /** Called when the engine has failed or the writer's epoch has ended. */
 export type OnEnded = (reason: Error) => void;
 
+/** Lets periodic work follow the entries that are in use, so that it need not visit the idle ones. */
+export interface UseWatcher {
+  /** Called when an entry has opened, and whenever it starts a batch or gains or loses a connection. */
+  onUse(opened: OpenedPast): void;
+  onClosing(opened: OpenedPast): void;
+}
+
 interface VolumeRegistryOptions {
   /**
    * Takes the volume over and starts its engine. Rejects with errors such as VOLUME_NOT_FOUND, VOLUME_HELD,
@@ -69,17 +83,42 @@ export class VolumeRegistry {
   readonly #options: VolumeRegistryOptions;
   readonly #volumes: Slots<OpenedVolume> = new Map();
   readonly #pointsInTime: Slots<OpenedPast> = new Map();
-  #uses = 0;
+  /** The slots that have an entry. */
+  readonly #order = new UseOrder<VolumeSlot<OpenedPast>>();
+  /** The slots that have finished opening, by their logs. */
+  readonly #byLog = new Map<VolumeLog, VolumeSlot<OpenedPast>>();
+  readonly #byId = new ByVolume<VolumeLog>();
+  readonly #watchers: UseWatcher[] = [];
+  readonly #counts = { volumes: 0, pointsInTime: 0 };
+  #releasesLeft = Number.POSITIVE_INFINITY;
   #isClosed = false;
 
   constructor(options: VolumeRegistryOptions) {
     this.#options = options;
   }
 
+  /** The numbers of entries that have finished opening. Read replicas count as points in time. */
+  get counts(): { readonly volumes: number; readonly pointsInTime: number } {
+    return this.#counts;
+  }
+
   /** Returns the volume, and opens it first if necessary. */
   get(name: string): Promise<OpenedVolume> {
-    const entry = this.#volumes.get(name)?.entry;
-    return entry == null ? this.#getClosed(name) : this.#noteUse(entry).opening;
+    const slot = this.#volumes.get(name);
+    return slot?.entry == null ? this.#getClosed(name) : this.#noteRequest(slot, slot.entry).opening;
+  }
+
+  watchUse(watcher: UseWatcher): void {
+    this.#watchers.push(watcher);
+  }
+
+  /** Records a use of the engine of this log. */
+  noteUse(log: VolumeLog): void {
+    const slot = this.#byLog.get(log);
+    const opened = slot?.opened;
+    if (slot === undefined || opened == null) return;
+    this.#order.use(slot);
+    for (const watcher of this.#watchers) watcher.onUse(opened);
   }
 
   /**
@@ -179,9 +218,20 @@ export class VolumeRegistry {
     return fullyOpen(this.#volumes);
   }
 
-  /** Returns the names of the volumes that are open or being opened. */
+  /** Returns the names of the volumes that are open or being opened, the most recently used first. */
   names(): readonly string[] {
-    return occupied(this.#volumes).map(({ key }) => key);
+    return [...this.#order.newestFirst()].flatMap((slot) => this.#asVolume(slot)?.key ?? []);
+  }
+
+  /** Returns the volume with this id if it has finished opening. */
+  withId(volume: VolumeId): OpenedVolume | null {
+    const slots = this.#byId.of(volume).flatMap((log) => this.#byLog.get(log) ?? []);
+    return slots.flatMap((slot) => this.#asVolume(slot)?.opened ?? [])[0] ?? null;
+  }
+
+  /** Returns true if the volume, a read replica of it or one of its points in time has finished opening. */
+  isRead(volume: VolumeId): boolean {
+    return this.#byId.of(volume).length > 0;
   }
 
   /** Returns the points in time that have finished opening. */
@@ -206,11 +256,16 @@ export class VolumeRegistry {
     return idle;
   }
 
-  /** Closes the points in time that were already idle at the previous call. Called periodically. */
-  closeIdlePointsInTime(): void {
+  /**
+   * Closes the points in time that were already idle at the previous call. Called periodically. Idle connections keep
+   * one open unless `isDispensable` returns true.
+   */
+  closeIdlePointsInTime(isDispensable = (_past: OpenedPast): boolean => false): void {
     for (const { slot, entry } of occupied(this.#pointsInTime)) {
-      const isIdle = isUnused(entry);
-      if (isIdle && entry.wasIdle) void slot.closeNow();
+      const { opened } = slot;
+      const isEvicted = opened !== null && isDispensable(opened) && isAtRest(entry);
+      const isIdle = isEvicted || isUnused(entry);
+      if (isIdle && entry.wasIdle) void slot.closeNow(isEvicted ? closedAsIdle(opened.name) : undefined);
       else entry.wasIdle = isIdle;
     }
   }
@@ -226,11 +281,17 @@ export class VolumeRegistry {
     );
   }
 
+  /** Announces that all volumes are about to be closed. */
+  beginStop(): void {
+    this.#releasesLeft = Math.min(this.#releasesLeft, MAX_LAST_RELEASES);
+  }
+
   /**
    * Waits a bounded time for submitted commits to become durable, releases leases, and stops every engine.
    */
   close(): Promise<void> {
     this.#isClosed = true;
+    this.beginStop();
     return VolumeSlot.closeAll([...this.#pointsInTime.values(), ...this.#volumes.values()]);
   }
 
@@ -248,13 +309,14 @@ export class VolumeRegistry {
   ): Promise<SlotEntry<T>> {
     if (slots.get(key)?.entry == null) await this.#makeRoom();
     this.#requireRunning();
-    const entry = this.#slotOf(slots, key).enter(open);
+    const slot = this.#slotOf(slots, key);
+    const entry = slot.enter(open);
     entry.holds += holds;
-    return this.#noteUse(entry);
+    return this.#noteRequest(slot, entry);
   }
 
-  #noteUse<T>(entry: SlotEntry<T>): SlotEntry<T> {
-    entry.lastUsed = ++this.#uses;
+  #noteRequest<T extends OpenedPast>(slot: VolumeSlot<T>, entry: SlotEntry<T>): SlotEntry<T> {
+    this.#order.use(slot);
     entry.timesRequested += 1;
     entry.wasIdle = false;
     // The caller is about to use it.
@@ -264,9 +326,13 @@ export class VolumeRegistry {
 
   /** The caller must use the slot before it awaits anything, because a vacant slot is removed. */
   #slotOf<T extends OpenedPast>(slots: Slots<T>, key: string): VolumeSlot<T> {
-    const slot =
+    const slot: VolumeSlot<T> =
       slots.get(key) ??
-      new VolumeSlot<T>({
+      new VolumeSlot<T>(key, {
+        onEntered: () => this.#order.use(slot),
+        onOpened: () => this.#onOpened(slot),
+        onLeaving: () => this.#onLeaving(slot),
+        mayKeepLeases: () => this.#asVolume(slot) !== null && --this.#releasesLeft < 0,
         requireRunning: () => this.#requireRunning(),
         onEnded: (reason) => this.#logEnd(key, reason),
         onCloseFailed: (error) =>
@@ -277,27 +343,41 @@ export class VolumeRegistry {
     return slot;
   }
 
+  #asVolume(slot: VolumeSlot<OpenedPast>): VolumeSlot<OpenedVolume> | null {
+    const volume = this.#volumes.get(slot.key);
+    return volume === slot ? volume : null;
+  }
+
+  #onOpened(slot: VolumeSlot<OpenedPast>): void {
+    const { log } = slot.opened as OpenedPast;
+    this.#byLog.set(log, slot);
+    this.#byId.add(log);
+    this.#counts[this.#asVolume(slot) === null ? 'pointsInTime' : 'volumes'] += 1;
+    this.noteUse(log);
+  }
+
+  #onLeaving(slot: VolumeSlot<OpenedPast>): void {
+    const { opened } = slot;
+    this.#order.delete(slot);
+    if (opened === null) return;
+    for (const watcher of this.#watchers) watcher.onClosing(opened);
+    this.#byLog.delete(opened.log);
+    this.#byId.delete(opened.log);
+    this.#counts[this.#asVolume(slot) === null ? 'pointsInTime' : 'volumes'] -= 1;
+  }
+
   #requireRunning(): void {
     if (this.#isClosed) throw new TidemarkError('UNAVAILABLE', 'this compute node is stopping');
   }
 
   async #makeRoom(): Promise<void> {
-    // Every entry has a slot, so below the limit nothing needs to be counted.
-    while (this.#volumes.size + this.#pointsInTime.size >= this.#options.maxOpenVolumes) {
-      const volumes = occupied(this.#volumes);
-      const pointsInTime = occupied(this.#pointsInTime);
-      if (volumes.length + pointsInTime.length < this.#options.maxOpenVolumes) return;
-      const byLastUse = [...volumes, ...pointsInTime].sort((a, b) => a.entry.lastUsed - b.entry.lastUsed);
-      const longestIdle = (isIdle: typeof isUnused): VolumeSlot<OpenedPast> | undefined =>
-        byLastUse.find(({ key, slot, entry }) => {
-          const volume = this.#volumes.get(key);
-          return isIdle(entry) && (volume !== slot || this.#mayClose(volume));
-        })?.slot;
-      const closing = longestIdle(isUnused)?.closeNow() ?? longestIdle(isAtRest)?.closeNow(evicted());
+    while (this.#order.size >= this.#options.maxOpenVolumes) {
+      const closing = this.#evict();
       if (closing === undefined) {
+        const pointsInTime = occupied(this.#pointsInTime).length;
         throw new TidemarkError(
           'OVERLOADED',
-          `${volumes.length} volumes and ${pointsInTime.length} points in time are open and in use on this compute node`,
+          `${this.#order.size - pointsInTime} volumes and ${pointsInTime} points in time are open and in use on this compute node`,
           {
             nextStep: 'Close connections to unused volumes, or raise --max-open-volumes.',
           },
@@ -305,6 +385,27 @@ export class VolumeRegistry {
       }
       await closing;
     }
+  }
+
+  /** Closes an entry as invariant 1 says. Returns undefined if all are in use. */
+  #evict(): Promise<void> | undefined {
+    const inUse: VolumeSlot<OpenedPast>[] = [];
+    let unused: VolumeSlot<OpenedPast> | undefined;
+    let resting: VolumeSlot<OpenedPast> | undefined;
+    let seen = 0;
+    for (const slot of this.#order.oldestFirst()) {
+      if (unused !== undefined || (++seen > EVICTION_CANDIDATES && resting !== undefined)) break;
+      const entry = slot.entry as SlotEntry<OpenedPast>;
+      const volume = this.#asVolume(slot);
+      const hasNoUser = isUnused(entry);
+      if (!hasNoUser && resting !== undefined) continue;
+      if (!(hasNoUser || isAtRest(entry)) || (volume !== null && !this.#mayClose(volume))) inUse.push(slot);
+      else if (hasNoUser) unused = slot;
+      else resting = slot;
+    }
+    // The next search must not begin with these again.
+    for (const slot of inUse) this.#order.use(slot);
+    return unused?.closeNow() ?? resting?.closeNow(evicted());
   }
 
   #mayClose({ opened, isKept }: VolumeSlot<OpenedVolume>): boolean {
@@ -348,6 +449,13 @@ function isUnused({ state, holds }: SlotEntry<OpenedPast>): boolean {
 
 function isAtRest({ state, holds }: SlotEntry<OpenedPast>): boolean {
   return state.kind === 'open' && holds === 0 && state.volume.engine.isAtRest;
+}
+
+/** DEPOSED lets idle connections continue on whichever node reopens the volume. */
+export function closedAsIdle(name: string): TidemarkError {
+  return new Deposed('idle', `volume '${name}' was closed because it was idle`, {
+    nextStep: 'Retry the request; the volume reopens automatically.',
+  });
 }
 
 /** DEPOSED makes an idle connection reopen the volume with its next statement. */

@@ -30,7 +30,6 @@ export type OpenInSlot<T> = (onEnded: (reason: Error) => void) => Promise<T>;
 export interface SlotEntry<T> {
   readonly opening: Promise<T>;
   state: Exclude<SlotState<T>, { readonly kind: 'changing' }>;
-  lastUsed: number;
   timesRequested: number;
   /** The number of uses that do not show up as connections. */
   holds: number;
@@ -56,6 +55,13 @@ export interface SlotTurn {
 interface SlotOwner {
   /** Throws UNAVAILABLE if this compute node is stopping. */
   requireRunning(): void;
+  onEntered(): void;
+  /** Called when the entry has finished opening. */
+  onOpened(): void;
+  /** Called just before the entry leaves the slot. */
+  onLeaving(): void;
+  /** Called for each close of a log. See `VolumeLog.close`. */
+  mayKeepLeases(): boolean;
   onEnded(reason: Error): void;
   onCloseFailed(error: unknown): void;
   /** Called when the slot holds nothing any more. It must not be used afterwards. */
@@ -66,6 +72,7 @@ export const CLOSED = { kind: 'closed', volume: null } as const;
 const OPENING = { kind: 'opening', volume: null } as const;
 
 export class VolumeSlot<T extends Occupant> {
+  readonly key: string;
   readonly #owner: SlotOwner;
   #entry: SlotEntry<T> | null = null;
   #closing: Promise<void> | null = null;
@@ -75,7 +82,8 @@ export class VolumeSlot<T extends Occupant> {
   /** The running and the queued transitions, in the order of their arrival. */
   readonly #turns: SlotTurn[] = [];
 
-  constructor(owner: SlotOwner) {
+  constructor(key: string, owner: SlotOwner) {
+    this.key = key;
     this.#owner = owner;
   }
 
@@ -160,7 +168,6 @@ export class VolumeSlot<T extends Occupant> {
     const entry: SlotEntry<T> = {
       opening,
       state: OPENING,
-      lastUsed: 0,
       timesRequested: 0,
       holds: 0,
       isBrief: true,
@@ -168,14 +175,16 @@ export class VolumeSlot<T extends Occupant> {
       activity: null,
     };
     this.#entry = entry;
+    this.#owner.onEntered();
     opening.then(
       (volume) => {
         entry.state = { kind: 'open', volume };
+        if (this.#entry === entry) this.#owner.onOpened();
         if (ended !== null) onEnded(ended);
       },
       () => {
         if (this.#entry !== entry) return;
-        this.#entry = null;
+        this.#removeEntry();
         this.#reportIfVacant();
       },
     );
@@ -228,24 +237,37 @@ export class VolumeSlot<T extends Occupant> {
   closeNow(reason?: TidemarkError): Promise<void> {
     const { opened } = this;
     if (opened !== null) {
-      this.#entry = null;
-      void this.#trackClose(shut(opened, reason));
+      this.#removeEntry();
+      void this.#trackClose(this.#shut(opened, reason));
     }
     return this.#closing ?? Promise.resolve();
   }
 
   /** Empties the slots of a node that stops. It closes their volumes once all openings have ended. */
   static async closeAll(slots: readonly VolumeSlot<Occupant>[]): Promise<void> {
-    const openings = slots.flatMap((slot) => slot.#entry?.opening ?? []);
+    const openings = slots.flatMap(
+      (slot) => slot.#entry?.opening.then((opened) => () => slot.#shut(opened)) ?? [],
+    );
     for (const slot of slots) {
-      slot.#entry = null;
+      slot.#removeEntry();
       slot.endLoan();
     }
     const results = await Promise.allSettled(openings);
     await Promise.allSettled([
-      ...results.map((result) => (result.status === 'fulfilled' ? shut(result.value) : null)),
+      ...results.map((result) => (result.status === 'fulfilled' ? result.value() : null)),
       ...slots.map((slot) => slot.#closing),
     ]);
+  }
+
+  #removeEntry(): void {
+    if (this.#entry !== null) this.#owner.onLeaving();
+    this.#entry = null;
+  }
+
+  async #shut({ engine, log }: Occupant, reason?: TidemarkError): Promise<void> {
+    const mayKeepLeases = this.#owner.mayKeepLeases();
+    await engine.close(reason);
+    await log.close(mayKeepLeases);
   }
 
   #trackClose(closing: Promise<void>): Promise<void> {
@@ -287,9 +309,4 @@ export class VolumeSlot<T extends Occupant> {
     const isEmpty = this.#entry === null && this.#closing === null && this.#loan === null;
     if (isEmpty && this.#keeps === 0 && this.#turns.length === 0) this.#owner.onVacant();
   }
-}
-
-async function shut(opened: Occupant, reason?: TidemarkError): Promise<void> {
-  await opened.engine.close(reason);
-  await opened.log.close();
 }

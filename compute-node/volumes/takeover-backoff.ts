@@ -26,7 +26,12 @@ export class TakeoverBackoff {
       const rivalWaitMs = Math.min(MAX_WAIT_MS, Math.max(MIN_WAIT_MS, 2 * (this.#nowMs() - startedMs)));
       log.onDeposed(() => {
         const nowMs = this.#nowMs();
-        for (const [volume, untilMs] of this.#untilMs) if (untilMs <= nowMs) this.#untilMs.delete(volume);
+        // Thousands of volumes can be deposed at once, so only the oldest entries are checked.
+        for (const [volume, untilMs] of this.#untilMs) {
+          if (untilMs > nowMs) break;
+          this.#untilMs.delete(volume);
+        }
+        this.#untilMs.delete(log.volume);
         this.#untilMs.set(log.volume, nowMs + rivalWaitMs);
       });
     };

@@ -1,4 +1,5 @@
 # Alerts for Tidemark. Severity "page" needs attention now, "ticket" within days.
+# A compute node with many open volumes reports most of them together, as volume "(others)": see docs/metrics.md.
 groups:
   - name: tidemark
     rules:
@@ -80,6 +81,13 @@ groups:
         annotations:
           summary: 'Storage node {{ $labels.node }} has memory for few further volumes'
           description: 'Drop volumes, or give the storage nodes more memory. At the limit, new volumes fail with TOO_MANY_VOLUMES.'
+
+      - alert: TidemarkSqlThreadsExhausted
+        expr: increase(tidemark_sql_thread_refusals_total[10m]) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} refused statements because no SQL thread was free'
+          description: '`tidemark status` shows the running statements. Raise --max-sql-threads, or add a compute node.'
 
       - alert: TidemarkDiskFillsUp
         expr: >-

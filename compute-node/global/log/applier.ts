@@ -92,7 +92,7 @@ export class LogApplier {
     try {
       await this.#spool.submitTo(log);
     } catch (error) {
-      const isOpenHere = context.volumes.opened().some((opened) => opened.log === log);
+      const isOpenHere = context.volumes.stateOf(name).volume?.log === log;
       if (isLarge && isOpenHere)
         context.volumes.end(name, largeCommitAbandoned(error)).catch(() => undefined);
       throw error;

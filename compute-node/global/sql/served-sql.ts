@@ -76,10 +76,10 @@ export function serveSql(
     return opened;
   };
   // A region that is detached loses the connections that it has already opened, too.
-  const isDetached = (): boolean =>
-    volumes
-      .opened()
-      .some((opened) => opened.name === name && !admitsLink(globalStateOf(opened.mode), linkId));
+  const isDetached = (): boolean => {
+    const { volume } = volumes.stateOf(name);
+    return volume !== null && !admitsLink(globalStateOf(volume.mode), linkId);
+  };
   return new ServedLink({
     id: 'region',
     channel: filtered(channel, isDetached),

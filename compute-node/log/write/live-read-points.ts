@@ -22,6 +22,10 @@ export class LiveReadPoints {
     this.#held.set(reader, { lsn, untilMs });
   }
 
+  release(reader: string): void {
+    this.#held.delete(reader);
+  }
+
   /** Returns the lowest read point, or null if the engine has not reported yet and may read anywhere. */
   lowest(nowMs: number): Lsn | null {
     if (this.#ownLowest === null) return null;

@@ -17,6 +17,8 @@ import { type Identity, route, type RouteContext } from './route.ts';
 import { runningStatements } from './statements.ts';
 
 const WINDOW_TIMEOUT_MS = 1_500;
+/** Each window takes several calls to storage nodes. */
+const MAX_WINDOWS = 64;
 
 export const STATUS_ROUTES = {
   'GET /-/status': route({
@@ -74,7 +76,7 @@ export interface ClusterReport extends Identity {
   readonly level?: LevelReport;
   readonly nodes: readonly NodeReport[];
   readonly volumes: readonly VolumeReport[];
-  /** The history window of each volume that is open on the compute node, where it could be read. */
+  /** The history windows of the compute node's most recently used volumes, where they could be read. */
   readonly windows: Readonly<Record<string, HistoryWindow>>;
   /** The cluster's compute nodes. Releases that support only one omit this field. */
   readonly computeNodes?: readonly TopologyNode[];
@@ -85,7 +87,7 @@ export interface ClusterReport extends Identity {
 }
 
 async function clusterReport({ node, identity }: RouteContext): Promise<ClusterReport> {
-  const names = node.opened().map(({ name }) => name);
+  const names = node.recentlyUsed(MAX_WINDOWS);
   const [status, windows, { nodes: computeNodes }, backup] = await Promise.all([
     node.monitor.status(),
     node.monitor.cache.get('windows', () => windowsOf(node.timelines, names, nodeTimers)),

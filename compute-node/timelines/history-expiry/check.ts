@@ -100,10 +100,8 @@ export class HistoryCheck {
    */
   async #isClosed(named: NamedVolume, windowStart: Lsn, windowMs: number): Promise<boolean> {
     const { volumes } = this.#context;
-    const opened = volumes.opened().find(({ log }) => log.volume === named.volume);
-    opened?.log.past.noteWindowStart(windowStart, windowMs);
-    const isRead = volumes.openPointsInTime().some(({ log }) => log.volume === named.volume);
-    return opened === undefined && !isRead && (await volumes.findPrimary(named)) === null;
+    volumes.withId(named.volume)?.log.past.noteWindowStart(windowStart, windowMs);
+    return !volumes.isRead(named.volume) && (await volumes.findPrimary(named)) === null;
   }
 
   #raise(named: NamedVolume, floor: Lsn, windowMs: number): Promise<RetentionValue> {

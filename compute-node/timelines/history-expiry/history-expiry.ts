@@ -153,8 +153,9 @@ export class HistoryExpiry {
     const now = this.#context.clock.now();
     for (const node of missing) this.#noteAbsent(node);
     for (const watched of due) {
-      const { settled, lowestFloor, isOpen } = volumes.get(watched.named.volume)!;
+      const { settled, lowestFloor, isOpen, isLive } = volumes.get(watched.named.volume)!;
       watched.isOpen = isOpen;
+      watched.isLive = isLive;
       watched.needsSurvey = isOpen || settled > watched.settled;
       watched.needsSending ||= lowestFloor < watched.floor;
       watched.noteSettled(settled, now);

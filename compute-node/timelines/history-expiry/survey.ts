@@ -1,4 +1,5 @@
 /** Asks the storage nodes how far volumes have been written and collected. Many volumes share one listing of segments. */
+import { DEFAULT_DEADLINES } from '../../../src/base/deadlines.ts';
 import { type Lsn, NO_LSN, type NodeId, type VolumeId } from '../../../src/log/lsn.ts';
 import type { SegmentStatus } from '../../../src/messages/status.ts';
 import { visitSegments } from '../../cluster/io/status/visit-segments.ts';
@@ -14,6 +15,8 @@ export interface Surveyed {
   settled: Lsn;
   lowestFloor: number;
   isOpen: boolean;
+  /** True if its primary sends heartbeats at present. */
+  isLive: boolean;
 }
 
 export interface Survey {
@@ -32,7 +35,7 @@ export async function survey(
   const volumes = new Map<VolumeId, Surveyed>(
     wanted.map((volume) => [
       volume,
-      { settled: NO_LSN, lowestFloor: Number.POSITIVE_INFINITY, isOpen: false },
+      { settled: NO_LSN, lowestFloor: Number.POSITIVE_INFINITY, isOpen: false, isLive: false },
     ]),
   );
   const note = ({ volume, vdl, floor, isBase, holderId, holderAgeMs }: SegmentStatus): void => {
@@ -41,6 +44,7 @@ export async function survey(
     found.settled = Math.max(found.settled, vdl) as Lsn;
     found.lowestFloor = Math.min(found.lowestFloor, floor);
     found.isOpen ||= holderId !== '' && holderAgeMs < SILENCE_MS;
+    found.isLive ||= holderId !== '' && holderAgeMs < DEFAULT_DEADLINES.silentMs;
   };
   const requests =
     wanted.length * SEGMENTS_PER_CALL > total

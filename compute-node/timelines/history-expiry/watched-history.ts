@@ -25,6 +25,8 @@ export class WatchedHistory {
   first: { readonly at: Now; readonly settled: Lsn } | null = null;
   clock: WindowClock | null = null;
   isOpen = false;
+  /** True if the last survey found a primary that sends heartbeats. */
+  isLive = false;
   /** True if the volume may have been written since its segments last reported. */
   needsSurvey = true;
   /** True if a storage node may lack the current retention value. */
@@ -33,6 +35,8 @@ export class WatchedHistory {
   #pins: string | null = null;
   /** No state above the GC horizon has an earlier timestamp. */
   #oldestMicros = 0;
+  /** True if all history is from the newest epoch, whose writer needs no help to expire it. */
+  #isOfOneEpoch = false;
 
   constructor(named: NamedVolume) {
     this.named = named;
@@ -56,6 +60,7 @@ export class WatchedHistory {
     const oldest = runs.find(
       (run) => run.openedAtMicros > 0 && (lastStateOf(run) ?? Number.POSITIVE_INFINITY) > this.floor,
     );
+    this.#isOfOneEpoch = oldest === runs.at(-1);
     this.#oldestMicros = oldest?.openedAtMicros ?? Number.POSITIVE_INFINITY;
   }
 
@@ -74,7 +79,7 @@ export class WatchedHistory {
   }
 
   mayHaveExpired(now: Now): boolean {
-    if (!this.hasHistory) return false;
+    if (!this.hasHistory || (this.isLive && this.#isOfOneEpoch)) return false;
     if (this.sampledAt(now) > Math.max(this.floor, this.expiredThrough)) return true;
     const startMicros =
       this.clock?.windowStartMicros(now, this.windowMs) ?? now.wallMicros - this.windowMs * 1_000;

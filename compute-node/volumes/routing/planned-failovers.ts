@@ -14,6 +14,7 @@ import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { Timers } from '../../../src/env/env.ts';
 import { nameOfIncarnation } from '../../cluster/incarnation.ts';
 import type { ComputeNodes } from '../../cluster/io/compute-nodes.ts';
+import { inSlices } from '../../cluster/io/listing/refreshing.ts';
 import type { PeerLinks } from '../../peers/links.ts';
 import type { FailoverCause, Peer } from '../../peers/messages.ts';
 import type { SlotGuard } from '../guard.ts';
@@ -23,11 +24,14 @@ import type { VolumeLocator } from './locator.ts';
 
 /** A balancing move holds new batches back for at most this fraction of the usual drain time. */
 const UNNOTICED_DRAIN_SHARE = 1 / 8;
+/** A node that stops moves this many volumes at a time. */
+const MOVES_AT_ONCE = 64;
+const RETRY_ADVICE = 'Retry the request. If a transaction was open, retry it from the start.';
 
 export interface PlannedFailoversOptions {
   /** The id of this compute node's incarnation. */
   readonly incarnation: string;
-  readonly volumes: Pick<OpenVolumes, 'transition' | 'names' | 'mayMove'>;
+  readonly volumes: Pick<OpenVolumes, 'transition' | 'names' | 'mayMove' | 'stateOf' | 'beginStop'>;
   readonly computeNodes: Pick<ComputeNodes, 'others' | 'leave'>;
   readonly peers: Pick<PeerLinks, 'to'>;
   readonly locator: Pick<VolumeLocator, 'leaveTo'>;
@@ -132,7 +136,7 @@ export class PlannedFailovers {
       await guard.drain(deadlinesOf(timers).drainMs);
       await guard.close(
         new Deposed('failover', `volume '${name}' has moved to compute node ${to} at ${next.url}`, {
-          nextStep: 'Retry the request. If a transaction was open, retry it from the start.',
+          nextStep: RETRY_ADVICE,
         }),
       );
       await taking.isOver;
@@ -141,28 +145,62 @@ export class PlannedFailovers {
     }
   }
 
-  /** Moves every volume that is open here, also one that is just being opened or reopened. The other nodes take turns. */
+  /**
+   * Moves the volumes that are open here, also those that are just being opened or reopened. The other nodes take
+   * turns. The volumes whose move has not begun in time are closed, and their next request opens them elsewhere.
+   */
   async leave(): Promise<void> {
-    const { volumes, computeNodes, locator, logger } = this.#options;
+    const { volumes, computeNodes, locator, timers } = this.#options;
     // If the departure cannot be recorded, no other node could take a volume over either.
     if (!(await computeNodes.leave())) return;
     const next = await computeNodes.others().catch(() => []);
     if (next.length === 0) return;
     locator.leaveTo(next.map(({ incarnation, url }) => ({ computeId: incarnation, url })));
+    volumes.beginStop();
+    // Deployments and replication to other regions need a primary even without requests.
+    const rank = (name: string): number => (volumes.stateOf(name).volume?.mode?.manager == null ? 1 : 0);
+    const waiting = volumes.names().toSorted((a, b) => rank(a) - rank(b));
     let turn = 0;
-    const moves = volumes.names().map((name) =>
-      volumes.transition(name, 'failover', async (guard) => {
-        if ((await guard.current()) !== null) await this.#move(guard, name, null, 'stop', turn++);
-      }),
-    );
-    const results = await Promise.allSettled(moves);
-    for (const result of results) {
-      if (result.status === 'rejected') {
-        logger.log('warn', 'closing a volume without a new primary', {
-          error: result.reason,
-        });
-      }
-    }
+    const moveWaiting = async (): Promise<void> => {
+      for (let name = waiting.shift(); name !== undefined; name = waiting.shift())
+        await this.#giveUp(name, (guard, moved) => this.#move(guard, moved, null, 'stop', turn++));
+    };
+    let closing: Promise<void> | undefined;
+    const late = timers.after(deadlinesOf(timers).drainMs, () => {
+      closing = this.#closeAll(waiting.splice(0));
+    });
+    await Promise.all(Array.from({ length: MOVES_AT_ONCE }, moveWaiting));
+    late.cancel();
+    await closing;
+  }
+
+  async #closeAll(names: readonly string[]): Promise<void> {
+    const { timers, logger } = this.#options;
+    if (names.length === 0) return;
+    logger.log('info', 'closing the remaining volumes; other compute nodes open them on demand', {
+      count: names.length,
+    });
+    const reason = new Deposed('failover', "the volume's primary is stopping", { nextStep: RETRY_ADVICE });
+    const close = async (guard: SlotGuard): Promise<void> => {
+      await guard.drain(deadlinesOf(timers).drainMs);
+      await guard.close(reason);
+    };
+    const closing: Promise<void>[] = [];
+    for await (const slice of inSlices(timers, names))
+      for (const name of slice) closing.push(this.#giveUp(name, close));
+    await Promise.all(closing);
+  }
+
+  /** Runs `work` if the volume is still open here, and logs its failure. */
+  #giveUp(name: string, work: (guard: SlotGuard, name: string) => Promise<unknown>): Promise<void> {
+    const { volumes, logger } = this.#options;
+    return volumes
+      .transition(name, 'failover', async (guard) => {
+        if ((await guard.current()) !== null) await work(guard, name);
+      })
+      .catch((error: unknown) =>
+        logger.log('warn', 'closing a volume without a new primary', { volume: name, error }),
+      );
   }
 }
 

@@ -129,6 +129,12 @@ export class ReadReplicas {
     return this.peek(name, primary);
   }
 
+  /** Returns the log of the volume's replica if that is open. */
+  logOf(name: string): ReplicaLog | null {
+    const entry = this.#entries.get(name);
+    return entry?.kind === 'open' ? entry.volume.log : null;
+  }
+
   /** Returns the logs of the open replicas, by volume name. */
   list(): ReadonlyMap<string, ReplicaLog> {
     const open = [...this.#entries].flatMap(([name, entry]) =>

@@ -121,6 +121,8 @@ export class BalanceModel {
     const nodeOf = (wanted: string): ModelNode => this.nodes.find((node) => node.id === wanted) as ModelNode;
     return {
       engines: () => [...volumes.values()].map(({ name, engine }) => ({ primaryOf: name, engine })),
+      openCount: () => volumes.size,
+      isOpen: (name) => volumes.has(name),
       mayMove: (name) => volumes.get(name)?.hasState === false,
       otherLoads: async () => this.nodes.filter((node) => node.id !== id).map(({ balancer }) => balancer.own),
       offer: async (to, offer) => nodeOf(to).balancer.consider(offer),

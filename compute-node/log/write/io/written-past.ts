@@ -45,7 +45,8 @@ export class WrittenPast implements VolumePast {
   }
 
   holdReadPoint(reader: string, lsn: Lsn, forMs: number): void {
-    this.#options.floor.holdReadPoint(reader, lsn, this.#nowMs() + forMs);
+    if (forMs <= 0) this.#options.floor.releaseReadPoint(reader);
+    else this.#options.floor.holdReadPoint(reader, lsn, this.#nowMs() + forMs);
   }
 
   async announce(): Promise<void> {

@@ -29,6 +29,12 @@ describe('balancing', () => {
     expect(status.moves.at(-1)?.reason).toMatch(/^the nodes had loads of 0\.\d\d and 0\.\d\d, with a mean/);
   });
 
+  it('spreads a load that consists of a thousand tiny ones', async () => {
+    const model = crowded(1_000, [{}], 0.0004);
+    await model.run(180);
+    expect(model.imbalance()).toBeLessThan(1.25);
+  });
+
   it('settles 10,000 skewed volumes when 10 nodes become 50, and moves none twice', async () => {
     const model = new BalanceModel(2);
     for (let i = 0; i < 50; i += 1) model.addNode();

@@ -37,7 +37,7 @@ describe('the link for forwarded SQL', () => {
     };
     const timer = () => ({ cancel: () => {} });
     const context = {
-      volumes: { peek, opened: () => [{ name: 'main', mode }] },
+      volumes: { peek, stateOf: () => ({ volume: { mode } }) },
       timers: { every: timer, after: timer },
       logger: silentLogger,
     };

@@ -95,6 +95,31 @@ describe('insights', () => {
     expect(insights.volumes()).toEqual([]);
   });
 
+  it('keep details for a limited number of volumes per minute, among them a heavy one that comes late', () => {
+    const { insights, report, slow } = setUp();
+    const runAll = (): void => {
+      for (let i = 0; i < 1_000; i += 1) insights.meterOf(`v${i}`).took(use('SELECT 1'));
+    };
+    runAll();
+    for (let i = 0; i < 2; i += 1) insights.meterOf('heavy').took(use('SELECT 1', { elapsedMs: 600 }));
+    const { statements } = report();
+    expect(statements).toHaveLength(102);
+    expect(statements.slice(0, 2)).toMatchObject([
+      { volume: '(others)', calls: 901 },
+      { volume: 'heavy', calls: 1 },
+    ]);
+    expect(report('(others)').statements).toEqual([]);
+    expect(slow).toEqual(['heavy: SELECT ?', 'heavy: SELECT ?']);
+    const calls = () =>
+      insights.cumulative(new Set(['v500']), 64).map(({ name, ever }) => [name, ever.calls]);
+    calls();
+    runAll();
+    expect(calls()).toEqual([
+      ['v500', 2],
+      ['(others)', 999],
+    ]);
+  });
+
   it('keep nothing of what SQLite did not understand', () => {
     const { insights, report } = setUp();
     insights.meterOf('main').took(use('SELECT secret', { outcome: 'not-understood' }));

@@ -112,6 +112,7 @@ class Linked {
   readonly intervals = new Intervals();
   /** The result that the primary gets when it checks that it is still the primary. */
   proof: Promise<void> = Promise.resolve();
+  proofs = 0;
   vcl = 0;
   /** Whether the primary's machine accepts connections. */
   isListening = false;
@@ -132,7 +133,10 @@ class Linked {
     // The log has a commit that never becomes durable, so read replicas wait for their feed to start.
     const log = {
       name: 'app',
-      confirmReadable: () => this.proof,
+      confirmReadable: () => {
+        this.proofs += 1;
+        return this.proof;
+      },
       status: () => ({ vcl: this.vcl }),
       confirmedSequence: 0,
       vdl: 0,
@@ -144,12 +148,12 @@ class Linked {
       onEnded: listen,
     } as unknown as AdministeredLog;
     this.log = log;
-    const held = Promise.resolve({ engine, log });
+    const held = (name: string) => Promise.resolve({ engine, log: name === 'app' ? log : { ...log } });
     new ServedLink({
       id: 'one',
       channel: this.back,
       volumes: {
-        peek: () => (isHeld ? held : null),
+        peek: (name) => (isHeld ? held(name) : null),
         takeFrom: () => Promise.reject(new Error('unexpected call')),
       },
       feeds: new ServedFeeds(),
@@ -336,6 +340,24 @@ describe('a batch on another compute node', () => {
     }
     await refused;
     expect([linked.client.hasEnded, linked.engine.closed]).toEqual([true, 1]);
+  });
+
+  it('checks the epochs of idle connections in turn, and that of a running batch at once', async () => {
+    const linked = new Linked();
+    const idle = Array.from({ length: 1_000 }, (_, i) => linked.link.connect(`v${i}`, 'admin'));
+    const running = linked.client.run(
+      batch('SELECT 1', 100),
+      strong(() => new Promise(() => undefined)),
+    );
+    running.catch(() => undefined);
+    await linked.carryAll();
+    await linked.live(2);
+    expect(linked.proofs).toBeLessThanOrEqual(2 * 65);
+    linked.proof = new Promise(() => undefined);
+    await linked.live(7);
+    expect(linked.client.hasEnded).toBe(true);
+    await linked.live(16);
+    expect(idle.filter(({ hasEnded }) => !hasEnded)).toEqual([]);
   });
 
   it('continues while a slow quorum answers earlier heartbeats, and ends when it stops', async () => {

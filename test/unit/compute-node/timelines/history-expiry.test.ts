@@ -49,7 +49,7 @@ function closedVolume({ aheadMs = 0, isHeld = false, laggard = '', settled = VDL
       after: () => ({ cancel: () => {} }),
     },
     clients: new Map(TEST_NODES.map(({ nodeId }) => [nodeId, clientOf(nodeId)])),
-    volumes: { opened: () => [], openPointsInTime: () => [], findPrimary: async () => (isHeld ? {} : null) },
+    volumes: { withId: () => null, isRead: () => false, findPrimary: async () => (isHeld ? {} : null) },
     directory: {
       cluster: { clusterId: 'c', nodes: TEST_NODES },
       listing: {

@@ -1,5 +1,6 @@
 /** Idle volumes cause no calls, and their history and expired clones still go. */
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
+import { PageEraser } from '../../../../compute-node/timelines/page-eraser.ts';
 import type { NodeId } from '../../../../src/log/lsn.ts';
 import { HOUR_MS, SkippingCluster } from '../../../support/skipping-cluster.ts';
 
@@ -50,6 +51,28 @@ async function callsWhileIdle(count: number): Promise<number[]> {
 
 it('makes the same calls for few and many volumes: new, after a restart, and without a storage node', async () => {
   expect(await callsWhileIdle(12)).toEqual(await callsWhileIdle(2));
+});
+
+it('neither visits idle open volumes nor makes calls for them', async () => {
+  const costs = async (count: number): Promise<number[]> => {
+    const { cluster, node, uncollected } = await written(0);
+    new PageEraser(node.context, node.timelines.scheduler);
+    const walks = vi.spyOn(node.volumes, 'opened');
+    const calls: number[] = [];
+    // On the second day, the volumes have been open for longer than their window.
+    for (const day of [1, 2]) {
+      for (let index = 0; index < count; index += 1) await node.write(`t${index}`, day);
+      await cluster.pass(2 * HOUR_MS, HOUR_MS);
+      cluster.calls.length = 0;
+      await cluster.pass(3 * HOUR_MS, HOUR_MS);
+      calls.push(cluster.calls.length);
+      await cluster.pass(24 * HOUR_MS, HOUR_MS);
+      expect(uncollected()).toBe(0);
+    }
+    expect(walks).not.toHaveBeenCalled();
+    return calls;
+  };
+  expect(await costs(8)).toEqual(await costs(2));
 });
 
 it('expires what was written long after the volume was opened', async () => {

@@ -214,3 +214,50 @@ describe('volumes that are closed although they have connections', () => {
     expect(closed).toEqual(['idle DEPOSED']);
   });
 });
+
+describe('thousands of open volumes', () => {
+  async function crowded(connections: number) {
+    const counts = { looks: 0, releases: 0 };
+    const open = async (name: string) => {
+      const status = () => {
+        counts.looks += 1;
+        return { connections, transfers: 0 };
+      };
+      const close = async (mayKeepLeases: boolean) => {
+        if (!mayKeepLeases) counts.releases += 1;
+      };
+      const engine = { status, isAtRest: true, close: async () => {} };
+      return { name, engine, log: { volume: name, close } } as unknown as OpenedVolume;
+    };
+    const registry = new VolumeRegistry({ maxOpenVolumes: 2_000, logger: silentLogger, open });
+    for (let i = 0; i < 2_000; i += 1) await registry.get(`v${i}`);
+    return { registry, counts, open };
+  }
+
+  it.each([0, 1])(
+    'with %d connections each make room without a search, by their last statement',
+    async (connections) => {
+      const { registry, counts } = await crowded(connections);
+      const [first, second] = registry.opened() as [OpenedVolume, OpenedVolume];
+      registry.noteUse(first.log);
+      await registry.get('new');
+      expect([first, second].map(({ log }) => registry.withId(log.volume))).toEqual([first, null]);
+      expect(registry.names().slice(0, 3)).toEqual(['new', 'v0', 'v1999']);
+      expect(registry.counts).toEqual({ volumes: 2_000, pointsInTime: 0 });
+      expect(counts.looks).toBeLessThanOrEqual(64);
+    },
+  );
+
+  it('close a dispensable replica in spite of its idle connections', async () => {
+    const { registry, open } = await crowded(1);
+    for (const key of ['asleep', 'awake']) (await registry.holdPast(key, () => open(key))).release();
+    for (let i = 0; i < 2; i += 1) registry.closeIdlePointsInTime(({ name }) => name === 'asleep');
+    expect(registry.openPointsInTime().map(({ name }) => name)).toEqual(['awake']);
+  });
+
+  it('release a bounded number of leases when the node stops', async () => {
+    const { registry, counts } = await crowded(0);
+    await registry.close();
+    expect(counts.releases).toBe(1_024);
+  });
+});

@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { promised } from '../../../../../compute-node/cluster/io/promised.ts';
 import {
   PlannedFailovers,
   type PlannedFailoversOptions,
@@ -7,18 +8,23 @@ import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import { ManualTimers } from '../../../../support/manual-timers.ts';
 
-it.each([
-  [null, { a: 3, b: 3, c: 3 }],
-  ['c', { a: 6, b: 3 }],
-])('spreads the volumes of a stopping node over the others, of which %s is down', async (down, expected) => {
+const done = async () => {};
+
+/** The volume `managed` is part of a deployment. */
+function stopping(names: readonly string[], down: string | null, hasBegun = done()) {
   const taken: Record<string, number> = {};
-  const done = async () => {};
-  const guard = { current: async () => ({}), directTo: () => {}, drain: done, close: done };
+  const moved: string[] = [];
+  const closed = new Set<string>();
+  const timers = Object.assign(new ManualTimers(), { soon: setImmediate });
+  const guard = { current: async () => ({}), directTo: () => {}, drain: done };
   const failovers = new PlannedFailovers({
     incarnation: 'stopping',
     volumes: {
-      names: () => [...'123456789'],
-      transition: (_name: string, _by: string, work: (held: typeof guard) => unknown) => work(guard),
+      names: () => names,
+      beginStop: () => {},
+      stateOf: (name: string) => ({ volume: { mode: { manager: name === 'managed' ? {} : null } } }),
+      transition: (name: string, _by: string, work: (held: object) => unknown) =>
+        work({ ...guard, close: async () => closed.add(name) }),
     },
     computeNodes: {
       leave: async () => true,
@@ -28,13 +34,41 @@ it.each([
       to: async ({ computeId }: { computeId: string }) => {
         if (computeId === down) throw new TidemarkError('UNAVAILABLE', 'the node is down');
         taken[computeId] = (taken[computeId] ?? 0) + 1;
-        return { take: () => ({ hasBegun: done(), isOver: done() }) };
+        const take = (name: string) => {
+          moved.push(name);
+          return { hasBegun, isOver: done() };
+        };
+        return { take };
       },
     },
     locator: { leaveTo: () => {} },
-    timers: new ManualTimers(),
+    timers,
     logger: silentLogger,
   } as unknown as PlannedFailoversOptions);
-  await failovers.leave();
+  return { leaving: failovers.leave(), taken, moved, closed, timers };
+}
+
+it.each([
+  [null, { a: 30, b: 30, c: 30 }],
+  ['c', { a: 60, b: 30 }],
+])('spreads the volumes of a stopping node over the others, of which %s is down', async (down, expected) => {
+  const { leaving, taken } = stopping(
+    Array.from({ length: 90 }, (_, i) => `v${i}`),
+    down,
+  );
+  await leaving;
   expect(taken).toEqual(expected);
+});
+
+it('moves a few volumes at a time, and closes those that it has no time to move', async () => {
+  const names = [...Array.from({ length: 2_000 }, (_, i) => `v${i}`), 'managed'];
+  const begun = promised<void>();
+  const { leaving, moved, closed, timers } = stopping(names, null, begun.promise);
+  await timers.pass(0);
+  expect(closed.size).toBe(0);
+  await timers.pass(2_000);
+  begun.resolve();
+  await leaving;
+  expect(moved).toEqual(['managed', ...names.slice(0, 63)]);
+  expect(closed.size).toBe(names.length);
 });
