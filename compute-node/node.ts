@@ -194,8 +194,10 @@ export class ComputeNode {
       settings: directory.settings,
       level: directory.level,
       models: options.models,
-      cacheFileOf: (volume, current) =>
-        this.cacheFiles?.fileFor(volume, historyOf(this.#parts.context, volume, current)) ?? null,
+      cacheFileOf: (volume, current, isNeeded) =>
+        isNeeded || this.cacheFiles?.hasFileOf(volume)
+          ? (this.cacheFiles?.fileFor(volume, historyOf(this.#parts.context, volume, current)) ?? null)
+          : null,
     });
     const secret = cachedClusterSecret(
       directory.registers,

@@ -1,8 +1,7 @@
 /** The messages by which the volumes of a SQL thread share its one port. Their own are in worker-messages.ts. */
 import type { Lsn } from '../../src/log/lsn.ts';
 import type { EngineLimits } from './api.ts';
-import type { ChunkUpdate } from './cache/page-frames.ts';
-import type { CacheAccess } from './cache/volume-cache.ts';
+import type { CacheAccess, CacheUpdate } from './cache/volume-cache.ts';
 import type { ClientState, VolumeMemory } from './client-memory.ts';
 import type { SharedBuffers } from './shared-state.ts';
 import type { FromWorker, PageResponse, ThreadRole, ToWorker } from './worker-messages.ts';
@@ -55,7 +54,7 @@ export interface SeatSetup {
 export type DirectMessage =
   | SeatSetup
   | { readonly kind: 'pages'; readonly seat: number; readonly response: PageResponse }
-  | { readonly kind: 'chunks'; readonly seat: number; readonly update: ChunkUpdate };
+  | { readonly kind: 'chunks'; readonly seat: number; readonly update: CacheUpdate };
 
 export type ToThread =
   | ToWorker

@@ -142,6 +142,11 @@ export class CacheFiles {
     return { bytes, limitBytes, keptFiles: this.#kept.size, errors };
   }
 
+  /** Returns true if the volume has a file that its next one would revive. */
+  hasFileOf(volume: VolumeId): boolean {
+    return this.#newest.has(volume) || this.#kept.has(volume);
+  }
+
   /** Returns the file for an engine that opens now. It has no effect until the engine starts it. */
   fileFor(volume: VolumeId, history: VolumeHistory): CacheFile {
     const wanted = Math.max(1, Math.floor(this.#limits.growTo / MAX_PARTS)) * MAX_PARTS;
@@ -255,7 +260,7 @@ export class CacheFiles {
     const run = async (): Promise<void> => {
       if (interval % KEY_CHECK_INTERVALS === 0) void this.checkKeys();
       if (interval % TOUCH_INTERVALS === 0)
-        for (const { file } of this.#open) if (!file.isDeferred) void touch(file.index.buffers.path);
+        for (const { file } of this.#open) void touch(file.index.buffers.path);
       await this.maintain(interval % TOUCH_INTERVALS === 0);
       if (interval % TIDY_INTERVALS === 0) await this.#directory.tidy().catch(() => undefined);
       this.#schedule(interval + 1);
@@ -321,7 +326,7 @@ export class CacheFiles {
     if (open.heir !== null) open.heir(kept);
     else if (kept !== null && isNewest) this.#addKept(kept);
     else if (kept !== null) this.#remove(kept);
-    if (!open.file.isDeferred) this.#account();
+    this.#account();
   }
 
   #addKept(kept: KeptFile): void {

@@ -1,9 +1,10 @@
 /**
  * An engine's page cache, which exists only while the volume is awake. A sleeping volume remembers which pages it was
- * using, and fetches them with one request before it gets a thread, so that its first statement blocks none.
+ * using, and parks them. It fetches those that it has lost with one request before it gets a thread, so that its first
+ * statement blocks none.
  *
  * Invariants
- * 1. Only page numbers and the cache file outlast a sleep. The file is revived like that of a closed volume.
+ * 1. Only the versions that are valid at VDL are parked. A cache file is revived like that of a closed volume.
  * 2. No thread has the cache while it is being filled here.
  */
 import { toPageNumber } from '../../../src/log/lsn.ts';
@@ -11,8 +12,8 @@ import type { PageVersion } from '../../../src/messages/pages.ts';
 import type { VolumeLog } from '../../log/volume-log.ts';
 import { BtreePage } from '../database-file/btree-page.ts';
 import { processCacheBudget } from './cache-budget.ts';
-import type { CacheFile } from './cache-file.ts';
-import type { VolumeCache } from './volume-cache.ts';
+import { AHEAD, EMPTY, NONE } from './page-slots.ts';
+import type { NewCacheFile, VolumeCache } from './volume-cache.ts';
 
 const MAX_REMEMBERED_PAGES = 48;
 /** After this long, the statement starts without the pages, and can be interrupted or time out as usual. */
@@ -21,14 +22,13 @@ const PRELOAD_TIMEOUT_MS = 2_000;
 interface EngineCacheOptions {
   readonly volume: VolumeLog;
   readonly limitBytes: number;
-  readonly newFile: (() => CacheFile | null) | undefined;
+  readonly newFile: NewCacheFile | undefined;
   readonly busyMs: () => number;
 }
 
 export class EngineCache {
   /** Null while the volume sleeps. */
   current: VolumeCache | null = null;
-  file: CacheFile | null = null;
   isFilling = false;
   /** The number of pages that all wakes have fetched. */
   preloadedPages = 0;
@@ -39,15 +39,15 @@ export class EngineCache {
     this.#options = options;
   }
 
-  /** Resolves when threads may use the cache. */
-  async open(): Promise<void> {
-    const { limitBytes, busyMs, newFile } = this.#options;
-    this.file = newFile?.() ?? null;
-    const cache = processCacheBudget.open(limitBytes, busyMs, this.file);
+  /** Returns null if threads may use the cache at once, and otherwise a promise that resolves when they may. */
+  open(): Promise<void> | null {
+    const { volume, limitBytes, busyMs, newFile } = this.#options;
+    const cache = processCacheBudget.open(limitBytes, busyMs, newFile);
     this.current = cache;
-    this.isFilling = true;
-    await (cache.isSmall ? this.#preload(cache) : this.file?.warmedUp);
-    this.isFilling = false;
+    const at = volume.vdl;
+    const parked = processCacheBudget.parked.take(this, at);
+    for (const { page, lsn, data } of parked) cache.pages.putFetched(page, lsn, at, null, data, 'rerun');
+    return cache.isSmall && parked.length === this.#remembered.length ? null : this.#fill(cache);
   }
 
   /** Lets the cache grow if it is nearly full, or `comingPages` are about to fill it. */
@@ -57,20 +57,56 @@ export class EngineCache {
 
   /** Call it once no thread has the cache. */
   sleep(): void {
-    const used = this.current?.isSmall === true ? this.current.pages.slots.pagesInUse() : [];
-    this.#remembered = [...new Set([1, ...used])].slice(0, MAX_REMEMBERED_PAGES).sort((a, b) => a - b);
-    this.close(true, Promise.resolve());
+    const cache = this.current;
+    if (cache?.isSmall !== true) {
+      this.#remembered = [1];
+      this.close(true, Promise.resolve());
+      return;
+    }
+    this.#park(cache);
+    processCacheBudget.recycle(cache);
+    this.current = null;
   }
 
   close(mayKeepFile: boolean, threadsStopped: Promise<unknown>): void {
-    if (this.current !== null)
-      processCacheBudget.close(this.current, this.file?.close(mayKeepFile, threadsStopped));
+    const cache = this.current;
+    if (cache !== null) processCacheBudget.close(cache, cache.file?.close(mayKeepFile, threadsStopped));
+    processCacheBudget.parked.drop(this);
     this.current = null;
-    this.file = null;
+  }
+
+  #park({ pages: { slots } }: VolumeCache): void {
+    const at = this.#options.volume.vdl;
+    const flagOf = (slot: number, flag: number): number => (slots.flags[slot] as number) & flag;
+    const readFirst = slots
+      .heldSlots()
+      .filter((slot) => flagOf(slot, EMPTY) === 0)
+      .sort((a, b) => flagOf(a, AHEAD) - flagOf(b, AHEAD));
+    const pages = new Set([1, ...readFirst.map((slot) => slots.page[slot] as number)]);
+    this.#remembered = [...pages].slice(0, MAX_REMEMBERED_PAGES);
+    const valid = this.#remembered
+      .map((page) => slots.find(slots.bucketOf(page), page, at))
+      .filter((slot) => slot !== NONE && flagOf(slot, EMPTY) === 0)
+      .map((slot) => ({
+        page: slots.page[slot] as number,
+        lsn: slots.lsn[slot] as number,
+        data: slots.frameOf(slot),
+      }));
+    processCacheBudget.parked.park(this, at, valid);
+  }
+
+  async #fill(cache: VolumeCache): Promise<void> {
+    this.isFilling = true;
+    await (cache.isSmall ? this.#preload(cache) : cache.file?.warmedUp);
+    this.isFilling = false;
   }
 
   async #preload(cache: VolumeCache): Promise<void> {
-    const [first] = await this.#fetch(cache, this.#remembered);
+    const missing = this.#remembered.filter((page) => !cache.pages.has(page, this.#options.volume.vdl));
+    const [first] = await this.#fetch(
+      cache,
+      missing.sort((a, b) => a - b),
+    );
     if (this.#remembered.length > 1 || first === undefined || first.lsn === 0) return;
     // Nothing is known about the volume's use, but every statement needs the schema, whose root is page 1.
     const schema = (BtreePage.parse(1, first.data)?.children() ?? []).filter((page) => page > 1);

@@ -47,10 +47,14 @@ export class PageFrames {
 
   #chunkOf(slot: number, generation: number): Uint8Array {
     if (this.#generation < generation) {
-      this.#source?.catchUp();
+      this.catchUp();
       assert(this.#generation >= generation, 'a change of the page cache was announced before it was sent');
     }
     return this.#chunks[slot >>> CHUNK_BITS] as Uint8Array;
+  }
+
+  catchUp(): void {
+    this.#source?.catchUp();
   }
 
   apply({ generation, kept, added }: ChunkUpdate): void {

@@ -7,7 +7,8 @@
  *
  * Slots are numbered in rows, with one slot for each part. The cache grows and shrinks by its last rows, whose
  * frames are in the last chunks (page-frames.ts). Consecutive pages have neighbouring buckets, so a small
- * database touches little of the index, however large the limit is.
+ * database touches little of the index, however large the limit is. A small cache's table has only one part, so that its
+ * frames are used in order.
  */
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { type FileIndex, MAX_PARTS } from './file-index.ts';
@@ -29,13 +30,17 @@ const FREE = 1;
 const USED = 2;
 const PART_CELLS = 3;
 
-/** The number of versions that have data. This cell and the next two belong to the whole cache. */
+/** The number of versions that have data. This cell and the following ones belong to the whole cache. */
 const HELD = 0;
 /** The number of rows that a part may use. */
 const ROWS = 1;
 /** The newest update of the chunks. */
 const GENERATION = 2;
-const CACHE_CELLS = 3;
+/** The most rows that the first part has ever used. */
+const TOUCHED = 3;
+/** 1 once the versions have moved to a larger table. */
+const IS_REPLACED = 4;
+const CACHE_CELLS = 5;
 
 /** The page survives the clock hand's next pass, because it was read again or prefetched. */
 export const REFERENCED = 1;
@@ -54,6 +59,12 @@ interface Geometry {
   readonly partBits: number;
   readonly bucketBits: number;
   readonly partSlots: number;
+}
+
+export interface TableBuffers {
+  readonly slots: number;
+  readonly index: SharedArrayBuffer;
+  readonly isSmall?: boolean;
 }
 
 export class PageSlots {
@@ -84,12 +95,12 @@ export class PageSlots {
 
   /** `onEvict` is called while the slot still has its version. */
   constructor(
-    { slots, index }: { readonly slots: number; readonly index: SharedArrayBuffer },
+    { slots, index, isSmall = false }: TableBuffers,
     frames: PageFrames,
     fileIndex: FileIndex | null,
     onEvict: ((slot: number) => void) | null,
   ) {
-    const { partBits, bucketBits } = geometryOf(slots);
+    const { partBits, bucketBits } = geometryOf(slots, isSmall);
     const parts = 1 << partBits;
     const buckets = parts << bucketBits;
     this.#slotCount = slots;
@@ -132,6 +143,33 @@ export class PageSlots {
     return Atomics.load(this.#cacheCells, ROWS) << this.#partBits;
   }
 
+  /** In a small table, no frame from this one on has ever been written. */
+  get touchedRows(): number {
+    return this.#cacheCells[TOUCHED] as number;
+  }
+
+  get isReplaced(): boolean {
+    return this.#cacheCells[IS_REPLACED] === 1;
+  }
+
+  /** Copies all that this small table knows to an empty one, which no other thread has yet. */
+  moveTo(larger: PageSlots): void {
+    larger.cleared.fill(Math.max(...this.cleared, ...this.written));
+    for (const slot of this.heldSlots()) {
+      const [page, flags] = [this.page[slot] as number, this.flags[slot] as number];
+      const data = (flags & EMPTY) === 0 ? this.frameOf(slot) : null;
+      larger.insert(
+        larger.bucketOf(page),
+        page,
+        this.lsn[slot] as number,
+        this.through[slot] as number,
+        data,
+        flags,
+      );
+    }
+    this.#cacheCells[IS_REPLACED] = 1;
+  }
+
   /** Makes every thread apply the updates of the chunks up to `generation` before it touches a frame. */
   publish(generation: number): void {
     Atomics.store(this.#cacheCells, GENERATION, generation);
@@ -161,13 +199,11 @@ export class PageSlots {
     return slot >>> this.#partBits < (this.#cells[(slot & this.partMask) * PART_CELLS + USED] as number);
   }
 
-  /** Returns the cached pages, except those that were fetched ahead and never read. No thread may have the cache. */
-  pagesInUse(): number[] {
-    const pages: number[] = [];
-    for (let slot = 0, end = this.capacity; slot < end; slot += 1)
-      if (this.isUsed(slot) && ((this.flags[slot] as number) & (VACANT | AHEAD)) === 0)
-        pages.push(this.page[slot] as number);
-    return pages;
+  /** Returns the slots of a small table that have a version. */
+  heldSlots(): number[] {
+    const held: number[] = [];
+    for (let slot = 0; this.isUsed(slot); slot += 1) if (this.flags[slot] !== VACANT) held.push(slot);
+    return held;
   }
 
   /** Makes `isUsed` false for a part that may be half changed. */
@@ -286,6 +322,7 @@ export class PageSlots {
     const used = this.#cells[cells + USED] as number;
     if (used < Atomics.load(this.#cacheCells, ROWS)) {
       this.#cells[cells + USED] = used + 1;
+      if (part === 0 && used === this.touchedRows) this.#cacheCells[TOUCHED] = used + 1;
       return this.#slotAt(used, part);
     }
     this.#evict(part);
@@ -331,8 +368,11 @@ export class PageSlots {
 }
 
 /** Returns the number of slots of a table that can grow to `limitBytes`, and the size of its index. */
-export function sizesFor(limitBytes: number): { readonly slots: number; readonly indexBytes: number } {
-  const { partBits, bucketBits, partSlots } = geometryOf(Math.floor(limitBytes / PAGE_SIZE_BYTES));
+export function sizesFor(
+  limitBytes: number,
+  isSmall = false,
+): { readonly slots: number; readonly indexBytes: number } {
+  const { partBits, bucketBits, partSlots } = geometryOf(Math.floor(limitBytes / PAGE_SIZE_BYTES), isSmall);
   const parts = 1 << partBits;
   const slots = parts * partSlots;
   const indexBytes =
@@ -340,8 +380,11 @@ export function sizesFor(limitBytes: number): { readonly slots: number; readonly
   return { slots, indexBytes };
 }
 
-function geometryOf(slots: number): Geometry {
-  const partBits = Math.min(MAX_PART_BITS, Math.floor(Math.log2(Math.max(1, slots / MIN_PART_SLOTS))));
+function geometryOf(slots: number, isSmall: boolean): Geometry {
+  const partBits = Math.min(
+    isSmall ? 0 : MAX_PART_BITS,
+    Math.floor(Math.log2(Math.max(1, slots / MIN_PART_SLOTS))),
+  );
   const partSlots = Math.max(1, slots >>> partBits);
   return {
     partBits,

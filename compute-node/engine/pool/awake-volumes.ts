@@ -10,7 +10,9 @@ const CANDIDATES = 16;
 
 export interface Sleeper {
   readonly hasSmallCache: boolean;
-  /** Called periodically while the volume is awake. */
+  /** True if the volume has no work, and all its commits are durable. */
+  readonly isIdle: boolean;
+  /** Called periodically from each use on, until a call finds the volume idle. */
   tick(): void;
   /** Returns false if the volume is in use. */
   trySleep(): boolean;
@@ -21,6 +23,7 @@ export class AwakeVolumes {
   readonly #limits: PoolLimits;
   /** Each volume with the time of the last tick before its latest use, least recently used first. */
   readonly #volumes = new Map<Sleeper, number>();
+  readonly #ticking = new Set<Sleeper>();
   #newest: Sleeper | null = null;
   #tickedAtMs = performance.now();
 
@@ -35,32 +38,58 @@ export class AwakeVolumes {
   /** Returns false if there is no room, because the other volumes are in use. */
   admit(volume: Sleeper): boolean {
     if (this.#volumes.size >= this.#limits.maxAwakeVolumes && !this.#makeRoom(true)) return false;
+    this.#trimSmallCaches();
     if (processCacheBudget.hasTooManyCaches) this.#makeRoom(false);
     this.wakes += 1;
     this.#volumes.set(volume, this.#tickedAtMs);
+    this.#ticking.add(volume);
     this.#newest = volume;
     return true;
   }
 
-  noteUse(volume: Sleeper): void {
-    if (volume === this.#newest || !this.#volumes.delete(volume)) return;
-    this.#volumes.set(volume, this.#tickedAtMs);
+  /** Returns true if this use has restarted the volume's ticks. */
+  noteUse(volume: Sleeper): boolean {
+    if (volume === this.#newest || !this.#moveToEnd(volume)) return false;
+    const hadTicks = this.hasTicks(volume);
+    this.#ticking.add(volume);
     this.#newest = volume;
+    return !hadTicks;
+  }
+
+  hasTicks(volume: Sleeper): boolean {
+    return this.#ticking.has(volume);
   }
 
   remove(volume: Sleeper): void {
     this.#volumes.delete(volume);
+    this.#ticking.delete(volume);
   }
 
   tick(nowMs: number): void {
     this.#tickedAtMs = nowMs;
     this.#newest = null;
     const largeIdleMs = this.#limits.keepsLargeCaches ? Number.POSITIVE_INFINITY : LARGE_IDLE_MS;
-    for (const [volume, usedAtMs] of this.#volumes) {
+    for (const volume of this.#ticking) {
+      if (volume.isIdle) this.#ticking.delete(volume);
       volume.tick();
-      if (nowMs - usedAtMs >= (volume.hasSmallCache ? SMALL_IDLE_MS : largeIdleMs)) volume.trySleep();
+    }
+    this.#trimSmallCaches();
+    for (const [volume, usedAtMs] of this.#volumes) {
+      if (nowMs - usedAtMs < SMALL_IDLE_MS) break;
+      if (volume.hasSmallCache || nowMs - usedAtMs >= largeIdleMs) volume.trySleep();
     }
     if (this.#volumes.size > CANDIDATES && processCacheBudget.hasTooManyCaches) this.#makeRoom(false);
+  }
+
+  #moveToEnd(volume: Sleeper): boolean {
+    if (!this.#volumes.delete(volume)) return false;
+    this.#volumes.set(volume, this.#tickedAtMs);
+    return true;
+  }
+
+  #trimSmallCaches(): void {
+    while (processCacheBudget.hasTooManySmallCaches && this.#volumes.size > CANDIDATES)
+      if (!this.#makeRoom(true)) return;
   }
 
   #makeRoom(prefersSmall: boolean): boolean {
@@ -71,7 +100,7 @@ export class AwakeVolumes {
     }
     if (oldest.some((volume) => volume.trySleep())) return true;
     // They are all in use, so the next attempt considers others.
-    for (const volume of oldest) this.noteUse(volume);
+    for (const volume of oldest) this.#moveToEnd(volume);
     return false;
   }
 }

@@ -2,8 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { TidemarkError } from '../../../src/base/errors.ts';
 import type { VolumeLog } from '../../log/volume-log.ts';
-import type { ChunkUpdate } from '../cache/page-frames.ts';
-import type { VolumeCache } from '../cache/volume-cache.ts';
+import type { CacheUpdate, VolumeCache } from '../cache/volume-cache.ts';
 import { brokenError } from '../outcome.ts';
 import { fetchPages } from '../page-service.ts';
 import type { SharedState } from '../shared-state.ts';
@@ -45,7 +44,7 @@ export class SeatLink implements Occupant {
   readonly #volume: SeatedVolume;
   readonly #holder: SeatHolder;
   readonly #cache: VolumeCache;
-  readonly #postUpdate = (update: ChunkUpdate): void =>
+  readonly #postUpdate = (update: CacheUpdate): void =>
     this.thread.postNow({ kind: 'chunks', seat: this.#id, update });
   #isOver = false;
 

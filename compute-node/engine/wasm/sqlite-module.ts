@@ -12,7 +12,7 @@ export type SqliteModule = object & { readonly [isModule]: true };
 /** The part of the WebAssembly API used here. Node.js provides it, but its type definitions do not. */
 declare const WebAssembly: {
   readonly compile: (bytes: Uint8Array) => Promise<SqliteModule>;
-  readonly Instance: new (module: SqliteModule, imports: object) => object;
+  readonly Instance: new (module: SqliteModule, imports: object) => { readonly exports: EarlyExports };
 };
 
 export async function compileSqlite(): Promise<SqliteModule> {
@@ -21,6 +21,11 @@ export async function compileSqlite(): Promise<SqliteModule> {
 }
 
 const WASM_PAGE_BYTES = 65_536;
+const CONFIG_PAGECACHE = 7;
+
+interface EarlyExports {
+  sqlite3__wasm_config_ii(option: number, first: number, second: number): number;
+}
 
 interface SqliteImports {
   readonly env: { readonly memory: { readonly buffer: ArrayBuffer; grow: (pages: number) => number } };
@@ -44,8 +49,18 @@ export function loaderOptions(module: SqliteModule, mayGrowTo: (bytes: number) =
           throw new RangeError('the memory budget is exceeded');
         return grow(pages);
       };
-      onDone(new WebAssembly.Instance(module, imports), module);
+      const instance = new WebAssembly.Instance(module, imports);
+      allocatePagesSingly(instance.exports);
+      onDone(instance, module);
       return {};
     },
   };
+}
+
+/**
+ * By default each connection starts with room for 20 pages, which is more than all else that it needs. The option takes
+ * three zeros, and the package can pass only two. This is the instance's first call, so its stack supplies the third.
+ */
+function allocatePagesSingly(exports: EarlyExports): void {
+  exports.sqlite3__wasm_config_ii(CONFIG_PAGECACHE, 0, 0);
 }

@@ -13,12 +13,13 @@ import type { TempFile } from './plain-file.ts';
 const MAX_MEMORY_BYTES = 8 * MIB;
 /** Every transaction opens a journal, so the memory of one small file is kept for the next. */
 const MAX_SPARE_BYTES = 64 * KIB;
+/** The volumes of a thread share that file. Truncation has filled it with zeros. */
+const spares = new WeakMap<SqliteLibrary, MemoryFile | null>();
 
 export class TempFiles {
   readonly #lib: SqliteLibrary;
   readonly #space: ScratchSpace;
   readonly #memoryBytes: number;
-  #spare: MemoryFile | null = null;
 
   /** No file keeps more than `memoryBytes` in memory. */
   constructor(lib: SqliteLibrary, space: ScratchSpace, memoryBytes: number) {
@@ -28,24 +29,24 @@ export class TempFiles {
   }
 
   open(): TempFile {
-    const memory = this.#spare ?? new MemoryFile(undefined, this.#lib);
-    this.#spare = null;
+    const memory = spares.get(this.#lib) ?? new MemoryFile(undefined, this.#lib);
+    spares.set(this.#lib, null);
     return new SpillingFile(memory, this.#memoryBytes, this.#space, () => this.#giveBack(memory));
   }
 
   /** Frees the spare file. Call it when the files' library is no longer used. */
   close(): void {
-    this.#spare?.close();
-    this.#spare = null;
+    spares.get(this.#lib)?.close();
+    spares.set(this.#lib, null);
   }
 
   #giveBack(memory: MemoryFile): void {
-    if (this.#spare !== null || memory.capacityBytes > MAX_SPARE_BYTES) {
+    if (spares.get(this.#lib) != null || memory.capacityBytes > MAX_SPARE_BYTES) {
       memory.close();
       return;
     }
     memory.truncate(0);
-    this.#spare = memory;
+    spares.set(this.#lib, memory);
   }
 }
 

@@ -162,7 +162,7 @@ describe('a cache file', () => {
   it('takes the pages that a shrinking cache drops', async () => {
     await start({ diskBytes: 8 * MIB });
     const file = files.fileFor('v' as VolumeId, UNCHANGED);
-    const cache = new VolumeCache(4 * MIB, file);
+    const cache = new VolumeCache(4 * MIB, () => file);
     views.push(cache.pages);
     unclosed.add(file);
     cache.grow(2);
