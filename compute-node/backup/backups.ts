@@ -15,8 +15,9 @@ import type { OpenedVolume } from '../volumes/registry.ts';
 import type { BackupHooks } from '../timelines/context.ts';
 import type { PrimaryAccess } from '../timelines/primary-access.ts';
 import type { Verification } from './archive/label.ts';
+import { newestOf, type Seen, seenIn } from './archive/seen.ts';
 import { maintainDropped } from './closed/dropped.ts';
-import { hasAll, type Seen, seenIn } from './closed/seen.ts';
+import { hasAll } from './closed/completeness.ts';
 import { BackupSweep, type SweepOptions } from './closed/sweep.ts';
 import { RetentionClock } from './retention-clock.ts';
 import { statusOfClosed, type VolumeBackupStatus } from './status.ts';
@@ -52,12 +53,18 @@ export class Backups implements VolumeWatcher, BackupHooks {
     return [...this.#held.values()];
   }
 
+  /** Those of them that may be behind. The others rest. */
+  get lagging(): readonly VolumeBackup[] {
+    return [...this.#sweep.active].filter((backup) => this.of(backup.log.name) === backup);
+  }
+
+  of(name: string): VolumeBackup | null {
+    return this.#held.get(name) ?? null;
+  }
+
   /** The number of volumes known to this node whose backup is failing or failed its last trial restore. */
   get failingCount(): number {
-    const failing = this.held.filter(
-      ({ error, survey }) => error !== null || survey?.label?.verified?.problem != null,
-    );
-    return failing.length + this.#sweep.failingCount;
+    return this.#sweep.failingCount;
   }
 
   /** Returns the cached status without contacting the store. */
@@ -81,13 +88,13 @@ export class Backups implements VolumeWatcher, BackupHooks {
 
   #begin(log: AdministeredLog, backupName: string): void {
     if (!this.#options.isIncluded(backupName)) return;
-    const backup = new VolumeBackup(this.#options, log, backupName);
+    const backup = new VolumeBackup(this.#options, log, backupName, this.#sweep);
     this.#held.set(log.name, backup);
     this.#unfinished.add(backup);
-    void backup.finished.then(() => {
+    void backup.finished.then((complete) => {
       this.#unfinished.delete(backup);
       if (this.#held.get(log.name) === backup) this.#held.delete(log.name);
-      this.#sweep.onFinished(backup);
+      this.#sweep.onFinished(backup, complete);
     });
   }
 
@@ -97,8 +104,13 @@ export class Backups implements VolumeWatcher, BackupHooks {
 
   onChanged(name: string): void {
     const held = this.#held.get(name);
-    if (held === undefined) this.#sweeping.within(this.#options.limits.retryMs);
-    else void held.catchUp(0);
+    if (held === undefined) {
+      this.#sweep.onChangedHere(name);
+      this.#sweeping.within(this.#options.limits.retryMs);
+    } else {
+      held.wake();
+      void held.flush(0);
+    }
   }
 
   async beforeDrop(name: string): Promise<void> {
@@ -144,7 +156,9 @@ export class Backups implements VolumeWatcher, BackupHooks {
         return true;
       if (!this.#held.has(name)) {
         const named = await volumes.lookup(name);
-        if (await hasAll(this.#options.directory, named, await this.#see(named))) return true;
+        const seen = await this.#see(named);
+        const hasOpenings = (seen.run?.opening.lsn ?? 0) <= (newestOf(seen)?.lsn ?? 0);
+        if (hasOpenings && (await hasAll(this.#options.directory, named, seen))) return true;
       }
       return (await this.#open(name)).catchUp(limits.timeoutMs);
     };
@@ -174,12 +188,15 @@ export class Backups implements VolumeWatcher, BackupHooks {
   async stop(timeoutMs: number): Promise<void> {
     this.#sweep.stop();
     this.#sweeping.stop();
-    await Promise.all(this.held.filter(({ error }) => error === null).map((held) => held.catchUp(timeoutMs)));
+    await Promise.all(
+      this.lagging.filter(({ error }) => error === null).map((held) => held.flush(timeoutMs)),
+    );
   }
 
   /** Waits for the last uploads. Must be called after the volumes are closed. */
   async finish(timeoutMs: number): Promise<void> {
     await this.#within(timeoutMs, Promise.all([...this.#unfinished].map(({ finished }) => finished)), []);
+    await this.#within(timeoutMs, this.#sweep.index.close(), undefined);
   }
 
   async #open(name: string): Promise<VolumeBackup> {
@@ -199,7 +216,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
     const { volume } = named;
     const name = mayBeStandby(named.name) ? await this.#backupNameOf(named) : named.name;
     const newest = (await this.#options.archive.named(name)).find(({ place }) => place.volume === volume);
-    return seenIn((await newest?.survey()) ?? null);
+    return seenIn((await newest?.survey()) ?? null, this.#sweep.index.get(volume));
   }
 
   /** Returns `otherwise` on timeout. The work is not cancelled. */

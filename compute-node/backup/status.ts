@@ -1,6 +1,6 @@
 /** Defines the backup status that compute nodes report for each volume. */
 import type { ErrorBody, TidemarkError } from '../../src/base/errors.ts';
-import { type BackupSummary, summaryOf } from './archive/summary.ts';
+import type { BackupSummary } from './archive/summary.ts';
 import type { CopyProgress } from './upload/page-copies.ts';
 import type { VolumeBackup } from './upload/volume-backup.ts';
 
@@ -30,14 +30,14 @@ export interface BackupStatus {
   readonly volumes: readonly VolumeBackupStatus[];
 }
 
-export function statusOfOpen({ log, survey, lagMs, copying, error }: VolumeBackup): VolumeBackupStatus {
+export function statusOfOpen({ log, summary, lagMs, copying, error }: VolumeBackup): VolumeBackupStatus {
   return {
     name: log.name,
     state: error === null ? 'running' : 'failing',
     lagMs: Math.round(lagMs),
     copying,
     error: toJson(error),
-    backup: survey === null ? null : summaryOf(survey),
+    backup: summary,
   };
 }
 

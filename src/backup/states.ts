@@ -26,3 +26,23 @@ export function isEarlierState(runs: readonly Run[], { lsn, micros }: State): bo
   if (isSealed(run)) return true;
   return lsn === openingOf(run).lsn ? micros === run.openedAtMicros : lsn <= lastLsn;
 }
+
+/** Returns the openings that follow the state, up to the next record or backtrack. They all show its pages. */
+export function openingsAfter(runs: readonly Run[], state: State): readonly State[] {
+  let { run } = runsAround(runs, state.lsn);
+  // A sealed run that has absorbed empty runs ends below their openings.
+  if (run === undefined || !isEarlierState(runs, state) || state.lsn < (lastStateOf(run) as Lsn)) return [];
+  const openings: State[] = [];
+  for (const next of runs.slice(runs.indexOf(run) + 1)) {
+    if (next.parent?.lsn !== lastStateOf(run)) break;
+    openings.push(openingOf(next));
+    if (next.lastLsn !== next.firstLsn - 1) break;
+    run = next;
+  }
+  return openings;
+}
+
+/** Returns true if nothing but openings led from the state to the later one at `lsn`. */
+export function isOnlyReopened(runs: readonly Run[], state: State, lsn: Lsn): boolean {
+  return openingsAfter(runs, state).some((opening) => opening.lsn === lsn);
+}

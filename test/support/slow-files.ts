@@ -15,6 +15,7 @@ export const SLOW_FILES: readonly string[] = [
   'test/unit/client/level.test.ts',
   'test/unit/client/migrate/accounting.test.ts',
   'test/unit/client/migrate/online.test.ts',
+  'test/unit/compute-node/backup/reopening.test.ts',
   'test/unit/compute-node/backup/resting.test.ts',
   'test/unit/compute-node/balance/balancer.test.ts',
   'test/unit/compute-node/changes/decoder.property.test.ts',

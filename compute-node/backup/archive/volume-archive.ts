@@ -156,7 +156,7 @@ export class VolumeArchive {
     await this.#delete('labels', (await this.#labelNames()).slice(KEPT_LABELS)).catch(() => undefined);
   }
 
-  /** Returns true if this node's last label is gone. One request detects an emptied or replaced store. */
+  /** Returns true if the label that this node relies on is gone. One request detects an emptied or replaced store. */
   async hasLostLabel(): Promise<boolean> {
     return (
       this.#ownLabel !== null && (await this.#store.get(`${this.#root}/labels/${this.#ownLabel}`)) === null
@@ -187,7 +187,9 @@ export class VolumeArchive {
     let hasDamagedLabel = false;
     for (const name of await this.#labelNames()) {
       try {
-        return { label: await this.#getJson<BackupLabel>('labels', name), hasDamagedLabel };
+        const label = await this.#getJson<BackupLabel>('labels', name);
+        this.#ownLabel ??= name;
+        return { label, hasDamagedLabel };
       } catch (error) {
         if (!isTidemarkError(error, 'CORRUPT')) throw error;
         // A label that was replaced since the listing is not damaged.

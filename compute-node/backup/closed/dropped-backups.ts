@@ -27,9 +27,14 @@ export class DroppedBackups {
     this.#byTime.set(name, 0);
   }
 
-  noteStored(names: ReadonlySet<string>): void {
+  /** A name whose living volume has a known backup is left to that backup's next inspection. */
+  noteStored(names: ReadonlySet<string>, isKnown: (name: string) => boolean): void {
     for (const name of this.#others.keys()) if (!names.has(name)) this.#others.delete(name);
-    for (const name of names) if (!this.#others.has(name)) this.#unlisted.add(name);
+    for (const name of names) if (!this.#others.has(name) && !isKnown(name)) this.#unlisted.add(name);
+  }
+
+  listOnce(name: string): void {
+    if (!this.#others.has(name)) this.#unlisted.add(name);
   }
 
   /** Lists a name's backups, and notes those that may belong to dropped volumes. */

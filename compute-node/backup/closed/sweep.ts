@@ -10,13 +10,15 @@ import { Agenda } from '../../cluster/io/listing/agenda.ts';
 import { drain } from '../../cluster/io/listing/refreshing.ts';
 import { namedOf } from '../../cluster/io/volume-registers.ts';
 import type { OpenVolumes } from '../../volumes/open.ts';
+import { type Seen, seenIn } from '../archive/seen.ts';
 import type { BackupContext } from '../upload/context.ts';
-import type { VolumeBackup } from '../upload/volume-backup.ts';
+import { backupPermits } from '../upload/permits.ts';
+import type { BackupSupervisor, VolumeBackup } from '../upload/volume-backup.ts';
 import { backupNameOf } from '../upload/volume-facts.ts';
-import { ClosedBackup, type Outlook } from './closed-backup.ts';
+import { BackupIndex } from './backup-index.ts';
+import { type Need, type Outlook, RestingBackup } from './resting-backup.ts';
 import { DroppedBackups } from './dropped-backups.ts';
 import { OtherPrimaries } from './other-primaries.ts';
-import { seenIn } from './seen.ts';
 
 /** The pause between listings of the store's names is one sweep for each this many, and at most `surveyMs`. */
 const NAMES_PER_SWEEP = 100;
@@ -27,12 +29,18 @@ export interface SweepOptions extends BackupContext {
   readonly isIncluded: (name: string) => boolean;
 }
 
-export class BackupSweep {
+export class BackupSweep implements BackupSupervisor {
+  readonly permits = backupPermits();
+  readonly index: BackupIndex;
+  /** The backups of open volumes, except those that rest without a failed trial restore. */
+  readonly active = new Set<VolumeBackup>();
   readonly #options: SweepOptions;
   readonly #held: ReadonlyMap<string, VolumeBackup>;
   readonly #changed: Set<VolumeId>;
-  readonly #backups = new Map<VolumeId, ClosedBackup>();
+  readonly #backups = new Map<VolumeId, RestingBackup>();
   readonly #failing = new Set<VolumeId>();
+  /** The names of the closed volumes that this node has changed. It does not leave those to other nodes. */
+  readonly #changedHere = new Set<string>();
   readonly #agenda = new Agenda<VolumeId>();
   readonly #elsewhere = new OtherPrimaries();
   readonly #dropped: DroppedBackups;
@@ -41,6 +49,7 @@ export class BackupSweep {
   #storeError: TidemarkError | null = null;
   #listAtMs = Number.NEGATIVE_INFINITY;
   #outlookAtMs = Number.NEGATIVE_INFINITY;
+  #refreshedAtMs = Number.NEGATIVE_INFINITY;
   #isStopped = false;
 
   /** `held` has the backups of the volumes that are open on this node, by name. */
@@ -48,6 +57,7 @@ export class BackupSweep {
     this.#options = options;
     this.#held = held;
     this.#changed = options.directory.listing.watch();
+    this.index = new BackupIndex(options, (volume) => this.#agenda.advance(volume, this.#nowMs()));
     this.#dropped = new DroppedBackups(options);
     this.#outlook = {
       position: { rank: 0, count: 1 },
@@ -56,28 +66,62 @@ export class BackupSweep {
     };
   }
 
-  /** Counts only the volumes that are not open on this node. */
-  get failingCount(): number {
-    const failing = this.#storeError === null ? this.#failing : this.#backups;
-    return failing.size - [...this.#held.values()].filter(({ log }) => failing.has(log.volume)).length;
+  get storeError(): TidemarkError | null {
+    return this.#storeError;
   }
 
-  stateOf(volume: VolumeId): Pick<ClosedBackup, 'seen' | 'isComplete' | 'error'> | null {
+  get failingCount(): number {
+    if (this.#storeError !== null) return Math.max(this.#backups.size, this.#held.size);
+    const failing = new Set(this.#failing);
+    for (const { log, isFailing } of this.active) {
+      if (isFailing) failing.add(log.volume);
+      else failing.delete(log.volume);
+    }
+    return failing.size;
+  }
+
+  stateOf(volume: VolumeId): Pick<RestingBackup, 'seen' | 'isComplete' | 'error'> | null {
     const backup = this.#backups.get(volume);
     if (backup === undefined) return null;
     return { seen: backup.seen, isComplete: backup.isComplete, error: this.#storeError ?? backup.error };
   }
 
+  recall(held: VolumeBackup): Promise<Seen | null> {
+    // The listing may still show the volume under an earlier name.
+    return new RestingBackup(this.#options, this.index, namedOf(held.log), held.backupName).recall(held);
+  }
+
+  onActive(held: VolumeBackup): void {
+    this.active.add(held);
+  }
+
+  onResting(held: VolumeBackup, seen: Seen): void {
+    const { volume } = held.log;
+    if (seen.label?.verified?.problem == null) this.active.delete(held);
+    this.#failing.delete(volume);
+    this.index.set(volume, seen);
+    this.#elsewhere.delete(volume);
+    this.#changed.add(volume);
+  }
+
   /** Takes over from a backup whose epoch on this node has ended. */
-  onFinished({ log, survey, error, backupName }: VolumeBackup): void {
+  onFinished(held: VolumeBackup, complete: Seen | null): void {
+    const { log, survey, error } = held;
     const { volume } = log;
-    const backup = this.#backups.get(volume) ?? new ClosedBackup(this.#options, namedOf(log), backupName);
-    this.#backups.set(volume, backup);
-    backup.seen = backup.backupName === backupName ? seenIn(survey) : null;
-    backup.isComplete = backup.seen?.label?.isFinished === true;
+    this.active.delete(held);
+    const backup = this.#restingOf(held);
+    if (this.#heldOf(backup) !== null) return;
+    // The label of an incomplete backup may not have been stored.
+    const seen = complete ?? (survey && { ...seenIn(survey), label: null });
+    if (seen !== null) this.index.set(volume, seen);
+    backup.isComplete = complete !== null && backup.seen !== null;
     this.#noteOutcome(backup, backup.isComplete ? null : error);
     this.#elsewhere.delete(volume);
     this.#changed.add(volume);
+  }
+
+  onChangedHere(name: string): void {
+    this.#changedHere.add(name);
   }
 
   /** Call it if no compute node has reported the volume as open. */
@@ -96,14 +140,16 @@ export class BackupSweep {
 
   /** Returns false if it ran out of time. A long backlog thus does not keep new changes waiting. */
   async run(): Promise<boolean> {
-    const { directory, limits, timers } = this.#options;
+    const { limits, timers } = this.#options;
     const errors: unknown[] = [];
-    await directory.listing.refresh().catch((error: unknown) => errors.push(error));
+    const changedHere = [...this.#changedHere];
+    await this.#refreshListing().catch((error: unknown) => errors.push(error));
     // Later changes go ahead of the first look at all volumes.
     const dueMs = this.#backups.size === 0 ? this.#nowMs() : 0;
     await drain(timers, this.#changed, async (volume) => this.#follow(volume, dueMs));
+    this.index.outdate();
+    if (this.#nowMs() >= this.#outlookAtMs) await this.index.load();
     if (this.#nowMs() >= this.#listAtMs) await this.#listStore();
-    for (const held of this.#held.values()) if (this.#storeError !== null || held.hasOldFacts) held.wake();
     if (this.#storeError !== null) throw this.#storeError;
     if (this.#nowMs() >= this.#outlookAtMs)
       await this.#renewOutlook().catch((error: unknown) => errors.push(error));
@@ -115,9 +161,27 @@ export class BackupSweep {
       await this.#lookAfter(volume);
       if (isOver()) break;
     }
+    if (!isOver()) for (const name of changedHere) this.#changedHere.delete(name);
     if (!this.#isStopped) await this.#dropped.run(this.#outlook.horizonMicros, isOver);
     if (errors.length > 0) throw errors[0];
     return !isOver();
+  }
+
+  async #refreshListing(): Promise<void> {
+    await this.#options.directory.listing.refresh();
+    this.#refreshedAtMs = this.#nowMs();
+  }
+
+  #restingOf({ log, backupName }: VolumeBackup): RestingBackup {
+    const backup =
+      this.#backups.get(log.volume) ?? new RestingBackup(this.#options, this.index, namedOf(log), backupName);
+    this.#backups.set(log.volume, backup);
+    return backup;
+  }
+
+  #heldOf({ named }: RestingBackup): VolumeBackup | null {
+    const held = this.#held.get(named.name);
+    return held?.log.volume === named.volume ? held : null;
   }
 
   #follow(volume: VolumeId, dueMs: number): void {
@@ -133,8 +197,9 @@ export class BackupSweep {
       this.#dropped.checkSoon(before.backupName);
       for (const known of [this.#backups, this.#failing, this.#agenda, this.#elsewhere]) known.delete(volume);
     }
+    if (named === null) this.index.delete(volume);
     if (named === null || name === null || !isIncluded(name)) return;
-    const backup = this.#backups.get(volume) ?? new ClosedBackup(this.#options, named, name);
+    const backup = this.#backups.get(volume) ?? new RestingBackup(this.#options, this.index, named, name);
     backup.named = named;
     this.#backups.set(volume, backup);
     this.#agenda.advance(volume, dueMs);
@@ -142,13 +207,16 @@ export class BackupSweep {
 
   /** Detects a store that was emptied, replaced or is unavailable. */
   async #listStore(): Promise<void> {
-    const { archive, limits } = this.#options;
+    const { archive, directory, limits } = this.#options;
     try {
       const stored = new Set(await archive.names());
       this.#storeError = null;
       this.#listAtMs =
         this.#nowMs() + Math.min(limits.surveyMs, Math.floor(stored.size / NAMES_PER_SWEEP) * limits.sweepMs);
-      this.#dropped.noteStored(stored);
+      this.#dropped.noteStored(stored, (name) => {
+        const living = directory.listing.names.get(name);
+        return living !== null && this.index.get(living.volume)?.summary?.name === name;
+      });
       for (const [volume, backup] of this.#backups) {
         if (stored.has(backup.backupName)) continue;
         this.#held.get(backup.named.name)?.wake();
@@ -174,34 +242,65 @@ export class BackupSweep {
   async #lookAfter(volume: VolumeId): Promise<void> {
     const backup = this.#backups.get(volume);
     if (backup === undefined || this.#elsewhere.has(volume)) return;
-    if (this.#held.get(backup.named.name)?.log.volume === volume) return;
+    const held = this.#heldOf(backup);
+    if (held !== null && (!held.isResting || held.backupName !== backup.backupName)) return;
     // Unless the backup comes to rest, the next sweep looks again.
     this.#agenda.set(volume, this.#nowMs() + this.#options.limits.retryMs);
     try {
-      const need = await backup.assess(this.#outlook);
+      if (held === null && !backup.isSettled) {
+        if (await this.#isElsewhere(backup)) return;
+        await this.index.load();
+      }
+      const need = await backup.assess(this.#outlook, held);
       this.#noteOutcome(backup, null);
       if (need === 'nothing') this.#agenda.set(volume, this.#nowMs() + Math.max(1, backup.restsForMs));
-      else await this.#visit(backup, need === 'repair');
+      else if (this.#heldOf(backup) !== null) this.#assign(backup, need);
+      else if (!(await this.#yields(backup))) await this.#visit(backup, need);
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
       if (error.code !== 'VOLUME_HELD') this.#noteOutcome(backup, error);
+      // An open volume's backup retries by itself, and shows the error in its status.
+      held?.wake();
     }
   }
 
-  async #visit(backup: ClosedBackup, isDamaged: boolean): Promise<void> {
-    const { volumes } = this.#options;
+  /** Only this node knows what its own inspection has found in a backup that seems settled. */
+  async #yields(backup: RestingBackup): Promise<boolean> {
+    if (backup.isSettled || this.#changedHere.has(backup.named.name)) return false;
+    return backup.yieldsTo(await this.#options.computeNodes.position());
+  }
+
+  async #visit(backup: RestingBackup, need: Need): Promise<void> {
+    const { limits, volumes } = this.#options;
     const { name, volume } = backup.named;
+    // Another node may have visited the volume since this sweep read the index. The next sweep then looks again.
+    if (this.#nowMs() >= this.#refreshedAtMs + limits.retryMs) await this.#refreshListing();
+    if (this.#changed.has(volume) && !backup.isSettled) return;
+    if ((await this.#isElsewhere(backup)) || this.#isStopped || !volumes.isVacant(name)) return;
+    await volumes.visit(name, async () => {
+      this.#assign(backup, need);
+      await this.#heldOf(backup)?.visit();
+    });
+  }
+
+  #assign(backup: RestingBackup, need: Need): void {
+    const held = this.#heldOf(backup);
+    if (need === 'maintenance') held?.wake();
+    if (need === 'repair') held?.suspect();
+    if (need !== 'inspection') return;
+    held?.inspect();
+    this.#dropped.listOnce(backup.backupName);
+  }
+
+  /** Returns true if another node is the primary, and leaves the backup to it. */
+  async #isElsewhere(backup: RestingBackup): Promise<boolean> {
+    const { volume } = backup.named;
     const primary = await this.#otherPrimaryOf(volume);
-    if (primary !== undefined) {
-      this.#elsewhere.add(volume, primary);
-      this.#failing.delete(volume);
-      backup.forget();
-    } else if (!this.#isStopped && volumes.isVacant(name)) {
-      await volumes.visit(name, async () => {
-        if (isDamaged) await this.#held.get(name)?.verify();
-        await this.#held.get(name)?.settle();
-      });
-    }
+    if (primary === undefined) return false;
+    this.#elsewhere.add(volume, primary);
+    this.#failing.delete(volume);
+    backup.leave();
+    return true;
   }
 
   async #otherPrimaryOf(volume: VolumeId): Promise<string | undefined> {
@@ -209,7 +308,7 @@ export class BackupSweep {
     return backup && (await this.#options.volumes.primaryElsewhere(backup.named))?.computeId;
   }
 
-  #noteOutcome(backup: ClosedBackup, error: TidemarkError | null): void {
+  #noteOutcome(backup: RestingBackup, error: TidemarkError | null): void {
     backup.error = error;
     if (error !== null || backup.seen?.label?.verified?.problem != null)
       this.#failing.add(backup.named.volume);

@@ -5,6 +5,7 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import { clockBehindError, skewedTimeError, stampLeadMicros } from '../../../src/timeline/clock-skew.ts';
 import { formatPointInTime, formatTime, type PointInTime } from '../../../src/timeline/point-in-time.ts';
 import type { Archive } from '../archive/archive.ts';
+import { isIndexedOpening } from '../archive/index-objects.ts';
 import { type ArchiveSurvey, isCutOff } from '../archive/volume-archive.ts';
 
 export interface RestoreSelection {
@@ -47,10 +48,11 @@ export async function chooseState(
         ? all.filter((survey) => hasName(survey) && !isSucceeded(survey, all, Number.POSITIVE_INFINITY))
         : all;
   const isRelative = selection.pointInTime?.kind === 'ago';
-  const outcomes = (then.length > 0 ? then : all).map(
-    (survey) =>
-      clockError(survey, pointInTime, isRelative, nowMicros) ?? stateIn(survey, pointInTime, nowMicros),
-  );
+  const outcomeOf = async (survey: ArchiveSurvey): Promise<ChosenState | TidemarkError> =>
+    pointInTime?.kind === 'lsn' && (await isIndexedOpening(archive, survey, pointInTime.lsn))
+      ? { survey, bound: { by: 'lsn', value: survey.catalogue.newest?.lsn ?? 0 }, isPastEnd: false }
+      : (clockError(survey, pointInTime, isRelative, nowMicros) ?? stateIn(survey, pointInTime, nowMicros));
+  const outcomes = await Promise.all((then.length > 0 ? then : all).map(outcomeOf));
   const [first, ...others] = outcomes.filter((outcome): outcome is ChosenState => 'bound' in outcome);
   if (first === undefined) throw outcomes[0] ?? (await noBackup(archive, selection));
   // A snapshot or an LSN that exists in only one of the backups identifies that backup.

@@ -2,6 +2,7 @@
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { Timer } from '../../../src/env/env.ts';
 import type { BackupContext } from './context.ts';
+import type { Permits } from './permits.ts';
 
 type Context = Pick<BackupContext, 'clock' | 'timers' | 'limits' | 'logger'>;
 
@@ -9,6 +10,8 @@ export class BackgroundTask {
   readonly #context: Context;
   readonly #what: string;
   readonly #work: () => Promise<void>;
+  readonly #permits: Permits | undefined;
+  readonly #onGranted = (): void => this.#plan();
   #timer: Timer | null = null;
   #dueMs = Number.POSITIVE_INFINITY;
   #notBeforeMs = 0;
@@ -16,12 +19,15 @@ export class BackgroundTask {
   #error: TidemarkError | null = null;
   #isRunning = false;
   #isStopped = false;
+  #isUrgent = false;
+  #isQueued = false;
 
-  /** `what` names the task at the start of its log messages. */
-  constructor(context: Context, what: string, work: () => Promise<void>) {
+  /** `what` names the task at the start of its log messages. Each run waits for one of the `permits`. */
+  constructor(context: Context, what: string, work: () => Promise<void>, permits?: Permits) {
     this.#context = context;
     this.#what = what;
     this.#work = work;
+    this.#permits = permits;
   }
 
   /** The error of the last run, or null if it succeeded. */
@@ -33,6 +39,11 @@ export class BackgroundTask {
     return this.#isRunning;
   }
 
+  /** True while a run waits for its permit. */
+  get isQueued(): boolean {
+    return this.#isQueued && !this.#isStopped;
+  }
+
   /** Schedules a run within `delayMs`. After a failure, the run still waits for the backoff to end. */
   within(delayMs: number): void {
     const dueMs = this.#nowMs() + delayMs;
@@ -41,10 +52,18 @@ export class BackgroundTask {
     this.#plan();
   }
 
+  /** Schedules a run that a caller is waiting for. It needs no permit. */
+  urge(): void {
+    this.#isUrgent = true;
+    this.#dueMs = this.#nowMs();
+    this.#plan();
+  }
+
   /** Prevents further runs. A run in progress is not interrupted. */
   stop(): void {
     this.#isStopped = true;
     this.#timer?.cancel();
+    if (!this.#isRunning) this.#permits?.release(this.#onGranted);
   }
 
   #plan(): void {
@@ -56,6 +75,10 @@ export class BackgroundTask {
 
   async #run(): Promise<void> {
     const { logger, limits } = this.#context;
+    this.#timer = null;
+    this.#isQueued = this.#permits?.request(this.#onGranted) === false && !this.#isUrgent;
+    if (this.#isQueued) return;
+    this.#isUrgent = false;
     this.#isRunning = true;
     this.#dueMs = Number.POSITIVE_INFINITY;
     try {
@@ -74,6 +97,7 @@ export class BackgroundTask {
       this.#dueMs = this.#notBeforeMs;
     }
     this.#isRunning = false;
+    this.#permits?.release(this.#onGranted);
     this.#plan();
   }
 

@@ -13,7 +13,7 @@ import type { State } from '../../../src/backup/piece.ts';
 import { type Step, StepWriter } from '../../../src/backup/steps.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 
-interface LogBatch extends StateRange {
+export interface LogBatch extends StateRange {
   readonly steps: Uint8Array;
 }
 

@@ -18,7 +18,7 @@ export class BackupInventory implements ArchiveSurvey {
   readonly #epoch: number;
   #label: BackupLabel;
   #sequence = 0;
-  #isLabelStored = false;
+  #isLabelStored: boolean;
   #catalogue: Catalogue | null;
   /** The cached newest state. It avoids rebuilding the catalogue for each consecutive log piece. */
   #newest: State | null = null;
@@ -53,6 +53,8 @@ export class BackupInventory implements ArchiveSurvey {
     this.#catalogue = survey.catalogue;
     this.#pieces = new Map(survey.catalogue.pieces.map((piece) => [piece.name, piece]));
     this.#epoch = log.epoch.number;
+    // An earlier epoch's label stays valid until something changes.
+    this.#isLabelStored = survey.label?.droppedAtMicros === null && survey.hasDamagedLabel !== true;
     this.#label = {
       ...{ epoch: 0, sequence: 0, clusterId: links.clusterId, begunAtMicros: clock.now().wallMicros },
       ...{ foreignKeys: true, snapshots: [], checkedLsn: null, verified: null, damaged: [] },
@@ -131,7 +133,8 @@ export class BackupInventory implements ArchiveSurvey {
     const unchecked = this.catalogue.pieces.filter(
       ({ kind, to }) => to.lsn > checkedLsn || kind === 'snapshot',
     );
-    this.#noteDamaged(await this.archive.unreadable(unchecked));
+    const unreadable = await this.archive.unreadable(unchecked);
+    if (unreadable.length > 0) this.#noteDamaged(unreadable);
     return this;
   }
 

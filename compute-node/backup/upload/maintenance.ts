@@ -10,7 +10,7 @@ import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import type { VolumeFacts } from '../archive/label.ts';
 import type { VolumeArchive } from '../archive/volume-archive.ts';
-import type { BackupTenure } from './repair.ts';
+import { type BackupTenure, lacksOnlyOpenings } from './repair.ts';
 
 /** Returns the LSNs of snapshots from before the backup began or inside a gap. The log covers later ones. */
 export function missingSnapshots({ inventory, backlog }: BackupTenure): readonly Lsn[] {
@@ -120,8 +120,12 @@ export async function verify(epoch: BackupTenure, readsAll: boolean): Promise<vo
   await inventory.relabel({ verified: { atMicros: context.clock.now().wallMicros, problem } });
 }
 
-async function copyBase({ inventory, copies, backlog }: BackupTenure): Promise<void> {
-  inventory.add(await copies.all('base', backlog.durable));
+async function copyBase(epoch: BackupTenure): Promise<void> {
+  const { inventory, copies, backlog } = epoch;
+  const { durable } = backlog;
+  // A base at an opening that no piece leads to would leave a gap.
+  const at = lacksOnlyOpenings(epoch, durable.lsn) ? (inventory.newest ?? durable) : durable;
+  inventory.add(await copies.all('base', at, durable.lsn));
 }
 
 async function isReadable(epoch: BackupTenure, piece: Piece, read: () => Promise<unknown>): Promise<boolean> {

@@ -38,8 +38,9 @@ export class PageCopies {
     return this.#progress;
   }
 
-  all(kind: 'base' | 'snapshot', at: State): Promise<Piece> {
-    return this.#copy({ kind, from: at, to: at }, (state) => state.all());
+  /** `readLsn` may name a later state that shows the same pages. */
+  all(kind: 'base' | 'snapshot', at: State, readLsn = at.lsn): Promise<Piece> {
+    return this.#copy({ kind, from: at, to: at }, (state) => state.all(), readLsn);
   }
 
   differing(kind: 'rewind' | 'jump', from: State, to: State): Promise<Piece> {
@@ -49,8 +50,9 @@ export class PageCopies {
   async #copy(
     shape: Pick<PieceShape, 'kind' | 'from' | 'to'>,
     choose: (state: RetainedState) => Promise<PageList>,
+    readLsn = shape.to.lsn,
   ): Promise<Piece> {
-    const state = await RetainedState.open(this.#context, this.#log, shape.to.lsn, READER_NAME);
+    const state = await RetainedState.open(this.#context, this.#log, readLsn, READER_NAME);
     try {
       const parts = this.#parts(state, shape.to, await choose(state));
       return await this.#archive.putCopy(shape, this.#context.random.id(COPY_ID_CHARS), parts);

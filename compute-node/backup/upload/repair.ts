@@ -1,10 +1,11 @@
 /**
- * Repairs the hole between a backup's newest restorable state and the start of the backlog. A hole follows an
- * opening, a failover, a backtrack, a large commit or a store outage. The repair uses the best source still
- * available: the commits themselves, else the changed pages, else a new base.
+ * Repairs the hole between a backup's newest restorable state and the start of the backlog. A hole follows a
+ * failover, a backtrack, a large commit or a store outage. The repair uses the best source still available: the
+ * commits themselves, else the changed pages, else a new base. Openings alone leave no hole: they are uploaded
+ * with the next commit.
  */
 import type { Piece, State } from '../../../src/backup/piece.ts';
-import { openingOf, runsAround } from '../../../src/backup/states.ts';
+import { isOnlyReopened, openingOf, openingsAfter, runsAround } from '../../../src/backup/states.ts';
 import { StepWriter } from '../../../src/backup/steps.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
@@ -13,7 +14,7 @@ import { ANY_TIME } from '../../../src/timeline/resolve-point-in-time.ts';
 import { durableEndOf, sclFor } from '../../log/read/durable-end.ts';
 import { findCommit } from '../../log/read/io/find-commit.ts';
 import type { AdministeredLog } from '../../log/volume-log.ts';
-import type { Backlog } from './backlog.ts';
+import type { Backlog, LogBatch } from './backlog.ts';
 import type { BackupContext } from './context.ts';
 import type { BackupInventory } from './inventory.ts';
 import type { PageCopies } from './page-copies.ts';
@@ -26,10 +27,37 @@ export interface BackupTenure {
   readonly backlog: Backlog;
   readonly inventory: BackupInventory;
   readonly copies: PageCopies;
+  /** Returns true if openings must be uploaded even though no commit follows them. */
+  readonly wantsOpenings: () => boolean;
 }
 
-export function hasHole({ inventory, backlog }: BackupTenure): boolean {
-  return inventory.newest === null || inventory.newest.lsn < backlog.start.lsn;
+export function hasHole(epoch: BackupTenure): boolean {
+  const { newest, label } = epoch.inventory;
+  const { lsn } = epoch.backlog.start;
+  if (newest === null) return true;
+  if (newest.lsn >= lsn) return false;
+  const hasLaterSnapshot = label.snapshots.some((snapshot) => snapshot.lsn > newest.lsn);
+  return hasLaterSnapshot || epoch.wantsOpenings() || !lacksOnlyOpenings(epoch, lsn);
+}
+
+/** Returns true if the state at `lsn` is not in the backup, but shows the pages of the newest one that is. */
+export function lacksOnlyOpenings({ inventory: { newest }, log }: BackupTenure, lsn: Lsn): boolean {
+  return newest !== null && newest.lsn < lsn && isOnlyReopened(log.past.manifest.runs, newest, lsn);
+}
+
+/** Extends the batch back to the backup's newest state, if only openings lie between them. */
+export function withOpenings(epoch: BackupTenure, batch: LogBatch): LogBatch {
+  const { newest } = epoch.inventory;
+  if (newest === null || !lacksOnlyOpenings(epoch, batch.from.lsn)) return batch;
+  const openings = openingsBetween(epoch, newest, batch.from);
+  return { from: newest, to: batch.to, steps: Buffer.concat([openings.steps, batch.steps]) };
+}
+
+function openingsBetween({ log }: BackupTenure, from: State, through: State): LogBatch {
+  const openings = openingsAfter(log.past.manifest.runs, from).filter(({ lsn }) => lsn <= through.lsn);
+  const steps = new StepWriter();
+  for (const opening of openings) steps.add({ ...opening, changes: [] });
+  return { from, to: openings.at(-1) ?? from, steps: steps.bytes };
 }
 
 export async function repair(epoch: BackupTenure): Promise<void> {
@@ -55,16 +83,16 @@ async function bridge(epoch: BackupTenure, from: State, to: State): Promise<Piec
   const { context, log, inventory, copies } = epoch;
   const { run, next } = runsAround(log.past.manifest.runs, from.lsn);
   if (run === undefined) return null;
+  const openings = openingsBetween(epoch, from, to);
+  if (openings.to !== from)
+    return inventory.archive.putLog({ from, to: openings.to, level: 0 }, openings.steps);
+  if (next !== undefined && from.lsn === lastStateOf(run)) {
+    // This is a backtrack. A sealed run may have been merged, so the state that it began with may be gone.
+    return isSealed(next) ? null : unlessUnknown(copies.differing('rewind', from, openingOf(next)));
+  }
   const steps = new StepWriter();
   let reached = from;
-  if (next !== undefined && from.lsn === lastStateOf(run)) {
-    // Sealed runs may have been merged, so their original parents are no longer known.
-    if (isSealed(next)) return null;
-    reached = openingOf(next);
-    const isBacktrack = next.parent?.lsn !== from.lsn;
-    if (isBacktrack) return unlessUnknown(copies.differing('rewind', from, reached));
-    steps.add({ ...reached, changes: [] });
-  } else if (!isSealed(run)) {
+  if (!isSealed(run)) {
     let throughLsn = Math.min(to.lsn, lastStateOf(run) ?? to.lsn) as Lsn;
     const { maxPulledRecords } = context.limits;
     if (throughLsn - from.lsn > maxPulledRecords) {

@@ -15,6 +15,7 @@ import type { BackupLimits } from '../../../src/backup/limits.ts';
 import type { State } from '../../../src/backup/piece.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
+import { lastStateOf } from '../../../src/log/run.ts';
 import { MemoryPages, plainCodec } from '../../support/memory-object-store.ts';
 import type { SimCluster } from '../cluster/cluster.ts';
 import { forgetfulClients } from '../cluster/forgetful-clients.ts';
@@ -118,7 +119,7 @@ export class BackupChecks {
     const place = { name, volume, generation: 1 };
     // The first base may be of a later opening, if the volume was taken over again before it was made.
     const endLsn = Math.max(lsn, this.#cluster.oracle.vdlOf(volume)) as Lsn;
-    if (!(await this.#restores(place, lsn)) && !(await this.#restores(place, endLsn)))
+    if (!(await this.#restores(place, lsn)) && !(await this.#restoresPagesOf(place, endLsn)))
       this.#world.violate('backup', `${name} was dropped, and its backup does not reach lsn:${lsn}`);
   }
 
@@ -127,7 +128,7 @@ export class BackupChecks {
     for (const { name, volume } of this.#cluster.workloads) {
       if (volume === null) continue;
       const place = { name, volume, generation: 1 };
-      while (!(await this.#restores(place, this.#cluster.oracle.vdlOf(volume))))
+      while (!(await this.#restoresPagesOf(place, this.#cluster.oracle.vdlOf(volume))))
         await this.#pause(LOOK_EVERY_MS);
       const { ranges } = (await this.#still.at(place).survey()).catalogue;
       // An operator may have shortened the history window.
@@ -214,6 +215,15 @@ export class BackupChecks {
 
   async #restores(place: ArchivePlace, lsn: Lsn): Promise<boolean> {
     return this.#restore(await this.#still.at(place).survey(), { by: 'lsn', value: lsn });
+  }
+
+  /** An opening need not be in the backup if the state that it continues from is. */
+  async #restoresPagesOf(place: ArchivePlace, lsn: Lsn): Promise<boolean> {
+    if (await this.#restores(place, lsn)) return true;
+    const runs = this.#cluster.oracle.runsOf(place.volume);
+    const at = runs.findIndex(({ firstLsn }) => firstLsn - 1 === lsn);
+    const endLsn = at > 0 ? lastStateOf(runs[at - 1]!) : null;
+    return endLsn !== null && runs[at]?.parent?.lsn === endLsn && this.#restoresPagesOf(place, endLsn);
   }
 
   async #tryRestore(place: ArchivePlace): Promise<TrialOutcome> {

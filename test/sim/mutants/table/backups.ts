@@ -84,7 +84,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     'backup-misses-a-backtrack',
     'Changes that a backtrack undid are removed from the pages that later points in time build on.',
     bias({}, { timelines: OPERATORS }),
-    [`${UPLOAD}/repair.ts`, 'next.parent?.lsn !== from.lsn', 'false'],
+    ['src/backup/states.ts', 'next.parent?.lsn !== lastStateOf(run)', 'false'],
   ),
   mutant(
     'backup-differs-by-new-records-alone',
