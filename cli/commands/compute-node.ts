@@ -130,7 +130,7 @@ const SETTINGS = {
   maxSqlThreads: {
     key: 'maxSqlThreads',
     placeholder: 'N',
-    help: 'maximum number of volumes that have a running statement, an open transaction or session state at one time; default 64, or fewer in a small container',
+    help: 'maximum number of SQL threads, not counting those for long reads; default 64, or fewer in a small container',
     parse: wholeNumber(1),
   },
   threadPerVolume: {

@@ -31,6 +31,15 @@ export interface ClientState {
   readonly lost: SqlError | null;
 }
 
+/** Compares plain objects field by field, so that no new field can be overlooked. */
+export function isSameState<State>(a: State, b: State): boolean {
+  if (a === b) return true;
+  if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
+  for (const key in a) if (!isSameState(a[key], b[key])) return false;
+  for (const key in b) if (!(key in a)) return false;
+  return true;
+}
+
 /** SQL texts, each with a time, oldest first. */
 export type TimedTexts = readonly (readonly [sql: string, atMs: number])[];
 /** Only the newest texts follow a volume to another thread. The others are learned again. */

@@ -12,6 +12,14 @@ export const ACTIVITY = {
   claim: 0,
   /** 1 once the claimed volume has waited for something or has done much work. A busy machine does not cause this. */
   isSlow: 1,
+  /** The number of claimed seats. */
+  claims: 2,
+  /** A number that differs from turn to turn, or 0 between turns. */
+  turn: 3,
+  /** The seat that has the current turn, or had the latest. */
+  seat: 4,
+  /** 1 while claimed seats keep the thread from replacing a wasteful heap. */
+  isDraining: 5,
 } as const;
 
 /** The first message to a thread. */
@@ -19,6 +27,8 @@ export interface ThreadSetup {
   readonly kind: 'thread';
   readonly role: ThreadRole;
   readonly activity: Int32Array;
+  /** See PoolLimits. */
+  readonly maxStallMs: number;
 }
 
 /** See CoreOptions. */
@@ -60,6 +70,8 @@ export type ToThread =
   | ToWorker
   /** The following messages of the post are for this seat. */
   | { readonly kind: 'to'; readonly seat: number }
+  /** The thread may claim this seat beside others, for the messages that are waiting. */
+  | { readonly kind: 'invite'; readonly seat: number }
   /** The seat has been revoked or has ended. */
   | { readonly kind: 'leave'; readonly seat: number };
 

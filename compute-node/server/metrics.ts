@@ -113,6 +113,11 @@ export function metricsText(
       [{}, pool.moves],
     ]),
     counter(
+      'sql_thread_shared_turns_total',
+      'Times that a volume was sent to take turns with others in one SQL thread.',
+      [[{}, pool.sharedTurns]],
+    ),
+    counter(
       'sql_thread_refusals_total',
       'Times that the waiting work of a volume was refused with OVERLOADED for lack of a SQL thread.',
       [[{}, pool.refusals]],

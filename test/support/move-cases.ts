@@ -1,9 +1,13 @@
-/** What must survive a move or a sleep. The mutants in test/sim/mutants/table/pool.ts each fail one of these cases. */
+/** What must survive a move, a sleep or a shared thread. The mutants in test/sim/mutants/table/pool.ts each fail one of these cases. */
 import { deepStrictEqual as same, ok, rejects } from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { ScratchSpace } from '../../compute-node/engine/scratch/scratch-space.ts';
+import { mainThreadSlot } from '../../compute-node/engine/wasm/memory-budget.ts';
 import { KIB } from '../../src/base/limits.ts';
-import { SLOW_ONE, type Tenants, until, valuesOf } from './tenants.ts';
+import { testLimits } from './core-harness.ts';
+import { SLOW_ONE, type Tenant, type Tenants, until, valuesOf } from './tenants.ts';
 
+const ENDLESS_READ = 'WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r) SELECT max(n) FROM r';
 const SETTINGS = { foreignKeys: true, concurrentTransactions: false, maxBytes: null };
 
 export const MOVE_CASES: Readonly<Record<string, (tenants: Tenants) => Promise<void>>> = {
@@ -21,6 +25,14 @@ export const MOVE_CASES: Readonly<Record<string, (tenants: Tenants) => Promise<v
     connection.renew();
     await tenants.unseat();
     same(await run(state), [0n, 0n, 1n]);
+    // The second client's state is the one that the thread has last reported.
+    await run('PRAGMA busy_timeout = 7');
+    connection.renew();
+    await run('PRAGMA busy_timeout = 7');
+    connection.renew();
+    await run('PRAGMA busy_timeout = 7');
+    await tenants.unseat();
+    same(await run('PRAGMA busy_timeout'), [7n]);
   },
 
   async 'a requested auto_vacuum waits for its VACUUM'(tenants) {
@@ -43,6 +55,58 @@ export const MOVE_CASES: Readonly<Record<string, (tenants: Tenants) => Promise<v
     await run('CREATE TEMP TABLE own AS SELECT 5');
     for (const thread of tenants.pool.writers) thread.evictAll();
     same(await run('SELECT * FROM own'), [5n]);
+  },
+
+  async 'transactions in a shared thread keep their rows, temporary tables and deadlines apart'(tenants) {
+    const [a, b] = [await tenants.open(), await tenants.open()];
+    const brief = await tenants.open({ limits: { transactionTimeoutMs: 50 } });
+    for (const sql of [
+      'BEGIN',
+      'CREATE TEMP TABLE own AS SELECT ?',
+      'INSERT INTO t VALUES (?, zeroblob(900000))',
+    ])
+      await Promise.all([a, b].map(({ run }, i) => run(sql.replace('?', String(i)))));
+    await brief.run('BEGIN IMMEDIATE');
+    await until(() => !brief.connection.holdsWriterLock);
+    const seen = 'SELECT id, own.*, last_insert_rowid() FROM t, own';
+    same(await a.run(seen), [0n, 0n, 0n]);
+    await a.run('ROLLBACK');
+    await b.run('COMMIT');
+    same([await a.run('SELECT id FROM t'), await b.run(seen)], [[], [1n, 1n, 1n]]);
+  },
+
+  async 'a volume leaves a shared thread alone, whatever it was doing'(tenants) {
+    const stays = await tenants.open();
+    await stays.run('BEGIN');
+    await stays.run('INSERT INTO t VALUES (1, 1)');
+    const [thread] = tenants.pool.writers;
+    const large = 'INSERT INTO t VALUES (1, zeroblob(900000))';
+    const scratchBytes = (): number => new ScratchSpace(testLimits, mainThreadSlot).usedBytes;
+    const states: [string[], (tenant: Tenant) => boolean][] = [
+      [['BEGIN', large], () => scratchBytes() > 0],
+      [[large], ({ engine }) => engine.status().commits > 1],
+      [['CREATE TEMP TABLE own (a)'], ({ connection }) => connection.hasState],
+      [[`INSERT INTO t (v) ${ENDLESS_READ}`], () => thread?.claims === 2],
+      [[ENDLESS_READ], ({ engine }) => engine.status().readerThreads > 0],
+    ];
+    for (const [statements, isReached] of states) {
+      const leaves = await tenants.open({ limits: { transactionMemoryBytes: 64 * KIB } });
+      leaves.volume.hold();
+      void Promise.allSettled(statements.map(leaves.run));
+      await until(() => isReached(leaves));
+      leaves.volume.depose();
+      await until(() => thread?.claims === 1 || stays.ended.length > 0);
+      same([await stays.run('SELECT v FROM t'), scratchBytes()], [[1n], 0]);
+    }
+    await stays.run('COMMIT');
+  },
+
+  async 'a volume runs beside another only by invitation'(tenants) {
+    const [a, b] = [await tenants.open(), await tenants.open()];
+    await a.run('BEGIN');
+    const { sharedTurns } = tenants.pool.status;
+    await b.run('SELECT 1');
+    ok(tenants.pool.status.sharedTurns > sharedTurns);
   },
 
   async 'a new seat waits until the commits are durable'(tenants) {

@@ -8,11 +8,12 @@ import { EngineWorkers } from '../../compute-node/engine/pool/engine-workers.ts'
 import type { PoolLimits } from '../../compute-node/engine/pool/limits.ts';
 import { ThreadPool } from '../../compute-node/engine/pool/thread-pool.ts';
 
-/** Tests have no use for a spare thread. */
-const SPARE_DELAY_MS = 3_600_000;
-
 export function startPool(workerUrl: URL, limits: Partial<PoolLimits> = {}): ThreadPool {
-  return new ThreadPool(new EngineWorkers(workerUrl, SPARE_DELAY_MS), { maxWaitMs: 300_000, ...limits });
+  return new ThreadPool(new EngineWorkers(workerUrl, false), {
+    maxWaitMs: 300_000,
+    maxStallMs: 300_000,
+    ...limits,
+  });
 }
 
 export function forceMoves({ dispatcher }: ThreadPool): void {

@@ -15,15 +15,20 @@ class World {
   readonly ran: number[] = [];
   readonly posts: { readonly taken: number; readonly rest: number | null }[] = [];
   readonly confirmed: number[] = [];
-  thread: 'idle' | 'claimed' | 'ran' | 'rested' | 'tidying' | 'stopped' = 'idle';
+  thread: 'idle' | 'claimed' | 'ran' | 'rested' | 'tidying' | 'abandoning' | 'released' | 'stopped' = 'idle';
   rest: number | null = null;
   acknowledged = 0;
+  isCondemned = false;
   outcome: 'revoked' | ReturnType<Seat<number>['end']> | null = null;
   resent: readonly number[] = [];
 
   /** Returns the steps that are possible now. */
   steps(): (() => void)[] {
-    return [...(this.outcome === null ? this.#mainSteps() : []), ...this.#threadSteps()];
+    const condemn = (): void => {
+      this.isCondemned ||= this.seat.condemn();
+    };
+    const afterEnd = this.outcome === 'claimed' || this.outcome === 'tidying' ? [condemn] : [];
+    return [...(this.outcome === null ? this.#mainSteps() : afterEnd), ...this.#threadSteps()];
   }
 
   #mainSteps(): (() => void)[] {
@@ -69,34 +74,37 @@ class World {
       });
     const rest = step(() => {
       this.rest = this.claim.rest();
-      return this.rest === null ? 'stopped' : 'rested';
+      return this.rest === null ? 'abandoning' : 'rested';
     });
     const claim = step(() => (this.claim.claim() ? 'claimed' : 'idle'));
     const beginTidying = step(() => (this.claim.beginTidying() ? 'tidying' : 'idle'));
-    const endTidying = step(() => {
-      this.claim.endTidying();
-      return 'idle';
-    });
+    // Its second operation follows only an end, after which the first fails in any order.
+    const endTidying = step(() => (this.claim.endTidying() ? 'idle' : 'stopped'));
+    const nextTurn = step(() => (this.claim.hasEnded ? 'abandoning' : 'claimed'));
+    const release = step(() => (this.claim.release() ? 'released' : 'stopped'));
     const hasMessage = this.inbox.length > 0;
     const hasPostedOutput = this.posts.at(-1)?.rest === null || !this.seat.isAtRest;
     return {
       idle: [beginTidying, ...(hasMessage ? [claim] : [])],
-      claimed: [...(hasMessage ? [run] : []), ...(hasPostedOutput && !hasMessage ? [rest] : [])],
+      claimed: [nextTurn, ...(hasMessage ? [run] : []), ...(hasPostedOutput && !hasMessage ? [rest] : [])],
       ran: [post(null), rest, ...(hasMessage ? [run] : [])],
       rested: [post(this.rest)],
       tidying: [endTidying],
+      abandoning: [release],
+      released: [],
       stopped: [],
     }[this.thread];
   }
 
   check(): void {
     const { outcome, thread } = this;
-    const isTouching = thread === 'claimed' || thread === 'ran' || thread === 'tidying';
+    const isTouching = ['claimed', 'ran', 'tidying', 'abandoning'].includes(thread);
     if (outcome === 'revoked' || outcome === 'free')
       assert(!isTouching, 'a thread touches a volume that has left');
-    if (outcome === 'tidying')
-      assert(this.seat.isReleased !== isTouching, 'the end of tidying was misjudged');
-    if (outcome === 'claimed') assert(thread !== 'idle', 'a thread that is being terminated went on');
+    if (this.isCondemned)
+      assert(isTouching || thread === 'stopped', 'a thread that is being terminated went on');
+    else if (outcome === 'tidying' || outcome === 'claimed')
+      assert(this.seat.isReleased !== isTouching, 'the release of a seat was misjudged');
     if (outcome !== 'revoked') return;
     const all = Array.from({ length: this.sent }, (_, i) => i);
     assert(String([...this.ran, ...this.resent]) === String(all), 'a message was lost or ran twice');

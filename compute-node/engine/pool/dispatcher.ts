@@ -1,13 +1,14 @@
 /**
  * Finds a writer thread for each volume that has work. A thread serves one volume until that is at rest. A volume that
- * does not rest keeps its thread, and those that wait behind it move. Nothing here affects what a statement does.
+ * does not rest keeps its thread, and those that wait behind it move, unless so many do not rest that they must share
+ * (shared-turns.ts). Nothing here affects what a statement does.
  *
  * Moves and further threads only make a lack of CPU time worse. Patience is therefore measured on the watchdog's own
  * clock, which slows down when its timer is late.
  */
-import { availableParallelism } from 'node:os';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import type { SqlThread } from './sql-thread.ts';
+import { OWN_THREADS, SharedTurns, takesTurns } from './shared-turns.ts';
+import { least, type SqlThread, type WriterThreads } from './sql-thread.ts';
 
 /** How long volumes wait behind one that is known to be slow. A move costs a new SQLite connection. */
 const SLOW_PATIENCE_MS = 10;
@@ -21,19 +22,26 @@ const WATCH_MS = 5;
 const MAX_CLOCK_STEP_MS = 8;
 /** The node counts as short of CPU time while the watchdog is this late on average. */
 const LATE_MS = 2;
+/** A backlog of short statements gets this many more threads than there are cores, because some wait for pages. */
+const WAITING_THREADS = 2;
 const SMOOTHING = 0.02;
 /** A thread above the first load gives volumes to those below the second. */
 const HIGH_LOAD = 0.8;
 const LOW_LOAD = 0.5;
 /** It gives away at most this share of them before its load is measured again. */
 const SHED_SHARE = 1 / 8;
-const CORES = availableParallelism();
+/** Each look covers this many of the oldest waiting volumes, and as many of the others in rotation. */
+const LOOKED_AT = 128;
 
 export interface Waiter {
   readonly thread: SqlThread | null;
   /** True if the volume has work, and no thread has claimed it. */
   readonly isWaiting: boolean;
-  readonly opensTransaction: boolean;
+  /** True if that work is expected to keep the volume from resting. */
+  readonly keepsThread: boolean;
+  readonly isInvited: boolean;
+  /** Lets the volume's thread claim it beside others. */
+  invite(): void;
   /** Returns true if the volume could take a new seat now. */
   prepare(): boolean;
   /** These three return false, and change nothing, if the volume's thread is using its seat. */
@@ -52,29 +60,26 @@ interface Wait {
   staysUntilMs: number;
 }
 
-interface WriterThreads {
-  readonly writers: readonly SqlThread[];
-  /** Makes sure that threads are starting for this many volumes, as far as the limits allow. */
-  grow(volumes: number): void;
-}
-
 export class Dispatcher {
   moves = 0;
   refusals = 0;
+  sharedTurns = 0;
   readonly #threads: WriterThreads;
-  readonly #maxWaitMs: number;
+  readonly #turns: SharedTurns;
   /** Oldest first. */
   readonly #waiting = new Map<Waiter, Wait>();
   /** The number of volumes that each highly loaded thread may still give away. */
   readonly #surplus = new Map<SqlThread, number>();
+  /** It is null between rounds, because an iterator keeps all earlier tables of its map alive. */
+  #rotation: IterableIterator<Waiter> | null = null;
   #watchdog: NodeJS.Timeout | null = null;
   #clockMs = 0;
   /** The average delay of the watchdog's timer. */
   #lateMs = 0;
 
-  constructor(threads: WriterThreads, maxWaitMs: number) {
+  constructor(threads: WriterThreads) {
     this.#threads = threads;
-    this.#maxWaitMs = maxWaitMs;
+    this.#turns = new SharedTurns(threads);
   }
 
   get waiting(): number {
@@ -83,15 +88,23 @@ export class Dispatcher {
 
   /** Makes sure that a thread claims the volume soon, or else that its work is refused. */
   request(waiter: Waiter): void {
+    const { maxWaitMs, maxWaitingVolumes } = this.#threads.limits;
+    if (this.#waiting.size >= maxWaitingVolumes && !this.#waiting.has(waiter) && waiter.thread === null) {
+      const message = `${maxWaitingVolumes} volumes are already waiting for a SQL thread, so the request has not run`;
+      this.#refuse(waiter, message, 'Retry later with fewer requests at once, or add a compute node.');
+      return;
+    }
     const wait = this.#waiting.get(waiter) ?? {
-      deadlineMs: performance.now() + this.#maxWaitMs,
+      deadlineMs: performance.now() + maxWaitMs,
       sinceMs: this.#clockMs,
       staysUntilMs: 0,
     };
     this.#waiting.set(waiter, wait);
     if (this.#threads.writers.length === 0) this.#threads.grow(1);
+    if (waiter.keepsThread) this.#turns.count(Number(waiter.thread === null));
     this.#place(waiter, wait, this.#threads.writers);
-    this.#watchLater();
+    // No other volume can get ahead of the only one that waits for a free thread.
+    if (this.#waiting.size > 1 || waiter.thread?.isClaimed !== false) this.watch();
   }
 
   forget(waiter: Waiter): void {
@@ -103,44 +116,103 @@ export class Dispatcher {
   }
 
   /** Call it after the threads' loads have been measured. */
-  noteLoads(): void {
+  tick(): void {
+    this.watch();
+    this.#turns.tick();
     this.#surplus.clear();
     for (const thread of this.#threads.writers)
       if (thread.load > HIGH_LOAD) this.#surplus.set(thread, Math.ceil(thread.seats * SHED_SHARE));
   }
 
-  #watchLater(): void {
-    this.#watchdog ??= setTimeout((setAtMs) => this.#watch(setAtMs), WATCH_MS, performance.now());
+  /** Starts the watchdog if any volume is waiting. */
+  watch(): void {
+    if (this.#waiting.size === 0) return;
+    this.#watchdog ??= setTimeout((setAtMs) => this.#look(setAtMs), WATCH_MS, performance.now());
   }
 
-  #watch(setAtMs: number): void {
+  #look(setAtMs: number): void {
     const realMs = performance.now();
     this.#clockMs += Math.min(realMs - setAtMs, MAX_CLOCK_STEP_MS);
     this.#lateMs += (realMs - setAtMs - WATCH_MS - this.#lateMs) * SMOOTHING;
-    const shared = this.#threads.writers.filter(({ takesSeats }) => takesSeats);
-    const usable = shared.filter((thread) => !isHeld(thread, this.#clockMs));
-    const growAfterMs = Math.min(SILENT_PATIENCE_MS, BACKLOG_MS * shared.length);
-    let unplaced = 0;
-    for (const [waiter, wait] of this.#waiting) {
+    const { writers } = this.#threads;
+    const usable = writers.filter((thread) => thread.takesSeats && !isHeld(thread, this.#clockMs));
+    const moving = writers.filter((thread) => isMoving(thread, this.#clockMs));
+    const growAfterMs = Math.min(SILENT_PATIENCE_MS, BACKLOG_MS * Math.max(1, moving.length));
+    let [unplaced, unseated] = [0, 0];
+    for (const waiter of this.#someWaiters()) {
+      const wait = this.#waiting.get(waiter);
+      if (wait === undefined) continue;
       const waitedMs = this.#clockMs - wait.sinceMs;
       if (waitedMs >= SILENT_PATIENCE_MS && waiter.thread === null) waiter.dropCancelled();
       if (!waiter.isWaiting) this.#waiting.delete(waiter);
-      else if (realMs >= wait.deadlineMs) this.#refuse(waiter);
+      else if (realMs >= wait.deadlineMs) this.#refuseLate(waiter);
       else if (!this.#place(waiter, wait, usable) && waitedMs >= growAfterMs) unplaced += 1;
+      if (waiter.keepsThread && waiter.thread === null) unseated += 1;
     }
-    if (unplaced > 0 && !this.#isShortOfCpu(shared)) this.#threads.grow(unplaced);
+    this.#turns.count(unseated);
+    if (unplaced > 0 && !this.#areEnough(moving)) this.#threads.grow(unplaced);
     this.#watchdog = null;
-    if (this.#waiting.size > 0) this.#watchLater();
+    this.watch();
   }
 
-  /** Returns true if enough threads get from one volume to the next, and another would only compete with them. */
-  #isShortOfCpu(threads: readonly SqlThread[]): boolean {
-    const moving = threads.filter((thread) => thread.heldMs(this.#clockMs) < SILENT_PATIENCE_MS);
-    return this.#lateMs >= LATE_MS && moving.length >= CORES;
+  /** Returns true if another thread would only compete with these, which get from one volume to the next. */
+  #areEnough(moving: readonly SqlThread[]): boolean {
+    const { writers, limits } = this.#threads;
+    if (this.#lateMs >= LATE_MS && moving.length >= limits.cores) return true;
+    const quick = moving.filter(
+      (thread) => thread.reservations.size === 0 && thread.heldMs(this.#clockMs) < BACKLOG_MS,
+    );
+    const starting = writers.filter(({ state }) => state === 'starting');
+    return quick.length + starting.length >= limits.cores + WAITING_THREADS;
   }
 
-  /** Moves the volume if that helps. Returns false if only another thread would. */
+  #someWaiters(): Set<Waiter> {
+    const some = new Set<Waiter>();
+    for (const waiter of this.#waiting.keys()) if (some.add(waiter).size === LOOKED_AT) break;
+    this.#rotation ??= this.#waiting.keys();
+    for (const waiter of this.#rotation) if (some.add(waiter).size === 2 * LOOKED_AT) return some;
+    this.#rotation = null;
+    return some;
+  }
+
+  /** Moves or invites the volume if that helps. Returns false if only another thread would. */
   #place(waiter: Waiter, wait: Wait, threads: readonly SqlThread[]): boolean {
+    const nowMs = this.#clockMs;
+    const home = waiter.thread;
+    if (home !== null && waiter.isInvited && takesTurns(home, nowMs)) return true;
+    const shared = waiter.keepsThread && this.#turns.isCrowded ? this.#turns.choose(home, nowMs) : null;
+    if (shared !== null) {
+      const isInvited = shared !== 'later' && this.#invite(waiter, shared);
+      // The volume must not take a thread that other work needs.
+      if (!isInvited && home?.isShared === false) waiter.evict();
+      return true;
+    }
+    if (this.#placeAlone(waiter, wait, threads)) return true;
+    const last = this.#mustShare(wait) ? this.#turns.lastResort(waiter.thread, nowMs) : null;
+    if (last !== null) this.#invite(waiter, last);
+    return false;
+  }
+
+  /** Returns true if no thread is left, or volumes keep them unexpectedly and faster than they start. */
+  #mustShare({ sinceMs }: Wait): boolean {
+    const { writers, canGrow, limits } = this.#threads;
+    if (limits.threadPerVolume) return false;
+    if (!canGrow) return !writers.some((thread) => isMoving(thread, this.#clockMs));
+    if (this.#clockMs - sinceMs < STUCK_MS) return false;
+    return (
+      writers.filter((thread) => thread.isSlow && takesTurns(thread, this.#clockMs)).length > OWN_THREADS
+    );
+  }
+
+  #invite(waiter: Waiter, thread: SqlThread): boolean {
+    if (waiter.thread !== thread && waiter.prepare()) this.#move(waiter, thread);
+    if (waiter.thread !== thread) return false;
+    waiter.invite();
+    this.sharedTurns += 1;
+    return true;
+  }
+
+  #placeAlone(waiter: Waiter, wait: Wait, threads: readonly SqlThread[]): boolean {
     const nowMs = this.#clockMs;
     const waitedMs = nowMs - wait.sinceMs;
     const home = waiter.thread;
@@ -148,23 +220,29 @@ export class Dispatcher {
       if ((this.#surplus.get(home) ?? 0) > 0 && home.isClaimed) this.#spread(waiter, home);
       return true;
     }
-    if (home !== null && nowMs < wait.staysUntilMs && home.heldMs(nowMs) < SILENT_PATIENCE_MS) return true;
+    if (home !== null && nowMs < wait.staysUntilMs && isMoving(home, nowMs)) return true;
     if (!waiter.prepare()) return true;
     const others = threads.filter((thread) => thread !== home && thread.takesSeats && !isHeld(thread, nowMs));
     // A volume leaves a queue that advances only for a thread that has none.
-    const mayQueue = home === null || home.heldMs(nowMs) >= BACKLOG_MS;
+    const mayQueue = home === null || home.isShared || home.heldMs(nowMs) >= BACKLOG_MS;
     const free = others.filter(
       (thread) => !(mayQueue ? thread.isSlow : thread.isClaimed) && thread.reservations.size === 0,
     );
-    const target = free.find(({ load }) => load < LOW_LOAD) ?? least(free, ({ load }) => load);
+    const target =
+      free.find(({ load, isShared }) => load < LOW_LOAD && !isShared) ??
+      least(free, ({ load, isShared }) => load + Number(isShared));
     if (target !== undefined) {
       this.#move(waiter, target);
       wait.staysUntilMs = nowMs + Math.max(BACKLOG_MS, waitedMs);
       return true;
     }
-    if (home !== null) {
-      if (home.heldMs(nowMs) >= STUCK_MS) waiter.evict();
-    } else if (waitedMs >= BACKLOG_MS || !waiter.opensTransaction) {
+    if (
+      home !== null &&
+      home.heldMs(nowMs) >= STUCK_MS &&
+      !(takesTurns(home, nowMs) && this.#mustShare(wait))
+    )
+      waiter.evict();
+    if ((home === null || !isMoving(home, nowMs)) && (waitedMs >= BACKLOG_MS || !waiter.keepsThread)) {
       // The volume joins a queue, or the threads might serve their seated volumes for ever.
       const shortest = least(others, ({ reservations }) => reservations.size);
       if (shortest !== undefined) this.#move(waiter, shortest);
@@ -174,11 +252,11 @@ export class Dispatcher {
 
   /** Uses further cores for volumes whose statements are short but many. */
   #spread(waiter: Waiter, home: SqlThread): void {
-    const { writers } = this.#threads;
+    const writers = this.#threads.writers.filter(({ isShared }) => !isShared);
     const target = writers.find((thread) => thread.takesSeats && thread.load < LOW_LOAD && !thread.isClaimed);
     if (target === undefined) {
       const working = writers.filter((thread) => thread.load >= LOW_LOAD || !thread.isSlow);
-      if (working.length < CORES) this.#threads.grow(1);
+      if (working.length < this.#threads.limits.cores) this.#threads.grow(1);
     } else if (waiter.prepare()) {
       this.#surplus.set(home, (this.#surplus.get(home) ?? 0) - 1);
       this.#move(waiter, target);
@@ -192,32 +270,37 @@ export class Dispatcher {
     target.neededAtMs = performance.now();
   }
 
-  #refuse(waiter: Waiter): void {
-    const waited = `the request waited ${this.#maxWaitMs / 1_000} s for a SQL thread, and has not run`;
+  #refuseLate(waiter: Waiter): void {
+    const waited = `the request waited ${this.#threads.limits.maxWaitMs / 1_000} s for a SQL thread, and has not run`;
     const [cause, nextStep] = waiter.prepare()
       ? [
-          'other volumes keep all threads with their statements, transactions or session state',
-          'Retry later, close connections that have temporary tables or PRAGMA settings, or raise --max-sql-threads.',
+          'other volumes keep all threads busy',
+          'Retry later, end long statements, or raise --max-sql-threads.',
         ]
       : [
           "the volume's commits are not durable yet, or busy volumes fill the page caches",
           "Retry later. Check the storage nodes with 'tidemark status', or raise --cache-memory-bytes.",
         ];
-    if (waiter.refuse(new TidemarkError('OVERLOADED', `${waited}: ${cause}`, { nextStep })))
-      this.refusals += 1;
+    this.#refuse(waiter, `${waited}: ${cause}`, nextStep);
+  }
+
+  #refuse(waiter: Waiter, message: string, nextStep: string): void {
+    if (waiter.refuse(new TidemarkError('OVERLOADED', message, { nextStep }))) this.refusals += 1;
   }
 }
 
-/** Returns true if one volume has kept the thread for so long that others should not wait for it. */
+/** Returns true if other volumes keep the thread for so long that a further one should not wait for it. */
 function isHeld(thread: SqlThread, nowMs: number): boolean {
-  return thread.heldMs(nowMs) >= (thread.isSlow ? SLOW_PATIENCE_MS : SILENT_PATIENCE_MS);
+  return (
+    isSharedNow(thread) || thread.heldMs(nowMs) >= (thread.isSlow ? SLOW_PATIENCE_MS : SILENT_PATIENCE_MS)
+  );
 }
 
-export function least(
-  threads: readonly SqlThread[],
-  measure: (thread: SqlThread) => number,
-): SqlThread | undefined {
-  let best: SqlThread | undefined;
-  for (const thread of threads) if (best === undefined || measure(thread) < measure(best)) best = thread;
-  return best;
+/** Returns true if the thread gets from one volume to the next. */
+function isMoving(thread: SqlThread, nowMs: number): boolean {
+  return thread.takesSeats && !isSharedNow(thread) && thread.heldMs(nowMs) < SILENT_PATIENCE_MS;
+}
+
+function isSharedNow(thread: SqlThread): boolean {
+  return thread.isShared && (thread.isSlow || thread.guests.size > 0);
 }

@@ -1,4 +1,5 @@
 /** The limits of the pool of SQL threads. memory-plan.ts lowers them for a small node. */
+import { availableParallelism } from 'node:os';
 
 export interface PoolLimits {
   /** The limit on writer threads. */
@@ -7,6 +8,11 @@ export interface PoolLimits {
   readonly threadPerVolume: boolean;
   /** Work that has waited this long for a thread is refused. */
   readonly maxWaitMs: number;
+  /** The work of further volumes is refused at once, because it would not get a thread in that time. */
+  readonly maxWaitingVolumes: number;
+  /** A statement is interrupted when it has kept the other volumes of a shared thread waiting for this long. */
+  readonly maxStallMs: number;
+  readonly cores: number;
   /** Each has three memory mappings, of the 65,530 that Linux allows a process by default. */
   readonly maxAwakeVolumes: number;
   /** If true, a volume with a large cache sleeps only to make room. */
@@ -17,6 +23,9 @@ export const DEFAULT_POOL_LIMITS: PoolLimits = {
   maxSqlThreads: 64,
   threadPerVolume: false,
   maxWaitMs: 15_000,
+  maxWaitingVolumes: 4_096,
+  maxStallMs: 5_000,
+  cores: availableParallelism(),
   maxAwakeVolumes: 2_048,
   keepsLargeCaches: true,
 };

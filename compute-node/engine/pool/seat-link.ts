@@ -1,5 +1,4 @@
 /** Connects a volume to its seat in one thread: it exchanges messages, serves page requests and shares the page cache. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { TidemarkError } from '../../../src/base/errors.ts';
 import type { VolumeLog } from '../../log/volume-log.ts';
 import type { CacheUpdate, VolumeCache } from '../cache/volume-cache.ts';
@@ -11,9 +10,6 @@ import { Seat } from './seat.ts';
 import type { Occupant, SqlThread } from './sql-thread.ts';
 import type { Rest, Restoration, SeatReport, VolumeSetup } from '../thread-messages.ts';
 
-/** Tidying takes this long only if a crashed thread has left the cache locked. */
-const TIDYING_TIMEOUT_MS = 10_000;
-const TIDYING_LOOK_MS = 2;
 const NOTHING_TO_RESTORE: Restoration = { messages: [], clients: [], memory: null };
 
 /** What any seat needs from its volume's engine. */
@@ -80,6 +76,14 @@ export class SeatLink implements Occupant {
     else this.thread.reservations.delete(this.#id);
   }
 
+  get isInvited(): boolean {
+    return this.thread.guests.has(this.#id);
+  }
+
+  invite(): void {
+    this.thread.invite(this.#id);
+  }
+
   isIdle(): boolean {
     return this.#holder.isIdle();
   }
@@ -98,11 +102,7 @@ export class SeatLink implements Occupant {
     this.shared.setFlag('closed', 1);
     this.shared.announcePageResponse();
     this.#leave();
-    if (use === 'free') return;
-    if (use === 'claimed') this.thread.end();
-    else if (await this.#isTidiedInTime()) return;
-    else this.thread.terminate();
-    await this.thread.exited;
+    if (use !== 'free') await this.thread.whenReleased(this.#id, this.seat, use);
   }
 
   receive(messages: readonly FromWorker[], { taken, rest }: SeatReport): void {
@@ -131,16 +131,6 @@ export class SeatLink implements Occupant {
     const transfers = response.error === null ? [response.data.buffer] : [];
     this.thread.postNow({ kind: 'pages', seat: this.#id, response }, transfers);
     this.shared.announcePageResponse();
-  }
-
-  async #isTidiedInTime(): Promise<boolean> {
-    for (
-      let waitedMs = 0;
-      waitedMs < TIDYING_TIMEOUT_MS && !this.seat.isReleased;
-      waitedMs += TIDYING_LOOK_MS
-    )
-      await sleep(TIDYING_LOOK_MS, undefined, { ref: false });
-    return this.seat.isReleased;
   }
 
   #leave(): void {

@@ -8,7 +8,8 @@
  *    while it is tidying.
  * 2. A seat is revoked only at a rest that the main thread has acknowledged. All output has arrived by then, and the
  *    unconfirmed messages are exactly those that the thread never takes.
- * 3. A thread whose claimed seat has ended cannot rest, so it claims no other before it is terminated.
+ * 3. A seat that ends while it is in use is either released by the thread or condemned by the main thread. A thread
+ *    that cannot release a seat does nothing more, so it claims no other before it is terminated.
  */
 
 /** The cell holds the number of the latest rest, or one of these states. */
@@ -16,6 +17,7 @@ const CLAIMED = -1;
 const TIDYING = -2;
 const REVOKED = -3;
 const ENDED = -4;
+const CONDEMNED = -5;
 const REST_NUMBERS = 0x4000_0000;
 
 /** The main thread's side. */
@@ -40,7 +42,7 @@ export class Seat<Message> {
     return Atomics.load(this.cell, 0) === CLAIMED;
   }
 
-  /** True once a thread that was tidying at the end has finished. */
+  /** True once a thread that was using the seat at its end has finished. */
   get isReleased(): boolean {
     return Atomics.load(this.cell, 0) === REVOKED;
   }
@@ -73,6 +75,11 @@ export class Seat<Message> {
     if (before === CLAIMED) return 'claimed';
     return before === TIDYING ? 'tidying' : 'free';
   }
+
+  /** Returns true if the thread has not released the ended seat, and must now be terminated. */
+  condemn(): boolean {
+    return Atomics.compareExchange(this.cell, 0, ENDED, CONDEMNED) === ENDED;
+  }
 }
 
 /** The SQL thread's side. */
@@ -82,6 +89,10 @@ export class SeatClaim {
 
   constructor(cell: Int32Array) {
     this.#cell = cell;
+  }
+
+  get hasEnded(): boolean {
+    return Atomics.load(this.#cell, 0) <= ENDED;
   }
 
   claim(): boolean {
@@ -99,9 +110,14 @@ export class SeatClaim {
     return this.#change(this.#rest, TIDYING);
   }
 
-  endTidying(): void {
-    // The main thread never writes to the cell of a seat that has ended.
-    if (!this.#change(TIDYING, this.#rest)) Atomics.store(this.#cell, 0, REVOKED);
+  /** Returns false if the seat has been condemned. */
+  endTidying(): boolean {
+    return this.#change(TIDYING, this.#rest) || this.release();
+  }
+
+  /** Gives back a seat that has ended. Returns false if it has been condemned. */
+  release(): boolean {
+    return this.#change(ENDED, REVOKED);
   }
 
   #change(from: number, to: number): boolean {

@@ -3,11 +3,14 @@
  * hands each incoming post to its seat.
  */
 import type { EventLoopUtilization } from 'node:perf_hooks';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Transferable, Worker } from 'node:worker_threads';
 import { isGuest } from '../../../src/adapters/guest.ts';
 import { type Posted, postMessages, receivedMessages } from '../message-packing.ts';
 import type { FromWorker, ThreadRole, ToWorker } from '../worker-messages.ts';
 import type { StartedThread } from './engine-workers.ts';
+import type { PoolLimits } from './limits.ts';
+import type { Seat } from './seat.ts';
 import {
   ACTIVITY,
   type DirectMessage,
@@ -19,6 +22,20 @@ import {
 
 /** How often a thread that is to end tries again to evict its volumes. */
 const EVICT_RETRY_MS = 2;
+/** A thread is terminated when it has been stuck in an ended volume for this long. It gets longer if others would fail. */
+const RELEASE_TIMEOUT_MS = { alone: 500, shared: 10_000 };
+const RELEASE_LOOK_MS = 10;
+/** A thread is settled once it has been kept for this long without a new claim. */
+const SETTLED_MS = 30_000;
+
+export interface WriterThreads {
+  readonly writers: readonly SqlThread[];
+  readonly limits: PoolLimits;
+  /** True if a thread is starting, or another may be started. */
+  readonly canGrow: boolean;
+  /** Makes sure that threads are starting for this many volumes, as far as the limits allow. */
+  grow(volumes: number): void;
+}
 
 export interface Occupant {
   /** True if the volume is at rest, has no work, and could have another seat at once. */
@@ -33,8 +50,12 @@ export interface Occupant {
 export class SqlThread {
   /** Resolves with the cause. */
   readonly exited: Promise<unknown>;
-  /** The seats that have been sent the start of an interactive transaction, and have not rested since. */
+  /** The seats that have been sent work that is expected to keep the thread, and have not rested since. */
   readonly reservations = new Set<number>();
+  /** The seats that have been invited to take turns with others, and have not rested since. */
+  readonly guests = new Set<number>();
+  /** True while the thread is set aside for volumes that cannot rest (shared-turns.ts). */
+  isShared = false;
   /** The share of the latest interval in which the thread was not waiting for messages. */
   load = 0;
   /** The last time at which the other threads would not have been enough. */
@@ -43,17 +64,25 @@ export class SqlThread {
   readonly #isForOneVolume: boolean;
   readonly #activity = new Int32Array(new SharedArrayBuffer(4 * Object.keys(ACTIVITY).length));
   readonly #occupants = new Map<number, Occupant>();
+  readonly #claimAge = new Age();
+  readonly #turnAge = new Age();
+  /** The age of the claim in real time. The other two are on the dispatcher's clock. */
+  readonly #realClaimAge = new Age();
   #state: 'starting' | 'ready' | 'ending' = 'starting';
   #outbox: ToThread[] = [];
   #addressedSeat = 0;
   #lastSeat = 0;
-  #seenClaim = 0;
-  #seenAtMs = 0;
+  #unreleasedSeats = 0;
+  #keptMs = 0;
   #utilization: EventLoopUtilization | undefined;
 
-  constructor({ worker, loaded }: StartedThread, role: ThreadRole, isForOneVolume: boolean) {
+  constructor(
+    { worker, loaded }: StartedThread,
+    role: ThreadRole,
+    { threadPerVolume, maxStallMs }: PoolLimits,
+  ) {
     this.#worker = worker;
-    this.#isForOneVolume = isForOneVolume;
+    this.#isForOneVolume = threadPerVolume;
     let cause: unknown = new Error('the SQL worker has stopped');
     worker.on('message', (posted: Posted<FromThread>) => this.#receive(receivedMessages(posted)));
     worker.on('error', (error) => {
@@ -73,7 +102,7 @@ export class SqlThread {
     void loaded.then(() => {
       if (this.#state === 'starting') this.#state = 'ready';
     });
-    worker.postMessage({ kind: 'thread', role, activity: this.#activity } satisfies ThreadSetup);
+    worker.postMessage({ kind: 'thread', role, activity: this.#activity, maxStallMs } satisfies ThreadSetup);
   }
 
   get state(): 'starting' | 'ready' | 'ending' {
@@ -100,20 +129,46 @@ export class SqlThread {
     return Atomics.load(this.#activity, ACTIVITY.isSlow) === 1;
   }
 
+  get claims(): number {
+    return Atomics.load(this.#activity, ACTIVITY.claims);
+  }
+
+  get isDraining(): boolean {
+    return Atomics.load(this.#activity, ACTIVITY.isDraining) === 1;
+  }
+
+  /** True if the last two measurements have found the same claim. */
+  get isKept(): boolean {
+    return this.#keptMs > 0;
+  }
+
+  get isSettled(): boolean {
+    return this.#keptMs >= SETTLED_MS;
+  }
+
+  /** True if a volume with a reservation keeps the thread. */
+  get isKeptAsExpected(): boolean {
+    return this.isSlow && this.reservations.has(Atomics.load(this.#activity, ACTIVITY.seat));
+  }
+
   get isIdle(): boolean {
+    if (this.#unreleasedSeats > 0) return false;
     for (const occupant of this.#occupants.values()) if (!occupant.isIdle()) return false;
     return true;
   }
 
   /** Returns the time since this method first saw the current claim, or 0 if there is none. */
   heldMs(nowMs: number): number {
-    const claim = Atomics.load(this.#activity, ACTIVITY.claim);
-    if (claim === 0 || claim !== this.#seenClaim) this.#seenAtMs = nowMs;
-    this.#seenClaim = claim;
-    return nowMs - this.#seenAtMs;
+    return this.#claimAge.of(Atomics.load(this.#activity, ACTIVITY.claim), nowMs);
   }
 
-  measureLoad(): void {
+  /** Returns the same for the current turn. */
+  turnMs(nowMs: number): number {
+    return this.#turnAge.of(Atomics.load(this.#activity, ACTIVITY.turn), nowMs);
+  }
+
+  measure(nowMs: number): void {
+    this.#keptMs = this.#realClaimAge.of(Atomics.load(this.#activity, ACTIVITY.claim), nowMs);
     const before = this.#utilization;
     const now = this.#worker.performance.eventLoopUtilization();
     this.#utilization = now;
@@ -132,6 +187,7 @@ export class SqlThread {
   remove(seat: number): void {
     this.#occupants.delete(seat);
     this.reservations.delete(seat);
+    this.guests.delete(seat);
     this.#queue({ kind: 'leave', seat });
     if (this.#isForOneVolume) this.end();
   }
@@ -140,6 +196,33 @@ export class SqlThread {
     if (seat !== this.#addressedSeat) this.#queue({ kind: 'to', seat });
     this.#addressedSeat = seat;
     this.#queue(message);
+  }
+
+  /** Lets the thread claim the seat beside others, for the messages that have been sent. */
+  invite(seat: number): void {
+    this.isShared = true;
+    this.neededAtMs = performance.now();
+    this.guests.add(seat);
+    this.#queue({ kind: 'invite', seat });
+  }
+
+  /** Resolves when the thread has given back a seat that ended while in use, or has exited. */
+  async whenReleased(id: number, seat: Seat<ToWorker>, use: 'claimed' | 'tidying'): Promise<void> {
+    this.#unreleasedSeats += 1;
+    const watch = async (): Promise<void> => {
+      for (let stuckMs = 0; !seat.isReleased && this.#state !== 'ending'; ) {
+        await sleep(RELEASE_LOOK_MS, undefined, { ref: false });
+        const cell = (index: number): number => Atomics.load(this.#activity, index);
+        // Another volume's long statement is no reason to terminate the thread.
+        if (use === 'tidying' || (cell(ACTIVITY.turn) !== 0 && cell(ACTIVITY.seat) === id))
+          stuckMs += RELEASE_LOOK_MS;
+        const isAlone = use === 'claimed' && this.claims <= 1;
+        if (stuckMs >= RELEASE_TIMEOUT_MS[isAlone ? 'alone' : 'shared'] && seat.condemn()) this.terminate();
+      }
+      if (!seat.isReleased) await this.exited;
+    };
+    await Promise.race([watch(), this.exited]);
+    this.#unreleasedSeats -= 1;
   }
 
   postNow(message: DirectMessage, transfers: readonly Transferable[] = []): void {
@@ -163,7 +246,7 @@ export class SqlThread {
     attempt();
   }
 
-  /** A volume that the thread is using fails. */
+  /** The volumes that the thread has claimed fail. */
   terminate(): void {
     this.#state = 'ending';
     void this.#worker.terminate();
@@ -183,6 +266,28 @@ export class SqlThread {
   #receive(messages: readonly FromThread[]): void {
     const report = messages.at(-1) as SeatReport;
     if (this.#isForOneVolume) this.neededAtMs = performance.now();
+    if (report.rest !== null) this.guests.delete(report.seat);
     this.#occupants.get(report.seat)?.receive(messages.slice(0, -1) as FromWorker[], report);
   }
+}
+
+/** Measures for how long a number other than 0 has stayed the same. */
+class Age {
+  #seen = 0;
+  #seenAtMs = 0;
+
+  of(value: number, nowMs: number): number {
+    if (value === 0 || value !== this.#seen) this.#seenAtMs = nowMs;
+    this.#seen = value;
+    return nowMs - this.#seenAtMs;
+  }
+}
+
+export function least(
+  threads: readonly SqlThread[],
+  measure: (thread: SqlThread) => number,
+): SqlThread | undefined {
+  let best: SqlThread | undefined;
+  for (const thread of threads) if (best === undefined || measure(thread) < measure(best)) best = thread;
+  return best;
 }

@@ -6,10 +6,10 @@ import { brokenError } from '../outcome.ts';
 import { processMemoryBudget } from '../wasm/memory-budget.ts';
 import type { ThreadRole } from '../worker-messages.ts';
 import { AwakeVolumes } from './awake-volumes.ts';
-import { Dispatcher, least } from './dispatcher.ts';
+import { Dispatcher } from './dispatcher.ts';
 import type { EngineWorkers } from './engine-workers.ts';
 import { DEFAULT_POOL_LIMITS, type PoolLimits } from './limits.ts';
-import { SqlThread } from './sql-thread.ts';
+import { least, SqlThread, type WriterThreads } from './sql-thread.ts';
 
 export interface PoolStatus {
   readonly writers: number;
@@ -21,6 +21,7 @@ export interface PoolStatus {
   readonly moves: number;
   readonly wakes: number;
   readonly refusals: number;
+  readonly sharedTurns: number;
 }
 
 const TICK_MS = 500;
@@ -29,17 +30,17 @@ const UNNEEDED_MS = 30_000;
 const NEEDED_LOAD = 0.2;
 /** A start takes a core for a quarter of a second, and the need may have passed by then. */
 const MAX_STARTING = 2;
-/** A volume gets its first reader even beyond this. It keeps a writer thread during its reads, which bounds those. */
+/** A volume gets its first reader even beyond this, up to as many more as there may be writer threads. */
 const MAX_READERS = 16;
 /** The operator is warned, at most once in the interval, when this share of the writer threads is in use. */
 const WARNING_SHARE = 0.8;
 const WARNING_INTERVAL_MS = 600_000;
 
-export class ThreadPool {
+export class ThreadPool implements WriterThreads {
+  readonly limits: PoolLimits;
   readonly dispatcher: Dispatcher;
   readonly awake: AwakeVolumes;
   readonly #workers: EngineWorkers;
-  readonly #limits: PoolLimits;
   readonly #onScarce: (status: PoolStatus) => void;
   readonly #threads: Record<ThreadRole, readonly SqlThread[]> = { writer: [], reader: [] };
   readonly #timer = setInterval(() => this.tick(performance.now()), TICK_MS).unref();
@@ -52,21 +53,27 @@ export class ThreadPool {
     onScarce: (status: PoolStatus) => void = () => {},
   ) {
     this.#workers = workers;
-    this.#limits = { ...DEFAULT_POOL_LIMITS, ...limits };
+    this.limits = { ...DEFAULT_POOL_LIMITS, ...limits };
     this.#onScarce = onScarce;
-    this.dispatcher = new Dispatcher(this, this.#limits.maxWaitMs);
-    this.awake = new AwakeVolumes(this.#limits);
+    this.dispatcher = new Dispatcher(this);
+    this.awake = new AwakeVolumes(this.limits);
   }
 
   get writers(): readonly SqlThread[] {
     return this.#threads.writer;
   }
 
+  get canGrow(): boolean {
+    return (
+      this.writers.length < this.limits.maxSqlThreads || this.writers.some(({ state }) => state !== 'ready')
+    );
+  }
+
   get status(): PoolStatus {
-    const { moves, refusals, waiting } = this.dispatcher;
+    const { moves, refusals, sharedTurns, waiting } = this.dispatcher;
     return {
       writers: this.writers.length,
-      maxWriters: this.#limits.maxSqlThreads,
+      maxWriters: this.limits.maxSqlThreads,
       readers: this.#threads.reader.length,
       spares: this.#workers.spares,
       awakeVolumes: this.awake.size,
@@ -74,6 +81,7 @@ export class ThreadPool {
       moves,
       wakes: this.awake.wakes,
       refusals,
+      sharedTurns,
     };
   }
 
@@ -84,7 +92,7 @@ export class ThreadPool {
   }
 
   grow(volumes: number): void {
-    const { maxSqlThreads, threadPerVolume } = this.#limits;
+    const { maxSqlThreads, threadPerVolume } = this.limits;
     const live = this.writers.filter(({ state }) => state !== 'ending');
     const starting = live.filter(({ state }) => state === 'starting').length;
     if (this.#isClosed || starting >= Math.min(volumes, MAX_STARTING)) return;
@@ -101,20 +109,22 @@ export class ThreadPool {
     const hasMemory = live.length === 0 || this.#workers.spares > 0 || processMemoryBudget.hasRoomForThread;
     const hasRoom = hasMemory && live.length < MAX_READERS;
     if (this.#isClosed) return null;
-    if (this.#limits.threadPerVolume && hasRoom) return this.#start('reader');
+    if (this.limits.threadPerVolume && hasRoom) return this.#start('reader');
     const freed = live.find((thread) => thread.isIdle && thread.evictAll());
     if (freed !== undefined) return freed.state === 'ending' ? this.#start('reader') : freed;
-    return hasRoom || (isFirst && hasMemory) ? this.#start('reader') : null;
+    return hasRoom || (isFirst && hasMemory && live.length < MAX_READERS + this.limits.maxSqlThreads)
+      ? this.#start('reader')
+      : null;
   }
 
   /** A timer calls this. */
   tick(nowMs: number): void {
     this.awake.tick(nowMs);
-    for (const thread of this.#threads.reader) if (thread.seats === 0) thread.end();
+    for (const thread of this.#threads.reader) if (thread.seats === 0 && thread.isIdle) thread.end();
     const ready = this.writers.filter(({ state }) => state === 'ready');
     const claimed = ready.filter(({ isClaimed }) => isClaimed).length;
     if (
-      claimed >= WARNING_SHARE * this.#limits.maxSqlThreads &&
+      claimed >= WARNING_SHARE * this.limits.maxSqlThreads &&
       nowMs - this.#warnedAtMs >= WARNING_INTERVAL_MS
     ) {
       this.#warnedAtMs = nowMs;
@@ -122,12 +132,13 @@ export class ThreadPool {
     }
     const shared = ready.filter(({ takesSeats }) => takesSeats);
     for (const thread of shared) {
-      thread.measureLoad();
+      thread.measure(nowMs);
       if (thread.load >= NEEDED_LOAD || thread.isSlow) thread.neededAtMs = nowMs;
     }
-    this.dispatcher.noteLoads();
+    this.dispatcher.tick();
+    if (shared.every(({ isShared, isKept }) => isShared || isKept)) this.#addFreeWriter();
     // The first free thread stays, and takes the volumes of the others.
-    const further = shared.filter(({ isClaimed }) => !isClaimed).slice(1);
+    const further = shared.filter(({ isClaimed, isShared }) => !isClaimed && !isShared).slice(1);
     const unneeded = further.findLast((thread) => nowMs - thread.neededAtMs >= UNNEEDED_MS && thread.isIdle);
     if (unneeded?.evictAll() === true) unneeded.end();
   }
@@ -139,12 +150,23 @@ export class ThreadPool {
     return this.#workers.close();
   }
 
+  /** Starts a thread for the volumes that have none, before they ask for it. */
+  #addFreeWriter(): void {
+    const claims = this.writers.reduce((sum, { claims }) => sum + claims, 0);
+    const isWanted = this.awake.size > claims || this.writers.some(({ isShared }) => isShared);
+    if (claims > 0 && isWanted && !this.limits.threadPerVolume) this.grow(1);
+  }
+
   #start(role: ThreadRole): SqlThread {
-    const started = this.#workers.take();
-    const thread = new SqlThread(started, role, this.#limits.threadPerVolume);
+    // A long read keeps its writer thread too, and the other volumes need the spare more urgently.
+    if (role === 'reader' && this.#workers.spares > 0 && this.writers.every(({ isClaimed }) => isClaimed))
+      this.#addFreeWriter();
+    const started = this.#workers.take(role === 'writer' && this.writers.length > 0);
+    const thread = new SqlThread(started, role, this.limits);
     this.#threads[role] = [...this.#threads[role], thread];
     void thread.exited.then((cause) => {
       this.#threads[role] = this.#threads[role].filter((other) => other !== thread);
+      this.dispatcher.watch();
       // If threads cannot start at all, clients must learn why.
       if (!thread.hasHadSeat && this.writers.length === 0) this.dispatcher.refuseUnseated(brokenError(cause));
     });

@@ -1,5 +1,5 @@
 /** Finds out whether a core's connections allow a rest, and what has changed since the last, without visiting them all. */
-import type { ClientState, VolumeMemory } from '../client-memory.ts';
+import { type ClientState, isSameState, type VolumeMemory } from '../client-memory.ts';
 import type { Rest } from '../thread-messages.ts';
 import type { Connection } from './connection.ts';
 
@@ -24,18 +24,18 @@ export class RestTracker {
   /** Returns null if a connection needs this thread. No batch may be running. */
   tryRest(memory: VolumeMemory): RestingState | null {
     if (this.#obstacle?.needsThread === true) return null;
-    const clients: ClientState[] = [];
     for (const connection of this.#used) {
       this.#obstacle = connection.needsThread ? connection : null;
       if (this.#obstacle !== null) return null;
-      clients.push(connection.state);
+    }
+    const clients: ClientState[] = [];
+    for (const connection of this.#used) {
+      const state = connection.takeChangedState();
+      if (state !== null) clients.push(state);
     }
     this.#used.clear();
     const before = this.#reported;
     this.#reported = memory;
-    const isSame = (Object.keys(memory) as (keyof VolumeMemory)[]).every(
-      (key) => memory[key] === before?.[key],
-    );
-    return { clients, memory: isSame ? null : memory };
+    return { clients, memory: isSameState(memory, before) ? null : memory };
   }
 }

@@ -26,6 +26,7 @@ const COUNTERS = [
 ] as const;
 
 export class SeatedCore {
+  readonly id: number;
   readonly host: SeatHost;
   readonly cache: CacheView;
   inbox: ToWorker[] = [];
@@ -37,11 +38,19 @@ export class SeatedCore {
   readonly #published: number[] = COUNTERS.map(() => 0);
 
   constructor({ seat, cell, shared, cache, volume, restoration }: SeatSetup, thread: ThreadServices) {
+    this.id = seat;
     this.#setup = { volume, restoration };
     this.#claim = new SeatClaim(cell);
     this.#shared = new SharedState(shared);
     this.cache = openCacheView(cache, () => thread.takePosts());
     this.host = new SeatHost(seat, this.#shared, thread, () => this.#deliver());
+  }
+
+  get hasWaitingClient(): boolean {
+    const { inbox, host, core } = this;
+    return (
+      core?.hasReady === true || host.pageResponses.length > 0 || inbox.some(({ kind }) => kind !== 'news')
+    );
   }
 
   claim(): boolean {
@@ -50,7 +59,8 @@ export class SeatedCore {
   }
 
   /** Gives the claimed volume one time slice, and posts its output. After 'broken', the thread must do nothing more. */
-  turn(lib: SqliteLibrary, role: ThreadRole, takesMessages: boolean): 'rested' | 'busy' | 'broken' {
+  turn(lib: SqliteLibrary, role: ThreadRole, takesMessages: boolean): 'rested' | 'busy' | 'ended' | 'broken' {
+    if (this.#claim.hasEnded) return this.#abandon();
     const { host } = this;
     host.lap();
     this.core ??= this.#build(lib, role);
@@ -62,29 +72,32 @@ export class SeatedCore {
     const state = core.tryRest();
     if (state === null) {
       host.flush();
-      return 'busy';
+      return this.#claim.hasEnded ? this.#abandon() : 'busy';
     }
     host.countWork();
     const number = this.#claim.rest();
-    if (number === null) return 'broken';
+    if (number === null) return this.#abandon();
     host.report({ number, clients: state.clients, memory: state.memory });
     return 'rested';
   }
 
-  /** Moves the pages of a volume at rest to its shared cache, where its next seat finds them. Returns false if it is too early. */
-  tidy(): boolean {
+  /** Moves the pages of a volume at rest to its shared cache, where its next seat finds them. */
+  tidy(): 'done' | 'early' | 'broken' {
     const { core } = this;
-    if (core?.isDurable === false) return false;
-    if (core === null || !this.#claim.beginTidying()) return true;
+    if (core?.isDurable === false) return 'early';
+    if (core === null || !this.#claim.beginTidying()) return 'done';
     core.tidy();
     this.#shared.set('submittedPages', 0);
-    this.#claim.endTidying();
-    return true;
+    return this.#claim.endTidying() ? 'done' : 'broken';
   }
 
   close(): void {
     this.core?.closeHandles();
     this.cache.close();
+  }
+
+  #abandon(): 'ended' | 'broken' {
+    return this.core?.abandon() !== false && this.#claim.release() ? 'ended' : 'broken';
   }
 
   #build(lib: SqliteLibrary, role: ThreadRole): EngineCore {

@@ -18,7 +18,7 @@ it('a spare thread is started soon after one was taken', async () => {
 });
 
 it('two threads are started in advance on request', async () => {
-  const workers = new EngineWorkers(engineWorkerUrl, 60_000);
+  const workers = new EngineWorkers(engineWorkerUrl, false);
   onTestFinished(() => workers.close());
   await workers.whenReady(2);
   // Thread ids rise, so a thread with a lower id was started earlier.

@@ -22,6 +22,8 @@ const RESERVE_BYTES = 16 * MIB;
 interface HeapUser {
   /** Returns false, and changes nothing, if the current instance is still needed. */
   replaceLibrary(lib: SqliteLibrary): boolean;
+  /** A shared thread would always need its instance, so it gets no further transactions while it is draining. */
+  setDraining(isDraining: boolean): void;
 }
 
 export class HeapRenewal {
@@ -67,11 +69,13 @@ export class HeapRenewal {
       if (this.#share.isScarce || performance.now() >= dueMs) await this.#tryToReplace(user);
       await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
     }
+    user.setDraining(false);
     this.#isWatching = false;
   }
 
   async #tryToReplace(user: HeapUser): Promise<void> {
     this.#replacement ??= await SqliteLibrary.load(this.#module, this.#share);
+    user.setDraining(true);
     if (!user.replaceLibrary(this.#replacement)) return;
     this.#library = this.#replacement;
     this.#replacement = null;

@@ -36,10 +36,57 @@ export const POOL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'ended-seat-rests',
-    rule: 'A thread that is going to be terminated serves no other volume.',
+    rule: 'A seat that has ended is released, and does not rest.',
     arena: 'seats',
     edits: [
       { file: 'compute-node/engine/pool/seat.ts', find: '? this.#rest : null', replace: '? this.#rest : 0' },
+    ],
+  },
+  {
+    name: 'condemned-seat-released',
+    rule: 'A thread that is going to be terminated serves no other volume.',
+    arena: 'seats',
+    edits: [
+      {
+        file: 'compute-node/engine/pool/seat.ts',
+        find: 'return this.#change(ENDED, REVOKED);',
+        replace: 'return this.#change(ENDED, REVOKED) || true;',
+      },
+    ],
+  },
+  {
+    name: 'uninvited-seat-claimed',
+    rule: 'A thread claims a seat beside another only by invitation.',
+    arena: 'moves',
+    hint: { title: 'by invitation' },
+    edits: [
+      {
+        file: 'compute-node/engine/worker/thread-loop.ts',
+        find: 'this.#claimed.size === 0 ? this.#waiting',
+        replace: 'this.#ready.size === 0 ? this.#waiting',
+      },
+    ],
+  },
+  {
+    name: 'ended-volume-stops-thread',
+    rule: 'The end of a volume does not fail the others in its thread.',
+    arena: 'moves',
+    hint: { title: 'leaves a shared thread' },
+    edits: [
+      {
+        file: 'compute-node/engine/worker/core.ts',
+        find: 'for (const connection of this.#connections.values()) this.#disconnect(connection);',
+        replace: 'this.#hasFailed = true;',
+      },
+    ],
+  },
+  {
+    name: 'renewed-state-unreported',
+    rule: "A new client's state is reported even if it equals that of the last.",
+    arena: 'moves',
+    hint: { title: 'renewal' },
+    edits: [
+      { file: 'compute-node/engine/worker/connection.ts', find: '    this.#reported = null;\n', replace: '' },
     ],
   },
   {

@@ -42,7 +42,9 @@ async function behindNeighbour(isSlow: boolean, maxSqlThreads = 8) {
   await vi.advanceTimersByTimeAsync(0);
   const activity = activities[0]!;
   activity[ACTIVITY.claim] = 1;
+  activity[ACTIVITY.turn] = 1;
   activity[ACTIVITY.isSlow] = Number(isSlow);
+  pool.dispatcher.watch();
   const seatsAfter = async (ms: number): Promise<number[]> => {
     await vi.advanceTimersByTimeAsync(ms);
     return pool.writers.map(({ seats }) => seats);

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { exploreSeat } from '../../../../support/seat-interleavings.ts';
 
-it('runs each message once, in every order of claim, rest, tidying, revoke and end', () => {
+it('runs each message once, in every order of claim, rest, tidying, revoke, end and release', () => {
   const { states, outcomes } = exploreSeat();
   expect(outcomes).toEqual(new Set([null, 'revoked', 'free', 'claimed', 'tidying']));
   expect(states).toBeGreaterThan(500);
