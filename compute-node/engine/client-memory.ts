@@ -8,6 +8,8 @@ export interface Changes {
   readonly total: bigint;
 }
 
+export type PragmaValues = Readonly<Record<string, bigint>>;
+
 export interface ClientMemory {
   /** The highest CPL that the client has written or seen. */
   readonly seenLsn: Lsn;
@@ -20,6 +22,8 @@ export interface ClientMemory {
   readonly foreignKeys: boolean | null;
   /** The argument of `PRAGMA auto_vacuum`, which takes effect at the next VACUUM. */
   readonly autoVacuum?: string | null;
+  /** See carried-pragmas.ts. */
+  readonly pragmas?: PragmaValues | null;
 }
 
 /** All state of a connection that needs no particular thread. */

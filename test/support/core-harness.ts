@@ -175,14 +175,15 @@ export class CoreHarness {
     return core;
   }
 
-  /** Replaces the core as a move to another thread does, if it is at rest. */
-  #move(): void {
+  /** Replaces the core as a move to another thread does, or returns false if it is not at rest. */
+  move(): boolean {
     const state = this.core.isDurable && this.#responses.length === 0 ? this.core.tryRest() : null;
-    if (state === null) return;
+    if (state === null) return false;
     this.#carried.noteRest({ number: 0, ...state });
     this.core.tidy();
     assert(this.core.closeHandles(), 'a core at rest could not close its handles');
     this.core = this.#startCore();
+    return true;
   }
 
   static async create(
@@ -235,7 +236,7 @@ export class CoreHarness {
     this.#lastRun += 1;
     this.outputs.set(this.#lastRun, { events: [], lsn: 0, needsConfirmation: [], bytes: 0, done: null });
     this.#runConnections.set(this.#lastRun, connection);
-    if (process.env.TIDEMARK_TEST_MOVES === '1') this.#move();
+    if (process.env.TIDEMARK_TEST_MOVES === '1') this.move();
     this.core.accept({ kind: 'run', connection, run: this.#lastRun, source });
     return this.#lastRun;
   }

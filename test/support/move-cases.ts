@@ -35,6 +35,17 @@ export const MOVE_CASES: Readonly<Record<string, (tenants: Tenants) => Promise<v
     same(await run('PRAGMA busy_timeout'), [7n]);
   },
 
+  async 'PRAGMA settings outlast a sleep, and reach no other client'(tenants) {
+    const { run, engine, connection } = await tenants.open();
+    await run('PRAGMA journal_size_limit = 9007199254740993');
+    await run('PRAGMA query_only = ON');
+    await tenants.sleep();
+    await rejects(run('DELETE FROM t'), /SQLITE_READONLY/);
+    same([await run('PRAGMA journal_size_limit'), connection.hasState], [[9007199254740993n], true]);
+    await connection.close();
+    await valuesOf(await engine.connect({ readonly: false }), 'DELETE FROM t');
+  },
+
   async 'a requested auto_vacuum waits for its VACUUM'(tenants) {
     const { run } = await tenants.open();
     await run('PRAGMA auto_vacuum = FULL');

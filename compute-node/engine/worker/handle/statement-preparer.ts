@@ -184,6 +184,7 @@ export class StatementPreparer {
   /** Returns the engine's result for the PRAGMA that SQLite is preparing, or null to leave it to SQLite. */
   pragma(name: string, argument: string | null): PragmaResult | null {
     if (this.#authorizer.isBypassed) return null;
+    if (argument !== null) this.#authorizer.pragmas.noteOnMain(name);
     // Applications send this on close. It may run ANALYZE, which requires the schema role.
     if (name === 'optimize' && this.#handle.role !== 'schema')
       return { kind: 'value', column: '', value: null };

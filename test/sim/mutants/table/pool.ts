@@ -129,6 +129,32 @@ export const POOL_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: 'pragmas-forgotten',
+    rule: "A client's PRAGMA settings follow it.",
+    arena: 'moves',
+    hint: { title: 'PRAGMA settings' },
+    edits: [
+      {
+        file: 'compute-node/engine/worker/handle/carried-pragmas.ts',
+        find: 'this.#isApplied = false;',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'pragmas-inherited',
+    rule: "A handle with a client's PRAGMA settings serves no other.",
+    arena: 'moves',
+    hint: { title: 'PRAGMA settings' },
+    edits: [
+      {
+        file: 'compute-node/engine/worker/handle/sql-handle.ts',
+        find: 'this.isClean && !this.leavesTrace',
+        replace: 'this.isClean',
+      },
+    ],
+  },
+  {
     name: 'lost-transaction-forgotten',
     rule: 'Statements of a lost transaction are still refused after a move.',
     arena: 'moves',

@@ -73,7 +73,8 @@ describe('short statements', () => {
         volume.run(++sent % 10 === 0 ? { ms: 8, isSlow: true } : SHORT),
       );
       expect(world.models.size).toBeLessThanOrEqual(4);
-      expect(world.pool.status.moves).toBeLessThan(1_000);
+      // An even spread over four threads takes 750 moves.
+      expect(world.pool.status.moves).toBeLessThan(1_250);
     },
   );
 

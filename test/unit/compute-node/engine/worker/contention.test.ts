@@ -45,6 +45,14 @@ describe('a contended statement', () => {
     expect(h.rows(a, 'SELECT n FROM counter')).toEqual([[3n], [0n]]);
   });
 
+  it('stays contended after a move', async () => {
+    const { h, a, b, c, next } = await afterConflict();
+    for (const client of [a, b, c]) h.ok(client, 'ROLLBACK');
+    expect(h.move()).toBe(true);
+    for (const client of [a, b]) h.ok(client, 'BEGIN CONCURRENT');
+    expect([next(a).result()?.rows, next(b).result()]).toEqual([[[2n]], undefined]);
+  });
+
   it('does not hold up other arguments, or a transaction that already has a turn', async () => {
     const { a, b, next } = await afterConflict();
     next(a, 1n);
