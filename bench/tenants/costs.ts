@@ -81,11 +81,12 @@ export async function responseTimes({ own, target }: TenantCluster): Promise<Nam
     const text = await response.text();
     if (!response.ok) throw new Error(`${path} responded with status ${response.status}: ${text}`);
   };
+  let at = await primaryOf(own, target);
   const failOver = async (): Promise<void> => {
-    const at = await primaryOf(own, target);
     const primary = new AdminDriver({ ...target, httpOrigin: own.computeUrls[at]! });
     await primary.json('POST', `/-/volumes/${target.volume}/failover`, {}).finally(() => primary.close());
-    await request({ ...target, httpOrigin: own.computeUrls[1 - at]! }, 'INSERT INTO notes DEFAULT VALUES');
+    at = 1 - at;
+    await request({ ...target, httpOrigin: own.computeUrls[at]! }, 'INSERT INTO notes DEFAULT VALUES');
   };
   const times = {
     'health of a storage node': await medianMs(PROBES, () => totalsStatusOf(own.nodes[0]!)),
@@ -94,7 +95,7 @@ export async function responseTimes({ own, target }: TenantCluster): Promise<Nam
     'planned failover and a write': await medianMs(FAILOVERS, failOver),
   };
   // Each compute node with an open volume sends heartbeats, so the idle costs are comparable only with one such node.
-  if ((await primaryOf(own, target)) !== 0) await failOver();
+  if (at !== 0) await failOver();
   return times;
 }
 
