@@ -10,8 +10,8 @@ import type { TenantCluster } from './tenant-cluster.ts';
 
 /** A clone inherits the second page, and has its own name in the fourth. */
 const RANGE = { pg: toPgIndex(0), firstPage: toPageNumber(1), pageCount: 4 };
-/** Each volume has been opened once. */
-const RUN = toRunId(1);
+/** Each volume has been opened once, so it is still in its first run. */
+const RUN = toRunId(0);
 const TIMEOUT_MS = 30_000;
 
 /** Notes the digest of each volume at `witness`. Returns a function that counts a node's missing or wrong copies. */
