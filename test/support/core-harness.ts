@@ -92,6 +92,8 @@ export class CoreHarness {
   holdsPages = false;
   /** How often the core has blocked on a page. */
   blockings = 0;
+  /** Called when the core blocks on a page. */
+  onBlock: () => void = () => {};
   /** Called when a batch has ended. */
   onDone: (run: number) => void = () => {};
   /** Called before every response to a page request. */
@@ -143,6 +145,7 @@ export class CoreHarness {
       flush: () => {},
       takeMessages: () => this.onTakeMessages(),
       nextPageResponse: (timeoutMs) => {
+        if (timeoutMs > 0) this.onBlock();
         if (timeoutMs > 0) this.blockings += 1;
         else if (this.holdsPages) return null;
         if (this.#responsesAtMs > this.nowMs)

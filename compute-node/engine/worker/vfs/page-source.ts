@@ -7,7 +7,7 @@
  * 2. Buffered messages are flushed before the thread blocks, so that no response or MTR waits for a page.
  * 3. A failed fetch returns an error, never an older page.
  */
-import { TidemarkError } from '../../../../src/base/errors.ts';
+import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import { type Lsn, toLsn } from '../../../../src/log/lsn.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import type { SqlFailure } from '../../api.ts';
@@ -103,10 +103,15 @@ export class PageSource {
   /** Blocks while any of the pages is in flight, until no response has arrived for `patienceMs`. */
   awaitPreloaded(pages: readonly number[], patienceMs: number): void {
     this.sendGroup();
-    while (pages.some((page) => this.#pending.has(page))) {
-      const response = this.#host.nextPageResponse(patienceMs);
-      if (response === null) return;
-      this.take(response);
+    try {
+      while (pages.some((page) => this.#pending.has(page))) {
+        const response = this.#host.nextPageResponse(patienceMs);
+        if (response === null) return;
+        this.take(response);
+      }
+    } catch (error) {
+      // The volume has ended. A failure here would also stop the thread's other volumes.
+      if (!isTidemarkError(error, 'UNAVAILABLE')) throw error;
     }
   }
 
