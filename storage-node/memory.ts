@@ -1,6 +1,6 @@
 /** Divides the memory of a storage process among its nodes and their budgets, and keeps its heap small. */
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { governHeapGrowth } from '../src/adapters/heap-growth.ts';
+import { expectLiveData, governHeapGrowth } from '../src/adapters/heap-growth.ts';
 import { MIB } from '../src/base/limits.ts';
 import { type CoreLimits, DEFAULT_CORE_LIMITS } from './core/api/limits.ts';
 
@@ -29,6 +29,9 @@ const ITEM_BYTES = 2_500;
 const ITEMS_MEMORY_SHARE = 1 / 3;
 const ITEMS_HEAP_SHARE = 3 / 4;
 
+/** A start needs about this much heap for each part of the hard state. */
+const PART_HEAP_BYTES = 7 * MIB;
+
 /** Returns the smallest memory in which a process with this many storage nodes works. */
 export function minStorageMemoryBytes(nodes: number): number {
   return BASE_BYTES + nodes * MIN_NODE_BYTES;
@@ -52,6 +55,12 @@ export function planStorageMemory(
     },
     hasLargeBuffers: scale === 1,
   };
+}
+
+/** Spares a starting node the full collections of a heap that grows with its hard state. */
+export function expectHardState(partCount: number, { coreLimits }: StorageMemoryPlan): void {
+  // The heap can reach more than twice the announced size before it is collected.
+  expectLiveData(Math.min(partCount * PART_HEAP_BYTES, (coreLimits.maxItems * ITEM_BYTES) / 2));
 }
 
 /**

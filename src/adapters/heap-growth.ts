@@ -25,14 +25,18 @@ const HEADROOM_LASTS_MS = 10_000;
 
 type Collection = PerformanceEntry & { readonly detail: NodeGCPerformanceDetail };
 
-let isGoverned = false;
+/** The normal growth, or null in a process that Tidemark does not own. */
+let governedPercent: number | null = null;
+/** The live data that has been announced since the last full collection, and when. */
+let expectedBytes = 0;
+let expectedAtMs = 0;
 
 /** `wantedPercent` is the normal growth over the live heap after a full GC. Only the first call has effect. */
 export function governHeapGrowth(wantedPercent: number): void {
-  if (isGoverned) return;
-  isGoverned = true;
+  if (governedPercent !== null) return;
   const isSmall = memoryAllowance().scale < 1;
   const usualPercent = isSmall ? SMALL_GROWTH_PERCENT : wantedPercent;
+  governedPercent = usualPercent;
   // Keep the young generation of every thread at its initial size.
   if (isSmall) setFlagsFromString('--semi-space-growth-factor=1');
   growBy(usualPercent);
@@ -44,7 +48,10 @@ export function governHeapGrowth(wantedPercent: number): void {
   new PerformanceObserver((list) => {
     for (const { startTime, detail } of list.getEntries() as Collection[]) {
       if (detail.kind !== constants.NODE_PERFORMANCE_GC_MAJOR) continue;
-      if (startTime - lastMs < TOO_SOON_MS) {
+      if (expectedBytes > 0 && startTime >= expectedAtMs) {
+        expectedBytes = 0;
+        growBy(usualPercent);
+      } else if (expectedBytes === 0 && startTime - lastMs < TOO_SOON_MS) {
         const percent = Math.round(
           (100 * scaledToMemory(HEADROOM_BYTES)) / getHeapStatistics().used_heap_size,
         );
@@ -55,6 +62,18 @@ export function governHeapGrowth(wantedPercent: number): void {
       lastMs = startTime;
     }
   }).observe({ entryTypes: ['gc'] });
+}
+
+/**
+ * Announces data that is about to be loaded and will stay. The next full collection then leaves room for all of it,
+ * because further ones on the way would free almost nothing.
+ */
+export function expectLiveData(bytes: number): void {
+  if (governedPercent === null || bytes === 0) return;
+  expectedBytes += bytes;
+  expectedAtMs = performance.now();
+  const percent = Math.round((100 * expectedBytes) / getHeapStatistics().used_heap_size);
+  if (percent > Math.max(100, governedPercent)) growBy(percent);
 }
 
 /**

@@ -74,6 +74,12 @@ export class MsgpackReader {
   }
 
   text(): string {
+    this.skipText();
+    return textDecoder.decode(this.#bytes.subarray(this.start, this.end));
+  }
+
+  /** Works like `byteString` for a text. */
+  skipText(): void {
     const token = this.#token();
     const length =
       token >= 0xa0 && token <= 0xbf
@@ -84,7 +90,6 @@ export class MsgpackReader {
             ? this.#uint(2)
             : unexpected(token, 'a text');
     this.#skip(length);
-    return textDecoder.decode(this.#bytes.subarray(this.start, this.end));
   }
 
   #token(): number {

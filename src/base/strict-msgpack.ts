@@ -1,8 +1,8 @@
 /**
  * Encodes and decodes the MessagePack subset that Tidemark uses: null, booleans, unsigned integers, floats,
- * short strings, byte strings and arrays. msgpackr does the work, but the input is first scanned to verify
- * that it holds nothing else. Hostile input therefore cannot make msgpackr allocate from a false count, reach
- * its extensions or build maps.
+ * short strings, byte strings and arrays. msgpackr encodes. The decoder is here, because it must refuse everything
+ * else, and because msgpackr's setup for each call costs more than a small value. A storage node decodes hundreds of
+ * thousands of those when it starts.
  *
  * Invariants
  * 1. unpackStrict returns a value or throws TidemarkError CORRUPT. No input makes it throw anything else.
@@ -11,11 +11,18 @@
  */
 import { Packr, RESET_BUFFER_MODE } from 'msgpackr';
 import { TidemarkError } from './errors.ts';
+import { MsgpackReader } from './msgpack-reader.ts';
 
 const packr = new Packr({ useRecords: false, int64AsType: 'number' });
 
 /** The maximum nesting of arrays. It exceeds what any Tidemark format needs. */
 const MAX_DEPTH = 8;
+/** Longer strings decode faster in native code. */
+const SHORT_STRING_BYTES = 64;
+/** One reused array of character codes for each length. */
+const CHAR_CODES = Array.from({ length: SHORT_STRING_BYTES + 1 }, (_, length) =>
+  Array.from({ length }, () => 0),
+);
 
 /**
  * Encodes `value` into an exact-size array that shares no memory with msgpackr's pooled buffer. The result
@@ -31,75 +38,78 @@ export function packStrict(value: unknown, headroomBytes = 0): Uint8Array {
 }
 
 export function unpackStrict(bytes: Uint8Array): unknown {
-  const end = walkValue(bytes, 0, 0);
-  if (end !== bytes.length) throw corrupt(`${bytes.length - end} bytes after the end of the value`);
-  try {
-    // Pass a plain Uint8Array view, so that decoded byte strings are plain too and the caller's object is not
-    // modified.
-    return packr.unpack(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength));
-  } catch (cause) {
-    throw new TidemarkError('CORRUPT', 'MessagePack value could not be decoded', { cause });
-  }
+  const reader = new MsgpackReader(bytes);
+  const value = readValue(reader, bytes, 0);
+  if (!reader.isAtEnd) throw corrupt(`${bytes.length - reader.at} bytes after the end of the value`);
+  return value;
 }
 
-/** Returns where the value that starts at `at` ends. */
-function walkValue(bytes: Uint8Array, at: number, depth: number): number {
-  const token = bytes[at];
+function readValue(reader: MsgpackReader, bytes: Uint8Array, depth: number): unknown {
+  const token = bytes[reader.at];
   if (token === undefined) throw corrupt('value is truncated');
-  if (token < 0x80) return at + 1; // positive fixint
-  if (token >= 0x90 && token <= 0x9f) return walkArray(bytes, at + 1, token & 0x0f, depth);
-  if (token >= 0xa0 && token <= 0xbf) return skip(bytes, at + 1, token & 0x1f);
+  if (token < 0x80) return reader.number(); // positive fixint
+  if (token >= 0x90 && token <= 0x9f) return readArray(reader, bytes, depth);
+  if (token >= 0xa0 && token <= 0xbf) return readText(reader, bytes);
   switch (token) {
     case 0xc0: // nil
     case 0xc2: // false
     case 0xc3: // true
-      return at + 1;
+      reader.at += 1;
+      return token === 0xc0 ? null : token === 0xc3;
     case 0xc4: // bin8
-      return skip(bytes, at + 2, readLength(bytes, at + 1, 1));
     case 0xc5: // bin16
-      return skip(bytes, at + 3, readLength(bytes, at + 1, 2));
     case 0xc6: // bin32
-      return skip(bytes, at + 5, readLength(bytes, at + 1, 4));
+      reader.byteString();
+      return viewOf(bytes, reader.start, reader.end);
     case 0xcb: // float64
-      return skip(bytes, at + 1, 8);
     case 0xcc: // uint8
-      return skip(bytes, at + 1, 1);
     case 0xcd: // uint16
-      return skip(bytes, at + 1, 2);
     case 0xce: // uint32
-      return skip(bytes, at + 1, 4);
+      return reader.number();
     case 0xd9: // str8
-      return skip(bytes, at + 2, readLength(bytes, at + 1, 1));
     case 0xda: // str16
-      return skip(bytes, at + 3, readLength(bytes, at + 1, 2));
+      return readText(reader, bytes);
     case 0xdc: // array16
-      return walkArray(bytes, at + 3, readLength(bytes, at + 1, 2), depth);
     case 0xdd: // array32
-      return walkArray(bytes, at + 5, readLength(bytes, at + 1, 4), depth);
+      return readArray(reader, bytes, depth);
     default:
       throw corrupt(`type byte 0x${token.toString(16)} is not used in any Tidemark format`);
   }
 }
 
-function walkArray(bytes: Uint8Array, at: number, count: number, depth: number): number {
+function readArray(reader: MsgpackReader, bytes: Uint8Array, depth: number): unknown[] {
   if (depth >= MAX_DEPTH) throw corrupt('nested too deeply');
-  // An oversized count stops at the end of the input, because every element takes at least one byte.
-  let next = at;
-  for (let i = 0; i < count; i += 1) next = walkValue(bytes, next, depth + 1);
-  return next;
+  const elements: unknown[] = [];
+  for (let left = reader.arrayLength(); left > 0; left -= 1)
+    elements.push(readValue(reader, bytes, depth + 1));
+  return elements;
 }
 
-function readLength(bytes: Uint8Array, at: number, width: number): number {
-  if (at + width > bytes.length) throw corrupt('length is truncated');
-  let length = 0;
-  for (let i = 0; i < width; i += 1) length = length * 256 + (bytes[at + i] as number);
-  return length;
+/** Leaves long texts to msgpackr, and those beyond ASCII, so that they decode exactly as it encoded them. */
+function readText(reader: MsgpackReader, bytes: Uint8Array): string {
+  const tokenAt = reader.at;
+  reader.skipText();
+  const { start, end } = reader;
+  if (end - start <= SHORT_STRING_BYTES) {
+    const codes = CHAR_CODES[end - start] as number[];
+    let bits = 0;
+    for (let at = start; at < end; at += 1) {
+      const code = bytes[at] as number;
+      codes[at - start] = code;
+      bits |= code;
+    }
+    if (bits < 0x80) return String.fromCharCode(...codes);
+  }
+  try {
+    return packr.unpack(viewOf(bytes, tokenAt, end));
+  } catch (cause) {
+    throw new TidemarkError('CORRUPT', 'MessagePack value could not be decoded', { cause });
+  }
 }
 
-function skip(bytes: Uint8Array, at: number, length: number): number {
-  const end = at + length;
-  if (end > bytes.length) throw corrupt('value is truncated');
-  return end;
+/** The view is a plain Uint8Array even if the input is a Buffer. */
+function viewOf({ buffer, byteOffset }: Uint8Array, start: number, end: number): Uint8Array {
+  return new Uint8Array(buffer, byteOffset + start, end - start);
 }
 
 function corrupt(what: string): TidemarkError {

@@ -104,13 +104,14 @@ export function encodeAcceptor(state: AcceptorState): Uint8Array {
 
 export function decodeAcceptor(bytes: Uint8Array): AcceptorState {
   const fields = new FieldReader('register state', unpackStrict(bytes));
+  const promised = readEpoch(fields);
   const state: AcceptorState = {
-    promised: readEpoch(fields),
+    promised,
     acceptedBallot: fields.nullable('accepted ballot', (element, what) => {
       const ballot = new FieldReader(what, element);
       const epoch = readEpoch(ballot);
       ballot.end();
-      return epoch;
+      return sameEpoch(epoch, promised) ? promised : epoch;
     }),
     acceptedVersion: fields.int('accepted version', 0),
     value: new Uint8Array(fields.bytes('value')),

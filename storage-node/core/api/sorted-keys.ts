@@ -4,6 +4,14 @@ const MAX_RUN_LENGTH = 512;
 export class SortedKeys {
   /** No run is empty. */
   readonly #runs: string[][] = [];
+  /** The keys that a start has loaded. Sorting them together is much faster than inserting each. */
+  #loaded: string[] = [];
+
+  /** Adds a key that the set does not have yet. */
+  load(key: string): void {
+    if (this.#runs.length === 0) this.#loaded.push(key);
+    else this.add(key);
+  }
 
   add(key: string): void {
     const { runIndex, index } = this.#find(key);
@@ -34,8 +42,16 @@ export class SortedKeys {
     }
   }
 
+  #sortLoaded(): void {
+    const keys = this.#loaded.sort();
+    this.#loaded = [];
+    for (let at = 0; at < keys.length; at += MAX_RUN_LENGTH)
+      this.#runs.push(keys.slice(at, at + MAX_RUN_LENGTH));
+  }
+
   /** Returns where the key is or belongs. */
   #find(key: string): { runIndex: number; index: number } {
+    if (this.#loaded.length > 0) this.#sortLoaded();
     const runIndex = countWhile(this.#runs.length - 1, (at) => this.#runs[at]!.at(-1)! < key);
     const run = this.#runs[runIndex] ?? [];
     return { runIndex, index: countWhile(run.length, (at) => run[at]! < key) };

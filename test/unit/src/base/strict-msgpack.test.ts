@@ -13,6 +13,8 @@ const plain: fc.Arbitrary<unknown> = fc.letrec<{ value: unknown }>((tie) => ({
     fc.nat(Number.MAX_SAFE_INTEGER),
     fc.nat(300),
     fc.string({ maxLength: 300 }),
+    fc.string({ unit: 'grapheme' }),
+    fc.nat(300).map((length) => 'x'.repeat(length)),
     fc.uint8Array({ maxLength: 300 }),
     fc.array(tie('value'), { maxLength: 20 }),
   ),

@@ -15,12 +15,14 @@ it('lists keys in pages, and all at once for a caller that sets no limit', () =>
   expect(list('', 0)).toMatchObject({ keys: ['name/a', 'name/b', 'name/c'], hasMore: false });
 });
 
-it('keeps keys in the order that sorting gives', () => {
+it.each([0, 2_000])('keeps keys in the order that sorting gives, with %i loaded first', (loaded) => {
   const random = new SeededRandom(1);
   const [sorted, plain] = [new SortedKeys(), new Set<string>()];
   const keys = Array.from({ length: 5_000 }, () => random.id(3));
+  for (const key of keys.slice(0, loaded)) plain.add(key);
+  for (const key of plain) sorted.load(key);
   for (const each of [sorted, plain]) {
-    for (const key of keys) each.add(key);
+    for (const key of keys.slice(loaded)) each.add(key);
     for (const key of keys) if (key < '8' || key.endsWith('a')) each.delete(key);
   }
   const all = [...plain].sort();
