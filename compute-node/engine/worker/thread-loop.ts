@@ -15,6 +15,7 @@ import {
   ACTIVITY,
   type DirectMessage,
   type FromThread,
+  type SeatReport,
   type ThreadSetup,
   type ToThread,
 } from '../thread-messages.ts';
@@ -83,6 +84,8 @@ export class ThreadLoop implements ThreadServices {
   }
 
   post(messages: readonly FromThread[]): void {
+    // The volume's next request must not find the thread claimed, and take that for a neighbour.
+    if (this.#running !== null && (messages.at(-1) as SeatReport).rest !== null) this.#unclaim(this.#running);
     postMessages(this.#port, messages);
   }
 
@@ -211,7 +214,7 @@ export class ThreadLoop implements ThreadServices {
     }
     Atomics.store(activity, ACTIVITY.turn, 0);
     if (outcome === 'busy') this.#keep(seat);
-    else this.#unclaim(seat);
+    else if (outcome === 'ended') this.#unclaim(seat);
     if (outcome !== 'rested') return;
     this.#warm.add(seat);
     if (seat.core?.isTidy === false || seat.host.pageResponses.length > 0) this.#untidy.add(seat);
