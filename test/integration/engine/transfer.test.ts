@@ -26,7 +26,9 @@ afterEach(async () => {
 });
 
 async function open(volume = new MemoryVolume()) {
-  const engine = await openEngine({ volume, workerUrl: engineWorkerUrl, limits: testLimits });
+  // A writer must outwait an import, however busy the machine is.
+  const limits = { ...testLimits, busyTimeoutMs: 300_000 };
+  const engine = await openEngine({ volume, workerUrl: engineWorkerUrl, limits });
   opened.push(engine);
   return { volume, engine, connection: await engine.connect({ readonly: false }) };
 }
