@@ -10,6 +10,8 @@ import { SLOW_ONE, type Tenant, type Tenants, until, valuesOf } from './tenants.
 const ENDLESS_READ = 'WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r) SELECT max(n) FROM r';
 const SETTINGS = { foreignKeys: true, concurrentTransactions: false, maxBytes: null };
 
+const scratchBytes = (): number => new ScratchSpace(testLimits, mainThreadSlot).usedBytes;
+
 export const MOVE_CASES: Readonly<Record<string, (tenants: Tenants) => Promise<void>>> = {
   async "a client's state follows it, and ends with a renewal"(tenants) {
     const { run, connection } = await tenants.open();
@@ -92,7 +94,6 @@ export const MOVE_CASES: Readonly<Record<string, (tenants: Tenants) => Promise<v
     await stays.run('INSERT INTO t VALUES (1, 1)');
     const [thread] = tenants.pool.writers;
     const large = 'INSERT INTO t VALUES (1, zeroblob(900000))';
-    const scratchBytes = (): number => new ScratchSpace(testLimits, mainThreadSlot).usedBytes;
     const states: [string[], (tenant: Tenant) => boolean][] = [
       [['BEGIN', large], () => scratchBytes() > 0],
       [[large], ({ engine }) => engine.status().commits > 1],
@@ -110,6 +111,21 @@ export const MOVE_CASES: Readonly<Record<string, (tenants: Tenants) => Promise<v
       same([await stays.run('SELECT v FROM t'), scratchBytes()], [[1n], 0]);
     }
     await stays.run('COMMIT');
+  },
+
+  async "a volume empties its own statement journals during another's transaction, and no others"(tenants) {
+    const [a, b] = [
+      await tenants.open({ limits: { transactionMemoryBytes: 64 * KIB } }),
+      await tenants.open(),
+    ];
+    const script = `BEGIN; CREATE TEMP TABLE own AS SELECT value AS i, zeroblob(3000) FROM generate_series(1, 200);
+      SAVEPOINT s; UPDATE own SET i = -i`;
+    for (const { connection } of [b, a]) await connection.runScript(script, { consistency: 'strong' });
+    const before = scratchBytes();
+    await a.run('COMMIT');
+    ok(scratchBytes() < before / 2);
+    await b.run('ROLLBACK TO s');
+    same(await b.run('SELECT min(i) FROM own'), [1n]);
   },
 
   async 'a volume runs beside another only by invitation'(tenants) {

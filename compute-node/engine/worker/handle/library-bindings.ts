@@ -32,6 +32,7 @@ export class LibraryBindings {
       lib,
       (error) => this.current.onBug(error),
       () => this.current.openTemp(),
+      () => this.current,
     );
     this.authorizerCallback = lib.callback(
       'i(pipppp)',

@@ -59,14 +59,20 @@ export interface SidecarFiles {
 
 const ALONE: SidecarFiles = { journal: null, wal: null };
 
+/** The open files of one of the volumes that share the VFS. */
+interface OwnFiles {
+  readonly databases: Set<Pointer>;
+  readonly statementJournals: Map<Pointer, TempFile>;
+}
+
 export interface Vfs {
   /** Makes the next open of a main database use this client's volume file. */
   expect(client: VfsClient): void;
   /** Makes the next open of a main database use `file`. `companions` apply until the next call. */
   expectPlain(file: PlainFile, companions?: SidecarFiles): void;
   /**
-   * Empties the statement journals if no connection is writing. SQLite keeps that of a temporary database at its
-   * largest size until the connection closes.
+   * Empties the running volume's statement journals if none of its connections is writing. SQLite keeps that of a
+   * temporary database at its largest size until the connection closes.
    */
   trimStatementJournals(): void;
   /** The error of the latest failed call on a file other than a volume. `FailureReasons` reports and clears it. */
@@ -129,15 +135,21 @@ export function installVfs(
   lib: SqliteLibrary,
   onBug: (error: unknown) => void,
   openTemp: () => TempFile = () => new MemoryFile(undefined, lib),
+  runningVolume: () => object = () => lib,
 ): Vfs {
   const volumes = new Map<Pointer, VfsClient>();
   const plain = new Map<Pointer, PlainFile>();
   const temporary = new Map<Pointer, TempFile>();
-  const statementJournals = new Map<Pointer, TempFile>();
+  const byVolume = new WeakMap<object, OwnFiles>();
   let expected: VfsClient | null = null;
   let expectedPlain: PlainFile | null = null;
   let beside = ALONE;
 
+  const own = (): OwnFiles => {
+    const volume = runningVolume();
+    if (!byVolume.has(volume)) byVolume.set(volume, { databases: new Set(), statementJournals: new Map() });
+    return byVolume.get(volume) as OwnFiles;
+  };
   const plainFile = (file: Pointer): PlainFile => plain.get(file) as PlainFile;
   const isCompanion = (name: Pointer, kind: keyof SidecarFiles): boolean =>
     beside[kind] !== null && lib.string(name)?.endsWith(`-${kind}`) === true;
@@ -173,7 +185,8 @@ export function installVfs(
       volumes.delete(file);
       temporary.get(file)?.close();
       temporary.delete(file);
-      statementJournals.delete(file);
+      own().databases.delete(file);
+      own().statementJournals.delete(file);
       plain.delete(file);
       return OK;
     },
@@ -242,13 +255,15 @@ export function installVfs(
         if (expected !== null) volumes.set(file, expected);
         else if (expectedPlain !== null) plain.set(file, expectedPlain);
         else return CANTOPEN;
+        own().databases.add(file);
         expected = null;
         expectedPlain = null;
       } else {
         const found =
           (flags & OPEN_WAL) !== 0 ? beside.wal : (flags & OPEN_MAIN_JOURNAL) !== 0 ? beside.journal : null;
         if (found === null) temporary.set(file, openTemp());
-        if ((flags & OPEN_SUBJOURNAL) !== 0) statementJournals.set(file, temporary.get(file) as TempFile);
+        if ((flags & OPEN_SUBJOURNAL) !== 0)
+          own().statementJournals.set(file, temporary.get(file) as TempFile);
         plain.set(file, found ?? (temporary.get(file) as TempFile));
       }
       if (outFlags !== 0) lib.view.setInt32(outFlags, flags, true);
@@ -292,10 +307,11 @@ export function installVfs(
   const vfs: Vfs = {
     plainFailure: null,
     trimStatementJournals: () => {
+      const { databases, statementJournals } = own();
       if (statementJournals.size === 0) return;
       const used = [...statementJournals.values()].filter(({ sizeBytes }) => sizeBytes > 0);
       if (used.length === 0) return;
-      for (const client of volumes.values()) if (client.hasWriteTransaction) return;
+      for (const file of databases) if (volumes.get(file)?.hasWriteTransaction === true) return;
       for (const journal of used) journal.truncate(0);
     },
     expect: (client) => {

@@ -155,6 +155,19 @@ export const POOL_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: 'journals-of-all-volumes',
+    rule: 'Each volume of a shared thread has its own statement journals.',
+    arena: 'moves',
+    hint: { title: 'statement journals' },
+    edits: [
+      {
+        file: 'compute-node/engine/worker/vfs/vfs.ts',
+        find: 'const volume = runningVolume();',
+        replace: 'const volume = lib;',
+      },
+    ],
+  },
+  {
     name: 'lost-transaction-forgotten',
     rule: 'Statements of a lost transaction are still refused after a move.',
     arena: 'moves',
