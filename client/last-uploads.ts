@@ -22,7 +22,7 @@ export function uploadBeforeExit(backups: Backups): () => Promise<void> {
     return behind.length === 0;
   };
   const onIdle = async (): Promise<void> => {
-    if (backups.held.some(({ lagMs }) => lagMs > 0) && !(await awaited(upload())))
+    if (backups.lagging.some(({ lagMs }) => lagMs > 0) && !(await awaited(upload())))
       process.off('beforeExit', onIdle);
   };
   process.on('beforeExit', onIdle);

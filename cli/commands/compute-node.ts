@@ -224,6 +224,12 @@ const SETTINGS = {
     help: 'log statements that take this long, without their values, 0 to disable; default 0',
     parse: wholeNumber(0),
   },
+  idleSleepMs: {
+    key: 'idleSleepMs',
+    placeholder: 'MS',
+    help: 'let a volume sleep after it has been idle for this long, or five times as long with a large cache; default 60000',
+    parse: wholeNumber(1),
+  },
   idleCloseMs: {
     key: 'idleCloseMs',
     placeholder: 'MS',

@@ -37,9 +37,12 @@ export function metricsText(
     );
   const perStatement = (pick: (volume: (typeof measured)[number]) => number): readonly Sample[] =>
     measured.map((volume) => [{ volume: volume.name }, pick(volume)]);
-  const backups = node.backup?.volumes.held ?? [];
+  const backups = new Set([
+    ...volumes.flatMap(({ volume }) => node.backup?.volumes.of(volume) ?? []),
+    ...highest(node.backup?.volumes.lagging ?? [], series.limit, ({ lagMs }) => lagMs),
+  ]);
   const perBackup = (pick: (backup: VolumeBackup) => number): readonly Sample[] =>
-    highest(backups, series.limit, pick).map((backup) => [{ volume: backup.log.name }, pick(backup)]);
+    [...backups].map((backup) => [{ volume: backup.log.name }, pick(backup)]);
   const globals = highest(node.global.held, series.limit, urgencyOf);
   const perGlobal = (pick: (status: GlobalStatus) => number): readonly Sample[] =>
     globals.flatMap((status) =>

@@ -91,6 +91,8 @@ export interface ComputeNodeConfig extends EngineSettings, ExpectedClaims, Regio
   readonly balance?: boolean;
   /** The consistency level of reads whose clients specify none. */
   readonly defaultConsistency?: DefaultConsistencies;
+  /** See PoolLimits. */
+  readonly idleSleepMs?: number;
   /** An idle volume is closed after this time. If this is absent or 0, it only sleeps. */
   readonly idleCloseMs?: number;
   /** See `isLevelRaised` in ComputeNodeOptions. */
@@ -212,7 +214,11 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       workerUrl: ENGINE_WORKER_URL,
       engineLimits: engineLimits(config, plan),
       // An operator who has set --idle-close-ms expects warm caches until then.
-      poolLimits: { ...poolLimits(plan), keepsLargeCaches: config.idleCloseMs !== undefined },
+      poolLimits: {
+        ...poolLimits(plan),
+        ...(config.idleSleepMs === undefined ? {} : { idleSleepMs: config.idleSleepMs }),
+        keepsLargeCaches: config.idleCloseMs !== undefined,
+      },
       cacheFiles: isSet(config.cacheDir)
         ? {
             directory: resolve(config.cacheDir),

@@ -3,8 +3,7 @@ import { processCacheBudget } from '../cache/cache-budget.ts';
 import type { PoolLimits } from './limits.ts';
 
 /** A small cache is filled again with one request, and a large one with many. */
-const SMALL_IDLE_MS = 60_000;
-const LARGE_IDLE_MS = 300_000;
+const LARGE_IDLE_FACTOR = 5;
 /** To make room, this many of the least recently used volumes are considered. */
 const CANDIDATES = 16;
 
@@ -68,14 +67,15 @@ export class AwakeVolumes {
   tick(nowMs: number): void {
     this.#tickedAtMs = nowMs;
     this.#newest = null;
-    const largeIdleMs = this.#limits.keepsLargeCaches ? Number.POSITIVE_INFINITY : LARGE_IDLE_MS;
+    const { idleSleepMs, keepsLargeCaches } = this.#limits;
+    const largeIdleMs = keepsLargeCaches ? Number.POSITIVE_INFINITY : LARGE_IDLE_FACTOR * idleSleepMs;
     for (const volume of this.#ticking) {
       if (volume.isIdle) this.#ticking.delete(volume);
       volume.tick();
     }
     this.#trimSmallCaches();
     for (const [volume, usedAtMs] of this.#volumes) {
-      if (nowMs - usedAtMs < SMALL_IDLE_MS) break;
+      if (nowMs - usedAtMs < idleSleepMs) break;
       if (volume.hasSmallCache || nowMs - usedAtMs >= largeIdleMs) volume.trySleep();
     }
     if (this.#volumes.size > CANDIDATES && processCacheBudget.hasTooManyCaches) this.#makeRoom(false);

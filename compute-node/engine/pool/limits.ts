@@ -15,6 +15,8 @@ export interface PoolLimits {
   readonly cores: number;
   /** Each has three memory mappings, of the 65,530 that Linux allows a process by default. */
   readonly maxAwakeVolumes: number;
+  /** A volume with a small cache sleeps after this long without work. */
+  readonly idleSleepMs: number;
   /** If true, a volume with a large cache sleeps only to make room. */
   readonly keepsLargeCaches: boolean;
 }
@@ -27,5 +29,6 @@ export const DEFAULT_POOL_LIMITS: PoolLimits = {
   maxStallMs: 5_000,
   cores: availableParallelism(),
   maxAwakeVolumes: 2_048,
+  idleSleepMs: 60_000,
   keepsLargeCaches: true,
 };
