@@ -1,0 +1,12 @@
+import { expect, it } from 'vitest';
+import { SqliteLibrary } from '../../../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
+import { warmUp } from '../../../../../compute-node/engine/worker/warm-up.ts';
+import { compiledSqlite } from '../../../../support/compiled-sqlite.ts';
+
+it('runs its statements, and leaves no connection or extension in the instance', async () => {
+  const lib = await SqliteLibrary.load(await compiledSqlite());
+  expect(warmUp(lib)).toBe(4);
+  const { usedBytes } = lib;
+  warmUp(lib);
+  expect([lib.usedBytes, lib.extension, lib.sqlean]).toEqual([usedBytes, null, null]);
+});
