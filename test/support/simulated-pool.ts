@@ -14,6 +14,7 @@ const NEW_SEAT_MS = 3;
 export interface Batch {
   readonly ms: number;
   readonly isSlow?: boolean;
+  readonly isExclusive?: boolean;
   /** Whether the volume keeps its thread afterwards, and if so, whether the batch's text shows that. */
   readonly keeps?: 'openly' | 'unexpectedly';
 }
@@ -88,6 +89,10 @@ export class ModelVolume implements Waiter, Occupant {
     return this.batch?.keeps === 'openly';
   }
 
+  get wantsOwnThread(): boolean {
+    return this.batch?.isExclusive === true;
+  }
+
   get isInvited(): boolean {
     return this.thread?.guests.has(this.seat) === true;
   }
@@ -104,7 +109,9 @@ export class ModelVolume implements Waiter, Occupant {
   }
 
   finish(rests: boolean, error?: Error): void {
-    if (rests) for (const seats of [this.thread?.guests, this.thread?.reservations]) seats?.delete(this.seat);
+    if (rests)
+      for (const seats of [this.thread?.guests, this.thread?.reservations, this.thread?.exclusiveSeats])
+        seats?.delete(this.seat);
     [this.batch, this.hasNewSeat] = [null, false];
     this.#world.pool.dispatcher.forget(this);
     this.#settle(error);
@@ -144,6 +151,7 @@ export class ModelVolume implements Waiter, Occupant {
 
   #post(): void {
     if (this.keepsThread) this.thread?.reservations.add(this.seat);
+    if (this.wantsOwnThread) this.thread?.exclusiveSeats.add(this.seat);
     this.#model?.queue.add(this);
     void this.#model?.pump();
   }
@@ -152,13 +160,16 @@ export class ModelVolume implements Waiter, Occupant {
 export class SimulatedPool {
   readonly pool: ThreadPool;
   readonly models = new Map<SqlThread, ModelThread>();
+  #volumes = 0;
   #spare = Promise.resolve();
 
   constructor(limits: Partial<PoolLimits> = {}) {
     this.pool = new ThreadPool({ take: () => this.#take() } as EngineWorkers, { cores: 2, ...limits });
+    Object.defineProperty(this.pool.awake, 'size', { get: () => this.#volumes });
   }
 
   volumes(count: number): ModelVolume[] {
+    this.#volumes += count;
     return Array.from({ length: count }, () => new ModelVolume(this));
   }
 

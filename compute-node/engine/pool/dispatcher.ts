@@ -39,6 +39,7 @@ export interface Waiter {
   readonly isWaiting: boolean;
   /** True if that work is expected to keep the volume from resting. */
   readonly keepsThread: boolean;
+  readonly wantsOwnThread: boolean;
   readonly isInvited: boolean;
   /** Lets the volume's thread claim it beside others. */
   invite(): void;
@@ -180,7 +181,10 @@ export class Dispatcher {
     const nowMs = this.#clockMs;
     const home = waiter.thread;
     if (home !== null && waiter.isInvited && takesTurns(home, nowMs)) return true;
-    const shared = waiter.keepsThread && this.#turns.isCrowded ? this.#turns.choose(home, nowMs) : null;
+    const shared =
+      waiter.keepsThread && !waiter.wantsOwnThread && this.#turns.isCrowded
+        ? this.#turns.choose(home, nowMs)
+        : null;
     if (shared !== null) {
       const isInvited = shared !== 'later' && this.#invite(waiter, shared);
       // The volume must not take a thread that other work needs.
@@ -195,8 +199,8 @@ export class Dispatcher {
 
   /** Returns true if no thread is left, or volumes keep them unexpectedly and faster than they start. */
   #mustShare({ sinceMs }: Wait): boolean {
-    const { writers, canGrow, limits } = this.#threads;
-    if (limits.threadPerVolume) return false;
+    const { writers, canGrow, mayShare } = this.#threads;
+    if (!mayShare) return false;
     if (!canGrow) return !writers.some((thread) => isMoving(thread, this.#clockMs));
     if (this.#clockMs - sinceMs < STUCK_MS) return false;
     return (
@@ -228,9 +232,7 @@ export class Dispatcher {
     const free = others.filter(
       (thread) => !(mayQueue ? thread.isSlow : thread.isClaimed) && thread.reservations.size === 0,
     );
-    const target =
-      free.find(({ load, isShared }) => load < LOW_LOAD && !isShared) ??
-      least(free, ({ load, isShared }) => load + Number(isShared));
+    const target = free.find(({ load }) => load < LOW_LOAD) ?? least(free, ({ load }) => load);
     if (target !== undefined) {
       this.#move(waiter, target);
       wait.staysUntilMs = nowMs + Math.max(BACKLOG_MS, waitedMs);
@@ -291,16 +293,10 @@ export class Dispatcher {
 
 /** Returns true if other volumes keep the thread for so long that a further one should not wait for it. */
 function isHeld(thread: SqlThread, nowMs: number): boolean {
-  return (
-    isSharedNow(thread) || thread.heldMs(nowMs) >= (thread.isSlow ? SLOW_PATIENCE_MS : SILENT_PATIENCE_MS)
-  );
+  return thread.isShared || thread.heldMs(nowMs) >= (thread.isSlow ? SLOW_PATIENCE_MS : SILENT_PATIENCE_MS);
 }
 
 /** Returns true if the thread gets from one volume to the next. */
 function isMoving(thread: SqlThread, nowMs: number): boolean {
-  return thread.takesSeats && !isSharedNow(thread) && thread.heldMs(nowMs) < SILENT_PATIENCE_MS;
-}
-
-function isSharedNow(thread: SqlThread): boolean {
-  return thread.isShared && (thread.isSlow || thread.guests.size > 0);
+  return thread.takesSeats && !thread.isShared && thread.heldMs(nowMs) < SILENT_PATIENCE_MS;
 }

@@ -5,17 +5,31 @@ import type { BatchSource } from '../worker-messages.ts';
 const SEARCHED_LENGTH = 512;
 const COMMENTS = /--.*|\/\*[\s\S]*?\*\//g;
 const OPENS = /(?:^|;)\s*(?:begin|savepoint)\b/i;
+const EXCLUSIVE = /(?:^|;)\s*begin\s+exclusive\b/i;
 const TEMPORARY = /(?:^|;)\s*create\s+(?:temp|\w+\s+temp\.)/i;
 const ENDS = /(?:^|;)\s*(?:commit|end|release|rollback(?!\s+to\b))\b/i;
 
 export function keepsThread(source: BatchSource): boolean {
-  if (source.kind !== 'steps' && source.kind !== 'script') return false;
   let isOpen = false;
-  for (const { statement } of source.kind === 'steps' ? source.steps : [{ statement: source }]) {
-    const start = statement.sql.slice(0, SEARCHED_LENGTH).replace(COMMENTS, ' ');
+  for (const { statement } of stepsOf(source)) {
+    const start = startOf(statement.sql);
     if (TEMPORARY.test(start)) return true;
     isOpen ||= OPENS.test(start);
     isOpen &&= !ENDS.test(statement.sql.slice(-SEARCHED_LENGTH).replace(COMMENTS, ' '));
   }
   return isOpen;
+}
+
+/** Migrations begin this way, and their statements may be long. */
+export function beginsExclusively(source: BatchSource): boolean {
+  return stepsOf(source).some(({ statement }) => EXCLUSIVE.test(startOf(statement.sql)));
+}
+
+function stepsOf(source: BatchSource): readonly { readonly statement: { readonly sql: string } }[] {
+  if (source.kind === 'steps') return source.steps;
+  return source.kind === 'script' ? [{ statement: source }] : [];
+}
+
+function startOf(sql: string): string {
+  return sql.slice(0, SEARCHED_LENGTH).replace(COMMENTS, ' ');
 }

@@ -71,7 +71,9 @@ export class SeatLink implements Occupant {
   }
 
   /** Tells other volumes whether this one is expected to keep the thread. */
-  setReserved(isReserved: boolean): void {
+  setReserved(isReserved: boolean, isExclusive: boolean): void {
+    if (isExclusive) this.thread.exclusiveSeats.add(this.#id);
+    else if (!isReserved) this.thread.exclusiveSeats.delete(this.#id);
     if (isReserved) this.thread.reservations.add(this.#id);
     else this.thread.reservations.delete(this.#id);
   }

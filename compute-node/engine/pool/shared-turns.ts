@@ -5,6 +5,7 @@
  * Invariants
  * 1. Only work that is expected to keep a thread is sent to a shared one, unless it can get no other.
  * 2. The last thread that is open to other work does not become shared.
+ * 3. No volume is invited while all that are awake could have their own threads.
  */
 import { least, type SqlThread, type WriterThreads } from './sql-thread.ts';
 
@@ -30,7 +31,7 @@ export class SharedTurns {
   }
 
   get isCrowded(): boolean {
-    return performance.now() < this.#crowdedUntilMs;
+    return this.#threads.mayShare && performance.now() < this.#crowdedUntilMs;
   }
 
   /** Counts the volumes that keep or want a thread. `unseated` of them have no seat yet. */
@@ -42,7 +43,7 @@ export class SharedTurns {
       if (thread.isSettled) available -= 1;
       else volumes += thread.reservations.size;
     }
-    if (!limits.threadPerVolume && volumes > Math.max(1, Math.min(OWN_THREADS, available)))
+    if (volumes > Math.max(1, Math.min(OWN_THREADS, available)))
       this.#crowdedUntilMs = performance.now() + CROWDED_MS;
   }
 
@@ -50,7 +51,11 @@ export class SharedTurns {
   choose(home: SqlThread | null, nowMs: number): SqlThread | 'later' | null {
     const { writers, limits, canGrow } = this.#threads;
     const suitable = writers.filter(
-      (thread) => takesTurns(thread, nowMs) && !thread.isDraining && !(thread.isSettled && canGrow),
+      (thread) =>
+        takesTurns(thread, nowMs) &&
+        !thread.isDraining &&
+        thread.exclusiveSeats.size === 0 &&
+        !(thread.isSettled && canGrow),
     );
     const shared = suitable.filter(({ isShared }) => isShared);
     const wanted = Math.min(limits.maxSqlThreads - 1, Math.max(SHARED_THREADS, limits.cores >> 1));
@@ -72,7 +77,9 @@ export class SharedTurns {
 
   /** Returns the thread for a volume that can get none of its own, or null if all are stalled. */
   lastResort(home: SqlThread | null, nowMs: number): SqlThread | null {
-    const suitable = this.#threads.writers.filter((thread) => takesTurns(thread, nowMs));
+    const running = this.#threads.writers.filter((thread) => takesTurns(thread, nowMs));
+    const preferred = running.filter(({ exclusiveSeats }) => exclusiveSeats.size === 0);
+    const suitable = preferred.length > 0 ? preferred : running;
     const emptiest = least(suitable, ({ claims, guests }) => claims + guests.size);
     if (emptiest === undefined) return null;
     return home !== null && suitable.includes(home) && home.claims <= emptiest.claims + 1 ? home : emptiest;
@@ -82,7 +89,7 @@ export class SharedTurns {
   tick(): void {
     if (this.isCrowded) return;
     for (const thread of this.#threads.writers)
-      if (!thread.isClaimed && thread.guests.size === 0) thread.isShared = false;
+      if (thread.guests.size === 0 && !thread.isSlow) thread.isShared = false;
   }
 }
 

@@ -33,6 +33,8 @@ export interface WriterThreads {
   readonly limits: PoolLimits;
   /** True if a thread is starting, or another may be started. */
   readonly canGrow: boolean;
+  /** False while every volume that is awake could have its own thread, or must. */
+  readonly mayShare: boolean;
   /** Makes sure that threads are starting for this many volumes, as far as the limits allow. */
   grow(volumes: number): void;
 }
@@ -52,6 +54,8 @@ export class SqlThread {
   readonly exited: Promise<unknown>;
   /** The seats that have been sent work that is expected to keep the thread, and have not rested since. */
   readonly reservations = new Set<number>();
+  /** Those of them that should have the thread to themselves. */
+  readonly exclusiveSeats = new Set<number>();
   /** The seats that have been invited to take turns with others, and have not rested since. */
   readonly guests = new Set<number>();
   /** True while the thread is set aside for volumes that cannot rest (shared-turns.ts). */
@@ -187,6 +191,7 @@ export class SqlThread {
   remove(seat: number): void {
     this.#occupants.delete(seat);
     this.reservations.delete(seat);
+    this.exclusiveSeats.delete(seat);
     this.guests.delete(seat);
     this.#queue({ kind: 'leave', seat });
     if (this.#isForOneVolume) this.end();

@@ -69,6 +69,10 @@ export class ThreadPool implements WriterThreads {
     );
   }
 
+  get mayShare(): boolean {
+    return !this.limits.threadPerVolume && this.awake.size > this.limits.maxSqlThreads;
+  }
+
   get status(): PoolStatus {
     const { moves, refusals, sharedTurns, waiting } = this.dispatcher;
     return {

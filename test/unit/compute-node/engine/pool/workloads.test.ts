@@ -88,8 +88,26 @@ describe('short statements', () => {
 });
 
 describe('transactions', () => {
+  it('have their own threads if all awake volumes could', async () => {
+    const world = new SimulatedPool({ maxSqlThreads: 20 });
+    await onAll(world.volumes(20), BEGIN);
+    expect(world.pool.status).toMatchObject({ sharedTurns: 0, writers: 20 });
+  });
+
+  it('of a migration have their own threads among many others', async () => {
+    const world = new SimulatedPool();
+    const [early, late] = [world.volumes(2), world.volumes(2)];
+    for (const migrated of [early, late]) {
+      await onAll(migrated, { ...BEGIN, isExclusive: true });
+      await onAll(world.volumes(100), BEGIN);
+    }
+    await onAll([...early, ...late], SHORT);
+    expect(mostCompany([...early, ...late])).toBe(0);
+  });
+
   it('have their own threads while they are few, or the others are old', async () => {
     const world = new SimulatedPool();
+    world.volumes(100);
     for (let round = 0; round < 2; round += 1) {
       await onAll(world.volumes(OWN_THREADS), BEGIN);
       await vi.advanceTimersByTimeAsync(32_000);
