@@ -14,6 +14,8 @@ import type { Dial } from './peers/links.ts';
 import type { Deadlines } from '../src/base/deadlines.ts';
 
 export interface ComputeNodeOptions {
+  /** Shorter waits for tests. */
+  readonly tuning?: { readonly forgetAfterMs: number };
   /**
    * The node's name, stable across restarts. A restarted node takes its volumes back at once, whereas a node
    * with another name is refused while this one is alive.

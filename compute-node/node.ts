@@ -234,6 +234,7 @@ export class ComputeNode {
         closeIdleConnections: (name) => this.replicaSource.closeIdleConnections(name),
       },
       onArrival: (name, cause) => this.balancer.onArrival(name, cause),
+      tuning: options.tuning ?? {},
       startBackups: destination?.start.bind(destination),
     });
     const { context, backups } = parts;
