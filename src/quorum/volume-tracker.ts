@@ -35,7 +35,8 @@ interface PgState {
   tail: Lsn;
 }
 
-const INITIAL_SLOTS = 1024;
+/** A compute node has thousands of trackers, and most see only small commits. */
+const INITIAL_SLOTS = 16;
 
 export class VolumeTracker {
   readonly #pgs: PgState[] = [];

@@ -9,8 +9,8 @@ import { assert } from '../../../src/base/assert.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 
 const MIN_SPACING_MS = 1_000;
-/** A long window is sampled less often. The GC horizon then lags by a ten-thousandth of the window. */
-const MAX_SAMPLES = 10_000;
+/** A long window is sampled less often, because thousands of volumes keep samples. The GC horizon lags by one interval. */
+const MAX_SAMPLES = 256;
 
 interface Sample {
   readonly atMs: number;

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
+import { collectGarbage } from '../../../../../src/adapters/garbage.ts';
 import { packChanges, unpackChanges } from '../../../../../compute-node/engine/mtr-packing.ts';
 import { EVERY_RUN, SharedState } from '../../../../../compute-node/engine/shared-state.ts';
 import { putU32, u32 } from '../../../../../compute-node/engine/database-file/sqlite-header.ts';
@@ -118,6 +119,18 @@ describe('WriterLock', () => {
 });
 
 describe('Scheduler', () => {
+  it('keeps no task that has ended', async () => {
+    const scheduler = new Scheduler();
+    const work = function* (): Generator<Wait, void, Wake> {
+      yield TURN;
+    };
+    const task = new WeakRef(scheduler.start(work(), () => {}));
+    while (scheduler.runOne());
+    await new Promise((resolve) => setImmediate(resolve));
+    await collectGarbage();
+    expect([task.deref(), scheduler.hasTasks]).toEqual([undefined, false]);
+  });
+
   it('runs time slices in turn, wakes waiters, and distinguishes a timeout from a wake-up', () => {
     const scheduler = new Scheduler();
     const log: string[] = [];
