@@ -11,11 +11,15 @@ import { toPageNumber } from '../../../src/log/lsn.ts';
 import type { PageVersion } from '../../../src/messages/pages.ts';
 import type { VolumeLog } from '../../log/volume-log.ts';
 import { BtreePage } from '../database-file/btree-page.ts';
+import { databasePages } from '../database-file/sqlite-header.ts';
 import { processCacheBudget } from './cache-budget.ts';
+import { LikelyPages } from './likely-pages.ts';
 import { AHEAD, EMPTY, NONE } from './page-slots.ts';
 import type { NewCacheFile, VolumeCache } from './volume-cache.ts';
 
 const MAX_REMEMBERED_PAGES = 48;
+/** Only a volume's first misses say anything about the first statements of others. */
+const MAX_NOTED_MISSES = 8;
 /** After this long, the statement starts without the pages, and can be interrupted or time out as usual. */
 const PRELOAD_TIMEOUT_MS = 2_000;
 
@@ -34,6 +38,8 @@ export class EngineCache {
   preloadedPages = 0;
   readonly #options: EngineCacheOptions;
   #remembered: readonly number[] = [1];
+  #likely: LikelyPages | null = null;
+  #notedMisses = 0;
 
   constructor(options: EngineCacheOptions) {
     this.#options = options;
@@ -53,6 +59,11 @@ export class EngineCache {
   /** Lets the cache grow if it is nearly full, or `comingPages` are about to fill it. */
   topUp(comingPages: number): void {
     if (this.current !== null) processCacheBudget.topUp(this.current, comingPages);
+  }
+
+  noteMiss(page: number): void {
+    this.#notedMisses += 1;
+    if (this.#notedMisses <= MAX_NOTED_MISSES) this.#likely?.noteMiss(page);
   }
 
   /** Call it once no thread has the cache. */
@@ -110,7 +121,10 @@ export class EngineCache {
     if (this.#remembered.length > 1 || first === undefined || first.lsn === 0) return;
     // Nothing is known about the volume's use, but every statement needs the schema, whose root is page 1.
     const schema = (BtreePage.parse(1, first.data)?.children() ?? []).filter((page) => page > 1);
-    if (schema.length > 0) await this.#fetch(cache, schema.slice(0, MAX_REMEMBERED_PAGES));
+    if (schema.length === 0) return;
+    this.#likely = LikelyPages.of(first.data);
+    const likely = this.#likely.pages.filter((page) => page <= databasePages(first.data));
+    await this.#fetch(cache, [...new Set([...schema, ...likely])].slice(0, MAX_REMEMBERED_PAGES));
   }
 
   async #fetch(cache: VolumeCache, pages: readonly number[]): Promise<readonly PageVersion[]> {

@@ -20,10 +20,19 @@ interface Estimate {
   updatedAtMs: number;
 }
 
+/** The volumes of a process share these. Most read too rarely to measure a node, and would hedge every read under load. */
+export interface NodeEstimates {
+  small: Estimate | null;
+  batch: Estimate | null;
+}
+
 export class NodeLatency {
-  #small: Estimate | null = null;
-  #batch: Estimate | null = null;
+  readonly #estimates: NodeEstimates;
   #inFlight = 0;
+
+  constructor(estimates: NodeEstimates) {
+    this.#estimates = estimates;
+  }
 
   onSent(): void {
     this.#inFlight += 1;
@@ -55,10 +64,10 @@ export class NodeLatency {
     this.#inFlight = Math.max(0, this.#inFlight - 1);
   }
 
-  /** Resets the estimates for a new connection, to which the old measurements may not apply. */
+  /** Resets the estimates when a connection has ended, because they may not apply to the next. */
   forget(): void {
-    this.#small = null;
-    this.#batch = null;
+    this.#estimates.small = null;
+    this.#estimates.batch = null;
     this.#inFlight = 0;
   }
 
@@ -79,15 +88,15 @@ export class NodeLatency {
   }
 
   get averageMs(): number | null {
-    return this.#small?.meanMs ?? this.#batch?.meanMs ?? null;
+    return this.#estimates.small?.meanMs ?? this.#estimates.batch?.meanMs ?? null;
   }
 
   #estimateOf(pageCount: number): Estimate | null {
-    return pageCount > SMALL_READ_PAGES ? this.#batch : this.#small;
+    return pageCount > SMALL_READ_PAGES ? this.#estimates.batch : this.#estimates.small;
   }
 
   #set(pageCount: number, estimate: Estimate): void {
-    if (pageCount > SMALL_READ_PAGES) this.#batch = estimate;
-    else this.#small = estimate;
+    if (pageCount > SMALL_READ_PAGES) this.#estimates.batch = estimate;
+    else this.#estimates.small = estimate;
   }
 }

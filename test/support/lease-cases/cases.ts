@@ -257,6 +257,21 @@ export const LEASE_CASES: Readonly<Record<string, (rig: LeaseRig) => Promise<voi
     assert.equal(segmentAt(rig, FIRST, 1).vdl, rig.log.vdl);
   },
 
+  async 'a slow node gets each new VDL at once, and the same entry only once a second'(rig) {
+    rig.answer = (node, request) => (node === FIRST ? null : rig.deliver(node, request));
+    rig.deaf.add(FIRST);
+    const entriesIn = async (ms: number): Promise<number> => {
+      await rig.measure(ms);
+      return rig.heartbeats.filter(({ node, request }) => node === FIRST && request.volumes.length > 0)
+        .length;
+    };
+    await rig.commit();
+    assert.equal(await entriesIn(300), 1);
+    await rig.commit();
+    assert.deepEqual([await entriesIn(100), await entriesIn(400)], [1, 0]);
+    assert.ok((await entriesIn(3_000)) > 0);
+  },
+
   async 'a primary that returns after minutes is forgotten, and starts again'(rig) {
     rig.compute.stop(false);
     await rig.pass(62_000);

@@ -32,8 +32,9 @@ class Bench {
   readonly ends: ReadEffect[] = [];
   nowMs = 0;
 
-  constructor(up: readonly NodeId[] = NODES, timeoutMs?: number) {
+  constructor(up: readonly NodeId[] = NODES, timeoutMs?: number, estimates = new Map()) {
     this.router = new ReadRouter({
+      estimates,
       segmentsOf: (): readonly SegmentView[] => this.views,
       ...(timeoutMs === undefined ? {} : { timeoutMs }),
     });
@@ -318,7 +319,23 @@ describe('the read point of an LSN', () => {
   });
 });
 
+it("routes and hedges a volume's first read by what other volumes have measured", () => {
+  const estimates = new Map();
+  new Bench(NODES, undefined, estimates).teach((node) => (node === c ? 40 : 80));
+  const next = new Bench(NODES, undefined, estimates);
+  next.start(1);
+  next.pass(50);
+  expect(next.sends.map(({ node }) => node)).toEqual([c]);
+});
+
 describe('the history window', () => {
+  it('keeps a few hundred samples of a day with constant commits', () => {
+    const window = new FloorWindow(0 as Lsn, 0);
+    const seconds = Array.from({ length: 8_640 }, (_, i) => (10 * i) as Lsn);
+    for (const second of seconds) window.onDurable(second, second * 1_000, 86_400_000);
+    expect(new Set(seconds.map((lsn) => window.exceededAtMs(lsn))).size).toBe(255);
+  });
+
   it('offers no GC horizon before its own samples cover the window', () => {
     const window = new FloorWindow(30 as Lsn, 0);
     window.onDurable(1_001 as Lsn, 5_000, 60_000);
