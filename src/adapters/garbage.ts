@@ -2,12 +2,15 @@
  * Frees large buffers promptly. V8 frees an old buffer only in a full collection, which an idle thread may never
  * start by itself. A shared buffer must be collected in every thread that has used it.
  */
+import { getHeapStatistics } from 'node:v8';
 import { MIB } from '../base/limits.ts';
 
 /** A busy thread usually collects by itself within this time. */
 const PATIENCE_MS = 10_000;
 /** Less garbage than this is not worth the pause. */
 const WORTHWHILE_BYTES = 8 * MIB;
+/** The pause grows with the heap, so the garbage must also reach this share of that. */
+const WORTHWHILE_SHARE = 1 / 5;
 
 let discarded: { readonly sample: WeakRef<object>; readonly bytes: number }[] = [];
 let isScheduled = false;
@@ -24,7 +27,8 @@ export function discard(buffers: readonly object[], bytes: number): void {
 function collectDiscarded(): void {
   isScheduled = false;
   discarded = discarded.filter(({ sample }) => sample.deref() !== undefined);
-  if (discarded.reduce((sum, { bytes }) => sum + bytes, 0) < WORTHWHILE_BYTES) return;
+  const worthwhileBytes = Math.max(WORTHWHILE_BYTES, getHeapStatistics().used_heap_size * WORTHWHILE_SHARE);
+  if (discarded.reduce((sum, { bytes }) => sum + bytes, 0) < worthwhileBytes) return;
   discarded = [];
   // `deref` keeps its target alive until the current task ends.
   setTimeout(() => void collectGarbage()).unref();

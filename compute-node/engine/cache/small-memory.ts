@@ -6,7 +6,7 @@
  */
 import { discard } from '../../../src/adapters/garbage.ts';
 import { expectGarbage } from '../../../src/adapters/process-memory.ts';
-import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
+import { MIB, PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { mappedBuffer } from './page-frames.ts';
 import { sizesFor } from './page-slots.ts';
 import { SharedPages } from './shared-pages.ts';
@@ -15,10 +15,11 @@ import { SharedPages } from './shared-pages.ts';
 export const SMALL_PAGES = 128;
 /** The other half takes the pages that arrive before the main thread has enlarged the cache. */
 const FRAMES_BYTES = 2 * SMALL_PAGES * PAGE_SIZE_BYTES;
-/** A sleep that makes room is followed by a wake at once, so few are needed. */
-const MAX_SPARES = 8;
+/** This covers the idle volumes that fall asleep in one tick while others keep waking. */
+const MAX_SPARE_BYTES = 2 * MIB;
 
 const spares: SmallMemory[] = [];
+let spareBytes = 0;
 
 export class SmallMemory {
   /** The main thread's view. */
@@ -34,6 +35,7 @@ export class SmallMemory {
   }
 
   static take(): SmallMemory {
+    spareBytes -= spares.at(-1)?.residentBytes ?? 0;
     const memory = spares.pop() ?? new SmallMemory();
     memory.pages.slots.growTo(memory.pages.buffers.slots);
     return memory;
@@ -46,7 +48,7 @@ export class SmallMemory {
 
   /** Call it only once no thread can touch the memory any more. */
   recycle(): void {
-    if (spares.length === MAX_SPARES) {
+    if (spareBytes >= MAX_SPARE_BYTES) {
       this.discard();
       return;
     }
@@ -55,6 +57,7 @@ export class SmallMemory {
     Buffer.from(this.#frames, 0, slots.touchedRows * PAGE_SIZE_BYTES).fill(0);
     Buffer.from(buffers.index).fill(0);
     spares.push(this);
+    spareBytes += this.residentBytes;
   }
 
   discard(): void {

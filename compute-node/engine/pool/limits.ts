@@ -13,7 +13,7 @@ export interface PoolLimits {
   /** A statement is interrupted when it has kept the other volumes of a shared thread waiting for this long. */
   readonly maxStallMs: number;
   readonly cores: number;
-  /** Each has three memory mappings, of the 65,530 that Linux allows a process by default. */
+  /** With 30 tables, each takes about 180 KiB, and two of the 65,530 memory mappings that Linux allows by default. */
   readonly maxAwakeVolumes: number;
   /** A volume with a small cache sleeps after this long without work. */
   readonly idleSleepMs: number;

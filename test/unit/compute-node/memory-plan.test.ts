@@ -4,7 +4,7 @@ import { MIN_COMPUTE_MEMORY_BYTES, memoryWarning, planMemory } from '../../../co
 import { hranaLimits, sessionLimits } from '../../../compute-node/server/node-limits.ts';
 import { DEFAULT_HRANA_LIMITS } from '../../../compute-node/server/transport/limits.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../compute-node/session/limits.ts';
-import { GIB, MIB } from '../../../src/base/limits.ts';
+import { GIB, KIB, MIB } from '../../../src/base/limits.ts';
 
 const SIZES = Array.from({ length: 600 }, (_, i) => Math.floor(MIN_COMPUTE_MEMORY_BYTES * 1.01 ** i));
 
@@ -33,6 +33,16 @@ it.each([8, 24, 512])('gives a machine of %i GiB the full defaults', (gib) => {
   });
   expect(hranaLimits(plan)).toEqual({ ...DEFAULT_HRANA_LIMITS, maxBufferedRequestBytes: plan.requestsBytes });
   expect(sessionLimits(plan)).toEqual(DEFAULT_SESSION_LIMITS);
+});
+
+it('lets open volumes borrow only from budgets that check the free memory', () => {
+  expect([512, 2_048].map((mib) => planMemory(mib * MIB).maxOpenVolumes)).toEqual([1_024, 11_152]);
+  for (const memoryBytes of SIZES) {
+    const { maxOpenVolumes, plannedBytes, ...plan } = planMemory(memoryBytes);
+    const countedBytes = plannedBytes - planMemory(memoryBytes, { ...plan, maxOpenVolumes: 0 }).plannedBytes;
+    const checkedBytes = plan.sqlMemoryBytes + 2 * plan.requestsBytes + plan.resultsBytes;
+    expect(maxOpenVolumes * 64 * KIB - countedBytes).toBeLessThan(checkedBytes);
+  }
 });
 
 it('obeys settings, takes their memory from the page caches, and warns if they do not fit', () => {

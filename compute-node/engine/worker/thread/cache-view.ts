@@ -7,6 +7,7 @@ import type { CacheAccess, CacheUpdate } from '../../cache/volume-cache.ts';
 
 /** The memory of a closed small cache is usually reused. It is garbage once this many more have closed than opened. */
 const MAX_CLOSED_SMALL_CACHES = 64;
+const USUAL_SMALL_BYTES = CHUNK_BYTES / 32;
 
 let closedSmallCaches = 0;
 
@@ -20,11 +21,12 @@ export interface CacheView {
 export function openCacheView({ buffers, chunks }: CacheAccess, catchUp: () => void): CacheView {
   const frames = new PageFrames(buffers.chunks, {
     catchUp,
-    onDropped: (dropped) => discard(dropped, dropped.length * CHUNK_BYTES),
+    onDropped: (dropped) =>
+      discard(dropped, pages.buffers.isSmall === true ? USUAL_SMALL_BYTES : dropped.length * CHUNK_BYTES),
   });
   if (chunks === null) closedSmallCaches = Math.max(0, closedSmallCaches - 1);
   else frames.apply(chunks);
-  const pages = new SharedPages(buffers, frames);
+  const pages: SharedPages = new SharedPages(buffers, frames);
   return {
     pages,
     apply: (update) => {
