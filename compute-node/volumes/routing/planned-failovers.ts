@@ -157,21 +157,35 @@ export class PlannedFailovers {
     if (next.length === 0) return;
     locator.leaveTo(next.map(({ incarnation, url }) => ({ computeId: incarnation, url })));
     volumes.beginStop();
-    // Deployments and replication to other regions need a primary even without requests.
-    const rank = (name: string): number => (volumes.stateOf(name).volume?.mode?.manager == null ? 1 : 0);
-    const waiting = volumes.names().toSorted((a, b) => rank(a) - rank(b));
+    const { waiting, sleeping } = this.#planLeave();
     let turn = 0;
     const moveWaiting = async (): Promise<void> => {
       for (let name = waiting.shift(); name !== undefined; name = waiting.shift())
         await this.#giveUp(name, (guard, moved) => this.#move(guard, moved, null, 'stop', turn++));
     };
+    const closeRest = (): Promise<void> => this.#closeAll([...waiting.splice(0), ...sleeping]);
     let closing: Promise<void> | undefined;
     const late = timers.after(deadlinesOf(timers).drainMs, () => {
-      closing = this.#closeAll(waiting.splice(0));
+      closing = closeRest();
     });
     await Promise.all(Array.from({ length: MOVES_AT_ONCE }, moveWaiting));
     late.cancel();
-    await closing;
+    await (closing ?? closeRest());
+  }
+
+  /** Orders the volumes to move. Many sleeping ones are left out, because their takeovers would delay clients. */
+  #planLeave(): { readonly waiting: string[]; readonly sleeping: readonly string[] } {
+    const { volumes } = this.#options;
+    const names = volumes.names();
+    const [managed, used, sleeping]: [string[], string[], string[]] = [[], [], []];
+    for (const name of names) {
+      const { volume } = volumes.stateOf(name);
+      // Deployments and replication to other regions need a primary even without requests.
+      if (volume?.mode?.manager != null) managed.push(name);
+      else if (names.length > MOVES_AT_ONCE && volume?.engine.isAsleep === true) sleeping.push(name);
+      else used.push(name);
+    }
+    return { waiting: [...managed, ...used], sleeping };
   }
 
   async #closeAll(names: readonly string[]): Promise<void> {

@@ -22,7 +22,12 @@ function stopping(names: readonly string[], down: string | null, hasBegun = done
     volumes: {
       names: () => names,
       beginStop: () => {},
-      stateOf: (name: string) => ({ volume: { mode: { manager: name === 'managed' ? {} : null } } }),
+      stateOf: (name: string) => ({
+        volume: {
+          engine: { isAsleep: name.startsWith('asleep') },
+          mode: { manager: name === 'managed' ? {} : null },
+        },
+      }),
       transition: (name: string, _by: string, work: (held: object) => unknown) =>
         work({ ...guard, close: async () => closed.add(name) }),
     },
@@ -71,4 +76,16 @@ it('moves a few volumes at a time, and closes those that it has no time to move'
   await leaving;
   expect(moved).toEqual(['managed', ...names.slice(0, 63)]);
   expect(closed.size).toBe(names.length);
+});
+
+it.each([
+  [63, 64],
+  [64, 1],
+])('with one volume awake and %d asleep, moves %d', async (count, expected) => {
+  const { leaving, moved, closed } = stopping(
+    ['busy', ...Array.from({ length: count }, (_, i) => `asleep-${i}`)],
+    null,
+  );
+  await leaving;
+  expect([moved.length, closed.size]).toEqual([expected, count + 1]);
 });
