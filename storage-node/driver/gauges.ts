@@ -59,6 +59,8 @@ export class Gauges {
   readonly machine = new MachineLoad();
   readonly #options: GaugesOptions;
   #diskBytes = 0;
+  /** It is read at most once per sample, because every takeover asks for the status. */
+  #memoryBytes: number | null = null;
   #space: FreeSpace | null = null;
   #writtenBytes = 0;
   #timer: Timer | null = null;
@@ -83,7 +85,8 @@ export class Gauges {
   }
 
   get memoryBytes(): number {
-    return Math.round(process.memoryUsage.rss() / this.#options.processNodes);
+    this.#memoryBytes ??= Math.round(process.memoryUsage.rss() / this.#options.processNodes);
+    return this.#memoryBytes;
   }
 
   get journalWrites(): JournalWrites {
@@ -129,6 +132,7 @@ export class Gauges {
 
   /** Takes a sample. On failure the last one is kept; writes will detect a disk that is really gone. */
   async refresh(): Promise<void> {
+    this.#memoryBytes = null;
     // Bytes written during this sample stay counted until the next one.
     const beforeBytes = this.#writtenBytes;
     try {
