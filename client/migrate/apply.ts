@@ -12,7 +12,7 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import { isJournalTable, JOURNAL_MARK_PREFIX } from '../../src/base/journal-tables.ts';
 import { MIGRATION_RETRIES } from '../../src/base/retry-codes.ts';
 import type { ApplyOptions, JournalOptions } from './api.ts';
-import { FailedStatement, queryAll, runAll, type SqlConnection } from './connection.ts';
+import { FailedStatement, forSmallResults, queryAll, runAll, type SqlConnection } from './connection.ts';
 import { FileError } from './formats/errors.ts';
 import type { MigrationFolder } from './folder.ts';
 import { ForeignKeyCheck, type Violations } from './foreign-keys.ts';
@@ -51,7 +51,7 @@ export async function applyMigration(
   const file = migration.file.path;
   const isEnforced = (script.foreignKeys ?? options.foreignKeys) === 'on';
   await runStatements(connection, file, script.before);
-  const [[[volumeEnforces] = []] = []] = await queryAll(connection, [
+  const [[[volumeEnforces] = []] = []] = await queryAll(forSmallResults(connection), [
     'PRAGMA foreign_keys',
     `PRAGMA foreign_keys = ${isEnforced ? 'ON' : 'OFF'}`,
     BEGIN,
@@ -145,7 +145,7 @@ function creation({ format, journal }: MigrationFolder, { columns }: JournalStat
 
 async function commit(connection: SqlConnection, last: readonly (SqlStatement | string)[]): Promise<void> {
   if (connection.isAutocommit) throw new TidemarkError('TRANSACTION_LOST', 'the transaction was rolled back');
-  await runAll(connection, [...last, 'COMMIT']);
+  await runAll(forSmallResults(connection), [...last, 'COMMIT']);
 }
 
 function* batchesOf(statements: readonly MigrationStatement[]): Generator<readonly MigrationStatement[]> {

@@ -7,6 +7,17 @@ export type SqlConnection = Pick<SqlClient, 'run' | 'isAutocommit' | 'close'>;
 export type Connect = () => Promise<SqlConnection>;
 export type Rows = readonly (readonly SqlValue[])[];
 
+/** Returns the same connection for statements with small results, such as those on the journal. */
+export function forSmallResults(connection: SqlConnection): SqlConnection {
+  return {
+    run: (statements, onEvent) => connection.run(statements, onEvent, { isSmall: true }),
+    get isAutocommit() {
+      return connection.isAutocommit;
+    },
+    close: () => connection.close(),
+  };
+}
+
 export class FailedStatement extends TidemarkError {
   /** The statement's position in the list that was run. */
   readonly step: number;

@@ -3,7 +3,7 @@ import { isInternalName, isSameName, quoted } from '../../compute-node/engine/sq
 import type { TidemarkError } from '../../src/base/errors.ts';
 import { isJournalTable } from '../../src/base/journal-tables.ts';
 import type { JournalOptions } from './api.ts';
-import { queryAll, queryOne, type SqlConnection } from './connection.ts';
+import { forSmallResults, queryAll, queryOne, type SqlConnection } from './connection.ts';
 import { refusal, toRunAnyway } from './formats/errors.ts';
 import { findMigration, type MigrationFolder } from './folder.ts';
 import type { JournalEntry, Migration } from './formats/format.ts';
@@ -28,7 +28,7 @@ export async function readJournal(
   folder: MigrationFolder,
   options: JournalOptions,
 ): Promise<JournalState> {
-  const { columns, entries } = await readEntries(connection, folder);
+  const { columns, entries } = await readEntries(forSmallResults(connection), folder);
   if (entries.length === 0 && options.baseline === undefined) {
     const doubt = await otherHistory(connection, folder);
     // Outside a transaction, the evidence may be that of a command which has just begun the journal.

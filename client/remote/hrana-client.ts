@@ -1,5 +1,5 @@
 /**
- * The shell's SQL client. It uses one Hrana stream over a WebSocket and runs each batch through a cursor, so
+ * The shell's SQL client. It uses one Hrana stream over a WebSocket and runs batches through a cursor, so
  * that results of any size are streamed.
  *
  * If the connection is lost (the compute node restarted, or the user interrupted), the next run reconnects
@@ -27,16 +27,27 @@ const STREAM_ID = 1;
 type CursorEntry =
   | { readonly type: 'step_begin'; readonly step: number; readonly cols: readonly HranaColumn[] }
   | { readonly type: 'row'; readonly row: readonly HranaValue[] }
-  | {
-      readonly type: 'step_end';
-      readonly affected_row_count: number;
-      readonly last_insert_rowid?: string | null;
-      readonly rows_read?: number;
-      readonly rows_written?: number;
-      readonly query_duration_ms?: number;
-    }
+  | ({ readonly type: 'step_end' } & StepCounts)
   | { readonly type: 'step_error'; readonly step: number; readonly error: HranaError }
   | { readonly type: 'error'; readonly error: HranaError };
+
+interface StepCounts {
+  readonly affected_row_count: number;
+  readonly last_insert_rowid?: string | null;
+  readonly rows_read?: number;
+  readonly rows_written?: number;
+  readonly query_duration_ms?: number;
+}
+
+interface StepResult extends StepCounts {
+  readonly cols: readonly HranaColumn[];
+  readonly rows: readonly (readonly HranaValue[])[];
+}
+
+interface BatchResults {
+  readonly step_results: readonly (StepResult | null)[];
+  readonly step_errors: readonly (HranaError | null)[];
+}
 
 interface HranaColumn {
   readonly name?: string | null;
@@ -79,7 +90,8 @@ export class HranaSqlClient implements SqlClient {
     const socket = await this.#connected();
     this.#isRunning = true;
     try {
-      await this.#runOn(socket, statements, onEvent);
+      if (options.isSmall) await this.#runWhole(socket, statements, onEvent);
+      else await this.#runOn(socket, statements, onEvent);
     } catch (error) {
       // Any error other than a statement's own leaves the stream in an unknown state, so the next run opens a
       // new one.
@@ -130,18 +142,22 @@ export class HranaSqlClient implements SqlClient {
     return socket;
   }
 
+  async #runWhole(socket: HranaSocket, statements: readonly SqlStatement[], onEvent: OnEvent): Promise<void> {
+    const response = socket.request({ type: 'batch', stream_id: STREAM_ID, batch: batchOf(statements) });
+    await this.#finish(socket, response);
+    const reader = new EntryReader(onEvent);
+    await reader.read(entriesOf((await unwrap(response)).result as BatchResults));
+    await reader.finish(statements.length);
+  }
+
   async #runOn(socket: HranaSocket, statements: readonly SqlStatement[], onEvent: OnEvent): Promise<void> {
     const cursorId = this.#nextCursorId++;
-    const steps = statements.map((statement, i) => ({
-      condition: i === 0 ? null : { type: 'ok', step: i - 1 },
-      stmt: { sql: statement.sql, args: (statement.args ?? []).map(toHrana), want_rows: true },
-    }));
     const fetch = { type: 'fetch_cursor', cursor_id: cursorId, max_count: FETCH_ENTRIES };
     const opened = socket.request({
       type: 'open_cursor',
       stream_id: STREAM_ID,
       cursor_id: cursorId,
-      batch: { steps },
+      batch: batchOf(statements),
     });
     let fetched = socket.request(fetch);
     // `fetched` is awaited after `opened` and must not become an unhandled rejection before then.
@@ -163,15 +179,16 @@ export class HranaSqlClient implements SqlClient {
         if (done) break;
       }
     } finally {
-      if (socket.isOpen) await this.#finish(socket, cursorId);
+      if (socket.isOpen)
+        await this.#finish(socket, socket.request({ type: 'close_cursor', cursor_id: cursorId }));
     }
     await reader.finish(statements.length);
   }
 
-  async #finish(socket: HranaSocket, cursorId: number): Promise<void> {
-    const closed = socket.request({ type: 'close_cursor', cursor_id: cursorId });
+  /** Learns whether a transaction is open after a run's `last` request. */
+  async #finish(socket: HranaSocket, last: Promise<unknown>): Promise<void> {
     const requested = socket.request({ type: 'get_autocommit', stream_id: STREAM_ID });
-    const [, reply] = await Promise.allSettled([closed, requested]);
+    const [, reply] = await Promise.allSettled([last, requested]);
     if (reply.status === 'fulfilled') this.#autocommit = reply.value.is_autocommit !== false;
     // The stream itself is gone (expired, or its volume was closed): the next run opens another.
     else if (socket.isOpen) {
@@ -179,6 +196,26 @@ export class HranaSqlClient implements SqlClient {
       socket.close();
     }
   }
+}
+
+function batchOf(statements: readonly SqlStatement[]): object {
+  const steps = statements.map((statement, i) => ({
+    condition: i === 0 ? null : { type: 'ok', step: i - 1 },
+    stmt: { sql: statement.sql, args: (statement.args ?? []).map(toHrana), want_rows: true },
+  }));
+  return { steps };
+}
+
+/** Returns the entries that a cursor would have had. */
+function entriesOf({ step_results: results, step_errors: errors }: BatchResults): readonly CursorEntry[] {
+  return results.flatMap((result, step): CursorEntry[] => {
+    const error = errors[step];
+    if (error != null) return [{ type: 'step_error', step, error }];
+    if (result === null) return [];
+    const { cols, rows, ...counts } = result;
+    const rowEntries = rows.map((row): CursorEntry => ({ type: 'row', row }));
+    return [{ type: 'step_begin', step, cols }, ...rowEntries, { type: 'step_end', ...counts }];
+  });
 }
 
 /** Converts a cursor's entries into batch events (`BatchEvent`). */

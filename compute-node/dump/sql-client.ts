@@ -14,6 +14,8 @@ export type OnEvent = (event: BatchEvent) => void | Promise<void>;
 export interface SqlRunOptions {
   /** If true, an interrupt waits for the run to end. It is for short runs whose outcome must be known. */
   readonly mustEnd?: boolean;
+  /** If true, all results fit in one response, which saves the round trips of a cursor. */
+  readonly isSmall?: boolean;
 }
 
 export interface SqlClient {

@@ -18,8 +18,14 @@ export class SettingsOfVolumes {
   }
 
   async read(name: string): Promise<VolumeSettings> {
-    const { volume } = await this.#context.volumes.lookup(name);
-    const stored = await this.#context.directory.settings.read(volume);
+    const { volumes, directory } = this.#context;
+    // The name almost always leads to the volume that is open under it, so both reads can share a round.
+    const likely = volumes.stateOf(name).volume?.log.volume;
+    const [{ volume }, early] = await Promise.all([
+      volumes.lookup(name),
+      likely === undefined ? null : directory.settings.read(likely),
+    ]);
+    const stored = early?.volume === volume ? early : await directory.settings.read(volume);
     const member = deploymentOf(stored.mode);
     return { name, ...sqlSettingsOf(stored), ...(member && { deployment: member.role }) };
   }
