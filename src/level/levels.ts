@@ -50,7 +50,7 @@ export const LEVELS = {
   manyRegions: 7,
   /** Stored state is laid out for very many volumes (docs/internals/many-volumes.md). */
   manyVolumes: 8,
-  /** Several calls may share a message to a node that supports this level (src/adapters/grpc/bundles.ts). */
+  /** Calls, reads and heartbeats may share a message to a node that supports this level (src/adapters/grpc/bundles.ts). */
   bundledCalls: 8,
 } as const satisfies Readonly<Record<string, number>>;
 

@@ -1,6 +1,6 @@
 /**
- * Lets several appends or several calls share one gRPC message, and likewise their replies. The first message carries the
- * others, serialized, in its field `more`. Only the transport knows that field.
+ * Lets a stream's requests share one gRPC message, and likewise the replies to appends and calls. The first message carries
+ * the others, serialized, in its field `more`. Only the transport knows that field.
  */
 import { KIB } from '../../base/limits.ts';
 import type { Decoded } from './wire.ts';

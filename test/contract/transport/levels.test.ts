@@ -123,6 +123,29 @@ describe('levels between processes', () => {
     bundled.mockRestore();
   });
 
+  it.each([
+    [7, 0],
+    [8, 100],
+  ])('each heartbeat gets its reply from a node of level %i, and %i share messages', async (level, count) => {
+    const handlers: ServerHandlers = {
+      onRequest: (id, { method, body }) => server.reply(id, { method, body } as unknown as OutgoingReply),
+      onAbandoned: () => {},
+    };
+    const server = await StorageNodeServer.listen('127.0.0.1:0', handlers, knows(level, 7, 'node'));
+    opened.push(server);
+    const log = new StreamLog<'heartbeat'>();
+    const stream = connect(server.address, knows(8, 7)).openStream('heartbeat', log);
+    await log.until(log.has('up'));
+    const bundled = vi.spyOn(Bundler.prototype, 'add');
+    const sequences = Array.from({ length: 100 }, (_, i) => i + 1);
+    for (const sequence of sequences)
+      stream.send({ clusterId: '', sequence, computeId: 'c', computeUrl: '', volumes: [], reopening: [] });
+    await log.until(() => log.replies.length === sequences.length);
+    expect(log.replies.map(({ sequence }) => sequence)).toEqual(sequences);
+    expect(bundled).toHaveBeenCalledTimes(count);
+    bundled.mockRestore();
+  });
+
   it('large replies to calls that shared a message stay within the size limit', async () => {
     const body = { keys: Array.from({ length: 100 }, () => 'k'.repeat(4_000)), refusal: null };
     const handlers: ServerHandlers = {
