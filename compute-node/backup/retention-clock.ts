@@ -15,6 +15,8 @@ type Context = Pick<BackupContext, 'archive' | 'clock' | 'limits' | 'logger'> & 
 const NAME = /^\d{16}_[0-9a-f]+$/;
 
 export class RetentionClock {
+  /** The time between the last stored reading and this node's first. */
+  downtimeMs = 0;
   readonly #context: Context;
   /** The clock readings, or null until they are loaded. */
   #readings: readonly ClockReading[] | null = null;
@@ -35,6 +37,8 @@ export class RetentionClock {
     const { monotonicMs, wallMicros } = clock.now();
     const measuredMicros = (monotonicMs - (this.#readAtMs ?? monotonicMs)) * 1_000;
     const readings = withReading(before, wallMicros, measuredMicros, keepMicros);
+    if (this.#readings === null)
+      this.downtimeMs = (wallMicros - (before.at(-1)?.wallMicros ?? wallMicros)) / 1_000;
     this.#readings = readings;
     this.#readAtMs = monotonicMs;
     const jumpMicros = wallMicros - (before.at(-1)?.wallMicros ?? wallMicros) - measuredMicros;

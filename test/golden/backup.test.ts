@@ -13,17 +13,22 @@ import { DirectoryStore } from '../../src/adapters/object-store/directory-store.
 import { MAIN } from '../support/real-cluster.ts';
 
 /** Objects by key, in base64. */
-const FIXTURE = join(import.meta.dirname, '../fixtures/backup-v1.json');
+const FIXTURES = ['backup-v1.json', 'backup-index-v1.json'];
 
 it.for([
   ['main@both', 'Lisbon,Porto'],
   ['main', 'Lisbon,Faro'],
+  // Only the backup index has this opening.
+  ['main@lsn:30000005', 'Lisbon,Faro'],
 ] as const)('restores %s', async ([pointInTime, cities], { onTestFinished }) => {
   const folder = await mkdtemp(join(tmpdir(), 'tidemark-golden-'));
   onTestFinished(() => rm(folder, { recursive: true }));
   const store = new DirectoryStore(folder);
-  const objects = JSON.parse(await readFile(FIXTURE, 'utf8')) as Record<string, string>;
-  for (const [key, text] of Object.entries(objects)) await store.put(key, Buffer.from(text, 'base64'));
+  for (const name of FIXTURES) {
+    const path = join(import.meta.dirname, '../fixtures', name);
+    const objects = JSON.parse(await readFile(path, 'utf8')) as Record<string, string>;
+    for (const [key, text] of Object.entries(objects)) await store.put(key, Buffer.from(text, 'base64'));
+  }
   const file = join(folder, 'restored');
   const env = { ...process.env, TIDEMARK_ENCRYPTION_KEY: '01'.repeat(32) };
   await promisify(execFile)(process.execPath, [MAIN, 'restore', folder, pointInTime, '--file', file], {

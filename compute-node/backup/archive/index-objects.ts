@@ -4,7 +4,7 @@ import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import type { Archive } from './archive.ts';
 import { readAhead } from './read-ahead.ts';
-import { hasSameEnd, type Seen } from './seen.ts';
+import { newestOf, type Seen } from './seen.ts';
 import type { ArchiveSurvey } from './volume-archive.ts';
 
 export type IndexEntry = readonly [VolumeId, Seen];
@@ -67,10 +67,15 @@ export async function isIndexedOpening(
   survey: ArchiveSurvey,
   lsn: number,
 ): Promise<boolean> {
-  if (survey.label === null || lsn <= (survey.catalogue.newest?.lsn ?? lsn)) return false;
+  const newestLsn = survey.catalogue.newest?.lsn ?? lsn;
+  if (survey.label === null || lsn <= newestLsn) return false;
+  // The backup may have some of the openings that the entry's author took to be missing.
+  const proves = ([, seen]: IndexEntry): boolean =>
+    seen.summary?.id === survey.archive.id &&
+    (newestOf(seen)?.lsn ?? lsn) <= newestLsn &&
+    lsn <= (seen.run?.opening.lsn ?? 0);
   const objects = new IndexObjects(archive, survey.label.clusterId);
   for await (const { entries } of objects.read((await objects.names()).toReversed()))
-    if (entries.some(([, seen]) => hasSameEnd(seen, survey) && lsn <= (seen.run?.opening.lsn ?? 0)))
-      return true;
+    if (entries.some(proves)) return true;
   return false;
 }

@@ -28,7 +28,7 @@ export function seenIn(survey: ArchiveSurvey | null, before: Seen | null = null)
   };
 }
 
-export function hasSameEnd(seen: Seen, { archive, catalogue }: ArchiveSurvey): boolean {
+function hasSameEnd(seen: Seen, { archive, catalogue }: ArchiveSurvey): boolean {
   return seen.summary?.id === archive.id && isSameState(newestOf(seen), catalogue.newest);
 }
 
@@ -47,6 +47,12 @@ export function isSound(seen: Seen): boolean {
   return newestOf(seen)?.lsn === label.checkedLsn && summary?.snapshots.length === label.snapshots.length;
 }
 
+/** Returns true for an entry that only withdraws the earlier ones, because the backup has lost its newest state. */
+export function isWithdrawal(seen: Seen | null): boolean {
+  return seen?.label != null && seen.summary === null;
+}
+
+/** The label decides first, because a primary can pass on an outdated label with a later run. */
 export function isLater(seen: Seen, other: Seen): boolean {
   const others = progressOf(other);
   return (
@@ -59,10 +65,11 @@ export function isLater(seen: Seen, other: Seen): boolean {
 function progressOf(seen: Seen): readonly number[] {
   const { run, label, trimMicros } = seen;
   return [
-    Math.max(run?.opening.micros ?? 0, newestOf(seen)?.micros ?? 0),
-    run?.isFinished === true ? 1 : 0,
+    label?.begunAtMicros ?? 0,
     label?.epoch ?? 0,
     label?.sequence ?? 0,
+    Math.max(run?.opening.micros ?? 0, newestOf(seen)?.micros ?? 0),
+    run?.isFinished === true ? 1 : 0,
     trimMicros ?? Number.MAX_SAFE_INTEGER,
   ];
 }

@@ -9,7 +9,8 @@ import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { coalesced } from '../../cluster/io/listing/refreshing.ts';
 import { type IndexEntry, IndexObjects, MAX_INDEX_OBJECTS } from '../archive/index-objects.ts';
-import { isLater, isSound, type Seen } from '../archive/seen.ts';
+import type { BackupLabel } from '../archive/label.ts';
+import { isLater, isSound, isWithdrawal, type Seen } from '../archive/seen.ts';
 import { BackgroundTask } from '../upload/background-task.ts';
 import { type BackupContext, hasIndex } from '../upload/context.ts';
 
@@ -46,6 +47,7 @@ export class BackupIndex {
   set(volume: VolumeId, seen: Seen): void {
     const { clock, limits } = this.#context;
     const before = this.get(volume);
+    if (isWithdrawal(before) && !isSound(seen)) return;
     this.#entries.set(volume, seen);
     if (!hasIndex(this.#context) || !isSound(seen)) return;
     if (before !== null && isSound(before) && !isLater(seen, before)) return;
@@ -53,6 +55,17 @@ export class BackupIndex {
     this.#saving.within(
       Math.max(limits.intervalMs, this.#savedAtMs + limits.roundMs - clock.now().monotonicMs),
     );
+  }
+
+  /** Stores at once that the entries from before `label` no longer hold. */
+  withdraw(volume: VolumeId, label: BackupLabel): Promise<void> {
+    const withdrawal = { label, summary: null, trimMicros: null, run: null };
+    const before = this.get(volume);
+    if (before === null || !isWithdrawal(before) || before.label?.epoch !== label.epoch) {
+      this.#entries.set(volume, withdrawal);
+      this.#unsaved.add(volume);
+    }
+    return this.save();
   }
 
   delete(volume: VolumeId): void {
@@ -127,7 +140,7 @@ export class BackupIndex {
     for (let at = 0; at < volumes.length; at += ENTRIES_PER_OBJECT) {
       const entries = volumes.slice(at, at + ENTRIES_PER_OBJECT).flatMap((volume): IndexEntry[] => {
         const seen = this.get(volume);
-        return seen !== null && isSound(seen) ? [[volume, seen]] : [];
+        return seen !== null && (isSound(seen) || isWithdrawal(seen)) ? [[volume, seen]] : [];
       });
       if (entries.length === 0) continue;
       const name = await this.#objects.put(entries, this.#context.clock.now().wallMicros);

@@ -12,7 +12,7 @@ import { isTidemarkError, type TidemarkError } from '../../../src/base/errors.ts
 import type { NodePosition } from '../../cluster/io/compute-nodes.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
 import { verificationDueMicros } from '../archive/label.ts';
-import { newestOf, type Seen, seenIn } from '../archive/seen.ts';
+import { isWithdrawal, newestOf, type Seen, seenIn } from '../archive/seen.ts';
 import { passesSpotCheck } from '../archive/spot-check.ts';
 import type { ArchiveSurvey, VolumeArchive } from '../archive/volume-archive.ts';
 import { type BackupContext, hasIndex } from '../upload/context.ts';
@@ -81,8 +81,16 @@ export class RestingBackup {
   }
 
   forget(): void {
-    this.#index.delete(this.named.volume);
+    if (!isWithdrawal(this.seen)) this.#index.delete(this.named.volume);
     this.isComplete = false;
+  }
+
+  /** Makes up for an inspection that fell due while no compute node ran. Returns true if there is one. */
+  resumeAfter(downtimeMs: number): boolean {
+    const { restMs } = this.#context.limits;
+    if (downtimeMs <= this.#shiftedMs() % restMs) return false;
+    this.#period = Math.floor((this.#shiftedMs() - downtimeMs) / restMs);
+    return true;
   }
 
   /** Call it if another node is the primary, which then inspects the backup. */
@@ -121,7 +129,8 @@ export class RestingBackup {
     const period = Math.floor(this.#shiftedMs() / this.#context.limits.restMs);
     const need = await this.#assessIn(period, outlook, held);
     // An inspection that fails is repeated, and so is one that finds damage that no primary has been told of.
-    if (need !== 'repair' || held !== null) this.#period = period;
+    // A takeover inspects nothing.
+    if (need !== 'takeover' && (need !== 'repair' || held !== null)) this.#period = period;
     return need;
   }
 
@@ -209,7 +218,7 @@ export class RestingBackup {
     return 'nothing';
   }
 
-  /** Compute nodes that run only briefly never reach an inspection, so they trim when they first see a backup. */
+  /** Compute nodes that run only briefly may miss inspections, so they trim when they first see a backup. */
   #isTrimOverdue(): boolean {
     const { clock, limits } = this.#context;
     const overdueMicros = clock.now().wallMicros - (limits.keepMs + 2 * limits.restMs) * 1_000;

@@ -10,8 +10,9 @@ import { Agenda } from '../../cluster/io/listing/agenda.ts';
 import { drain } from '../../cluster/io/listing/refreshing.ts';
 import { namedOf } from '../../cluster/io/volume-registers.ts';
 import type { OpenVolumes } from '../../volumes/open.ts';
-import { type Seen, seenIn } from '../archive/seen.ts';
-import type { BackupContext } from '../upload/context.ts';
+import { isLater, newestOf, type Seen, seenIn } from '../archive/seen.ts';
+import { type BackupContext, hasIndex } from '../upload/context.ts';
+import type { BackupInventory } from '../upload/inventory.ts';
 import { backupPermits } from '../upload/permits.ts';
 import type { BackupSupervisor, VolumeBackup } from '../upload/volume-backup.ts';
 import { backupNameOf } from '../upload/volume-facts.ts';
@@ -50,6 +51,8 @@ export class BackupSweep implements BackupSupervisor {
   #listAtMs = Number.NEGATIVE_INFINITY;
   #outlookAtMs = Number.NEGATIVE_INFINITY;
   #refreshedAtMs = Number.NEGATIVE_INFINITY;
+  /** True if an opening has relied on the index since the last sweep. Another node may have stored a later entry. */
+  #hasRecalled = false;
   #isStopped = false;
 
   /** `held` has the backups of the volumes that are open on this node, by name. */
@@ -91,6 +94,15 @@ export class BackupSweep implements BackupSupervisor {
     return new RestingBackup(this.#options, this.index, namedOf(held.log), held.backupName).recall(held);
   }
 
+  async beforeRelabel({ log }: VolumeBackup, { newest, nextLabel }: BackupInventory): Promise<void> {
+    const known = this.index.get(log.volume);
+    const knownLsn = Math.max((known && newestOf(known))?.lsn ?? -1, nextLabel.checkedLsn ?? -1);
+    // After the store was emptied, only other nodes may remember the backup of an earlier run.
+    const hasEarlierRun = log.past.manifest.runs.slice(0, -1).some((run) => run.openedAtMicros > 0);
+    const hasLoss = (newest?.lsn ?? -1) < knownLsn || (newest === null && hasEarlierRun);
+    if (hasLoss && hasIndex(this.#options)) await this.index.withdraw(log.volume, nextLabel);
+  }
+
   onActive(held: VolumeBackup): void {
     this.active.add(held);
   }
@@ -99,7 +111,8 @@ export class BackupSweep implements BackupSupervisor {
     const { volume } = held.log;
     if (seen.label?.verified?.problem == null) this.active.delete(held);
     this.#failing.delete(volume);
-    this.index.set(volume, seen);
+    this.#hasRecalled ||= held.survey === null;
+    if (!this.#isOutdated(held, seen)) this.index.set(volume, seen);
     this.#elsewhere.delete(volume);
     this.#changed.add(volume);
   }
@@ -113,8 +126,8 @@ export class BackupSweep implements BackupSupervisor {
     if (this.#heldOf(backup) !== null) return;
     // The label of an incomplete backup may not have been stored.
     const seen = complete ?? (survey && { ...seenIn(survey), label: null });
-    if (seen !== null) this.index.set(volume, seen);
-    backup.isComplete = complete !== null && backup.seen !== null;
+    if (seen !== null && !this.#isOutdated(held, seen)) this.index.set(volume, seen);
+    backup.isComplete = complete !== null && backup.seen === complete;
     this.#noteOutcome(backup, backup.isComplete ? null : error);
     this.#elsewhere.delete(volume);
     this.#changed.add(volume);
@@ -148,7 +161,10 @@ export class BackupSweep implements BackupSupervisor {
     const dueMs = this.#backups.size === 0 ? this.#nowMs() : 0;
     await drain(timers, this.#changed, async (volume) => this.#follow(volume, dueMs));
     this.index.outdate();
-    if (this.#nowMs() >= this.#outlookAtMs) await this.index.load();
+    if (this.#hasRecalled || this.#nowMs() >= this.#outlookAtMs) {
+      this.#hasRecalled = false;
+      await this.index.load();
+    }
     if (this.#nowMs() >= this.#listAtMs) await this.#listStore();
     if (this.#storeError !== null) throw this.#storeError;
     if (this.#nowMs() >= this.#outlookAtMs)
@@ -170,6 +186,12 @@ export class BackupSweep implements BackupSupervisor {
   async #refreshListing(): Promise<void> {
     await this.#options.directory.listing.refresh();
     this.#refreshedAtMs = this.#nowMs();
+  }
+
+  /** Returns true if the primary has only recalled `seen`, and a later entry has arrived since. */
+  #isOutdated({ log, survey }: VolumeBackup, seen: Seen | null): boolean {
+    const known = this.index.get(log.volume);
+    return survey === null && known !== null && seen !== null && isLater(known, seen);
   }
 
   #restingOf({ log, backupName }: VolumeBackup): RestingBackup {
@@ -236,6 +258,10 @@ export class BackupSweep implements BackupSupervisor {
     // The clock reading also makes time count towards expiry while no volume is open.
     const horizonMicros = await retention.horizon();
     this.#outlook = { ...this.#outlook, horizonMicros, position: await computeNodes.position() };
+    if (!Number.isFinite(this.#outlookAtMs)) {
+      for (const backup of this.#backups.values())
+        if (backup.resumeAfter(retention.downtimeMs)) this.#dropped.listOnce(backup.backupName);
+    }
     this.#outlookAtMs = this.#nowMs() + limits.surveyMs;
   }
 
@@ -244,6 +270,7 @@ export class BackupSweep implements BackupSupervisor {
     if (backup === undefined || this.#elsewhere.has(volume)) return;
     const held = this.#heldOf(backup);
     if (held !== null && (!held.isResting || held.backupName !== backup.backupName)) return;
+    if (held !== null && this.#isOutdated(held, held.seen)) return held.recallAgain();
     // Unless the backup comes to rest, the next sweep looks again.
     this.#agenda.set(volume, this.#nowMs() + this.#options.limits.retryMs);
     try {

@@ -21,7 +21,7 @@ export interface BackupContext {
   readonly archive: Archive;
   readonly limits: BackupLimits;
   /** Data with a timestamp at or before `horizon()` has expired. */
-  readonly retention: { horizon(): Promise<number> };
+  readonly retention: { readonly downtimeMs: number; horizon(): Promise<number> };
   /**
    * Restores and checks the newest state. With `readsAll`, it also reads all other pieces. Rejects if the
    * trial could not run.

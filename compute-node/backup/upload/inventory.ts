@@ -68,6 +68,11 @@ export class BackupInventory implements ArchiveSurvey {
     return this.#label;
   }
 
+  /** The label with the numbers that its next version will have. */
+  get nextLabel(): BackupLabel {
+    return { ...this.#label, epoch: this.#epoch, sequence: this.#sequence + 1 };
+  }
+
   get catalogue(): Catalogue {
     this.#catalogue ??= new Catalogue(this.#pieces.values());
     return this.#catalogue;

@@ -45,6 +45,8 @@ export interface BackupSupervisor {
   readonly storeError: TidemarkError | null;
   /** Returns what is known of the backup, if that proves that the volume's opening leaves nothing to do. */
   recall(backup: VolumeBackup): Promise<Seen | null>;
+  /** Tells the other nodes of a loss, so that they finish its repair if this primary cannot. */
+  beforeRelabel(backup: VolumeBackup, inventory: BackupInventory): Promise<void>;
   onActive(backup: VolumeBackup): void;
   onResting(backup: VolumeBackup, seen: Seen): void;
 }
@@ -132,6 +134,10 @@ export class VolumeBackup {
     return this.survey === null || this.#isResting ? (this.#seen?.summary ?? null) : summaryOf(this.survey);
   }
 
+  get seen(): Seen | null {
+    return this.#seen;
+  }
+
   get isResting(): boolean {
     return this.#isResting;
   }
@@ -169,6 +175,12 @@ export class VolumeBackup {
   wake(delayMs = 0): void {
     this.#isWoken = true;
     this.#resume(delayMs);
+  }
+
+  /** Call it if the backup rests on an entry of the index that has been replaced. */
+  recallAgain(): void {
+    this.#seen = null;
+    this.#resume();
   }
 
   /** Looks for lost, damaged and expired objects, which takes fewer requests than a full round. */
@@ -375,6 +387,7 @@ export class VolumeBackup {
     const facts = await readFacts(directory, namedOf(this.log));
     // A full store accepts nothing until something is deleted. The later call reports any error from this.
     if (this.error !== null) await deleteExpired(epoch, facts, damaged).catch(() => undefined);
+    await this.#supervisor.beforeRelabel(this, inventory);
     await inventory.relabel(facts);
     if (hasHole(epoch)) this.#behindSinceMs ??= this.#nowMs();
     await repair(epoch);

@@ -191,3 +191,64 @@ it('leaves the piece and the finished label that release 0.5.0 expects, below le
   expect((await survey()).label).toMatchObject({ epoch: epoch.number, checkedLsn: vdl, isFinished: true });
   expect(requests.filter((key) => key.startsWith('v1/index'))).toEqual([]);
 });
+
+it.each([
+  { lost: 'v1/', nodeCount: 2 },
+  { lost: '/open/', nodeCount: 1 },
+  { lost: '_base_', nodeCount: 1 },
+])('finishes the repair of $lost that a dead primary began', async ({ lost, nodeCount }) => {
+  const { cluster, node, store, open, start, pass, restored } = await scene(nodeCount);
+  await node.close('open');
+  await pass(90_000);
+  await open();
+  const put = store.put.bind(store);
+  const stalled = vi.spyOn(store, 'put');
+  const copying = new Promise<void>((onPiece) =>
+    stalled.mockImplementation((key, bytes) =>
+      /open.*pieces/.test(key) ? new Promise(() => onPiece()) : put(key, bytes),
+    ),
+  );
+  for (const key of [...store.objects.keys()]) if (key.includes(lost)) store.objects.delete(key);
+  node.backups?.onChanged('open');
+  await cluster.finish(copying);
+  node.kill();
+  stalled.mockRestore();
+  if (nodeCount === 1) await start(0);
+  await pass(150_000);
+  expect(await restored('open')).toBe(7);
+});
+
+it('does not let an outdated entry hide what another primary has stored', async () => {
+  const { cluster, node, nodes, open, pass, restoredAt, survey } = await scene(2);
+  await node.close('open');
+  await pass(90_000);
+  const verified = await cluster.finish(nodes[1]!.backups!.verify('open'));
+  await nodes[1]!.close('open');
+  const { vdl } = await open();
+  await pass(10_000);
+  expect.soft(await restoredAt('open', { kind: 'lsn', lsn: vdl }).catch(String)).toBe(7);
+  await pass(60_000);
+  expect.soft(node.backups?.of('open')?.summary?.verified).toEqual(verified);
+  await node.close('open');
+  await pass(150_000);
+  const { place } = (await survey()).archive;
+  for (const { backups } of nodes)
+    expect(backups?.statusOfClosed(place)).toMatchObject({ state: 'complete', backup: { verified } });
+});
+
+it('inspects and expires backups although the compute node runs only briefly', async () => {
+  const { cluster, node, store, stop, start, pass, archive, restored } = await scene(1);
+  await cluster.finish(node.timelines.drop('open'));
+  await node.write('open', 8);
+  await pass(60_000);
+  await pass(WEEK_MS + DAY_MS);
+  for (const key of [...store.objects.keys()]) if (/closed.*_base_/.test(key)) store.objects.delete(key);
+  for (let day = 1; day <= 40; day += 1) {
+    await stop(0);
+    cluster.storage.nowMs += DAY_MS;
+    await start(0);
+    await pass(40_000);
+    if (day === 16) expect.soft(await restored('closed')).toBe(7);
+  }
+  expect(await archive.named('open')).toHaveLength(1);
+});
