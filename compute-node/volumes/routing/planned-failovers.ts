@@ -150,10 +150,16 @@ export class PlannedFailovers {
    * turns. The volumes whose move has not begun in time are closed, and their next request opens them elsewhere.
    */
   async leave(): Promise<void> {
-    const { volumes, computeNodes, locator, timers } = this.#options;
+    const { volumes, computeNodes, locator, timers, logger } = this.#options;
     // If the departure cannot be recorded, no other node could take a volume over either.
-    if (!(await computeNodes.leave())) return;
-    const next = await computeNodes.others().catch(() => []);
+    const next = (await computeNodes.leave()) ? await computeNodes.others().catch(() => null) : null;
+    if (next === null) {
+      logger.log(
+        'info',
+        'stopping without planned failovers, because too few storage nodes answered in time',
+      );
+      return;
+    }
     if (next.length === 0) return;
     locator.leaveTo(next.map(({ incarnation, url }) => ({ computeId: incarnation, url })));
     volumes.beginStop();

@@ -4,14 +4,14 @@ import {
   PlannedFailovers,
   type PlannedFailoversOptions,
 } from '../../../../../compute-node/volumes/routing/planned-failovers.ts';
-import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import { ManualTimers } from '../../../../support/manual-timers.ts';
 
 const done = async () => {};
 
 /** The volume `managed` is part of a deployment. */
-function stopping(names: readonly string[], down: string | null, hasBegun = done()) {
+function stopping(names: readonly string[], down: string | null, hasBegun = done(), registry = {}) {
+  const logged: string[] = [];
   const taken: Record<string, number> = {};
   const moved: string[] = [];
   const closed = new Set<string>();
@@ -34,6 +34,7 @@ function stopping(names: readonly string[], down: string | null, hasBegun = done
     computeNodes: {
       leave: async () => true,
       others: async () => [...'abc'].map((incarnation) => ({ incarnation, url: '' })),
+      ...registry,
     },
     peers: {
       to: async ({ computeId }: { computeId: string }) => {
@@ -48,9 +49,9 @@ function stopping(names: readonly string[], down: string | null, hasBegun = done
     },
     locator: { leaveTo: () => {} },
     timers,
-    logger: silentLogger,
+    logger: { log: (_level: string, message: string) => logged.push(message) },
   } as unknown as PlannedFailoversOptions);
-  return { leaving: failovers.leave(), taken, moved, closed, timers };
+  return { leaving: failovers.leave(), taken, moved, closed, timers, logged };
 }
 
 it.each([
@@ -88,4 +89,19 @@ it.each([
   );
   await leaving;
   expect([moved.length, closed.size]).toEqual([expected, count + 1]);
+});
+
+it.each([
+  ['its departure is not confirmed', { leave: async () => false }, true],
+  [
+    'it cannot list the others',
+    { others: () => Promise.reject(new TidemarkError('NO_QUORUM', 'no quorum')) },
+    true,
+  ],
+  ['it is alone', { others: async () => [] }, false],
+])('moves nothing if %s, and logs only a failure', async (_case, registry, isFailure) => {
+  const { leaving, moved, logged } = stopping(['busy'], null, done(), registry);
+  await leaving;
+  expect(moved).toEqual([]);
+  expect(logged).toEqual(isFailure ? [expect.stringContaining('without planned failovers')] : []);
 });
