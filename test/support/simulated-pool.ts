@@ -165,7 +165,7 @@ export class SimulatedPool {
 
   constructor(limits: Partial<PoolLimits> = {}) {
     this.pool = new ThreadPool({ take: () => this.#take() } as EngineWorkers, { cores: 2, ...limits });
-    Object.defineProperty(this.pool.awake, 'size', { get: () => this.#volumes });
+    Object.defineProperty(this.pool.open, 'size', { get: () => this.#volumes });
   }
 
   volumes(count: number): ModelVolume[] {

@@ -5,7 +5,7 @@
  * Invariants
  * 1. Only work that is expected to keep a thread is sent to a shared one, unless it can get no other.
  * 2. The last thread that is open to other work does not become shared.
- * 3. No volume is invited while all that are awake could have their own threads.
+ * 3. No volume is invited while all that are open could have their own threads.
  */
 import { least, type SqlThread, type WriterThreads } from './sql-thread.ts';
 

@@ -33,7 +33,7 @@ export interface WriterThreads {
   readonly limits: PoolLimits;
   /** True if a thread is starting, or another may be started. */
   readonly canGrow: boolean;
-  /** False while every volume that is awake could have its own thread, or must. */
+  /** False while every open volume could have its own thread, or must. */
   readonly mayShare: boolean;
   /** Makes sure that threads are starting for this many volumes, as far as the limits allow. */
   grow(volumes: number): void;

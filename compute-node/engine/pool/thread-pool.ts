@@ -5,7 +5,7 @@
 import { brokenError } from '../outcome.ts';
 import { processMemoryBudget } from '../wasm/memory-budget.ts';
 import type { ThreadRole } from '../worker-messages.ts';
-import { AwakeVolumes } from './awake-volumes.ts';
+import { AwakeVolumes, type Sleeper } from './awake-volumes.ts';
 import { Dispatcher } from './dispatcher.ts';
 import type { EngineWorkers } from './engine-workers.ts';
 import { DEFAULT_POOL_LIMITS, type PoolLimits } from './limits.ts';
@@ -40,6 +40,8 @@ export class ThreadPool implements WriterThreads {
   readonly limits: PoolLimits;
   readonly dispatcher: Dispatcher;
   readonly awake: AwakeVolumes;
+  /** All volumes of the pool, also those that sleep. */
+  readonly open = new Set<Sleeper>();
   readonly #workers: EngineWorkers;
   readonly #onScarce: (status: PoolStatus) => void;
   readonly #threads: Record<ThreadRole, readonly SqlThread[]> = { writer: [], reader: [] };
@@ -70,7 +72,7 @@ export class ThreadPool implements WriterThreads {
   }
 
   get mayShare(): boolean {
-    return !this.limits.threadPerVolume && this.awake.size > this.limits.maxSqlThreads;
+    return !this.limits.threadPerVolume && this.open.size > this.limits.maxSqlThreads;
   }
 
   get status(): PoolStatus {

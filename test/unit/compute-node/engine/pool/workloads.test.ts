@@ -88,7 +88,7 @@ describe('short statements', () => {
 });
 
 describe('transactions', () => {
-  it('have their own threads if all awake volumes could', async () => {
+  it('have their own threads if all open volumes could', async () => {
     const world = new SimulatedPool({ maxSqlThreads: 20 });
     await onAll(world.volumes(20), BEGIN);
     expect(world.pool.status).toMatchObject({ sharedTurns: 0, writers: 20 });
