@@ -7,7 +7,7 @@ import { parseDefaultConsistencies } from '../../compute-node/server/http/consis
 import { LABEL_PATTERN, NEARBY } from '../../compute-node/server/http/routes.ts';
 import type { ComputeNodeConfig } from '../../compute-node/server/start.ts';
 import { keySourceOf } from '../../src/adapters/encryption/key-source.ts';
-import { governHeapGrowth, V8_DECIDES } from '../../src/adapters/heap-growth.ts';
+import { governHeapGrowth, limitThreadHeaps, V8_DECIDES } from '../../src/adapters/heap-growth.ts';
 import { listenForAllEnd, parentMessage } from '../../client/local-cluster/notices.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { parseNodeList } from '../../src/register/node-list.ts';
@@ -300,6 +300,7 @@ export function addComputeNodeCommand(program: Command, context: CliContext): vo
       const { startComputeNode } = await import('../../compute-node/server/start.ts');
       const doAllEnd = listenForAllEnd(context.env);
       await parentMessage(context.env);
+      limitThreadHeaps();
       const running = await startComputeNode(config);
       governHeapGrowth(V8_DECIDES);
       return {

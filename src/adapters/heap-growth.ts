@@ -19,11 +19,10 @@ import { memoryAllowance, scaledToMemory } from './process-memory.ts';
 export const V8_DECIDES = 0;
 /** V8 knows only the limit of the process's own cgroup, so with little memory the choice is not left to it. */
 const SMALL_GROWTH_PERCENT = 50;
-/** Nor is it for a heap of this size, which hundreds of open volumes reach. V8 would let it grow fourfold. */
-const LARGE_HEAP_BYTES = 48 * MIB;
+/** Nor is it for a large heap, which V8 would let grow fourfold. */
 const LARGE_GROWTH_PERCENT = 30;
 /** A thread that wakes many volumes would otherwise grow its young generation to 64 MiB or more. */
-const THREAD_SEMI_SPACE_MIB = 4;
+const THREAD_SEMI_SPACE_MIB = 8;
 const TOO_SOON_MS = 1_500;
 const HEADROOM_BYTES = 96 * MIB;
 const HEADROOM_LASTS_MS = 10_000;
@@ -40,40 +39,45 @@ let expectedAtMs = 0;
 export function governHeapGrowth(wantedPercent: number): void {
   if (governedPercent !== null) return;
   const isSmall = memoryAllowance().scale < 1;
-  let usualPercent = isSmall ? SMALL_GROWTH_PERCENT : wantedPercent;
-  governedPercent = usualPercent;
+  governedPercent = isSmall ? SMALL_GROWTH_PERCENT : wantedPercent;
+  const usualPercent = (): number => governedPercent ?? V8_DECIDES;
   // Keep the young generation of every thread at its initial size.
   if (isSmall) setFlagsFromString('--semi-space-growth-factor=1');
-  growBy(usualPercent);
+  growBy(usualPercent());
   collectBuffersEarly();
   // A minimum for the young generation is meant for the main thread. Every later thread would get it too.
   setFlagsFromString('--min-semi-space-size=0');
-  if (!isSmall) setFlagsFromString(`--max-semi-space-size=${THREAD_SEMI_SPACE_MIB}`);
-  const backToUsual = setTimeout(() => growBy(usualPercent), HEADROOM_LASTS_MS).unref();
+  const backToUsual = setTimeout(() => growBy(usualPercent()), HEADROOM_LASTS_MS).unref();
   let lastMs = Number.NEGATIVE_INFINITY;
   new PerformanceObserver((list) => {
     for (const { startTime, detail } of list.getEntries() as Collection[]) {
       if (detail.kind !== constants.NODE_PERFORMANCE_GC_MAJOR) continue;
-      if (governedPercent === V8_DECIDES) {
-        const percent =
-          getHeapStatistics().used_heap_size < LARGE_HEAP_BYTES ? V8_DECIDES : LARGE_GROWTH_PERCENT;
-        if (percent !== usualPercent) growBy(percent);
-        usualPercent = percent;
-      }
       if (expectedBytes > 0 && startTime >= expectedAtMs) {
         expectedBytes = 0;
-        growBy(usualPercent);
+        growBy(usualPercent());
       } else if (expectedBytes === 0 && startTime - lastMs < TOO_SOON_MS) {
         const percent = Math.round(
           (100 * scaledToMemory(HEADROOM_BYTES)) / getHeapStatistics().used_heap_size,
         );
         // A large heap already has that much headroom.
-        growBy(percent > Math.max(100, usualPercent) ? percent : usualPercent);
+        growBy(percent > Math.max(100, usualPercent()) ? percent : usualPercent());
         backToUsual.refresh();
       }
       lastMs = startTime;
     }
   }).observe({ entryTypes: ['gc'] });
+}
+
+/** Call it well before the heap is large, because each full collection sets the size at which the next one starts. */
+export function expectLargeHeap(): void {
+  if (governedPercent !== V8_DECIDES) return;
+  governedPercent = LARGE_GROWTH_PERCENT;
+  growBy(governedPercent);
+}
+
+/** Limits the young generation of the threads that start from now on. */
+export function limitThreadHeaps(): void {
+  setFlagsFromString(`--max-semi-space-size=${THREAD_SEMI_SPACE_MIB}`);
 }
 
 /**
