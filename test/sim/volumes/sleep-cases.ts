@@ -43,8 +43,8 @@ class IdleCluster extends StorageCluster {
     for (const node of nodes) this.call(node, 'install', volume.install());
   }
 
-  write(nodes: readonly NodeId[], volume = this.volume): void {
-    const append = volume.append(volume.writeMany(2, 4), { vdl: volume.lastLsn });
+  write(nodes: readonly NodeId[], volume = this.volume, records = 2): void {
+    const append = volume.append(volume.writeMany(records, 4), { vdl: volume.lastLsn });
     for (const node of nodes) assert.equal(this.ask(node, 'append', append).refusal, null);
   }
 
@@ -136,6 +136,25 @@ export const SLEEP_CASES: Readonly<Record<string, () => void>> = {
     cluster.rest();
     for (const volume of [cluster.volume, created])
       assert.equal(cluster.segment(FIRST, volume).coalesced, volume.lastLsn);
+  },
+
+  'small backlogs of many segments wait for their rounds, but a missed write does not'() {
+    const cluster = new IdleCluster();
+    const volumes = Array.from(
+      { length: 300 },
+      (_, i) => new TestVolume(`vol1${String(i).padStart(4, '0')}`),
+    );
+    const waiting = () => volumes.filter((one) => cluster.segment(FIRST, one).coalesced < one.lastLsn);
+    for (const volume of volumes) cluster.install(SIX, volume);
+    for (const volume of volumes) cluster.write(SIX, volume, 1);
+    cluster.advance(3_000);
+    const late = waiting();
+    assert.ok(late.length > 200);
+    for (const volume of late) cluster.write(OTHERS, volume);
+    cluster.advance(3_000);
+    for (const volume of late) assert.equal(cluster.segment(FIRST, volume).scl, volume.lastLsn);
+    cluster.rest(10_000);
+    assert.equal(waiting().length, 0);
   },
 
   'a VDL from another epoch does not make a ghost durable': () =>
