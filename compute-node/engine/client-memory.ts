@@ -35,13 +35,16 @@ export interface ClientState {
   readonly lost: SqlError | null;
 }
 
-/** Compares plain objects field by field, so that no new field can be overlooked. */
+/** Compares plain objects field by field and in order, so that no new field can be overlooked. */
 export function isSameState<State>(a: State, b: State): boolean {
   if (a === b) return true;
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
-  for (const key in a) if (!isSameState(a[key], b[key])) return false;
-  for (const key in b) if (!(key in a)) return false;
-  return true;
+  // Reading the fields by their names would take several times as long.
+  const [keys, values] = [Object.keys(b), Object.values(b)];
+  let count = 0;
+  for (const key in a)
+    if (key !== keys[count] || !isSameState<unknown>(a[key], values[count++])) return false;
+  return count === keys.length;
 }
 
 /** SQL texts, each with a time, oldest first. */

@@ -4,6 +4,7 @@ import type { BatchSource } from '../worker-messages.ts';
 /** Only this many characters at each end of a text are searched. */
 const SEARCHED_LENGTH = 512;
 const COMMENTS = /--.*|\/\*[\s\S]*?\*\//g;
+const PLAIN = /^(?:select|insert|update|delete)\b/i;
 const OPENS = /(?:^|;)\s*(?:begin|savepoint)\b/i;
 const EXCLUSIVE = /(?:^|;)\s*begin\s+exclusive\b/i;
 const TEMPORARY = /(?:^|;)\s*create\s+(?:temp|\w+\s+temp\.)/i;
@@ -12,6 +13,7 @@ const ENDS = /(?:^|;)\s*(?:commit|end|release|rollback(?!\s+to\b))\b/i;
 export function keepsThread(source: BatchSource): boolean {
   let isOpen = false;
   for (const { statement } of stepsOf(source)) {
+    if (source.kind === 'steps' && PLAIN.test(statement.sql)) continue;
     const start = startOf(statement.sql);
     if (TEMPORARY.test(start)) return true;
     isOpen ||= OPENS.test(start);

@@ -118,7 +118,7 @@ export class ThreadLoop implements ThreadServices {
   }
 
   #sort(post: ThreadPost): void {
-    if ('kind' in post) {
+    if (typeof post !== 'string' && 'kind' in post) {
       this.#takeDirect(post);
       return;
     }

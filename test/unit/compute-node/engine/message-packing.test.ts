@@ -20,7 +20,7 @@ function post<M extends ToWorker | FromWorker>(messages: readonly M[]) {
     },
     messages,
   );
-  return { isPacked: (posted as unknown) instanceof Uint8Array, received: receivedMessages<M>(posted!) };
+  return { isPacked: !Array.isArray(posted), received: receivedMessages<M>(posted!) };
 }
 
 function runOf(...args: readonly SqlValue[]): ToWorker {
@@ -91,6 +91,13 @@ describe('messages between main thread and SQL worker', () => {
     const other: { receivedMessages: typeof receivedMessages } = await import(path);
     expect(other.receivedMessages).not.toBe(receivedMessages);
     expect(other.receivedMessages(posted)).toStrictEqual(messages);
+  });
+
+  it('are not changed by the next post, which may belong to another volume', () => {
+    const filledWith = (byte: number) => [runOf(new Uint8Array(100).fill(byte), String(byte).repeat(100))];
+    const { received } = post(filledWith(1));
+    post(filledWith(2));
+    expect(received).toStrictEqual(filledWith(1));
   });
 
   it('keep the sign of a negative zero', () => {
