@@ -9,7 +9,7 @@ import { request } from '../many-volumes.ts';
 import { ownCluster } from '../own-cluster.ts';
 import type { Suite, SuiteContext, SuiteOutcome } from '../suite.ts';
 import { atMost, ratio } from '../target.ts';
-import { AT_ONCE, choresOutcome, measureChores, timeMigration } from '../tenants/chores.ts';
+import { AT_ONCE, choresOutcome, measureChores, selectFrom, timeMigration } from '../tenants/chores.ts';
 import {
   type IdleCost,
   idleCost,
@@ -56,6 +56,8 @@ async function measureCustomers(context: SuiteContext): Promise<void> {
         );
   await withTenantCluster(context, null, async (cluster) => {
     const ours = await measureChores(cluster, customers, AT_ONCE.ours);
+    // The command has closed the volumes that it opened.
+    await selectFrom(cluster, customers);
     const migrateAgainSeconds = await timeMigration(cluster, 2);
     context.found(choresOutcome(customers, { ...ours, migrateAgainSeconds }, theirs));
     context.found(await besideNuisances(cluster));

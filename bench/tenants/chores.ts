@@ -38,9 +38,7 @@ export async function measureChores(
   await untilAtRest(cluster.pids);
   const createCpuMs = (await cluster.cpuMsOf(() => createVolumes(cluster))) / CREATIONS;
   cluster.say(`Running transactions on ${atOnce} volumes at once…`);
-  await inParallel(CLIENTS, 0, atOnce, async (i) => {
-    await cluster.client(tenantName(i)).run(STATEMENTS.select(''), [0]);
-  });
+  await selectFrom(cluster, atOnce);
   const rounds = Math.ceil(TRANSACTIONS / atOnce);
   let failedTransactions = 0;
   const transact = async (): Promise<void> => {
@@ -50,6 +48,12 @@ export async function measureChores(
   await transact();
   const transactionCpuMs = (await cluster.cpuMsOf(transact)) / (rounds * atOnce);
   return { createCpuMs, migrateSeconds, transactionCpuMs, failedTransactions };
+}
+
+export function selectFrom(cluster: TenantCluster, volumes: number): Promise<void> {
+  return inParallel(CLIENTS, 0, volumes, async (i) => {
+    await cluster.client(tenantName(i)).run(STATEMENTS.select(''), [0]);
+  });
 }
 
 /** Returns the seconds that `tidemark migrate` takes to add a column and an index to every customer. */

@@ -38,6 +38,9 @@ export async function besideNuisances(cluster: TenantCluster): Promise<SuiteOutc
     const neighbour = await WsConnection.open({ ...cluster.target, volume: 'nuisance' });
     await neighbour.execute('CREATE TABLE notes (id INTEGER PRIMARY KEY)');
     await watch();
+    // With several threads, the neighbour might have one to itself.
+    await cluster.untilAtMost('tidemark_sql_threads{role="writer"}', 1);
+    await inParallel(1, 0, BYSTANDERS.volumes, select);
     neighbour.execute(sql).catch(() => undefined);
     const startMs = performance.now();
     const { maxMs } = await watch();

@@ -1,5 +1,6 @@
 /** A cluster with two compute nodes, whose volumes are clones of one template. Clients reach them over HTTP. */
 import type { Agent } from 'node:http';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { AdminDriver } from '../drivers/admin.ts';
 import { agentOf } from '../drivers/request.ts';
 import type { WsTarget } from '../drivers/ws.ts';
@@ -14,6 +15,8 @@ import { TEMPLATE, TEMPLATE_VOLUME } from './template.ts';
 export const CLIENTS = 16;
 const MAKERS = 32;
 const PROGRESS_STEP = 500;
+const POLL_MS = 1_000;
+const WAIT_LIMIT_MS = 600_000;
 
 export const tenantName = (index: number): string => `tenant-${String(index).padStart(6, '0')}`;
 
@@ -85,10 +88,14 @@ export class TenantCluster {
     return read() - beforeMs;
   }
 
-  /** Reads a metric without labels from the first compute node. */
-  async metric(name: string): Promise<number> {
-    const text = await (await fetch(`${this.target.httpOrigin}/metrics`)).text();
-    return Number(new RegExp(`^${name} (.+)$`, 'm').exec(text)?.[1]);
+  /** Waits until a series of the first compute node's metrics has fallen to `most`. */
+  async untilAtMost(series: string, most: number): Promise<void> {
+    for (let waitedMs = 0; waitedMs < WAIT_LIMIT_MS; waitedMs += POLL_MS) {
+      const lines = (await (await fetch(`${this.target.httpOrigin}/metrics`)).text()).split('\n');
+      if (Number(lines.find((line) => line.startsWith(`${series} `))?.slice(series.length)) <= most) return;
+      await sleep(POLL_MS);
+    }
+    throw new Error(`${series} did not fall to ${most}`);
   }
 
   close(): void {

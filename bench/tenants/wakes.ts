@@ -1,5 +1,4 @@
 /** Measures the first statement on sleeping volumes, one at a time. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { Histogram } from '../histogram.ts';
 import type { SuiteOutcome } from '../suite.ts';
 import { atMost } from '../target.ts';
@@ -8,15 +7,10 @@ import { STATEMENTS } from './template.ts';
 import { type TenantCluster, tenantName } from './tenant-cluster.ts';
 
 const WAKES = 1_000;
-const POLL_MS = 1_000;
-const SLEEP_LIMIT_MS = 600_000;
 
 export async function measureWakes(cluster: TenantCluster): Promise<SuiteOutcome> {
   cluster.say('Waking sleeping volumes…');
-  for (let waitedMs = 0; (await cluster.metric('tidemark_awake_volumes')) > 0; waitedMs += POLL_MS) {
-    if (waitedMs > SLEEP_LIMIT_MS) throw new Error('the idle volumes did not fall asleep');
-    await sleep(POLL_MS);
-  }
+  await cluster.untilAtMost('tidemark_awake_volumes', 0);
   const count = Math.min(WAKES, cluster.size);
   const calls = async (): Promise<number> =>
     (await storageCalls(cluster.own)).reduce((sum, one) => sum + one);
