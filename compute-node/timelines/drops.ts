@@ -1,9 +1,12 @@
 /**
  * Drops volumes, on request or when they expire. A volume is dropped once its name is removed. The rest is cleanup
  * (cleanup.ts), which the sweep of any compute node resumes after a crash.
+ *
+ * The name can be reused at once, so a drop returns only when the primary has stopped serving the volume under it.
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { MOVED_OR_UNAVAILABLE } from '../../src/base/retry-codes.ts';
+import type { VolumeId } from '../../src/log/lsn.ts';
 import { modeRefusal } from '../../src/register/mode.ts';
 import type { RetentionValue } from '../../src/register/values.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
@@ -61,7 +64,10 @@ export class Drops {
     try {
       await volumes.end(name, volumeDropped(name));
       await volumes.endPointsInTime(keyPrefix(named.volume), volumeDropped(name));
+      const isClosed = !force || (await this.#closeAtPrimary(named));
       await this.clearAway(named);
+      // The storage nodes renew no lease of the volume now, but the primary may still have one.
+      if (!isClosed) await pause(this.#context.timers, directory.cluster.constants.leaseTermMs);
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
       logger.log('warn', 'cleanup of a dropped volume will continue later', { name, error });
@@ -75,7 +81,7 @@ export class Drops {
    * mark comes before the name's removal here (clone-expiry.ts), and the next call finishes what a crash leaves.
    */
   async expire(named: NamedVolume, nowMicros: number): Promise<void> {
-    const { backups, directory, logger, volumes } = this.#context;
+    const { backups, directory, logger } = this.#context;
     const { name, volume } = named;
     const isDue = ({ dropped, expiresAtMicros = Number.POSITIVE_INFINITY, pins }: RetentionValue): boolean =>
       !dropped && expiresAtMicros <= nowMicros && !pins.some((pin) => isClonePin(pin) || isSnapshotPin(pin));
@@ -98,11 +104,18 @@ export class Drops {
           isBackedUp: backups && isBackedUp,
         });
     }
-    if (!retention.dropped || !(await directory.names.drop(named))) return;
-    if ((await volumes.current(name))?.log.volume === volume) await volumes.end(name, volumeDropped(name));
-    await volumes.endPointsInTime(keyPrefix(volume), volumeDropped(name));
+    if (!retention.dropped) return;
+    await Promise.all([this.closeHere(name, volume), this.#closeAtPrimary(named)]);
+    if (!(await directory.names.drop(named))) return;
     await this.clearAway(named);
     await backups?.afterDrop(name);
+  }
+
+  /** Ends this node's sessions on a dropped volume. Another volume that has the name by now stays open. */
+  async closeHere(name: string, volume: VolumeId): Promise<void> {
+    const { volumes } = this.#context;
+    if ((await volumes.current(name))?.log.volume === volume) await volumes.end(name, volumeDropped(name));
+    await volumes.endPointsInTime(keyPrefix(volume), volumeDropped(name));
   }
 
   /** Cleans up a dropped or half-made volume as far as is possible now. */
@@ -113,6 +126,19 @@ export class Drops {
   /** Resumes unfinished drops and cleans up orphans. */
   sweep(): Promise<void> {
     return this.#sweep.run();
+  }
+
+  /** Returns false if another node may still serve the dropped volume. */
+  async #closeAtPrimary(named: NamedVolume): Promise<boolean> {
+    const { volumes, primaries } = this.#context;
+    try {
+      const primary = await volumes.primaryElsewhere(named);
+      if (primary !== null) await primaries.closeDropped(primary, named.name, named.volume);
+      return true;
+    } catch (error) {
+      if (!isTidemarkError(error)) throw error;
+      return false;
+    }
   }
 
   /**

@@ -1,10 +1,8 @@
 /**
  * Sends requests to a volume's primary on another compute node. Only the primary knows how much of the open
- * run is durable, and only it can perform certain operations. The requests use its admin API:
- * `GET /-/volumes/NAME/moment?at=WHEN&ago-from=…`, `POST /-/volumes/NAME/backtrack`,
- * `POST /-/volumes/NAME/settings`, `POST /-/volumes/NAME/backup` and `DELETE /-/volumes/NAME`.
+ * run is durable, and only it can perform certain operations. The requests use its admin API.
  */
-import type { Lsn } from '../../src/log/lsn.ts';
+import type { Lsn, VolumeId } from '../../src/log/lsn.ts';
 import { formatPointInTime, type PointInTime } from '../../src/timeline/point-in-time.ts';
 import type { AgoFrom } from '../../src/timeline/resolve-point-in-time.ts';
 import type { ReadPoint } from '../../src/log/run.ts';
@@ -16,6 +14,8 @@ const RESOLVE_TIMEOUT_MS = 15_000;
 /** A drop waits for the volume's last backup uploads. */
 const DROP_TIMEOUT_MS = 60_000;
 const SETTINGS_TIMEOUT_MS = 5_000;
+/** After this time, a drop has the storage nodes stop the primary instead. */
+const CLOSE_TIMEOUT_MS = 2_000;
 /**
  * This exceeds the longest drain plus takeover, because a caller that timed out earlier would not get the
  * undo bookmark.
@@ -44,6 +44,8 @@ export interface PrimaryAccess {
   ): Promise<Backtracked>;
   /** Rejects IN_USE if the volume has connections. */
   drop(primary: VolumePrimary, name: string): Promise<void>;
+  /** Notifies the primary that the volume with this id was dropped. A node of release 0.5.0 rejects. */
+  closeDropped(primary: VolumePrimary, name: string, volume: VolumeId): Promise<void>;
   /** Notifies the primary that the volume's settings have changed. */
   followSettings(primary: VolumePrimary, name: string): Promise<void>;
   /** Flushes the volume's backup. Returns false if the backup still lacks durable commits. */
@@ -80,6 +82,10 @@ export function httpPrimaryAccess(credentials: Credentials): PrimaryAccess {
         credentials,
         timeoutMs: DROP_TIMEOUT_MS,
       });
+    },
+    async closeDropped(primary, name, volume) {
+      const path = `${pathOf(name)}/dropped`;
+      await callComputeNode(primary, { path, body: { volume }, credentials, timeoutMs: CLOSE_TIMEOUT_MS });
     },
     async flushBackup(primary, name) {
       const nodeRequest = {

@@ -1,7 +1,7 @@
 /**
  * Caches recently resolved points in time, because over HTTP each statement opens its point again. A past
- * time or LSN always resolves to the same point. However, the volume's name may be reused meanwhile, or the
- * history may be collected (reads then fail with GONE).
+ * time or LSN always resolves to the same point. The caller must check that the volume still has its name.
+ * If the history is collected meanwhile, reads fail with GONE.
  */
 import type { Clock } from '../../src/env/env.ts';
 import { formatPointInTime, type PointInTime } from '../../src/timeline/point-in-time.ts';
@@ -38,7 +38,7 @@ export class RecentPointsInTime {
     if (this.#entries.size > MAX_ENTRIES && oldest.done !== true) this.#entries.delete(oldest.value);
   }
 
-  /** Invalidates the entries of a name whose volume is being dropped or replaced. */
+  /** Invalidates the entries of a name whose volume is being replaced. */
   forget(name: string): void {
     for (const key of [...this.#entries.keys()]) if (key.startsWith(`${name}@`)) this.#entries.delete(key);
   }

@@ -16,6 +16,7 @@ import type {
   VolumeSettings,
 } from './api.ts';
 import { Backtracks } from './backtrack.ts';
+import { isNamed } from './cleanup.ts';
 import { ClockWatch } from './clock-watch.ts';
 import { type CloneChoices, type CloneOptions, type CloneSource, cloneAt, cloneVolume } from './clone.ts';
 import { changeExpiry, ExpiredClones } from './clone-expiry.ts';
@@ -103,9 +104,9 @@ export class TimelinesOnNode implements Timelines {
   }
 
   async open(name: string, pointInTime: PointInTime): Promise<OpenedPointInTime> {
-    return this.#pointsInTime.open(
-      this.#recent.get(name, pointInTime) ?? (await this.#resolveAndNote(name, pointInTime)),
-    );
+    const recent = this.#recent.get(name, pointInTime);
+    const isValid = recent !== null && (await this.#hasName(recent.named));
+    return this.#pointsInTime.open(isValid ? recent : await this.#resolveAndNote(name, pointInTime));
   }
 
   /** Opens a point in time that is already resolved. Its release closes it, unless it has other users. */
@@ -127,9 +128,12 @@ export class TimelinesOnNode implements Timelines {
   }
 
   drop(name: string, options?: { readonly force?: boolean }): Promise<{ readonly name: string }> {
-    this.#recent.forget(name);
-    // A point that was resolved during the drop may have been cached again.
-    return this.#drops.drop(name, options).finally(() => this.#recent.forget(name));
+    return this.#drops.drop(name, options);
+  }
+
+  /** Stops serving a volume that another compute node has dropped. */
+  closeDropped(name: string, volume: VolumeId): Promise<void> {
+    return this.#drops.closeHere(name, volume);
   }
 
   /** Moves a clone's expiry to `afterMs` from now, or removes it for null. Returns the new expiry. */
@@ -232,7 +236,6 @@ export class TimelinesOnNode implements Timelines {
       if (this.#sweeps.isStopped) return;
       await this.#sweeps.attempt(() => releaseIfAbandoned(this.#context, named));
       await this.#sweeps.attempt(() => this.#drops.expire(named, nowMicros));
-      this.#recent.forget(named.name);
     }
   }
 
@@ -245,6 +248,12 @@ export class TimelinesOnNode implements Timelines {
   #cloneOptions(choices?: CloneChoices): CloneOptions {
     const giveUp = this.#drops.clearAway.bind(this.#drops);
     return { context: this.#context, resolver: this.#resolver, pins: this.#clonePins, giveUp, ...choices };
+  }
+
+  /** Only the primary is notified when another node drops a volume, so every other node must look the name up. */
+  async #hasName(named: NamedVolume): Promise<boolean> {
+    const opened = this.#context.volumes.stateOf(named.name).volume;
+    return opened === null ? isNamed(this.#context, named) : opened.log.volume === named.volume;
   }
 
   async #resolveAndNote(name: string, pointInTime: PointInTime): Promise<ResolvedPoint> {

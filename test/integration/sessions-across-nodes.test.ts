@@ -213,6 +213,32 @@ describe('every compute node', () => {
     await expect(kept(volume)).rejects.toMatchObject({ code: 'VOLUME_NOT_FOUND' });
   });
 
+  it.each([
+    [FIRST, FIRST],
+    [FIRST, SECOND],
+    [SECOND, FIRST],
+    [SECOND, SECOND],
+  ])('serves nothing of a volume that %s has dropped by force, seen from %s', async (dropper, reader) => {
+    const volume = await newVolume();
+    const drop = async () => {
+      const url = `${cluster.url(dropper)}/-/volumes/${volume}?force=true`;
+      expect((await fetch(url, { method: 'DELETE' })).status).toBe(200);
+    };
+    const body = JSON.stringify({ stmt: { sql: insert(1) } });
+    const { headers } = await fetch(`${cluster.url(FIRST)}/${volume}/v1/execute`, { method: 'POST', body });
+    const past = `${volume}@lsn:${headers.get('tidemark-lsn')}`;
+    expect([await kept(past, reader), await kept(volume, reader)]).toEqual([[1], [1]]);
+    await drop();
+    for (const name of [volume, past])
+      await expect(kept(name, reader)).rejects.toMatchObject({ code: 'VOLUME_NOT_FOUND' });
+
+    await admin(FIRST, 'volumes', { name: volume });
+    await clientOf(FIRST, volume).executeMultiple(SCHEMA);
+    await drop();
+    await admin(dropper, 'volumes', { name: volume });
+    await expect(kept(volume, reader)).rejects.toThrow(/no such table/);
+  });
+
   it('lets a native client roll back a transaction that died with it, and continue', async () => {
     const volume = await newVolume();
     const db = new Database(`${cluster.url(SECOND)}/${volume}/`);

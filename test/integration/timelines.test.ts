@@ -226,6 +226,17 @@ describe('a drop', () => {
     await node.createVolume(name);
     await expect(count(name)).rejects.toThrow(/no such table/);
   });
+
+  it('leaves the next volume of that name open if its notification arrives late', async () => {
+    const name = await volume(1);
+    const dropped = (await node.volume(name)).log.volume;
+    await node.timelines.drop(name, { force: true });
+    await node.createVolume(name);
+    const session = await (await node.volume(name)).engine.connect({ readonly: false });
+    await node.timelines.closeDropped(name, dropped);
+    expect(await runOn(session, 'select 1')).toEqual([[1n]]);
+    await session.close();
+  });
 });
 
 describe('a volume whose primary is another compute node', () => {
@@ -240,7 +251,9 @@ describe('a volume whose primary is another compute node', () => {
     expect(await lsnOf(name)).toBe(lsn);
     const session = await (await node.volume(name)).engine.connect({ readonly: false });
     expect(await runOn(session, 'select count(*) from t')).toEqual([[3n]]);
+    // These nodes cannot reach each other, so the drop must outlast the primary's lease.
     await other.timelines.drop(name, { force: true });
+    await expect(runOn(session, 'select count(*) from t')).rejects.toMatchObject({ code: 'VOLUME_DROPPED' });
     await expect
       .poll(() =>
         runOn(session, "insert into t (text) values ('late')").then(

@@ -1,6 +1,7 @@
 /** The admin routes that list, create, drop, configure and fail over volumes. */
 import * as v from 'valibot';
 import { KIB } from '../../../src/base/limits.ts';
+import type { VolumeId } from '../../../src/log/lsn.ts';
 import type { SqlSettings } from '../../../src/register/settings.ts';
 import { readableVolumes } from '../../timelines/volume-tree.ts';
 import { mayRead, requireVolume } from '../access/require.ts';
@@ -51,6 +52,15 @@ export const VOLUME_ROUTES = {
     need: { volume: 'admin' },
     forward: 'primary',
     handle: ({ node, name, search }) => node.timelines.drop(name, { force: search.get('force') === 'true' }),
+  }),
+  'POST /-/volumes/NAME/dropped': route({
+    what: 'closes a volume that another compute node has dropped',
+    need: { cluster: 'admin' },
+    body: v.object({ volume: text }),
+    handle: async ({ node, name, body }) => {
+      await node.timelines.closeDropped(name, body.volume as VolumeId);
+      return {};
+    },
   }),
   'GET /-/volumes/NAME/settings': route({
     what: 'returns the volume settings',

@@ -122,6 +122,8 @@ export class LeanCluster {
         primaries: {
           resolve: ({ url }, ...request) =>
             (this.#nodes.get(url) as LeanNode).timelines.resolveHeld(...request),
+          closeDropped: ({ url }, ...request) =>
+            (this.#nodes.get(url) as LeanNode).timelines.closeDropped(...request),
           ...{ backtrack: unused, drop: unused, flushBackup: unused, followSettings: unused },
         },
       },

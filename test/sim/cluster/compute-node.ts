@@ -457,6 +457,8 @@ export class SimComputeNode implements LinkAcceptor {
       backtrack: (primary, name, to, options) =>
         request(primary, (timelines) => timelines.backtrack(name, to, options)),
       drop: (primary, name) => request(primary, async (timelines) => void (await timelines.drop(name))),
+      closeDropped: (primary, name, volume) =>
+        request(primary, (timelines) => timelines.closeDropped(name, volume)),
       flushBackup: (primary, name) =>
         request(primary, async () => (await this.#computeAt(primary.url).backups?.catchUp(name)) === true),
       followSettings: (primary, name) => request(primary, (timelines) => timelines.followSettings(name)),

@@ -6,8 +6,10 @@ import { pinPoint } from '../../../../compute-node/timelines/pins/pins.ts';
 import type { NamedVolume } from '../../../../compute-node/cluster/io/directory.ts';
 import type { Registers } from '../../../../compute-node/cluster/io/registers.ts';
 import { silentLogger } from '../../../../src/adapters/logger.ts';
+import { TidemarkError } from '../../../../src/base/errors.ts';
 import type { Lsn, RunId, VolumeId } from '../../../../src/log/lsn.ts';
 import { decodeRetention, encodeRetention } from '../../../../src/register/codec.ts';
+import { DEFAULT_MODE } from '../../../../src/register/mode.ts';
 import { placeOf } from '../../../../src/register/place.ts';
 import type { RetentionValue } from '../../../../src/register/values.ts';
 
@@ -86,7 +88,7 @@ function setUp({
     logger: silentLogger,
   } as unknown as ComputeContext;
   const drops = new Drops(context, orphanAgeMs);
-  return { drops, registers, taken, gone, time, retention: () => retention };
+  return { drops, context, registers, taken, gone, time, retention: () => retention };
 }
 
 describe('a sweep', () => {
@@ -137,6 +139,54 @@ describe('a sweep', () => {
     expect(taken).toEqual([]);
     expect(retention().dropped).toBe(false);
     expect(gone).toEqual([]);
+  });
+});
+
+describe('the drop of a volume that another node serves', () => {
+  function served(isReachable: boolean) {
+    const { drops, context, retention } = setUp({ expiresAtMicros: 1 });
+    const events: string[] = [];
+    const nothing = async () => null;
+    Object.assign(context.directory, {
+      cluster: { nodes: [], constants: { leaseTermMs: 500 } },
+      names: { drop: async () => events.push('name released') },
+      settings: { readMode: async () => DEFAULT_MODE },
+    });
+    Object.assign(context, {
+      volumes: {
+        ...{ current: nothing, end: nothing, endPointsInTime: nothing },
+        lookup: async () => NAMED,
+        primaryElsewhere: async () => ({}),
+      },
+      primaries: {
+        closeDropped: async () => {
+          if (!isReachable) throw new TidemarkError('UNAVAILABLE', 'no response');
+          events.push('closed');
+        },
+      },
+      timers: {
+        after: (ms: number, run: () => void) => {
+          events.push(`${ms} ms ${retention().dropped ? 'after' : 'before'} the cleanup`);
+          run();
+        },
+      },
+    });
+    return { drops, events };
+  }
+
+  it.each([
+    [true, 'closed'],
+    [false, '500 ms after the cleanup'],
+  ])('returns when that node has stopped (reachable: %s)', async (isReachable, last) => {
+    const { drops, events } = served(isReachable);
+    await drops.drop('main', { force: true });
+    expect(events).toEqual(['name released', last]);
+  });
+
+  it('stops that node before an expiry releases the name', async () => {
+    const { drops, events } = served(true);
+    await drops.expire(NAMED, 2);
+    expect(events).toEqual(['closed', 'name released']);
   });
 });
 
