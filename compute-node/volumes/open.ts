@@ -18,7 +18,7 @@ import type { AdministeredLog, LogLoan, VolumeLog } from '../log/volume-log.ts';
 import { Eligibility } from './eligibility.ts';
 import { type Reopening, SlotGuard } from './guard.ts';
 import { VolumeOpener, type VolumeOpenerOptions, type VolumeWatcher } from './opener.ts';
-import type { RecentClone } from './recent-clones.ts';
+import type { RecentCreation } from './recent-creations.ts';
 import {
   closedAsIdle,
   type OnEnded,
@@ -251,9 +251,9 @@ export class OpenVolumes {
     return primary?.computeId === this.#options.computeId ? null : primary;
   }
 
-  /** Records a clone created on this node, so that its first opening can take the fast path. */
-  noteClone(clone: RecentClone): void {
-    this.#opener.noteClone(clone);
+  /** Records a volume created on this node, so that its first opening can take the fast path. */
+  noteCreation(creation: RecentCreation): void {
+    this.#opener.noteCreation(creation);
   }
 
   /**

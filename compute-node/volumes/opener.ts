@@ -20,7 +20,7 @@ import { DEFAULT_WRITER_LIMITS } from '../log/write/writer.ts';
 import { openWrittenLog } from '../log/write/io/written-log.ts';
 import type { Eligibility } from './eligibility.ts';
 import type { Engines } from './engines.ts';
-import { type RecentClone, RecentClones } from './recent-clones.ts';
+import { type RecentCreation, RecentCreations } from './recent-creations.ts';
 import type { OnEnded, OpenedVolume } from './registry.ts';
 import { RestrictedEngine } from './restricted-engine.ts';
 import { TakeoverBackoff } from './takeover-backoff.ts';
@@ -73,7 +73,7 @@ export class VolumeOpener {
   readonly #eligibility: Eligibility;
   readonly #takeoverBackoff: TakeoverBackoff;
   readonly #queue: TakeoverQueue;
-  readonly #recentClones: RecentClones;
+  readonly #recentCreations: RecentCreations;
   readonly #watchers: VolumeWatcher[] = [];
 
   constructor(options: VolumeOpenerOptions, eligibility: Eligibility) {
@@ -81,7 +81,7 @@ export class VolumeOpener {
     this.#eligibility = eligibility;
     this.#takeoverBackoff = new TakeoverBackoff(options.clock);
     this.#queue = new TakeoverQueue(options.timers);
-    this.#recentClones = new RecentClones(options.clock);
+    this.#recentCreations = new RecentCreations(options.clock);
   }
 
   watch(watcher: VolumeWatcher): void {
@@ -93,8 +93,8 @@ export class VolumeOpener {
     return this.#watchers.some((watcher) => watcher.needs(name));
   }
 
-  noteClone(clone: RecentClone): void {
-    this.#recentClones.add(clone);
+  noteCreation(creation: RecentCreation): void {
+    this.#recentCreations.add(creation);
   }
 
   /** Refuses the openings that still wait for their turn. */
@@ -223,7 +223,7 @@ export class VolumeOpener {
       return found;
     };
     return this.#queue.run(name, () =>
-      this.#recentClones.takeOver(name, find, (named, ownLastEpoch) =>
+      this.#recentCreations.takeOver(name, find, (named, ownLastEpoch) =>
         this.takeOver(named, { ownLastEpoch }),
       ),
     );

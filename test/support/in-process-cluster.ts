@@ -150,7 +150,7 @@ export class InProcessCluster {
       primaryElsewhere: async () => null,
       end: (name: string, reason: TidemarkError) => node.closeHere(name, reason),
       endPointsInTime: async () => undefined,
-      noteClone: () => undefined,
+      noteCreation: () => undefined,
     };
     const context = {
       ...common,

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import { RecentClones } from '../../../../compute-node/volumes/recent-clones.ts';
+import { RecentCreations } from '../../../../compute-node/volumes/recent-creations.ts';
 
 const EPOCH = { number: 1, writerId: 'creator' };
 
 /** Returns the epoch with which a clone's first takeover skips the survey, or null if it does not. */
 async function epochAfter({ runningMs, suspendedMs }: { runningMs: number; suspendedMs: number }) {
   let [monotonicMs, realMs] = [0, 0];
-  const clones = new RecentClones({
+  const clones = new RecentCreations({
     now: () => ({ monotonicMs, wallMicros: realMs * 1_000 }),
     uptimeMs: () => realMs,
   });

@@ -1,5 +1,5 @@
 /**
- * Remembers the clones that this node has just created. A clone is usually opened right away, before any
+ * Remembers the volumes that this node has just created. A clone is usually opened right away, before any
  * other node has used it, so its first opening skips the name lookup and the search for a primary. If another
  * node was faster after all, the higher epoch wins as usual.
  *
@@ -13,46 +13,46 @@ import type { NamedVolume } from '../cluster/io/directory.ts';
 import type { TakenOver } from '../log/take-over/taken-over.ts';
 import { elapsedMs } from '../log/write/lease.ts';
 
-/** After this time, another node may well have opened the clone. */
+/** After this time, another node may well have opened the volume. */
 const RECENT_MS = 1_000;
 
-export interface RecentClone {
+export interface RecentCreation {
   readonly named: NamedVolume;
-  /** The epoch of the clone's origin manifest, or null to search for a primary. */
+  /** The epoch of a clone's origin manifest, or null to search for a primary. */
   readonly epoch: Epoch | null;
 }
 
-export class RecentClones {
+export class RecentCreations {
   readonly #clock: Clock;
-  readonly #clones = new Map<string, RecentClone & { readonly madeAt: ClockReading }>();
+  readonly #creations = new Map<string, RecentCreation & { readonly madeAt: ClockReading }>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  add(clone: RecentClone): void {
+  add(creation: RecentCreation): void {
     const now = readClocks(this.#clock);
     // The map is ordered by age.
-    this.#clones.delete(clone.named.name);
-    for (const [name, { madeAt }] of this.#clones) {
+    this.#creations.delete(creation.named.name);
+    for (const [name, { madeAt }] of this.#creations) {
       if (isRecent(madeAt, now)) break;
-      this.#clones.delete(name);
+      this.#creations.delete(name);
     }
-    this.#clones.set(clone.named.name, { ...clone, madeAt: now });
+    this.#creations.set(creation.named.name, { ...creation, madeAt: now });
   }
 
-  /** Takes over the named volume. It calls `find` unless the volume is a recent clone. */
+  /** Takes over the named volume. It calls `find` unless the volume was just created here. */
   async takeOver(
     name: string,
     find: () => Promise<NamedVolume>,
     takeOver: (named: NamedVolume, ownLastEpoch: Epoch | null) => Promise<TakenOver>,
   ): Promise<TakenOver> {
-    const clone = this.#take(name);
-    if (clone !== null) {
+    const creation = this.#take(name);
+    if (creation !== null) {
       try {
-        return await takeOver(clone.named, clone.epoch);
+        return await takeOver(creation.named, creation.epoch);
       } catch (error) {
-        // The clone was dropped, and the name may have been reused elsewhere, so look it up.
+        // The volume was dropped, and the name may have been reused elsewhere, so look it up.
         if (!isTidemarkError(error, 'VOLUME_DROPPED')) throw error;
       }
     }
@@ -69,11 +69,11 @@ export class RecentClones {
     }
   }
 
-  /** Returns each clone only once, because another node may hold it before it is opened again. */
-  #take(name: string): RecentClone | null {
-    const clone = this.#clones.get(name);
-    this.#clones.delete(name);
-    return clone !== undefined && isRecent(clone.madeAt, readClocks(this.#clock)) ? clone : null;
+  /** Returns each volume only once, because another node may hold it before it is opened again. */
+  #take(name: string): RecentCreation | null {
+    const creation = this.#creations.get(name);
+    this.#creations.delete(name);
+    return creation !== undefined && isRecent(creation.madeAt, readClocks(this.#clock)) ? creation : null;
   }
 }
 
