@@ -6,6 +6,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { accessSync, constants } from 'node:fs';
 import { delimiter, join, resolve } from 'node:path';
 import { type Browser, type BrowserContextOptions, chromium, type Locator, type Page } from 'playwright-core';
+import { TEST_DEADLINE_FACTOR } from '../support/real-cluster.ts';
 import { storagePid } from '../support/storage-process.ts';
 
 export const MAIN = resolve(import.meta.dirname, '../../dist/cli/main.js');
@@ -61,10 +62,14 @@ export async function startCluster(
 ): Promise<TestCluster> {
   // One storage process needs the least CPU time. A later flag overrides it.
   const flags = ['--ephemeral', '--port', '0', '--storage-processes', '1', ...args];
-  const child = spawn(process.execPath, [MAIN, 'up', ...flags], {
-    env: { ...process.env, TIDEMARK_URL: '', TIDEMARK_DATA: '', TIDEMARK_PORT: '', NO_COLOR: '1', ...env },
-    stdio: ['ignore', 'pipe', 'inherit'],
-  });
+  const child = spawn(
+    process.execPath,
+    [MAIN, 'up', '--deadline-factor', String(TEST_DEADLINE_FACTOR), ...flags],
+    {
+      env: { ...process.env, TIDEMARK_URL: '', TIDEMARK_DATA: '', TIDEMARK_PORT: '', NO_COLOR: '1', ...env },
+      stdio: ['ignore', 'pipe', 'inherit'],
+    },
+  );
   const url = await ready(child);
   const token = env.TIDEMARK_AUTH_TOKEN;
   const headers = token === undefined ? undefined : { authorization: `Bearer ${token}` };

@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { createClient } from '@libsql/client';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import type { Topology } from '../../compute-node/monitoring/topology.ts';
+import { untilTruthy } from '../support/until.ts';
 import {
   button,
   closeBrowser,
@@ -350,10 +351,13 @@ describe.skipIf(isSkipped)('the console', () => {
   });
 
   it('works at a read replica, and moves the volume there', async () => {
-    const { nodes } = (await cluster.admin('GET', 'topology')) as Topology;
-    const other = nodes.find(
-      ({ volumes }) => !volumes.some(({ name, role }) => name === 'main' && role === 'holder'),
-    )!;
+    // The topology omits the other nodes while storage is slow to list them.
+    const other = await untilTruthy(async () => {
+      const { nodes } = (await cluster.admin('GET', 'topology')) as Topology;
+      return nodes.find(
+        ({ volumes }) => !volumes.some(({ name, role }) => name === 'main' && role === 'holder'),
+      );
+    });
     opened = await openConsole(other.url, '#/main@-0s/data/city');
     const { page } = opened;
     await page.getByText(/as it was, .*\d\d:\d\d/).waitFor();

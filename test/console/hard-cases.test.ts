@@ -36,7 +36,7 @@ describe.skipIf(isSkipped)('the console in hard cases', () => {
   beforeAll(async () => {
     keys = mkdtempSync(join(tmpdir(), 'tidemark-console-'));
     token('keygen');
-    cluster = await startCluster(['--storage-processes', '6'], {
+    cluster = await startCluster(['--storage-processes', '6', '--deadline-factor', '1'], {
       TIDEMARK_AUTH_TOKEN: TOKEN,
       TIDEMARK_AUTH_KEYS: join(keys, 'tidemark-token.pub'),
     });

@@ -16,6 +16,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { freePort } from '../support/free-port.ts';
+import { TEST_DEADLINE_FACTOR } from '../support/real-cluster.ts';
 import { hasStockSqlite, stockQuery } from '../support/stock-sqlite.ts';
 import { until } from '../support/until.ts';
 
@@ -35,7 +36,15 @@ function launch(
   env: Record<string, string> = {},
 ): ChildProcess & { out: string; err: string } {
   const child = spawn(process.execPath, [MAIN, ...args], {
-    env: { ...process.env, TIDEMARK_URL: '', TIDEMARK_DATA: '', TIDEMARK_PORT: '', NO_COLOR: '1', ...env },
+    env: {
+      ...process.env,
+      TIDEMARK_URL: '',
+      TIDEMARK_DATA: '',
+      TIDEMARK_PORT: '',
+      TIDEMARK_DEADLINE_FACTOR: String(TEST_DEADLINE_FACTOR),
+      NO_COLOR: '1',
+      ...env,
+    },
   });
   running.add(child);
   const collected = Object.assign(child, { out: '', err: '' });

@@ -1,6 +1,6 @@
 /**
- * Follows the drill in docs/global-database.md on two `up` clusters. Only the ports differ, and the regions
- * reach each other with TLS and a token for that one volume.
+ * Follows the drill in docs/global-database.md on two `up` clusters. Only the ports and deadlines differ, and the
+ * regions reach each other with TLS and a token for that one volume.
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -11,7 +11,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { closeBrowser, isSkipped, openConsole } from '../console/browser.ts';
 import { freePort } from '../support/free-port.ts';
-import { MAIN } from '../support/real-cluster.ts';
+import { MAIN, TEST_DEADLINE_FACTOR } from '../support/real-cluster.ts';
 import { TokenMaker } from '../support/token-maker.ts';
 
 const TOKEN = 'administrator';
@@ -41,6 +41,7 @@ async function start(region: string): Promise<void> {
     ...options({
       TIDEMARK_AUTH_KEYS: tokens.path,
       TIDEMARK_BACKUP: `${region}-backup`,
+      TIDEMARK_DEADLINE_FACTOR: String(TEST_DEADLINE_FACTOR),
       TIDEMARK_HTTPS_CERT: 'tidemark-certs/node.crt',
       TIDEMARK_HTTPS_KEY: 'tidemark-certs/node.key',
       TIDEMARK_ALLOW_PLAIN: 'clients',

@@ -68,6 +68,9 @@ function write() {
   cache.clear(head);
 }
 
+// While VDL is 0, all pages are empty, and none reaches the file.
+while (role === 'reader' && Atomics.wait(vdl, 0, 0, 5) === 'timed-out');
+
 const endMs = performance.now() + runMs;
 try {
   // A busy machine needs longer to reach the number of hits that the test requires.

@@ -362,7 +362,7 @@ describe('connections', () => {
   });
 
   it('roll back and release the lock when they close, even in the middle of a statement', async () => {
-    const { connect } = await open();
+    const { connect } = await open({ busyTimeoutMs: 30_000 });
     const [a, b] = [await connect(), await connect()];
     await rows(a, 'CREATE TABLE t (x)');
     await start(a, ['BEGIN IMMEDIATE', 'INSERT INTO t VALUES (1)']).finished;

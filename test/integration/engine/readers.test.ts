@@ -99,7 +99,8 @@ describe('long reads', () => {
     await first.engine.close();
     const { volume, connect } = await open(Number.POSITIVE_INFINITY, first.volume);
     const [a, b] = [await connect(), await connect()];
-    await query(b, 'SELECT v FROM t');
+    // This starts the reader thread, which could otherwise take longer than the drop.
+    await query(b, LONG);
     volume.pagesRead = 0;
     volume.readDelayMs = 500;
     const dropping = query(a, 'DROP TABLE big');
