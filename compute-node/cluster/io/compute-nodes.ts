@@ -72,9 +72,9 @@ export class ComputeNodes {
   }
 
   /** Returns the other registered compute nodes. Rejects with NO_QUORUM. */
-  async others(): Promise<readonly ComputeNodeEntry[]> {
+  async others(maxAgeMs = LIST_AGE_MS): Promise<readonly ComputeNodeEntry[]> {
     const nowMs = this.#options.clock.now().monotonicMs;
-    if (this.#listed === null || nowMs - this.#listed.atMs > LIST_AGE_MS) {
+    if (this.#listed === null || nowMs - this.#listed.atMs >= maxAgeMs) {
       this.#listed = { atMs: nowMs, nodes: this.#read() };
       this.#listed.nodes.catch(() => {
         this.#listed = null;

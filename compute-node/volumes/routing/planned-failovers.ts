@@ -94,7 +94,8 @@ export class PlannedFailovers {
     cause: FailoverCause,
     turn = 0,
   ): Promise<MovedVolume> {
-    const others = inTurn(await this.#options.computeNodes.others(), turn);
+    // The cached list may lack a node that has just started. `leave` refreshes it once for all volumes.
+    const others = inTurn(await this.#options.computeNodes.others(cause === 'stop' ? undefined : 0), turn);
     const called = (id: string | null) =>
       others.filter(
         ({ incarnation }) => id === null || incarnation === id || nameOfIncarnation(incarnation) === id,
@@ -152,7 +153,7 @@ export class PlannedFailovers {
   async leave(): Promise<void> {
     const { volumes, computeNodes, locator, timers, logger } = this.#options;
     // If the departure cannot be recorded, no other node could take a volume over either.
-    const next = (await computeNodes.leave()) ? await computeNodes.others().catch(() => null) : null;
+    const next = (await computeNodes.leave()) ? await computeNodes.others(0).catch(() => null) : null;
     if (next === null) {
       logger.log(
         'info',

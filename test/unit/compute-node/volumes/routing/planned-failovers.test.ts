@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { ComputeNodes } from '../../../../../compute-node/cluster/io/compute-nodes.ts';
 import { promised } from '../../../../../compute-node/cluster/io/promised.ts';
 import {
   PlannedFailovers,
@@ -10,13 +11,13 @@ import { ManualTimers } from '../../../../support/manual-timers.ts';
 const done = async () => {};
 
 /** The volume `managed` is part of a deployment. */
-function stopping(names: readonly string[], down: string | null, hasBegun = done(), registry = {}) {
+function primaryOf(names: readonly string[], down: string | null, hasBegun = done(), registry = {}) {
   const logged: string[] = [];
   const taken: Record<string, number> = {};
   const moved: string[] = [];
   const closed = new Set<string>();
   const timers = Object.assign(new ManualTimers(), { soon: setImmediate });
-  const guard = { current: async () => ({}), directTo: () => {}, drain: done };
+  const guard = { open: done, current: async () => ({}), directTo: () => {}, drain: done };
   const failovers = new PlannedFailovers({
     incarnation: 'stopping',
     volumes: {
@@ -51,7 +52,12 @@ function stopping(names: readonly string[], down: string | null, hasBegun = done
     timers,
     logger: { log: (_level: string, message: string) => logged.push(message) },
   } as unknown as PlannedFailoversOptions);
-  return { leaving: failovers.leave(), taken, moved, closed, timers, logged };
+  return { failovers, taken, moved, closed, timers, logged };
+}
+
+function stopping(...args: Parameters<typeof primaryOf>) {
+  const primary = primaryOf(...args);
+  return { ...primary, leaving: primary.failovers.leave() };
 }
 
 it.each([
@@ -104,4 +110,27 @@ it.each([
   await leaving;
   expect(moved).toEqual([]);
   expect(logged).toEqual(isFailure ? [expect.stringContaining('without planned failovers')] : []);
+});
+
+it.each(['operator', 'stop'])('moves a volume to a node that the cached list lacks (%s)', async (cause) => {
+  let value: Uint8Array | null = null;
+  const registers = {
+    read: async () => ({ value }),
+    change: async (_key: string, _members: unknown, change: (current: typeof value) => Uint8Array) => {
+      value = change(value);
+    },
+  };
+  const registryOf = (incarnation: string) =>
+    new ComputeNodes({
+      self: { incarnation, url: incarnation, label: null },
+      registers,
+      clock: { now: () => ({ monotonicMs: 1, wallMicros: 1 }) },
+      timers: { every: () => {} },
+    } as never);
+  const own = registryOf('stopping');
+  expect(await own.others()).toEqual([]);
+  await registryOf('started').enter();
+  const { failovers, taken } = primaryOf(['busy'], null, done(), { others: own.others.bind(own) });
+  await (cause === 'stop' ? failovers.leave() : failovers.move('busy', null));
+  expect(taken).toEqual({ started: 1 });
 });
