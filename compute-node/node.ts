@@ -67,6 +67,7 @@ import type { TimelinesOnNode } from './timelines/timelines.ts';
 import type { CatalogEntry, NewVolumeSettings } from './volumes/catalog.ts';
 import { SqlEngines } from './volumes/engines.ts';
 import type { VolumeModes } from './volumes/modes.ts';
+import type { VisitEnd } from './volumes/open.ts';
 import type { OpenedVolume } from './volumes/registry.ts';
 import type { LogLoan } from './log/volume-log.ts';
 import type { MovedVolume } from './volumes/routing/planned-failovers.ts';
@@ -336,7 +337,7 @@ export class ComputeNode {
   }
 
   /** See OpenVolumes.closeVisited. */
-  closeVisited(name: string, openedWithinMs: number): Promise<boolean> {
+  closeVisited(name: string, openedWithinMs: number): Promise<VisitEnd> {
     return this.#parts.volumes.closeVisited(name, openedWithinMs);
   }
 

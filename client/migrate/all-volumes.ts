@@ -15,6 +15,7 @@ import { isPattern, migratableVolumes } from './select-volumes.ts';
 
 /** A compute node keeps this many spare SQL threads. With more volumes at once, it would keep starting new ones. */
 export const DEFAULT_JOBS = 4;
+const CLOSE_ATTEMPTS = 3;
 
 export interface Selection {
   /** The names and patterns that the user gave, and the volumes that `selectVolumes` found for them. */
@@ -89,11 +90,15 @@ export async function migrateAll(
 
 /** Each open volume costs a thread and heartbeats, and takes the place of one that clients use. */
 async function closeAgain(target: Target, volume: string, startedAtMs: number): Promise<void> {
-  const body = { openedWithinMs: Math.ceil(performance.now() - startedAtMs) };
-  // The volume also closes by itself, and older compute nodes lack this route.
-  await new AdminClient(target)
-    .call('POST /-/volumes/NAME/close', { names: [volume], body })
-    .catch(() => undefined);
+  const elapsedMs = (): number => Math.ceil(performance.now() - startedAtMs);
+  for (let attempt = 1; attempt <= CLOSE_ATTEMPTS; attempt += 1) {
+    // The volume also closes by itself, and older compute nodes lack this route.
+    const response = await new AdminClient(target)
+      .call('POST /-/volumes/NAME/close', { names: [volume], body: { openedWithinMs: elapsedMs() } })
+      .catch(() => undefined);
+    // The node counts back from the request's arrival, so a delayed request can miss an opening by this run.
+    if (response?.openedAgoMs === undefined || response.openedAgoMs > elapsedMs()) return;
+  }
 }
 
 function emptyResult(volume: string): VolumeResult {

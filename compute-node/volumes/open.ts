@@ -41,6 +41,12 @@ const SURVEY_TIMEOUT_MS = 5_000;
 const VISITOR_WAIT_MS = 500;
 const VISITOR_LOOK_MS = 10;
 
+export interface VisitEnd {
+  readonly closed: boolean;
+  /** Present if the volume stays open because it was opened too long ago. */
+  readonly openedAgoMs?: number;
+}
+
 export class OpenVolumes {
   readonly eligibility: Eligibility;
   readonly #options: OpenVolumesOptions;
@@ -159,23 +165,25 @@ export class OpenVolumes {
 
   /**
    * Closes the volume if it was opened within the last `openedWithinMs` and has no connections, so that a command which
-   * visits many volumes neither fills the node nor evicts the busy ones. Returns true if it did.
+   * visits many volumes neither fills the node nor evicts the busy ones.
    */
-  async closeVisited(name: string, openedWithinMs: number): Promise<boolean> {
+  async closeVisited(name: string, openedWithinMs: number): Promise<VisitEnd> {
     const { clock, timers } = this.#options;
     const nowMs = clock.now().monotonicMs;
     // The caller's connections may still be closing.
     for (let waitedMs = 0; waitedMs <= VISITOR_WAIT_MS; waitedMs += VISITOR_LOOK_MS) {
       const opened = this.#registry.closable(name);
       const openedAtMs = opened && this.#openedAtMs.get(opened.log);
-      if (openedAtMs == null || nowMs - openedAtMs > openedWithinMs || this.#opener.isNeeded(name)) break;
+      if (openedAtMs == null || this.#opener.isNeeded(name)) break;
+      const openedAgoMs = Math.ceil(nowMs - openedAtMs);
+      if (openedAgoMs > openedWithinMs) return { closed: false, openedAgoMs };
       if (this.#registry.isUnused(name)) {
         await this.#closeUnused(name);
-        return true;
+        return { closed: true };
       }
       await pause(timers, VISITOR_LOOK_MS);
     }
-    return false;
+    return { closed: false };
   }
 
   /** While `work` runs, the volume is not closed as idle or to make room. */

@@ -92,9 +92,7 @@ export const VOLUME_ROUTES = {
     body: v.object({ openedWithinMs: count }),
     forward: 'primary',
     audit: false,
-    handle: async ({ node, name, body }) => ({
-      closed: await node.closeVisited(name, Math.min(body.openedWithinMs, MAX_VISIT_MS)),
-    }),
+    handle: ({ node, name, body }) => node.closeVisited(name, Math.min(body.openedWithinMs, MAX_VISIT_MS)),
   }),
   'POST /-/volumes/NAME/failover': route({
     what: 'makes another compute node the primary',
