@@ -50,7 +50,7 @@ beforeAll(async () => {
     member: { incarnation: node.incarnation, secret: 'of the cluster' },
     acceptPeer: (request, socket, head) => void peers.accept(node.linkAcceptor, request, socket, head),
   });
-}, 120_000);
+});
 
 afterAll(async () => {
   await server?.close();

@@ -27,7 +27,7 @@ beforeAll(async () => {
   `,
   );
   ({ cluster, balancer, client } = nodes);
-}, 120_000);
+});
 
 afterAll(() => nodes?.close());
 

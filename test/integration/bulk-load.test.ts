@@ -11,10 +11,9 @@ import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { writeDatabaseFile } from '../../bench/workloads/database-file.ts';
-import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
-import type { NodeId } from '../../src/log/lsn.ts';
 import type { SegmentStatus } from '../../src/messages/status.ts';
 import { MAIN, RealCluster, STORAGE_NODES, type StorageNodeName } from '../support/real-cluster.ts';
+import { storageStatus } from '../support/storage-status.ts';
 
 /** With this size the file spans several protection groups, and the last is nearly empty. */
 const PG_PAGES = 1_500;
@@ -29,10 +28,10 @@ beforeAll(async () => {
   real = await RealCluster.start({ pgPages: PG_PAGES });
   file = join(real.directory, 'file.sqlite');
   ({ rows } = await writeDatabaseFile(file, 't', LEAVES));
-}, 180_000);
+});
 afterAll(async () => {
   await real.destroy();
-}, 60_000);
+});
 
 const tidemark = (...args: readonly string[]) =>
   run(process.execPath, [MAIN, ...args, '--url', real.url()]).catch((error: { readonly stderr: string }) => {
@@ -40,12 +39,7 @@ const tidemark = (...args: readonly string[]) =>
   });
 
 async function segmentsOf(node: StorageNodeName): Promise<readonly SegmentStatus[]> {
-  const client = new GrpcStorageNodeClient({ nodeId: node as NodeId, address: real.addressOf(node) });
-  try {
-    return (await client.call('status', { clusterId: '' }, { timeoutMs: 2_000 })).segments;
-  } finally {
-    client.close();
-  }
+  return (await storageStatus(node, real.addressOf(node))).segments;
 }
 
 /** Returns volume ids by name. */
@@ -103,7 +97,7 @@ describe('a database file that becomes a new volume', () => {
     await db.execute('DELETE FROM t WHERE id <= 100');
     for (const node of ['az1-a', 'az2-b'] as const) await real.startStorage(node);
     db.close();
-  }, 180_000);
+  });
 
   it('can be cloned as imported, read in the past, backtracked, compared and exported', async () => {
     await tidemark('clone', 'shop@lsn:1', 'copy');
@@ -116,7 +110,7 @@ describe('a database file that becomes a new volume', () => {
     const exported = join(real.directory, 'exported.sqlite');
     await tidemark('export', 'shop', exported);
     expect(Buffer.compare(readFileSync(exported), readFileSync(file))).toBe(0);
-  }, 180_000);
+  });
 
   it('leaves nothing behind when the importing command is interrupted', async () => {
     const known = await knownVolumes();
@@ -125,7 +119,7 @@ describe('a database file that becomes a new volume', () => {
     await once(child, 'exit');
     await expectNothingLeft(known);
     expect([...(await volumes()).keys()]).not.toContain('interrupted');
-  }, 180_000);
+  });
 
   it('does not appear when its compute node is killed, and its name is free', async () => {
     const known = await knownVolumes();
@@ -137,7 +131,7 @@ describe('a database file that becomes a new volume', () => {
     expect([...(await volumes()).keys()]).not.toContain('again');
     const { stdout } = await tidemark('import', file, 'again');
     expect(stdout).toContain('into volume again');
-  }, 180_000);
+  });
 
   it('is refused with three storage nodes down', async () => {
     const three = ['az1-a', 'az1-b', 'az2-a'] as const;
@@ -145,5 +139,5 @@ describe('a database file that becomes a new volume', () => {
     await expect(tidemark('import', file, 'never')).rejects.toThrow(/storage node/);
     for (const node of three) await real.startStorage(node);
     expect([...(await volumes()).keys()]).not.toContain('never');
-  }, 180_000);
+  });
 });

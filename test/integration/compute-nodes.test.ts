@@ -4,7 +4,9 @@
  */
 import { type Client, createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import type { OwnTopology, Topology } from '../../compute-node/monitoring/topology.ts';
 import { RealCluster } from '../support/real-cluster.ts';
+import { untilTruthy } from '../support/until.ts';
 
 let cluster: RealCluster;
 let first: Client;
@@ -16,7 +18,7 @@ beforeAll(async () => {
   first = createClient({ url: cluster.url('compute-1') });
   second = createClient({ url: cluster.url('compute-2') });
   await first.execute('CREATE TABLE notes (id INTEGER PRIMARY KEY, text TEXT)');
-}, 120_000);
+});
 
 afterAll(async () => {
   first?.close();
@@ -61,7 +63,12 @@ describe('a volume whose primary is another compute node', () => {
 describe('the death of a primary', () => {
   it('is only a pause for clients of another compute node, and loses nothing', async () => {
     const { rows: before } = await second.execute('SELECT count(*) AS n FROM notes');
+    await expect
+      .poll(() => second.execute('SELECT 1 FROM notes').then(() => roleAt('compute-2')))
+      .toBe('follower');
     await cluster.signal('compute-1', 'SIGKILL');
+    // The replica ends with the link. Until then, a write would be forwarded, and have an unknown outcome.
+    await expect.poll(() => roleAt('compute-2')).not.toBe('follower');
     await second.execute("INSERT INTO notes (id, text) VALUES (1000, 'after')");
     const { rows } = await second.execute('SELECT count(*) AS n FROM notes');
     expect(rows[0]?.n).toBe(Number(before[0]?.n) + 1);
@@ -95,9 +102,8 @@ describe('a planned failover', () => {
     try {
       for (let i = 0; i < 4; i += 1) {
         await new Promise((resolve) => setTimeout(resolve, 300));
-        const { nodes } = await topology(cluster.url(i % 2 === 0 ? 'compute-1' : 'compute-2'));
-        const primary = nodes.find(({ volumes }) => volumes.some(({ role }) => role === 'holder'));
-        const moved = await fetch(`${primary?.url}/-/volumes/main/failover`, { method: 'POST', body: '{}' });
+        const url = cluster.url(await primarySeenBy(i % 2 === 0 ? 'compute-1' : 'compute-2'));
+        const moved = await fetch(`${url}/-/volumes/main/failover`, { method: 'POST', body: '{}' });
         expect([moved.status, await moved.json()]).toMatchObject([200, { name: 'main' }]);
       }
     } finally {
@@ -109,9 +115,7 @@ describe('a planned failover', () => {
   });
 
   it('happens when a compute node is asked to stop', async () => {
-    const { nodes } = await topology(cluster.url('compute-1'));
-    const primary =
-      nodes.find(({ volumes }) => volumes.some(({ role }) => role === 'holder'))?.computeId ?? '';
+    const primary = await primarySeenBy('compute-1');
     const other = primary === 'compute-1' ? second : first;
     const errors: unknown[] = [];
     let isOver = false;
@@ -129,12 +133,15 @@ describe('a planned failover', () => {
   });
 });
 
-interface NodeEntry {
-  readonly computeId: string;
-  readonly url: string;
-  readonly volumes: readonly { readonly name: string; readonly role: string }[];
+async function roleAt(node: string): Promise<string | undefined> {
+  const { volumes } = (await (await fetch(`${cluster.url(node)}/-/topology?own=true`)).json()) as OwnTopology;
+  return volumes[0]?.role;
 }
 
-async function topology(url: string): Promise<{ readonly nodes: readonly NodeEntry[] }> {
-  return (await (await fetch(`${url}/-/topology`)).json()) as { nodes: NodeEntry[] };
+/** The topology omits the volumes of a node that has just started, or does not respond in time. */
+function primarySeenBy(node: string): Promise<string> {
+  return untilTruthy(async () => {
+    const { nodes } = (await (await fetch(`${cluster.url(node)}/-/topology`)).json()) as Topology;
+    return nodes.find(({ volumes }) => volumes.some(({ role }) => role === 'holder'))?.computeId;
+  });
 }

@@ -17,7 +17,7 @@ let real: RealCluster;
 
 afterEach(async () => {
   await real.destroy();
-}, 60_000);
+});
 
 async function started(): Promise<void> {
   real = await RealCluster.start({ separate: [NODE] });
@@ -88,7 +88,7 @@ it('repairs tables that were damaged while their node was down', async () => {
   await expectRows();
   const again = await scrub('main', '--node', NODE);
   expect(again).toMatchObject([{ nodeId: NODE, scrub: { damagedPages: 0, pagesInDoubt: 0 } }]);
-}, 120_000);
+});
 
 it('finds a table that is damaged under a running node, and repairs the store without ending the process', async () => {
   await started();
@@ -107,4 +107,4 @@ it('finds a table that is damaged under a running node, and repairs the store wi
   expect(real.pid(NODE)).toBe(pid);
   expect(real.crashes).toEqual([]);
   await expectRows();
-}, 120_000);
+});

@@ -12,8 +12,10 @@ import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { afterEach, expect, it } from 'vitest';
 import type { ClusterReport } from '../../compute-node/server/admin/api.ts';
+import { whyNotVoting } from '../../src/messages/voting.ts';
 import { writeDatabase } from '../support/database-files.ts';
 import { MAIN, RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';
+import { storageStatus } from '../support/storage-status.ts';
 
 const POLLING = { interval: 200 };
 const SECRET = randomBytes(32).toString('hex');
@@ -21,7 +23,7 @@ let real: RealCluster;
 
 afterEach(async () => {
   await real?.destroy();
-}, 60_000);
+});
 
 /** Returns the names of the files that contain `text`. */
 async function filesWith(text: string): Promise<readonly string[]> {
@@ -68,15 +70,15 @@ async function masterKeys(): Promise<readonly (string | undefined)[]> {
 }
 
 async function expectWhole(): Promise<void> {
-  const problems = async (): Promise<readonly string[]> =>
-    (await status()).nodes.flatMap(({ nodeId, status: reported }) =>
-      reported === null ||
-      reported.segments.length === 0 ||
-      reported.segments.some((each) => each.quarantined || !each.hydrated)
-        ? [nodeId]
-        : [],
-    );
-  await expect.poll(problems, POLLING).toEqual([]);
+  for (const node of STORAGE_NODES) {
+    const problem = async (): Promise<string | null> => {
+      const reported = await storageStatus(node, real.addressOf(node));
+      const { segments } = reported;
+      const isCopied = segments.length > 0 && segments.every((each) => each.hydrated && !each.quarantined);
+      return isCopied ? whyNotVoting(reported) : `${node} lacks pages`;
+    };
+    await expect.poll(problem, POLLING).toBeNull();
+  }
 }
 
 /** Calls `look` when half of the file has been uploaded. */

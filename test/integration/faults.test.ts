@@ -23,7 +23,7 @@ async function start(options: RealClusterOptions = {}): Promise<RealCluster> {
 afterEach(async () => {
   await cluster?.destroy();
   cluster = null;
-}, 60_000);
+});
 
 /** Inserts one batch in one transaction. */
 async function insertBatch(db: Client, batch: number): Promise<void> {

@@ -178,4 +178,4 @@ it('refuses appends before its disk is full, and serves everything else', async 
   await expectServed();
   expect(failures).toEqual([]);
   client.close();
-}, 120_000);
+});

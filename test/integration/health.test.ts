@@ -18,4 +18,4 @@ it('a storage node is up by itself, and votes once its peers have responded', as
   await expect(health('--voting')).rejects.toThrow(/does not vote yet: too few of its peers have responded/);
   await Promise.all(others.map((name) => real.startStorage(name)));
   await expect.poll(() => health('--voting')).toContain('is up');
-}, 120_000);
+});

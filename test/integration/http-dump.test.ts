@@ -43,7 +43,7 @@ beforeAll(async () => {
        SELECT zeroblob(30000) AS b FROM n;
      CREATE TABLE last(a); INSERT INTO last VALUES ('before')`,
   );
-}, 180_000);
+});
 
 afterAll(() => cluster?.destroy());
 

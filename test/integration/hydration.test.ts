@@ -12,6 +12,7 @@ import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
 import type { Lsn, NodeId, PageNumber, RunId } from '../../src/log/lsn.ts';
 import type { SegmentStatus, StatusReply } from '../../src/messages/status.ts';
 import { MAIN, RealCluster, STORAGE_NODES, type StorageNodeName } from '../support/real-cluster.ts';
+import { storageStatus } from '../support/storage-status.ts';
 
 const BLOBS = 64;
 const BLOB_BYTES = 256 * 1024;
@@ -21,7 +22,7 @@ let real: RealCluster;
 
 afterEach(async () => {
   await real.destroy();
-}, 60_000);
+});
 
 async function requesting<Result>(
   node: StorageNodeName,
@@ -36,7 +37,7 @@ async function requesting<Result>(
 }
 
 function statusOf(node: StorageNodeName): Promise<StatusReply> {
-  return requesting(node, (client) => client.call('status', { clusterId: '' }, { timeoutMs: 2_000 }));
+  return storageStatus(node, real.addressOf(node));
 }
 
 async function segmentOf(node: StorageNodeName): Promise<SegmentStatus> {
@@ -163,4 +164,4 @@ it('a newcomer and a node whose disk was lost are complete again under load, pag
   expect((await db.execute('PRAGMA integrity_check')).rows[0]?.integrity_check).toBe('ok');
   db.close();
   expect(real.crashes).toEqual([]);
-}, 180_000);
+});

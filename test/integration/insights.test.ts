@@ -5,6 +5,7 @@ import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { RunningStatement } from '../../compute-node/engine/running-batches.ts';
 import type { InsightsReport } from '../../compute-node/insights/report.ts';
+import { MAX_DEADLINE_FACTOR } from '../../src/base/deadlines.ts';
 import { MAIN, RealCluster } from '../support/real-cluster.ts';
 
 const NODES = ['compute-1', 'compute-2'];
@@ -13,9 +14,13 @@ const SECRET = 'secret-4711';
 let cluster: RealCluster;
 
 beforeAll(async () => {
-  cluster = await RealCluster.start({ separate: [], environment: { TIDEMARK_SLOW_STATEMENT_MS: '300' } });
+  cluster = await RealCluster.start({
+    separate: [],
+    deadlineFactor: MAX_DEADLINE_FACTOR,
+    environment: { TIDEMARK_SLOW_STATEMENT_MS: '300', TIDEMARK_BUSY_TIMEOUT_MS: '60000' },
+  });
   await cluster.startCompute('compute-2');
-}, 120_000);
+});
 
 afterAll(() => cluster?.destroy());
 
@@ -24,6 +29,12 @@ async function insights(node: string): Promise<InsightsReport> {
     ...[MAIN, 'insights', 'main', '--json', '--last=1h', '--url', cluster.url(node)],
   ]);
   return JSON.parse(stdout) as InsightsReport;
+}
+
+async function running(text: string): Promise<RunningStatement | undefined> {
+  const response = await fetch(`${cluster.url()}/-/statements`);
+  const { statements } = (await response.json()) as { statements: RunningStatement[] };
+  return statements.find(({ sql }) => sql === text);
 }
 
 it('are summed by pattern, with what was waited for', async () => {
@@ -41,7 +52,11 @@ it('are summed by pattern, with what was waited for', async () => {
   // This writer makes another one wait.
   const transaction = await primary.transaction('write');
   await transaction.execute("INSERT INTO note(text) VALUES ('x')");
-  const waiting = other.execute("UPDATE note SET text = 'waited' WHERE id = 1");
+  const update = "UPDATE note SET text = 'waited' WHERE id = 1";
+  const waiting = other.execute(update);
+  await expect.poll(() => running(update)).toBeDefined();
+  // The SQL thread gets this statement after the update, whose wait has therefore begun.
+  await transaction.execute('SELECT 1');
   await new Promise((resolve) => setTimeout(resolve, 600));
   await transaction.commit();
   await waiting;
@@ -61,7 +76,10 @@ it('are summed by pattern, with what was waited for', async () => {
     expect(of('SELECT * FROM note WHERE text = ?')).toMatchObject({ calls: 1, rowsReturned: 4, rowsRead: 4 });
     const waited = of('UPDATE note SET text = ? WHERE id = ?')!;
     expect(waited.lockMs).toBeGreaterThan(300);
-    expect(waited.lockMs).toBeGreaterThan(waited.totalMs / 2);
+    // A slow disk can make the commit take longer than the lock, but no time may count as both.
+    const beforeCommitMs = waited.totalMs - waited.quorumMs;
+    expect(waited.lockMs).toBeGreaterThan(beforeCommitMs / 2);
+    expect(waited.lockMs).toBeLessThan(beforeCommitMs + 1);
     expect(of('INSERT INTO note(text) VALUES (?); DELETE FROM note WHERE id = ?')).toMatchObject({
       calls: 1,
     });
@@ -78,19 +96,14 @@ it('are summed by pattern, with what was waited for', async () => {
   });
   expect(log).not.toContain(SECRET);
   for (const client of [primary, other]) client.close();
-}, 60_000);
+});
 
 it('include a statement that was killed', async () => {
   const endless = 'WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT count(*) FROM n';
   const client = createClient({ url: cluster.url('compute-1') });
   const outcome = client.execute(endless).catch((error) => error.code);
-  const running = async () => {
-    const response = await fetch(`${cluster.url()}/-/statements`);
-    const { statements } = (await response.json()) as { statements: RunningStatement[] };
-    return statements.find(({ sql }) => sql === endless);
-  };
-  await expect.poll(async () => (await running())?.ageMs ?? 0).toBeGreaterThan(500);
-  await fetch(`${cluster.url()}/-/statements/${(await running())?.id}/kill`, { method: 'POST' });
+  await expect.poll(async () => (await running(endless))?.ageMs ?? 0).toBeGreaterThan(500);
+  await fetch(`${cluster.url()}/-/statements/${(await running(endless))?.id}/kill`, { method: 'POST' });
   expect(await outcome).toBe('KILLED');
   client.close();
   const killed = (await insights('compute-1')).statements.find(({ sql }) => sql.startsWith('WITH RECURSIVE'));
@@ -107,4 +120,4 @@ it('report a page that came from storage', async () => {
   const cold = statements.find(({ sql }) => sql === 'SELECT max(id) FROM note')!;
   expect(cold.pagesFetched).toBeGreaterThan(0);
   expect(cold.storageMs).toBeGreaterThan(0);
-}, 60_000);
+});

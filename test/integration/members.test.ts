@@ -6,6 +6,7 @@ import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { afterEach, describe, expect, it } from 'vitest';
 import { RealCluster, type StorageNodeName } from '../support/real-cluster.ts';
+import { untilTruthy } from '../support/until.ts';
 
 const run = promisify(execFile);
 const MAIN = join(import.meta.dirname, '../../dist/cli/main.js');
@@ -15,7 +16,7 @@ let cluster: RealCluster | null = null;
 afterEach(async () => {
   await cluster?.destroy();
   cluster = null;
-}, 60_000);
+});
 
 async function start(...separate: StorageNodeName[]): Promise<RealCluster> {
   cluster = await RealCluster.start({
@@ -101,12 +102,20 @@ async function node(of: RealCluster, ...args: string[]): Promise<Outcome> {
   }
 }
 
-async function listed(of: RealCluster): Promise<Map<string, { draining: boolean; segments: number | null }>> {
-  const { stdout } = await node(of, 'list', '--json');
-  const { nodes } = JSON.parse(stdout) as {
-    nodes: { nodeId: string; draining: boolean; segments: number | null }[];
-  };
-  return new Map(nodes.map((entry) => [entry.nodeId, entry]));
+interface ListedNode {
+  readonly nodeId: string;
+  readonly draining: boolean;
+  /** Null if the node has not responded in time. */
+  readonly segments: number | null;
+}
+
+/** Returns the first listing to which all the `wanted` nodes have responded. */
+function listed(of: RealCluster, ...wanted: string[]): Promise<Map<string, ListedNode>> {
+  return untilTruthy(async () => {
+    const { nodes } = JSON.parse((await node(of, 'list', '--json')).stdout) as { nodes: ListedNode[] };
+    const byId = new Map(nodes.map((entry) => [entry.nodeId, entry]));
+    return wanted.every((id) => byId.get(id)?.segments !== null) && byId;
+  });
 }
 
 async function add(to: RealCluster, name: StorageNodeName): Promise<void> {
@@ -133,7 +142,7 @@ describe('the storage nodes of a cluster', () => {
     await load.until(50);
     await load.stop();
     await checkRows(own.url(), load);
-    expect((await listed(own)).get('az1-c')?.segments).toBeGreaterThan(0);
+    expect((await listed(own, 'az1-c')).get('az1-c')?.segments).toBeGreaterThan(0);
 
     // Kills the writer and another of the old six (the cluster's own registers need four of them), so the
     // newcomer must count.
@@ -142,7 +151,7 @@ describe('the storage nodes of a cluster', () => {
     await own.startCompute();
     await checkRows(own.url(), load);
     expect(own.crashes).toEqual([]);
-  }, 120_000);
+  });
 
   it('can be drained: every volume’s segments move to other nodes of the zone, and the node holds nothing', async () => {
     const own = await start('az2-b', 'az3-b');
@@ -157,7 +166,7 @@ describe('the storage nodes of a cluster', () => {
     expect(drained.stdout).toContain('start an empty storage node under the same id');
     await load.stop();
     await checkRows(own.url(), load);
-    const nodes = await listed(own);
+    const nodes = await listed(own, 'az2-b', 'az2-c', 'az2-d');
     expect(nodes.get('az2-b')).toMatchObject({ draining: true, segments: 0 });
     expect(nodes.get('az2-c')!.segments! + nodes.get('az2-d')!.segments!).toBeGreaterThan(1);
 
@@ -171,7 +180,7 @@ describe('the storage nodes of a cluster', () => {
     expect((await node(own, 'drain', 'az2-b')).stdout).toContain('Nothing was left to do');
     await run(process.execPath, [MAIN, 'volumes', 'create', 'later', '--url', own.url()]);
     await createClient({ url: `${own.url()}/later` }).execute('CREATE TABLE t(x)');
-    expect((await listed(own)).get('az2-b')).toMatchObject({ segments: 0 });
+    expect((await listed(own, 'az2-b')).get('az2-b')).toMatchObject({ segments: 0 });
 
     // The next writer finds the moved registers, although two of their first six nodes are gone.
     await own.signal('compute-1', 'SIGKILL');
@@ -180,7 +189,7 @@ describe('the storage nodes of a cluster', () => {
     await own.startCompute();
     await checkRows(own.url(), load);
     expect(own.crashes).toEqual([]);
-  }, 120_000);
+  });
 
   it('a change that cannot finish is reverted, also by the next writer after a crash in the middle', async () => {
     const own = await start();
@@ -219,7 +228,7 @@ describe('the storage nodes of a cluster', () => {
     await load.stop();
     await checkRows(own.url(), load);
     expect(own.crashes).toEqual([]);
-  }, 120_000);
+  });
 
   it('names the obstacle, and says what to do', async () => {
     const own = await start();
@@ -237,5 +246,5 @@ describe('the storage nodes of a cluster', () => {
     expect(await refused('add', six.replace('az1-a=az1', 'az1-x=az1'))).toMatch(
       /the storage node at .* is az1-a in az1/,
     );
-  }, 60_000);
+  });
 });

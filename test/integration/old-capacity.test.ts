@@ -66,7 +66,7 @@ describe.each(readdirSync(RELEASES))('limits and a local copy of %s', (release) 
     up.kill('SIGTERM');
     await ended;
     rmSync(folder, { recursive: true, force: true });
-  }, 120_000);
+  });
 
   it('has the whole large commit, and writes after it', async () => {
     for (const { volume, sql: text, csv } of answers.kept) expect(await sql(volume, text)).toBe(csv);

@@ -6,10 +6,9 @@ import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createClient } from '@libsql/client';
 import { afterEach, expect, it } from 'vitest';
-import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
-import type { NodeId } from '../../src/log/lsn.ts';
-import type { SegmentStatus } from '../../src/messages/status.ts';
+import { whyNotVoting } from '../../src/messages/voting.ts';
 import { RealCluster, STORAGE_NODES, type StorageNodeName } from '../support/real-cluster.ts';
+import { storageStatus } from '../support/storage-status.ts';
 
 /** The lag of peer memory. */
 const REPORTED_MS = 1_000;
@@ -17,7 +16,7 @@ let real: RealCluster;
 
 afterEach(async () => {
   await real.destroy();
-}, 60_000);
+});
 
 const directoryOf = (node: StorageNodeName) => real.dataDirectory(node);
 const imageOf = (node: StorageNodeName) => join(real.directory, `${node}.image`);
@@ -47,23 +46,15 @@ async function countRows(): Promise<number> {
   return Number(rows[0]?.n);
 }
 
-async function segmentsOf(node: StorageNodeName): Promise<readonly SegmentStatus[]> {
-  const client = new GrpcStorageNodeClient({ nodeId: node as NodeId, address: real.addressOf(node) });
-  try {
-    return (await client.call('status', { clusterId: '' }, { timeoutMs: 2_000 })).segments;
-  } finally {
-    client.close();
-  }
-}
-
 /** Waits until every node has what the others have, and nothing is suspect. */
 async function expectHealed(): Promise<void> {
   await expect
     .poll(
       async () => {
-        const all = await Promise.all(STORAGE_NODES.map((node) => segmentsOf(node)));
-        const segments = all.flatMap((list) => list.map(({ scl, quarantined }) => ({ scl, quarantined })));
-        const isWhole = segments.length === STORAGE_NODES.length && segments.every((s) => !s.quarantined);
+        const all = await Promise.all(STORAGE_NODES.map((node) => storageStatus(node, real.addressOf(node))));
+        const segments = all.flatMap((status) => status.segments);
+        const isWhole =
+          segments.length === STORAGE_NODES.length && all.every((status) => whyNotVoting(status) === null);
         return isWhole && new Set(segments.map(({ scl }) => scl)).size === 1;
       },
       { interval: 250 },
@@ -110,7 +101,7 @@ it('two old directory copies at once, and a lost one, are detected and repaired 
   expect(await countRows()).toBe(60);
   await insert(1);
   expect(await countRows()).toBe(61);
-}, 180_000);
+});
 
 it('six nodes that are killed and started together suspect no node, and continue', async () => {
   real = await RealCluster.start();
@@ -124,4 +115,4 @@ it('six nodes that are killed and started together suspect no node, and continue
     expect(await countRows()).toBe(10 * round);
   }
   for (const node of STORAGE_NODES) expect(await suspicionsOf(node)).toBe(0);
-}, 120_000);
+});

@@ -97,7 +97,7 @@ describe.each(readdirSync(RELEASES))('regions of %s', (release) => {
     for (const { up } of clusters) up.kill('SIGTERM');
     await Promise.all(clusters.map(({ ended }) => ended));
     rmSync(folder, { recursive: true, force: true });
-  }, 120_000);
+  });
 
   it('searches the vector index, and keeps it current', async () => {
     const { search, nearest } = answers;

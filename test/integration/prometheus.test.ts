@@ -44,7 +44,7 @@ describe.skipIf(!hasPrometheus())('Prometheus (skipped where promtool is not ins
       'SELECT nothing',
     ];
     for (const statement of statements) await postJson(cluster.url(), { statements: [statement] });
-  }, 120_000);
+  });
 
   afterAll(() => cluster?.destroy());
 
@@ -106,5 +106,5 @@ describe.skipIf(!hasPrometheus())('Prometheus (skipped where promtool is not ins
       prometheus.kill('SIGKILL');
       await gone;
     }
-  }, 90_000);
+  });
 });

@@ -322,7 +322,7 @@ describe('startStorageNode', () => {
     await expectPages(client, volume, 5_600);
     expect(reported.filter((line) => line.includes('suspect'))).toEqual([]);
     client.close();
-  }, 60_000);
+  });
 
   it('says what is wrong when it cannot start', async () => {
     const dataDir = await temporaryDirectory();

@@ -8,6 +8,7 @@ import { readRetention } from '../../compute-node/cluster/io/volume-registers.ts
 import { isTidemarkError } from '../../src/base/errors.ts';
 import type { NodeId, VolumeId } from '../../src/log/lsn.ts';
 import { InProcessCluster, type MortalTimelines, sql } from '../support/in-process-cluster.ts';
+import { storageStatus } from '../support/storage-status.ts';
 
 let cluster: InProcessCluster;
 let node: ComputeNode;
@@ -51,14 +52,10 @@ async function nameless(): Promise<readonly string[]> {
 }
 
 async function kept(volume: VolumeId): Promise<number> {
-  const { clusterId } = heir.directory.cluster;
   const statuses = await Promise.all(
-    (await node.monitor.status()).nodes.map(
-      async ({ status }) => status?.segments.filter((segment) => segment.volume === volume).length ?? 0,
-    ),
+    cluster.nodes.map(({ nodeId, address }) => storageStatus(nodeId, address)),
   );
-  expect(clusterId).not.toBe('');
-  return statuses.reduce((sum, segments) => sum + segments, 0);
+  return statuses.flatMap(({ segments }) => segments).filter((segment) => segment.volume === volume).length;
 }
 
 describe('a compute node that dies', () => {
@@ -111,7 +108,7 @@ describe('a compute node that dies', () => {
       await heir.sweep();
       expect(await pinsOf('source')).toEqual([]);
       expect(await nameless()).toEqual([]);
-      expect(await kept(volume)).toBe(0);
+      await expect.poll(() => kept(volume)).toBe(0);
       // If the volume is still open on a node, the next heartbeat ends it there.
       await expect.poll(() => node.volume(name).then(() => 'open', codeOf)).toBe('VOLUME_NOT_FOUND');
     }
@@ -160,12 +157,8 @@ describe('a dropped parent', () => {
     // The node that is down may still have their data, so their records must stay until it has deleted that.
     expect(await nameless()).toEqual(expect.arrayContaining(['child', 'family', 'grandchild', 'sibling']));
     await cluster.startStorage(away);
-    for (let i = 0; i < 40 && (await nameless()).length > 0; i += 1) {
-      await heir.sweep();
-      await new Promise((resolve) => setTimeout(resolve, 250));
-    }
-    expect(await nameless()).toEqual([]);
-    expect(await total()).toBe(0);
+    await expect.poll(() => heir.sweep().then(nameless), { interval: 250 }).toEqual([]);
+    await expect.poll(total).toBe(0);
     expect(await count('source')).toBe(20);
   });
 });

@@ -21,7 +21,7 @@ beforeAll(async () => {
   cluster = await RealCluster.start({ separate: ['az1-a', 'az2-a', 'az3-a'], pgPages: 16 });
   await cluster.startCompute('compute-2');
   await run('CREATE TABLE note (id INTEGER PRIMARY KEY, text TEXT)');
-}, 120_000);
+});
 
 afterAll(() => cluster?.destroy());
 
@@ -188,4 +188,4 @@ it('reports a live status without a quorum, and names the problem', async () => 
   expect(gone.map(({ nodeId }: { nodeId: string }) => nodeId)).toEqual(lost);
   await Promise.all(lost.map((name) => cluster.startStorage(name)));
   await writing;
-}, 120_000);
+});
