@@ -13,7 +13,7 @@ import { checkNames } from './journal.ts';
 import { migrateVolume, type VolumeJob } from './one-volume.ts';
 import { isPattern, migratableVolumes } from './select-volumes.ts';
 
-/** A compute node keeps this many spare SQL threads. With more volumes at once, it would keep starting new ones. */
+/** Each migration's transaction keeps a SQL thread, so more volumes at once make a compute node start more threads. */
 export const DEFAULT_JOBS = 4;
 const CLOSE_ATTEMPTS = 3;
 
@@ -88,11 +88,11 @@ export async function migrateAll(
   return { format: folder.format.name, journal: folder.journal, notices, volumes: results };
 }
 
-/** Each open volume costs a thread and heartbeats, and takes the place of one that clients use. */
+/** Each open volume costs memory, and may take the place of one that clients use. */
 async function closeAgain(target: Target, volume: string, startedAtMs: number): Promise<void> {
   const elapsedMs = (): number => Math.ceil(performance.now() - startedAtMs);
   for (let attempt = 1; attempt <= CLOSE_ATTEMPTS; attempt += 1) {
-    // The volume also closes by itself, and older compute nodes lack this route.
+    // An open volume does no harm to the migration, and older compute nodes lack this route.
     const response = await new AdminClient(target)
       .call('POST /-/volumes/NAME/close', { names: [volume], body: { openedWithinMs: elapsedMs() } })
       .catch(() => undefined);

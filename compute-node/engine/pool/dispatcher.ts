@@ -13,7 +13,7 @@ import { least, type SqlThread, type WriterThreads } from './sql-thread.ts';
 /** How long volumes wait behind one that is known to be slow. A move costs a new SQLite connection. */
 const SLOW_PATIENCE_MS = 10;
 /** A silent thread may only be waiting for a core. After this long, it is taken to be inside one long instruction. */
-const SILENT_PATIENCE_MS = 200;
+const SILENT_PATIENCE_MS = 120;
 /** A volume that has waited this long behind slow ones moves too. This wait for each existing thread justifies another. */
 const BACKLOG_MS = 40;
 /** A volume gives up its seat in a thread that is held this long, even if it has no other yet. */

@@ -59,9 +59,9 @@ it('leaves a slow neighbour within 50 ms, and ends the further thread once it is
   expect(await seatsAfter(60_000)).toEqual([0]);
 });
 
-it('leaves a silent neighbour within 250 ms, but not one that may only be waiting for a core', async () => {
+it('leaves a silent neighbour within 150 ms, but not one that may only be waiting for a core', async () => {
   const { seatsAfter } = await behindNeighbour(false);
-  expect([await seatsAfter(150), await seatsAfter(100)]).toEqual([[1], [0, 1]]);
+  expect([await seatsAfter(100), await seatsAfter(50)]).toEqual([[1], [0, 1]]);
 });
 
 it('warns, and then takes the work back and refuses it, if all threads are kept', async () => {
