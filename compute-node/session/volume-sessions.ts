@@ -6,14 +6,15 @@ import { EVERYTHING, type Grant } from '../../src/access/roles.ts';
 import type { EngineConnection } from '../engine/api.ts';
 
 export interface VolumeSessions {
-  /** A name that always resolves to the same target. A point in time is named by its LSN. */
+  /** The volume's name. A point in time is named by its LSN. */
   readonly name: string;
-  /** Call it only once. */
+  /** True for a point in time. Its name must not be resolved again, because another volume may have it by then. */
+  readonly isFixed?: boolean;
   connect(): Promise<EngineConnection>;
 }
 
 /**
- * Finds a volume by name, or a point in time by NAME@WHEN, and opens it if necessary. It is called for every
+ * Finds a volume by name, or a point in time by NAME@WHEN, and opens it if necessary. A volume is found for every
  * new stream, and again when a stream's engine has ended, so that streams survive a take-over. Rejects with
  * VOLUME_NOT_FOUND or any error from opening a volume.
  */
@@ -40,10 +41,10 @@ export function connector(
   volume: string,
   connectOptions = EMBEDDED_CONNECT_OPTIONS,
 ): () => Promise<EngineConnection> {
-  let name = volume;
+  let fixed: VolumeSessions | null = null;
   return async () => {
-    const sessions = await resolve(name, connectOptions);
-    name = sessions.name;
+    const sessions = fixed ?? (await resolve(volume, connectOptions));
+    if (sessions.isFixed === true) fixed = sessions;
     return sessions.connect();
   };
 }

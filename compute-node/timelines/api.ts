@@ -52,6 +52,13 @@ export interface Clone {
   readonly expiresAtMicros?: number;
 }
 
+export interface DropOptions {
+  /** Drops the volume even if it has connections. */
+  readonly force?: boolean;
+  /** Drops the volume only if it has this id, so that a delayed request cannot drop the name's next volume. */
+  readonly volume?: string | undefined;
+}
+
 export interface BacktrackOptions {
   /** Backtracks a global volume even if `--max-lag` may stop it afterwards. */
   readonly force?: boolean;
@@ -122,7 +129,7 @@ export interface Timelines {
    * Removes the name immediately, and later the data that no clone needs. Rejects with VOLUME_NOT_FOUND, or,
    * unless `force` is set, with IN_USE while the volume is in use on any node.
    */
-  drop(name: string, options?: { readonly force?: boolean }): Promise<{ readonly name: string }>;
+  drop(name: string, options?: DropOptions): Promise<{ readonly name: string }>;
   /**
    * Rewinds the volume in place. Open sessions get BACKTRACKED, and their next statement works. Rejects like
    * `resolve`.

@@ -16,6 +16,7 @@ import { retryWhileMoving } from '../cluster/io/retry-while-moving.ts';
 import { readRetention } from '../cluster/io/volume-registers.ts';
 import { volumeDropped } from '../log/write/writer-errors.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
+import type { DropOptions } from './api.ts';
 import { Cleanup, END_OF_HISTORY, isNamed } from './cleanup.ts';
 import { Sweep } from './sweep.ts';
 import type { ComputeContext } from './context.ts';
@@ -43,9 +44,14 @@ export class Drops {
     this.#sweep = new Sweep(context, this.#cleanup, orphanAgeMs);
   }
 
-  async drop(name: string, { force = false }: { readonly force?: boolean } = {}): Promise<{ name: string }> {
+  async drop(name: string, { force = false, volume }: DropOptions = {}): Promise<{ name: string }> {
     const { backups, directory, logger, volumes } = this.#context;
     const named = await volumes.lookup(name);
+    if (volume !== undefined && volume !== named.volume) {
+      throw new TidemarkError('WRONG_MODE', `the name '${name}' now belongs to another volume`, {
+        nextStep: 'Nothing was dropped. Check that volume before you drop it.',
+      });
+    }
     const mode = await this.#context.readMode?.(named.volume);
     if (mode !== undefined && (mode.kind !== 'writable' || mode.manager !== null))
       throw modeRefusal(name, mode, 'be dropped');
@@ -161,7 +167,7 @@ export class Drops {
         const primary = await volumes.primaryElsewhere(named);
         if (primary === null) return false;
         requested = primary;
-        await primaries.drop(primary, name);
+        await primaries.drop(primary, name, named.volume);
         return true;
       });
     } catch (error) {

@@ -42,8 +42,8 @@ export interface PrimaryAccess {
     to: PointInTime,
     options?: BacktrackOptions,
   ): Promise<Backtracked>;
-  /** Rejects IN_USE if the volume has connections. */
-  drop(primary: VolumePrimary, name: string): Promise<void>;
+  /** Rejects IN_USE if the volume has connections. A node of release 0.5.0 ignores the id. */
+  drop(primary: VolumePrimary, name: string, volume: VolumeId): Promise<void>;
   /** Notifies the primary that the volume with this id was dropped. A node of release 0.5.0 rejects. */
   closeDropped(primary: VolumePrimary, name: string, volume: VolumeId): Promise<void>;
   /** Notifies the primary that the volume's settings have changed. */
@@ -74,9 +74,9 @@ export function httpPrimaryAccess(credentials: Credentials): PrimaryAccess {
       };
       return (await callComputeNode(primary, nodeRequest)) as Backtracked;
     },
-    async drop(primary, name) {
+    async drop(primary, name, volume) {
       await callComputeNode(primary, {
-        path: pathOf(name),
+        path: `${pathOf(name)}?volume=${volume}`,
         method: 'DELETE',
         body: null,
         credentials,

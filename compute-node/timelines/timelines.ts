@@ -8,6 +8,7 @@ import type {
   Backtracked,
   BacktrackOptions,
   Clone,
+  DropOptions,
   HistoryWindow,
   OpenedPointInTime,
   Snapshot,
@@ -127,7 +128,7 @@ export class TimelinesOnNode implements Timelines {
     return cloneAt(this.#cloneOptions(choices), from, newName);
   }
 
-  drop(name: string, options?: { readonly force?: boolean }): Promise<{ readonly name: string }> {
+  drop(name: string, options?: DropOptions): Promise<{ readonly name: string }> {
     return this.#drops.drop(name, options);
   }
 

@@ -239,6 +239,30 @@ describe('every compute node', () => {
     await expect(kept(volume, reader)).rejects.toThrow(/no such table/);
   });
 
+  it("keeps a dropped volume's late drop and its readers of the past away from the name's next volume", async () => {
+    const name = await newVolume();
+    await admin(FIRST, `volumes/${name}/snapshots`, { name: 'empty' });
+    const past = clientOf(SECOND, `${name}@empty`, 'ws');
+    await past.execute('SELECT * FROM t');
+    const listed = (await (await fetch(`${cluster.url(FIRST)}/-/volumes`)).json()) as {
+      volumes: { name: string; volume: string }[];
+    };
+    const { volume } = listed.volumes.find((entry) => entry.name === name)!;
+    const drop = async () =>
+      (
+        await fetch(`${cluster.url(FIRST)}/-/volumes/${name}?force=true&volume=${volume}`, {
+          method: 'DELETE',
+        })
+      ).json();
+    expect(await drop()).toEqual({ name });
+
+    await admin(FIRST, 'volumes', { name });
+    await clientOf(FIRST, name).executeMultiple(`${SCHEMA}; ${insert(1)}`);
+    await expect.soft(past.execute('SELECT * FROM t')).rejects.toMatchObject({ code: 'VOLUME_DROPPED' });
+    expect(await drop()).toMatchObject({ code: 'WRONG_MODE' });
+    expect(await kept(name)).toEqual([1]);
+  });
+
   it('lets a native client roll back a transaction that died with it, and continue', async () => {
     const volume = await newVolume();
     const db = new Database(`${cluster.url(SECOND)}/${volume}/`);

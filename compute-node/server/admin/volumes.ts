@@ -51,7 +51,11 @@ export const VOLUME_ROUTES = {
     what: 'drops the volume',
     need: { volume: 'admin' },
     forward: 'primary',
-    handle: ({ node, name, search }) => node.timelines.drop(name, { force: search.get('force') === 'true' }),
+    handle: ({ node, name, search }) =>
+      node.timelines.drop(name, {
+        force: search.get('force') === 'true',
+        volume: search.get('volume') ?? undefined,
+      }),
   }),
   'POST /-/volumes/NAME/dropped': route({
     what: 'closes a volume that another compute node has dropped',

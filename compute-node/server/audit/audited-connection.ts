@@ -28,7 +28,7 @@ export function auditing(resolve: ResolveVolume, log: AuditLog): ResolveVolume {
     const { name: client = 'anybody', from = null } = connectOptions.client ?? {};
     const who = { client, from, volumes: [sessions.name] };
     return {
-      name: sessions.name,
+      ...sessions,
       connect: async () => new AuditedConnection(await sessions.connect(), log, who),
     };
   };

@@ -1,7 +1,6 @@
 /**
  * Resolves what a client connects to: a volume name, or a read-only point in time `NAME@WHEN`. Later sessions
- * refer to that point by its resolved LSN (`name`), so a stream keeps reading the same state however long it
- * lives.
+ * refer to that point by its volume and LSN, so a stream keeps reading the same state however long it lives.
  */
 import { type Role, roleAt } from '../../../src/access/roles.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
@@ -60,6 +59,7 @@ export async function sessionsOf(
   const connect = () => node.reconnecting(name, connectHere);
   return {
     name: `${name}@lsn:${point.lsn}`,
+    isFixed: true,
     connect: () =>
       TimelineConnection.open(connect, { timelines, volume: name, pointInTime: resolved, grants }),
   };

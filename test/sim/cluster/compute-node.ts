@@ -456,7 +456,8 @@ export class SimComputeNode implements LinkAcceptor {
         request(primary, (timelines) => timelines.resolveHeld(name, pointInTime, agoFrom)),
       backtrack: (primary, name, to, options) =>
         request(primary, (timelines) => timelines.backtrack(name, to, options)),
-      drop: (primary, name) => request(primary, async (timelines) => void (await timelines.drop(name))),
+      drop: (primary, name, volume) =>
+        request(primary, async (timelines) => void (await timelines.drop(name, { volume }))),
       closeDropped: (primary, name, volume) =>
         request(primary, (timelines) => timelines.closeDropped(name, volume)),
       flushBackup: (primary, name) =>

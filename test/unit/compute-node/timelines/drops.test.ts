@@ -1,11 +1,16 @@
 /** A sweep removes what no node is working on any more, and never a volume whose name points to it. */
-import { describe, expect, it } from 'vitest';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import type { ComputeContext } from '../../../../compute-node/timelines/context.ts';
 import { Drops } from '../../../../compute-node/timelines/drops.ts';
 import { pinPoint } from '../../../../compute-node/timelines/pins/pins.ts';
+import { httpPrimaryAccess } from '../../../../compute-node/timelines/primary-access.ts';
 import type { NamedVolume } from '../../../../compute-node/cluster/io/directory.ts';
 import type { Registers } from '../../../../compute-node/cluster/io/registers.ts';
 import { silentLogger } from '../../../../src/adapters/logger.ts';
+import { PeerAgents } from '../../../../src/adapters/tls/agents.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import type { Lsn, RunId, VolumeId } from '../../../../src/log/lsn.ts';
 import { decodeRetention, encodeRetention } from '../../../../src/register/codec.ts';
@@ -171,7 +176,7 @@ describe('the drop of a volume that another node serves', () => {
         },
       },
     });
-    return { drops, events };
+    return { drops, context, events };
   }
 
   it.each([
@@ -181,6 +186,22 @@ describe('the drop of a volume that another node serves', () => {
     const { drops, events } = served(isReachable);
     await drops.drop('main', { force: true });
     expect(events).toEqual(['name released', last]);
+  });
+
+  it('is forwarded with the id, because that node may get to it after the name has been reused', async () => {
+    const { drops, context, events } = served(true);
+    const server = createServer((request, response) => {
+      events.push(`${request.method} ${request.url}`);
+      response.end('{}');
+    });
+    onTestFinished(() => void server.close());
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const primaries = httpPrimaryAccess({ headersFor: async () => ({}), agents: new PeerAgents(null) });
+    Object.assign(context, { primaries });
+    context.volumes.primaryElsewhere = async () => ({ computeId: 'other', url, ageMs: 0 });
+    await drops.drop('main');
+    expect(events).toEqual([`DELETE /-/volumes/main?volume=${VOLUME}`]);
   });
 
   it('stops that node before an expiry releases the name', async () => {
