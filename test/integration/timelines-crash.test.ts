@@ -108,7 +108,7 @@ describe('a compute node that dies', () => {
       await heir.sweep();
       expect(await pinsOf('source')).toEqual([]);
       expect(await nameless()).toEqual([]);
-      await expect.poll(() => kept(volume)).toBe(0);
+      expect(await kept(volume)).toBe(0);
       // If the volume is still open on a node, the next heartbeat ends it there.
       await expect.poll(() => node.volume(name).then(() => 'open', codeOf)).toBe('VOLUME_NOT_FOUND');
     }
@@ -158,7 +158,7 @@ describe('a dropped parent', () => {
     expect(await nameless()).toEqual(expect.arrayContaining(['child', 'family', 'grandchild', 'sibling']));
     await cluster.startStorage(away);
     await expect.poll(() => heir.sweep().then(nameless), { interval: 250 }).toEqual([]);
-    await expect.poll(total).toBe(0);
+    expect(await total()).toBe(0);
     expect(await count('source')).toBe(20);
   });
 });
