@@ -1,11 +1,8 @@
 /** A Hrana server over in-memory engines for tests, with raw HTTP and WebSocket clients. */
 import { WebSocket } from 'ws';
 import type { Engine, EngineConnection } from '../../compute-node/engine/api.ts';
-import {
-  type HttpServer,
-  type HttpServerOptions,
-  startHttpServer,
-} from '../../compute-node/server/http-server.ts';
+import { type HttpServer, startHttpServer } from '../../compute-node/server/http-server.ts';
+import type { HttpServerOptions } from '../../compute-node/server/server-options.ts';
 import type { AuditLog } from '../../compute-node/server/audit/audit-log.ts';
 import type { Tokens } from '../../compute-node/server/access/tokens.ts';
 import { DEFAULT_HRANA_LIMITS, type HranaLimits } from '../../compute-node/server/transport/limits.ts';

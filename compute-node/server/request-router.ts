@@ -1,0 +1,230 @@
+/** Authenticates an HTTP request, and gives it to a page of the server, the console, the admin API or a volume. */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { roleForPath, ROUTES } from '../../src/access/needs.ts';
+import { reportError, SessionError } from '../session/errors.ts';
+import { ANONYMOUS_CLIENT, type Caller } from './access/caller.ts';
+import { requireCluster } from './access/require.ts';
+import { type Requested, recordRequest } from './audit/audited-requests.ts';
+import type { ReplicaEndpoints } from './embedded-replicas/endpoints.ts';
+import { setErrorStatus } from './embedded-replicas/grpc-web.ts';
+import { Console } from './console/console.ts';
+import type { ProxyToPrimary } from './admin/at-primary.ts';
+import { handleVolumeRequest, noSuchEndpoint } from './http/endpoints.ts';
+import { allowAnyOrigin, replyError, replyJson, replyPreflight, replyText } from './transport/http-reply.ts';
+import { authenticatePeer } from './peers/authenticate.ts';
+import { claimsToBePeer } from '../peers/peer-key.ts';
+import { normalizeTarget } from './transport/request-target.ts';
+import { isReplicaPath, parseRoute, type Route, type ServerPage } from './http/routes.ts';
+import { noteIfBug, type ServerContext } from './http/server-context.ts';
+import { needsVolumeInTarget, targetWithVolume } from './http/volume-target.ts';
+import { encodeTursoError, isTursoRequest } from './turso/call.ts';
+import { transportRefusal } from './transport/require-tls.ts';
+import {
+  DOMAIN_HEADER,
+  formatVolumeDomain,
+  HOST_VOLUME_HEADER,
+  type VolumeDomain,
+} from '../../src/access/volume-domain.ts';
+import { admitBound } from './http/bound-request.ts';
+
+import type { HttpServerOptions } from './server-options.ts';
+
+const PROBES: ReadonlySet<ServerPage> = new Set(['health', 'livez', 'readyz']);
+
+/** What changes while the server runs. */
+interface ServerState {
+  readonly isClosing: boolean;
+  readonly volumeDomain: VolumeDomain | null;
+}
+
+export class RequestRouter {
+  readonly #server: ServerState;
+  readonly #options: HttpServerOptions;
+  readonly #context: ServerContext;
+  readonly #replicas: ReplicaEndpoints;
+  readonly #console = new Console();
+
+  constructor(
+    server: ServerState,
+    options: HttpServerOptions,
+    context: ServerContext,
+    replicas: ReplicaEndpoints,
+  ) {
+    this.#server = server;
+    this.#options = options;
+    this.#context = context;
+    this.#replicas = replicas;
+  }
+
+  /** Sends the response or the error, and records the request in the audit log. */
+  async respond(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const requested: Requested = { client: null, isAdmin: false, volume: null, outcome: 'ok' };
+    try {
+      await this.#handle(request, response, requested);
+    } catch (error) {
+      requested.outcome = reportError(error).code;
+      if (!isHangUp(response, error)) noteIfBug(this.#context, error, `${request.method} ${request.url}`);
+      setErrorStatus(request, response, error);
+      replyError(response, error, isTursoRequest(request) ? encodeTursoError : undefined);
+    }
+    const { audit } = this.#context;
+    if (audit !== null) await recordRequest(audit, request, requested);
+  }
+
+  async #handle(request: IncomingMessage, response: ServerResponse, requested: Requested): Promise<void> {
+    // The response object already knows that it must omit the body.
+    if (request.method === 'HEAD') request.method = 'GET';
+    const sentTarget = request.url ?? '/';
+    request.url = normalizeTarget(sentTarget);
+    const { volumeHosts } = this.#context;
+    const hostVolume =
+      volumeHosts === null
+        ? null
+        : await volumeHosts.route(request, sentTarget).catch((error: unknown) => {
+            if (!request.url?.startsWith('/-')) allowAnyOrigin(response);
+            throw error;
+          });
+    let route = parseRouteOf(request, response);
+    // Health probes carry no token and reveal no data, and many probers do not support TLS.
+    const isProbe = route.kind === 'page' && PROBES.has(route.page);
+    const refusal = isProbe ? null : transportRefusal(request, this.#context.tls);
+    if (
+      refusal === null &&
+      hostVolume === null &&
+      request.method !== 'OPTIONS' &&
+      needsVolumeInTarget(request, route)
+    ) {
+      request.url = await targetWithVolume(request, this.#context.hasVolume);
+      route = parseRoute(request.url);
+    }
+    if (route.kind === 'volume') requested.volume = route.volume;
+    if (refusal !== null) throw refusal;
+    if (route.kind === 'page') return this.#page(route.page, hostVolume, request, response);
+    const destination = route.kind === 'admin' ? { volume: null, path: '' } : route;
+    if (this.#console.answer(request, response, destination)) return;
+    if (this.#server.isClosing) {
+      response.setHeader('connection', 'close');
+      throw closing();
+    }
+    const peer = claimsToBePeer(request.headers)
+      ? authenticatePeer(await this.#context.member(), request, response)
+      : null;
+    if (route.kind === 'admin') {
+      requested.isAdmin = true;
+      if (peer === null) this.#context.origins.checkAdminRequest(request);
+      requested.client = peer ?? (await this.#callerOf(request, response));
+      const client = await admitBound(this.#context, requested.client, response, 'admin');
+      const { admin } = this.#options;
+      if (admin === null) throw noSuchEndpoint(request.method ?? 'GET', '-/');
+      const onOutcome = (outcome: string): void => {
+        requested.outcome = outcome;
+      };
+      const proxy: ProxyToPrimary = (to, body) =>
+        this.#context.requestProxy.pass({ to, client, body, request, response, onOutcome });
+      // A request that a compute node makes on its own behalf may also be proxied.
+      return admin(request, response, proxy, client);
+    }
+    if (request.method === 'OPTIONS') return replyPreflight(request, response);
+    const caller = peer ?? (await this.#clientOf(request, response, route.path));
+    requested.client = caller;
+    if (caller.binding !== undefined && !isPublic(request, route.path))
+      await admitBound(this.#context, caller, response, isReplicaPath(route.path) ? 'replica' : 'sql');
+    const call = { volume: route.volume, caller, place: route.place ?? null };
+    if (request.method === 'POST' && isReplicaPath(route.path))
+      return this.#replicas.handle(call, route.path, request, response);
+    return handleVolumeRequest(this.#context, call, route.path, request, response);
+  }
+
+  /** Authenticates the client. A GET that requires no role falls back to a caller without rights. */
+  async #clientOf(request: IncomingMessage, response: ServerResponse, path: string): Promise<Caller> {
+    try {
+      this.#context.origins.checkVolumeRequest(request);
+      // Embedded replicas send their token in a header of their own.
+      const own = isReplicaPath(path) ? request.headers['x-authorization'] : undefined;
+      if (own !== undefined) request.headers.authorization = String(own);
+      return await this.#callerOf(request, response);
+    } catch (error) {
+      if (!isPublic(request, path)) throw error;
+      return { ...ANONYMOUS_CLIENT, grants: [], from: null, isProxied: false };
+    }
+  }
+
+  async #callerOf({ headers, socket }: IncomingMessage, response: ServerResponse): Promise<Caller> {
+    const { auth } = this.#context;
+    const client = await auth.checkHeader(headers.authorization);
+    // A cursor, an export or a slow upload could otherwise outlast a stolen key for as long as its client
+    // likes.
+    const stopWatching = auth.watchKey(client, () => response.destroy());
+    if (stopWatching !== null) {
+      if (socket.destroyed) stopWatching();
+      else response.once('close', stopWatching);
+    }
+    return { ...client, from: socket.remoteAddress ?? null, isProxied: false };
+  }
+
+  async #page(
+    page: ServerPage,
+    hostVolume: string | null,
+    request: IncomingMessage,
+    response: ServerResponse,
+  ): Promise<void> {
+    if (request.method === 'OPTIONS') {
+      replyPreflight(request, response);
+      return;
+    }
+    switch (page) {
+      case 'health':
+      case 'livez':
+        replyText(response, 200, 'ok\n');
+        break;
+      case 'version':
+        if (this.#server.volumeDomain !== null)
+          response.setHeader(DOMAIN_HEADER, formatVolumeDomain(this.#server.volumeDomain));
+        if (hostVolume !== null) response.setHeader(HOST_VOLUME_HEADER, hostVolume);
+        replyText(response, 200, `${this.#options.version}\n`);
+        break;
+      case 'readyz': {
+        const { ready, reason } = this.#server.isClosing
+          ? { ready: false, reason: 'closing' }
+          : this.#options.ready();
+        replyJson(response, ready ? 200 : 503, JSON.stringify({ ready, reason }));
+        break;
+      }
+      case 'metrics': {
+        this.#context.origins.checkVolumeRequest(request);
+        requireCluster(await this.#callerOf(request, response), ROUTES['GET /metrics'].cluster);
+        replyText(response, 200, this.#options.metrics());
+        break;
+      }
+    }
+  }
+}
+
+function parseRouteOf(request: IncomingMessage, response: ServerResponse): Route {
+  let route: Route | null = null;
+  try {
+    route = parseRoute(request.url ?? '/');
+    return route;
+  } finally {
+    // This also covers an invalid path, so that a web page can read the error.
+    if (route?.kind !== 'admin') allowAnyOrigin(response);
+  }
+}
+
+/** Returns true if the client disconnected during a large response or during its own upload. */
+function isHangUp(response: ServerResponse, error: unknown): boolean {
+  const code = (error as NodeJS.ErrnoException | null | undefined)?.code;
+  return response.destroyed && /^(?:ERR_STREAM_PREMATURE_CLOSE|ECONNRESET|EPIPE)$/.test(code ?? '');
+}
+
+function isPublic({ method }: IncomingMessage, path: string): boolean {
+  return method === 'GET' && roleForPath(method, path) === null;
+}
+
+export function closing(): SessionError {
+  return new SessionError(
+    'UNAVAILABLE',
+    'the compute node is stopping',
+    'retry, or use another compute node',
+  );
+}
