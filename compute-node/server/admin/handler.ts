@@ -15,7 +15,7 @@ import { atPrimary, type ProxyToPrimary } from './at-primary.ts';
 import { parseBody } from './body.ts';
 import { readCall } from './call.ts';
 import { readJson, sendJson } from './http.ts';
-import { type Identity, Streamed } from './route.ts';
+import { type Identity, type RouteContext, type RouteDeclaration, Streamed } from './route.ts';
 import { urlInDomain, type VolumeDomain } from '../../../src/access/volume-domain.ts';
 import { requireUnblocked } from './blocked-routes.ts';
 
@@ -39,17 +39,9 @@ export function adminHandler(
   return async (request, response, proxy = null, client = ANONYMOUS_CLIENT) => {
     requireRecipient(request, node.incarnation);
     const { route, declaration, name, part, search } = callOf(request);
-    await requireRoles(client, declaration.need, { name, search }, () => readJson(request));
-
-    const schema = declaration.body === 'raw' ? undefined : declaration.body;
-    const orNoFields = (error: unknown): JsonObject => {
-      if (declaration.isBodyOptional === true && error instanceof MalformedError) return {};
-      throw error;
-    };
-    const json = schema === undefined ? null : await readJson(request).catch(orNoFields);
-    await declaration.precondition?.({ node, name });
-    const body = schema === undefined || json === null ? undefined : parseBody(schema, json);
-
+    const { json, body } = await admitCall(declaration, { node, client, name, search }, () =>
+      readJson(request),
+    );
     const isOwn = search.get('own') === 'true';
     const attempt = async (): Promise<void> => {
       await requireUnblocked(route, { node, client, name, body });
@@ -79,4 +71,21 @@ export function adminHandler(
     const isEmptyPost = request.method === 'POST' && declaration.body === undefined;
     return atPrimary({ request, response, proxy }, isEmptyPost ? {} : json, respond);
   };
+}
+
+/** Checks the client's roles, the route's precondition and the body. Returns the body as sent and as validated. */
+export async function admitCall(
+  declaration: RouteDeclaration,
+  { node, client, name, search }: Pick<RouteContext, 'node' | 'client' | 'name' | 'search'>,
+  readBody: () => Promise<JsonObject>,
+): Promise<{ readonly json: JsonObject | null; readonly body: unknown }> {
+  await requireRoles(client, declaration.need, { name, search }, readBody);
+  const schema = declaration.body === 'raw' ? undefined : declaration.body;
+  const orNoFields = (error: unknown): JsonObject => {
+    if (declaration.isBodyOptional === true && error instanceof MalformedError) return {};
+    throw error;
+  };
+  const json = schema === undefined ? null : await readBody().catch(orNoFields);
+  await declaration.precondition?.({ node, name });
+  return { json, body: schema === undefined || json === null ? undefined : parseBody(schema, json) };
 }
