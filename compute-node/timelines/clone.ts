@@ -16,7 +16,6 @@ import type { Epoch } from '../../src/log/epoch.ts';
 import { type NodeId, toRunId, type VolumeId } from '../../src/log/lsn.ts';
 import type { ReadPoint } from '../../src/log/run.ts';
 import { decodeRetention, encodeManifest, encodeRetention } from '../../src/register/codec.ts';
-import { deploymentOf } from '../../src/register/deployment.ts';
 import type { VolumeMode } from '../../src/register/mode.ts';
 import { placeOf } from '../../src/register/place.ts';
 import { PURPOSE_MARKS, type StoredPurpose } from '../../src/register/purpose.ts';
@@ -32,7 +31,7 @@ import type { Clone } from './api.ts';
 import { expiryAfter } from './clone-expiry.ts';
 import { type ClonePins, SharedPointGone } from './pins/clone-pins.ts';
 import type { ComputeContext } from './context.ts';
-import { modeWithOrigin, originOf } from './origin.ts';
+import { modeWithOrigin, purposeByMode } from './origin.ts';
 import type { PointInTimeResolver, ResolvedPoint } from './point-in-time-resolver.ts';
 
 const ID_CHARS = 16;
@@ -157,7 +156,7 @@ export async function cloneAt(options: CloneOptions, from: ResolvedPoint, name: 
   }
   const point = await pinned;
   if (!isUnnamed) context.volumes.noteCreation({ named: child, epoch, parent: point });
-  if ((purpose ?? 'user') !== 'user' || deploymentOf(mode) !== null || originOf(mode).keeps !== undefined)
+  if ((purposeByMode(name, mode) ?? purpose ?? 'user') !== 'user')
     context.markUsage?.(child, PURPOSE_MARKS.auxiliary);
   context.logger.log('info', 'cloned a volume', { from: from.name, lsn: point.lsn, name });
   return { name, volume: child.volume, from: { ...from, point }, ...expiry };

@@ -3,8 +3,9 @@
  * to a new volume, and that volume's origin carries what the name keeps.
  */
 import type { Lsn, VolumeId } from '../../src/log/lsn.ts';
-import { namingOf } from '../../src/register/deployment.ts';
+import { deploymentOf, namingOf } from '../../src/register/deployment.ts';
 import { DEFAULT_MODE, type VolumeMode } from '../../src/register/mode.ts';
+import type { Purpose } from '../../src/register/purpose.ts';
 import type { ComputeContext } from './context.ts';
 
 const MODE_ID_CHARS = 12;
@@ -43,6 +44,14 @@ export interface NameLineage {
 
 export function originOf(mode: VolumeMode | undefined): VolumeOrigin {
   return (mode?.features.origin as VolumeOrigin | undefined) ?? {};
+}
+
+/** Returns the purpose that the mode gives the volume with this name, or null if its stored purpose applies. */
+export function purposeByMode(name: string, mode: VolumeMode | undefined): Purpose | null {
+  const member = deploymentOf(mode);
+  // During a switch the roles and the names change at different times, and the live name stays the user's.
+  if (member !== null && member.name !== name) return 'standby';
+  return originOf(mode).keeps === undefined ? null : 'keeper';
 }
 
 /** Returns the first mode of a volume. */
