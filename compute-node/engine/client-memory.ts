@@ -35,6 +35,12 @@ export interface ClientState {
   readonly lost: SqlError | null;
 }
 
+/**
+ * A connection's new state, or only its id if it was renewed and has since returned to the state of its last report.
+ * A pooled connection that only reads does that with every statement.
+ */
+export type StateReport = ClientState | ClientState['connection'];
+
 /** Compares plain objects field by field and in order, so that no new field can be overlooked. */
 export function isSameState<State>(a: State, b: State): boolean {
   if (a === b) return true;

@@ -86,7 +86,24 @@ export const POOL_MUTANTS: readonly Mutant[] = [
     arena: 'moves',
     hint: { title: 'renewal' },
     edits: [
-      { file: 'compute-node/engine/worker/connection.ts', find: '    this.#reported = null;\n', replace: '' },
+      {
+        file: 'compute-node/engine/worker/connection.ts',
+        find: '    this.#isRenewed = true;\n',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'repeated-state-not-carried',
+    rule: 'A state that is reported by its id alone follows the connection.',
+    arena: 'moves',
+    hint: { title: 'renewal' },
+    edits: [
+      {
+        file: 'compute-node/engine/pool/carried-state.ts',
+        find: 'this.#setRenewed(report, false);',
+        replace: 'continue;',
+      },
     ],
   },
   {
@@ -188,7 +205,7 @@ export const POOL_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'compute-node/engine/pool/carried-state.ts',
-        find: "case 'renew':\n        this.#clients.delete(message.connection);",
+        find: "case 'renew':\n        this.#setRenewed(message.connection, true);",
         replace: "case 'renew':",
       },
     ],
