@@ -3,9 +3,24 @@ import { type Purpose, purposeByName } from '../../src/register/purpose.ts';
 import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
 import { purposeByMode } from '../timelines/origin.ts';
 
-/** The caller has refreshed the listing since it learned of the volume. */
+type Listings = Pick<VolumeDirectory, 'listing' | 'settings'>;
+
+/**
+ * Returns all volumes by name, after refreshing their settings and whatever else `purposeOf` needs. That is usually a
+ * third of the listing, which a compute node that has just started must load first. Rejects with NO_QUORUM.
+ */
+export async function listWithPurposes({ listing, settings }: Listings): Promise<readonly NamedVolume[]> {
+  // The names come first, because a creation writes them last.
+  const all = await listing.names.list();
+  await settings.cached.refresh();
+  if (all.some(({ volume }) => (settings.listed(volume).purpose ?? 'user') !== 'user'))
+    await listing.refresh();
+  return all;
+}
+
+/** The volume must come from `listWithPurposes`. */
 export function purposeOf(
-  { listing, settings }: Pick<VolumeDirectory, 'listing' | 'settings'>,
+  { listing, settings }: Listings,
   { name, volume }: Pick<NamedVolume, 'name' | 'volume'>,
 ): Purpose {
   const { mode, purpose } = settings.listed(volume);

@@ -8,7 +8,7 @@ import type { Purpose } from '../../../src/register/purpose.ts';
 import { type Restrictions, tenantOf } from '../../../src/register/tenant.ts';
 import type { NamedVolume, VolumeDirectory } from '../../cluster/io/directory.ts';
 import type { UsageSummary } from '../usage/report.ts';
-import { purposeOf } from '../purpose.ts';
+import { listWithPurposes, purposeOf } from '../purpose.ts';
 
 export interface VolumeSummary extends Restrictions, UsageSummary {
   readonly name: string;
@@ -26,7 +26,7 @@ export interface VolumeFilter {
   readonly isRestricted?: boolean;
 }
 
-type Directory = Pick<VolumeDirectory, 'list' | 'listing' | 'settings'>;
+type Directory = Pick<VolumeDirectory, 'listing' | 'settings'>;
 type UsageOf = (named: NamedVolume) => UsageSummary;
 type Summaries = (wanted?: readonly NamedVolume[]) => Promise<UsageOf>;
 
@@ -51,7 +51,7 @@ export class VolumeList {
     request: PageRequest<VolumeOrder>,
     { isReadable, purpose = null, isRestricted = false }: VolumeFilter,
   ): Promise<PageEnd & { readonly volumes: readonly VolumeSummary[] }> {
-    const wanted = (await this.#names()).filter(
+    const wanted = (await listWithPurposes(this.#directory)).filter(
       (named) =>
         isReadable(named.name) &&
         (purpose === null || purposeOf(this.#directory, named) === purpose) &&
@@ -66,15 +66,8 @@ export class VolumeList {
 
   /** Returns all volumes by name. Rejects with NO_QUORUM. */
   async all(): Promise<readonly VolumeSummary[]> {
-    const [all, usageOf] = await Promise.all([this.#names(), this.#summaries()]);
+    const [all, usageOf] = await Promise.all([listWithPurposes(this.#directory), this.#summaries()]);
     return all.map((named) => this.#describe(named, usageOf));
-  }
-
-  /** The names come first, so that the listing has the other registers of each. */
-  async #names(): Promise<readonly NamedVolume[]> {
-    const names = await this.#directory.list();
-    await this.#directory.listing.refresh();
-    return names;
   }
 
   #describe(named: NamedVolume, usageOf: UsageOf): VolumeSummary {

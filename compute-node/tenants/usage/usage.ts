@@ -10,7 +10,7 @@ import type { NamedVolume } from '../../cluster/io/directory.ts';
 import { bootstrapSix } from '../../cluster/placement.ts';
 import type { EngineConnection } from '../../engine/api.ts';
 import type { ComputeContext } from '../../timelines/context.ts';
-import { purposeOf } from '../purpose.ts';
+import { listWithPurposes, purposeOf } from '../purpose.ts';
 import { ClusterFlush, type UsageCompleteness } from './cluster-flush.ts';
 import { CountedConnection } from './counted-connection.ts';
 import { INBOXES, inboxOf } from './ledgers.ts';
@@ -144,8 +144,7 @@ export class NodeUsage {
     const { range, after, limit } = request;
     const { directory } = this.#context;
     if (!this.#isEnabled) throw notUpgraded();
-    const listed = await directory.list();
-    await directory.listing.refresh();
+    const listed = await listWithPurposes(directory);
     const head = { ...periodOf(range), ...(await this.#everywhere.run(null, REPORT_WAIT_MS)) };
     const firstInbox = after === null ? 0 : inboxOf(after);
     const volumes: TenantUsage[] = [];

@@ -23,26 +23,22 @@ function setUp(inForce = 8) {
     settings: settings.cached,
     skewedPeriods: new SkewedPeriodRegisters(options).cached,
   });
-  const list = new VolumeList(
-    { listing, settings, list: () => listing.names.list() },
-    async () =>
-      ({ name }) => {
-        const n = Number(name.slice(2));
-        return {
-          storageBytes: n,
-          lastUsedAtMs: n === 7 ? 1 : null,
-          rowsRead: n === 8 ? 2 : 0,
-          rowsWritten: n === 9 ? 3 : 0,
-          statements: 0,
-        };
-      },
-  );
+  const list = new VolumeList({ listing, settings }, async () => ({ name }) => {
+    const n = Number(name.slice(2));
+    return {
+      storageBytes: n,
+      lastUsedAtMs: n === 7 ? 1 : null,
+      rowsRead: n === 8 ? 2 : 0,
+      rowsWritten: n === 9 ? 3 : 0,
+      statements: 0,
+    };
+  });
   const page = async (query: string, filter: Partial<VolumeFilter> = {}) => {
     const request = readPageRequest(new URLSearchParams(query), { orders: VOLUME_ORDERS })!;
     const { volumes, total } = await list.page(request, { isReadable: () => true, ...filter });
     return [total, ...volumes.map(({ name }) => name)];
   };
-  return { cluster, settings, list, page };
+  return { cluster, settings, listing, list, page };
 }
 
 it('sorts and filters many volumes without reading a register again', async () => {
@@ -56,6 +52,15 @@ it('sorts and filters many volumes without reading a register again', async () =
   expect(await page('limit=2&order=usage')).toEqual([300, 't-9', 't-8']);
   expect(await page('pattern=*99', { isReadable: (name) => name !== 't-199' })).toEqual([2, 't-299', 't-99']);
   expect(await cluster.costOf(() => page('order=size'))).toEqual({ ...withOne, entries: 0, others: 0 });
+});
+
+it("loads no manifests or retention values for a page of users' volumes", async () => {
+  const { cluster, listing, page } = setUp();
+  const { volume } = cluster.addVolume('t-0');
+  expect(await page('limit=1', { purpose: 'user' })).toEqual([1, 't-0']);
+  expect(listing.retention(volume)).toBeNull();
+  await listing.refresh();
+  expect(listing.retention(volume)).not.toBeNull();
 });
 
 const withFeatures = (features: Record<string, unknown>) => ({
