@@ -2,10 +2,12 @@
 import { formatBytes } from '../../src/base/format-bytes.ts';
 import type { SegmentStatus } from '../../src/messages/status.ts';
 import { blockText } from '../../src/register/restrictions-text.ts';
+import { stampLeadMicros } from '../../src/timeline/clock-skew.ts';
 import type { VolumeBackupStatus } from '../backup/status.ts';
 import { type GlobalStatus, secondariesOf } from '../global/api.ts';
 import type { VolumeLogStatus } from '../log/volume-log.ts';
 import type { VolumeSummary } from '../tenants/list/volume-list.ts';
+import type { OpenedVolume } from '../volumes/registry.ts';
 
 /** The most urgent kind comes first. */
 export const CONCERN_KINDS = ['failing', 'nearly-full', 'unhealthy', 'behind', 'blocked'] as const;
@@ -22,7 +24,14 @@ const NEARLY_FULL_SHARE = 0.9;
 /** Backups and secondary regions normally lag by seconds. */
 const BEHIND_MS = 60_000;
 
-export function logConcerns(
+/** A log's status reads three clocks and describes six storage nodes, so only logs that may have a concern are asked. */
+export function concernsOfLogs(opened: readonly OpenedVolume[], wallMicros: number): Concern[] {
+  return opened
+    .filter(({ log }) => !log.writable || stampLeadMicros(log.past.lastCommitMicros, wallMicros) > 0)
+    .flatMap(({ name, log }) => logConcerns(name, log.status()));
+}
+
+function logConcerns(
   name: string,
   { obstacle, stampsAheadMs }: Pick<VolumeLogStatus, 'obstacle' | 'stampsAheadMs'>,
 ): Concern[] {

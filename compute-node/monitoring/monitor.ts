@@ -12,7 +12,7 @@ import type { GlobalStatus } from '../global/api.ts';
 import type { OpenVolumes } from '../volumes/open.ts';
 import type { VolumeLocator } from '../volumes/routing/locator.ts';
 import type { ReadReplicas } from '../volumes/routing/read-replicas.ts';
-import { logConcerns } from './concerns.ts';
+import { concernsOfLogs } from './concerns.ts';
 import { ownLiveStatus, type LiveStatus, liveStatusOfPrimary } from './live-status.ts';
 import { StaleCache } from './stale-cache.ts';
 import { type ComputeNodeStatus, readStatus } from './status.ts';
@@ -78,9 +78,8 @@ export class Monitor {
 
   ownTopology({ page, hasConcerns }: TopologyRequest): OwnTopology {
     const { self, volumes, replicas, balancer } = this.#options;
-    const asPrimary = volumes
-      .opened()
-      .map(({ name, log }) => ({ name, role: 'holder' as const, vdl: log.vdl }));
+    const opened = volumes.opened();
+    const asPrimary = opened.map(({ name, log }) => ({ name, role: 'holder' as const, vdl: log.vdl }));
     const asReplica = [...replicas.list()].map(([name, { vdl }]) => ({
       name,
       role: 'follower' as const,
@@ -92,9 +91,7 @@ export class Monitor {
       volumes: [...asPrimary, ...asReplica],
       balance: balancer.status,
       ...(global.length === 0 ? {} : { global }),
-      ...(hasConcerns && {
-        concerns: volumes.opened().flatMap(({ name, log }) => logConcerns(name, log.status())),
-      }),
+      ...(hasConcerns && { concerns: concernsOfLogs(opened, nodeClock.now().wallMicros) }),
     };
     return page == null ? own : ownPage(own, page);
   }

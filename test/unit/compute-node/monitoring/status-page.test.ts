@@ -2,11 +2,11 @@
 import { expect, it } from 'vitest';
 import { statusOfClosed } from '../../../../compute-node/backup/status.ts';
 import type { GlobalStatus } from '../../../../compute-node/global/api.ts';
-import type { WriteObstacle } from '../../../../compute-node/log/write-obstacle.ts';
-import { logConcerns } from '../../../../compute-node/monitoring/concerns.ts';
+import { concernsOfLogs } from '../../../../compute-node/monitoring/concerns.ts';
 import { readStatusPage, type StatusSources } from '../../../../compute-node/monitoring/status-page.ts';
 import { joinedPage, ownPage, type TopologyNode } from '../../../../compute-node/monitoring/topology.ts';
 import type { VolumeSummary } from '../../../../compute-node/tenants/list/volume-list.ts';
+import type { OpenedVolume } from '../../../../compute-node/volumes/registry.ts';
 import { type PageRequest, readPageRequest } from '../../../../src/access/paging.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { NO_LSN } from '../../../../src/log/lsn.ts';
@@ -18,6 +18,9 @@ const nodeWith = (names: string, role: 'holder' | 'follower' = 'holder'): Topolo
   ...{ computeId: names, url: '', label: null, reachable: true },
   volumes: [...names].map((name) => ({ name, role, vdl: NO_LSN })),
 });
+
+const openedWith = (name: string, log: object) =>
+  ({ name, log: { writable: true, past: { lastCommitMicros: 0 }, ...log } }) as unknown as OpenedVolume;
 
 const STORED: Record<string, Partial<VolumeSummary>> = {
   v1: { blockWrites: true, blockReason: 'unpaid' },
@@ -47,7 +50,10 @@ async function statusOf(query: string, { isAttention = true, isDown = false } = 
   const nodes = [...'abcdef'].map((nodeId) => ({ nodeId }));
   const elsewhere = {
     ...nodeWith(''),
-    concerns: logConcerns('v7', { obstacle: { why: 'the disks are full' } as WriteObstacle }),
+    concerns: concernsOfLogs(
+      [openedWith('v7', { writable: false, status: () => ({ obstacle: { why: 'the disks are full' } }) })],
+      0,
+    ),
     global: [{ name: 'v6', region: 'eu', state: 'disconnected' } as GlobalStatus],
   };
   const sources = {
@@ -121,4 +127,16 @@ it('joins the pages of compute nodes, of which one sends all its volumes', () =>
     after = next;
   }
   expect(pages).toEqual(['a,a,b', ',c,dc', 'fe,,', 'g,,']);
+});
+
+it('reads the status of only those logs that may have a concern', () => {
+  const opened = [
+    openedWith('healthy', { status: () => expect.unreachable() }),
+    openedWith('closing', { writable: false, status: () => ({ obstacle: null }) }),
+    openedWith('ahead', {
+      past: { lastCommitMicros: 3_600e6 },
+      status: () => ({ obstacle: null, stampsAheadMs: 3_600e3 }),
+    }),
+  ];
+  expect(concernsOfLogs(opened, 0)).toMatchObject([{ name: 'ahead', kind: 'unhealthy' }]);
 });
