@@ -6,6 +6,7 @@ const IN_FLIGHT = 4;
 export async function* readAhead<T, Result>(
   items: Iterable<T>,
   act: (item: T, index: number) => Promise<Result>,
+  maxInFlight = IN_FLIGHT,
 ): AsyncGenerator<Result> {
   const inFlight: Promise<Result>[] = [];
   let index = 0;
@@ -14,7 +15,7 @@ export async function* readAhead<T, Result>(
       const result = act(item, index++);
       // A rejection is thrown later, when this result is awaited.
       result.catch(() => undefined);
-      if (inFlight.push(result) === IN_FLIGHT) yield await (inFlight.shift() as Promise<Result>);
+      if (inFlight.push(result) === maxInFlight) yield await (inFlight.shift() as Promise<Result>);
     }
     while (inFlight.length > 0) yield await (inFlight.shift() as Promise<Result>);
   } finally {

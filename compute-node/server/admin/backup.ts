@@ -29,6 +29,8 @@ import { closingOf, loadDatabase, refuseUnlessEmpty, reportProgress } from './fi
 import { route, Streamed } from './route.ts';
 
 const REQUEST_TIMEOUT_MS = 1_500;
+/** A survey is a series of small requests. The S3 client has 50 sockets, and uploads need some of them. */
+const SURVEYS_IN_FLIGHT = 32;
 
 const RESTORE = v.object({
   volume: text,
@@ -99,7 +101,7 @@ async function listBackups(
   const all = await archive.names();
   const { names, ...end } = request === null ? { names: all } : pageOfNames(all, request);
   const backups: BackupSummary[] = [];
-  for await (const surveys of readAhead(names, (name) => archive.survey(name)))
+  for await (const surveys of readAhead(names, (name) => archive.survey(name), SURVEYS_IN_FLIGHT))
     backups.push(...surveys.map(summaryOf));
   return { backups, ...end };
 }
