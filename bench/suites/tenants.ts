@@ -18,7 +18,7 @@ import {
   responseTimes,
 } from '../tenants/costs.ts';
 import { besideNuisances, killOwner } from '../tenants/disturbances.ts';
-import { measureLists } from '../tenants/lists.ts';
+import { measureFirstLists, measureLists } from '../tenants/lists.ts';
 import { repairs } from '../tenants/repairs.ts';
 import { BUSY, measureSpread, useAll } from '../tenants/spread.ts';
 import { TenantCluster, withTenantCluster } from '../tenants/tenant-cluster.ts';
@@ -91,8 +91,8 @@ async function measureGrowth(context: SuiteContext, cluster: TenantCluster): Pro
   context.found(idleOutcome(volumes, { one, open, hundred, many }));
   context.found(await measureWakes(cluster));
   context.found(compared('response time', 2, [10, fewResponses], [volumes, await responseTimes(cluster)]));
-  context.found(await measureLists(cluster, volumes));
   context.found(compared('CPU time', 1.5, [100, fewCosts], [volumes, await managementCosts(cluster)]));
+  context.found(await measureLists(cluster, volumes));
 
   context.say('Restarting a storage node…');
   const startSeconds = (await timeRestart(cluster.own, cluster.own.nodes[1]!)) / 1_000;
@@ -107,6 +107,8 @@ async function measureGrowth(context: SuiteContext, cluster: TenantCluster): Pro
     await useAll(context, cluster);
     context.found(memoryOutcome(cluster, 1_536));
   }
+  context.say('Restarting a compute node…');
+  context.found(await measureFirstLists(cluster, volumes));
 }
 
 function memoryOutcome({ size, memoryBytes }: TenantCluster, mostMib: number): SuiteOutcome {
