@@ -70,6 +70,10 @@ export async function arenaOf(name: ArenaName, hint: Readonly<Record<string, unk
       const { TOKEN_CASES } = await import('../../../support/token-cases/cases.ts');
       return (await import('./region-cases.ts')).regionCases(hint, TOKEN_CASES);
     }
+    case 'history-cases': {
+      const { HISTORY_CASES } = await import('../../../support/history-cases.ts');
+      return (await import('./region-cases.ts')).regionCases(hint, HISTORY_CASES);
+    }
     case 'regions':
       return (await import('./regions.ts')).regions(hint);
     case 'deployments':

@@ -9,7 +9,8 @@ export const SEALED_RUN_MUTANTS: readonly Mutant[] = [
   {
     name: 'sealed-by-one',
     rule: 'A run is sealed only when a write quorum of every PG has it in page form, so that the other segments can copy it.',
-    arena: 'pages',
+    arena: 'history-cases',
+    hint: { title: 'a run is sealed only when four nodes have it in page form' },
     edits: [
       {
         file: 'compute-node/log/take-over/seal.ts',
