@@ -1,6 +1,7 @@
 /** Rules that protect a volume's history, and that random runs rarely reach. They run as unit tests and as an arena. */
 import { deepStrictEqual as same } from 'node:assert/strict';
 import { setImmediate as settle } from 'node:timers/promises';
+import { NameMoves } from '../../compute-node/cluster/io/name-moves.ts';
 import { nextManifest, originManifest } from '../../compute-node/cluster/manifests.ts';
 import { withOldRunsSealed } from '../../compute-node/log/take-over/seal.ts';
 import { MIN_PAUSE_MS } from '../../compute-node/log/write/io/floor-keeper.ts';
@@ -10,6 +11,7 @@ import type { ResolvedPoint } from '../../compute-node/timelines/point-in-time-r
 import { NO_EPOCH } from '../../src/log/epoch.ts';
 import { type Lsn, NO_LSN, type NodeId, toLsn, type VolumeId } from '../../src/log/lsn.ts';
 import { isSealed } from '../../src/log/run.ts';
+import { decodeName, encodeName } from '../../src/register/codec.ts';
 import { type ManifestValue, REGISTER_FORMAT } from '../../src/register/values.ts';
 import { headRun } from '../../src/timeline/visibility.ts';
 import { ManualClock } from './manual-clock.ts';
@@ -59,5 +61,30 @@ export const HISTORY_CASES: Readonly<Record<string, () => Promise<void>>> = {
     for (const timer of periodic) if (timer.intervalMs < MIN_PAUSE_MS) timer.run();
     await settle();
     same(held, [lsn]);
+  },
+
+  async 'a stalled switch cannot move the name again after the rollback'() {
+    const [blue, green] = [volume, 'vol0000000000002' as VolumeId];
+    const main = {
+      format: REGISTER_FORMAT,
+      name: 'main',
+      registerMembers: NODES,
+      registerGeneration: 0,
+    } as const;
+    let value = encodeName({ ...main, volume: blue });
+    const change = async (
+      _key: string,
+      _members: unknown,
+      next: (bytes: Uint8Array) => Uint8Array | null,
+    ) => {
+      value = next(value) ?? value;
+      return { content: { value } };
+    };
+    const options = { registers: { change }, members: NODES, level: { inForce: 8 }, onCommitted: () => {} };
+    const names = new NameMoves(options as unknown as ConstructorParameters<typeof NameMoves>[0]);
+    const switchOver = (): Promise<boolean> => names.bind({ ...main, volume: green }, blue, 1);
+    const rollBack = (): Promise<boolean> => names.bind({ ...main, volume: blue }, green, 2);
+    same([await switchOver(), await rollBack(), await switchOver()], [true, true, false]);
+    same(decodeName(value).volume, blue);
   },
 };

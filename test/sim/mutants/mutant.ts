@@ -55,7 +55,7 @@ export type SeedBias = Pick<SeedOptions, 'weights' | 'faultCount' | 'scenario'>;
  * - clone-cases: fixed cases of clones that share pins (arenas/clone-cases.ts).
  * - region-cases: fixed cases of three or more regions in memory (arenas/region-cases.ts).
  * - token-cases: fixed cases of bound tokens (test/support/token-cases).
- * - history-cases: fixed cases of sealed runs and open points in time (test/support/history-cases.ts).
+ * - history-cases: fixed cases of sealed runs, open points in time and switches (test/support/history-cases.ts).
  * - regions: two to four whole clusters with a global database (test/sim/regions).
  * - deployments: a whole cluster with a deployment that switches and rolls back (test/sim/deployments).
  */

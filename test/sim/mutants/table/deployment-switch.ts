@@ -107,12 +107,13 @@ export const DEPLOYMENT_SWITCH_MUTANTS: readonly Mutant[] = [
     CLEANUPS,
     edit(HISTORY, 'if ((await directory.lookup(naming.name))?.volume === volume) return true;', ''),
   ),
-  mutant(
-    'name-moves-without-a-switch-number',
-    'A write to a name never replaces that of a later switch, so a stalled process cannot repeat a switch.',
-    { ...CALM, stalls: 0.5, stalled: 'change name/main while following', stallsMs: [5_000] },
-    edit(NAMES, 'isExpected && !isLater(current, generation)', 'isExpected'),
-  ),
+  {
+    name: 'name-moves-without-a-switch-number',
+    rule: 'A write to a name never replaces that of a later switch, so a stalled process cannot repeat a switch.',
+    arena: 'history-cases',
+    hint: { title: 'a stalled switch' },
+    edits: [edit(NAMES, 'isExpected && !isLater(current, generation)', 'isExpected')],
+  },
   mutant(
     'side-served-under-another-name',
     "The mode holds the volume's name, and a primary refuses to serve the volume under another.",
