@@ -11,7 +11,7 @@
  *     -- deployments [--seeds N] [--from S] [--trace]         a deployment (cli/story.ts)
  *     -- clones [--count N] [--drop-all]                      many clones of one template (clones/)
  *     -- volumes [--count N]                                  very many volumes (volumes/run.ts)
- *     -- mutants [--only NAME…] [--sample N] [--seeds 200]    removes rules one by one (mutants/run.ts)
+ *     -- mutants [--only NAME…] [--changed] [--update]        removes rules one by one (mutants/run.ts)
  */
 import { writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';

@@ -6,5 +6,5 @@ const SAMPLE = ['ack-at-vcl', 'ack-before-sync', 'scl-skips-gap', 'pgcl-is-maxim
 
 it('catches a sample of mutants', { timeout: SIM_TIMEOUT_MS }, async () => {
   await compileSim();
-  await sim('mutants', '--only', SAMPLE.join(), '--within-s', '60');
+  await sim('mutants', '--only', SAMPLE.join());
 });

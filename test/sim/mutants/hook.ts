@@ -1,5 +1,5 @@
 /**
- * The module loader for one mutant, which runs in Node's loader thread. It supplies the changed source of
+ * The module loader for one mutant. It supplies the changed source of
  * mutated modules and delegates all others. It appends each mutated module that it loads to `loadedFile`,
  * because a mutant that is never loaded proves nothing.
  */

@@ -5,32 +5,28 @@
 import { spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { pathToFileURL } from 'node:url';
 import type { ChildLine } from './child.ts';
 import { compileMutant } from './compile.ts';
 import type { HookData } from './hook.ts';
 import type { ArenaName, Mutant } from './mutant.ts';
+import { type Spent, watchTime } from './stopwatch.ts';
 
 export interface Trial {
   readonly arena: ArenaName;
   readonly hint: Readonly<Record<string, unknown>>;
   /** Null for the unmodified product. */
   readonly mutant: Mutant | null;
-  readonly firstSeed: number;
-  readonly seeds: number;
-  /** The deadline, or null to run all seeds. */
-  readonly endAtMs: number | null;
+  readonly seeds: readonly number[];
 }
 
 export type Verdict =
-  | { readonly kind: 'caught'; readonly seed: number; readonly why: string }
-  | { readonly kind: 'survived'; readonly seeds: number }
-  /** The time limit was reached after this many seeds. */
-  | { readonly kind: 'undecided'; readonly seeds: number }
-  /** The mutated code never ran, so the trial proves nothing. */
-  | { readonly kind: 'not-loaded'; readonly files: readonly string[] };
+  | { readonly kind: 'caught'; readonly seed: number; readonly why: string; readonly spentMs: number }
+  | { readonly kind: 'survived'; readonly seeds: number; readonly spentMs: number }
+  /** The mutated code cannot run or never ran, so the trial proves nothing. */
+  | { readonly kind: 'broken'; readonly why: string };
 
 /** Where the compiled tree and the sources are. */
 export interface Places {
@@ -40,14 +36,15 @@ export interface Places {
   readonly compiled: string;
 }
 
-/**
- * A seed that takes longer counts as hung. The unmodified product takes about a second, or ten on a busy
- * machine.
- */
-const SEED_TIMEOUT_MS = 240_000;
+/** A seed that spends more of either counts as hung. The unmodified product takes a few seconds. */
+const HANG: Spent = { cpuMs: 120_000, idleMs: 30_000 };
+
+/** The errors of code that cannot run. They are matched as text, because the product and the arenas wrap errors. */
+const CANNOT_RUN =
+  /ReferenceError|SyntaxError(?!.*JSON)|is not (defined|a function|a constructor)|before initialization|Cannot find (module|package)|does not provide an export/;
 
 /** These signals come from outside the trial, so they are not the mutant's doing. */
-const FROM_OUTSIDE: ReadonlySet<NodeJS.Signals> = new Set(['SIGTERM', 'SIGINT', 'SIGHUP']);
+const FROM_OUTSIDE: ReadonlySet<NodeJS.Signals> = new Set(['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGKILL']);
 
 export async function runTrial(trial: Trial, { root, compiled }: Places): Promise<Verdict> {
   const scratch = mkdtempSync(join(tmpdir(), 'tidemark-mutant-'));
@@ -61,70 +58,68 @@ export async function runTrial(trial: Trial, { root, compiled }: Places): Promis
     const dataFile = join(scratch, 'mutant.json');
     writeFileSync(dataFile, JSON.stringify(data));
     writeFileSync(loadedFile, '');
-    const verdict = await runChild(trial, dataFile);
+    const verdict = await runChild(trial, dataFile, compiled);
     const loaded = readFileSync(loadedFile, 'utf8').split('\n');
     const missing = Object.keys(sources).filter((url) => !loaded.includes(url));
-    return missing.length === 0 || verdict.kind !== 'survived'
+    return missing.length === 0 || verdict.kind === 'broken'
       ? verdict
-      : { kind: 'not-loaded', files: missing };
+      : { kind: 'broken', why: `the arena never loaded ${missing.join(', ')}` };
   } finally {
     rmSync(scratch, { recursive: true, force: true });
   }
 }
 
-function runChild(trial: Trial, dataFile: string): Promise<Verdict> {
-  const here = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
-  const { arena, firstSeed, seeds, hint, endAtMs } = trial;
+function runChild({ arena, seeds, hint }: Trial, dataFile: string, compiled: string): Promise<Verdict> {
+  const script = (name: string): string => join(compiled, 'test/sim/mutants', name);
+  const env = {
+    NODE_COMPILE_CACHE: join(compiled, '../compile-cache'),
+    ...process.env,
+    TIDEMARK_MUTANT: dataFile,
+    TMPDIR: dirname(dataFile),
+  };
   return new Promise((resolve, reject) => {
     const child = spawn(
       process.execPath,
-      [
-        '--import',
-        here('./register.js'),
-        here('./child.js'),
-        arena,
-        String(firstSeed),
-        String(seeds),
-        JSON.stringify(hint),
-      ],
-      { stdio: ['ignore', 'pipe', 'pipe'], env: { ...process.env, TIDEMARK_MUTANT: dataFile } },
+      ['--import', script('register.js'), script('child.js'), arena, seeds.join(), JSON.stringify(hint)],
+      { stdio: ['ignore', 'pipe', 'pipe'], env },
     );
+    child.on('error', reject);
+    if (child.pid === undefined) return;
     let verdict: Verdict | null = null;
-    let nextSeed = firstSeed;
+    /** Null while the arena loads. */
+    let seed: number | null = null;
+    let spent: Spent = { cpuMs: 0, idleMs: 0 };
+    let beforeSeed = spent;
     let complaint = '';
-    const hung = (): void => {
-      verdict ??= { kind: 'caught', seed: nextSeed, why: `hung for ${SEED_TIMEOUT_MS} ms` };
+    const failure = (why: string): Verdict =>
+      seed === null || CANNOT_RUN.test(why)
+        ? { kind: 'broken', why }
+        : { kind: 'caught', seed, why, spentMs: spent.cpuMs + spent.idleMs };
+    const stopWatching = watchTime(child.pid, (total) => {
+      spent = total;
+      const isSpinning = spent.cpuMs - beforeSeed.cpuMs > HANG.cpuMs;
+      if (!isSpinning && spent.idleMs - beforeSeed.idleMs <= HANG.idleMs) return;
+      verdict ??= failure(isSpinning ? 'the process hangs in a loop' : 'the process hangs in a wait');
       child.kill('SIGKILL');
-    };
-    let watchdog = setTimeout(hung, SEED_TIMEOUT_MS);
-    const timeIsUp = (): void => {
-      verdict ??= { kind: 'undecided', seeds: nextSeed - firstSeed };
-      child.kill('SIGKILL');
-    };
-    const end = endAtMs === null ? null : setTimeout(timeIsUp, Math.max(0, endAtMs - Date.now()));
+    });
     createInterface({ input: child.stdout }).on('line', (text) => {
       const line = readLine(text);
-      if (line === null) return;
-      clearTimeout(watchdog);
-      watchdog = setTimeout(hung, SEED_TIMEOUT_MS);
-      if (line.kind === 'caught') verdict = { kind: 'caught', seed: line.seed, why: line.why };
-      else nextSeed = line.seed + 1;
+      if (line?.kind === 'started') {
+        seed = line.seed;
+        beforeSeed = spent;
+      } else if (line?.kind === 'failed') verdict ??= failure(line.why);
+      else if (line?.kind === 'passed')
+        verdict ??= { kind: 'survived', seeds: seeds.length, spentMs: spent.cpuMs + spent.idleMs };
     });
     child.stderr.on('data', (chunk: Buffer) => {
       complaint = (complaint + chunk.toString()).slice(-2_000);
     });
-    child.on('error', reject);
     child.on('close', (code, signal) => {
-      clearTimeout(watchdog);
-      if (end !== null) clearTimeout(end);
+      stopWatching();
       if (verdict !== null) resolve(verdict);
       else if (signal !== null && FROM_OUTSIDE.has(signal))
         reject(new Error(`a trial was ended by ${signal}`));
-      else if (nextSeed === firstSeed + seeds) resolve({ kind: 'survived', seeds });
-      else if (nextSeed > firstSeed || trial.mutant !== null) {
-        const why = `the process ended with ${signal ?? code}: ${complaint.trim().slice(-300)}`;
-        resolve({ kind: 'caught', seed: nextSeed, why });
-      } else reject(new Error(`the trial's process ended with ${signal ?? code}: ${complaint}`));
+      else resolve(failure(`the process ended with ${signal ?? code}: ${complaint.trim()}`));
     });
   });
 }

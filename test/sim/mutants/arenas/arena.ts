@@ -4,3 +4,22 @@ export interface Arena {
   /** Returns the violations that the seed found. The caller catches the product's failed assertions. */
   runSeed(seed: number): Promise<readonly string[]>;
 }
+
+/** An arena for a case that does not depend on the seed, and so runs only once. The case fails by throwing. */
+export function fixedCase(run: () => unknown): Arena {
+  let hasRun = false;
+  return {
+    async runSeed() {
+      if (!hasRun) await run();
+      hasRun = true;
+      return [];
+    },
+  };
+}
+
+/** Returns the first case whose title contains `title`. */
+export function caseTitled<Case>(cases: Readonly<Record<string, Case>>, title: unknown): Case {
+  const found = Object.entries(cases).find(([whole]) => whole.includes(String(title)));
+  if (found === undefined) throw new Error(`there is no case '${title}'`);
+  return found[1];
+}

@@ -1,20 +1,17 @@
-/** Runs the fixed cases of deployments (test/support/deployment-cases). They do not depend on the seed. */
+/** Runs the fixed cases of deployments (test/support/deployment-cases). Seed N is the Nth case. */
 import { DEPLOYMENT_CASES } from '../../../support/deployment-cases/cases.ts';
 import type { Arena } from './arena.ts';
 
-let hasRun = false;
+const CASES = Object.values(DEPLOYMENT_CASES).flatMap((cases) => Object.entries(cases));
 
 export const deploymentCases: Arena = {
-  async runSeed() {
-    if (hasRun) return [];
-    hasRun = true;
-    for (const [title, run] of Object.values(DEPLOYMENT_CASES).flatMap((cases) => Object.entries(cases))) {
-      try {
-        await run();
-      } catch (error) {
-        return [`${title}: ${String(error)}`];
-      }
+  async runSeed(seed) {
+    const [title, run] = CASES[seed - 1] ?? [];
+    try {
+      await run?.();
+      return [];
+    } catch (error) {
+      return [`${title}: ${String(error)}`];
     }
-    return [];
   },
 };

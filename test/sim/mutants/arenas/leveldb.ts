@@ -1,15 +1,9 @@
 /** Runs the case on the real LevelDB (test/support/leveldb-cases.ts) whose title contains the hint's `title`. */
 import { LEVELDB_CASES, runLevelDbCase } from '../../../support/leveldb-cases.ts';
-import type { Arena } from './arena.ts';
+import { type Arena, fixedCase } from './arena.ts';
 
 export function levelDb({ title }: Readonly<Record<string, unknown>>): Arena {
   const found = LEVELDB_CASES.find((whole) => whole.includes(String(title)));
   if (found === undefined) throw new Error(`there is no case '${title}'`);
-  return {
-    runSeed: () =>
-      runLevelDbCase(found).then(
-        () => [],
-        (error: unknown) => [String(error)],
-      ),
-  };
+  return fixedCase(() => runLevelDbCase(found));
 }
