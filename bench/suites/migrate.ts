@@ -2,8 +2,7 @@
  * Runs `tidemark migrate` over many closed volumes: once undisturbed, and once with kills and a failover.
  *
  * The migration adds a column and updates two rows. The volumes are clones that have never been opened. The
- * compute nodes have just started, so each also checks the history window of every volume. The command closes
- * each volume again, because the heartbeats of 64 idle open ones take a whole core of a 2 GHz Xeon.
+ * compute nodes have just started, so each also checks the history window of every volume.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';

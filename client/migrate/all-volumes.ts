@@ -3,7 +3,6 @@
  * faulty migration meets only one. The others read their journals meanwhile.
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
-import { AdminClient } from '../remote/admin.ts';
 import { type Target, withVolume } from '../remote/target.ts';
 import type { MigrateResult, MigrationFailure, RunOptions, VolumeResult } from './api.ts';
 import { FileError } from './formats/errors.ts';
@@ -14,7 +13,6 @@ import { isPattern, matchingVolumes } from './select-volumes.ts';
 
 /** Each migration's transaction keeps a SQL thread, so more volumes at once make a compute node start more threads. */
 export const DEFAULT_JOBS = 4;
-const CLOSE_ATTEMPTS = 3;
 
 export interface Selection {
   /** The names and patterns that the user gave, and the volumes that `selectVolumes` found for them. */
@@ -49,7 +47,6 @@ export async function migrateAll(
 
   const runOne = async (result: VolumeResult, predecessors: Promise<unknown>): Promise<void> => {
     const turn = (): Promise<boolean> => Promise.race([proven, predecessors]).then(() => !isStopped);
-    const startedAtMs = performance.now();
     try {
       await work({ target: withVolume(target, result.volume), folder, options, result, turn, contact });
       if (result.state === 'migrated' || result.rehearsal !== undefined) prove();
@@ -65,7 +62,6 @@ export async function migrateAll(
     }
     done += 1;
     options.onProgress?.({ kind: 'volume', result, done, total: results.length });
-    if (results.length > 1) await closeAgain(target, result.volume, startedAtMs);
   };
   const worker = async (): Promise<void> => {
     while (!isStopped && next < results.length) {
@@ -84,19 +80,6 @@ export async function migrateAll(
       if (!known.has(name)) results.push(emptyResult(name));
   }
   return { format: folder.format.name, journal: folder.journal, notices, volumes: results };
-}
-
-/** Each open volume costs memory, and may take the place of one that clients use. */
-export async function closeAgain(target: Target, volume: string, startedAtMs: number): Promise<void> {
-  const elapsedMs = (): number => Math.ceil(performance.now() - startedAtMs);
-  for (let attempt = 1; attempt <= CLOSE_ATTEMPTS; attempt += 1) {
-    // An open volume does no harm to the migration, and older compute nodes lack this route.
-    const response = await new AdminClient(target)
-      .call('POST /-/volumes/NAME/close', { names: [volume], body: { openedWithinMs: elapsedMs() } })
-      .catch(() => undefined);
-    // The node counts back from the request's arrival, so a delayed request can miss an opening by this run.
-    if (response?.openedAgoMs === undefined || response.openedAgoMs > elapsedMs()) return;
-  }
 }
 
 function emptyResult(volume: string): VolumeResult {

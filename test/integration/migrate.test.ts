@@ -1,16 +1,16 @@
 /** `tidemark migrate` and `migrate()` with real processes: two compute nodes, and a token with the role schema. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { createClient } from '@libsql/client';
-import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
+import { afterAll, beforeAll, expect, it } from 'vitest';
 import { migrate } from '../../client/open.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
+import { parseTarget } from '../../client/remote/target.ts';
 import type { ClusterReport } from '../../compute-node/server/admin/api.ts';
 import { folderWith } from '../support/migration-folder.ts';
 import { MAIN, RealCluster } from '../support/real-cluster.ts';
 import { TokenMaker } from '../support/token-maker.ts';
-import { until } from '../support/until.ts';
+import { eventually, until } from '../support/until.ts';
 
 const ADMIN = 'administrator-token';
 const INIT = `CREATE TABLE team(id INTEGER PRIMARY KEY, title, note, nick);
@@ -147,19 +147,7 @@ it('stops at the first volume that fails, unless it is told to keep going', asyn
   });
 });
 
-it('closes the volumes that it had to open, and no others, even if its request is delayed', async () => {
-  const { call } = AdminClient.prototype;
-  let isDelayed = false;
-  const calls = vi.spyOn(AdminClient.prototype, 'call');
-  onTestFinished(() => calls.mockRestore());
-  calls.mockImplementation(async function (this: AdminClient, ...args) {
-    const [route, request] = args;
-    if (!isDelayed && route === 'POST /-/volumes/NAME/close' && request?.names?.[0] === 'visit-closed') {
-      isDelayed = true;
-      await sleep((request.body as { openedWithinMs: number }).openedWithinMs);
-    }
-    return call.apply(this, args);
-  });
+it('leaves the volumes open, and a program can close one that it has just opened', async () => {
   await createTenants('visit-open');
   const headers = { authorization: `Bearer ${ADMIN}` };
   await fetch(`${cluster.url()}/-/volumes`, { method: 'POST', headers, body: '{"name": "visit-closed"}' });
@@ -167,8 +155,12 @@ it('closes the volumes that it had to open, and no others, even if its request i
   await migrate({ folder, url: cluster.url(), authToken: schemaToken, volumes: 'visit-*' });
   const status = (await (await fetch(`${cluster.url()}/-/status`, { headers })).json()) as ClusterReport;
   const open = status.volumes.filter((volume) => volume.open).map(({ name }) => name);
-  expect(open.filter((name) => name.startsWith('visit-'))).toEqual(['visit-open']);
-  expect(isDelayed).toBe(true);
+  expect(open).toEqual(expect.arrayContaining(['visit-closed', 'visit-open']));
+  const admin = new AdminClient(parseTarget(cluster.url(), schemaToken));
+  const close = (openedWithinMs: number) =>
+    admin.call('POST /-/volumes/NAME/close', { names: ['visit-closed'], body: { openedWithinMs } });
+  expect(await close(0)).toMatchObject({ closed: false });
+  await eventually(async () => expect(await close(60_000)).toMatchObject({ closed: true }));
 });
 
 it('leaves both sides of a deployment alone, unless green is named', async () => {

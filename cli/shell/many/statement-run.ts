@@ -8,7 +8,6 @@
  * 3. At most `jobs` volumes are running or waiting to be printed.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { closeAgain } from '../../../client/migrate/all-volumes.ts';
 import { FailedStatement } from '../../../client/migrate/connection.ts';
 import { HranaSqlClient } from '../../../client/remote/hrana-client.ts';
 import { type Target, withVolume } from '../../../client/remote/target.ts';
@@ -57,13 +56,13 @@ export class StatementRun {
 
   /** Yields each volume's outcome in the given order. Its rows can be read until the next is requested. */
   async *outcomes(volumes: readonly string[]): AsyncGenerator<readonly [string, Outcome]> {
-    const running = volumes.slice(0, this.#options.jobs).map((volume) => this.#visit(volume));
+    const running = volumes.slice(0, this.#options.jobs).map((volume) => this.#runOn(volume));
     for (const [i, volume] of volumes.entries()) {
       const outcome = await running.shift()!;
       yield [volume, outcome];
       if (outcome.state === 'done') await outcome.rows.clear();
       const next = volumes[i + this.#options.jobs];
-      if (next !== undefined) running.push(this.#visit(next));
+      if (next !== undefined) running.push(this.#runOn(next));
     }
   }
 
@@ -74,14 +73,6 @@ export class StatementRun {
     for (const [attempt, hasSentWrite] of this.#attempts)
       if (endsWrites || !hasSentWrite) attempt.abort(new TidemarkError('INTERRUPTED', 'interrupted'));
     return [...this.#attempts.keys()].some(({ signal }) => !signal.aborted);
-  }
-
-  async #visit(volume: string): Promise<Outcome> {
-    if (this.#isStopped) return { state: 'skipped' };
-    const startedAtMs = performance.now();
-    const outcome = await this.#runOn(volume);
-    if (!this.#isStopped) await closeAgain(this.#options.target, volume, startedAtMs);
-    return outcome;
   }
 
   async #runOn(volume: string): Promise<Outcome> {

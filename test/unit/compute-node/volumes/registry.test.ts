@@ -78,6 +78,18 @@ describe('the volumes open on a compute node', () => {
     expect(openings.map(({ closed }) => closed.length)).toEqual([0, 2, 0]);
   });
 
+  it('closes the volumes that a command has visited before an older one that clients keep using', async () => {
+    const openings: Opening[] = [];
+    const registry = registryOf(openings, 4);
+    const busy = await registry.get('busy');
+    for (let n = 1; n <= 20; n++) {
+      await registry.get(`visited-${n}`);
+      if (n % 3 === 0) registry.noteUse(busy.log);
+    }
+    const open = openings.filter(({ closed }) => closed.length === 0).map(({ name }) => name);
+    expect(open).toEqual(['busy', 'visited-18', 'visited-19', 'visited-20']);
+  });
+
   it('does not close a volume that is being exported or imported', async () => {
     const openings: Opening[] = [];
     const registry = registryOf(openings, 2);
