@@ -16,6 +16,7 @@ import { FailedStatement, forSmallResults, queryAll, runAll, type SqlConnection 
 import { FileError } from './formats/errors.ts';
 import type { MigrationFolder } from './folder.ts';
 import { ForeignKeyCheck, type Violations } from './foreign-keys.ts';
+import { mayCascade } from './inherited-rows.ts';
 import type { Migration } from './formats/format.ts';
 import { type JournalState, readJournal } from './journal.ts';
 import { type MigrationScript, type MigrationStatement, scriptOf } from './script.ts';
@@ -126,11 +127,11 @@ export async function runStatements(
  * expect cascades, because a later row with the same key would inherit the children and hide that none ran.
  */
 function partsOf({ statements }: MigrationScript): readonly (readonly MigrationStatement[])[] {
-  const mayCascade = (one: MigrationStatement | undefined): boolean =>
-    one?.expectsForeignKeys === true && changesExistingRows(one.sql);
+  const mayOrphan = (one?: MigrationStatement): boolean =>
+    mayCascade(one) && changesExistingRows(one?.sql ?? '');
   const parts: MigrationStatement[][] = [];
   for (const [at, statement] of statements.entries()) {
-    if (at === 0 || (mayCascade(statements[at - 1]) && !mayCascade(statement))) parts.push([]);
+    if (at === 0 || (mayOrphan(statements[at - 1]) && !mayOrphan(statement))) parts.push([]);
     parts.at(-1)?.push(statement);
   }
   return parts;

@@ -3,8 +3,11 @@
  * lock, so it reads only the tables that the migration can have affected.
  */
 import {
+  type ForeignKey,
   firstWords,
   foldName,
+  foreignKeyOf,
+  foreignKeysQuery,
   keywordOf,
   quoted,
   tokenAt,
@@ -94,21 +97,22 @@ export class ForeignKeyCheck {
   }
 
   async #survey(): Promise<Survey> {
-    const [objects = [], keys = []] = await queryAll(this.#connection, [
+    const [objects = [], rows = []] = await queryAll(this.#connection, [
       "SELECT type, lower(tbl_name), iif(type = 'trigger', sql, '') FROM sqlite_schema WHERE type IN ('table', 'trigger')",
-      `SELECT DISTINCT lower(s.name), lower(k."table") FROM sqlite_schema s, pragma_foreign_key_list(s.name) k WHERE s.type = 'table'`,
+      foreignKeysQuery(),
     ]);
     const names = this.#names;
     for (let known = 0; known < names.size; ) {
       known = names.size;
       for (const [, table, sql] of objects) if (names.has(String(table))) addNames(names, String(sql));
     }
-    const suspects = keys.filter((pair) => pair.some((table) => names.has(String(table))));
+    const keys = rows.map(foreignKeyOf);
+    const suspects = keys.filter((key) => names.has(foldName(key.child)) || names.has(foldName(key.parent)));
     const violations: Orphans[] = [];
     const mismatched: string[] = [];
-    for (const child of new Set(suspects.map(([table]) => String(table)))) {
+    for (const child of new Set(suspects.map((key) => foldName(key.child)))) {
       try {
-        violations.push(...(await orphansOf(this.#connection, child)));
+        violations.push(...(await orphansOf(this.#connection, child, keys)));
       } catch (error) {
         if (!(error instanceof FailedStatement && error.message.includes('foreign key mismatch')))
           throw error;
@@ -121,7 +125,11 @@ export class ForeignKeyCheck {
 }
 
 /** Returns the violations of each foreign key of the table. */
-async function orphansOf(connection: SqlConnection, child: string): Promise<readonly Orphans[]> {
+async function orphansOf(
+  connection: SqlConnection,
+  child: string,
+  all: readonly ForeignKey[],
+): Promise<readonly Orphans[]> {
   const found = await queryOne(connection, {
     sql: 'SELECT fkid, lower(parent), count(*), count(rowid) FROM pragma_foreign_key_check(?) GROUP BY fkid',
     args: [child],
@@ -131,11 +139,8 @@ async function orphansOf(connection: SqlConnection, child: string): Promise<read
     let keys: string[] | null = null;
     if (withRowid === rows && Number(rows) <= MAX_COMPARED_KEYS) {
       const args = [child, id];
-      const columns = await queryOne(connection, {
-        sql: 'SELECT "from" FROM pragma_foreign_key_list(?) WHERE id = ?',
-        args,
-      });
-      const key = columns.map(([name]) => `hex(${quoted(String(name))})`).join(` || ',' || `);
+      const columns = all.find((one) => foldName(one.child) === child && one.id === Number(id))?.from ?? [];
+      const key = columns.map((name) => `hex(${quoted(name)})`).join(` || ',' || `);
       const sql = `SELECT DISTINCT ${key} FROM ${quoted(child)} WHERE _rowid_ IN (SELECT c.rowid FROM pragma_foreign_key_check(?) c WHERE fkid = ?)`;
       keys = (await queryOne(connection, { sql, args })).map(String);
     }

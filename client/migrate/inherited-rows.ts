@@ -3,26 +3,17 @@
  * another, as in a REPLACE, it inherits the rows that a cascade should have changed, and no violation shows that.
  * Temporary triggers note each key that a row gives up, and abort when a row with children takes one.
  */
-import { quoted, verbOf } from '../../compute-node/engine/sql/api.ts';
+import {
+  type ForeignKey,
+  foldName,
+  foreignKeyOf,
+  foreignKeysQuery,
+  hasAction,
+  quoted,
+  verbOf,
+} from '../../compute-node/engine/sql/api.ts';
 import { queryOne, runAll, type SqlConnection } from './connection.ts';
 import type { MigrationStatement } from './script.ts';
-
-interface KeyWithAction {
-  readonly child: string;
-  readonly parent: string;
-  readonly from: readonly string[];
-  readonly to: readonly string[];
-  readonly actsOnDelete: boolean;
-  readonly actsOnUpdate: boolean;
-}
-
-/** A key whose parent or whose columns are missing is left out. */
-const KEYS_WITH_ACTIONS = `SELECT s.name, lower(p.name), json_group_array(k."from"), json_group_array(c.name),
-    k.on_delete <> 'NO ACTION' AS deletes, k.on_update <> 'NO ACTION' AS updates
-  FROM sqlite_schema s, pragma_foreign_key_list(s.name) k
-    JOIN sqlite_schema p ON p.type = 'table' AND p.rootpage > 0 AND p.name = k."table" COLLATE NOCASE
-    LEFT JOIN pragma_table_xinfo(p.name) c ON coalesce(c.name = k."to" COLLATE NOCASE, c.pk = k.seq + 1)
-  WHERE s.type = 'table' AND (deletes OR updates) GROUP BY s.name, k.id HAVING count(c.name) = count(*)`;
 
 const REASON =
   'a row takes the key of another, which needs a cascade, but this file runs without foreign keys. ' +
@@ -40,17 +31,10 @@ export async function withoutInheritance(
   tables: ReadonlySet<string>,
   work: () => Promise<void>,
 ): Promise<void> {
-  const keys = (await queryOne(connection, KEYS_WITH_ACTIONS)).map(
-    ([child, parent, from, to, deletes, updates]): KeyWithAction => ({
-      child: String(child),
-      parent: String(parent),
-      from: JSON.parse(String(from)),
-      to: JSON.parse(String(to)),
-      actsOnDelete: deletes === 1n,
-      actsOnUpdate: updates === 1n,
-    }),
-  );
-  const objects = keys.filter(({ parent }) => tables.has(parent)).map(watchersOf);
+  const objects = (await queryOne(connection, foreignKeysQuery()))
+    .map(foreignKeyOf)
+    .filter((key) => key.hasParent && hasAction(key) && tables.has(foldName(key.parent)))
+    .map(watchersOf);
   for (const ofKey of objects)
     await runAll(
       connection,
@@ -65,7 +49,7 @@ export async function withoutInheritance(
 }
 
 /** Returns the type and name of each temporary object, and the rest of its definition. */
-function watchersOf(key: KeyWithAction, id: number): readonly (readonly [string, string])[] {
+function watchersOf(key: ForeignKey, id: number): readonly (readonly [string, string])[] {
   const [parent, vacated] = [`main.${quoted(key.parent)}`, `_tidemark_vacated_${id}`];
   const columns = key.to.map(quoted).join();
   const of = (row: string, names = key.to): string => names.map((name) => `${row}.${quoted(name)}`).join();
@@ -81,8 +65,8 @@ function watchersOf(key: KeyWithAction, id: number): readonly (readonly [string,
     [`AFTER INSERT ON ${parent}`, abort],
     [`AFTER ${rekey}`, abort],
   ];
-  if (key.actsOnUpdate) triggers.push([`AFTER ${rekey}`, noteOld]);
-  if (key.actsOnDelete)
+  if (key.onUpdate !== 'NO ACTION') triggers.push([`AFTER ${rekey}`, noteOld]);
+  if (key.onDelete !== 'NO ACTION')
     triggers.push(
       [`AFTER DELETE ON ${parent}`, noteOld],
       [`BEFORE INSERT ON ${parent}`, noteOccupied],

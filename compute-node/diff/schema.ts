@@ -1,6 +1,7 @@
 /** Reads one side's schema: its tables, their keys and their root pages. It also compares two schemas. */
 import { TidemarkError } from '../../src/base/errors.ts';
 import { hasEscapedBytes } from '../engine/exact-text.ts';
+import { type ForeignKey, foreignKeyOf, foreignKeysQuery } from '../engine/sql/foreign-keys.ts';
 import { foldName, quoted } from '../engine/sql/names.ts';
 import { verifyColumnNames } from '../engine/sql/table-definition.ts';
 import { shadowOwners } from '../engine/sql/virtual-table-definition.ts';
@@ -59,6 +60,7 @@ export interface SchemaObject {
 export interface Schema {
   readonly tables: ReadonlyMap<string, TableShape>;
   readonly objects: readonly SchemaObject[];
+  readonly foreignKeys: readonly ForeignKey[];
 }
 
 export interface SchemaOnSide {
@@ -74,9 +76,10 @@ export type SchemaChange =
 const ROWID_NAMES = ['rowid', '_rowid_', 'oid'];
 
 export async function readSchema(side: DiffSide): Promise<Schema> {
-  const [objects = [], list = []] = await side.query([
+  const [objects = [], list = [], keys = []] = await side.query([
     { sql: 'SELECT type, name, tbl_name, sql, rootpage FROM sqlite_schema', args: [] },
     { sql: 'PRAGMA table_list', args: [] },
+    { sql: foreignKeysQuery(), args: [] },
   ]);
   const kinds = new Map(
     list
@@ -106,6 +109,7 @@ export async function readSchema(side: DiffSide): Promise<Schema> {
   }
   return {
     tables,
+    foreignKeys: keys.map(foreignKeyOf),
     objects: objects
       .filter((row) => row[3] !== null && !text(row[1]).startsWith('sqlite_'))
       .map((row) => ({ type: text(row[0]), name: text(row[1]), table: text(row[2]), sql: text(row[3]) })),

@@ -2,6 +2,7 @@
  * Finds the constraints between rows that hold only in the middle of a migration, such as a unique index that is
  * dropped again. A recipe sees one row, so such a constraint is proven only if blue or green enforces it too.
  */
+import { type ForeignKey, foreignKeyOf, foreignKeysQuery, hasAction } from '../../engine/sql/foreign-keys.ts';
 import { isSameName } from '../../engine/sql/names.ts';
 import { keywordOf } from '../../engine/sql/syntax.ts';
 import { tokensOf } from '../../engine/sql/tokens.ts';
@@ -11,9 +12,6 @@ import { columnValue, fingerprintOf, NULL_VALUE } from './values.ts';
 
 const INDEXES = 'SELECT name, "unique", partial FROM pragma_index_list(?, ?)';
 const INDEXED_COLUMNS = 'SELECT name, upper(coll) FROM pragma_index_xinfo(?, ?) WHERE key';
-const FOREIGN_KEYS = 'SELECT "table", "from", "to" FROM pragma_foreign_key_list(?, ?)';
-const ACTIONS = `SELECT 1 FROM pragma_foreign_key_list(?, ?)
-  WHERE "table" = ? COLLATE NOCASE AND (on_delete <> 'NO ACTION' OR on_update <> 'NO ACTION')`;
 
 export class Constraints {
   readonly #copy: EmptyCopy;
@@ -40,9 +38,10 @@ export class Constraints {
 
   /** Returns the tables that refer to the parent by a foreign key with an action. */
   childrenOf(parent: TracedTable, tables: readonly TracedTable[]): readonly TracedTable[] {
-    return tables.filter(
-      ({ name, schema }) => this.#copy.queryRows(ACTIONS, [name, schema, parent.name]).length > 0,
+    const keys = this.#foreignKeysOf(tables).filter(
+      ([, key]) => hasAction(key) && isSameName(key.parent, parent.name),
     );
+    return [...new Set(keys.map(([child]) => child))];
   }
 
   /** Notes that the statement fails unless the table's rows meet its current constraints. */
@@ -75,22 +74,29 @@ export class Constraints {
       this.#needed.set(need, unproven);
   }
 
+  #foreignKeysOf(tables: readonly TracedTable[]): readonly (readonly [TracedTable, ForeignKey])[] {
+    return ['main', 'temp'].flatMap((schema) =>
+      this.#copy.queryRows(foreignKeysQuery(schema)).flatMap((row) => {
+        const key = foreignKeyOf(row);
+        const child = tables.find((one) => one.schema === schema && isSameName(one.name, key.child));
+        return child === undefined ? [] : [[child, key] as const];
+      }),
+    );
+  }
+
   /** Lists each column of the foreign keys that blue's rows can make fail. */
   #referencesIn(
     tables: readonly TracedTable[],
   ): readonly { readonly child: TracedTable; readonly key: string; readonly inputs: readonly string[] }[] {
     const filled = tables.filter(({ source, hasAddedRows }) => source !== null || hasAddedRows);
-    return filled.flatMap((child) =>
-      this.#copy.queryRows(FOREIGN_KEYS, [child.name, child.schema]).flatMap(([name, from, to]) => {
-        const parent = tables.find((table) => isSameName(table.name, String(name)));
-        const id = columnValue(child, String(from))?.id;
+    return this.#foreignKeysOf(filled).flatMap(([child, key]) =>
+      key.from.flatMap((from, at) => {
+        const parent = tables.find((table) => isSameName(table.name, key.parent));
+        const id = columnValue(child, from)?.id;
         const inputs = inputsOf([child, parent ?? child]);
         if (inputs.length === 0 || (id === NULL_VALUE.id && !child.hasAddedRows)) return [];
-        const keys = parent?.columns.filter((one) =>
-          to === null ? one.isKey : isSameName(one.name, String(to)),
-        );
         const target =
-          parent && withRows(parent, `${keys?.map(({ value }) => value.id)} ${parent.refilledBy}`);
+          parent && withRows(parent, `${columnValue(parent, key.to[at] ?? '')?.id} ${parent.refilledBy}`);
         return [{ child, inputs, key: `${id} REFERENCES ${target}` }];
       }),
     );

@@ -1,13 +1,13 @@
 /** Selects the standby's foreign keys that the applier must enforce itself (apply/foreign-keys.ts). */
 import type { TableShape } from '../../diff/schema.ts';
+import type { ForeignKey } from '../../engine/sql/foreign-keys.ts';
 import { isSameName } from '../../engine/sql/names.ts';
-import { columnNames, type ForeignKey, findTable, type SideSchema } from './inspect.ts';
+import { columnNames, findTable, type SideSchema } from './inspect.ts';
 import { hasName } from './sql.ts';
 import { copiedColumn, type FollowedTable } from './table-plan.ts';
 
 export interface GuardedKey extends ForeignKey {
   readonly childTable: TableShape;
-  readonly hasParent: boolean;
   /** True if the referring values exist only in the standby. */
   readonly isLocal: boolean;
 }
@@ -27,11 +27,8 @@ export function guardedKeys(
       return isSameName((isGenerated ? column : copiedColumn(table, column)) ?? '', originals[at] ?? '');
     });
   return target.foreignKeys.flatMap((key): readonly GuardedKey[] => {
-    const [child, parent, childTable] = [
-      followed(key.child),
-      followed(key.parent),
-      findTable(target, key.child),
-    ];
+    const [child, parent] = [followed(key.child), followed(key.parent)];
+    const childTable = findTable(target, key.child);
     const isInherited =
       child !== undefined &&
       parent !== undefined &&
@@ -45,9 +42,8 @@ export function guardedKeys(
           copies(parent, key.to, other.to),
       );
     if (isInherited || childTable === undefined) return [];
-    const hasParent = findTable(target, key.parent) !== undefined && key.to.length === key.from.length;
     const isLocal = child === undefined || key.from.some((column) => hasName(child.unmapped, column));
-    return [withoutForeignActions({ ...key, childTable, hasParent, isLocal }, child)];
+    return [withoutForeignActions({ ...key, childTable, isLocal }, child)];
   });
 }
 

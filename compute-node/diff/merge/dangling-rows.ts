@@ -1,5 +1,7 @@
 /** Lists the rows that violate a foreign key. SQLite's error reports only that there are some. */
 import { TidemarkError } from '../../../src/base/errors.ts';
+import { foldName } from '../../engine/sql/names.ts';
+import type { Schema } from '../schema.ts';
 import { type DiffSide, queryOne } from '../side.ts';
 
 export interface DanglingRow {
@@ -53,17 +55,13 @@ export function without(
 export async function newDanglingRows(
   merged: DiffSide,
   before: DiffSide,
-  changed: Iterable<string>,
+  { foreignKeys }: Schema,
+  changed: readonly string[],
 ): Promise<readonly DanglingRow[]> {
-  const children = await queryOne(
-    merged,
-    `WITH changed(name) AS (SELECT value FROM json_each(?1))
-     SELECT DISTINCT s.name FROM sqlite_schema s, pragma_foreign_key_list(s.name) k
-      WHERE s.type = 'table' AND (s.name COLLATE NOCASE IN changed OR k."table" COLLATE NOCASE IN changed)`,
-    [JSON.stringify([...changed])],
-  );
+  const names = new Set(changed.map(foldName));
+  const keys = foreignKeys.filter((key) => names.has(foldName(key.child)) || names.has(foldName(key.parent)));
   const found: (readonly DanglingRow[])[] = [];
-  for (const table of children.map(([name]) => String(name))) {
+  for (const table of new Set(keys.map(({ child }) => child))) {
     const rows = await danglingRows(merged, table, MAX_COMPARED);
     if (rows.length === 0) continue;
     const existed = await queryOne(before, `SELECT 1 FROM sqlite_schema WHERE type = 'table' AND name = ?1`, [

@@ -5,10 +5,10 @@
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { type ChangesetConflict, SqlFailure } from '../../engine/api.ts';
-import { foldName, isSameName, quoted } from '../../engine/sql/names.ts';
+import { quoted } from '../../engine/sql/names.ts';
 import { textOfRow } from '../rows.ts';
 import type { Schema, TableShape } from '../schema.ts';
-import { type DiffSide, type Query, type Row, queryOne } from '../side.ts';
+import type { DiffSide, Query, Row } from '../side.ts';
 
 const QUERIES_PER_BATCH = 200;
 /** The limit on child rows, whose keys are held in memory. */
@@ -39,26 +39,14 @@ export interface ContestedReference {
   readonly conflicts: readonly ChangesetConflict[];
 }
 
-export async function contestedReferences(
-  merged: DiffSide,
-  { tables }: Schema,
+export function contestedReferences(
+  { tables, foreignKeys }: Schema,
   conflicts: readonly ChangesetConflict[],
-): Promise<readonly ContestedReference[]> {
-  if (conflicts.length === 0) return [];
-  const byName = new Map([...tables.values()].map((table) => [foldName(table.name), table]));
-  const foreignKeys = await queryOne(
-    merged,
-    `SELECT s.name, k."table", json_group_array(k."from" ORDER BY k.seq), json_group_array(k."to" ORDER BY k.seq)
-       FROM sqlite_schema s, pragma_foreign_key_list(s.name) k WHERE s.type = 'table' GROUP BY s.name, k.id`,
-  );
-  return foreignKeys.flatMap(([childName, parentName, fromJson, toJson]) => {
-    const [child, parent] = [tables.get(String(childName)), byName.get(foldName(String(parentName)))];
+): readonly ContestedReference[] {
+  return foreignKeys.flatMap(({ from, to, ...names }) => {
+    const [child, parent] = [tables.get(names.child), tables.get(names.parent)];
     if (child === undefined || parent === undefined) return [];
-    const from = JSON.parse(String(fromJson)) as string[];
-    const to = (JSON.parse(String(toJson)) as (string | null)[]).map(
-      (name, i) => name ?? parent.keyColumns[i] ?? '',
-    );
-    const isByPrimaryKey = to.every((name) => parent.keyColumns.some((key) => isSameName(key, name)));
+    const isByPrimaryKey = to.every((name) => parent.keyColumns.includes(name));
     // An update cannot change a primary key, but it can move a UNIQUE value from one row to another.
     const own = conflicts.filter(
       ({ table, operation }) => table === parent.name && (operation === 'insert' || !isByPrimaryKey),

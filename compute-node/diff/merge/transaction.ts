@@ -90,7 +90,7 @@ export async function mergeInTransaction(
     const violations = await migrator.afterRows(changes.numbers);
     const schema = loose === plan.schemas.target ? loose : await readSchema(side);
     await refuseBrokenDependents(side, plan);
-    if (plan.changes.length > 0) await refuseUnindexedForeignKeys(side, sides);
+    if (plan.changes.length > 0) await refuseUnindexedForeignKeys(side, schema, sides);
     const overruled = [...rows.listed, ...merge.shared.conflicts.listed].map(({ table }) => table);
     if (rows.unsettled + violations.count === 0)
       await virtualTables.apply(side, schema, new Set([...overruled, ...merge.shared.tables]));
@@ -98,7 +98,7 @@ export async function mergeInTransaction(
 
     const isChecked = checksAtEnd && violations.count === 0;
     const orphans = isChecked
-      ? await newDanglingRows(side, sides.target, [...migrator.changed, ...changedTables])
+      ? await newDanglingRows(side, sides.target, schema, [...migrator.changed, ...changedTables])
       : [];
     const others = [
       merge.shared.conflicts,
@@ -187,7 +187,7 @@ async function findReassigned(
   const found = new Conflicts();
   if (policy === 'abort') return found;
   const [kept, discarded] = policy === 'theirs' ? [source, target] : [target, source];
-  for (const reference of await contestedReferences(merged, schema, listed)) {
+  for (const reference of contestedReferences(schema, listed)) {
     refuseUntraceable(reference, plan);
     for (const row of await reassignedRows(reference, { kept, discarded, merged }))
       found.add(reassignedConflict(row), false);

@@ -7,8 +7,7 @@ import { SqlFailure } from '../../engine/api.ts';
 import { isSameName, quoted } from '../../engine/sql/names.ts';
 import { referencesOf } from '../../engine/sql/table-definition.ts';
 import { triggerOf } from '../../engine/sql/trigger-definition.ts';
-import { textOfRow } from '../rows.ts';
-import { type SchemaObject, schemaChanges } from '../schema.ts';
+import { type Schema, type SchemaObject, schemaChanges } from '../schema.ts';
 import { type DiffSide, queryOne } from '../side.ts';
 import { isSameSql, mentions } from '../definitions.ts';
 import type { MergeInputs, MigrationPlan } from './plan.ts';
@@ -89,33 +88,31 @@ export async function refuseBrokenDependents(merged: DiffSide, plan: MigrationPl
   }
 }
 
-/**
- * Lists the foreign keys whose parent table has no unique index on the referenced columns. SQLite accepts them, and
- * then fails every statement that would check them.
- */
-const UNINDEXED_FOREIGN_KEYS = `
-  WITH reference AS (
-    SELECT s.name AS child, k."table" AS parent, count(*) AS width, count(k."to") AS named,
-           json_group_array(lower(k."to") ORDER BY lower(k."to")) AS columns
-      FROM sqlite_schema s, pragma_foreign_key_list(s.name) k WHERE s.type = 'table' GROUP BY s.name, k.id)
-  SELECT child, parent FROM reference
-   WHERE EXISTS (SELECT 1 FROM pragma_table_info(parent))
-     AND NOT (SELECT iif(named = 0, count(*) = width, json_group_array(lower(name) ORDER BY lower(name)) = columns)
-                FROM pragma_table_info(parent) WHERE pk > 0)
-     AND NOT EXISTS (SELECT 1 FROM pragma_index_list(parent) l WHERE l."unique" AND NOT l.partial AND columns =
-                      (SELECT json_group_array(lower(name) ORDER BY lower(name)) FROM pragma_index_info(l.name)))`;
+/** Returns a parent of the table that has no unique index for the foreign key. SQLite cannot compile its check. */
+async function unindexedParent(side: DiffSide, child: string): Promise<string | undefined> {
+  try {
+    await queryOne(side, `EXPLAIN PRAGMA foreign_key_check(${quoted(child)})`);
+    return undefined;
+  } catch (error) {
+    const found = /no such table|foreign key mismatch.*? referencing "(.*?)"(?!")/s.exec(String(error));
+    if (found === null) throw error;
+    return found[1];
+  }
+}
 
 /** Rejects a foreign key that has its unique index on each side, but not in the merged schema. */
 export async function refuseUnindexedForeignKeys(
   merged: DiffSide,
+  { foreignKeys }: Schema,
   { source, target }: MergeInputs,
 ): Promise<void> {
-  for (const row of await queryOne(merged, UNINDEXED_FOREIGN_KEYS)) {
-    const before = await Promise.all([source, target].map((side) => queryOne(side, UNINDEXED_FOREIGN_KEYS)));
-    if (before.flat().some((other) => textOfRow(other) === textOfRow(row))) continue;
+  for (const child of new Set(foreignKeys.map((key) => key.child))) {
+    const parent = await unindexedParent(merged, child);
+    if (parent === undefined) continue;
+    if ((await unindexedParent(source, child)) ?? (await unindexedParent(target, child))) continue;
     throw new TidemarkError(
       'MERGE_CONFLICT',
-      `table '${row[0]}' does not fit the merged schema: its foreign key needs a unique index on '${row[1]}', which the other side dropped`,
+      `table '${child}' does not fit the merged schema: its foreign key needs a unique index on '${parent}', which the other side dropped`,
       { nextStep: 'Create the index again or remove the foreign key, then merge again.' },
     );
   }

@@ -183,9 +183,7 @@ export class MissedRows {
     const isFilled =
       isNew || (await queryOne(sides.base, `SELECT 1 FROM ${quoted(shape.name)} LIMIT 1`)).length === 0;
     if (!isFilled) return [shape.name];
-    const parents = await queryOne(sides[side], 'SELECT "table" FROM pragma_foreign_key_list(?1)', [
-      shape.name,
-    ]);
+    const keys = plan.schemas[side].foreignKeys.filter(({ child }) => child === shape.name);
     const hasLostColumn = (table: string): boolean =>
       plan.tables.some(
         ({ name, dropped, migratedIn }) => name === table && migratedIn === side && dropped.length > 0,
@@ -193,9 +191,7 @@ export class MissedRows {
     return [...plan.schemas.base.tables.keys()].filter(
       (name) =>
         plan.schemas[OTHER[side]].tables.has(name) &&
-        (name === shape.name ||
-          hasLostColumn(name) ||
-          parents.some(([parent]) => isSameName(String(parent), name))),
+        (name === shape.name || hasLostColumn(name) || keys.some(({ parent }) => isSameName(parent, name))),
     );
   }
 

@@ -49,7 +49,7 @@ export async function earlierWrites(
   };
   let references: readonly Reference[] | undefined;
   const hasWrittenParent = async (side: Branch, { table, change }: RowDiff): Promise<boolean> => {
-    references ??= await referencesOf(source, table);
+    references ??= referencesOf(source.schema, table);
     const [row = [], other = row] = [change.before, change.after].filter((one) => one !== null);
     for (const { parent, keyIn } of references)
       if (keyIn(row) === keyIn(other) && (await written(side, parent, keyIn(row)))) return true;

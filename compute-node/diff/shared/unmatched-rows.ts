@@ -52,7 +52,7 @@ export class UnmatchedRows {
       }
       const { table, change } = event;
       const { before, after } = change;
-      if (!references.has(table.name)) references.set(table.name, await referencesOf(source, table));
+      if (!references.has(table.name)) references.set(table.name, referencesOf(source.schema, table));
       let isUnmatched = before !== null && (await this.#keysOf(table.name)).has(textOfRow(change.key));
       for (const { parent, keyIn } of references.get(table.name) ?? []) {
         if (after !== null && (before === null || keyIn(before) !== keyIn(after)))
