@@ -158,6 +158,8 @@ const STREAM_REQUESTS = [
   { type: 'execute', stmt: { sql: 'SELECT nothing' } },
 ];
 
+const TURSO_DATABASES = '/-/turso/v1/organizations/any/databases';
+
 /** The order matters: a request may need what an earlier one created. @type {readonly (readonly [string, string, unknown?])[]} */
 const REQUESTS = [
   ...['/health', '/livez', '/readyz', '/version', '/', '/v1', '/v2', '/v3'].map(
@@ -247,6 +249,18 @@ const REQUESTS = [
   ['POST', '/-/clones', { source: 'tenant', name: 'preview', reset: true }],
   ['POST', '/-/masked-clones', { source: 'main', name: 'masked', mask: 'UPDATE t SET b = NULL' }],
   ['POST', '/-/volumes/masked/close', { openedWithinMs: 1 }],
+  ['PUT', '/-/volumes/tenant/restrictions', { blockWrites: true, blockReason: 'unpaid' }],
+  ['GET', '/-/volumes/tenant/restrictions'],
+  ['DELETE', '/-/volumes/tenant/tokens'],
+  ['GET', '/-/volumes/main/usage'],
+  ['GET', '/-/usage?pattern=main'],
+  ['GET', '/-/volumes?pattern=main&limit=1'],
+  ['POST', TURSO_DATABASES, { name: 'customer', size_limit: '1mb' }],
+  ['GET', TURSO_DATABASES],
+  ['GET', `${TURSO_DATABASES}/customer`],
+  ['PATCH', `${TURSO_DATABASES}/customer/configuration`, { block_writes: true }],
+  ['GET', `${TURSO_DATABASES}/main/usage`],
+  ['DELETE', `${TURSO_DATABASES}/customer`],
 ];
 
 const STATEMENTS = [
@@ -268,6 +282,8 @@ const COMMANDS = [
   'snapshot list main',
   'window main',
   'insights main',
+  'usage main',
+  'restrictions tenant',
   'upgrade',
   'backup status',
   'global status',

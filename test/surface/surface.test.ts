@@ -35,14 +35,18 @@ beforeAll(async () => {
   today = parse((await print).stdout);
 }, 600_000);
 
-it.each(['first-release', 'second-release', 'third-release', 'fourth-release', 'fifth-release'])(
-  'keeps everything that the %s had',
-  (release) => {
-    const promised = parse(readFileSync(join(import.meta.dirname, `${release}.txt`), 'utf8'));
-    expect(promised.size).toBeGreaterThan(80);
-    const gone = [...promised].flatMap(([subject, words]) =>
-      words.filter((word) => !has(today.get(subject) ?? [], word)).map((word) => `${subject}: ${word}`),
-    );
-    expect(gone).toEqual([]);
-  },
-);
+it.each([
+  'first-release',
+  'second-release',
+  'third-release',
+  'fourth-release',
+  'fifth-release',
+  'sixth-release',
+])('keeps everything that the %s had', (release) => {
+  const promised = parse(readFileSync(join(import.meta.dirname, `${release}.txt`), 'utf8'));
+  expect(promised.size).toBeGreaterThan(80);
+  const gone = [...promised].flatMap(([subject, words]) =>
+    words.filter((word) => !has(today.get(subject) ?? [], word)).map((word) => `${subject}: ${word}`),
+  );
+  expect(gone).toEqual([]);
+});

@@ -7,6 +7,7 @@ import type * as fifth from './fifth-release.d.ts';
 import type * as first from './first-release.d.ts';
 import type * as fourth from './fourth-release.d.ts';
 import type * as second from './second-release.d.ts';
+import type * as sixth from './sixth-release.d.ts';
 import type * as third from './third-release.d.ts';
 
 /** Does not compile unless every Given is a Wanted. */
@@ -193,4 +194,47 @@ export type GivenByFifth = [
   Fits<typeof today.open, typeof fifth.open>,
   Fits<typeof today.LibsqlError, typeof fifth.LibsqlError>,
   Fits<typeof today.LibsqlBatchError, typeof fifth.LibsqlBatchError>,
+];
+
+/** The same for the sixth release. */
+export type TakenBySixth = [
+  Fits<sixth.OpenConfig, today.OpenConfig>,
+  Fits<sixth.StorageNodeAddress, today.StorageNodeAddress>,
+  Fits<sixth.VolumeOptions, today.VolumeOptions>,
+  Fits<keyof sixth.OpenTls, keyof today.OpenTls>,
+  Fits<keyof sixth.OpenBackup, keyof NonNullable<today.OpenConfig['backup']>>,
+  Fits<keyof sixth.OpenConfig, keyof today.OpenConfig>,
+  Fits<keyof sixth.StorageNodeAddress, keyof today.StorageNodeAddress>,
+  Fits<keyof sixth.VolumeOptions, keyof today.VolumeOptions>,
+  Fits<sixth.OpenModel, today.OpenModel>,
+  Fits<sixth.ChangesOptions, today.ChangesOptions>,
+  Fits<sixth.ConcurrentOptions, today.ConcurrentOptions>,
+  Fits<keyof sixth.OpenModel, keyof today.OpenModel>,
+  Fits<keyof sixth.ChangesOptions, keyof today.ChangesOptions>,
+  Fits<keyof sixth.ConcurrentOptions, keyof today.ConcurrentOptions>,
+  Fits<sixth.MigrateOptions, today.MigrateOptions>,
+  Fits<keyof sixth.MigrateOptions, keyof today.MigrateOptions>,
+  Fits<sixth.InStatement, today.InStatement>,
+  Fits<sixth.InArgs, today.InArgs>,
+  Fits<sixth.InValue, today.InValue>,
+  Fits<sixth.IntMode, today.IntMode>,
+  Fits<sixth.TransactionMode, today.TransactionMode>,
+];
+
+export type GivenBySixth = [
+  Fits<today.Client, sixth.Client>,
+  Fits<today.Transaction, sixth.Transaction>,
+  Fits<today.ResultSet, sixth.ResultSet>,
+  Fits<today.Row, sixth.Row>,
+  Fits<today.Value, sixth.Value>,
+  Fits<today.LibsqlError, sixth.LibsqlError>,
+  Fits<today.LibsqlBatchError, sixth.LibsqlBatchError>,
+  Fits<today.ChangeEvent, sixth.ChangeEvent>,
+  Fits<typeof today.isConflict, typeof sixth.isConflict>,
+  Fits<typeof today.retryOnConflict, typeof sixth.retryOnConflict>,
+  Fits<typeof today.concurrentTransaction, typeof sixth.concurrentTransaction>,
+  Fits<typeof today.migrate, typeof sixth.migrate>,
+  Fits<typeof today.open, typeof sixth.open>,
+  Fits<typeof today.LibsqlError, typeof sixth.LibsqlError>,
+  Fits<typeof today.LibsqlBatchError, typeof sixth.LibsqlBatchError>,
 ];
