@@ -22,7 +22,12 @@ interface Answers {
   readonly openingLsn: number;
   /** The query string for which the release reported `usage`. */
   readonly period: string;
-  readonly usage: readonly { name: string; total: { rowsWritten: number } }[];
+  readonly usage: readonly {
+    name: string;
+    tenantId: string;
+    isDropped: boolean;
+    total: { rowsWritten: number };
+  }[];
 }
 
 const HOUR_MS = 3_600_000;
@@ -121,10 +126,13 @@ describe.each(readdirSync(RELEASES))('customers of %s', (release) => {
     await expect(restore('without.sqlite')).rejects.toMatchObject({ stderr: expect.stringMatching(/lsn/i) });
   });
 
-  it('continues the backup of the reused name', async () => {
+  it('continues the backup of the reused name, apart from that of its former customer', async () => {
     await run('reused', tokens.reused, WRITE);
     await expect.poll(() => call('POST', '/-/volumes/reused/backup', {})).toMatchObject({ isCurrent: true });
-    await call('POST', '/-/restores', { volume: 'reused', name: 'restored' });
-    expect(await run('restored', tokens.admin)).toBe('welcome,reused,new');
+    for (const { name: volume, tenantId, isDropped } of usage.filter(({ name }) => name === 'reused')) {
+      const name = `restored-${tenantId}`;
+      await call('POST', '/-/restores', { volume, id: `${tenantId}.1`, name });
+      expect(await run(name, tokens.admin)).toBe(isDropped ? 'welcome,former' : 'welcome,reused,new');
+    }
   });
 });
