@@ -2,6 +2,7 @@
  * The lifecycle of a long-running process: it starts, reports that it is ready, waits for a signal and
  * closes. If it has an IPC channel, a disconnect counts as a signal, so it never outlives its parent.
  */
+import { forceExit } from '../../src/adapters/forced-exit.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { CLOSE_PROCESS_TIMEOUT_MS } from '../../src/base/limits.ts';
@@ -35,7 +36,7 @@ export async function serve(
   const stop = (reason: string): void => {
     if (stopReason !== null && performance.now() - stoppedMs < SAME_SIGNAL_MS) return;
     // A second signal, or a signal during startup, exits immediately.
-    if (stopReason !== null || !isServing) process.exit(exitCodeOf(stopReason ?? reason));
+    if (stopReason !== null || !isServing) forceExit(exitCodeOf(stopReason ?? reason));
     stopReason = reason;
     stoppedMs = performance.now();
     onStop();
@@ -45,7 +46,7 @@ export async function serve(
   for (const event of ['uncaughtException', 'unhandledRejection'] as const) {
     process.on(event, (error: unknown) => {
       logger.log('error', 'the process is exiting because of a bug', { error });
-      process.exit(EXIT_FAILURE);
+      forceExit(EXIT_FAILURE);
     });
   }
 
@@ -56,7 +57,7 @@ export async function serve(
     logger.log('error', 'could not start', { error });
     await writeOut(formatReadyLine({ ready: false, kind, error: errorBody(error) }));
     const isUsage = error instanceof TidemarkError && error.code === 'BAD_REQUEST';
-    process.exit(isUsage ? EXIT_USAGE : EXIT_FAILURE);
+    forceExit(isUsage ? EXIT_USAGE : EXIT_FAILURE);
   }
   isServing = true;
   await writeOut(formatReadyLine(served.ready));
@@ -66,13 +67,13 @@ export async function serve(
   const timeoutMs = CLOSE_PROCESS_TIMEOUT_MS * deadlineFactor;
   setTimeout(() => {
     logger.log('error', 'shutdown timed out; exiting now', { timeoutMs });
-    process.exit(EXIT_FAILURE);
+    forceExit(EXIT_FAILURE);
   }, timeoutMs).unref();
   try {
     await served.close();
   } catch (error) {
     logger.log('error', 'shutdown failed', { error });
-    process.exit(EXIT_FAILURE);
+    forceExit(EXIT_FAILURE);
   }
   logger.log('info', 'stopped');
   process.exit(exitCodeOf(stopReason!));
