@@ -215,7 +215,7 @@ export class NodeOperations {
     }
     if (!isBootstrap(cluster, nodeId)) return [`${nodeId} can be shut down.`];
     return [
-      `${nodeId} stores a copy of the cluster registers, which cannot be moved: leave it running.`,
+      `${nodeId} stores a copy of the cluster registers, which cannot be moved: leave it running. Without it, dropped volumes keep counting towards the limit of volumes.`,
       `To retire its machine, start an empty storage node under the same id (${nodeId}) elsewhere and change its address in the configuration.`,
     ];
   }

@@ -7,6 +7,7 @@
  * 2. A volume stays while the mode of another one names it (referenced.ts).
  * 3. A name stays while it is reserved, or while an embedded replica must still learn that its transaction is lost.
  */
+import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { LEVELS } from '../../../src/level/levels.ts';
 import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
 import { sameBytes } from '../../../src/register/bytes.ts';
@@ -89,6 +90,20 @@ export class Forgetter {
 
   /** Forgets what is due. Rejects if a storage node does not respond. */
   async run(isStopped: () => boolean = () => false): Promise<void> {
+    try {
+      await this.#forgetDue(isStopped);
+    } catch (cause) {
+      const { draining } = this.#context.directory.cluster;
+      const drained = this.#members.filter((node) => draining.includes(node));
+      if (!isTidemarkError(cause) || drained.length === 0) throw cause;
+      throw new TidemarkError(cause.code, cause.message, {
+        cause,
+        nextStep: `Check that the storage nodes run, including ${drained.join(' and ')}: a drained node keeps its copy of the cluster registers. If its machine is gone, start an empty node with the same id.`,
+      });
+    }
+  }
+
+  async #forgetDue(isStopped: () => boolean): Promise<void> {
     const nowMs = this.#nowMs;
     if (this.#context.directory.level.inForce < LEVELS.manyVolumes) return;
     const due = await this.#unreferenced([...this.#waiting].filter(([, { dueMs }]) => dueMs <= nowMs));

@@ -257,6 +257,50 @@ export const FORGETTING_CASES: Readonly<Record<string, () => Promise<void>>> = {
     { storageNodes: 7 },
   ),
 
+  'goes on after a bootstrap node is replaced, while a node with its id runs': staged(
+    async (stage) => {
+      const old = await replaceBootstrapNode(stage);
+      await stage.forgotten(await dropped(stage, 'first'));
+      old.kill();
+      const gone = await dropped(stage, 'gone');
+      await stage.eventually(async () => {
+        await stage.parts.timelines.sweep();
+        await assert.rejects(stage.parts.forgetter.run(), {
+          nextStep: new RegExp(`including ${old.nodeId}`),
+        });
+      });
+      await stage.restore(old, null);
+      await stage.forgotten(gone);
+    },
+    { spareNodes: 1 },
+  ),
+
+  'keeps a standing lease through the node that replaced a bootstrap node': staged(
+    async (stage) => {
+      const { volume } = await stage.create('resting');
+      const { log } = await stage.parts.volumes.get('resting');
+      await stage.pause(REPORTED_MS);
+      const old = await replaceBootstrapNode(stage);
+      await stage.pause(REPORTED_MS);
+      const isPromisedBy = ({ core }: SimStorageNode): boolean =>
+        core!.leases.heldUntilMs(volume, { number: 99, writerId: 'rival' }) > core!.now.monotonicMs;
+      const members = stage.nodes.filter((node) => node !== old);
+      assert.deepEqual(
+        stage.nodes.filter(isPromisedBy).map(({ nodeId }) => nodeId),
+        members.map(({ nodeId }) => nodeId),
+      );
+      const hasLeaseWithout = (count: number): Promise<boolean> =>
+        stage.without(members.slice(0, count), () =>
+          stage.pause(REPORTED_MS).then(() => log.status().hasReadLease),
+        );
+      // The newcomer is the third promise. The old node is reachable too, and must not be one.
+      assert.deepEqual([await hasLeaseWithout(3), await hasLeaseWithout(4)], [true, false]);
+      old.kill();
+      await stage.eventually(() => assert.ok(log.status().hasReadLease));
+    },
+    { spareNodes: 1 },
+  ),
+
   'ends a drop without a draining node, which deletes its copy later': staged(async (stage) => {
     const { directory, parts } = stage;
     const drained = stage.nodes[6]!;
@@ -468,6 +512,20 @@ async function dropped(stage: Stage, name: string): Promise<NamedVolume> {
   await stage.drop(name);
   await stage.pause(REPORTED_MS);
   return named;
+}
+
+/** Adds the spare node, and moves everything of a bootstrap node to it. Returns that bootstrap node. */
+async function replaceBootstrapNode(stage: Stage): Promise<SimStorageNode> {
+  const { operations } = stage.parts;
+  const spare = stage.cluster.spares.shift()!;
+  const { nodeId, az } = spare;
+  const old = stage.nodes.find((node) => node.az === az)!;
+  stage.nodes.push(spare);
+  spare.start();
+  await stage.eventually(() => operations.add(spare.config));
+  for await (const progress of operations.replace(old.nodeId, nodeId, () => false))
+    if (progress.kind === 'end') assert.ok(progress.movedSegments > 0);
+  return old;
 }
 
 /** Forgets a volume, kills the node, and destroys its journal entries of that time. A later round survives. */
