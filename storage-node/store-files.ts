@@ -15,6 +15,7 @@ import { type CheckedStore, checkedStore } from './adapters/leveldb-files/checke
 import { ConfirmedStore } from './adapters/leveldb-files/confirmed-store.ts';
 import { LiveTables, type TableFiles } from './adapters/leveldb-files/live-tables.ts';
 import { SuspectRanges } from './adapters/leveldb-files/suspect-ranges.ts';
+import { TablePurge } from './adapters/leveldb-files/table-purge.ts';
 import type { UncheckedTables } from './adapters/leveldb-files/unchecked-tables.ts';
 import { recordLostValues, withValueFiles } from './adapters/value-files/file-checks.ts';
 import { SeparatedStore, type SeparationLimits } from './adapters/value-files/separated-store.ts';
@@ -60,6 +61,7 @@ interface Part {
   readonly store: FileStore;
   /** The layer of `store` that has the value files. */
   readonly separated: SeparatedStore;
+  readonly purge: TablePurge;
   readonly checked: CheckedStore;
 }
 
@@ -67,16 +69,18 @@ export class StoreFiles {
   readonly store: DividedStore;
   readonly tables: TableFiles;
   readonly #separated: SeparatedStore[];
+  readonly #purges: TablePurge[];
   readonly #options: StoreFilesOptions;
   readonly #pages: FileStore;
   readonly #checked: CheckedStore[];
   #log: FileStore | null = null;
   #division: Promise<void> = Promise.resolve();
 
-  private constructor(options: StoreFilesOptions, { store: pages, separated, checked }: Part) {
+  private constructor(options: StoreFilesOptions, { store: pages, separated, purge, checked }: Part) {
     const { storePath, logStorePath } = options.directory;
     this.store = new DividedStore(pages);
     this.#separated = [separated];
+    this.#purges = [purge];
     this.tables = withValueFiles(new LiveTables([storePath, logStorePath]), this.#separated);
     this.#options = options;
     this.#pages = pages;
@@ -108,13 +112,14 @@ export class StoreFiles {
     }
     const { journalBytes = 0, hasLargeBuffers = true } = this.#options;
     const tuning = hasLargeBuffers && journalBytes >= TUNED_FROM_JOURNAL_BYTES ? LOG_STORE : {};
-    const { store, separated, checked } = await openPart(
+    const { store, separated, purge, checked } = await openPart(
       logStorePath,
       { ...this.#options, isExpected },
       tuning,
     );
     this.#log = store;
     this.#separated.push(separated);
+    this.#purges.push(purge);
     this.#checked.push(checked);
     await this.store.divide(this.#log);
   }
@@ -130,6 +135,11 @@ export class StoreFiles {
   /** The layers that have the value files. A division adds one to this list. */
   get separated(): readonly SeparatedStore[] {
     return this.#separated;
+  }
+
+  /** A division adds one to this list too. */
+  get purges(): readonly TablePurge[] {
+    return this.#purges;
   }
 
   /** The deferred checks of both parts. */
@@ -179,6 +189,7 @@ async function openPart(
     return {
       store: encryptor === null ? separated : new EncryptedStore(separated, encryptor),
       separated,
+      purge: new TablePurge(tables),
       checked: {
         ...checked,
         findings: [...checked.findings, ...lost.findings],

@@ -5,22 +5,27 @@
  */
 import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, rm, statfs } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, expect, it } from 'vitest';
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
+import { readMasterKeys } from '../../src/adapters/encryption/key-source.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
 import { MIB } from '../../src/base/limits.ts';
+import { HIGHEST_LEVEL } from '../../src/level/levels.ts';
 import { encodeBoxcar, recordContext, checksumRecord } from '../../src/log/codec.ts';
 import { type Lsn, NO_LSN, type PageNumber, type PgIndex, toLsn } from '../../src/log/lsn.ts';
 import type { AppendRequest } from '../../src/messages/log.ts';
+import { encodeRetention } from '../../src/register/codec.ts';
+import { openDataDirectory, raiseFormat } from '../../storage-node/adapters/data-directory.ts';
+import type { StorageNodeConfig } from '../../storage-node/config.ts';
 import { type RunningStorageNode, startStorageNode } from '../../storage-node/start.ts';
 import { StreamLog } from '../contract/transport/transport-suite.ts';
 import { type BlankPeers, startBlankPeers, untilPeersResponded } from '../support/blank-peers.ts';
-import { TEST_NODES } from '../support/storage-cluster.ts';
+import { TEST_CLUSTER, TEST_NODES } from '../support/storage-cluster.ts';
 import { TestVolume } from '../support/storage-volume.ts';
 
 const SELF = TEST_NODES[0]!;
@@ -37,9 +42,12 @@ const failures: Error[] = [];
 afterEach(async () => {
   await node?.close();
   await peers?.close();
+  node = null;
+  peers = null;
   if (mounted === null) return;
   await run('umount', [mounted]);
   await rm(mounted, { recursive: true, force: true });
+  mounted = null;
 });
 
 /** Mounts the small disk. Returns the reason if that is impossible, and otherwise null. */
@@ -55,7 +63,7 @@ async function mountSmallDisk(): Promise<string | null> {
   return null;
 }
 
-async function startNode(): Promise<GrpcStorageNodeClient> {
+async function startNode(config: Partial<StorageNodeConfig> = {}): Promise<GrpcStorageNodeClient> {
   peers ??= await startBlankPeers(TEST_NODES, SELF.nodeId);
   node = await startStorageNode({
     nodeId: SELF.nodeId,
@@ -66,6 +74,7 @@ async function startNode(): Promise<GrpcStorageNodeClient> {
     journalBytes: 8 * MIB,
     logger: silentLogger,
     onFatal: (error) => failures.push(error),
+    ...config,
   });
   const client = new GrpcStorageNodeClient({ nodeId: SELF.nodeId, address: node.address });
   await untilPeersResponded(client);
@@ -74,11 +83,15 @@ async function startNode(): Promise<GrpcStorageNodeClient> {
 
 /** A load of incompressible page images. */
 class Load {
-  readonly volume = new TestVolume('vol00000', { pgPages: 4_096 });
+  readonly volume: TestVolume;
   readonly pages = new Map<number, Uint8Array>();
   private lastLsn: Lsn = NO_LSN;
   scl: Lsn = NO_LSN;
   private pending: AppendRequest | null = null;
+
+  constructor(name = 'vol00000') {
+    this.volume = new TestVolume(name, { pgPages: 4_096 });
+  }
 
   /**
    * Appends until an append is refused, and returns its code, or null after `most` appends. The next call
@@ -179,3 +192,66 @@ it('refuses appends before its disk is full, and serves everything else', async 
   expect(failures).toEqual([]);
   client.close();
 });
+
+const KEY = { kind: 'text', text: randomBytes(32).toString('hex') } as const;
+
+it.for([
+  { when: 'while the disk is short', isDroppedFirst: false, keySource: null, addsValueFiles: false },
+  {
+    when: 'before a restart, with encryption and value files',
+    isDroppedFirst: true,
+    keySource: KEY,
+    addsValueFiles: true,
+  },
+])(
+  'frees the space of small volumes that are dropped $when',
+  async ({ isDroppedFirst, keySource, addsValueFiles }, test) => {
+    const missing = await mountSmallDisk();
+    test.skip(missing !== null, `NO SMALL DISKS ON THIS MACHINE: ${missing}`);
+    const disk = mounted as string;
+    const freeMib = (): Promise<number> => statfs(disk).then(({ bavail, bsize }) => (bavail * bsize) / MIB);
+    const keys = keySource && (await readMasterKeys(keySource));
+    await raiseFormat(await openDataDirectory(join(disk, 'data'), SELF.nodeId, { keys }), HIGHEST_LEVEL);
+    let isShort = false;
+    const config: Partial<StorageNodeConfig> = {
+      keySource,
+      addsValueFiles,
+      onShortage: (shortage) => {
+        isShort = shortage !== null;
+      },
+    };
+    const client = await startNode(config);
+    const call = { timeoutMs: 10_000 };
+    const emptyMib = await freeMib();
+    const loads = Array.from({ length: 24 }, (_, i) => new Load(`vol000${10 + i}`));
+    for (const load of loads) {
+      await client.call('install', load.volume.install(), call);
+      await expect.poll(() => load.append(client, 4)).toBe(null);
+    }
+    await expect.poll(freeMib).toBeLessThan(emptyMib - 16);
+    const dropAll = async (): Promise<void> => {
+      for (const { volume, scl } of loads) {
+        const retention = encodeRetention({ ...volume.retention(scl), dropped: true });
+        await client.call(
+          'tellRetention',
+          { clusterId: TEST_CLUSTER, volume: volume.volume, retention },
+          call,
+        );
+      }
+      client.close();
+    };
+
+    if (isDroppedFirst) {
+      await dropAll();
+      await node?.close();
+    }
+    // Transactions need 60% of this disk, so all but 2 MiB must return.
+    const otherBytes = Math.round((emptyMib - 2) * MIB - 0.6 * DISK_BYTES);
+    await run('fallocate', ['-l', String(otherBytes), join(disk, 'other')]);
+    if (isDroppedFirst) (await startNode(config)).close();
+    await expect.poll(() => isShort).toBe(true);
+    if (!isDroppedFirst) await dropAll();
+    await expect.poll(() => isShort, { timeout: 60_000 }).toBe(false);
+    expect(failures).toEqual([]);
+  },
+);

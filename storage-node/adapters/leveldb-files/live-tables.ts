@@ -41,7 +41,7 @@ export class LiveTables implements TableFiles {
   }
 }
 
-function goneIs<Value>(value: Value): (error: NodeJS.ErrnoException) => Value {
+export function goneIs<Value>(value: Value): (error: NodeJS.ErrnoException) => Value {
   return (error) => {
     if (error.code === 'ENOENT') return value;
     throw error;

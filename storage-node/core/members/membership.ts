@@ -38,7 +38,7 @@ import { Segment } from '../segment/segment.ts';
 const LEFT = { isBase: false, isDropped: false };
 /** Space is reclaimed in ranges of this size, because the store rewrites a range in one operation. */
 const RECLAIM_BYTES = 16 * MIB;
-/** Smaller amounts are left to the store's own compaction, because a reclaim costs a flush. */
+/** Smaller amounts are left to the store's own compaction or to a purge, because a reclaim costs a flush. */
 const LEAST_RECLAIM_BYTES = 1 * MIB;
 /** The number of entries deleted in one step. */
 const REMOVE_BATCH = 64;

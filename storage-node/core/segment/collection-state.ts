@@ -38,12 +38,11 @@ export class CollectionState {
   /** The first page that the sweep has not visited, or null if no sweep is due. */
   sweepFrom: PageNumber | null = null;
   #holds: Holds | null = null;
-  #hasAssumedDeleted = false;
   #deleted: Map<number, Deleted> | null = null;
 
-  /** True if deleted entries may still take disk space. */
+  /** True if entries that were deleted since the start may still take disk space. */
   get mayHoldDeleted(): boolean {
-    return !this.#hasAssumedDeleted || this.#deleted !== null;
+    return this.#deleted !== null;
   }
 
   /** Starts a sweep when a hold has ended, and after a restart, when that is unknown. */
@@ -61,15 +60,6 @@ export class CollectionState {
     this.#deleted ??= new Map();
     const before = this.#deleted.get(range) ?? { bytes: 0, fileBytes: 0 };
     this.#deleted.set(range, { bytes: before.bytes + bytes, fileBytes: before.fileBytes + fileBytes });
-  }
-
-  /** Marks all pages once per process start, because earlier deletions may never have been compacted. */
-  assumeDeleted(firstPage: number, lastPage: number): void {
-    if (this.#hasAssumedDeleted) return;
-    this.#hasAssumedDeleted = true;
-    for (let page = firstPage; page <= lastPage; page += PAGES_PER_RANGE)
-      this.noteDeleted(page as PageNumber, 1);
-    if (lastPage >= firstPage) this.noteDeleted(lastPage as PageNumber, 1);
   }
 
   /** Returns the page ranges that are worth compacting, and forgets them. */

@@ -4,10 +4,17 @@ import type { KvEntry } from '../../../../../src/env/env.ts';
 import { LEVELS } from '../../../../../src/level/levels.ts';
 import type { Lsn, NodeId, RunId } from '../../../../../src/log/lsn.ts';
 import type { CoreEffect } from '../../../../../storage-node/core/api/effects.ts';
-import { IMAGE, KIND, parsePageKey, trailingLsn } from '../../../../../storage-node/core/api/keys.ts';
+import {
+  after,
+  IMAGE,
+  KIND,
+  LAST_PAGE,
+  parsePageKey,
+  trailingLsn,
+} from '../../../../../storage-node/core/api/keys.ts';
 import type { CoreLimits } from '../../../../../storage-node/core/api/limits.ts';
 import { StorageNodeCore } from '../../../../../storage-node/core/node.ts';
-import { StorageCluster, TEST_NODES } from '../../../../support/storage-cluster.ts';
+import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage-cluster.ts';
 import { type TestRecord, TestVolume } from '../../../../support/storage-volume.ts';
 
 const NODE = 'az1-a' as NodeId;
@@ -20,9 +27,9 @@ const LIMITS = {
   flushAfterLogBytes: 1,
 };
 
-function grown(limits: Partial<CoreLimits> = {}) {
+function grown(limits: Partial<CoreLimits> = {}, pgPages = 4) {
   const cluster = new StorageCluster({ limits: { ...LIMITS, ...limits } });
-  const volume = new TestVolume('vol00000', { pgPages: 4 });
+  const volume = new TestVolume('vol00000', { pgPages });
   for (const node of cluster.nodeIds) cluster.ask(node, 'install', volume.install());
   const append = (count: number, nodes = cluster.nodeIds) => {
     const records = volume.writeMany(count, 4);
@@ -267,16 +274,35 @@ describe('garbage collection', () => {
     expect(Buffer.from(page?.data ?? [])).toEqual(Buffer.from(volume.replay(at, 1) ?? [1]));
   });
 
-  test('compacts all pages once when the disk is nearly full, including those that a restart forgot', () => {
+  test('compacts even small deletions, once, when the disk is nearly full', () => {
     const { cluster, append, raise } = grown();
     for (let i = 0; i < 4; i += 1) append(12);
     raise(40);
-    cluster.restart(NODE);
-    cluster.advance(3_000);
     expect(cluster.reclaimed).toEqual([]);
     cluster.inject(NODE, { kind: 'shortage', isShort: true });
     cluster.advance(1_000);
     expect(cluster.reclaimed.map(({ gte }) => gte[0])).toEqual([KIND.page]);
+  });
+
+  test('compacts and scrubs only the stored pages of a segment that has lost its highest page', () => {
+    const { cluster, volume, append, raise } = grown({}, 2_621_440);
+    const segment = () => cluster.core(NODE)!.segments.knownOf(volume.volume)[0]!;
+    append(12);
+    const { progress } = segment().keys;
+    cluster.restart(NODE, { suspectRanges: [{ gte: progress, lt: after(progress) }] });
+    cluster.advance(3_000);
+    for (let i = 0; i < 4; i += 1) append(12);
+    cluster.restart(NODE);
+    cluster.advance(3_000);
+    expect(segment().storedPages.highest).toBe(LAST_PAGE);
+    raise(40);
+    cluster.inject(NODE, { kind: 'shortage', isShort: true });
+    const scrub = (start: boolean) =>
+      cluster.ask(NODE, 'scrub', { clusterId: TEST_CLUSTER, start, onlyVolume: '' });
+    scrub(true);
+    cluster.advance(3_000);
+    expect(cluster.reclaimed).toHaveLength(1);
+    expect(scrub(false)).toMatchObject({ running: false, checkedPages: 4, totalPages: 4, findings: [] });
   });
 
   test('deletes nothing before the GC horizon is in the journal', () => {
