@@ -10,7 +10,10 @@ import { type KvEntries, type KvEntry, type KvOp, type KvRange, kvEntries } from
 import { restOf } from '../core/api/keys.ts';
 import type { LevelStore } from './level-store.ts';
 
-export type FileStore = Omit<LevelStore, 'rangeWithReach'>;
+export type FileStore = Omit<
+  LevelStore,
+  'rangeWithReach' | 'rewriteTableAt' | 'hasUnflushedDeletions' | 'tables'
+>;
 
 const DAMAGED = new Uint8Array(0);
 

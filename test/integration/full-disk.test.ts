@@ -197,12 +197,8 @@ const KEY = { kind: 'text', text: randomBytes(32).toString('hex') } as const;
 
 it.for([
   { when: 'while the disk is short', isDroppedFirst: false, keySource: null, addsValueFiles: false },
-  {
-    when: 'before a restart, with encryption and value files',
-    isDroppedFirst: true,
-    keySource: KEY,
-    addsValueFiles: true,
-  },
+  { when: 'before a restart, with encryption', isDroppedFirst: true, keySource: KEY, addsValueFiles: false },
+  { when: 'before a restart, with value files', isDroppedFirst: true, keySource: KEY, addsValueFiles: true },
 ])(
   'frees the space of small volumes that are dropped $when',
   async ({ isDroppedFirst, keySource, addsValueFiles }, test) => {
@@ -251,7 +247,7 @@ it.for([
     if (isDroppedFirst) (await startNode(config)).close();
     await expect.poll(() => isShort).toBe(true);
     if (!isDroppedFirst) await dropAll();
-    await expect.poll(() => isShort, { timeout: 60_000 }).toBe(false);
+    await expect.poll(() => isShort).toBe(false);
     expect(failures).toEqual([]);
   },
 );
