@@ -21,7 +21,7 @@ export function addFolderOptions(command: Command): Command {
     .option('--allow-out-of-order', 'apply migrations that are older than an applied one')
     .option(
       '--allow-unclear <MIGRATION>',
-      'run this file as it is, despite a comment like a marker, a doubtful order or a similar file; repeatable',
+      'run this file as it is, despite a doubtful comment, order or quoted name, or a similar file; repeatable',
       collect,
     )
     .option('--ignore <PATH>', 'leave out this file or subfolder; * stands for any text; repeatable', collect)

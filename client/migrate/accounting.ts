@@ -4,16 +4,18 @@
  * Invariants
  * 1. An entry is passed over in silence only if it is a migration's down file, or holds neither SQL nor a numbered
  *    program. The listing has already left out hidden entries, and those that `--ignore` names.
- * 2. Every other entry is named in a notice. Unless a rule shows it to be something else, it is a stray, which also
- *    stops the command.
+ * 2. Every other entry is named in a notice. If it has a place among the migrations, it is a stray, which also stops
+ *    the command.
  */
 import type { TidemarkError } from '../../src/base/errors.ts';
 import { skipBlank } from '../../compute-node/engine/sql/api.ts';
 import { hasDownWord, isDownFileOf } from './formats/down-files.ts';
+import { effectsOf } from './formats/effects.ts';
 import { optionWith, refusal } from './formats/errors.ts';
 import type { Format, Migration } from './formats/format.ts';
 import { compareNames, isSameVersion, numberOf, wordsOf } from './formats/names.ts';
 import type { FullListing } from './listing.ts';
+import { upEffectsOf } from './twins.ts';
 
 /** An entry that may be meant as a migration, and that does not run. */
 export interface Stray {
@@ -48,6 +50,25 @@ export function accountFor(listing: FullListing, format: Format, migrations: rea
   const running = new Set(migrations.map(({ file }) => file));
   const used = listing.paths.filter((path) => running.has(listing.file(path)));
   const usedSubfolders = new Set(used.flatMap((path) => path.split('/').slice(0, -1)));
+  const numbers = new Set(migrations.map(({ name }) => numberOf(name)));
+  const laterThan = (path: string): readonly Migration[] => {
+    const name = versionedPartOf(path);
+    // In a subfolder, numbers may begin again.
+    if (numberOf(name) === null || (path.includes('/') && !path.startsWith(`${name}/`))) return [];
+    return migrations.filter((one) => !isSameVersion(one.name, name) && compareNames(one.name, name) > 0);
+  };
+  /** The migrations of another database begin their own count, or at least have their own tables. */
+  const continuesFolder = (subfolder: string): boolean => {
+    const paths = listing.paths.filter((path) => path.startsWith(`${subfolder}/`));
+    const own = paths.flatMap((path) => numberOf(versionedPartOf(path)) ?? []);
+    if (own.some((number) => number <= 1n)) return !numbers.has(0n) && !numbers.has(1n) && numbers.has(2n);
+    if (own.some((number) => numbers.has(number - 1n))) return true;
+    const [first] = effectsOf(listing.file(paths.find((path) => /\.sql$/i.test(path)) ?? '').head);
+    return (
+      !/^CREATE\s+TABLE/i.test(first?.sql ?? '') &&
+      migrations.flatMap(upEffectsOf).some(({ table }) => first?.names.has(table))
+    );
+  };
 
   const verdictOn = (path: string): Verdict => {
     const file = listing.file(path);
@@ -72,51 +93,35 @@ export function accountFor(listing: FullListing, format: Format, migrations: rea
     if (isSetAside || isBackup) return 'notice';
     const isMarked = /(?:^|\.)up\.|^migration\./i.test(base) || UP_MARKER.test(file.head);
     if (!isVersioned && !isMarked) return 'notice';
+    if (folders[0] !== undefined && !VERSIONED.test(folders[0]) && !continuesFolder(folders[0]))
+      return 'notice';
+    // Another extension disables a file, unless an editor has added it, or a backup is all that is left in a gap.
+    const isGap = laterThan(path).length > 0 && !numbers.has(numberOf(versionedPartOf(path)));
+    if (/\.sql(?:~|[._-](?!txt$|rtf$)\w)/i.test(base) && !(isGap && /(?:bak|orig|~)$/.test(base)))
+      return 'notice';
+    // The tool has passed over this file, and has gone on.
+    const isLoose = usedSubfolders.size > 0 && folders.length === 0 && !base.endsWith('migration.sql');
+    if ((format.hasIndex || isLoose) && laterThan(path).length > 0) return 'notice';
     return migrations.some((one) => one.file.fingerprint === file.fingerprint) ? 'notice' : 'stray';
   };
 
-  const ignored: string[] = [];
+  const ignored = [...listing.unreadable];
   const strays: Stray[] = [];
   const addStray = (path: string, reason: string, advice: string): void => {
-    const name =
-      path
-        .split('/')
-        .findLast((part) => VERSIONED.test(part))
-        ?.replace(VERSIONED, '') ?? '';
-    // In a subfolder, numbers may begin again.
-    const hasPlace = numberOf(name) !== null && (!path.includes('/') || path.startsWith(`${name}/`));
-    strays.push({
-      error: refusal(
-        `${listing.file(path).path} ${reason}`,
-        `${advice} If it is not a migration, move it away or pass ${optionWith('--ignore', path)}.`,
-      ),
-      later: hasPlace
-        ? migrations.filter((one) => !isSameVersion(one.name, name) && compareNames(one.name, name) > 0)
-        : [],
-    });
+    const nextStep = `${advice} A volume with later migrations then needs --allow-out-of-order. If it is not a migration, move it away or pass ${optionWith('--ignore', path)}.`;
+    strays.push({ error: refusal(`${listing.file(path).path} ${reason}`, nextStep), later: laterThan(path) });
   };
   for (const path of listing.paths) {
     const verdict = running.has(listing.file(path)) ? 'silent' : verdictOn(path);
     if (verdict !== 'silent') ignored.push(path);
     if (verdict !== 'stray') continue;
-    if (/[./]down\.sql$/i.test(path))
-      addStray(
-        path,
-        'is a down file without a migration that runs',
-        `Find the file that it undoes, and ${format.naming}.`,
-      );
-    else if (format.name === 'plain' && /^[^/]*\.sql$/i.test(path) && hasDownWord(path))
-      addStray(
-        path,
-        'may be a migration, or may undo one',
-        'To run it, rename it without "down", "undo", "rollback" or "revert".',
-      );
-    else
-      addStray(
-        path,
-        `looks like a migration, but the format ${format.name} would not run it`,
-        `To run it, ${format.naming}.`,
-      );
+    const isDown = /[./]down\.sql$/i.test(path);
+    const mayUndo = format.name === 'plain' && /^[^/]*\.sql$/i.test(path) && hasDownWord(path);
+    const naming = mayUndo ? 'rename it without "down", "undo", "rollback" or "revert"' : format.naming;
+    const reason = `looks like a migration, but the format ${format.name} would not run it`;
+    if (isDown)
+      addStray(path, 'is a down file without its migration', `Find that one, and ${format.naming}.`);
+    else addStray(path, mayUndo ? 'may be a migration, or may undo one' : reason, `To run it, ${naming}.`);
   }
   for (const path of usedSubfolders.size > 0 ? listing.subfolders : []) {
     if (!/^\d[^/]*$/.test(path) || usedSubfolders.has(path) || listing.isIgnored(`${path}/migration.sql`))
@@ -127,6 +132,10 @@ export function accountFor(listing: FullListing, format: Format, migrations: rea
       addStray(path, 'has no migration.sql', 'Restore that file.');
   }
   return { ignored: ignored.map((path) => listing.file(path).path), strays };
+}
+
+function versionedPartOf(path: string): string {
+  return (path.split('/').findLast((part) => VERSIONED.test(part)) ?? '').replace(VERSIONED, '');
 }
 
 function beginsWithSql(text: string): boolean {

@@ -2,10 +2,10 @@
  * Runs a job for each volume. The volumes are changed one at a time and in order until one has succeeded, so that a
  * faulty migration meets only one. The others read their journals meanwhile.
  */
-import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { isTidemarkError } from '../../src/base/errors.ts';
 import { type Target, withVolume } from '../remote/target.ts';
 import type { MigrateResult, MigrationFailure, RunOptions, VolumeResult } from './api.ts';
-import { FileError } from './formats/errors.ts';
+import { badRequest, FileError } from './formats/errors.ts';
 import { type MigrationFolder, noticesOf } from './folder.ts';
 import { checkNames } from './journal.ts';
 import { migrateVolume, type VolumeJob } from './one-volume.ts';
@@ -30,9 +30,7 @@ export async function migrateAll(
 ): Promise<MigrateResult> {
   const { jobs = DEFAULT_JOBS } = options;
   if (!Number.isSafeInteger(jobs) || jobs < 1)
-    throw new TidemarkError('BAD_REQUEST', '--jobs must be a whole number, at least 1', {
-      nextStep: `The default is ${DEFAULT_JOBS}.`,
-    });
+    throw badRequest('--jobs must be a whole number, at least 1', `The default is ${DEFAULT_JOBS}.`);
   checkNames(folder, options);
   const results = volumes.map(emptyResult);
   const notices = noticesOf(folder);

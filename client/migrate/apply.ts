@@ -21,6 +21,9 @@ import type { Migration } from './formats/format.ts';
 import { type JournalState, readJournal } from './journal.ts';
 import { type MigrationScript, type MigrationStatement, scriptOf } from './script.ts';
 import { linesBetween } from './formats/source-file.ts';
+import { dependsOnOrder, watchRows } from './trials.ts';
+import { upEffectsOf } from './twins.ts';
+import { mayBeRefused, probeOf, runWithUnknownColumns } from './unknown-columns.ts';
 
 export interface ApplyHooks {
   /** Runs under the writer lock, before anything is changed. */
@@ -30,9 +33,13 @@ export interface ApplyHooks {
   readonly onNotice: (text: string) => void;
 }
 
-/** These limit one request. */
+type Step = MigrationStatement & { readonly isProbe?: boolean };
+
+/** These limit one request, which probes may double. */
 const MAX_BATCH_STATEMENTS = 500;
 const MAX_BATCH_CHARS = 1_000_000;
+/** A file may write thousands of strings in double quotes, and each note costs several requests. */
+const MAX_NOTED_STATEMENTS = 20;
 
 /** With the setting `concurrent_transactions`, BEGIN IMMEDIATE would not take the writer lock. */
 const BEGIN = 'BEGIN EXCLUSIVE';
@@ -51,7 +58,7 @@ export async function applyMigration(
   const script = scriptOf(folder.format, migration);
   const file = migration.file.path;
   const isEnforced = (script.foreignKeys ?? options.foreignKeys) === 'on';
-  await runStatements(connection, file, script.before);
+  await runStatements(connection, migration, script.before, hooks.onNotice);
   const [[[volumeEnforces] = []] = []] = await queryAll(forSmallResults(connection), [
     'PRAGMA foreign_keys',
     `PRAGMA foreign_keys = ${isEnforced ? 'ON' : 'OFF'}`,
@@ -62,12 +69,20 @@ export async function applyMigration(
   if (state.pending[0] !== migration || needsRecords(state)) return false;
   await hooks.onLocked?.();
 
+  const twins = state.twins.filter((twin) => twin.migration === migration);
+  for (const { other, error } of twins.filter(({ relation }) => relation === 'order')) {
+    const later = state.pending.slice(1, state.pending.indexOf(other) + 1).flatMap(upEffectsOf);
+    if (await dependsOnOrder(connection, upEffectsOf(migration), later)) throw error;
+    hooks.onNotice(`${file} has the same version as ${other.name}, and runs first.`);
+  }
+  const repeat = twins.find(({ relation }) => relation === 'repeat');
+  const hasChangedRows = await watchRows(connection, repeat ? upEffectsOf(migration) : []);
   const isChecked = !isEnforced && volumeEnforces === 1n && options.foreignKeys !== 'off';
   const check = new ForeignKeyCheck(connection, isChecked ? script.statements : []);
   await check.begin();
   await runAll(connection, creation(folder, state));
   for (const part of partsOf(script)) {
-    await check.watch(part, (statements) => runStatements(connection, file, statements));
+    await check.watch(part, (statements) => runStatements(connection, migration, statements, hooks.onNotice));
     const { added, mismatched } = await check.compare();
     if (added[0] !== undefined) throw violationError(file, added[0], script.foreignKeys === 'off');
     for (const table of mismatched)
@@ -75,6 +90,8 @@ export async function applyMigration(
         `${file}: a foreign key of table ${table} refers to no unique index, so writes to it will fail.`,
       );
   }
+  if (repeat && (await hasChangedRows())) throw repeat.error;
+  if (repeat) hooks.onNotice(`${file} repeats ${repeat.other.name}, and changes no existing row.`);
 
   hooks.onCommit?.();
   const record = folder.format.record(quoted(folder.journal), migration, state.columns, startedAtMs);
@@ -112,13 +129,37 @@ export async function recordDeclared(
 /** Runs statements of a file. An error names the line. */
 export async function runStatements(
   connection: SqlConnection,
-  file: string,
+  migration: Migration,
   statements: readonly MigrationStatement[],
+  onNotice: (text: string) => void,
 ): Promise<void> {
-  for (const batch of batchesOf(statements)) {
-    await runAll(connection, batch).catch((error: unknown) => {
-      throw inFile(error, file, error instanceof FailedStatement ? lineOf(error, batch) : null);
-    });
+  /** Returns the statement before which the batch has stopped, because its probe has failed. */
+  const run = async (batch: readonly Step[]): Promise<MigrationStatement | undefined> => {
+    try {
+      return void (await runAll(connection, batch));
+    } catch (error) {
+      if (!(error instanceof FailedStatement)) throw error;
+      if (batch[error.step]?.isProbe && /^SQLITE_ERROR/.test(error.code)) return batch[error.step + 1];
+      throw inFile(error, migration.file.path, lineOf(error, batch));
+    }
+  };
+  for (let [at, stops, limit] = [0, 0, MAX_BATCH_STATEMENTS]; at < statements.length; ) {
+    const [start, batch]: [number, Step[]] = [at, []];
+    for (let chars = 0; at < Math.min(start + limit, statements.length); at++) {
+      const statement = statements[at] as MigrationStatement;
+      chars += statement.sql.length;
+      if (at > start && chars > MAX_BATCH_CHARS) break;
+      const probe =
+        stops < MAX_NOTED_STATEMENTS || mayBeRefused(statement.sql) ? probeOf(statement.sql) : null;
+      batch.push(...(probe === null ? [] : [{ ...statement, sql: probe, isProbe: true }]), statement);
+    }
+    const stopped = await run(batch);
+    // The rest of a stopped batch was sent in vain, and the next statement is likely to stop too.
+    limit = stopped ? 1 : Math.min(2 * limit, MAX_BATCH_STATEMENTS);
+    if (stopped === undefined) continue;
+    await runWithUnknownColumns(connection, migration, stopped, () => run([stopped]), onNotice);
+    at = statements.indexOf(stopped, start) + 1;
+    stops += 1;
   }
 }
 
@@ -147,23 +188,6 @@ function creation({ format, journal }: MigrationFolder, { columns }: JournalStat
 async function commit(connection: SqlConnection, last: readonly (SqlStatement | string)[]): Promise<void> {
   if (connection.isAutocommit) throw new TidemarkError('TRANSACTION_LOST', 'the transaction was rolled back');
   await runAll(forSmallResults(connection), [...last, 'COMMIT']);
-}
-
-function* batchesOf(statements: readonly MigrationStatement[]): Generator<readonly MigrationStatement[]> {
-  let batch: MigrationStatement[] = [];
-  let chars = 0;
-  for (const statement of statements) {
-    if (
-      batch.length === MAX_BATCH_STATEMENTS ||
-      (batch.length > 0 && chars + statement.sql.length > MAX_BATCH_CHARS)
-    ) {
-      yield batch;
-      [batch, chars] = [[], 0];
-    }
-    batch.push(statement);
-    chars += statement.sql.length;
-  }
-  if (batch.length > 0) yield batch;
 }
 
 function lineOf({ step, offset }: FailedStatement, batch: readonly MigrationStatement[]): number | null {

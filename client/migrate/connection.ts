@@ -64,3 +64,11 @@ export async function runAll(
   );
   if (failure !== undefined) throw failure;
 }
+
+/** Like `runAll`, but returns the error if SQLite rejects a statement or its values. */
+export async function rejectionOf(...args: Parameters<typeof runAll>): Promise<FailedStatement | null> {
+  const error: unknown = await runAll(...args).catch((thrown: unknown) => thrown);
+  if (error instanceof FailedStatement && /^SQLITE_(?:ERROR|CONSTRAINT|MISMATCH)/.test(error.code))
+    return error;
+  return error === undefined ? null : Promise.reject(error);
+}

@@ -1,11 +1,10 @@
 /** Reads a folder of migrations, and recognizes the tool that wrote it. */
-import { TidemarkError } from '../../src/base/errors.ts';
 import { type Account, accountFor } from './accounting.ts';
 import type { FolderOptions } from './api.ts';
 import type { FormatName } from './formats/api.ts';
 import { DBMATE } from './formats/dbmate.ts';
 import { DRIZZLE_FILES, DRIZZLE_FOLDERS } from './formats/drizzle.ts';
-import { optionWith } from './formats/errors.ts';
+import { badRequest, optionWith } from './formats/errors.ts';
 import type { Format, Listing, Migration } from './formats/format.ts';
 import { GOLANG_MIGRATE } from './formats/golang-migrate.ts';
 import { GOOSE } from './formats/goose.ts';
@@ -37,9 +36,9 @@ export interface MigrationFolder extends Account {
 
 export async function readFolder(path: string, options: FolderOptions = {}): Promise<MigrationFolder> {
   const listing = await list(path, [options.ignore ?? []].flat());
-  const broken = listing.unreadable.find((one) => one.split('/').length <= 2 || /\.sql$/i.test(one));
+  const broken = listing.unreadable.find((one) => /^(?:v?\d|meta\b)|\.sql$/i.test(one));
   if (broken !== undefined)
-    throw bad(
+    throw badRequest(
       `cannot read ${listing.file(broken).path}: it is a broken link, a special file, or a folder without permission`,
       `Restore it, or pass ${optionWith('--ignore', broken)}.`,
     );
@@ -48,7 +47,7 @@ export async function readFolder(path: string, options: FolderOptions = {}): Pro
   if (found.length === 0) {
     const [stray] = accountFor(listing, format, found).ignored;
     const what = options.format === undefined ? 'migrations' : `migrations in the format ${format.name}`;
-    throw bad(
+    throw badRequest(
       `${path} has no ${what}${stray === undefined ? '' : `: ${stray} does not have the name and place of one`}`,
       'Name the folder of Drizzle, Prisma, dbmate, goose or golang-migrate, or one with files such as 001_users.sql.',
     );
@@ -61,7 +60,7 @@ export async function readFolder(path: string, options: FolderOptions = {}): Pro
   for (const migration of migrations) {
     const twin = byKey.get(migration.key);
     if (twin !== undefined) {
-      throw bad(
+      throw badRequest(
         `${twin.file.path} and ${migration.file.path} have the same version, ${migration.key}`,
         'Give the one that has not been applied a later version. If it is a copy, remove it or name it with --ignore.',
       );
@@ -73,13 +72,13 @@ export async function readFolder(path: string, options: FolderOptions = {}): Pro
     format,
     journal: options.journal ?? format.journal,
     migrations,
-    inversions: format.hasIndex ? [] : inversionsIn(migrations),
+    inversions: format.hasIndex ? [] : inversionsIn(format, migrations),
     ...accountFor(listing, format, migrations),
   };
 }
 
 /** Returns what the user should know about a folder, whatever the volumes lack. */
-export function noticesOf({ format, migrations, ignored }: MigrationFolder): string[] {
+export function noticesOf({ format, migrations, ignored, inversions }: MigrationFolder): string[] {
   const notices = ignored.map(
     (path) => `${path} is not a migration of the format ${format.name}, so it does not run.`,
   );
@@ -89,7 +88,7 @@ export function noticesOf({ format, migrations, ignored }: MigrationFolder): str
     notices.push(
       `${names[at]} runs before ${names[at + 1]}, but ${format.name} itself sorts names as text, and would run it later.`,
     );
-  return notices;
+  return [...notices, ...inversions.slice(0, 1).map(({ message }) => `${message}.`)];
 }
 
 /** Finds the migration that an option names: by its name, its file's name, its key or its number. */
@@ -107,7 +106,7 @@ export function findMigration(
       : migrations.filter(({ name }) => numberOf(name) === BigInt(text));
   if (found.length === 1) return found[0] as Migration;
   const examples = (found.length > 0 ? found : migrations.slice(-3)).map(({ name }) => name).join(', ');
-  throw bad(
+  throw badRequest(
     `${option} ${text} names ${found.length === 0 ? 'no migration' : 'several migrations'} in ${path}`,
     `Give a migration's name or number, such as ${examples}.`,
   );
@@ -117,18 +116,14 @@ function formatOf(path: string, listing: Listing, name: FormatName | undefined):
   const candidates = FORMATS.filter((format) => format.name === (name ?? format.name));
   const [first] = candidates;
   if (first === undefined)
-    throw bad(`there is no format '${name}'`, `Use one of ${FORMAT_NAMES.join(', ')}.`);
+    throw badRequest(`there is no format '${name}'`, `Use one of ${FORMAT_NAMES.join(', ')}.`);
   const recognized = candidates.filter((format) => format.recognizes(listing));
   const names = [...new Set(recognized.map((format) => format.name))];
   if (names.length > 1) {
-    throw bad(
+    throw badRequest(
       `${path} may belong to several tools: ${names.join(', ')}`,
       `Choose one, as in --format ${names[0]}.`,
     );
   }
   return recognized[0] ?? (name === undefined ? PLAIN : first);
-}
-
-function bad(message: string, nextStep: string): TidemarkError {
-  return new TidemarkError('BAD_REQUEST', message, { nextStep });
 }

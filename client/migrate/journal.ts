@@ -3,12 +3,12 @@ import { isInternalName, isSameName, quoted } from '../../compute-node/engine/sq
 import type { TidemarkError } from '../../src/base/errors.ts';
 import { isJournalTable } from '../../src/base/journal-tables.ts';
 import type { JournalOptions } from './api.ts';
-import { forSmallResults, queryAll, queryOne, type SqlConnection } from './connection.ts';
+import { forSmallResults, queryAll, queryOne, type Rows, type SqlConnection } from './connection.ts';
 import { refusal, toRunAnyway } from './formats/errors.ts';
 import { findMigration, type MigrationFolder } from './folder.ts';
 import type { JournalEntry, Migration } from './formats/format.ts';
 import { compareNames, numberOf, versionOf } from './formats/names.ts';
-import { twinRefusal } from './twins.ts';
+import { areIndependent, type Twin, twinsOf } from './twins.ts';
 
 export interface JournalState {
   /** The journal's columns. There are none if it does not exist. */
@@ -21,6 +21,8 @@ export interface JournalState {
   readonly pending: readonly Migration[];
   /** The keys of applied migrations that the folder lacks. */
   readonly unknown: readonly string[];
+  /** The twins of pending migrations. Only running them shows whether they do harm. */
+  readonly twins: readonly Twin[];
 }
 
 export async function readJournal(
@@ -61,9 +63,18 @@ export async function readJournal(
     .slice(assumedCount, to === undefined ? undefined : countUpTo('--to', to))
     .filter(isMissing);
   if (assumed.length > 0) await refuseEmptyVolume(connection, baseline);
-  refuseUnclearFolder(folder, applied, pending);
+  // What the volume has already passed does not count.
+  for (const { error, later } of folder.strays) if (later.every(isMissing)) throw error;
+  const twins = pending.flatMap((migration) => twinsOf(folder, migration, applied, pending));
+  for (const { relation, error } of twins) if (relation === 'copy' || relation === 'down') throw error;
+  for (const { first, second, message, isOrderOfTool } of folder.inversions) {
+    if (isOrderOfTool || first.isAllowed || second.isAllowed || applied.has(second)) continue;
+    if ((!pending.includes(first) && !pending.includes(second)) || areIndependent(first, second)) continue;
+    const advice = 'Rename the files that no volume has, so that all versions have the same form and length';
+    throw refusal(message, `${advice}, and dates begin with the year. ${toRunAnyway(first.name)}`);
+  }
   if (!options.allowOutOfOrder) refuseDoubtfulOrder(migrations, applied, unknown, pending);
-  return { columns, dirty, assumed, pending, unknown: unknown.map(({ key }) => key) };
+  return { columns, dirty, assumed, pending, twins, unknown: unknown.map(({ key }) => key) };
 }
 
 /** Throws if an option names no migration, so that a typing error is found before any volume is opened. */
@@ -129,27 +140,6 @@ function appliedOf(
   return applied;
 }
 
-/** Throws if it is unclear what the folder means. What the volume has already passed does not count. */
-function refuseUnclearFolder(
-  folder: MigrationFolder,
-  applied: ReadonlySet<Migration>,
-  pending: readonly Migration[],
-): void {
-  for (const { error, later } of folder.strays) if (!later.some((one) => applied.has(one))) throw error;
-  for (const migration of pending) {
-    const error = migration.isAllowed ? null : twinRefusal(folder, migration, applied, pending);
-    if (error !== null) throw error;
-  }
-  for (const { first, second, reading } of folder.inversions) {
-    if (first.isAllowed || second.isAllowed || applied.has(second)) continue;
-    if (!pending.includes(first) && !pending.includes(second)) continue;
-    throw refusal(
-      `${first.file.path} comes before ${second.file.path}, but read as ${reading}, their names have the opposite order`,
-      `Rename what is not applied, so that all versions have the same form and length, and dates begin with the year. ${toRunAnyway(first.name)}`,
-    );
-  }
-}
-
 /** Throws if a pending migration may be an applied one under a new name, or is older than an applied one. */
 function refuseDoubtfulOrder(
   migrations: readonly Migration[],
@@ -181,14 +171,8 @@ function refuseDoubtfulOrder(
 
 const OBJECTS = 'SELECT type, name, tbl_name FROM sqlite_schema';
 
-function objectsOf(
-  rows: readonly (readonly unknown[])[],
-): readonly Record<'type' | 'name' | 'table', string>[] {
-  return rows.map(([type, name, table]) => ({
-    type: String(type),
-    name: String(name),
-    table: String(table),
-  }));
+function objectsOf(rows: Rows): readonly Record<'type' | 'name' | 'table', string>[] {
+  return rows.map(([type, name, table]) => ({ type: `${type}`, name: `${name}`, table: `${table}` }));
 }
 
 /** Returns a refusal if something else has evidently migrated the volume. */

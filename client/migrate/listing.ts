@@ -2,7 +2,7 @@
 import { readdir, realpath, stat } from 'node:fs/promises';
 import { join, relative, resolve, sep } from 'node:path';
 import { fileError } from '../../src/adapters/file-errors.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
+import { badRequest } from './formats/errors.ts';
 import type { Listing } from './formats/format.ts';
 import { SourceFile } from './formats/source-file.ts';
 
@@ -43,13 +43,8 @@ export async function list(folder: string, ignore: readonly string[]): Promise<F
   await visit('', []).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'ENOENT' && error.code !== 'ENOTDIR')
       throw fileError(`cannot read ${folder}`, folder, error, 'name another folder');
-    throw new TidemarkError(
-      'BAD_REQUEST',
-      `${folder} ${error.code === 'ENOENT' ? 'does not exist' : 'is not a folder'}`,
-      {
-        nextStep: 'Name the folder that has the migrations first, and then the volumes.',
-      },
-    );
+    const nextStep = 'Name the folder that has the migrations first, and then the volumes.';
+    throw badRequest(`${folder} ${error.code === 'ENOENT' ? 'does not exist' : 'is not a folder'}`, nextStep);
   });
   const files = new Map<string, SourceFile>();
   const file = (path: string): SourceFile => {

@@ -1,13 +1,14 @@
 /** Finds the migrations whose names can be read in another order than the one in which they would run. */
-import type { Migration } from './formats/format.ts';
+import type { Format, Migration } from './formats/format.ts';
 import { digitsOf, numberOf } from './formats/names.ts';
 
 /** Two migrations in the order in which they would run. */
 export interface Inversion {
   readonly first: Migration;
   readonly second: Migration;
-  /** Completes "read as …". */
-  readonly reading: string;
+  readonly message: string;
+  /** True if the folder's own tool runs them in this order too. */
+  readonly isOrderOfTool: boolean;
 }
 
 /** Turns the digits of a version into text that sorts in its order, or into null if it cannot be read this way. */
@@ -39,7 +40,7 @@ const asNumbers: Reading = (digits) =>
     ? null
     : digits.map((part) => part.padStart(WIDTH, '0')).join('');
 
-export function inversionsIn(migrations: readonly Migration[]): readonly Inversion[] {
+export function inversionsIn(format: Format, migrations: readonly Migration[]): readonly Inversion[] {
   const numbers = new Set(migrations.map(({ name }) => numberOf(name)));
   // Prisma takes any name, even one with a stray character before its version.
   const versions = migrations.map(({ name }) => digitsOf(name.replace(/^[\W_]+/, '')));
@@ -59,10 +60,17 @@ export function inversionsIn(migrations: readonly Migration[]): readonly Inversi
     let latest: { readonly first: Migration; readonly key: string } | null = null;
     return migrations.flatMap((second, at) => {
       const key = read(versions[at] ?? []);
-      if (key === null) return [];
-      if (latest !== null && key < latest.key) return { first: latest.first, second, reading };
-      latest = { first: second, key };
-      return [];
+      if (key !== null && key >= (latest?.key ?? '')) latest = { first: second, key };
+      if (key === null || latest === null || latest.first === second) return [];
+      const { first } = latest;
+      const message = `${first.file.path} comes before ${second.file.path}, but read as ${reading}, their names have the opposite order`;
+      const isSorted = first.name < second.name && [first, second].every(({ name }) => /^\d/.test(name));
+      return {
+        first,
+        second,
+        message,
+        isOrderOfTool: format.sortsAsText ? isSorted : format.name !== 'plain',
+      };
     });
   });
 }

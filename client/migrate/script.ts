@@ -13,7 +13,7 @@ import {
   tokensOf,
   transactionEffect,
 } from '../../compute-node/engine/sql/api.ts';
-import { FileError } from './formats/errors.ts';
+import { FileError, fileRefusal } from './formats/errors.ts';
 import type { Format, Migration } from './formats/format.ts';
 import { checkMarkers } from './formats/markers.ts';
 import { linesBetween } from './formats/source-file.ts';
@@ -59,18 +59,13 @@ function readScript(format: Format, migration: Migration): MigrationScript {
   let [isOn, turnsOff] = [false, false];
   let openedOnLine: number | null = null;
   let beginsWithCommit: boolean | undefined;
-  for (const statement of statementsOf(format, migration)) {
+  for (const statement of statementsOf(format, migration, notices)) {
     const { sql, line } = statement;
     const effect = transactionEffect(sql);
     const pragma = pragmaOf(sql);
     if (effect === 'rollback') {
       const nextStep = 'Remove the statements that it undoes, or use SAVEPOINT and ROLLBACK TO.';
-      throw new FileError(
-        'MIGRATION_REFUSED',
-        { file: file.path, line },
-        'a migration cannot roll itself back',
-        nextStep,
-      );
+      throw fileRefusal(file.path, line, 'a migration cannot roll itself back', nextStep);
     }
     if (effect === 'begin' || effect === 'commit') {
       beginsWithCommit ??= effect === 'commit';
@@ -85,12 +80,8 @@ function readScript(format: Format, migration: Migration): MigrationScript {
   // A file that leaves its tool's transaction with a COMMIT opens another for the tool to end.
   if (openedOnLine !== null && !beginsWithCommit) {
     const nextStep = 'Check that the file is complete, and add the COMMIT.';
-    throw new FileError(
-      'BAD_REQUEST',
-      { file: file.path, line: openedOnLine },
-      'this BEGIN has no COMMIT',
-      nextStep,
-    );
+    const place = { file: file.path, line: openedOnLine };
+    throw new FileError('BAD_REQUEST', place, 'this BEGIN has no COMMIT', nextStep);
   }
   const turnsOn = statements.some(({ expectsForeignKeys }) => expectsForeignKeys);
   // With foreign keys on, the DROP TABLE of a rebuild would delete the rows that refer to the table.
@@ -113,20 +104,20 @@ function readScript(format: Format, migration: Migration): MigrationScript {
   return { before, statements, after, foreignKeys, notices };
 }
 
-function* statementsOf(format: Format, migration: Migration): Generator<MigrationStatement> {
+function* statementsOf(
+  format: Format,
+  migration: Migration,
+  notices: string[],
+): Generator<MigrationStatement> {
   const { file } = migration;
   if (!/\.sql(?:ite3?)?$/i.test(file.path)) {
-    throw new FileError(
-      'MIGRATION_REFUSED',
-      { file: file.path, line: null },
-      'this migration is a program, and Tidemark runs only SQL',
-      `Pass --to with the migration before it, and run this one yourself. Then pass --baseline ${parse(file.path).name}.`,
-    );
+    const nextStep = `Pass --to with the migration before it, and run this one yourself. Then pass --baseline ${parse(file.path).name}.`;
+    throw fileRefusal(file.path, null, 'this migration is a program, and Tidemark runs only SQL', nextStep);
   }
   const { text } = file;
   let [counted, line] = [0, 1];
   const sections = format.sectionsOf?.(file) ?? [{ at: 0, end: text.length }];
-  if (!migration.isAllowed) checkMarkers(format, migration, sections);
+  if (!migration.isAllowed) notices.push(...checkMarkers(format, migration, sections));
   for (const section of sections) {
     for (const { sql, at } of statementsIn(text.slice(section.at, section.end))) {
       line += linesBetween(text, counted, section.at + at);

@@ -10,51 +10,44 @@ import { isSameVersion, mayMeanDown, numberOf, subjectOf } from './formats/names
 import { endOfUpPart } from './formats/plain.ts';
 import { scriptOf } from './script.ts';
 
-interface Twin {
+export interface Twin {
+  readonly migration: Migration;
   readonly other: Migration;
-  readonly relation: keyof typeof REASONS;
+  /** The files themselves show the harm of `copy` and `down`. The others need a trial (trials.ts). */
+  readonly relation: 'copy' | 'down' | 'repeat' | 'order';
+  readonly error: TidemarkError;
 }
 
-const REASONS = { copy: 'may be a copy of', down: 'may undo', order: 'has the same version as' } as const;
 /** Matches what file managers, editors, merge tools and people add to the name of a copy. */
 const COPY_SUFFIX =
   /^(?:[ ~(].*|[-_.]+(?:(?:copy|kopie|copie|copia|bak|backup|old|orig|original|base|local|remote)[-_\d]*|sync-conflict.*|sql))$/i;
 /** A statement of these shapes adds nothing when it runs again. The last one is a command to a full-text index. */
 const REPEATABLE = /^INSERT\s+(?:OR\s+IGNORE\b|INTO\s+([^\s(]+)\s*\(\s*\1\s*[,)])/i;
 const SETS_CONSTANT = /^UPDATE\s+\S+\s+SET\s+[^\s=]+\s*=\s*(?:\d+|'[^']*'|NULL|TRUE|FALSE)\s*(?:WHERE\b|$)/i;
+const ADDS_ROWS = /^INSERT\s+INTO\b(?!.*\b(?:SELECT|CONFLICT)\b)/is;
+const SECTION_END = /--> statement-breakpoint|--\s*\+goose\s+StatementEnd.*/gi;
 const COPIES_COLUMNS = /\bSELECT\s+(?:\*|[\w\s,"`]+)\sFROM\s+\S+\s*$/i;
 
 /** The journal is read before each migration, but the folder's twins stay the same. */
 const twins = new WeakMap<Migration, readonly Twin[]>();
+const effects = new WeakMap<Migration, readonly Effect[]>();
 
-/** Returns the refusal of a pending migration that has a twin, or null. */
-export function twinRefusal(
+/** Returns the twins that stand against a pending migration. */
+export function twinsOf(
   folder: MigrationFolder,
   migration: Migration,
   applied: ReadonlySet<Migration>,
   pending: readonly Migration[],
-): TidemarkError | null {
-  const all = twins.get(migration) ?? twinsOf(folder, migration);
+): readonly Twin[] {
+  const all = twins.get(migration) ?? findTwins(folder, migration);
   twins.set(migration, all);
-  const twin = all.find(({ other, relation }) => {
+  return all.filter(({ other, relation }) => {
     if (relation === 'down') return true;
     if (other.isAllowed && (relation === 'order' || isOriginal(folder, migration, other))) return false;
     // After the other one has run, only one order is left. Of two pending copies, the refusal names the copy.
     if (relation === 'order') return pending.includes(other);
     return isOriginal(folder, other, migration) || applied.has(other);
   });
-  if (twin === undefined) return null;
-  const { file, name } = migration;
-  const message = `${file.path} ${REASONS[twin.relation]} ${twin.other.file.path}`;
-  if (twin.relation === 'order')
-    return refusal(
-      `${message}, and the result may depend on their order`,
-      `Rename the one that must run second, so that it has a later version. ${toRunAnyway(name)}`,
-    );
-  return refusal(
-    message,
-    `If so, remove it or pass ${optionWith('--ignore', relative(folder.path, file.path))}. ${toRunAnyway(name)}`,
-  );
 }
 
 function isOriginal({ migrations }: MigrationFolder, one: Migration, copy: Migration): boolean {
@@ -62,69 +55,78 @@ function isOriginal({ migrations }: MigrationFolder, one: Migration, copy: Migra
   return copy.name.startsWith(one.name) || migrations.indexOf(one) < migrations.indexOf(copy);
 }
 
-function twinsOf({ format, migrations }: MigrationFolder, migration: Migration): readonly Twin[] {
+function findTwins({ path, format, migrations }: MigrationFolder, migration: Migration): readonly Twin[] {
   const { name, file } = migration;
-  const { statements } = scriptOf(format, migration);
-  if (statements.length === 0) return [];
-  let effects: readonly Effect[] | undefined;
-  const own = (): readonly Effect[] => {
-    effects ??= effectsOf(statements.map(({ sql }) => sql).join('\n;'));
-    return effects;
-  };
+  if (migration.isAllowed || scriptOf(format, migration).statements.length === 0) return [];
+  const own = (): readonly Effect[] => upEffectsOf(migration);
   const subject = subjectOf(name);
   const title = /[a-z]{2}.*/i.exec(name)?.[0] ?? name;
   const mayUndo = !format.hasIndex && subject.some(mayMeanDown);
-  const undoesAll = (done: readonly Effect[]): boolean =>
-    own().length > 0 && own().every((one) => undoes(one, done));
+  const addsRowsAgain = (one: Effect): boolean =>
+    ADDS_ROWS.test(one.sql) &&
+    !REPEATABLE.test(one.sql) &&
+    !migrations.flatMap(upEffectsOf).some((later) => destroys(later) && later.table === one.table);
   const relationTo = (other: Migration): Twin['relation'] | null => {
     const sharesVersion = !format.hasIndex && isSameVersion(other.name, name);
-    if (file.fingerprint === other.file.fingerprint)
-      return sharesVersion || isHarmfulTwice(own(), subjectOf(other.name).join() === subject.join())
-        ? 'copy'
-        : null;
+    const sharesSubject = (): boolean => subjectOf(other.name).join() === subject.join();
+    const undoesAll = (): boolean =>
+      own().length > 0 && own().every((one) => undoes(one, upEffectsOf(other)));
+    const isEqual = file.fingerprint === other.file.fingerprint;
+    const suffix = name.startsWith(other.name) ? name.slice(other.name.length) : '';
+    if (sharesVersion && (isEqual || COPY_SUFFIX.test(suffix))) return 'copy';
     // A file that was renumbered often has its new number in a comment.
-    if (
-      other.name.endsWith(title) &&
-      withoutCommentLines(other) === withoutCommentLines(migration) &&
-      isHarmfulTwice(own(), false)
-    )
-      return 'copy';
-    if (mayUndo) {
+    const isRenumbered =
+      other.name.endsWith(title) && withoutCommentLines(other) === withoutCommentLines(migration);
+    if ((isEqual || isRenumbered) && mayHarmTwice(own(), isEqual && sharesSubject()))
+      return own().some(addsRowsAgain) ? 'copy' : 'repeat';
+    if (mayUndo && !isEqual) {
       const isPair = isNamedAsDownOf(name, other.name, mayMeanDown);
-      const isSameNumber = numberOf(other.name) === numberOf(name);
-      if (isPair && (isSameNumber || (subject.at(-1) === 'down' && own().some(destroys)))) return 'down';
-      if (
-        subject.at(-1) === 'down' &&
-        !own().some(({ target }) => target.includes('down')) &&
-        undoesAll(upEffectsOf(other))
-      )
+      const isLoneDown = format.name === 'plain' && hasDownWord(name) && !hasDownWord(other.name);
+      if (numberOf(other.name) === numberOf(name) && (isPair || (isLoneDown && own().some(destroys))))
         return 'down';
-      if (
-        format.name === 'plain' &&
-        isSameNumber &&
-        hasDownWord(name) &&
-        !hasDownWord(other.name) &&
-        own().some(destroys)
-      )
-        return 'down';
+      const isAboutOther = subject.slice(-2, -1).every((word) => subjectOf(other.name).includes(word));
+      const isReverse = isAboutOther && undoesAll() && !own().some(({ target }) => target.includes('down'));
+      if (subject.at(-1) === 'down' && ((isPair && own().some(destroys)) || isReverse)) return 'down';
     }
-    const isLonger = name.startsWith(other.name);
-    if (isLonger && sharesVersion && COPY_SUFFIX.test(name.slice(other.name.length))) return 'copy';
-    if (!sharesVersion) return null;
+    if (!sharesVersion || own().length === 0) return null;
     const theirs = upEffectsOf(other);
-    const rewrites = (effect: Effect): boolean =>
-      destroys(effect) &&
-      theirs.some((one) => (writesRows(one) || effect.verb === 'DROP') && one.names.has(effect.target));
-    if (own().length > 0 && own().every((one) => theirs.some(({ sql }) => sql.trim() === one.sql.trim())))
-      return 'copy';
-    if (undoesAll(theirs)) return 'down';
-    if (!own().some(rewrites)) return null;
-    return isLonger || subjectOf(other.name).join() === subject.join() ? 'copy' : 'order';
+    if (own().every((one) => theirs.some(({ sql }) => sql.trim() === one.sql.trim()))) return 'repeat';
+    if (undoesAll()) return 'down';
+    if ((suffix !== '' || sharesSubject()) && rewrites(own(), theirs)) return 'repeat';
+    return rewrites(own(), theirs) || rewrites(theirs, own()) ? 'order' : null;
   };
   return migrations.flatMap((other) => {
     const relation = other === migration ? null : relationTo(other);
-    return relation === null ? [] : { other, relation };
+    if (relation === null) return [];
+    const [reason, advice] =
+      relation === 'order'
+        ? [
+            `and ${other.file.path} have one version, and the results depend on their order`,
+            'If no volume has them yet, give the one that must run second a later version',
+          ]
+        : [
+            `may ${relation === 'down' ? 'undo' : 'be a copy of'} ${other.file.path}`,
+            `If so, remove it or pass ${optionWith('--ignore', relative(path, file.path))}`,
+          ];
+    const error = refusal(`${file.path} ${reason}`, `${advice}. ${toRunAnyway(name)}`);
+    return { migration, other, relation, error };
   });
+}
+
+/** Returns true if one of `effects` updates, deletes or drops what one of `others` uses. */
+function rewrites(effects: readonly Effect[], others: readonly Effect[]): boolean {
+  const meets = ({ verb, target, changed }: Effect, one: Effect): boolean =>
+    (writesRows(one) || verb === 'DROP') &&
+    one.names.has(target) &&
+    (one.verb !== 'UPDATE' || changed.some((column) => one.names.has(column)));
+  return effects.some((effect) => destroys(effect) && others.some((one) => meets(effect, one)));
+}
+
+/** Returns true if neither migration names anything that the other one changes. */
+export function areIndependent(a: Migration, b: Migration): boolean {
+  return !upEffectsOf(a).some((x) =>
+    upEffectsOf(b).some((y) => x.names.has(y.target) || y.names.has(x.target)),
+  );
 }
 
 function withoutCommentLines({ file }: Migration): string {
@@ -134,12 +136,15 @@ function withoutCommentLines({ file }: Migration): string {
     .trim();
 }
 
-function upEffectsOf({ file: { lenientText } }: Migration): readonly Effect[] {
-  return effectsOf(lenientText.slice(0, endOfUpPart(lenientText)));
+export function upEffectsOf(migration: Migration): readonly Effect[] {
+  const read = (text: string): readonly Effect[] =>
+    effectsOf(text.slice(0, endOfUpPart(text)).replace(SECTION_END, '$&\n;'));
+  if (!effects.has(migration)) effects.set(migration, read(migration.file.lenientText));
+  return effects.get(migration) ?? [];
 }
 
 /** Folders rightly repeat files that define a view, rebuild a table unchanged, or empty a cache. */
-function isHarmfulTwice(effects: readonly Effect[], hasSameSubject: boolean): boolean {
+function mayHarmTwice(effects: readonly Effect[], hasSameSubject: boolean): boolean {
   const dropped = effects.filter(({ sql }) => /^DROP\s+TABLE/i.test(sql));
   const copies = effects.filter(
     ({ verb, sql, names }) =>

@@ -60,7 +60,8 @@ export class UnreliableVolume {
       try {
         rows = this.#database.rows(sql, args);
       } catch (thrown) {
-        const error = { code: 'SQLITE_ERROR', extendedCode: null, message: String(thrown), offset: null };
+        const message = (thrown as Error).message.replace(`: ${sql.slice(0, 200)}`, '');
+        const error = { code: 'SQLITE_ERROR', extendedCode: null, message, offset: null };
         return yield { kind: 'step-error', step, error };
       }
       lose('lose the answer to a commit');

@@ -1,7 +1,7 @@
 /** Drizzle's two layouts: files that `meta/_journal.json` lists, and from version 1 on, a subfolder for each migration. */
 import * as v from 'valibot';
-import { TidemarkError } from '../../../src/base/errors.ts';
 import { commentsIn } from './comments.ts';
+import { badRequest } from './errors.ts';
 import {
   type Format,
   type JournalEntry,
@@ -34,11 +34,7 @@ export const DRIZZLE_FILES: Format = {
   migrationsIn: (listing) =>
     indexOf(listing)
       .filter(({ tag }) => !listing.isIgnored(`${tag}.sql`))
-      .map(({ tag, when }) => ({
-        name: tag,
-        key: String(when),
-        file: listing.file(`${tag}.sql`),
-      })),
+      .map(({ tag, when }) => ({ name: tag, key: String(when), file: listing.file(`${tag}.sql`) })),
   entriesOf: (rows) => rows.map((row) => entryOf(row, String(row.created_at))),
   create: (table) => [
     `CREATE TABLE ${table} (\n\t\t\tid SERIAL PRIMARY KEY,\n\t\t\thash text NOT NULL,\n\t\t\tcreated_at numeric\n\t\t)`,
@@ -130,13 +126,7 @@ function indexOf(listing: Listing): v.InferOutput<typeof INDEX_CONTENTS>['entrie
   try {
     return v.parse(INDEX_CONTENTS, JSON.parse(text)).entries;
   } catch (cause) {
-    throw new TidemarkError(
-      'BAD_REQUEST',
-      `${path} is not Drizzle's list of migrations: ${(cause as Error).message}`,
-      {
-        cause,
-        nextStep: 'Repair the file. A merge in Git may have left conflict markers in it.',
-      },
-    );
+    const nextStep = 'Repair the file. A merge in Git may have left conflict markers in it.';
+    throw badRequest(`${path} is not Drizzle's list of migrations: ${(cause as Error).message}`, nextStep);
   }
 }

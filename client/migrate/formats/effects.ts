@@ -14,6 +14,10 @@ export interface Effect {
   readonly verb: string;
   /** The object or the column that the statement changes. All names are in lower case. */
   readonly target: string;
+  /** The same, except that a column is replaced by its table. */
+  readonly table: string;
+  /** The columns that an UPDATE may set. For other statements, it has the target. */
+  readonly changed: readonly string[];
   readonly names: ReadonlySet<string>;
 }
 
@@ -27,10 +31,19 @@ export function effectsOf(script: string): readonly Effect[] {
     if (!/^(?:CREATE|ALTER|DROP|INSERT|REPLACE|UPDATE|DELETE)$/.test(verb)) return [];
     const tokens = tokensOf(sql);
     const words = tokens.map(keywordOf);
+    const nameAfter = (word: string): string =>
+      foldName(
+        tokens.find((_, at) => at > words.indexOf(word) && !BEFORE_TARGET.test(words[at] ?? ''))?.text ?? '',
+      );
+    const table = nameAfter(verb);
     if (verb === 'ALTER') verb = words.find((word) => word === 'ADD' || word === 'DROP') ?? verb;
-    const target = tokens.slice(words.indexOf(verb) + 1).find((one) => !BEFORE_TARGET.test(keywordOf(one)));
-    const names = new Set([...namesIn(tokens)].map(foldName));
-    return { sql, verb: verb === 'ADD' ? 'CREATE' : verb, target: foldName(target?.text ?? ''), names };
+    const [target, names] = [nameAfter(verb), new Set(namesIn(tokens).map(foldName))];
+    const set = tokens.filter((_, at) => words[at + 1] === '=' && /^(?:SET|,)$/.test(words[at - 1] ?? ''));
+    const columns = /(?:SET|,)\s*\([^()]*\)\s*=/i.test(sql)
+      ? [...names]
+      : set.map(({ text }) => foldName(text));
+    const changed = verb === 'UPDATE' ? columns : [target];
+    return { sql, verb: verb === 'ADD' ? 'CREATE' : verb, target, table, changed, names };
   });
 }
 
@@ -46,4 +59,24 @@ export function destroys({ verb }: Effect): boolean {
 export function undoes(effect: Effect | undefined, earlier: readonly Effect[]): boolean {
   const opposite = effect?.verb === 'DROP' ? 'CREATE' : effect?.verb === 'DELETE' ? 'INSERT' : null;
   return earlier.some(({ verb, target }) => verb === opposite && target === effect?.target);
+}
+
+/** Returns true if a later statement changes what an earlier one has changed, unless that only served another. */
+export function reverses(later: readonly Effect[], earlier: readonly Effect[]): boolean {
+  const serves = ({ target, table }: Effect, old: Effect): boolean => {
+    if (!old.names.has(target)) return false;
+    if (old.table !== table) return writesRows(old) || (old.names.has('table') && old.names.has('select'));
+    return (
+      /^CREATE\s+TEMP/i.test(old.sql) || (old.verb === 'UPDATE' && ![table, ...old.changed].includes(target))
+    );
+  };
+  const meets = (one: Effect, old: Effect): boolean => {
+    if (old.verb === 'CREATE') return one.verb === 'DROP' && [old.target, old.table].includes(one.target);
+    const key = /\bWHERE\b[^']*(?:[^!<>]=|IN\s*\()\s*('[^']*')/i.exec(one.sql)?.[1];
+    if (old.verb === 'INSERT' && key !== undefined && !old.sql.includes(key)) return false;
+    return old.names.has(one.table) && old.changed.some((name) => one.names.has(name));
+  };
+  return later.some(
+    (one) => earlier.some((old) => meets(one, old)) && !earlier.some((old) => serves(one, old)),
+  );
 }

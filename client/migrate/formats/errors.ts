@@ -13,18 +13,25 @@ export class FileError extends TidemarkError {
   readonly reason: string;
 
   constructor(code: ErrorCode, place: Place, reason: string, nextStep: string, cause?: unknown) {
-    super(code, `${placeText(place)}: ${reason}`, { nextStep, cause });
+    super(code, `${place.file}${place.line === null ? '' : `:${place.line}`}: ${reason}`, {
+      nextStep,
+      cause,
+    });
     this.place = place;
     this.reason = reason;
   }
 }
 
-export function placeText({ file, line }: Place): string {
-  return line === null ? file : `${file}:${line}`;
-}
-
 export function refusal(message: string, nextStep: string): TidemarkError {
   return new TidemarkError('MIGRATION_REFUSED', message, { nextStep });
+}
+
+export function fileRefusal(file: string, line: number | null, reason: string, nextStep: string): FileError {
+  return new FileError('MIGRATION_REFUSED', { file, line }, reason, nextStep);
+}
+
+export function badRequest(message: string, nextStep: string): TidemarkError {
+  return new TidemarkError('BAD_REQUEST', message, { nextStep });
 }
 
 /** Writes an option so that it can be pasted into a shell. */
@@ -34,4 +41,8 @@ export function optionWith(option: string, value: string): string {
 
 export function toRunAnyway(migration: string): string {
   return `To run it as it is, pass ${optionWith('--allow-unclear', migration)}.`;
+}
+
+export function afterEdit(migration: string): string {
+  return `A volume that has the old text then needs ${optionWith('--allow-changed', migration)}. ${toRunAnyway(migration)}`;
 }

@@ -1,7 +1,9 @@
 /** Defines what Tidemark must know of a migration tool: how it lays out its folder, and how it keeps its journal. */
 import type { SqlStatement } from '../../../compute-node/dump/sql-client.ts';
 import type { SqlValue } from '../../../compute-node/engine/api.ts';
+import { isBlank } from '../../../compute-node/engine/sql/api.ts';
 import type { FormatName, Resolution } from './api.ts';
+import { FileError } from './errors.ts';
 import { compare, compareNames, numberOf } from './names.ts';
 import type { SourceFile } from './source-file.ts';
 
@@ -110,21 +112,18 @@ export function hasFileWith({ paths, file }: Listing, pattern: RegExp): boolean 
   return paths.some((path) => /^\d[^/]*\.sql$/i.test(path) && pattern.test(file(path).text));
 }
 
-/**
- * Splits a text at its markers, and returns the parts that run. `isUpAfter` says whether the text after a marker
- * does, given whether the text before it did.
- */
-export function sectionsBetween(
-  text: string,
-  markers: RegExp,
-  isUpAtFirst: boolean,
-  isUpAfter: (marker: RegExpMatchArray, wasUp: boolean) => boolean,
-): Section[] {
+/** Returns the parts of a file that run. The first group of `markers` is "up", "down", or a word that only ends a part. */
+export function upSections({ path, text }: SourceFile, up: RegExp, markers: RegExp, line: string): Section[] {
+  if (!up.test(text) || !isBlank(text.slice(0, text.search(up)))) {
+    const reason = `the file does not begin with the line "${line}"`;
+    const place = { file: path, line: null };
+    throw new FileError('BAD_REQUEST', place, reason, 'Put that line before its statements.');
+  }
   const sections: Section[] = [];
-  let [at, isUp] = [0, isUpAtFirst];
-  for (const marker of text.matchAll(markers)) {
-    if (isUp) sections.push({ at, end: marker.index });
-    [at, isUp] = [marker.index + marker[0].length, isUpAfter(marker, isUp)];
+  let [at, isUp] = [0, false];
+  for (const { 0: marker, 1: word = '', index } of text.matchAll(markers)) {
+    if (isUp) sections.push({ at, end: index });
+    [at, isUp] = [index + marker.length, isUp ? !/^down$/i.test(word) : /^up$/i.test(word)];
   }
   return isUp ? [...sections, { at, end: text.length }] : sections;
 }

@@ -1,7 +1,6 @@
 /** goose: numbered files with annotations, and a journal to which every step up or down adds a row. */
-import { isBlank } from '../../../compute-node/engine/sql/api.ts';
-import { FileError } from './errors.ts';
-import { type Format, hasFileWith, numberedMigrations, sectionsBetween } from './format.ts';
+import { fileRefusal } from './errors.ts';
+import { type Format, hasFileWith, numberedMigrations, upSections } from './format.ts';
 
 const UP = /^[ \t]*--[ \t]*\+goose[ \t]+up\b/im;
 const SUBSTITUTION = /^[ \t]*--[ \t]*\+goose[ \t]+envsub[ \t]+on\b/im;
@@ -17,25 +16,10 @@ export const GOOSE: Format = {
   recognizes: (listing) => hasFileWith(listing, UP),
   // goose itself takes no file with the number 0, which stands for the empty database.
   migrationsIn: (listing) => numberedMigrations(listing, /^(0*[1-9][^/]*)(?:\.sql|(?<!_test)\.go)$/),
-  sectionsOf: ({ path, text }) => {
-    const place = { file: path, line: null };
-    const up = text.search(UP);
-    if (up < 0 || !isBlank(text.slice(0, up))) {
-      const reason = 'the file does not begin with the line "-- +goose Up"';
-      throw new FileError('BAD_REQUEST', place, reason, 'Put that line before its statements.');
-    }
-    if (SUBSTITUTION.test(text)) {
-      const reason = 'the file substitutes environment variables, which only goose does';
-      throw new FileError(
-        'MIGRATION_REFUSED',
-        place,
-        reason,
-        'Write the values into the file, or run it with goose.',
-      );
-    }
-    return sectionsBetween(text, MARKERS, false, ([, word = ''], wasUp) =>
-      /^statementend$/i.test(word) ? wasUp : /^up$/i.test(word),
-    );
+  sectionsOf: (file) => {
+    if (!SUBSTITUTION.test(file.text)) return upSections(file, UP, MARKERS, '-- +goose Up');
+    const reason = 'the file substitutes environment variables, which only goose does';
+    throw fileRefusal(file.path, null, reason, 'Write the values into the file, or run it with goose.');
   },
   entriesOf: (rows) => {
     const isApplied = new Map(rows.map((row) => [String(row.version_id), Boolean(row.is_applied)]));

@@ -1,15 +1,15 @@
 /**
  * Accounts for the comments that resemble a marker, in every format.
  *
- * A format's own markers decide which sections of a file run. A comment that would decide otherwise if it were a
- * marker makes the file unclear. It may be mistyped, or belong to another tool.
+ * A format's own markers decide which sections of a file run. A mistyped marker, or another tool's, stops the command.
+ * Any other comment does so only if the statements after it reverse those before it.
  */
 import { isBlank } from '../../../compute-node/engine/sql/api.ts';
 import { type Comment, commentsIn } from './comments.ts';
-import { destroys, effectsOf, undoes } from './effects.ts';
-import { FileError, toRunAnyway } from './errors.ts';
+import { destroys, effectsOf, reverses, undoes } from './effects.ts';
+import { afterEdit, fileRefusal } from './errors.ts';
 import type { Format, Migration, Section } from './format.ts';
-import { mayMeanDown, resembles, wordsOf } from './names.ts';
+import { mayMeanDown, numberOf, resembles, wordsOf } from './names.ts';
 import { linesBetween } from './source-file.ts';
 
 /** The markers of sql-migrate, goose, dbmate, Play, MyBatis and tern. */
@@ -19,10 +19,14 @@ const UP_OF_A_TOOL = /^--[-\s]*(?:\+migrate\s+|\+goose\s+|migrate:)up\b/i;
 const OTHER_ANNOTATION = /^(?:statement(?:begin|end)|notransaction|envsub(?:on|off))/;
 const TOOLS = ['migrate', 'goose', 'dbmate'];
 const FILLER =
-  /^(?:migrations?|script|section|part|steps?|sql|statements?|begin|start|here|below|changes|notransaction|\d+)$/;
+  /^(?:migrations?|script|section|part|steps?|sql|statements?|begin|start|here|below|changes|for|notransaction|\d+)$/;
 const HAS_SQL =
   /\b(?:(?:CREATE|ALTER|DROP) (?:TABLE|INDEX|UNIQUE|VIEW|TRIGGER)|INSERT INTO|DELETE FROM|UPDATE \S+ SET)\b.*;/i;
 const NEXT_COMMENT_IS_SQL = /^\s*(?:--|\/\*)\s*(?:CREATE|ALTER|DROP|INSERT|DELETE|UPDATE)\b.*;/i;
+const BARE_DOWN = /^--\W*(?:down|undo|rollback)(?: migration)?\W*$/i;
+const BEGINS_WITH_DOWN = /^\W*(?:down|undo|rollback)\b/i;
+const ABOUT_THE_FILE = /\bto (?:undo|rever|roll|down)|\b(?:undo|revert|roll|back).*\b(?:this|above)/i;
+const TITLE = /^\W*(?:down|undo|rollback)(?: (?:migration|script|section|sql)\b|\s*[:(]| -)/i;
 
 interface Likeness {
   readonly direction: 'up' | 'down' | 'unknown';
@@ -30,12 +34,16 @@ interface Likeness {
   readonly form: 'annotation' | 'heading' | 'sentence';
 }
 
-/** Throws a FileError if the file may be meant to run other sections than these. */
-export function checkMarkers(format: Format, { name, file }: Migration, sections: readonly Section[]): void {
+/** Throws a FileError if the file may be meant to run other sections than these. Returns notices. */
+export function checkMarkers(
+  format: Format,
+  { name, file }: Migration,
+  sections: readonly Section[],
+): string[] {
   const { path, text } = file;
+  const lineAt = (at: number): number => 1 + linesBetween(text, 0, at);
   const refuse = (at: number, reason: string, advice: string): never => {
-    const place = { file: path, line: 1 + linesBetween(text, 0, at) };
-    throw new FileError('MIGRATION_REFUSED', place, reason, `${advice} ${toRunAnyway(name)}`);
+    throw fileRefusal(path, lineAt(at), reason, `${advice} ${afterEdit(name)}`);
   };
   const upSql = (from: number, to = text.length): string =>
     sections.map(({ at, end }) => text.slice(Math.max(at, from), Math.min(end, to))).join('\n;');
@@ -46,6 +54,7 @@ export function checkMarkers(format: Format, { name, file }: Migration, sections
     up === undefined
       ? `If they undo it, remove them: the format ${format.name} runs the whole file.`
       : `If they undo it, mark the two parts with the lines "${up}" and "${down}".`;
+  const notices: string[] = [];
   let lastUp: Comment | null = null;
 
   const mayEndUpPart = (comment: Comment, { direction, form }: Likeness): boolean => {
@@ -54,24 +63,25 @@ export function checkMarkers(format: Format, { name, file }: Migration, sections
     const after = upSql(comment.end);
     if (isBlank(after.replace(/\b(?:COMMIT|END|PRAGMA)\b[^;\n]*;/gi, ''))) return false;
     if (form === 'annotation') return true;
-    const before = upSql(0, comment.at);
-    if (isBlank(before))
-      return (
-        form === 'heading' &&
-        format.name === 'plain' &&
-        comment.text.startsWith('--') &&
-        !NEXT_COMMENT_IS_SQL.test(after)
-      );
-    if (form === 'heading' && !NEXT_COMMENT_IS_SQL.test(after)) return true;
-    const awaitsDown = format.name === 'plain' && lastUp !== null;
-    if (awaitsDown && /^\W*(?:down|undo|rollback)\b/i.test(comment.text)) return true;
-    const [next] = effectsOf(after);
-    const isTitle = /^\W*(?:down|undo|rollback)(?: (?:migration|script|section|sql)\b|\s*[:(]| -)/i.test(
-      comment.text,
-    );
-    if (isTitle && form === 'sentence' && next !== undefined && (destroys(next) || next.verb === 'ALTER'))
-      return true;
-    return undoes(next, effectsOf(before));
+    const [before, rest] = [effectsOf(upSql(0, comment.at)), effectsOf(after)];
+    const cited = /(\d+)\W*$/.exec(comment.text)?.[1];
+    const citesAnother = cited !== undefined && BigInt(cited) !== numberOf(name);
+    const isHeading = form === 'heading' && !citesAnother && !NEXT_COMMENT_IS_SQL.test(after);
+    const mayUndo = rest[0] !== undefined && (destroys(rest[0]) || rest[0].verb === 'ALTER');
+    const isTitle = form === 'sentence' && mayUndo && TITLE.test(comment.text);
+    const saysDown = isHeading && wordsOf(comment.text).some((word) => resembles(word, 'down'));
+    const followsUp = !isBlank(upSql(0, comment.at));
+    // In a plain file, these are the format's own markers, mistyped or incomplete.
+    const isAwaited = lastUp !== null && (saysDown || (followsUp && BEGINS_WITH_DOWN.test(comment.text)));
+    if (format.name === 'plain' && (isAwaited || (isHeading && BARE_DOWN.test(comment.text)))) return true;
+    if (saysDown && followsUp && mayUndo) return true;
+    const isSuspect = isHeading || isTitle || undoes(rest[0], before);
+    const notice = `${path}:${lineAt(comment.at)}: this comment is no marker, so the statements after it run.`;
+    if (isSuspect || citesAnother) notices.push(notice);
+    if (!isSuspect || !reverses(rest, before)) return false;
+    if (isHeading || isTitle || ABOUT_THE_FILE.test(comment.text)) return true;
+    // Any other prose counts only if the file would leave nothing behind.
+    return rest.every(destroys) && before.every(({ names }) => rest.some(({ target }) => names.has(target)));
   };
 
   for (const comment of commentsIn(text)) {
@@ -96,40 +106,31 @@ export function checkMarkers(format: Format, { name, file }: Migration, sections
       lastUp = null;
       continue;
     }
+    const doubt = `it is unclear whether the statements after ${shown} belong to the migration, or undo it`;
     if (mayEndUpPart(comment, likeness))
-      refuse(
-        comment.at,
-        `it is unclear whether the statements after ${shown} belong to the migration, or undo it`,
-        `${ifUndoing} Otherwise correct or reword the comment.`,
-      );
+      refuse(comment.at, doubt, `${ifUndoing} Otherwise reword the comment.`);
     if (direction !== 'up') continue;
     lastUp = comment;
     if (form !== 'annotation') continue;
     if (HAS_SQL.test(comment.text))
       refuse(comment.at, "a statement on a marker's line would not run", 'Move it to the next line.');
     // Without its marker, the folder of a tool would get the journal of plain files.
-    if (
-      format.name === 'plain' &&
-      !UP_OF_A_TOOL.test(comment.text) &&
-      /^--\s*(?:\+goose|migrate:)/.test(text.slice(upEnd))
-    )
-      refuse(
-        comment.at,
-        `${shown} is not a marker`,
-        'Write "-- migrate:up" for dbmate, or "-- +goose Up" for goose.',
-      );
+    const isOfTool = format.name === 'plain' && /^--\s*(?:\+goose|migrate:)/.test(text.slice(upEnd));
+    const advice = 'Write "-- migrate:up" or "-- +goose Up". If a volume has the file, pass --format plain.';
+    if (isOfTool && !UP_OF_A_TOOL.test(comment.text)) refuse(comment.at, `${shown} is not a marker`, advice);
   }
 
   // dbmate requires the marker, but its early releases did not.
-  if (format.name !== 'dbmate' || upEnd < text.length) return;
+  if (format.name !== 'dbmate' || upEnd < text.length) return notices;
   const effects = effectsOf(upSql(0));
   const last = effects.at(-1);
-  if (last?.verb === 'DROP' && undoes(last, effects))
+  if (last?.verb === 'DROP' && undoes(last, effects) && reverses([last], effects.slice(0, -1)))
     refuse(
       text.lastIndexOf(last.sql),
       `the file drops what it has created, and lacks the line "${down}"`,
       'Put that line before the statements that undo the migration, or at the end.',
     );
+  return notices;
 }
 
 function likenessOf({ text, isBetweenStatements }: Comment): Likeness | null {
@@ -158,11 +159,9 @@ function likenessOf({ text, isBetweenStatements }: Comment): Likeness | null {
   const core = words.filter((word) => !FILLER.test(word) && !isTool(word));
   if (core.length === 0) return null;
   if (core.every(isUp)) return { direction: 'up', form: 'heading' };
-  if (
-    core.every(mayMeanDown) ||
-    resembles(words.join(''), 'migratedown') ||
-    resembles(words.join(''), 'goosedown')
-  )
+  if (TOOLS.some((tool) => resembles(words.join(''), `${tool}down`)))
+    return { direction: 'down', form: 'annotation' };
+  if (core.every(mayMeanDown) && !/^\W*(?:[a-z].*\.$|[Tt]ear)/.test(text))
     return { direction: 'down', form: 'heading' };
   const namesUndoing = core.some((word) => /^(?:undo|revert|rollback|downgrade)$/.test(word));
   return namesUndoing || core.slice(0, 3).some(mayMeanDown) || resembles(core.join(''), 'down')

@@ -35,6 +35,7 @@ export async function readPending(
     return [{ sql, line: 1 }, ...script.before, ...script.statements, ...script.after].map((one) => ({
       ...one,
       file: migration.file.path,
+      isRepeated: journal.twins.some((twin) => twin.migration === migration && twin.relation === 'repeat'),
     }));
   });
   return {

@@ -4,6 +4,8 @@ import { isSameName } from '../../engine/sql/names.ts';
 
 /** A statement of a migration. */
 export interface PlacedStatement {
+  /** True if its file resembles a copy, and so may run only where it changes no row. */
+  readonly isRepeated?: boolean;
   readonly file: string;
   readonly line: number;
   readonly sql: string;

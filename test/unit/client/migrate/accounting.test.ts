@@ -117,9 +117,9 @@ describe('a stray', () => {
 
   it('does not stop a volume that has gone on without it', async () => {
     const { migrate } = await newVolume();
-    await migrate(DRIZZLE, { to: '2' });
-    await expect(migrate({ ...DRIZZLE, '0002_a.sql': step(9) })).rejects.toThrow(/0002_a/);
-    expect(await migrate({ ...DRIZZLE, '0001_a.sql': step(9) })).toBe('1 2 3');
+    await migrate(PLAIN, { to: '2' });
+    await expect(migrate({ ...PLAIN, '002_a.slq': step(9) })).rejects.toThrow(/002_a/);
+    expect(await migrate({ ...PLAIN, '001_a.slq': step(9) })).toBe('1 2 3');
   });
 
   it('may be a subfolder that has lost its file', async () => {

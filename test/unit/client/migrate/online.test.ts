@@ -87,7 +87,7 @@ it.each<[sql: string, base?: string, writes?: string]>([
     'CREATE TABLE role (user INTEGER PRIMARY KEY, title); INSERT INTO role SELECT rowid, shout FROM user WHERE admin',
   ],
   ['CREATE TABLE role AS SELECT name, price + 1 AS next FROM user WHERE NOT admin'],
-  [rebuild('setting', 'key TEXT PRIMARY KEY, value, kind', '"key", "value", "kind"')],
+  [rebuild('setting', 'key TEXT PRIMARY KEY, value, kind', '"key", "value", "plain"')],
   [
     'ALTER TABLE post ADD n INTEGER; ALTER TABLE post ADD bulk; UPDATE post SET n = "end"; UPDATE post SET bulk = n >= 20',
     '',
@@ -170,6 +170,25 @@ it.each([
     expect((await (await prepare(sql, 'switch', base, write)).refusal()).message).toMatch(
       "code = 'a' fails in the migration",
     );
+});
+
+it("never fills a column with its own name, whenever a table's first row arrives", async () => {
+  const sql = rebuild('setting', 'key TEXT PRIMARY KEY, value, kind', '"key", "value", "kind"');
+  for (const stage of ['replay', 'switch'] as const) {
+    const { refusal, volume, notices } = await prepare(sql, stage);
+    expect((await refusal()).code).toBe('MIGRATION_REFUSED');
+    expect([notices.join(), volume.deployment]).toEqual([expect.stringContaining('no column "kind"'), null]);
+  }
+  const { run, expectOracle } = await prepare(sql, 'switch', '', 'DELETE FROM post');
+  await run();
+  await expectOracle();
+});
+
+it('does not let a possible copy change the rows that arrive after the replay', async () => {
+  const { volume } = await prepare('');
+  const sql = "UPDATE setting SET value = value || '!'";
+  const folder = await readFolder(folderWith({ '1_a.sql': sql, '2_a.sql': sql }));
+  await expect(migrateOnline(volume, folder, {})).rejects.toThrow(/repeats an earlier migration/);
 });
 
 it('refuses ROLLBACK TO before it begins', async () => {
