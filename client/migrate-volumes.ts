@@ -7,7 +7,7 @@ import { migrateAll } from './migrate/all-volumes.ts';
 import type { MigrateOptions, MigrateResult, RunOptions } from './migrate/api.ts';
 import { readFolder } from './migrate/folder.ts';
 import { migrateVolume, type VolumeJob } from './migrate/one-volume.ts';
-import { selectVolumes } from './migrate/select-volumes.ts';
+import { selectVolumes } from './remote/select-volumes.ts';
 import { DEFAULT_URL, parseTarget } from './remote/target.ts';
 import { locate } from './remote/locate.ts';
 

@@ -3,7 +3,7 @@ import { type Command, Option } from 'commander';
 import { DEFAULT_JOBS, migrateAll } from '../../client/migrate/all-volumes.ts';
 import type { FolderOptions, RunOptions } from '../../client/migrate/api.ts';
 import { readFolder } from '../../client/migrate/folder.ts';
-import { isPattern, selectVolumes } from '../../client/migrate/select-volumes.ts';
+import { isPattern, selectVolumes } from '../../client/remote/select-volumes.ts';
 import { jobFor } from '../../client/migrate-volumes.ts';
 import { MigrateReport, someNames } from '../reports/migrate-report.ts';
 import { isConfirmed } from '../terminal/confirm.ts';

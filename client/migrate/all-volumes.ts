@@ -9,7 +9,7 @@ import { badRequest, FileError } from './formats/errors.ts';
 import { type MigrationFolder, noticesOf } from './folder.ts';
 import { checkNames } from './journal.ts';
 import { migrateVolume, type VolumeJob } from './one-volume.ts';
-import { isPattern, matchingVolumes } from './select-volumes.ts';
+import { isPattern, matchingVolumes } from '../remote/select-volumes.ts';
 
 /** Each migration's transaction keeps a SQL thread, so more volumes at once make a compute node start more threads. */
 export const DEFAULT_JOBS = 4;

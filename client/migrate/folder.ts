@@ -119,11 +119,7 @@ function formatOf(path: string, listing: Listing, name: FormatName | undefined):
     throw badRequest(`there is no format '${name}'`, `Use one of ${FORMAT_NAMES.join(', ')}.`);
   const recognized = candidates.filter((format) => format.recognizes(listing));
   const names = [...new Set(recognized.map((format) => format.name))];
-  if (names.length > 1) {
-    throw badRequest(
-      `${path} may belong to several tools: ${names.join(', ')}`,
-      `Choose one, as in --format ${names[0]}.`,
-    );
-  }
+  const doubt = `${path} may belong to several tools: ${names.join(', ')}`;
+  if (names.length > 1) throw badRequest(doubt, `Choose one, as in --format ${names[0]}.`);
   return recognized[0] ?? (name === undefined ? PLAIN : first);
 }

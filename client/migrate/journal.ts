@@ -78,10 +78,8 @@ export async function readJournal(
 }
 
 /** Throws if an option names no migration, so that a typing error is found before any volume is opened. */
-export function checkNames(
-  folder: MigrationFolder,
-  { to, baseline, allowChanged = [] }: JournalOptions,
-): void {
+export function checkNames(folder: MigrationFolder, options: JournalOptions): void {
+  const { to, baseline, allowChanged = [] } = options;
   if (to !== undefined) findMigration(folder, '--to', to);
   if (baseline !== undefined && baseline !== 'none') findMigration(folder, '--baseline', baseline);
   for (const name of allowChanged) findMigration(folder, '--allow-changed', name);
@@ -99,20 +97,16 @@ async function readEntries(
 ): Promise<{ readonly columns: readonly string[]; readonly entries: readonly JournalEntry[] }> {
   const columns = await columnsOf(connection, journal);
   if (columns.length === 0) return { columns, entries: [] };
-  if (
-    !format.columns.every((name) => columns.includes(name)) ||
-    columns.includes(format.foreignColumn ?? '')
-  ) {
+  const isForeign = columns.includes(format.foreignColumn ?? '');
+  if (isForeign || !format.columns.every((name) => columns.includes(name))) {
     throw refusal(
       `table ${journal} is not a journal of the format ${format.name}: its columns are ${columns.join(', ')}`,
       'Pass the --format of the tool that wrote it. Or name another table with --journal, and pass --baseline.',
     );
   }
   // An index would return the rows in another order than that of their insertion.
-  const rows = await queryOne(
-    connection,
-    `SELECT ${columns.map(quoted).join()} FROM ${quoted(journal)} NOT INDEXED`,
-  );
+  const sql = `SELECT ${columns.map(quoted).join()} FROM ${quoted(journal)} NOT INDEXED`;
+  const rows = await queryOne(connection, sql);
   const named = rows.map((row) => Object.fromEntries(columns.map((name, at) => [name, row[at] ?? null])));
   return { columns, entries: format.entriesOf(named, migrations) };
 }

@@ -77,10 +77,8 @@ async function countsOf(connection: SqlConnection, table: string): Promise<Count
   if (kinds.length === 0 || shadowTest(virtualTables)(table)) return null;
   const names = columns.map(([name]) => String(name));
   const counts = names.map((name) => `count(${quoted(name)})`);
-  const [[rows, ...values] = []] = await queryOne(
-    connection,
-    `SELECT count(*), ${counts.join()} FROM ${quoted(table)}`,
-  );
+  const sql = `SELECT count(*), ${counts.join()} FROM ${quoted(table)}`;
+  const [[rows, ...values] = []] = await queryOne(connection, sql);
   return {
     table,
     rows: Number(rows),

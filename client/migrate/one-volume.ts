@@ -25,14 +25,8 @@ export interface VolumeJob {
 
 const MAX_NAMED_UNKNOWN = 3;
 
-export async function migrateVolume({
-  target,
-  folder,
-  options,
-  result,
-  turn,
-  contact,
-}: VolumeJob): Promise<void> {
+export async function migrateVolume(job: VolumeJob): Promise<void> {
+  const { target, folder, options, result, turn, contact } = job;
   const { volume } = target;
   const connect: Connect = async () => {
     const connection = await HranaSqlClient.open(target);

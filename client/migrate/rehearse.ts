@@ -11,7 +11,7 @@ import type { AppliedMigration, ApplyOptions, Rehearsal, RowChanges, SchemaChang
 import { applyPending, type PendingHooks } from './apply-pending.ts';
 import type { MigrationFolder } from './folder.ts';
 import { lossesOf } from './losses.ts';
-import { type MigrationStatement, scriptOf } from './script.ts';
+import { scriptOf } from './script.ts';
 
 /** The clone expires by itself if the command is killed, or if its token may not drop volumes. */
 const EXPIRY_MS = 3 * 3_600_000;
@@ -39,10 +39,9 @@ export async function rehearse(
     const migrations: AppliedMigration[] = [];
     const onApplied = (applied: AppliedMigration): void => void migrations.push(applied);
     await applyPending(() => HranaSqlClient.open(clone), folder, options, { ...hooks, onApplied });
-    const statements = migrations.flatMap((applied): readonly MigrationStatement[] => {
-      const migration = folder.migrations.find((one) => one.name === applied.name);
-      return migration === undefined ? [] : scriptOf(folder.format, migration).statements;
-    });
+    const statements = folder.migrations
+      .filter((one) => migrations.some((applied) => applied.name === one.name))
+      .flatMap((one) => scriptOf(folder.format, one).statements);
     const { schema, rows } = await differences(before, clone, folder.journal);
     const tables = [
       ...schema.filter(({ type }) => type === 'table').map((one) => one.name),
@@ -50,17 +49,8 @@ export async function rehearse(
     ];
     const sides = [await HranaSqlClient.open(before), await HranaSqlClient.open(clone)] as const;
     try {
-      return {
-        migrations,
-        schema,
-        rows,
-        losses: await lossesOf(
-          sides,
-          [...new Map(tables.map((table) => [foldName(table), table])).values()],
-          rows,
-          statements,
-        ),
-      };
+      const distinct = [...new Map(tables.map((table) => [foldName(table), table])).values()];
+      return { migrations, schema, rows, losses: await lossesOf(sides, distinct, rows, statements) };
     } finally {
       for (const side of sides) side.close();
     }
@@ -79,21 +69,13 @@ async function differences(
   const body = { from: from.volume, to: to.volume, rowsPerTable: 0 };
   for await (const line of new AdminClient(to).lines('POST /-/diff', { body })) {
     if (line.kind === 'end') return { schema, rows };
-    if (
-      line.kind === 'schema' &&
-      !isSameName(line.name, journal) &&
-      !line.name.startsWith(JOURNAL_MARK_PREFIX)
-    ) {
+    if (line.kind === 'schema') {
+      if (isSameName(line.name, journal) || line.name.startsWith(JOURNAL_MARK_PREFIX)) continue;
       const { kind: _, ...change } = line;
       schema.push(change);
     } else if (line.kind === 'rest' && !isSameName(line.table, journal))
       rows.push({ table: line.table, inserted: line.inserts, changed: line.updates, deleted: line.deletes });
   }
-  throw new TidemarkError(
-    'UNAVAILABLE',
-    'the response from the compute node ended before the diff was complete',
-    {
-      nextStep: 'Run the command again.',
-    },
-  );
+  const message = 'the response from the compute node ended before the diff was complete';
+  throw new TidemarkError('UNAVAILABLE', message, { nextStep: 'Run the command again.' });
 }

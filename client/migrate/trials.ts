@@ -45,10 +45,8 @@ function differences(a: Contents, b: Contents): readonly string[] {
 async function contentsOf(connection: SqlConnection, effects: readonly Effect[]): Promise<Contents> {
   const contents: Contents = new Map();
   for (const table of new Set(effects.map((effect) => effect.table))) {
-    const found = await queryOne(connection, {
-      sql: 'SELECT name, pk FROM pragma_table_info(?)',
-      args: [table],
-    });
+    const info = { sql: 'SELECT name, pk FROM pragma_table_info(?)', args: [table] };
+    const found = await queryOne(connection, info);
     const columns = found.map(([name]) => quoted(String(name)));
     const order = columns.filter((_, at) => found[at]?.[1] !== 0n).join() || 'NULL';
     const sql = `SELECT ${columns.map((name) => `quote(${name})`)} FROM ${quoted(table)} NOT INDEXED ORDER BY ${order}`;

@@ -18,6 +18,9 @@ export interface Twin {
   readonly error: TidemarkError;
 }
 
+const COPY = 'may be a copy of';
+const REASONS = { copy: COPY, repeat: COPY, down: 'may undo', order: 'has the same version as' };
+const RENAMING = 'If no volume has them yet, give the one that must run second a later version.';
 /** Matches what file managers, editors, merge tools and people add to the name of a copy. */
 const COPY_SUFFIX =
   /^(?:[ ~(].*|[-_.]+(?:(?:copy|kopie|copie|copia|bak|backup|old|orig|original|base|local|remote)[-_\d]*|sync-conflict.*|sql))$/i;
@@ -98,17 +101,12 @@ function findTwins({ path, format, migrations }: MigrationFolder, migration: Mig
   return migrations.flatMap((other) => {
     const relation = other === migration ? null : relationTo(other);
     if (relation === null) return [];
-    const [reason, advice] =
+    const reason = `${file.path} ${REASONS[relation]} ${other.file.path}`;
+    const removal = `If so, remove it or pass ${optionWith('--ignore', relative(path, file.path))}.`;
+    const error =
       relation === 'order'
-        ? [
-            `and ${other.file.path} have one version, and the results depend on their order`,
-            'If no volume has them yet, give the one that must run second a later version',
-          ]
-        : [
-            `may ${relation === 'down' ? 'undo' : 'be a copy of'} ${other.file.path}`,
-            `If so, remove it or pass ${optionWith('--ignore', relative(path, file.path))}`,
-          ];
-    const error = refusal(`${file.path} ${reason}`, `${advice}. ${toRunAnyway(name)}`);
+        ? refusal(`${reason}, and the results depend on their order`, `${RENAMING} ${toRunAnyway(name)}`)
+        : refusal(reason, `${removal} ${toRunAnyway(name)}`);
     return { migration, other, relation, error };
   });
 }

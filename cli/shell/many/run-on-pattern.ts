@@ -1,6 +1,6 @@
 /** `tidemark sql 'tenant-*'`: checks the input, asks before writes, and reports each volume's outcome. */
 import { DEFAULT_JOBS } from '../../../client/migrate/all-volumes.ts';
-import { selectVolumes } from '../../../client/migrate/select-volumes.ts';
+import { selectVolumes } from '../../../client/remote/select-volumes.ts';
 import type { Target } from '../../../client/remote/target.ts';
 import { isVolumePattern } from '../../../src/access/roles.ts';
 import { splitAddress } from '../../../src/access/volume-domain.ts';

@@ -32,11 +32,9 @@ export function isDownFileOf({ name, file }: NamedFile, up: NamedFile): boolean 
   if (file === up.file || !isSameVersion(name, up.name) || !hasDownWord(name)) return false;
   if (isNamedAsDownOf(name, up.name)) return true;
   if (hasDownWord(up.name)) return false;
-  if (
-    subjectOf(name).length === 1 ||
-    (subjectOf(up.name).includes('up') && /^down,|,down$/.test(subjectOf(name).join()))
-  )
-    return true;
+  const words = subjectOf(name);
+  if (words.length === 1) return true;
+  if (subjectOf(up.name).includes('up') && /^down,|,down$/.test(words.join())) return true;
   const done = effectsOf(up.file.lenientText);
   return effectsOf(file.lenientText).every((effect) => undoes(effect, done));
 }

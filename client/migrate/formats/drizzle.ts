@@ -58,14 +58,10 @@ export const DRIZZLE_FOLDERS: Format = {
   record: (table, { name, file }, columns) => {
     const args = [file.checksum, BigInt(timeOf(name))];
     // Drizzle adds the missing columns to a journal of the older layout when it next runs.
-    return columns.length > 0 && !columns.includes('name')
-      ? [{ sql: `INSERT INTO ${table} (hash, created_at) VALUES (?, ?)`, args }]
-      : [
-          {
-            sql: `INSERT INTO ${table} (hash, created_at, name, applied_at) VALUES (?, ?, ?, ?)`,
-            args: [...args, name, new Date().toISOString()],
-          },
-        ];
+    if (columns.length > 0 && !columns.includes('name'))
+      return [{ sql: `INSERT INTO ${table} (hash, created_at) VALUES (?, ?)`, args }];
+    const sql = `INSERT INTO ${table} (hash, created_at, name, applied_at) VALUES (?, ?, ?, ?)`;
+    return [{ sql, args: [...args, name, new Date().toISOString()] }];
   },
 };
 

@@ -27,13 +27,11 @@ export const GOLANG_MIGRATE: Format = {
     `CREATE UNIQUE INDEX IF NOT EXISTS version_unique ON ${table} (version)`,
   ],
   record: (table, { key }) => setVersion(table, key),
-  resolve: (table, key, how, migrations) =>
-    key === NO_VERSION
-      ? setVersion(table, how === 'applied' ? undefined : migrations[0]?.key)
-      : setVersion(
-          table,
-          how === 'applied' ? key : migrations.findLast((one) => BigInt(one.key) < BigInt(key))?.key,
-        ),
+  resolve: (table, key, how, migrations) => {
+    if (key === NO_VERSION) return setVersion(table, how === 'applied' ? undefined : migrations[0]?.key);
+    const previous = migrations.findLast((one) => BigInt(one.key) < BigInt(key));
+    return setVersion(table, how === 'applied' ? key : previous?.key);
+  },
 };
 
 function setVersion(table: string, version: string | undefined): SqlStatement[] {

@@ -35,11 +35,8 @@ interface Likeness {
 }
 
 /** Throws a FileError if the file may be meant to run other sections than these. Returns notices. */
-export function checkMarkers(
-  format: Format,
-  { name, file }: Migration,
-  sections: readonly Section[],
-): string[] {
+export function checkMarkers(format: Format, migration: Migration, sections: readonly Section[]): string[] {
+  const { name, file } = migration;
   const { path, text } = file;
   const lineAt = (at: number): number => 1 + linesBetween(text, 0, at);
   const refuse = (at: number, reason: string, advice: string): never => {

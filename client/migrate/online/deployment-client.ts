@@ -69,15 +69,8 @@ export function remoteDeployment(target: Target, onActivity: (activity: string) 
       }),
     create: (label) => admin.call('POST /-/deployments/NAME', { names, body: { label } }, NO_TIMEOUT),
     follow: ({ maps, mapsBack, own, renames = [], drops = [], seeded = [], online }) => {
-      const body = {
-        maps,
-        mapsBack,
-        own: [...own],
-        renames: [...renames],
-        drops: [...drops],
-        seeded: [...seeded],
-        online,
-      };
+      const lists = { own: [...own], renames: [...renames], drops: [...drops], seeded: [...seeded] };
+      const body = { maps, mapsBack, ...lists, online };
       return resultOf(admin.lines('POST /-/deployments/NAME/follow', { names, body }));
     },
     beginReplay: (clone) =>

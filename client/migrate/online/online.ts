@@ -85,12 +85,8 @@ export async function planOnline(
       'Drop that volume, or run the command without --online.',
     );
   const { maps = {}, mapsBack = {}, own = [], renames = [], drops = [] } = options;
-  const analysis = await analyze(
-    work.schema,
-    work.statements,
-    { maps, mapsBack, own, renames, drops },
-    folder.journal,
-  ).catch(rethrowWithPlace);
+  const rules = { maps, mapsBack, own, renames, drops };
+  const analysis = await analyze(work.schema, work.statements, rules, folder.journal).catch(rethrowWithPlace);
   for (const warning of analysis.warnings) hooks.onNotice?.(warning);
   return { status, work, analysis };
 }
@@ -232,12 +228,8 @@ class OnlineRun {
 
   async #verify(): Promise<void> {
     this.#replayed = null;
-    const replayed = await verifyByReplay(
-      this.#deployment,
-      this.#folder,
-      this.#options,
-      this.#hooks.onActivity ?? (() => {}),
-    );
+    const { onActivity = () => {} } = this.#hooks;
+    const replayed = await verifyByReplay(this.#deployment, this.#folder, this.#options, onActivity);
     if (!replayed.hasPassed) {
       const shown = replayed.problems
         .slice(0, MAX_SHOWN_PROBLEMS)
@@ -287,14 +279,10 @@ class OnlineRun {
         () => true,
         (other: unknown) => isTidemarkError(other, 'DEPLOYMENT_NOT_FOUND'),
       ));
-    throw withOutcome(
-      error,
-      status,
-      this.#advice(),
-      isEnded
-        ? `The deployment was removed, and '${name}' is unchanged.`
-        : `Run the command again to continue the deployment, or end it with \`tidemark deploy finish ${name}\`.`,
-    );
+    const outcome = isEnded
+      ? `The deployment was removed, and '${name}' is unchanged.`
+      : `Run the command again to continue the deployment, or end it with \`tidemark deploy finish ${name}\`.`;
+    throw withOutcome(error, status, this.#advice(), outcome);
   }
 }
 

@@ -38,11 +38,8 @@ export async function readPending(
       isRepeated: journal.twins.some((twin) => twin.migration === migration && twin.relation === 'repeat'),
     }));
   });
-  return {
-    journal,
-    statements,
-    schema: rows.map(([name, sql]) => ({ name: String(name), sql: String(sql) })),
-  };
+  const schema = rows.map(([name, sql]) => ({ name: String(name), sql: String(sql) }));
+  return { journal, statements, schema };
 }
 
 /** Rethrows an error of the analysis, with the file and the line if a statement has caused it. */

@@ -31,12 +31,8 @@ export async function verifyFolder(
   options: FolderOptions & ApplyOptions,
   onActivity: (activity: string) => void,
 ): Promise<Replayed> {
-  return verifyByReplay(
-    remoteDeployment(target, onActivity),
-    await readFolder(path, options),
-    options,
-    onActivity,
-  );
+  const folder = await readFolder(path, options);
+  return verifyByReplay(remoteDeployment(target, onActivity), folder, options, onActivity);
 }
 
 /** From its start until it has passed, the deployment cannot be switched. */
@@ -63,12 +59,8 @@ export async function verifyByReplay(
     const green = standbyName(name, 'green');
     const connection = await deployment.connectTo(green)();
     const columns = await columnsOf(connection, folder.journal).finally(() => connection.close());
-    const uncompared = [
-      ...computed,
-      ...columns
-        .filter((column) => OF_THE_RUN.includes(column))
-        .map((column) => ({ table: folder.journal, column })),
-    ];
+    const ofRun = columns.filter((column) => OF_THE_RUN.includes(column));
+    const uncompared = [...computed, ...ofRun.map((column) => ({ table: folder.journal, column }))];
     const lack = `'${green}' has no table ${folder.journal}, so \`tidemark migrate\` would run these migrations again. Pass it --baseline after the switch.`;
     return {
       ...(await deployment.verify({ clone, uncompared })),

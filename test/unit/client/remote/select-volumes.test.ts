@@ -1,5 +1,5 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import { selectVolumes } from '../../../../client/migrate/select-volumes.ts';
+import { selectVolumes } from '../../../../client/remote/select-volumes.ts';
 import { AdminClient } from '../../../../client/remote/admin.ts';
 import type { Target } from '../../../../client/remote/target.ts';
 

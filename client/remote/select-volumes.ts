@@ -3,10 +3,10 @@ import { isVolumePattern, matchesVolume } from '../../src/access/roles.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { mayBeStandby } from '../../src/register/deployment.ts';
 import { purposeByName } from '../../src/register/purpose.ts';
-import { AdminClient } from '../remote/admin.ts';
-import { checkVolume, type Target } from '../remote/target.ts';
-import { TimelinesClient } from '../remote/timelines.ts';
-import { listVolumes } from '../remote/volume-pages.ts';
+import { AdminClient } from './admin.ts';
+import { checkVolume, type Target } from './target.ts';
+import { TimelinesClient } from './timelines.ts';
+import { listVolumes } from './volume-pages.ts';
 
 const IN_NUMERIC_ORDER = new Intl.Collator('en', { numeric: true }).compare;
 
