@@ -44,7 +44,9 @@ function differences(a: Contents, b: Contents): readonly string[] {
 
 async function contentsOf(connection: SqlConnection, effects: readonly Effect[]): Promise<Contents> {
   const contents: Contents = new Map();
-  for (const table of new Set(effects.map((effect) => effect.table))) {
+  // A view that is about to be replaced may be unreadable.
+  const onTables = effects.filter(({ sql }) => !/^(?:CREATE|DROP)\s+VIEW\b/i.test(sql));
+  for (const table of new Set(onTables.map((effect) => effect.table))) {
     const info = { sql: 'SELECT name, pk FROM pragma_table_info(?)', args: [table] };
     const found = await queryOne(connection, info);
     const columns = found.map(([name]) => quoted(String(name)));

@@ -36,6 +36,7 @@ const { plain: PLAIN, drizzle: DRIZZLE, prisma: PRISMA, 'golang-migrate': GOLANG
 const [ONE, TWO, CLEAR, SCALE] = [step(1), step(2), 'DELETE FROM step;', 'UPDATE step SET name = name * 10;'];
 const file = (...lines: string[]): Files => ({ '1_a.sql': lines.join('\n') });
 const after = (files: Files): Files => ({ '1_a.sql': ONE, ...files });
+const BROKEN_VIEW = 'DROP VIEW IF EXISTS v; CREATE VIEW v AS SELECT * FROM later;';
 const REBUILD = `CREATE TABLE n(name, gone); INSERT INTO n("name", "gone") SELECT "name", "gone" FROM step;
   DROP TABLE step; ALTER TABLE n RENAME TO step;`;
 
@@ -256,6 +257,7 @@ it.each<[string, Files]>([
     'runs first',
     { '1_a.sql': 'CREATE TABLE t(x); INSERT INTO t VALUES (1)', '1_b.sql': 'UPDATE t SET x = 2' },
   ],
+  ['repeats 1_a', { '1_a.sql': CLEAR + BROKEN_VIEW, '2_a.sql': CLEAR + BROKEN_VIEW }],
   ['opposite order', { '0015_a.sql': ONE, '002_b.sql': '' }],
   ['0001_a.sql is not a migration', { ...DRIZZLE, '0001_a.sql': CLEAR }],
   [':1: there is no column "gone"', file(REBUILD)],
