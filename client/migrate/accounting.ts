@@ -15,7 +15,6 @@ import { optionWith, refusal } from './formats/errors.ts';
 import type { Format, Migration } from './formats/format.ts';
 import { compareNames, isSameVersion, numberOf, wordsOf } from './formats/names.ts';
 import type { FullListing } from './listing.ts';
-import { upEffectsOf } from './twins.ts';
 
 /** An entry that may be meant as a migration, and that does not run. */
 export interface Stray {
@@ -66,7 +65,7 @@ export function accountFor(listing: FullListing, format: Format, migrations: rea
     const [first] = effectsOf(listing.file(paths.find((path) => /\.sql$/i.test(path)) ?? '').head);
     return (
       !/^CREATE\s+TABLE/i.test(first?.sql ?? '') &&
-      migrations.flatMap(upEffectsOf).some(({ table }) => first?.names.has(table))
+      migrations.flatMap(({ file }) => effectsOf(file.head)).some(({ table }) => first?.names.has(table))
     );
   };
 

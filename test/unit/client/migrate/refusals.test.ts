@@ -227,7 +227,7 @@ it.each<[stray: string, harmless: string, renamed: string | null, sound: Files]>
   ['003_drill_down.sql', '003_s_down.sql', '003_drill.sql', PLAIN],
   ['4_s.down.sql', '3_t.down.sql', '4_s.up.sql', GOLANG],
   ['20260104120000_s.sql', '20260102000000_s.sql', '20260104120000_s/migration.sql', PRISMA],
-  ['20260104120000_s/notes.md', 'docs/notes.md', '20260104120000_s/migration.sql', PRISMA],
+  ['20260104120000_s/notes.md', 'about/notes.md', '20260104120000_s/migration.sql', PRISMA],
   ['0003_a.sql', '0002_a.sql', null, DRIZZLE],
 ])('stops at %s, but not at %s', async (stray, harmless, renamed, sound) => {
   const folder = (path: string): Files => ({ ...sound, [path]: path.endsWith('.md') ? '' : step(4) });
