@@ -9,6 +9,15 @@ import type { Scenario, SimCluster } from './cluster.ts';
 
 /** Such a seed costs as much as several others. */
 const EVERY_NTH_SEED = 48;
+/** Every second idle seed has backups, which must rest and wake with their volumes. */
+const BACKUPS: Scenario['backups'] = {
+  keepMs: 600_000,
+  backlogBytes: 1_000_000,
+  pieceBytes: 2_000,
+  spells: [],
+  isStorageForgetful: false,
+  rots: false,
+};
 const BUSY_MS = 1_500;
 const EDGE_MS = 800;
 const FAULTS_PER_PART = 2;
@@ -23,7 +32,7 @@ export function drawIdleScenario(seed: number, chance: Chance): Partial<Scenario
     volumes: chance.pick([4, 10, 16]),
     maxOpenVolumes: 32,
     workload: { clients: 2, pauseMs: 800, writes: 0.6 },
-    backups: null,
+    backups: seed % (2 * EVERY_NTH_SEED) === 0 ? BACKUPS : null,
   };
 }
 

@@ -245,7 +245,7 @@ export class TimelineOperators {
   async #lookAgain(compute: SimComputeNode, workload: Workload, past: OpenedPointInTime): Promise<void> {
     const { chosen, oracle, isQuiet } = this.#cluster;
     const term = () => compute.engines.get(workload.name)?.volume;
-    const writer = term();
+    let writer = term();
     await this.#pause(isQuiet ? FLOOR_SETTLES_MS : 0);
     const { volume } = past.point;
     const retention = chosen.retentionOf(volume);
@@ -255,6 +255,12 @@ export class TimelineOperators {
       retention !== null &&
       !retention.dropped &&
       isRetained(oracle.runsOf(volume), retention, past.point);
+    if (isHeld && term() === writer && this.#chance.chance(0.5)) {
+      // A backtrack begins a new epoch, which must learn of the hold before it raises the horizon.
+      await this.backtrack(compute, workload);
+      writer = term() ?? writer;
+      await this.#pause(FLOOR_SETTLES_MS);
+    }
     if (isHeld) await this.#pause(this.#chance.next() * MAX_HELD_MS);
     const again = await this.#look(compute, workload, past);
     if (isHeld && again === 'GONE' && term() === writer && !workload.isDropped)

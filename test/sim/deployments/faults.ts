@@ -22,6 +22,8 @@ export interface FaultShape {
   readonly stalled: string;
   /** A stall lasts at most one of these times. */
   readonly stallsMs: readonly number[];
+  /** The probability that a fault strikes the stalled node too. Its heartbeats would otherwise keep rivals away. */
+  readonly aimAtStalls: number;
 }
 
 /** A fault ends after one of these times. The lease of a primary lasts 500 ms. */
@@ -107,14 +109,17 @@ export class DeploymentFaults implements SidesWatcher {
   }
 
   /** A read stalls after it has its result, and a change before it begins. */
-  #addStalls({ process }: SimComputeNode, registers: Registers): void {
+  #addStalls(compute: SimComputeNode, registers: Registers): void {
+    const { process } = compute;
     const stall = async (operation: string): Promise<void> => {
-      const { stalls, stalled, stallsMs } = this.#shape;
+      const { stalls, stalled, stallsMs, aimAtStalls } = this.#shape;
       const what = `${operation} while ${this.#sides.member?.phase ?? 'undeployed'}`;
       if (!this.#isOn || !new RegExp(stalled).test(what) || !this.#chance.chance(stalls)) return;
       const lastsMs = this.#chance.pick(stallsMs) * this.#chance.between(0.5, 1);
       process.world.note('fault', () => `${process.name} stalls at ${what} for ${Math.round(lastsMs)} ms`);
       this.#count('done stalls');
+      if (aimAtStalls > 0 && this.#chance.chance(aimAtStalls))
+        process.world.after(0, null, 'fault', () => this.#isOn && this.#strike(compute));
       await pause(process, lastsMs);
     };
     const [read, change] = [registers.read.bind(registers), registers.change.bind(registers)];

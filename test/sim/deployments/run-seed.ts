@@ -141,5 +141,6 @@ function drawScenario(world: World): DeploymentScenario {
     stalls: chance.pick([0, 0.005, 0.02]),
     stalled: '',
     stallsMs: LASTS_MS,
+    aimAtStalls: chance.pick([0, 0.3]),
   };
 }

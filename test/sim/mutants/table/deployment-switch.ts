@@ -10,7 +10,7 @@ const NAMES = 'compute-node/cluster/io/name-moves.ts';
 const HISTORY = 'compute-node/timelines/name-history.ts';
 const REWIND = 'compute-node/timelines/rewind.ts';
 
-const CALM: Bias = { actions: [], finishes: 0, pauseMs: 60, aim: 0, stalls: 0 };
+const CALM: Bias = { actions: [], finishes: 0, pauseMs: 60, aim: 0, stalls: 0, aimAtStalls: 0 };
 const BUSY: Bias = { ...CALM, pauseMs: 15 };
 const FAILOVERS: Bias = { ...CALM, actions: ['failover'] };
 const CRASHES: Bias = { ...CALM, aim: 0.15, faults: ['kill'] };
@@ -107,13 +107,19 @@ export const DEPLOYMENT_SWITCH_MUTANTS: readonly Mutant[] = [
     CLEANUPS,
     edit(HISTORY, 'if ((await directory.lookup(naming.name))?.volume === volume) return true;', ''),
   ),
-  {
-    name: 'name-moves-without-a-switch-number',
-    rule: 'A write to a name never replaces that of a later switch, so a stalled process cannot repeat a switch.',
-    arena: 'history-cases',
-    hint: { title: 'a stalled switch' },
-    edits: [edit(NAMES, 'isExpected && !isLater(current, generation)', 'isExpected')],
-  },
+  mutant(
+    'name-moves-without-a-switch-number',
+    'A write to a name never replaces that of a later switch, so a stalled process cannot repeat a switch.',
+    {
+      ...CALM,
+      stalls: 0.5,
+      stalled: 'change name/main while following',
+      stallsMs: [5_000],
+      aimAtStalls: 1,
+      faults: ['takeover'],
+    },
+    edit(NAMES, 'isExpected && !isLater(current, generation)', 'isExpected'),
+  ),
   mutant(
     'side-served-under-another-name',
     "The mode holds the volume's name, and a primary refuses to serve the volume under another.",
