@@ -21,17 +21,13 @@ import { applyEdits, editsByFile, type Mutant } from './mutant.ts';
 
 const PRODUCT = ['src', 'storage-node', 'compute-node', 'client', 'cli'];
 
-/** Other type errors, such as an unused variable or an unchecked null, are normal where a rule is removed. */
-const CANNOT_RUN: ReadonlySet<number> = new Set([
-  // A name is unknown, is not yet declared, or is only a type.
-  2304, 2552, 2662, 2663, 18004, 2448, 1361, 2693,
-  // A member is unknown.
-  2339, 2551, 2576,
-  // A module or an export is unknown.
-  2305, 2307, 2459, 2724,
-  // A call does not fit what it calls.
-  2349, 2351, 2554, 6234,
-]);
+// Other type errors than these, such as an unused variable or an unchecked null, are normal where a rule is removed.
+/** A name, module or export is unknown, is not yet declared, or is only a type. */
+const UNKNOWN_NAME = [2304, 2552, 2662, 2663, 18004, 2448, 1361, 2693, 2305, 2307, 2459, 2724];
+/** A member is unknown or cannot be called. Unedited lines get these errors when a mutant removes a type guard. */
+const UNKNOWN_MEMBER = [2339, 2551, 2576, 2349, 2351, 6234];
+/** A mutant of several files may have changed the parameters in another one, which the compiler does not see. */
+const WRONG_ARGUMENT_COUNT = 2554;
 
 /** Returns why each broken mutant is broken, by its name. */
 export async function findBroken(
@@ -53,12 +49,19 @@ export async function findBroken(
   }
   if (mutated.size === 0) return broken;
   for (const line of typeErrorsOf(root, mutated)) {
-    const [, file, name, code, message = ''] =
-      /^(.+)@([\w-]+)\.ts\(.+?\): error TS(\d+): (.*)/.exec(line) ?? [];
-    if (name === undefined) throw new Error(`the mutants cannot be type-checked: ${line}`);
-    // Values have the type `never` in code that the mutant made unreachable.
-    if (CANNOT_RUN.has(Number(code)) && !message.includes("type 'never'"))
-      broken.set(name, `${file}: ${message}`);
+    const [, file = '', name, row, code, message = ''] =
+      /^(.+)@([\w-]+)\.ts\((\d+),\d+\): error TS(\d+): (.*)/.exec(line) ?? [];
+    const mutant = mutants.find((each) => each.name === name);
+    if (mutant === undefined) throw new Error(`the mutants cannot be type-checked: ${line}`);
+    const text = mutated.get(`${file}@${name}.ts`)?.split('\n')[Number(row) - 1];
+    const isEdited = !readFileSync(join(root, file), 'utf8').includes(`\n${text}\n`);
+    const fatal = [
+      ...UNKNOWN_NAME,
+      // Values have the type `never` in code that the mutant made unreachable.
+      ...(isEdited && !message.includes("type 'never'") ? UNKNOWN_MEMBER : []),
+      ...(editsByFile(mutant).size === 1 ? [WRONG_ARGUMENT_COUNT] : []),
+    ];
+    if (fatal.includes(Number(code))) broken.set(mutant.name, `${file}: ${message}`);
   }
   return broken;
 }

@@ -1,8 +1,8 @@
-/** Compiles mutated modules as the build does: it strips types and rewrites `.ts` imports to `.js`. */
+/** Compiles mutated modules. For the compiled tree, it rewrites `.ts` imports to `.js` as the build does. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { transformWithEsbuild } from 'vite';
-import { applyEdits, editsByFile, type Mutant } from './mutant.ts';
+import { applyEdits, editsByFile, type Mutant, runsSources } from './mutant.ts';
 
 export interface MutatedModule {
   /** The path of the `.ts` file, relative to the project root. */
@@ -20,7 +20,10 @@ export async function compileMutant(root: string, mutant: Mutant): Promise<reado
       sourcemap: false,
       tsconfigRaw: { compilerOptions: { verbatimModuleSyntax: true } },
     });
-    modules.push({ file, source: code.replace(/(from\s+|import\s+)(["'])(\.[^"']+)\.ts\2/g, '$1$2$3.js$2') });
+    const source = runsSources(mutant)
+      ? code
+      : code.replace(/(from\s+|import\s+|import\()(["'])(\.[^"']+)\.ts\2/g, '$1$2$3.js$2');
+    modules.push({ file, source });
   }
   return modules;
 }

@@ -58,6 +58,7 @@ export type SeedBias = Pick<SeedOptions, 'weights' | 'faultCount' | 'scenario'>;
  * - history-cases: fixed cases of sealed runs, open points in time and switches (test/support/history-cases.ts).
  * - regions: two to four whole clusters with a global database (test/sim/regions).
  * - deployments: a whole cluster with a deployment that switches and rolls back (test/sim/deployments).
+ * - tests: ordinary tests, chosen by file and title (arenas/tests.ts).
  */
 export type ArenaName =
   | 'cluster'
@@ -95,7 +96,8 @@ export type ArenaName =
   | 'token-cases'
   | 'history-cases'
   | 'regions'
-  | 'deployments';
+  | 'deployments'
+  | 'tests';
 
 export interface Mutant {
   readonly name: string;
@@ -108,7 +110,12 @@ export interface Mutant {
     | SeedBias
     | Partial<RegionScenario>
     | Partial<DeploymentScenario>
-    | { readonly title: string };
+    | { readonly title: string; readonly file?: string };
+}
+
+/** Returns true if the arena loads the sources, and not the compiled tree. That needs Node.js 22.18 or later. */
+export function runsSources({ arena }: Pick<Mutant, 'arena'>): boolean {
+  return arena === 'tests';
 }
 
 /** Applies one file's edits to `source`. Throws unless each `find` text occurs exactly once. */

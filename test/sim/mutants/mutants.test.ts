@@ -4,6 +4,8 @@
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { compileMutant } from './compile.ts';
+import { type Mutant, runsSources } from './mutant.ts';
+import { sampleOf } from './sample.ts';
 import { MUTANTS } from './table.ts';
 
 const root = join(import.meta.dirname, '../../..');
@@ -24,8 +26,18 @@ describe('the table of mutants', () => {
     async (_, mutant) => {
       for (const { file, source } of await compileMutant(root, mutant)) {
         expect(source.length, file).toBeGreaterThan(100);
-        expect(source, file).not.toMatch(/from ["']\.[^"']*\.ts["']/);
+        if (!runsSources(mutant)) expect(source, file).not.toMatch(/from ["']\.[^"']*\.ts["']/);
       }
     },
   );
+});
+
+it('samples the changed mutants first, within the budget', () => {
+  const mutants = [...'abcdefgh'].map((name): Mutant => ({ name, rule: '', arena: 'codec', edits: [] }));
+  const catches = new Map(mutants.map(({ name }) => [name, { seed: 1, costS: 10, fingerprint: '' }]));
+  for (const changed of mutants) {
+    const sample = sampleOf(mutants, catches, (mutant) => mutant === changed, 35);
+    expect([sample[0], sample.length]).toEqual([changed, 3]);
+  }
+  expect(() => sampleOf(mutants, catches, () => true, 5)).toThrow('no mutant fits');
 });

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { sampleSeed } from '../../support/sample-seed.ts';
 import type { Catch } from './catches.ts';
-import type { ArenaName, Mutant } from './mutant.ts';
+import { type ArenaName, type Mutant, runsSources } from './mutant.ts';
 
 /** These arenas race real threads or timers, so a busy machine could change a verdict. */
 const IN_REAL_TIME: ReadonlySet<ArenaName> = new Set(['moves', 'leveldb', 'region-cases']);
@@ -19,7 +19,7 @@ export function sampleOf(
   budgetS: number,
 ): readonly Mutant[] {
   const ranked = mutants
-    .filter(({ arena }) => !IN_REAL_TIME.has(arena))
+    .filter(isRepeatable)
     .map((mutant) => ({
       mutant,
       group: isChanged(mutant) ? 0 : 1,
@@ -36,4 +36,11 @@ export function sampleOf(
   }
   if (sample.length === 0) throw new Error(`no mutant fits into ${budgetS} s. Raise --sample-s`);
   return sample;
+}
+
+function isRepeatable(mutant: Mutant): boolean {
+  if (!runsSources(mutant)) return !IN_REAL_TIME.has(mutant.arena);
+  const { hint = {} } = mutant;
+  const isUnitTest = 'file' in hint && hint.file?.startsWith('test/unit/') === true;
+  return isUnitTest && Boolean(Reflect.get(process.features, 'typescript'));
 }

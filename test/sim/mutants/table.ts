@@ -14,6 +14,10 @@ import { LEVELDB_MUTANTS } from './table/leveldb.ts';
 import { LEVELS } from './table/levels.ts';
 import { MEMBERS } from './table/members.ts';
 import { MISS_MUTANTS } from './table/misses.ts';
+import { BLOCK_MUTANTS } from './table/blocks.ts';
+import { USAGE_MUTANTS } from './table/usage.ts';
+import { PREVIEW_MUTANTS } from './table/previews.ts';
+import { ONLINE_MIGRATION_MUTANTS } from './table/online-migrations.ts';
 import { PEERS_MEMORY } from './table/peers-memory.ts';
 import { POOL_MUTANTS } from './table/pool.ts';
 import { QUORUM_SETS_AND_DAMAGE } from './table/quorum-sets-and-damage.ts';
@@ -59,6 +63,10 @@ export const MUTANTS: readonly Mutant[] = [
   ...BACKUP_MUTANTS,
   ...DEPLOYMENT_APPLY_MUTANTS,
   ...DEPLOYMENT_SWITCH_MUTANTS,
+  ...BLOCK_MUTANTS,
+  ...USAGE_MUTANTS,
+  ...PREVIEW_MUTANTS,
+  ...ONLINE_MIGRATION_MUTANTS,
   ...TOKEN_MUTANTS,
   ...GLOBAL_MUTANTS,
   ...MANY_REGION_MUTANTS,

@@ -11,7 +11,7 @@ import { pathToFileURL } from 'node:url';
 import type { ChildLine } from './child.ts';
 import { compileMutant } from './compile.ts';
 import type { HookData } from './hook.ts';
-import type { ArenaName, Mutant } from './mutant.ts';
+import { type ArenaName, type Mutant, runsSources } from './mutant.ts';
 import { type Spent, watchTime } from './stopwatch.ts';
 
 export interface Trial {
@@ -52,7 +52,8 @@ export async function runTrial(trial: Trial, { root, compiled }: Places): Promis
     const loadedFile = join(scratch, 'loaded');
     const sources: Record<string, string> = {};
     for (const { file, source } of trial.mutant === null ? [] : await compileMutant(root, trial.mutant)) {
-      sources[pathToFileURL(join(compiled, file.replace(/\.ts$/, '.js'))).href] = source;
+      const path = runsSources(trial) ? join(root, file) : join(compiled, file.replace(/\.ts$/, '.js'));
+      sources[pathToFileURL(path).href] = source;
     }
     const data: HookData = { sources, loadedFile };
     const dataFile = join(scratch, 'mutant.json');
@@ -61,7 +62,10 @@ export async function runTrial(trial: Trial, { root, compiled }: Places): Promis
     const verdict = await runChild(trial, dataFile, compiled);
     const loaded = readFileSync(loadedFile, 'utf8').split('\n');
     const missing = Object.keys(sources).filter((url) => !loaded.includes(url));
-    return missing.length === 0 || verdict.kind === 'broken'
+    // A catch needs only one of the edits.
+    const hasRun =
+      missing.length === 0 || (verdict.kind === 'caught' && loaded.some((url) => url in sources));
+    return hasRun || verdict.kind === 'broken'
       ? verdict
       : { kind: 'broken', why: `the arena never loaded ${missing.join(', ')}` };
   } finally {

@@ -78,6 +78,8 @@ export async function arenaOf(name: ArenaName, hint: Readonly<Record<string, unk
       return (await import('./regions.ts')).regions(hint);
     case 'deployments':
       return (await import('./deployments.ts')).deployments(hint);
+    case 'tests':
+      return (await import('./tests.ts')).tests(hint);
     case 'cluster':
       return (await import('./cluster.ts')).cluster(hint);
   }

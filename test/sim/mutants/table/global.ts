@@ -54,7 +54,7 @@ export const GLOBAL_MUTANTS: readonly Mutant[] = [
     edit(
       'log/applier.ts',
       'await this.#skipTo(end);',
-      'if (link.state.anchors.at(-1)?.length === 0) await this.#skipTo(end); link.isAnchored = true;',
+      'if (this.#link.state.anchors.at(-1)?.length === 0) await this.#skipTo(end); this.#link.isAnchored = true;',
     ),
   ),
   mutant(

@@ -434,6 +434,13 @@ it('keeps its rules from an older release, a plain `follow` and a switch without
   await expect(volume.deployment?.follow()).rejects.toThrow('maps cannot replace');
 });
 
+it('leaves a deployment alone that another command began', async () => {
+  const { volume, refusal } = await prepare('CREATE TABLE more (x)');
+  await volume.create('by hand');
+  expect((await refusal()).message).toMatch('another command began');
+  expect((await volume.status())?.label).toBe('by hand');
+});
+
 it('keeps the deployment, and reports no dropped volume, if another command drops its clone', async () => {
   const { volume, refusal } = await prepare('CREATE TABLE more (x)');
   volume.verify = () => Promise.reject(new TidemarkError('VOLUME_NOT_FOUND', 'no such clone'));

@@ -1,0 +1,94 @@
+/** Mutants of masks and resets. */
+import type { Mutant } from '../mutant.ts';
+
+const MASK = 'compute-node/engine/worker/mask/mask-database.ts';
+const DERIVED = 'compute-node/engine/worker/mask/derived-data.ts';
+const PLAN = 'compute-node/previews/reset-plan.ts';
+const PREVIEWS = 'compute-node/previews/previews.ts';
+const REPLACE = 'compute-node/previews/replace-volume.ts';
+const MASK_TESTS = 'test/unit/compute-node/engine/mask-database.test.ts';
+const RESET_TESTS = 'test/integration/previews.test.ts';
+
+export const PREVIEW_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'mask-keeps-old-cells',
+    rule: 'A masked copy is rewritten from its live rows, so no page keeps an original value.',
+    arena: 'tests',
+    hint: { file: MASK_TESTS, title: 'no byte of a masked' },
+    edits: [
+      { file: MASK, find: 'this.#rewrite(db, target);', replace: 'target.truncate(0); copy(file, target);' },
+    ],
+  },
+  {
+    name: 'mask-keeps-indexed-words',
+    rule: 'A mask rebuilds or empties every full-text index.',
+    arena: 'tests',
+    hint: { file: MASK_TESTS, title: 'removes old words' },
+    edits: [
+      { file: DERIVED, find: "runCommand(db, name, isContentless ? 'delete-all' : 'rebuild');", replace: '' },
+    ],
+  },
+  {
+    name: 'mask-keeps-index-samples',
+    rule: "A mask removes the samples of index keys from SQLite's statistics.",
+    arena: 'tests',
+    hint: { file: MASK_TESTS, title: 'removes samples' },
+    edits: [{ file: DERIVED, find: 'db.execute(`DELETE FROM ${table}`);', replace: ';' }],
+  },
+  {
+    name: 'uncommitted-mask-accepted',
+    rule: 'A mask that leaves its transaction open is refused, because it would be rolled back.',
+    arena: 'tests',
+    hint: { file: MASK_TESTS, title: 'refuses' },
+    edits: [{ file: MASK, find: 'lib.c.sqlite3_get_autocommit(db.pointer) !== 0', replace: 'true' }],
+  },
+  {
+    name: 'reset-unmasks-a-volume',
+    rule: 'A masked volume is reset only with a mask.',
+    arena: 'tests',
+    hint: { file: RESET_TESTS, title: 'never lets original' },
+    edits: [{ file: PLAN, find: 'origin.isMasked === true && !isMasked', replace: 'false' }],
+  },
+  {
+    name: 'reset-replaces-any-volume',
+    rule: 'A reset replaces only a volume that was made from its source.',
+    arena: 'tests',
+    hint: { file: RESET_TESTS, title: 'replaces only a volume' },
+    edits: [
+      { file: PLAN, find: '!(await isMadeFrom(context, lineage, from.point.volume))', replace: 'false' },
+    ],
+  },
+  {
+    name: 'reset-loses-a-late-snapshot',
+    rule: 'The name moves only if each acknowledged snapshot has a keeper.',
+    arena: 'tests',
+    hint: { file: RESET_TESTS, title: 'gives way to a change' },
+    edits: [
+      {
+        file: PLAN,
+        find: '!isDeepStrictEqual(pins.filter(isSnapshotPin), plan.snapshots)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'reset-drops-a-possible-successor',
+    rule: 'The new volume is cleaned up only when it is certain that it cannot get the name.',
+    arena: 'tests',
+    hint: { file: RESET_TESTS, title: '"isApplied":true,"isSettled":false' },
+    edits: [{ file: PREVIEWS, find: "if (!isTidemarkError(error, 'OUTCOME_UNKNOWN'))", replace: '' }],
+  },
+  {
+    name: 'reset-reuses-lsns',
+    rule: "The new volume's LSNs continue above the old one's, so session tokens stay valid.",
+    arena: 'tests',
+    hint: { file: RESET_TESTS, title: 'lets an idle connection' },
+    edits: [
+      {
+        file: REPLACE,
+        find: 'openAboveLsn: toLsn(opened.log.headLsn + directory.cluster.constants.lal),',
+        replace: '',
+      },
+    ],
+  },
+];
