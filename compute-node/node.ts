@@ -39,7 +39,6 @@ import { bootstrapSix } from './cluster/placement.ts';
 import type { Deployments } from './deploy/deployments.ts';
 import { Differences } from './diff/differences.ts';
 import type { ReplicaSource } from './embedded-replicas/api.ts';
-import { ReplicaSourceOnNode } from './embedded-replicas/source.ts';
 import type { EngineConnection, ImportFile, ImportSource } from './engine/api.ts';
 import type { CacheFiles } from './engine/cache/cache-files.ts';
 import { openImport } from './engine/import-database.ts';
@@ -61,9 +60,9 @@ import type { MembersAccess } from './operations/segment-mover.ts';
 import type { LinkAcceptor } from './peers/link-acceptor.ts';
 import { PeerUnreachable } from './peers/links.ts';
 import { peerHeaders } from './peers/peer-key.ts';
-import { Previews } from './previews/previews.ts';
+import type { Previews } from './previews/previews.ts';
 import { VolumeList } from './tenants/list/volume-list.ts';
-import { NodeUsage } from './tenants/usage/usage.ts';
+import type { NodeUsage } from './tenants/usage/usage.ts';
 import { PageEraser } from './timelines/page-eraser.ts';
 import { httpPrimaryAccess } from './timelines/primary-access.ts';
 import type { TimelinesOnNode } from './timelines/timelines.ts';
@@ -75,8 +74,8 @@ import type { OpenedVolume } from './volumes/registry.ts';
 import type { LogLoan } from './log/volume-log.ts';
 import type { MovedVolume } from './volumes/routing/planned-failovers.ts';
 import { localLocator, RoutedConnection, type RoutingOptions } from './volumes/routing/routed-connection.ts';
-import { Blocks } from './tenants/blocks/blocks.ts';
-import { TenantRestrictions } from './tenants/blocks/restrictions.ts';
+import type { Blocks } from './tenants/blocks/blocks.ts';
+import type { TenantRestrictions } from './tenants/blocks/restrictions.ts';
 import type { BoundTokens } from './tenants/tokens/bound-tokens.ts';
 
 /** The idle timeout of HTTP connections to other compute nodes. It is far shorter than the server's. */
@@ -224,7 +223,6 @@ export class ComputeNode {
     const dial =
       options.dialBy?.(secret, tls, logger, this.deadlines) ??
       ((peer) => Promise.reject(new PeerUnreachable(peer, false, null)));
-    this.blocks = new Blocks(directory.tenants, environment.timers);
     const parts = assembleNode({
       incarnation: computeId,
       settings: options,
@@ -240,14 +238,10 @@ export class ComputeNode {
       },
       sql: {
         engines: this.#engines,
-        blocks: this.blocks,
         scratch: new ScratchSpace(options.engineLimits, mainThreadSlot),
         transactionMemoryBytes: options.engineLimits.transactionMemoryBytes,
         workerUrl: options.workerUrl,
         forgetCached: (isDropped) => void diskCache?.forget(isDropped),
-        endUsage: (named) => this.usage.end(named),
-        markUsage: (named, purposeMark) => this.usage.mark(named, purposeMark),
-        closeIdleConnections: (name) => this.replicaSource.closeIdleConnections(name),
       },
       onArrival: (name, cause) => this.balancer.onArrival(name, cause),
       tuning: options.tuning ?? {},
@@ -257,11 +251,11 @@ export class ComputeNode {
     this.#parts = parts;
     this.operations = parts.operations;
     this.modes = parts.modes;
-    this.blocks.applyTo(parts.volumes);
-    directory.tenants.isServing = () =>
-      this.blocks.watchers.size > 0 || !parts.replicas.isEmpty || parts.volumes.counts.pointsInTime > 0;
-    directory.tenants.onChange((name, tenant) => parts.volumes.onTenant(name, tenant));
-    this.restrictions = new TenantRestrictions(context);
+    this.blocks = parts.blocks;
+    this.restrictions = parts.restrictions;
+    this.usage = parts.usage;
+    this.previews = parts.previews;
+    this.replicaSource = parts.replicaSource;
     this.timelines = parts.timelines;
     this.bulkLoader = parts.bulkLoader;
     this.changes = parts.changes;
@@ -294,24 +288,9 @@ export class ComputeNode {
       metricsVolumes: options.metricsVolumes,
       globalVolumes: () => this.global.held,
     });
-    this.usage = new NodeUsage(context, {
-      incarnation: computeId,
-      computeNodes: parts.computeNodes,
-      credentials: this.#credentials,
-    });
     this.volumeList = new VolumeList(directory, (wanted) => this.usage.summaries(wanted));
     this.#eraser = new PageEraser(context, parts.timelines.scheduler);
-    this.replicaSource = new ReplicaSourceOnNode(context, this.timelines);
     this.differences = new Differences(context, this.timelines);
-    const { tempDirectory, tempBytes } = options.engineLimits;
-    this.previews = new Previews(
-      { ...context, timelines: this.timelines, modes: this.modes },
-      {
-        bulkLoader: this.bulkLoader,
-        workerUrl: options.workerUrl,
-        scratchLimits: { tempDirectory, tempBytes },
-      },
-    );
   }
 
   /** Gives access to the volume's membership at its primary. Opens the volume here if it has no primary. */

@@ -50,55 +50,40 @@ export interface PrimaryAccess {
   followSettings(primary: VolumePrimary, name: string): Promise<void>;
   /** Flushes the volume's backup. Returns false if the backup still lacks durable commits. */
   flushBackup(primary: VolumePrimary, name: string): Promise<boolean>;
+  /** Has any compute node store its usage of one volume, or of all. Returns false if some of it has to wait. */
+  flushUsage(node: Omit<VolumePrimary, 'ageMs'>, name: string | null, timeoutMs: number): Promise<boolean>;
 }
 
 export function httpPrimaryAccess(credentials: Credentials): PrimaryAccess {
+  const call = <Reply>(
+    node: Omit<VolumePrimary, 'ageMs'>,
+    path: string,
+    body: object | null,
+    timeoutMs: number,
+  ) => callComputeNode(node, { path, body, credentials, timeoutMs }) as Promise<Reply>;
   const pathOf = (name: string): string => `/-/volumes/${encodeURIComponent(name)}`;
   return {
-    async resolve(primary, name, pointInTime, agoFrom) {
+    resolve(primary, name, pointInTime, agoFrom) {
       const at =
-        pointInTime === null
-          ? ''
-          : `?at=${encodeURIComponent(formatPointInTime(pointInTime))}&ago-from=${agoFrom}`;
-      const path = `${pathOf(name)}/moment${at}`;
-      const nodeRequest = { path, body: null, credentials, timeoutMs: RESOLVE_TIMEOUT_MS };
-      return (await callComputeNode(primary, nodeRequest)) as PointInTimeJson;
+        pointInTime && `?at=${encodeURIComponent(formatPointInTime(pointInTime))}&ago-from=${agoFrom}`;
+      return call(primary, `${pathOf(name)}/moment${at ?? ''}`, null, RESOLVE_TIMEOUT_MS);
     },
-    async backtrack(primary, name, to, options) {
-      const path = `${pathOf(name)}/backtrack`;
-      const nodeRequest = {
-        path,
-        body: { ...options, to: formatPointInTime(to) },
-        credentials,
-        timeoutMs: BACKTRACK_TIMEOUT_MS,
-      };
-      return (await callComputeNode(primary, nodeRequest)) as Backtracked;
+    backtrack(primary, name, to, options) {
+      const body = { ...options, to: formatPointInTime(to) };
+      return call(primary, `${pathOf(name)}/backtrack`, body, BACKTRACK_TIMEOUT_MS);
     },
     async drop(primary, name, volume) {
-      await callComputeNode(primary, {
-        path: `${pathOf(name)}?volume=${volume}`,
-        method: 'DELETE',
-        body: null,
-        credentials,
-        timeoutMs: DROP_TIMEOUT_MS,
-      });
+      const request = { path: `${pathOf(name)}?volume=${volume}`, body: null, timeoutMs: DROP_TIMEOUT_MS };
+      await callComputeNode(primary, { ...request, method: 'DELETE', credentials });
     },
-    async closeDropped(primary, name, volume) {
-      const path = `${pathOf(name)}/dropped`;
-      await callComputeNode(primary, { path, body: { volume }, credentials, timeoutMs: CLOSE_TIMEOUT_MS });
-    },
+    closeDropped: (primary, name, volume) =>
+      call(primary, `${pathOf(name)}/dropped`, { volume }, CLOSE_TIMEOUT_MS),
+    followSettings: (primary, name) => call(primary, `${pathOf(name)}/settings`, {}, SETTINGS_TIMEOUT_MS),
     async flushBackup(primary, name) {
-      const nodeRequest = {
-        path: `${pathOf(name)}/backup`,
-        body: {},
-        credentials,
-        timeoutMs: RESOLVE_TIMEOUT_MS,
-      };
-      return ((await callComputeNode(primary, nodeRequest)) as { readonly isCurrent: boolean }).isCurrent;
+      const path = `${pathOf(name)}/backup`;
+      return (await call<{ isCurrent: boolean }>(primary, path, {}, RESOLVE_TIMEOUT_MS)).isCurrent;
     },
-    async followSettings(primary, name) {
-      const path = `${pathOf(name)}/settings`;
-      await callComputeNode(primary, { path, body: {}, credentials, timeoutMs: SETTINGS_TIMEOUT_MS });
-    },
+    flushUsage: async (node, volume, timeoutMs) =>
+      (await call<{ isFlushed: boolean }>(node, '/-/usage', { volume }, timeoutMs)).isFlushed,
   };
 }

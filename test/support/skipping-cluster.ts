@@ -172,6 +172,6 @@ const NO_SQL = {
     log.onVdl((vdl) => log.reportReadPoint(vdl));
     log.reportReadPoint(log.vdl);
     const status = () => ({ connections: 0, transfers: 0, statements: 0 });
-    return { isAtRest: true, status, drain: async () => {}, close: async () => {} };
+    return { isAtRest: true, status, applyBlock: () => {}, drain: async () => {}, close: async () => {} };
   },
 };

@@ -4,7 +4,6 @@ import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { LEVELS } from '../../../src/level/levels.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { PURPOSE_MARKS } from '../../../src/register/purpose.ts';
-import { type Credentials, callComputeNode } from '../../cluster/io/compute-node-request.ts';
 import type { ComputeNodes } from '../../cluster/io/compute-nodes.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
 import { bootstrapSix } from '../../cluster/placement.ts';
@@ -62,7 +61,6 @@ export interface UsagePageRequest {
 interface UsagePeers {
   readonly incarnation: string;
   readonly computeNodes: ComputeNodes;
-  readonly credentials: Credentials;
 }
 
 export class NodeUsage {
@@ -72,7 +70,7 @@ export class NodeUsage {
   readonly #sizes: DatabaseSizes;
   readonly #everywhere: ClusterFlush;
 
-  constructor(context: ComputeContext, { incarnation, computeNodes, credentials }: UsagePeers) {
+  constructor(context: ComputeContext, { incarnation, computeNodes }: UsagePeers) {
     const { directory, timers, logger } = context;
     this.#context = context;
     this.#store = new UsageStore({
@@ -94,11 +92,8 @@ export class NodeUsage {
       timers,
       others: () => computeNodes.others(0),
       flushHere: (name) => this.flush(name),
-      flushAt: async ({ incarnation: computeId, url }, volume) => {
-        const timeoutMs = REPORT_WAIT_MS * deadlinesOf(timers).factor;
-        const request = { path: '/-/usage', body: { volume }, credentials, timeoutMs };
-        return ((await callComputeNode({ computeId, url }, request)) as { isFlushed: boolean }).isFlushed;
-      },
+      flushAt: ({ incarnation: computeId, url }, name) =>
+        context.primaries.flushUsage({ computeId, url }, name, REPORT_WAIT_MS * deadlinesOf(timers).factor),
     });
   }
 

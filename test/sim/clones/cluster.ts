@@ -124,7 +124,13 @@ export class LeanCluster {
             (this.#nodes.get(url) as LeanNode).timelines.resolveHeld(...request),
           closeDropped: ({ url }, ...request) =>
             (this.#nodes.get(url) as LeanNode).timelines.closeDropped(...request),
-          ...{ backtrack: unused, drop: unused, flushBackup: unused, followSettings: unused },
+          ...{
+            backtrack: unused,
+            drop: unused,
+            flushBackup: unused,
+            flushUsage: unused,
+            followSettings: unused,
+          },
         },
       },
       sql: {
@@ -217,7 +223,13 @@ const NO_SQL: Engines = {
     log.onVdl((vdl) => log.reportReadPoint(vdl));
     log.reportReadPoint(log.vdl);
     const status = () => ({ connections: 0, transfers: 0, statements: 0 });
-    return { isAtRest: true, status, drain: async () => {}, close: async () => {} } as unknown as Engine;
+    return {
+      isAtRest: true,
+      status,
+      applyBlock: () => {},
+      drain: async () => {},
+      close: async () => {},
+    } as unknown as Engine;
   },
   openPast: unused,
   openReplica: unused,

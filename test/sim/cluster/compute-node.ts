@@ -36,7 +36,6 @@ import { DEFAULT_SESSION_LIMITS } from '../../../compute-node/session/limits.ts'
 import { SessionStream } from '../../../compute-node/session/session-stream.ts';
 import type { NodeBulkLoader } from '../../../compute-node/bulk-load/bulk-loader.ts';
 import type { Engines } from '../../../compute-node/volumes/engines.ts';
-import type { VolumeLocator } from '../../../compute-node/volumes/routing/locator.ts';
 import { RoutedConnection } from '../../../compute-node/volumes/routing/routed-connection.ts';
 import type { PrimaryAccess } from '../../../compute-node/timelines/primary-access.ts';
 import type { TimelinesOnNode } from '../../../compute-node/timelines/timelines.ts';
@@ -197,9 +196,9 @@ export class SimComputeNode implements LinkAcceptor {
 
   /** Runs a client's transaction. Rejects with the error that the client gets. */
   async run(volume: string, client: string, transaction: EngineTransaction): Promise<EngineResult> {
-    const { locator } = await this.parts();
+    const parts = await this.parts();
     const key = `${volume} ${client}`;
-    const known = this.#streams.get(key) ?? this.#openStream(locator, volume, key);
+    const known = this.#streams.get(key) ?? this.#openStream(parts, volume, key);
     const reported = new Reported();
     const { isolation, minLsn } = transaction;
     const request = {
@@ -225,11 +224,12 @@ export class SimComputeNode implements LinkAcceptor {
     known?.stream.close().catch((error: unknown) => this.#options.world.fail('closing a stream', error));
   }
 
-  #openStream(locator: VolumeLocator, volume: string, key: string): ClientStream {
+  #openStream({ locator, blocks, usage }: NodeParts, volume: string, key: string): ClientStream {
     const stream = new SessionStream({
-      connect: () => {
+      connect: async () => {
         opened.seenByConnection = NO_LSN;
-        return RoutedConnection.open(locator, this.process, volume);
+        const routed = await RoutedConnection.open(locator, this.process, volume);
+        return blocks.guard(volume, usage.counted(volume, routed));
       },
       limits: DEFAULT_SESSION_LIMITS,
       timers: this.process,
@@ -444,10 +444,7 @@ export class SimComputeNode implements LinkAcceptor {
   }
 
   #otherNodes(): PrimaryAccess {
-    const request = <Result>(
-      { url }: VolumePrimary,
-      act: (timelines: TimelinesOnNode) => Promise<Result>,
-    ) => {
+    const request = <Result>({ url }: Peer, act: (timelines: TimelinesOnNode) => Promise<Result>) => {
       const primary = this.#computeAt(url);
       return primary.#respond(this, PRIMARY_TIMEOUT_MS, async () => act(await primary.timelines()));
     };
@@ -462,6 +459,8 @@ export class SimComputeNode implements LinkAcceptor {
         request(primary, (timelines) => timelines.closeDropped(name, volume)),
       flushBackup: (primary, name) =>
         request(primary, async () => (await this.#computeAt(primary.url).backups?.catchUp(name)) === true),
+      flushUsage: (node, name) =>
+        request(node, async () => (await this.#computeAt(node.url).parts()).usage.flush(name)),
       followSettings: (primary, name) => request(primary, (timelines) => timelines.followSettings(name)),
     };
   }
@@ -614,6 +613,7 @@ export class SimComputeNode implements LinkAcceptor {
         );
       },
       status: () => ({ connections: connections + engine.running, transfers: 0 }),
+      applyBlock: () => {},
       enforceForeignKeys: () => {},
       beginConcurrently: () => {},
     });

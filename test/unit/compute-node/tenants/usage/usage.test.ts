@@ -1,6 +1,5 @@
 /** A compute node's usage on storage cores in virtual time, with scripted connections in place of SQL. */
 import { beforeEach, describe, expect, it, vi } from 'vitest';
-import type { Credentials } from '../../../../../compute-node/cluster/io/compute-node-request.ts';
 import {
   type EngineConnection,
   NOTHING_DONE,
@@ -12,7 +11,7 @@ import { ClusterFlush } from '../../../../../compute-node/tenants/usage/cluster-
 import { FLUSH_AFTER_MS } from '../../../../../compute-node/tenants/usage/meter.ts';
 import { parseRange } from '../../../../../compute-node/tenants/usage/range.ts';
 import { periodOf } from '../../../../../compute-node/tenants/usage/report.ts';
-import { NodeUsage } from '../../../../../compute-node/tenants/usage/usage.ts';
+import type { NodeUsage } from '../../../../../compute-node/tenants/usage/usage.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../../../src/base/limits.ts';
 import { type Lsn, toPageNumber } from '../../../../../src/log/lsn.ts';
@@ -27,7 +26,7 @@ describe('on a cluster', () => {
 
   async function start(): Promise<void> {
     node = await cluster.startNode('http://one');
-    usage = new NodeUsage(node.context, { ...node, incarnation: 'one', credentials: {} as Credentials });
+    usage = node.usage;
   }
 
   async function resize(name: string, pages: number): Promise<Lsn> {
