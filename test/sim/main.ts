@@ -9,6 +9,7 @@
  *     -- coverage [--seeds N] [--from S]                      how often each kind of fault occurred
  *     -- regions [--seeds N] [--from S] [--trace]             several regions (cli/story.ts)
  *     -- deployments [--seeds N] [--from S] [--trace]         a deployment (cli/story.ts)
+ *     -- names [--seeds N] [--from S] [--trace]               a name that is used again (cli/story.ts)
  *     -- clones [--count N] [--drop-all]                      many clones of one template (clones/)
  *     -- volumes [--count N]                                  very many volumes (volumes/run.ts)
  *     -- mutants [--only NAME…] [--changed] [--update]        removes rules one by one (mutants/run.ts)
@@ -24,6 +25,7 @@ import { runClones } from './clones/many-clones.ts';
 import { runDeploymentSeed } from './deployments/run-seed.ts';
 import { FAULT_KINDS, type FaultWeights } from './faults/plan.ts';
 import { runMutants } from './mutants/run.ts';
+import { runNameSeed } from './names/run-seed.ts';
 import { runRegionSeed } from './regions/run-seed.ts';
 import { runSeed, type SeedResult } from './run-seed.ts';
 import { runVolumes } from './volumes/run.ts';
@@ -47,6 +49,7 @@ async function main(args: readonly string[]): Promise<boolean> {
   if (args[0] === 'mutants') return runMutants(args.slice(1));
   if (args[0] === 'clones') return runClones(args.slice(1));
   if (args[0] === 'volumes') return runVolumes(args.slice(1));
+  if (args[0] === 'names') return runStory('names', runNameSeed, args.slice(1));
   if (args[0] === 'regions') return runStory('regions', runRegionSeed, args.slice(1));
   if (args[0] === 'deployments') return runStory('deployments', runDeploymentSeed, args.slice(1));
   const { values, positionals } = parseArgs({
@@ -80,7 +83,7 @@ async function main(args: readonly string[]): Promise<boolean> {
       return twice(options);
     default:
       throw new Error(
-        `unknown mode '${mode}'. Use one of: determinism, coverage, regions, deployments, clones, volumes, mutants, --seeds N, --seed S`,
+        `unknown mode '${mode}'. Use one of: determinism, coverage, regions, deployments, names, clones, volumes, mutants, --seeds N, --seed S`,
       );
   }
 }

@@ -15,7 +15,9 @@ import type { EngineResult, ModelEngine } from '../cluster/engine.ts';
 import type { PlannedOperation } from '../cluster/objects.ts';
 import { hashText } from '../world/random.ts';
 import { appendOf, listOf, transactionOf } from './clients.ts';
-import { type Sides, without } from './sides.ts';
+import { elementsAt, type Sides, without } from './sides.ts';
+
+type Contents = Pick<Sides, 'cluster'> & Partial<Pick<Sides, 'closed'>>;
 
 /** The registers (objects.ts) that hold the cursor. */
 const STREAM = 'R4';
@@ -37,7 +39,7 @@ const RULES: CheckedRules = {
   forward: PLAN,
 };
 
-export function modelDeploySql(compute: SimComputeNode, sides: Sides): DeploySql {
+export function modelDeploySql(compute: SimComputeNode, sides: Contents): DeploySql {
   return {
     checkMigration: async () => RULES,
     startRecording: async () => {},
@@ -52,7 +54,10 @@ export function modelDeploySql(compute: SimComputeNode, sides: Sides): DeploySql
       return {
         read: async (end, { onChunk }) => {
           await pause(compute.process, DECODE_MS);
-          const [before, after] = [sides.elementsOf(volume, position), sides.elementsOf(volume, end.lsn)];
+          const [before, after] = [
+            elementsAt(sides.cluster, volume, position),
+            elementsAt(sides.cluster, volume, end.lsn),
+          ];
           const changes: PlannedOperation[] = [
             ...without(before, after).map(
               (element) => ({ kind: 'remove', key: listOf(element), element }) as const,
@@ -69,7 +74,7 @@ export function modelDeploySql(compute: SimComputeNode, sides: Sides): DeploySql
   };
 }
 
-function openSession({ standby, stream }: SessionOptions, sides: Sides): FollowSession {
+function openSession({ standby, stream }: SessionOptions, sides: Contents): FollowSession {
   const engine = standby as unknown as ModelEngine;
   const streamId = (hashText(stream) | 1) >>> 0;
   const memory = { seenLsn: engine.volume.vdl };
@@ -103,7 +108,7 @@ function openSession({ standby, stream }: SessionOptions, sides: Sides): FollowS
         { kind: 'write', key: STREAM, value: streamId },
         { kind: 'write', key: CURSOR, value: state.lsn },
       ]);
-      sides.closed.add(engine.volume.volume);
+      sides.closed?.add(engine.volume.volume);
       return { state, hasChanges: changes.length > 0 };
     },
     close: async () => {},

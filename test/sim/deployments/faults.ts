@@ -1,5 +1,5 @@
 /**
- * The faults of a deployment's compute nodes. Aimed faults strike the node that has just committed a step. A
+ * The faults of compute nodes, for the stories of deployments and of names. Aimed faults strike the node that has just committed a step. A
  * stall delays a single register operation, so that its task continues with outdated knowledge while the rest
  * of the node works on.
  */
@@ -31,8 +31,11 @@ export const LASTS_MS = [50, 300, 900, 1_500, 3_000];
 /** Takeovers are far more frequent than the other steps, so fewer of them are hit. */
 const RUN_SHARE = 0.3;
 
+/** The true state of a story, which reports each committed step to its watchers. */
+type FaultStage = Pick<Sides, 'cluster' | 'watchers'> & Partial<Pick<Sides, 'member'>>;
+
 export class DeploymentFaults implements SidesWatcher {
-  readonly #sides: Sides;
+  readonly #sides: FaultStage;
   readonly #shape: FaultShape;
   readonly #count: (what: string) => void;
   readonly #chance: Chance;
@@ -41,7 +44,7 @@ export class DeploymentFaults implements SidesWatcher {
   #writer: SimComputeNode | undefined;
   #isOn = false;
 
-  constructor(sides: Sides, shape: FaultShape, count: (what: string) => void) {
+  constructor(sides: FaultStage, shape: FaultShape, count: (what: string) => void) {
     const { cluster } = sides;
     this.#sides = sides;
     this.#shape = shape;

@@ -111,7 +111,7 @@ class DeploymentRun {
   }
 }
 
-function drawCluster(world: World): Scenario {
+export function drawCluster(world: World): Scenario {
   const chance = world.chance('cluster of a deployment');
   return {
     ...{ storageNodes: 6, spareNodes: 0, volumes: 0, maxOpenVolumes: 12, lal: 1_000, windowMs: WINDOW_MS },

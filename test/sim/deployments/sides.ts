@@ -20,7 +20,7 @@ import type { SimCluster } from '../cluster/cluster.ts';
 import { perform } from '../cluster/objects.ts';
 import { elementsIn, READ_ALL, VOLUME } from '../regions/region.ts';
 
-const SETTINGS_PREFIX = 'retention/settings-';
+export const SETTINGS_PREFIX = 'retention/settings-';
 const NEVER_WRITTEN = new Uint8Array(PAGE_SIZE_BYTES);
 
 export interface SidesWatcher {
@@ -62,15 +62,7 @@ export class Sides {
 
   /** Returns the elements of the volume's lists at an LSN, by default the newest durable one. */
   elementsOf(volume: VolumeId, lsn: Lsn = this.#endOf(volume)): number[] {
-    const { oracle } = this.cluster;
-    const point = oracle.pointAt(volume, lsn);
-    const read = (page: number): Uint8Array => {
-      const { data } = oracle.expected(point, toPageNumber(page));
-      return data.length === 0 ? NEVER_WRITTEN : data;
-    };
-    const results: MicroOperation[] = [];
-    perform(READ_ALL, { read, write: () => {} }, (result) => results.push(result));
-    return elementsIn(results);
+    return elementsAt(this.cluster, volume, lsn);
   }
 
   /** Returns the elements that only one of the volumes has. */
@@ -163,6 +155,17 @@ export class Sides {
   #violate(rule: string, message: string): void {
     this.cluster.world.violate(rule, message);
   }
+}
+
+export function elementsAt({ oracle }: SimCluster, volume: VolumeId, lsn: Lsn): number[] {
+  const point = oracle.pointAt(volume, lsn);
+  const read = (page: number): Uint8Array => {
+    const { data } = oracle.expected(point, toPageNumber(page));
+    return data.length === 0 ? NEVER_WRITTEN : data;
+  };
+  const results: MicroOperation[] = [];
+  perform(READ_ALL, { read, write: () => {} }, (result) => results.push(result));
+  return elementsIn(results);
 }
 
 export function without(elements: readonly number[], others: readonly number[]): number[] {
