@@ -32,7 +32,7 @@ import { newIncarnation } from './cluster/incarnation.ts';
 import type { ClusterLevel } from './cluster/io/cluster-level.ts';
 import { cachedClusterSecret } from './cluster/io/cluster-secret.ts';
 import type { Credentials, NodeRequest } from './cluster/io/compute-node-request.ts';
-import { type Tenant, tenantOf } from '../src/register/tenant.ts';
+import { isOfTenant, type Tenant, tenantOf } from '../src/register/tenant.ts';
 import { openDirectory, type VolumeDirectory } from './cluster/io/directory.ts';
 import { NodeClients } from './cluster/io/node-clients.ts';
 import { bootstrapSix } from './cluster/placement.ts';
@@ -196,6 +196,9 @@ export class ComputeNode {
       nowMs: () => Date.now(),
       ...(slowStatementMs === undefined ? {} : { slow: slowLog(slowStatementMs, logger) }),
     });
+    directory.listing.names.onChange((name, named, before) => {
+      if (before !== null && !isOfTenant(named, tenantOf(before).id)) this.insights.forget(name);
+    });
     this.#engines = new SqlEngines({
       meterOf: (volume) => this.insights.meterOf(volume),
       workerUrl: options.workerUrl,
@@ -274,14 +277,10 @@ export class ComputeNode {
       node: balancedNode(parts, this.#credentials),
     });
     this.monitor = new Monitor({
+      ...parts,
       self: { computeId: options.computeId, url: options.advertiseUrl, label: options.label ?? null },
       directory,
       clients: nodes.clients,
-      links: parts.links,
-      volumes: parts.volumes,
-      replicas: parts.replicas,
-      locator: parts.locator,
-      computeNodes: parts.computeNodes,
       credentials: this.#credentials,
       deadlines: this.deadlines,
       balancer: this.balancer,
@@ -342,7 +341,7 @@ export class ComputeNode {
 
   /** Closes the volume on this node. Its users receive `reason`. */
   closeHere(name: string, reason: TidemarkError): Promise<void> {
-    return this.#parts.volumes.end(name, reason);
+    return this.#parts.volumes.transition(name, 'close', (guard) => guard.close(reason));
   }
 
   /** See OpenVolumes.closeVisited. */
@@ -429,14 +428,8 @@ export class ComputeNode {
     nodeId: NodeId | null,
     isAbandoned: () => boolean,
   ): AsyncGenerator<ScrubProgress> {
-    const context = {
-      clock: nodeClock,
-      timers: this.#parts.context.timers,
-      directory: this.#directory,
-      clients: this.#nodes.clients,
-      volumeIdOf: async (name: string) => (await this.#parts.volumes.lookup(name)).volume,
-    };
-    return scrubCluster(context, volume, nodeId, isAbandoned);
+    const volumeIdOf = async (name: string) => (await this.#parts.volumes.lookup(name)).volume;
+    return scrubCluster({ ...this.#parts.context, volumeIdOf }, volume, nodeId, isAbandoned);
   }
 
   /**

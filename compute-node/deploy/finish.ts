@@ -8,8 +8,7 @@
 import { isTidemarkError } from '../../src/base/errors.ts';
 import { deploymentOf, type LiveMember, standbyName } from '../../src/register/deployment.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
-import { volumeDropped } from '../log/write/writer-errors.ts';
-import { keyPrefix } from '../timelines/open-points-in-time.ts';
+import { isNamed } from '../timelines/cleanup.ts';
 import { modeOf } from '../volumes/modes.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
 import { dropCursor } from './apply/applier.ts';
@@ -31,7 +30,7 @@ export async function finish(context: DeployContext, live: OpenedVolume): Promis
   await unlessDropped(demotePredecessor(context, live));
   await (keepsStandby ? unlessDropped(release(context, live)) : dropStandby(context, member));
   if (member.hasSwitched) await directory.records.rename(live.log.volume, name, generation);
-  await directory.names.release(standbyName(name, side), live.log.volume);
+  await directory.names.free(standbyName(name, side), live.log.volume);
   await modes.update(live, withMember(modeOf(live), 'writable', null));
   context.sql.stopRecording(live);
   logger.log('info', 'finished a deployment', { name, live: side });
@@ -61,16 +60,12 @@ async function unlessDropped(work: Promise<void>): Promise<void> {
 }
 
 async function drop(context: DeployContext, standby: NamedVolume): Promise<void> {
-  const { directory, volumes, modes, timelines, backups } = context;
+  const { directory, modes, timelines, backups } = context;
   const { name, volume } = standby;
   // If green was dropped before it followed, another volume may have its name by now.
-  const isNamed = (await directory.lookup(name))?.volume === volume;
-  if (isNamed) await backups?.beforeDrop(name);
+  if (await isNamed(context, standby)) await backups?.beforeDrop(name);
   await directory.names.release(name, volume);
   const mode = await directory.settings.readMode(volume);
   if (deploymentOf(mode) !== null) await modes.swap(standby, mode, withMember(mode, 'following', null));
-  if (isNamed) await volumes.end(name, volumeDropped(name));
-  timelines.forgetName(name);
-  await volumes.endPointsInTime(keyPrefix(volume), volumeDropped(name));
   await timelines.giveUp(standby);
 }

@@ -86,7 +86,7 @@ export async function giveUp({ modes, logger }: DeployContext, frozen: OpenedVol
 
 /** Completes a decided switch up to the point where clients continue. No follow loop may be running. */
 export async function completeSwitch(context: DeployContext, frozen: OpenedVolume): Promise<void> {
-  const { directory, volumes, modes, timelines } = context;
+  const { directory, volumes, modes } = context;
   const member = liveOf(frozen) as LiveMember;
   const { name } = member;
   const generation = member.generation + 1;
@@ -105,7 +105,7 @@ export async function completeSwitch(context: DeployContext, frozen: OpenedVolum
     following = { mode: modeOf(standby), settings };
   }
   const dropOwnName = async (): Promise<void> => {
-    await volumes.end(ownName, renamed(ownName, name));
+    await volumes.end({ ...successor, name: ownName }, renamed(ownName, name));
     await directory.names.unbind(ownName, successor.volume, generation);
   };
   // Otherwise another node could take the successor over between its two names.
@@ -125,7 +125,6 @@ export async function completeSwitch(context: DeployContext, frozen: OpenedVolum
       if (!(await directory.names.bind(successor, frozen.log.volume, generation))) throw modeChanged(name);
     },
   });
-  for (const moved of [name, ownName]) timelines.forgetName(moved);
   context.logger.log('info', 'switched a deployment', { name, live: otherSide(member.side) });
 }
 

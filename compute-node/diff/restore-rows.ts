@@ -62,8 +62,7 @@ export async function restoreRows(differences: Comparer, request: RestoreRequest
   }
   const select = parseSelect(request.select);
   const { volumes } = differences.context;
-  const { engine, log } = await volumes.get(name);
-  if (request.tenant !== undefined) await volumes.requireTenant(name, log, request.tenant);
+  const { engine } = await volumes.getFor(name, request.tenant);
   const point = await differences.resolve(request.from);
   const { side, close } = await differences.openSide(point);
   try {

@@ -7,7 +7,6 @@
  */
 import { isTidemarkError } from '../../src/base/errors.ts';
 import type { VolumeMode } from '../../src/register/mode.ts';
-import { volumeDropped } from '../log/write/writer-errors.ts';
 import { modeOf } from '../volumes/modes.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
 import { namedOf, readRetention } from '../cluster/io/volume-registers.ts';
@@ -39,8 +38,6 @@ export async function settleReplaced(context: GlobalContext, frozen: OpenedVolum
     await context.modes.change(frozen, { kind: 'writable', manager: null, features });
     return false;
   }
-  const current = await context.volumes.current(name);
-  if (current?.log.volume === log.volume) await context.volumes.end(name, volumeDropped(name));
   await context.clearAway(namedOf(log));
   await context.backups?.discardEmpty?.(name, log.volume);
   return true;

@@ -28,7 +28,7 @@ interface MonitorOptions {
   readonly clients: StorageNodeClients;
   readonly links: Pick<StorageLinks, 'isConnected'>;
   readonly volumes: Pick<OpenVolumes, 'opened' | 'stateOf' | 'watchUse'>;
-  readonly replicas: Pick<ReadReplicas, 'list' | 'logOf'>;
+  readonly replicas: Pick<ReadReplicas, 'logs'>;
   readonly locator: VolumeLocator;
   readonly computeNodes: ComputeNodes;
   readonly credentials: Credentials;
@@ -69,7 +69,7 @@ export class Monitor {
       cluster: directory.cluster,
       isConnected: (node) => links.isConnected(node),
       held: volumes.stateOf(name).volume?.log ?? null,
-      replicaLog: replicas.logOf(name),
+      replicaLog: replicas.logs().find((log) => log.name === name) ?? null,
     });
     if (own || local.role === 'holder') return local;
     const search = { primary: locator.primaryOf(name), others: computeNodes, credentials };
@@ -80,7 +80,7 @@ export class Monitor {
     const { self, volumes, replicas, balancer } = this.#options;
     const opened = volumes.opened();
     const asPrimary = opened.map(({ name, log }) => ({ name, role: 'holder' as const, vdl: log.vdl }));
-    const asReplica = [...replicas.list()].map(([name, { vdl }]) => ({
+    const asReplica = replicas.logs().map(({ name, vdl }) => ({
       name,
       role: 'follower' as const,
       vdl,

@@ -5,7 +5,7 @@
 import type { Role } from '../../src/access/roles.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Timer, Timers } from '../../src/env/env.ts';
-import type { Lsn, VolumeId } from '../../src/log/lsn.ts';
+import type { Lsn } from '../../src/log/lsn.ts';
 import { decodeManifest } from '../../src/register/codec.ts';
 import type { ManifestValue } from '../../src/register/values.ts';
 import { type Promised, promised } from '../cluster/io/promised.ts';
@@ -13,7 +13,7 @@ import type { EngineConnection } from '../engine/api.ts';
 import type { RunningBatches } from '../engine/running-batches.ts';
 import type { ReplicaStart } from '../log/replica/io/replica-log.ts';
 import type { PagesChanged } from '../log/pages-changed.ts';
-import type { FailoverCause, FromPrimary, PeerChannel, ToPrimary } from './messages.ts';
+import type { Destination, FailoverCause, FromPrimary, PeerChannel, ToPrimary } from './messages.ts';
 import { RemoteConnection, type RemoteEnd } from './remote-connection.ts';
 import { LivenessMeter } from './liveness.ts';
 import { deserializeError } from './serialized-errors.ts';
@@ -95,20 +95,14 @@ export class PeerLink {
   }
 
   /** Returns at once. If the primary refuses the connection, the first batch gets the error. */
-  connect(volume: string, role: Role, tenant?: VolumeId): EngineConnection {
+  connect(volume: string, role: Role, destination?: Destination): EngineConnection {
     const connection = new RemoteConnection(this.#end, this.#nextNumber(), volume);
     if (this.#lost !== null) {
       connection.onLinkLost(this.#lost);
       return connection;
     }
     this.#connections.set(connection.id, connection);
-    this.#options.channel.send({
-      kind: 'connect',
-      connection: connection.id,
-      volume,
-      role,
-      ...(tenant && { tenant }),
-    });
+    this.#options.channel.send({ kind: 'connect', connection: connection.id, volume, role, ...destination });
     return connection;
   }
 

@@ -25,6 +25,14 @@ export interface Peer {
   readonly url: string;
 }
 
+/** What a name meant to the node that resolved it. The primary reads the name again if its own volume differs. */
+export interface Destination {
+  /** Release 0.6.0 neither sends nor checks it. */
+  readonly volumeId?: VolumeId | undefined;
+  /** The tenant of a bound token, which reaches no volume of another. */
+  readonly tenant?: VolumeId | undefined;
+}
+
 export type ForwardedBatch =
   | { readonly kind: 'steps'; readonly steps: readonly Step[] }
   | { readonly kind: 'script'; readonly sql: string }
@@ -65,7 +73,7 @@ export type BatchEnd =
   | { readonly kind: 'refused'; readonly error: SerializedError; readonly next: Peer | null };
 
 export type ToPrimary =
-  | {
+  | (Destination & {
       readonly kind: 'connect';
       readonly connection: number;
       readonly volume: string;
@@ -73,9 +81,7 @@ export type ToPrimary =
        * The client's role on the volume. The forwarding node authenticates the client and enforces expiry.
        */
       readonly role: Role;
-      /** From level 8 on, the tenant of a bound token. The primary refuses if its volume belongs to another. */
-      readonly tenant?: VolumeId;
-    }
+    })
   | {
       readonly kind: 'run';
       readonly connection: number;

@@ -6,12 +6,12 @@
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Timer, Timers } from '../../src/env/env.ts';
-import type { Lsn, VolumeId } from '../../src/log/lsn.ts';
+import type { Lsn } from '../../src/log/lsn.ts';
 import type { VolumeMode } from '../../src/register/mode.ts';
 import type { Engine, EngineConnection } from '../engine/api.ts';
 import type { AdministeredLog } from '../log/volume-log.ts';
 import { ALIVE_INTERVAL_MS } from './link.ts';
-import type { FailoverCause, FromPrimary, Peer, PeerChannel, ToPrimary } from './messages.ts';
+import type { Destination, FailoverCause, FromPrimary, Peer, PeerChannel, ToPrimary } from './messages.ts';
 import { notOpenHere, ServedConnection } from './served-connection.ts';
 import { type Replica, ServedFeed } from './served-feed.ts';
 import { LivenessMeter } from './liveness.ts';
@@ -37,8 +37,8 @@ interface HeldVolume {
 interface HeldVolumes {
   /** Returns null if this node is not the volume's primary. */
   peek(name: string): Promise<HeldVolume> | null;
-  /** Rejects unless the log belongs to the tenant. A link from another region names no tenants. */
-  requireTenant?(name: string, log: AdministeredLog, tenant: VolumeId): Promise<void>;
+  /** See OpenVolumes.confirm. A link from another region names no destination. */
+  confirm?(log: AdministeredLog, destination: Destination): Promise<void>;
   /**
    * Takes the volume over after `primary` releases it. Resolves once requests for the volume wait for that.
    */
@@ -279,11 +279,11 @@ export class ServedLink {
     this.#used.delete(connection);
   }
 
-  #connect({ connection: id, volume, role, tenant }: Extract<ToPrimary, { kind: 'connect' }>): void {
+  #connect({ connection: id, volume, role, ...destination }: Extract<ToPrimary, { kind: 'connect' }>): void {
     const { volumes, nextPrimary, timers, onBug, blocks } = this.#options;
     const opening = (volumes.peek(volume) ?? Promise.reject(notOpenHere(volume))).then(
       async ({ engine, log }) => {
-        if (tenant !== undefined) await volumes.requireTenant?.(volume, log, tenant);
+        await volumes.confirm?.(log, destination);
         if (this.#connections.has(id)) this.#used.set(id, log);
         const connecting = engine.connect({ readonly: false, role });
         return blocks === undefined ? connecting : connecting.then((inner) => blocks.guard(log.name, inner));

@@ -22,16 +22,12 @@ export class ServedLinks {
 
   /** Serves the requests that arrive on an authenticated channel, until either side closes it. */
   serve(channel: PeerChannel<FromPrimary, ToPrimary>): void {
-    const { volumes, nextPrimary, onArrival, timers, random, logger } = this.#options;
+    const { random, logger, ...shared } = this.#options;
     const link: ServedLink = new ServedLink({
+      ...shared,
       id: random.id(8),
       channel,
-      volumes,
       feeds: this.#feeds,
-      blocks: this.#options.blocks,
-      nextPrimary,
-      onArrival,
-      timers,
       onClosed: () => this.#links.delete(link),
       onBug: (error) => noteRequestBug(logger, error, 'a forwarded request'),
     });

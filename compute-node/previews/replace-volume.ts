@@ -21,7 +21,6 @@ import { newVolumeId } from '../timelines/clone.ts';
 import type { ComputeContext } from '../timelines/context.ts';
 import { keepName } from '../timelines/despite-reset.ts';
 import { keeperName } from '../timelines/keepers.ts';
-import { keyPrefix } from '../timelines/open-points-in-time.ts';
 import { type KeptSnapshot, modeWithOrigin } from '../timelines/origin.ts';
 import type { Pin } from '../timelines/pins/pins.ts';
 import type { TimelinesOnNode } from '../timelines/timelines.ts';
@@ -141,9 +140,8 @@ async function hasMoved(
 export async function dropReplaced(context: PreviewContext, old: NamedVolume): Promise<void> {
   const { volumes, timelines, backups, logger } = context;
   const { name, volume } = old;
-  timelines.forgetName(name);
   try {
-    await volumes.endPointsInTime(keyPrefix(volume), wasReset(name));
+    await volumes.endDropped(old, wasReset(name));
     await timelines.giveUp(old);
   } catch (error) {
     if (!isTidemarkError(error)) throw error;

@@ -12,14 +12,19 @@
  *    nothing of the volume.
  * 3. A volume is never cleaned up while a deployment may be moving its name, or because of a name that it had
  *    before a switch (name-history.ts).
+ * 4. The name is freed only once the volume is fenced: no primary can have a write quorum or a read lease any more.
  */
-import { isTidemarkError } from '../../src/base/errors.ts';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { LEVELS } from '../../src/level/levels.ts';
 import type { Lsn, NodeId, VolumeId } from '../../src/log/lsn.ts';
 import { decodeManifest, decodeRetention, encodeRetention } from '../../src/register/codec.ts';
 import { placeOf } from '../../src/register/place.ts';
 import { REGISTER_FORMAT, type RetentionValue } from '../../src/register/values.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
+import { COPIES, WRITE_QUORUM } from '../../src/quorum/quorum.ts';
+import type { TellRetentionReply } from '../../src/messages/retention.ts';
+import { pause } from '../cluster/io/pause.ts';
+import { readManifest } from '../cluster/io/volume-registers.ts';
 import { releaseAbandoned, releaseClone } from './pins/release.ts';
 import type { ComputeContext } from './context.ts';
 import { isKeptByDeployment } from './name-history.ts';
@@ -58,12 +63,18 @@ export class Cleanup {
 
   /** Cleans up as far as is possible now. Returns what it waits for, or null if it is finished or cannot tell. */
   async run(named: NamedVolume, round?: SweepRound): Promise<CleanupWait | null> {
-    const { directory } = this.#context;
+    const { directory, volumes } = this.#context;
     if (await isKeptByDeployment(this.#context, named)) return null;
+    const holdsName = await directory.names.release(named.name, named.volume, { despiteProtection: true });
+    if (holdsName) await volumes.endDropped(named);
     this.#context.forgetCached?.((volume) => volume === named.volume);
-    await directory.takeName(named);
     const retention = await this.#markDropped(named);
-    const nodes = await this.#notify(retention, this.#allNodes(), round);
+    const replies = new Map<NodeId, TellRetentionReply>();
+    const nodes = await this.#notify(retention, this.#allNodes(), round, replies);
+    if (holdsName) {
+      await this.#awaitFence(named, replies);
+      await directory.names.free(named.name, named.volume);
+    }
     if (retention.pins.length > 0) {
       if (round === undefined) return null;
       const clone = await releaseAbandoned(directory, named, retention.pins, round.hasRecord);
@@ -83,6 +94,27 @@ export class Cleanup {
     if (clone !== null || this.#mustAwait(nodes)) return { ...waiting, nodes };
     // The other nodes may have copied a segment from one that had missed the drop.
     return this.#endIfGone(retention, await this.#notify(retention, all, round));
+  }
+
+  /** See invariant 4. A node that has replied grants nothing more, but its last lease may still hold. */
+  async #awaitFence(named: NamedVolume, replies: ReadonlyMap<NodeId, TellRetentionReply>): Promise<void> {
+    const { directory, timers } = this.#context;
+    let sets = [this.#allNodes()];
+    const isQuorum = (counts: (node: NodeId) => boolean | undefined): boolean =>
+      sets.every((set) => set.filter((node) => !counts(node)).length <= COPIES - WRITE_QUORUM);
+    const isKnown = (): boolean => isQuorum((node) => replies.has(node));
+    if (!isKnown())
+      sets = (await readManifest(directory.registers, named)).pgs.flatMap((pg) => [
+        pg.members,
+        pg.proposed ?? [],
+      ]);
+    if (!isKnown()) {
+      throw new TidemarkError('NO_QUORUM', `too few storage nodes confirmed the drop of '${named.name}'`, {
+        nextStep: 'Start the storage nodes that did not respond, then retry.',
+      });
+    }
+    if (!isQuorum((node) => replies.get(node)?.isUnleased))
+      await pause(timers, directory.cluster.constants.leaseTermMs);
   }
 
   /** Removes the record unless some `nodes` may still hold data of the volume (invariant 2). */
@@ -113,6 +145,7 @@ export class Cleanup {
     value: RetentionValue,
     nodes: readonly NodeId[],
     round?: SweepRound,
+    replies = new Map<NodeId, TellRetentionReply>(),
   ): Promise<readonly NodeId[]> {
     const called = nodes.filter((node) => round?.silent.has(node) !== true);
     if (called.length === 0) return nodes;
@@ -122,19 +155,20 @@ export class Cleanup {
       volume: value.volume,
       retention: encodeRetention(value),
     };
-    const confirmed = new Set<NodeId>();
     const calls = called.map(async (node) => {
       try {
         const reply = await clients.get(node)?.call('tellRetention', request, { timeoutMs: CALL_TIMEOUT_MS });
         if (reply?.refusal !== null) round?.silent.add(node);
-        else if (value.pins.length > 0 || reply.segments === 0) confirmed.add(node);
+        else replies.set(node, reply);
       } catch (error) {
         if (!isTidemarkError(error)) throw error;
         round?.silent.add(node);
       }
     });
     await Promise.all(calls);
-    return nodes.filter((node) => !confirmed.has(node));
+    return nodes.filter((node) =>
+      value.pins.length > 0 ? !replies.has(node) : replies.get(node)?.segments !== 0,
+    );
   }
 
   /** Releases the volume's branch point, if it is a clone, and continues the cleanup of a dropped parent. */

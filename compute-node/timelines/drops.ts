@@ -1,27 +1,24 @@
 /**
- * Drops volumes, on request or when they expire. A volume is dropped once its name is removed. The rest is cleanup
+ * Drops volumes, on request or when they expire. A volume is dropped once it has lost its name. The rest is cleanup
  * (cleanup.ts), which the sweep of any compute node resumes after a crash.
  *
- * The name can be reused at once, so a drop returns only when the primary has stopped serving the volume under it.
+ * A drop succeeds only when the volume is fenced and its name is free. A repeated drop finishes an interrupted one.
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { MOVED_OR_UNAVAILABLE } from '../../src/base/retry-codes.ts';
-import type { VolumeId } from '../../src/log/lsn.ts';
 import { modeRefusal } from '../../src/register/mode.ts';
 import type { RetentionValue } from '../../src/register/values.ts';
-import type { NamedVolume } from '../cluster/io/directory.ts';
+import { type NamedVolume, volumeNotFound } from '../cluster/io/directory.ts';
 import { pause } from '../cluster/io/pause.ts';
 import type { VolumePrimary } from '../cluster/io/primary-survey.ts';
 import { retryWhileMoving } from '../cluster/io/retry-while-moving.ts';
 import { readRetention } from '../cluster/io/volume-registers.ts';
-import { volumeDropped } from '../log/write/writer-errors.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
 import type { DropOptions } from './api.ts';
 import { Cleanup, END_OF_HISTORY, isNamed } from './cleanup.ts';
 import { Sweep } from './sweep.ts';
 import type { ComputeContext } from './context.ts';
 import { keptSnapshots } from './keepers.ts';
-import { keyPrefix } from './open-points-in-time.ts';
 import { changeRetention, isClonePin, isSnapshotPin } from './pins/pins.ts';
 import { requireUnprotected } from '../../src/register/tenant.ts';
 
@@ -47,7 +44,8 @@ export class Drops {
 
   async drop(name: string, { force = false, volume }: DropOptions = {}): Promise<{ name: string }> {
     const { backups, directory, logger, volumes } = this.#context;
-    const named = await volumes.lookup(name);
+    const named = (await directory.lookup(name)) ?? directory.names.dropping(name);
+    if (named === null) throw volumeNotFound(name);
     if (volume !== undefined && volume !== named.volume) {
       throw new TidemarkError('WRONG_MODE', `the name '${name}' now belongs to another volume`, {
         nextStep: 'Nothing was dropped. Check that volume before you drop it.',
@@ -57,28 +55,26 @@ export class Drops {
     const mode = await this.#context.readMode?.(named.volume);
     if (mode !== undefined && (mode.kind !== 'writable' || mode.manager !== null))
       throw modeRefusal(name, mode, 'be dropped');
-    if (!force && (await this.#dropAtPrimary(named))) {
-      await volumes.endPointsInTime(keyPrefix(named.volume), volumeDropped(name));
-      return { name };
+    if (directory.names.dropping(name) === null) {
+      if (!force && (await this.#dropAtPrimary(named))) {
+        await volumes.endDropped(named);
+        return { name };
+      }
+      await backups?.beforeDrop(name);
     }
-    await backups?.beforeDrop(name);
     if (!(await directory.names.drop(named))) {
       throw new TidemarkError('WRONG_MODE', `volume '${name}' changed its mode while it was being dropped`, {
         nextStep: 'Nothing was dropped. Retry the request to learn whether the volume can be dropped now.',
       });
     }
     logger.log('info', 'dropped a volume', { name, volume: named.volume });
-    // The volume is now dropped. The sweep retries any later step that fails.
     try {
-      await volumes.end(name, volumeDropped(name));
-      await volumes.endPointsInTime(keyPrefix(named.volume), volumeDropped(name));
+      await volumes.endDropped(named);
       await this.#context.endUsage?.(named);
-      const isClosed = !force || (await this.#closeAtPrimary(named));
+      if (force) await this.#closeAtPrimary(named);
       await this.clearAway(named);
-      // The storage nodes renew no lease of the volume now, but the primary may still have one.
-      if (!isClosed) await pause(this.#context.timers, directory.cluster.constants.leaseTermMs);
     } catch (error) {
-      if (!isTidemarkError(error)) throw error;
+      if (!isTidemarkError(error) || this.#holdsName(named)) throw error;
       logger.log('warn', 'cleanup of a dropped volume will continue later', { name, error });
     }
     await backups?.afterDrop(name);
@@ -116,7 +112,7 @@ export class Drops {
         });
     }
     if (!retention.dropped) return;
-    await Promise.all([this.closeHere(name, volume), this.#closeAtPrimary(named)]);
+    await this.#closeAtPrimary(named);
     try {
       if (!(await directory.names.drop(named))) return;
     } catch (error) {
@@ -125,13 +121,6 @@ export class Drops {
     }
     await this.clearAway(named);
     await backups?.afterDrop(name);
-  }
-
-  /** Ends this node's sessions on a dropped volume. Another volume that has the name by now stays open. */
-  async closeHere(name: string, volume: VolumeId): Promise<void> {
-    const { volumes } = this.#context;
-    if ((await volumes.current(name))?.log.volume === volume) await volumes.end(name, volumeDropped(name));
-    await volumes.endPointsInTime(keyPrefix(volume), volumeDropped(name));
   }
 
   /** Cleans up a dropped or half-made volume as far as is possible now. */
@@ -144,16 +133,19 @@ export class Drops {
     return this.#sweep.run();
   }
 
-  /** Returns false if another node may still serve the dropped volume. */
-  async #closeAtPrimary(named: NamedVolume): Promise<boolean> {
+  #holdsName({ name, volume }: NamedVolume): boolean {
+    const { listing, names } = this.#context.directory;
+    return (listing.names.get(name) ?? names.dropping(name))?.volume === volume;
+  }
+
+  /** A primary that closes the volume returns its lease, so the fence need not wait for that to expire. */
+  async #closeAtPrimary(named: NamedVolume): Promise<void> {
     const { volumes, primaries } = this.#context;
     try {
       const primary = await volumes.primaryElsewhere(named);
       if (primary !== null) await primaries.closeDropped(primary, named.name, named.volume);
-      return true;
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
-      return false;
     }
   }
 
@@ -168,9 +160,9 @@ export class Drops {
     try {
       return await retryWhileMoving(this.#context, MOVED_OR_UNAVAILABLE, async () => {
         // The request may have succeeded although its response was lost.
-        if (requested !== null && !(await isNamed(this.#context, named))) return true;
+        if (requested !== null && !(await isNamed(this.#context, named))) return !this.#holdsName(named);
         const opened = await volumes.current(name);
-        if (opened !== null) {
+        if (opened?.log.volume === named.volume) {
           await this.#refuseIfConnected(opened);
           return false;
         }

@@ -64,7 +64,7 @@ export class Histories {
 
   async #clonesAt(pins: readonly Pin[]): Promise<Timeline['clones']> {
     const { directory } = this.#context;
-    if (pins.length > 0) await directory.listing.names.refresh();
+    if (pins.length > 0) await directory.listing.refreshNames();
     const clones: Timeline['clones'][number][] = [];
     for (const pin of pins) {
       for (const clone of await clonesOf(directory, pin)) {

@@ -8,7 +8,7 @@
  * (floor-keeper.ts).
  */
 import type { Timer } from '../../src/env/env.ts';
-import type { Lsn, VolumeId } from '../../src/log/lsn.ts';
+import type { Lsn } from '../../src/log/lsn.ts';
 import { decodeManifest } from '../../src/register/codec.ts';
 import { placeOf } from '../../src/register/place.ts';
 import type { ManifestValue, PgConfig } from '../../src/register/values.ts';
@@ -127,15 +127,10 @@ export class OpenPointsInTime {
   }
 }
 
-/** Returns the prefix of the registry keys of a volume's points in time. */
-export function keyPrefix(volume: VolumeId): string {
-  return `${volume}@`;
-}
-
 /** Returns a key that two read points share only if they send the same requests and see the same bytes. */
 function sharedKey(manifest: ManifestValue, point: ReadPoint): string {
   const { run, lsn } = seenAs(manifest, point);
-  return `${keyPrefix(manifest.volume)}${run}:${lsn}`;
+  return `${manifest.volume}@${run}:${lsn}`;
 }
 
 /** Returns the read point in the form that is sent to storage nodes (past-log.ts). */

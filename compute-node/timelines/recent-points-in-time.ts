@@ -5,6 +5,7 @@
  */
 import type { Clock } from '../../src/env/env.ts';
 import { formatPointInTime, type PointInTime } from '../../src/timeline/point-in-time.ts';
+import type { NamedVolume } from '../cluster/io/directory.ts';
 import type { ResolvedPoint } from './point-in-time-resolver.ts';
 
 const AGE_MS = 2_000;
@@ -24,23 +25,18 @@ export class RecentPointsInTime {
     this.#clock = clock;
   }
 
-  get(name: string, pointInTime: PointInTime): ResolvedPoint | null {
-    const entry = this.#entries.get(keyOf(name, pointInTime));
+  get(named: NamedVolume, pointInTime: PointInTime): ResolvedPoint | null {
+    const entry = this.#entries.get(keyOf(named, pointInTime));
     return entry === undefined || entry.untilMs <= this.#nowMs() ? null : entry.resolved;
   }
 
   note(pointInTime: PointInTime, resolved: ResolvedPoint): void {
     if (!isFixed(pointInTime)) return;
-    const key = keyOf(resolved.name, pointInTime);
+    const key = keyOf(resolved.named, pointInTime);
     this.#entries.delete(key);
     this.#entries.set(key, { resolved, untilMs: this.#nowMs() + AGE_MS });
     const oldest = this.#entries.keys().next();
     if (this.#entries.size > MAX_ENTRIES && oldest.done !== true) this.#entries.delete(oldest.value);
-  }
-
-  /** Invalidates the entries of a name whose volume is being replaced. */
-  forget(name: string): void {
-    for (const key of [...this.#entries.keys()]) if (key.startsWith(`${name}@`)) this.#entries.delete(key);
   }
 
   #nowMs(): number {
@@ -56,6 +52,6 @@ function isFixed({ kind }: PointInTime): boolean {
   return kind === 'time' || kind === 'lsn';
 }
 
-function keyOf(name: string, pointInTime: PointInTime): string {
-  return `${name}@${formatPointInTime(pointInTime)}`;
+function keyOf({ name, volume, move }: NamedVolume, pointInTime: PointInTime): string {
+  return `${volume} as ${name} ${move?.generation}@${formatPointInTime(pointInTime)}`;
 }

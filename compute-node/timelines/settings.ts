@@ -8,6 +8,7 @@ import { modeRefusal, type VolumeMode } from '../../src/register/mode.ts';
 import { type SettingsChange, sqlSettingsOf } from '../../src/register/settings.ts';
 import type { VolumeId } from '../../src/log/lsn.ts';
 import type { VolumeSettings } from './api.ts';
+import { isOfTenant, tokenRevoked } from '../../src/register/tenant.ts';
 import type { ComputeContext } from './context.ts';
 import { despiteSwitch } from './despite-switch.ts';
 
@@ -38,7 +39,7 @@ export class SettingsOfVolumes {
   async change(name: string, change: SettingsChange, tenant?: VolumeId): Promise<VolumeSettings> {
     const { directory, primaries, logger, volumes } = this.#context;
     const [named, changed] = await despiteSwitch(this.#context, name, async (found) => {
-      if (tenant !== undefined) await volumes.requireTenant(name, found, tenant);
+      if (!isOfTenant(found, tenant)) throw tokenRevoked(name);
       const mode = await this.#context.readMode?.(found.volume);
       if (followsOtherRegion(mode)) throw modeRefusal(name, mode, 'change its settings');
       return [found, await directory.settings.change(found.volume, change)] as const;

@@ -90,7 +90,8 @@ export class Sweep {
    */
   async #isLeft(record: NamedVolume, seen: Nameless, nowMs: number): Promise<boolean> {
     const { isDropped, version } = await this.#retentionOf(record);
-    if (isDropped) return true;
+    if (isDropped || this.#context.directory.names.dropping(record.name)?.volume === record.volume)
+      return true;
     if (seen.version !== null && seen.version !== version) seen.sinceMs = nowMs;
     seen.version = version;
     return nowMs - seen.sinceMs >= this.#orphanAgeMs && !(await isNamed(this.#context, record));

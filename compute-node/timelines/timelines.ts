@@ -106,7 +106,8 @@ export class TimelinesOnNode implements Timelines {
   }
 
   async open(name: string, pointInTime: PointInTime): Promise<OpenedPointInTime> {
-    const recent = this.#recent.get(name, pointInTime);
+    const named = this.#context.directory.listing.names.get(name);
+    const recent = named && this.#recent.get(named, pointInTime);
     const isValid = recent !== null && (await this.#hasName(recent.named));
     return this.#pointsInTime.open(isValid ? recent : await this.#resolveAndNote(name, pointInTime));
   }
@@ -135,17 +136,12 @@ export class TimelinesOnNode implements Timelines {
 
   /** Stops serving a volume that another compute node has dropped. */
   closeDropped(name: string, volume: VolumeId): Promise<void> {
-    return this.#drops.closeHere(name, volume);
+    return this.#context.volumes.endDropped({ name, volume });
   }
 
   /** Moves a clone's expiry to `afterMs` from now, or removes it for null. Returns the new expiry. */
   changeExpiry(name: string, afterMs: number | null): Promise<number | null> {
     return despiteReset(this.#context, name, () => changeExpiry(this.#context, name, afterMs));
-  }
-
-  /** Forgets the recently resolved points in time of a name that now leads to another volume. */
-  forgetName(name: string): void {
-    this.#recent.forget(name);
   }
 
   /** Cleans up a volume whose creation failed, including its name if it has one. */
@@ -256,10 +252,10 @@ export class TimelinesOnNode implements Timelines {
     return { context: this.#context, resolver: this.#resolver, pins: this.#clonePins, giveUp, ...choices };
   }
 
-  /** Only the primary is notified when another node drops a volume, so every other node must look the name up. */
+  /** The name cannot pass on while this node is its volume's primary. Any other node must look it up. */
   async #hasName(named: NamedVolume): Promise<boolean> {
-    const opened = this.#context.volumes.stateOf(named.name).volume;
-    return opened === null ? isNamed(this.#context, named) : opened.log.volume === named.volume;
+    const log = this.#context.volumes.stateOf(named.name).volume?.log;
+    return (log?.volume === named.volume && log.status().hasReadLease) || isNamed(this.#context, named);
   }
 
   async #resolveAndNote(name: string, pointInTime: PointInTime): Promise<ResolvedPoint> {

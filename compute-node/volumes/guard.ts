@@ -68,9 +68,9 @@ export class SlotGuard {
     return (await (await this.current())?.engine.tryDrain(timeoutMs)) ?? true;
   }
 
-  /** Closes the volume. Its connections fail with `reason`. */
-  close(reason: TidemarkError): Promise<void> {
-    return this.#parts.slot.close(reason);
+  /** Closes the volume, unless it is another than `only`. Its connections fail with `reason`. */
+  close(reason: TidemarkError, only?: NamedVolume['volume']): Promise<void> {
+    return this.#parts.slot.close(reason, only);
   }
 
   /**

@@ -4,18 +4,21 @@
  */
 import type { Role } from '../../src/access/roles.ts';
 import { Deposed } from '../../src/base/deposed.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
+import { isTidemarkError, type TidemarkError } from '../../src/base/errors.ts';
 import type { Timer } from '../../src/env/env.ts';
 import type { VolumeId } from '../../src/log/lsn.ts';
 import { QuorumSet } from '../../src/quorum/quorum-set.ts';
+import { deploymentOf } from '../../src/register/deployment.ts';
 import { DEFAULT_MODE } from '../../src/register/mode.ts';
-import { type Tenant, tenantOf, tokenRevoked } from '../../src/register/tenant.ts';
+import { isOfTenant, tokenRevoked } from '../../src/register/tenant.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import { pause } from '../cluster/io/pause.ts';
 import { surveyVolume, type VolumePrimary } from '../cluster/io/primary-survey.ts';
 import type { EngineConnection } from '../engine/api.ts';
 import { ReplicaLog } from '../log/replica/io/replica-log.ts';
 import type { AdministeredLog, LogLoan, VolumeLog } from '../log/volume-log.ts';
+import { volumeDropped } from '../log/write/writer-errors.ts';
+import type { Destination } from '../peers/messages.ts';
 import { Eligibility } from './eligibility.ts';
 import { type Reopening, SlotGuard } from './guard.ts';
 import { VolumeOpener, type VolumeOpenerOptions, type VolumeWatcher } from './opener.ts';
@@ -42,6 +45,9 @@ const SURVEY_TIMEOUT_MS = 5_000;
 const VISITOR_WAIT_MS = 500;
 const VISITOR_LOOK_MS = 10;
 
+/** A volume, and the name under which it may be open. */
+type VolumeUnderName = Pick<NamedVolume, 'name' | 'volume'>;
+
 export interface VisitEnd {
   readonly closed: boolean;
   /** Present if the volume stays open because it was opened too long ago. */
@@ -55,8 +61,6 @@ export class OpenVolumes {
   readonly #registry: VolumeRegistry;
   readonly #idleTimers: Timer[];
   readonly #openedAtMs = new WeakMap<VolumeLog, number>();
-  /** The tenants of the logs that bound tokens have reached. */
-  readonly #tenants = new WeakMap<object, VolumeId>();
 
   constructor(options: OpenVolumesOptions) {
     const { maxOpenVolumes, logger, timers } = options;
@@ -68,8 +72,10 @@ export class OpenVolumes {
     this.#opener = new VolumeOpener(options, this.eligibility);
     this.#opener.watch({
       onOpened: (log) => void this.#openedAtMs.set(log, options.clock.now().monotonicMs),
+      onReady: (opened) => this.#closeIfDisplaced(opened),
       needs: () => false,
     });
+    options.directory.listing.names.onChange((name) => this.#closeIfDisplaced(this.stateOf(name).volume));
     this.#registry = new VolumeRegistry({
       open: (name, onEnded) => this.#opener.openByName(name, onEnded),
       maxOpenVolumes,
@@ -249,43 +255,40 @@ export class OpenVolumes {
   }
 
   /**
-   * Checks that a log which is open under `name` belongs to the tenant. Rejects with UNAUTHORIZED if the tenant has
-   * lost the name, and with UNAVAILABLE if the log's volume has. That volume is closed, so a retry succeeds.
+   * Checks that an open volume is the one that a request is for, and reads the name only if something disagrees. Rejects
+   * with UNAUTHORIZED if the tenant has lost the name, and with DEPOSED if the volume has, which closes it.
    */
-  async requireTenant(name: string, log: Pick<VolumeLog, 'volume'>, tenant: VolumeId): Promise<void> {
-    if (log.volume === tenant || this.#tenants.get(log) === tenant) return;
-    const named = await this.#options.directory.lookup(name);
-    if (named === null || tenantOf(named).id !== tenant) throw tokenRevoked(name);
-    if (named.volume !== log.volume) {
-      const message = `the name '${name}' has just passed to another volume`;
-      const advice = { nextStep: 'Retry the request.' };
-      await this.#closeDisplaced(name, log, new Deposed('renamed', message, advice));
-      throw new TidemarkError('UNAVAILABLE', message, advice);
-    }
-    this.#tenants.set(log, tenant);
+  async confirm(
+    { name, volume }: VolumeUnderName,
+    { volumeId = volume, tenant }: Destination,
+  ): Promise<void> {
+    const { directory } = this.#options;
+    const known = directory.listing.names.get(name);
+    if (volumeId === volume && known?.volume === volume && isOfTenant(known, tenant)) return;
+    const named = await directory.lookup(name);
+    if (!isOfTenant(named, tenant)) throw tokenRevoked(name);
+    if (named?.volume !== volume) throw nameHasPassed(name);
   }
 
-  /** Works like `get`, but checks the volume with `requireTenant` if the client has a bound token. */
+  /** Works like `get` and `confirm`, for a client's request. */
   async getFor(name: string, tenant: VolumeId | undefined): Promise<OpenedVolume> {
-    const opened = await this.get(name);
-    if (tenant !== undefined) await this.requireTenant(name, opened.log, tenant);
+    // The request may have joined an opening of the name's previous volume.
+    const opened = await this.get(name).catch((error: unknown) =>
+      isTidemarkError(error, 'VOLUME_DROPPED') ? this.get(name) : Promise.reject(error),
+    );
+    await this.confirm(opened.log, { tenant });
     return opened;
   }
 
-  /** Closes a previous tenant's volume that is still open under the name, since ordinary tokens would reach it. */
-  onTenant(name: string, tenant: Tenant | null): void {
-    const log = this.stateOf(name).volume?.log;
-    // If the lookup fails, a bound token's next request or the sweep closes the volume.
-    if (tenant !== null && log !== undefined) this.requireTenant(name, log, tenant.id).catch(() => undefined);
-  }
-
-  /** A node that fails during a drop may not have told the primary. A manager closes its volumes itself. */
-  async #closeDisplaced(name: string, log: object, reason: TidemarkError): Promise<void> {
-    const opened = this.stateOf(name).volume;
-    if (opened?.log !== log || opened.mode?.manager != null) return;
-    await this.transition(name, 'drop', async (guard) => {
-      if ((await guard.current()) === opened) await guard.close(reason);
-    });
+  /** Closes a volume that has lost its name. A deployment opens volumes between two names, and closes them itself. */
+  #closeIfDisplaced(opened: OpenedVolume | null): void {
+    if (opened === null || deploymentOf(opened.mode) !== null) return;
+    const { name, log } = opened;
+    const named = this.#options.directory.listing.names.get(name);
+    if (named?.volume === log.volume) return;
+    const reason = named?.move ? nameHasPassed(name) : volumeDropped(name);
+    // This fails only while the node stops.
+    this.end(log, reason).catch(() => undefined);
   }
 
   /** Returns the compute node that sends heartbeats for the volume, or null if none does. */
@@ -329,10 +332,10 @@ export class OpenVolumes {
    * for a while. Rejects with OVERLOADED or with the error of `follow`.
    */
   async openReplica(
-    name: string,
+    { name, volume }: VolumeUnderName,
     follow: () => Promise<ReplicaLog>,
   ): Promise<{ readonly log: ReplicaLog; readonly connect: (role: Role) => Promise<EngineConnection> }> {
-    const { past, release } = await this.#registry.holdPast(replicaKey(name), async (onEnded) => {
+    const { past, release } = await this.#registry.holdPast(`replica ${volume}`, async (onEnded) => {
       const log = await follow();
       const onReplicaEnd = (reason: Error): void =>
         onEnded(new Deposed('feed-ended', "the feed from the volume's primary ended", { cause: reason }));
@@ -348,14 +351,15 @@ export class OpenVolumes {
   }
 
   /** Closes the volume on this node, as a drop if `reason` reports one. Its connections fail with `reason`. */
-  end(name: string, reason: TidemarkError): Promise<void> {
+  end({ name, volume }: VolumeUnderName, reason: TidemarkError): Promise<void> {
     const by = reason.code === 'VOLUME_DROPPED' ? 'drop' : 'close';
-    return this.transition(name, by, (guard) => guard.close(reason));
+    return this.transition(name, by, (guard) => guard.close(reason, volume));
   }
 
-  /** Closes the points in time whose keys start with `prefix`. */
-  endPointsInTime(prefix: string, reason: TidemarkError): Promise<void> {
-    return this.#registry.endPointsInTime(prefix, reason);
+  /** Closes a dropped volume and its points in time, whose keys start with its id. */
+  async endDropped(dropped: VolumeUnderName, reason = volumeDropped(dropped.name)): Promise<void> {
+    await this.end(dropped, reason);
+    await this.#registry.endPointsInTime(`${dropped.volume}@`, reason);
   }
 
   /**
@@ -398,8 +402,15 @@ export class OpenVolumes {
   }
 
   #closeUnused(name: string): Promise<void> {
-    return this.end(name, closedAsIdle(name)).catch(() => undefined);
+    return this.transition(name, 'close', (guard) => guard.close(closedAsIdle(name))).catch(() => undefined);
   }
+}
+
+/** DEPOSED makes idle connections and waiting batches continue by the name. */
+export function nameHasPassed(name: string): TidemarkError {
+  return new Deposed('renamed', `the name '${name}' has just passed to another volume`, {
+    nextStep: 'Retry the request.',
+  });
 }
 
 /** A replica without a cache gains nothing from its feed, which costs both nodes messages. */
@@ -412,11 +423,4 @@ function hasWriteQuorum(log: AdministeredLog): boolean {
   const usable = log.status().nodes.filter(({ connected, refusal }) => connected && refusal === null);
   const nodeIds = new Set(usable.map(({ nodeId }) => nodeId));
   return log.members.pgs.every((pg) => QuorumSet.of(pg).isWriteQuorum((node) => nodeIds.has(node)));
-}
-
-/**
- * Returns a replica's registry key. It cannot clash with points in time, whose keys start with a volume id.
- */
-function replicaKey(name: string): string {
-  return `followed ${name}`;
 }

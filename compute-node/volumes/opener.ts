@@ -8,7 +8,7 @@ import type { Crc32 } from '../../src/base/crc32.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Clock, Random, Timers } from '../../src/env/env.ts';
 import type { VolumeMode } from '../../src/register/mode.ts';
-import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
+import { type NamedVolume, type VolumeDirectory, volumeNotFound } from '../cluster/io/directory.ts';
 import type { VolumePrimary } from '../cluster/io/primary-survey.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
 import type { StorageLinks } from '../cluster/io/storage-links.ts';
@@ -109,9 +109,7 @@ export class VolumeOpener {
   async lookup(name: string): Promise<NamedVolume> {
     const found = await this.#options.directory.lookup(name);
     if (found !== null) return found;
-    throw new TidemarkError('VOLUME_NOT_FOUND', `there is no volume '${name}'`, {
-      nextStep: `List volumes with 'tidemark volumes', or create it with 'tidemark volumes create ${name}'.`,
-    });
+    throw volumeNotFound(name);
   }
 
   /** Opens the volume that has the name now, unless another node is its primary. */

@@ -51,23 +51,15 @@ export class RecentCreations {
     takeOver: (named: NamedVolume, ownLastEpoch: Epoch | null) => Promise<TakenOver>,
   ): Promise<TakenOver> {
     const creation = this.#take(name);
-    if (creation !== null) {
+    for (let named = creation?.named ?? (await find()); ; ) {
       try {
-        return await takeOver(creation.named, creation.epoch);
-      } catch (error) {
-        // The volume was dropped, and the name may have been reused elsewhere, so look it up.
-        if (!isTidemarkError(error, 'VOLUME_DROPPED')) throw error;
-      }
-    }
-    for (let named = await find(); ; ) {
-      try {
-        return await takeOver(named, null);
+        return await takeOver(named, named === creation?.named ? creation.epoch : null);
       } catch (error) {
         if (!isTidemarkError(error, 'VOLUME_DROPPED')) throw error;
-        // A reset may have given the name to another volume since the lookup.
-        const dropped = named;
-        named = await find().catch(() => dropped);
-        if (named.volume === dropped.volume) throw error;
+        // The name may have passed to another volume meanwhile.
+        const { volume } = named;
+        named = await find();
+        if (named.volume === volume) throw error;
       }
     }
   }

@@ -13,6 +13,7 @@
  * 5. A volume whose log is lent counts as closed. An opening or a transition first ends the loan.
  */
 import type { TidemarkError } from '../../src/base/errors.ts';
+import type { VolumeId } from '../../src/log/lsn.ts';
 import type { Engine } from '../engine/api.ts';
 import type { AdministeredLog, LogLoan, VolumeLog } from '../log/volume-log.ts';
 import type { Peer } from '../peers/messages.ts';
@@ -220,9 +221,10 @@ export class VolumeSlot<T extends Occupant> {
     void this.#loan?.end();
   }
 
-  /** Closes the volume even if it is in use. An opening in progress is completed first. */
-  close(reason: TidemarkError): Promise<void> {
-    return this.#afterOpening(() => this.closeNow(reason));
+  /** Closes the volume even if it is in use, unless it is another than `only`. An opening is completed first. */
+  close(reason: TidemarkError, only?: VolumeId): Promise<void> {
+    const isOther = (): boolean => only !== undefined && (this.opened?.log.volume ?? only) !== only;
+    return this.#afterOpening(() => (isOther() ? Promise.resolve() : this.closeNow(reason)));
   }
 
   /** Works like `close`, and starts `open` before any other caller can reopen the volume. */

@@ -44,6 +44,11 @@ export function tenantOf(named: { readonly volume: VolumeId; readonly tenant?: T
   return named.tenant ?? { id: named.volume, tokens: null, ...NO_RESTRICTIONS };
 }
 
+/** Returns true if a client may reach the name's volume. `tenant` is absent unless its token is bound. */
+export function isOfTenant(named: Parameters<typeof tenantOf>[0] | null, tenant?: VolumeId): boolean {
+  return tenant === undefined || (named !== null && tenantOf(named).id === tenant);
+}
+
 export function volumeProtected(name: string): TidemarkError {
   return new TidemarkError('VOLUME_PROTECTED', `volume '${name}' is protected against dropping`, {
     nextStep: `Run \`tidemark unprotect ${name}\` first.`,

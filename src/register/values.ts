@@ -46,6 +46,13 @@ export interface NameValue {
   readonly tenant?: Tenant | undefined;
 }
 
+export type NamedVolume = NameValue & { readonly volume: VolumeId };
+
+/** Returns null for a tombstone. */
+export function namedIn(value: NameValue): NamedVolume | null {
+  return value.volume === null ? null : (value as NamedVolume);
+}
+
 /**
  * The configuration version of a new PG, whose segments start empty. A node that joins under a later version
  * has history to copy.

@@ -18,6 +18,8 @@ describe('the simulator', { timeout: SIM_TIMEOUT_MS }, () => {
 
   it('finds nothing wrong in 2 seeds of a deployment', () => sim('deployments', '--seeds', '2'));
 
+  it('finds nothing wrong in 10 seeds of a name that is used again', () => sim('names', '--seeds', '10'));
+
   it('repeats the same events for the same seed in another process', () =>
     sim('determinism', '--seeds', '5', '--from', '7'));
 });

@@ -80,7 +80,12 @@ export const HISTORY_CASES: Readonly<Record<string, () => Promise<void>>> = {
       value = next(value) ?? value;
       return { content: { value } };
     };
-    const options = { registers: { change }, members: NODES, level: { inForce: 8 }, onCommitted: () => {} };
+    const options = {
+      registers: { change },
+      members: NODES,
+      level: { inForce: 8 },
+      table: { learn: () => {} },
+    };
     const names = new NameMoves(options as unknown as ConstructorParameters<typeof NameMoves>[0]);
     const switchOver = (): Promise<boolean> => names.bind({ ...main, volume: green }, blue, 1);
     const rollBack = (): Promise<boolean> => names.bind({ ...main, volume: blue }, green, 2);

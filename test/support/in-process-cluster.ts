@@ -148,8 +148,8 @@ export class InProcessCluster {
       lookup: (name: string) => directory.lookup(name),
       findPrimary: async () => null,
       primaryElsewhere: async () => null,
-      end: (name: string, reason: TidemarkError) => node.closeHere(name, reason),
-      endPointsInTime: async () => undefined,
+      endDropped: ({ name, volume }: { name: string; volume: VolumeId }) =>
+        node.timelines.closeDropped(name, volume),
       noteCreation: () => undefined,
     };
     const context = {

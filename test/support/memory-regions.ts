@@ -1,11 +1,16 @@
 import { NodeBulkLoader } from '../../compute-node/bulk-load/bulk-loader.ts';
-import { openDirectory, type VolumeDirectory } from '../../compute-node/cluster/io/directory.ts';
+import {
+  type NamedVolume,
+  openDirectory,
+  type VolumeDirectory,
+} from '../../compute-node/cluster/io/directory.ts';
 import { StorageLinks } from '../../compute-node/cluster/io/storage-links.ts';
 import { GlobalDatabases } from '../../compute-node/global/global-databases.ts';
 import { type GlobalContext, NO_REGIONS } from '../../compute-node/global/link/context.ts';
 import type { Question, Regions, View } from '../../compute-node/global/link/messages.ts';
 import { globalStateOf } from '../../compute-node/global/link/mode.ts';
 import type { GlobalState } from '../../compute-node/global/link/state.ts';
+import { Drops } from '../../compute-node/timelines/drops.ts';
 import { VolumeModes } from '../../compute-node/volumes/modes.ts';
 import { OpenVolumes } from '../../compute-node/volumes/open.ts';
 import { nodeClock } from '../../src/adapters/clock.ts';
@@ -67,14 +72,14 @@ export function computeNode(
     },
   });
   const nothing = async (): Promise<void> => {};
-  const context = {
+  const context: GlobalContext = {
     ...{
       ...parts,
       links,
       volumes,
       regions,
       followSettings: nothing,
-      clearAway: nothing,
+      clearAway: (named: NamedVolume) => new Drops(context).clearAway(named),
       spillsTo: () => null,
     },
     modes: new VolumeModes({ ...parts, volumes }),

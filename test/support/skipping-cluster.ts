@@ -18,6 +18,7 @@ import type { StorageNodeClient } from '../../src/messages/transport.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { SeededRandom } from './seeded-random.ts';
 import { StorageCluster, TEST_NODES } from './storage-cluster.ts';
+import { closeVolume } from './close-volume.ts';
 
 export const HOUR_MS = 3_600_000;
 const STEP_MS = 50;
@@ -106,7 +107,7 @@ export class SkippingCluster {
         isAlive = false;
       },
       write: (name, byte) => this.finish(write(name, byte)),
-      close: (name) => this.finish(parts.volumes.end(name, new TidemarkError('UNAVAILABLE', 'closed'))),
+      close: (name) => this.finish(closeVolume(parts.volumes, name)),
     };
   }
 

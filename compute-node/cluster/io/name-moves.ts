@@ -1,6 +1,5 @@
 /**
- * Moves names between the two volumes of a deployment or a reset, and orders drops with the start of a deployment or of a
- * global database.
+ * Gives names to volumes, moves them between the two volumes of a deployment or a reset, and takes them away.
  *
  * Invariants
  * 1. Every write is conditional on the volume that the name leads to, or is reserved for.
@@ -9,31 +8,52 @@
  * 3. A drop reads the name and then the mode, and a manager commits the mode and then claims the name. So either
  *    the drop sees the manager, or only one of `claim` and `drop` succeeds.
  * 4. The tenant stays with the name, and never moves with a volume.
+ * 5. A dropped volume's name stays reserved for it until the volume is fenced (timelines/cleanup.ts). Below the level
+ *    that has reservations, the name leads to the volume until then.
  */
 import { LEVELS } from '../../../src/level/levels.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { decodeName, encodeName } from '../../../src/register/codec.ts';
 import { NAME_PREFIX } from '../../../src/register/forgetting.ts';
-import type { RegisterContent } from '../../../src/register/proposer.ts';
 import { type Tenant, tenantOf, volumeProtected } from '../../../src/register/tenant.ts';
-import { type NameValue, REGISTER_FORMAT } from '../../../src/register/values.ts';
+import { namedIn, type NameValue, REGISTER_FORMAT } from '../../../src/register/values.ts';
 import type { NamedVolume, VolumeRecordsOptions } from './volume-records.ts';
+import type { NameTable } from './listing/name-table.ts';
+
+/** The generation of a drop's reservation. It is later than every switch, so earlier releases heed it too. */
+const DROP_GENERATION = 2 ** 31 - 1;
+
+type NameChange = (current: NameValue) => NameValue | null;
 
 interface NameMovesOptions extends VolumeRecordsOptions {
   readonly level: { readonly inForce: number };
-  readonly onCommitted: (name: string, content: RegisterContent) => void;
+  readonly table: NameTable;
 }
 
 export class NameMoves {
+  /** Fences a dropped volume and frees its name, which another volume needs. */
+  finishDrop: (dropped: NamedVolume) => Promise<void> = async () => {};
   readonly #options: NameMovesOptions;
 
   constructor(options: NameMovesOptions) {
     this.#options = options;
   }
 
+  /** Returns the dropped volume for which the name is reserved, as far as the table knows. */
+  dropping(name: string): NamedVolume | null {
+    const bytes = this.#options.table.bytesOf(name);
+    return bytes && droppedIn(decodeName(bytes));
+  }
+
+  /** Gives a free name to a new volume once `after` has resolved. Returns the volume that has the name then. */
+  async give(to: NamedVolume, after?: Promise<unknown>): Promise<VolumeId | null> {
+    const change: NameChange = (current) => (isFree(current) ? { ...to, tenant: undefined } : null);
+    return (await this.#changeAfterDrop(to.name, change, after)).volume;
+  }
+
   /** Makes every drop fail that has already read the name. Returns false if the volume has lost the name. */
   async claim(name: string, volume: VolumeId, generation: number): Promise<boolean> {
-    const value = await this.#change(name, (current) =>
+    const value = await this.change(name, (current) =>
       current.volume === volume && !isLater(current, generation)
         ? { ...current, move: { generation, reservedFor: null } }
         : null,
@@ -46,21 +66,19 @@ export class NameMoves {
    * Rejects with VOLUME_PROTECTED.
    */
   async drop(named: NamedVolume): Promise<boolean> {
-    const value = await this.#change(named.name, (current) =>
-      current.volume === named.volume &&
-      current.move?.generation === named.move?.generation &&
-      !isProtected(current)
-        ? { ...current, volume: null }
-        : null,
+    const isAsRead = ({ volume, move }: NameValue): boolean =>
+      volume === named.volume && move?.generation === named.move?.generation;
+    const value = await this.change(named.name, (current) =>
+      isAsRead(current) && !isProtected(current) ? this.#asDropped(current, named.volume) : null,
     );
     if (value.volume === named.volume && isProtected(value)) throw volumeProtected(named.name);
-    return value.volume !== named.volume && !isLater(value, named.move?.generation ?? -1);
+    return droppedIn(value) !== null || !isLater(value, named.move?.generation ?? -1);
   }
 
   /** Keeps a free name from being given to another volume. Returns false if the name is in use. */
   async reserve(name: string, volume: VolumeId, generation: number): Promise<boolean> {
-    const value = await this.#change(name, (current) =>
-      current.volume !== null || current.move?.reservedFor === volume
+    const value = await this.#changeAfterDrop(name, (current) =>
+      current.volume !== null || droppedIn(current) !== null || current.move?.reservedFor === volume
         ? null
         : { ...current, tenant: undefined, move: { generation, reservedFor: volume } },
     );
@@ -72,7 +90,7 @@ export class NameMoves {
    * could revoke them before a rollback brings the name back.
    */
   async unbind(name: string, volume: VolumeId, generation: number): Promise<void> {
-    await this.#change(name, (current) =>
+    await this.change(name, (current) =>
       current.volume === volume && !isLater(current, generation)
         ? { ...withoutTokens(current), volume: null, move: { generation, reservedFor: volume } }
         : null,
@@ -89,7 +107,7 @@ export class NameMoves {
     generation: number,
     { dropsFrom = false } = {},
   ): Promise<boolean> {
-    const value = await this.#change(to.name, (current) => {
+    const value = await this.change(to.name, (current) => {
       if (dropsFrom && isProtected(current)) return null;
       const isExpected =
         current.volume === from && (from !== null || current.move?.reservedFor === to.volume);
@@ -101,14 +119,41 @@ export class NameMoves {
     return value.volume === to.volume;
   }
 
-  /** Frees the name if it leads to the volume or is reserved for it. Rejects with VOLUME_PROTECTED. */
-  async release(name: string, volume: VolumeId): Promise<void> {
-    const value = await this.#change(name, ({ move, ...current }) =>
-      (current.volume === volume && !isProtected(current)) || move?.reservedFor === volume
+  /** Works like `drop`, but despite claims. Returns true if the name waits for the volume's fence. */
+  async release(name: string, volume: VolumeId, { despiteProtection = false } = {}): Promise<boolean> {
+    if (this.dropping(name)?.volume === volume) return true;
+    const isKept = (value: NameValue): boolean =>
+      value.volume === volume && isProtected(value) && !despiteProtection;
+    const value = await this.change(name, (current) =>
+      holderOf(current) === volume && !isKept(current) ? this.#asDropped(current, volume) : null,
+    );
+    if (isKept(value)) throw volumeProtected(name);
+    return holderOf(value) === volume;
+  }
+
+  /** Frees a name that is reserved for the volume, which no node may be serving under it. */
+  async free(name: string, volume: VolumeId): Promise<void> {
+    await this.change(name, ({ move, ...current }) =>
+      (move === undefined ? current.volume : move.reservedFor) === volume
         ? { ...current, volume: null }
         : null,
     );
-    if (value.volume === volume) throw volumeProtected(name);
+  }
+
+  #asDropped(current: NameValue, volume: VolumeId): NameValue | null {
+    if (this.#options.level.inForce < LEVELS.deployments && current.move === undefined) return null;
+    return { ...current, volume: null, move: { generation: DROP_GENERATION, reservedFor: volume } };
+  }
+
+  /** Repeats a change that has met an unfinished drop. Only a deployment keeps the same drop from finishing. */
+  async #changeAfterDrop(name: string, change: NameChange, after?: Promise<unknown>): Promise<NameValue> {
+    for (let finished: VolumeId | null = null; ; ) {
+      const value = await this.change(name, change, after);
+      const dropped = droppedIn(value);
+      if (dropped === null || dropped.volume === finished) return value;
+      await this.finishDrop(dropped);
+      finished = dropped.volume;
+    }
   }
 
   /** The default tenant has the id of the name's volume, so it must be stored when that volume changes. */
@@ -118,21 +163,35 @@ export class NameMoves {
       : tenantOf({ volume, tenant });
   }
 
-  async #change(name: string, change: (current: NameValue) => NameValue | null): Promise<NameValue> {
+  /** Runs a compare-and-set, and enters its result in the table. */
+  async change(name: string, change: NameChange, after?: Promise<unknown>): Promise<NameValue> {
     const { registers, members } = this.#options;
     const decode = (bytes: Uint8Array | null): NameValue =>
       bytes === null
         ? { format: REGISTER_FORMAT, name, volume: null, registerMembers: members, registerGeneration: 0 }
         : decodeName(bytes);
-    const { content } = await registers.change(NAME_PREFIX + name, members, (bytes) => {
+    const encoded = (bytes: Uint8Array | null): Uint8Array | null => {
       const next = change(decode(bytes));
       // A bare promise would stay for ever, while a tombstone is listed and forgotten.
       if (next === null) return bytes === null ? encodeName(decode(null)) : null;
       return encodeName(next);
-    });
-    this.#options.onCommitted(name, content);
+    };
+    const { content } = await registers.change(NAME_PREFIX + name, members, encoded, after);
+    this.#options.table.learn(name, content);
     return decode(content.value);
   }
+}
+
+export function isFree(value: NameValue): boolean {
+  return holderOf(value) === null;
+}
+
+function holderOf({ volume, move }: NameValue): VolumeId | null {
+  return volume ?? move?.reservedFor ?? null;
+}
+
+function droppedIn({ move, ...value }: NameValue): NamedVolume | null {
+  return move?.generation === DROP_GENERATION ? namedIn({ ...value, volume: move.reservedFor }) : null;
 }
 
 function withoutTokens(value: NameValue): NameValue {

@@ -9,8 +9,7 @@
  *    shows what to check, and never justifies a change. All other values are committed.
  */
 import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
-import { decodeManifest, decodeName, decodeRetention } from '../../../src/register/codec.ts';
-import { NAME_PREFIX } from '../../../src/register/forgetting.ts';
+import { decodeManifest, decodeRetention } from '../../../src/register/codec.ts';
 import type { VolumeMode } from '../../../src/register/mode.ts';
 import { movedFrom, placeOf, registerKey, type VolumeRegister } from '../../../src/register/place.ts';
 import type {
@@ -20,7 +19,8 @@ import type {
   SkewedPeriod,
 } from '../../../src/register/values.ts';
 import type { NamedVolume } from './volume-records.ts';
-import { CachedRegisters, type CacheOptions } from './listing/cached-registers.ts';
+import type { CachedRegisters, CacheOptions } from './listing/cached-registers.ts';
+import { NameTable } from './listing/name-table.ts';
 import { type Packed, pack, unpack } from './listing/packed.ts';
 import { coalesced, drain, inSlices } from './listing/refreshing.ts';
 import { RegisterMirror } from './listing/register-mirror.ts';
@@ -39,11 +39,13 @@ interface ListingOptions extends CacheOptions {
 export class VolumeListing {
   /** Catches up with everything that was committed before the call. Rejects with NO_QUORUM. */
   readonly refresh: () => Promise<void> = coalesced(() => this.#refresh());
-  readonly names: CachedRegisters<NamedVolume>;
+  readonly names: NameTable;
   readonly #options: ListingOptions;
   readonly #mirrors: Record<VolumeRegister, RegisterMirror>;
   /** A volume can have two names while a deployment moves them. */
   readonly #namesById = new Map<VolumeId, readonly NamedVolume[]>();
+  /** The names that have changed since `refreshNames`, with their values at that time (invariant 1). */
+  readonly #changedNames = new Map<string, NamedVolume | null>();
   readonly #values = new Map<VolumeId, Record<VolumeRegister, Packed | null>>();
   readonly #unmatched = new Set<VolumeId>();
   readonly #modes = new Map<VolumeId, VolumeMode>();
@@ -54,17 +56,9 @@ export class VolumeListing {
   constructor(options: ListingOptions) {
     this.#options = options;
     this.#mirrors = { manifest: this.#mirrorOf('manifest'), retention: this.#mirrorOf('retention') };
-    this.names = new CachedRegisters(options, NAME_PREFIX, (bytes, name) => {
-      const named = decodeName(bytes);
-      return named.volume === null || named.name !== name ? null : { ...named, volume: named.volume };
-    });
-    this.names.onChange((_name, named, before) => {
-      if (before !== null)
-        this.#setNames(
-          before.volume,
-          this.#namesOf(before.volume).filter((other) => other !== before),
-        );
-      if (named !== null) this.#setNames(named.volume, this.#namesOf(named.volume).concat(named));
+    this.names = new NameTable(options);
+    this.names.onChange((name, _named, before) => {
+      if (!this.#changedNames.has(name)) this.#changedNames.set(name, before);
     });
     options.records.onChange((volume) => this.#match(volume as VolumeId));
     options.skewedPeriods.onChange((volume) => this.#notify(volume as VolumeId));
@@ -81,6 +75,18 @@ export class VolumeListing {
     const changed = new Set(this.#values.keys());
     this.#watchers.push(changed);
     return changed;
+  }
+
+  /** Refreshes only what `named` needs. */
+  async refreshNames(): Promise<void> {
+    await this.names.refresh();
+    for (const [name, before] of this.#changedNames) {
+      const named = this.names.get(name);
+      const isOther = (other: NamedVolume): boolean => other !== before;
+      if (before !== null) this.#setNames(before.volume, this.#namesOf(before.volume).filter(isOther));
+      if (named !== null) this.#setNames(named.volume, this.#namesOf(named.volume).concat(named));
+    }
+    this.#changedNames.clear();
   }
 
   named(volume: VolumeId): NamedVolume | null {
@@ -111,7 +117,7 @@ export class VolumeListing {
   async unmatched(): Promise<Record<'nameless' | 'recordless', readonly NamedVolume[]>> {
     const { records } = this.#options;
     await records.refresh();
-    await this.names.refresh();
+    await this.refreshNames();
     const volumes = [...this.#unmatched];
     return {
       nameless: volumes.flatMap((volume) => records.get(volume) ?? []),
@@ -121,7 +127,7 @@ export class VolumeListing {
 
   /** Refreshes names and settings, and returns the names of the volumes whose stored mode is wanted. */
   async namesByMode(isWanted: (mode: VolumeMode) => boolean): Promise<string[]> {
-    await this.names.refresh();
+    await this.refreshNames();
     await this.#options.settings.refresh();
     return [...this.#modes]
       .flatMap(([volume, mode]) => (isWanted(mode) ? this.#namesOf(volume) : []))
@@ -150,7 +156,7 @@ export class VolumeListing {
   async #refresh(): Promise<void> {
     const { records, settings, skewedPeriods, nodes, timers } = this.#options;
     await records.refresh();
-    await this.names.refresh();
+    await this.refreshNames();
     const mirrors = Object.values(this.#mirrors).map((mirror) => mirror.refresh(nodes()));
     await Promise.all([settings.refresh(), skewedPeriods.refresh(), ...mirrors]);
     await drain(timers, this.#pending, (volume) => this.#update(volume));
@@ -176,7 +182,8 @@ export class VolumeListing {
     let carried: Packed | null = null;
     for (let place = placeOf(named); ; ) {
       const key = registerKey(register, named.volume, place);
-      const value = register === 'manifest' ? mirror.newest(key) : await mirror.committed(key, place.members);
+      const value =
+        register === 'manifest' ? mirror.newest(key) : (await mirror.committed(key, place.members)).value;
       const moved = value === null ? null : movedFrom(place, unpack(value));
       if (moved === null) return value ?? carried;
       place = moved.place;

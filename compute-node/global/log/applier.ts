@@ -93,8 +93,7 @@ export class LogApplier {
       await this.#spool.submitTo(log);
     } catch (error) {
       const isOpenHere = context.volumes.stateOf(name).volume?.log === log;
-      if (isLarge && isOpenHere)
-        context.volumes.end(name, largeCommitAbandoned(error)).catch(() => undefined);
+      if (isLarge && isOpenHere) context.volumes.end(log, largeCommitAbandoned(error)).catch(() => undefined);
       throw error;
     }
   }

@@ -66,8 +66,6 @@ export class Fencing {
   readonly #segments: readonly (readonly FencedSegment[])[];
   /** A counter that rises whenever a report is added or withdrawn. */
   reportsVersion = 0;
-  /** True once a node has responded that the volume was dropped. Its registers may no longer say so. */
-  isDropped = false;
   /** The newest manifest found on a segment, if it is newer than the one that this fence uses. */
   newerInstalled: ManifestValue | null = null;
 
@@ -160,7 +158,6 @@ export class Fencing {
     const reply = outcome.body;
     if (this.#isDeposed(segment.node, reply.promisedEpoch, reply.refusal)) return;
     if (!reply.promised) {
-      this.isDropped ||= reply.refusal?.code === 'VOLUME_DROPPED';
       this.requestAgain(segment, describeRefusal(reply.refusal));
       return;
     }

@@ -133,6 +133,9 @@ export class TakeOver {
     if (event.kind === 'start') this.#deadlineMs = now.monotonicMs + this.#options.timeoutMs;
     else if (event.kind === 'answered' || event.kind === 'unanswered') this.#calls.deliver(event);
     else if (event.kind !== 'tick') assertNever(event, 'takeover event');
+    // This is final at every step, even if the registers no longer say so.
+    if (event.kind === 'answered' && event.body.refusal?.code === 'VOLUME_DROPPED')
+      this.#outcome = { kind: 'failed', error: dropped(this.#options.name.name), promised: null };
     this.#decideOrFail();
     return this.#effects();
   }
@@ -199,7 +202,6 @@ export class TakeOver {
     this.#replication ??= new Replication(this.#context, base, this.#fencing);
     this.#stamp ??= new StampProbe(this.#context, base, this.#fencing);
     this.#retention.decide();
-    if (this.#fencing.isDropped) throw dropped(this.#options.name.name);
     this.#fencing.decide();
     const { newerInstalled } = this.#fencing;
     if (newerInstalled !== null) {

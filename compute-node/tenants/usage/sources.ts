@@ -17,17 +17,15 @@ export function tenantKeyOf(named: NamedVolume): TenantKey {
   return { name: named.name, tenantId: tenantOf(named).id };
 }
 
-/** See `UsageMeterOptions.identify`. Only a new volume whose primary is elsewhere needs a request. */
+/** See `UsageMeterOptions.identify`. Only a name that has changed hands needs a request. */
 export async function identifyTenant(
-  { directory, volumes }: ComputeContext,
+  { directory }: ComputeContext,
   name: string,
   volume: VolumeId | null,
 ): Promise<VolumeId | null> {
   const listed = directory.listing.names.get(name);
   if (listed?.volume === volume) return tenantOf(listed).id;
   const assumed = directory.tenants.known(name)?.id ?? volume;
-  // A primary has read the name since its volume got it.
-  if (volumes.stateOf(name).volume?.log.volume === volume) return assumed;
   const named = await directory.lookup(name).catch(() => null);
   return named !== null && named.volume === (volume ?? named.volume) ? tenantOf(named).id : assumed;
 }

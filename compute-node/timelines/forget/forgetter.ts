@@ -19,7 +19,7 @@ import {
   REPLICAS_PREFIX,
   NAME_PREFIX,
 } from '../../../src/register/forgetting.ts';
-import { isFree } from '../../cluster/io/directory.ts';
+import { isFree } from '../../cluster/io/name-moves.ts';
 import { CachedRegisters } from '../../cluster/io/listing/cached-registers.ts';
 import { bootstrapSix } from '../../cluster/placement.ts';
 import type { ComputeContext } from '../context.ts';

@@ -7,10 +7,14 @@ import type { Role } from '../../../src/access/roles.ts';
 import { hasCodeIn, PRIMARY_GONE } from '../../../src/base/retry-codes.ts';
 import type { Clock, Timers } from '../../../src/env/env.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
+import { isOfTenant } from '../../../src/register/tenant.ts';
+import type { NamedVolume } from '../../cluster/io/directory.ts';
+import type { NameTable } from '../../cluster/io/listing/name-table.ts';
 import { VolumeHeld } from '../../cluster/io/primary-survey.ts';
 import { pause } from '../../cluster/io/pause.ts';
 import { retryUntilDeadline } from '../../cluster/io/retry.ts';
 import type { EngineConnection } from '../../engine/api.ts';
+import type { PeerLink } from '../../peers/link.ts';
 import type { PeerLinks } from '../../peers/links.ts';
 import type { Peer } from '../../peers/messages.ts';
 import type { ReadReplica, ReadReplicas } from './read-replicas.ts';
@@ -28,9 +32,10 @@ const RETRY_MS = 25;
 interface VolumeLocatorOptions {
   /** The id of this compute node's incarnation. */
   readonly incarnation: string;
-  readonly volumes: Pick<OpenVolumes, 'get' | 'peek' | 'stateOf' | 'requireTenant'>;
+  readonly volumes: Pick<OpenVolumes, 'getFor' | 'peek' | 'stateOf' | 'lookup'>;
+  readonly names: Pick<NameTable, 'get' | 'onChange'>;
   readonly peers: PeerLinks;
-  readonly replicas: Pick<ReadReplicas, 'peek' | 'whenOpen'>;
+  readonly replicas: Pick<ReadReplicas, 'peek' | 'whenOpen' | 'forget'>;
   /** Lists the other compute nodes, which are asked to open a volume that this one must not. */
   readonly others?: () => Promise<readonly Peer[]>;
   readonly clock: Clock;
@@ -46,12 +51,17 @@ export interface PrimaryConnection {
 export class VolumeLocator {
   readonly #options: VolumeLocatorOptions;
   /** The last known primary of each volume. */
-  readonly #primaries = new Map<string, Peer>();
+  readonly #primaries = new Map<VolumeId, Peer>();
   #successors: readonly Peer[] = [];
   #successorTurn = 0;
 
   constructor(options: VolumeLocatorOptions) {
     this.#options = options;
+    options.names.onChange((_name, named, before) => {
+      if (before === null || before.volume === named?.volume) return;
+      this.#primaries.delete(before.volume);
+      options.replicas.forget(before);
+    });
   }
 
   /**
@@ -66,8 +76,10 @@ export class VolumeLocator {
 
   /** Replaces the cached primary with `next`, or forgets it if the new primary is unknown (null). */
   hasMoved(name: string, next: Peer | null): void {
-    if (next === null) this.#primaries.delete(name);
-    else this.#primaries.set(name, next);
+    const volume = this.#options.names.get(name)?.volume;
+    if (volume === undefined) return;
+    if (next === null) this.#primaries.delete(volume);
+    else this.#primaries.set(volume, next);
   }
 
   /** Sets the nodes that open volumes in place of this node while it shuts down. */
@@ -81,47 +93,45 @@ export class VolumeLocator {
   }
 
   /** Returns the volume's read replica on this node, or null if none is ready. */
-  replica(name: string): ReadReplica | null {
-    const primary = this.#primaries.get(name);
-    return primary === undefined ? null : this.#options.replicas.peek(name, primary);
+  replica(name: string, tenant?: VolumeId): ReadReplica | null {
+    const found = this.#resolve(name, tenant);
+    return found && this.#options.replicas.peek(found.named, found.primary);
   }
 
   /** Works like `replica`, but waits for a replica that is being opened. */
-  async whenReplicaOpen(name: string): Promise<ReadReplica | null> {
-    const primary = this.#primaries.get(name);
-    return primary === undefined ? null : this.#options.replicas.whenOpen(name, primary, FOLLOW_TIMEOUT_MS);
-  }
-
-  /** See OpenVolumes.requireTenant. */
-  requireTenant(name: string, { log }: ReadReplica, tenant: VolumeId): Promise<void> {
-    return this.#options.volumes.requireTenant(name, log, tenant);
+  async whenReplicaOpen(name: string, tenant?: VolumeId): Promise<ReadReplica | null> {
+    const found = this.#resolve(name, tenant);
+    if (found !== null) await this.#options.replicas.whenOpen(found.named, FOLLOW_TIMEOUT_MS);
+    return this.replica(name, tenant);
   }
 
   /** Returns the last known primary of a volume that another node holds, or null. */
   primaryOf(name: string): Peer | null {
-    return this.#primaries.get(name) ?? null;
+    return this.#resolve(name)?.primary ?? null;
+  }
+
+  #resolve(name: string, tenant?: VolumeId): { readonly named: NamedVolume; readonly primary: Peer } | null {
+    const named = this.#options.names.get(name);
+    const primary = named && this.#primaries.get(named.volume);
+    return primary && isOfTenant(named, tenant) ? { named, primary } : null;
   }
 
   /** Forgets an unreachable node for all its volumes, so that they do not each wait for a connection to it. */
   #forget({ computeId }: Peer): void {
-    for (const [name, primary] of this.#primaries)
-      if (primary.computeId === computeId) this.#primaries.delete(name);
+    for (const [volume, primary] of this.#primaries)
+      if (primary.computeId === computeId) this.#primaries.delete(volume);
   }
 
-  async #connectAtAnother(
-    name: string,
-    role: Role,
-    candidates: readonly Peer[],
-    tenant?: VolumeId,
-  ): Promise<PrimaryConnection> {
-    const { peers, incarnation } = this.#options;
+  async #openAtAnother(name: string, candidates: readonly Peer[]): Promise<PeerLink> {
+    const { peers, incarnation, names, volumes } = this.#options;
+    if (names.get(name) === null) await volumes.lookup(name);
     let failure: unknown = null;
     for (const successor of candidates) {
       try {
         const link = await peers.to(successor);
         await link.take(name, incarnation).isOver;
-        this.#primaries.set(name, successor);
-        return { connection: link.connect(name, role, tenant), isHere: false };
+        this.hasMoved(name, successor);
+        return link;
       } catch (error) {
         failure = error;
       }
@@ -130,32 +140,35 @@ export class VolumeLocator {
   }
 
   async #tryConnect(name: string, role: Role, tenant?: VolumeId): Promise<PrimaryConnection> {
-    const { volumes, peers } = this.#options;
+    const { volumes, peers, names } = this.#options;
+    const over = (link: PeerLink): PrimaryConnection => ({
+      connection: link.connect(name, role, { volumeId: names.get(name)?.volume, ...(tenant && { tenant }) }),
+      isHere: false,
+    });
     const successor = successorIn(volumes.stateOf(name));
-    if (successor !== null) this.#primaries.set(name, successor);
+    if (successor !== null) this.hasMoved(name, successor);
     const isHere = successor === null && volumes.peek(name) !== null;
-    const known = isHere ? undefined : this.#primaries.get(name);
-    if (known !== undefined) {
+    const known = isHere ? null : this.primaryOf(name);
+    if (known !== null) {
       const link = await peers.to(known).catch(() => null);
-      if (link !== null) return { connection: link.connect(name, role, tenant), isHere: false };
-      if (this.#primaries.get(name) === known) this.#forget(known);
+      if (link !== null) return over(link);
+      if (this.primaryOf(name) === known) this.#forget(known);
     }
     if (!isHere && this.#successors.length > 0)
-      return this.#connectAtAnother(name, role, inTurn(this.#successors, this.#successorTurn++), tenant);
+      return over(await this.#openAtAnother(name, inTurn(this.#successors, this.#successorTurn++)));
     try {
-      const { engine, log } = await volumes.get(name);
-      if (tenant !== undefined) await volumes.requireTenant(name, log, tenant);
-      this.#primaries.delete(name);
+      const { engine, log } = await volumes.getFor(name, tenant);
+      this.#primaries.delete(log.volume);
       return { connection: await engine.connect({ readonly: false, role }), isHere: true };
     } catch (error) {
       if (error instanceof Ineligible) {
         const others = (await this.#options.others?.()) ?? [];
-        return this.#connectAtAnother(name, role, others, tenant).catch(() => Promise.reject(error));
+        return this.#openAtAnother(name, others).then(over, () => Promise.reject(error));
       }
       if (!(error instanceof VolumeHeld)) throw error;
       const link = await peers.to(error.primary);
-      this.#primaries.set(name, error.primary);
-      return { connection: link.connect(name, role, tenant), isHere: false };
+      this.hasMoved(name, error.primary);
+      return over(link);
     }
   }
 }

@@ -7,7 +7,8 @@ import type { Role } from '../../../src/access/roles.ts';
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { Clock, Timers } from '../../../src/env/env.ts';
-import type { Lsn } from '../../../src/log/lsn.ts';
+import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
+import type { NamedVolume } from '../../cluster/io/directory.ts';
 import { pause } from '../../cluster/io/pause.ts';
 import type { StorageLinks } from '../../cluster/io/storage-links.ts';
 import type { EngineConnection } from '../../engine/api.ts';
@@ -15,7 +16,7 @@ import { ReplicaLog } from '../../log/replica/io/replica-log.ts';
 import type { ReplicaFeed } from '../../peers/link.ts';
 import type { PeerLinks } from '../../peers/links.ts';
 import type { Peer } from '../../peers/messages.ts';
-import type { OpenVolumes } from '../open.ts';
+import { nameHasPassed, type OpenVolumes } from '../open.ts';
 
 /** The pause before reopening a replica that failed to open or lost its feed. */
 const RETRY_AFTER_MS = 1_000;
@@ -90,15 +91,18 @@ export class ReadReplica {
   }
 }
 
-type Entry =
-  | { readonly kind: 'opening'; readonly isOver: Promise<void> }
-  | { readonly kind: 'open'; readonly volume: ReadReplica }
-  | { readonly kind: 'failed'; readonly untilMs: number };
+interface Entry {
+  replica: ReadReplica | null;
+  /** Resolves when the last attempt to open the replica has ended. */
+  opening: Promise<void> | null;
+  /** It is infinite while the replica is open or being opened. */
+  retryAtMs: number;
+  rejectedAtMs?: number;
+}
 
 export class ReadReplicas {
   readonly #options: ReadReplicasOptions;
-  readonly #entries = new Map<string, Entry>();
-  readonly #rejectedAtMs = new Map<string, number>();
+  readonly #entries = new Map<VolumeId, Entry>();
 
   constructor(options: ReadReplicasOptions) {
     this.#options = options;
@@ -109,63 +113,56 @@ export class ReadReplicas {
   }
 
   /** Returns the replica if it is open. Otherwise returns null, and starts opening it unless backing off. */
-  peek(name: string, primary: Peer): ReadReplica | null {
-    const entry = this.#entries.get(name);
-    if (entry?.kind === 'open') return entry.volume;
-    if (entry === undefined || (entry.kind === 'failed' && entry.untilMs <= this.#nowMs())) {
-      this.#entries.set(name, { kind: 'opening', isOver: this.#open(name, primary) });
+  peek(named: NamedVolume, primary: Peer): ReadReplica | null {
+    const entry = this.#entries.get(named.volume) ?? { replica: null, opening: null, retryAtMs: 0 };
+    if (entry.replica === null && entry.retryAtMs <= this.#nowMs()) {
+      this.#entries.set(named.volume, entry);
+      entry.retryAtMs = Number.POSITIVE_INFINITY;
+      entry.opening = this.#open(named, primary, entry);
     }
-    return null;
+    return entry.replica;
   }
 
-  /** Forgets the backoff of a volume that was dropped. */
-  forgetFailures(name: string): void {
-    if (this.#entries.get(name)?.kind === 'failed') this.#entries.delete(name);
-    this.#rejectedAtMs.delete(name);
+  /** Ends the replica of a volume that has lost its name. */
+  forget({ name, volume }: NamedVolume): void {
+    const entry = this.#entries.get(volume);
+    this.#entries.delete(volume);
+    void entry?.opening?.then(() => entry.replica?.log.end(nameHasPassed(name)));
   }
 
-  /** Works like `peek`, but waits up to `timeoutMs` for the replica to open. */
-  async whenOpen(name: string, primary: Peer, timeoutMs: number): Promise<ReadReplica | null> {
-    const open = this.peek(name, primary);
-    const entry = this.#entries.get(name);
-    if (open !== null || entry?.kind !== 'opening') return open;
-    await Promise.race([entry.isOver, pause(this.#options.timers, timeoutMs)]);
-    return this.peek(name, primary);
+  /** Waits up to `timeoutMs` for the opening that `peek` has started. */
+  async whenOpen({ volume }: NamedVolume, timeoutMs: number): Promise<void> {
+    const entry = this.#entries.get(volume);
+    if (entry?.retryAtMs === Number.POSITIVE_INFINITY)
+      await Promise.race([entry.opening, pause(this.#options.timers, timeoutMs)]);
   }
 
-  /** Returns the log of the volume's replica if that is open. */
-  logOf(name: string): ReplicaLog | null {
-    const entry = this.#entries.get(name);
-    return entry?.kind === 'open' ? entry.volume.log : null;
+  /** Returns the logs of the open replicas. */
+  logs(): readonly ReplicaLog[] {
+    return [...this.#entries.values()].flatMap(({ replica }) => replica?.log ?? []);
   }
 
-  /** Returns the logs of the open replicas, by volume name. */
-  list(): ReadonlyMap<string, ReplicaLog> {
-    const open = [...this.#entries].flatMap(([name, entry]) =>
-      entry.kind === 'open' ? ([[name, entry.volume.log]] as const) : [],
-    );
-    return new Map(open);
-  }
-
-  async #open(name: string, primary: Peer): Promise<void> {
+  async #open(named: NamedVolume, primary: Peer, entry: Entry): Promise<void> {
+    const { name } = named;
     const { volumes, clock, logger } = this.#options;
     let feed: ReplicaFeed | null = null;
     try {
-      const engine = await volumes.openReplica(name, async () => {
+      const engine = await volumes.openReplica(named, async () => {
         const replica = await this.#follow(name, primary);
         feed = replica.feed;
-        return replica.log;
+        if (replica.log.volume === named.volume) return replica.log;
+        await replica.log.close();
+        throw nameHasPassed(name);
       });
       if (feed === null)
         throw new TidemarkError(
           'UNAVAILABLE',
           `volume '${name}' already has a read replica on this compute node`,
         );
-      const volume = new ReadReplica(engine.log, feed, engine.connect, clock);
-      this.#entries.set(name, { kind: 'open', volume });
-      engine.log.onDeposed((reason) => this.#failed(name, reason));
+      entry.replica = new ReadReplica(engine.log, feed, engine.connect, clock);
+      engine.log.onDeposed((reason) => this.#failed(entry, reason));
     } catch (error) {
-      this.#failed(name, error);
+      this.#failed(entry, error);
       if (!isTidemarkError(error)) throw error;
       logger.log('info', 'could not open a read replica; forwarding reads to the primary', {
         volume: name,
@@ -205,15 +202,13 @@ export class ReadReplicas {
     });
   }
 
-  #failed(name: string, reason: unknown): void {
+  #failed(entry: Entry, reason: unknown): void {
     const nowMs = this.#nowMs();
-    let pauseMs = RETRY_AFTER_MS;
-    if (isTidemarkError(reason, 'OVERLOADED')) {
-      const lastMs = this.#rejectedAtMs.get(name);
-      if (lastMs !== undefined && nowMs - lastMs < REJECTION_BACKOFF_MS) pauseMs = REJECTION_BACKOFF_MS;
-      this.#rejectedAtMs.set(name, nowMs);
-    }
-    this.#entries.set(name, { kind: 'failed', untilMs: nowMs + pauseMs });
+    const isRejected = isTidemarkError(reason, 'OVERLOADED');
+    const wasRejected = entry.rejectedAtMs !== undefined && nowMs - entry.rejectedAtMs < REJECTION_BACKOFF_MS;
+    if (isRejected) entry.rejectedAtMs = nowMs;
+    entry.replica = null;
+    entry.retryAtMs = nowMs + (isRejected && wasRejected ? REJECTION_BACKOFF_MS : RETRY_AFTER_MS);
   }
 
   #nowMs(): number {

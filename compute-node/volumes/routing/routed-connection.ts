@@ -41,7 +41,7 @@ export interface RoutingOptions {
 
 export type Locator = Pick<
   VolumeLocator,
-  'connect' | 'hasMoved' | 'rest' | 'primaryOf' | 'replica' | 'whenReplicaOpen' | 'requireTenant'
+  'connect' | 'hasMoved' | 'rest' | 'primaryOf' | 'replica' | 'whenReplicaOpen'
 >;
 
 /**
@@ -55,7 +55,6 @@ export function localLocator(connect: () => Promise<EngineConnection>): Locator 
     primaryOf: () => null,
     replica: () => null,
     whenReplicaOpen: async () => null,
-    requireTenant: async () => undefined,
   };
 }
 
@@ -182,8 +181,8 @@ export class RoutedConnection implements EngineConnection {
 
   async #readNearby(steps: readonly Step[], options: RunOptions): Promise<BatchResult> {
     const replica =
-      this.#locator.replica(this.#name) ??
-      (this.#isNearby ? await this.#locator.whenReplicaOpen(this.#name) : null);
+      this.#locator.replica(this.#name, this.#tenant) ??
+      (this.#isNearby ? await this.#locator.whenReplicaOpen(this.#name, this.#tenant) : null);
     const result = replica === null ? null : await this.#readAt(replica, steps, options);
     if (result !== null) return result;
     options.onRestart?.();
@@ -234,7 +233,6 @@ export class RoutedConnection implements EngineConnection {
 
   async #readingAt(volume: ReadReplica): Promise<EngineConnection> {
     if (this.#reading?.volume === volume) return this.#reading.connection;
-    if (this.#tenant !== undefined) await this.#locator.requireTenant(this.#name, volume, this.#tenant);
     const before = this.#reading;
     const connection = await volume.connect(this.#role);
     this.#reading = { volume, connection };

@@ -57,6 +57,8 @@ interface StandingLease {
 
 export class Leases {
   readonly openings = new Openings();
+  /** The recent drops of volumes without a segment here, whose first takeover may still be under way. */
+  readonly droppedAtMs = new SweptMap<VolumeId, number>();
   readonly #termMs: number;
   readonly #leases = new SweptMap<VolumeId, Lease>();
   readonly #primaries = new SweptMap<VolumeId, Primary>();
@@ -172,6 +174,7 @@ export class Leases {
     const silentSinceMs = nowMs - this.#termMs - FORGET_AFTER_MS;
     this.#leases.sweep(({ untilMs }) => untilMs <= nowMs);
     this.#primaries.sweep(({ atMs }) => atMs < silentSinceMs);
+    this.droppedAtMs.sweep((atMs) => atMs < silentSinceMs);
     this.#sessions.sweep(({ renewedAtMs }) => renewedAtMs < silentSinceMs);
     // A lease must outlive its session, or a sender that returns would count on its renewal.
     this.#standing.sweep(

@@ -13,6 +13,7 @@
  *    nodes know, the writer has no quorum.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
+import { NO_EPOCH } from '../../../src/log/epoch.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import type { Refusal } from '../../../src/messages/refusal.ts';
 import { decodeRetention } from '../../../src/register/codec.ts';
@@ -29,7 +30,8 @@ export function isOver({ dropped, pins }: Pick<RetentionValue, 'dropped' | 'pins
 
 /** Returns a refusal if this node knows that the volume was dropped, and null otherwise. */
 export function whyDropped(ctx: NodeContext, volume: VolumeId): Refusal | null {
-  return ctx.segments.knownOf(volume).some((segment) => segment.isDropped) ? droppedRefusal(volume) : null;
+  const isDropped = ctx.segments.knownOf(volume).some((segment) => segment.isDropped);
+  return isDropped || ctx.leases.droppedAtMs.has(volume) ? droppedRefusal(volume) : null;
 }
 
 /**
@@ -64,6 +66,9 @@ export function onTellRetention(ctx: NodeContext, { to, body }: Request<'tellRet
     return;
   }
   const bytes = new Uint8Array(body.retention);
+  const { monotonicMs } = ctx.now;
+  if (retention.dropped && ctx.segments.knownOf(body.volume).length === 0)
+    ctx.leases.droppedAtMs.set(body.volume, monotonicMs);
   for (const segment of ctx.segments.knownOf(body.volume)) {
     if (segment.left !== null && !segment.left.isBase) continue;
     ctx.persist(segment.learnRetention(retention, bytes), []);
@@ -71,7 +76,11 @@ export function onTellRetention(ctx: NodeContext, { to, body }: Request<'tellRet
   }
   ctx.releaseHeld();
   const kept = ctx.segments.knownOf(body.volume).filter(({ left }) => left === null || left.isBase);
-  const reply = { method: 'tellRetention', body: { segments: kept.length, refusal: null } } as const;
+  const isUnleased = ctx.leases.heldUntilMs(body.volume, NO_EPOCH) <= monotonicMs;
+  const reply = {
+    method: 'tellRetention',
+    body: { segments: kept.length, isUnleased, refusal: null },
+  } as const;
   ctx.persist([], [{ to, reply }]);
 }
 

@@ -21,6 +21,7 @@ import { inMacrotask } from '../cli/macrotask.ts';
 import { SIM_SCRATCH } from '../cluster/large-commits.ts';
 import { SimProcess } from '../world/process.ts';
 import { World } from '../world/world.ts';
+import { closeVolume } from '../../support/close-volume.ts';
 
 const TICK_MS = 50;
 const ROUND_TRIP_MS = 0.5;
@@ -209,7 +210,7 @@ export async function read({ volumes }: LeanNode, name: string): Promise<number 
 
 /** Closes the volume, so that its next use starts a new run. */
 export async function close({ volumes }: LeanNode, name: string): Promise<void> {
-  await volumes.end(name, new TidemarkError('UNAVAILABLE', 'the test has closed the volume'));
+  await closeVolume(volumes, name);
 }
 
 function unused(): never {

@@ -88,12 +88,22 @@ export const TENANT_CASES: Readonly<Record<string, (rig: LeaseRig) => Promise<vo
     assert(here.tenants.known('main')?.blockReads);
   },
 
+  async 'heartbeats tell a node of release 0.6.0 of the first stored tenant'(rig) {
+    const { here, there } = await twoNodes(rig);
+    const reported = new Set<unknown>();
+    here.tenants.onHeartbeat = (_node, _sentAt, { names }) => void reported.add(names?.hasTenants);
+    await rig.pass(TENANT_TERM_MS);
+    await change(rig, there, { blockReads: true });
+    await rig.pass(TENANT_TERM_MS);
+    assert.deepEqual([...reported], [false, true]);
+  },
+
   async 'a late lookup does not bring back an older state'(rig) {
     const { here } = await twoNodes(rig);
     await change(rig, here, { tokens: { identity: 'x', generation: 1 } });
     const late = await rig.finish(here.registers.read('name/main', NODES));
     await change(rig, here, { tokens: { identity: 'x', generation: 2 } });
-    here.tenants.learn('main', late);
+    here.listing.names.learn('main', late);
     assert.equal(here.tenants.known('main')?.tokens?.generation, 2);
   },
 
@@ -113,7 +123,7 @@ export const TENANT_CASES: Readonly<Record<string, (rig: LeaseRig) => Promise<vo
   async 'a dropped tenant does not pass to a volume for which its name is reserved'(rig) {
     const { here } = await twoNodes(rig);
     await change(rig, here, { tokens: { identity: 'x', generation: 1 } });
-    await rig.finish(here.names.drop(await named(rig, here)));
+    await rig.finish(here.takeName(await named(rig, here)));
     const next = await rig.finish(here.createVolume('next'));
     await rig.finish(here.names.reserve('main', next.volume, 1));
     await rig.finish(here.names.bind({ ...next, name: 'main' }, null, 1));

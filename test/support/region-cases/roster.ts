@@ -16,6 +16,7 @@ import {
   replicate,
   when,
 } from './steps.ts';
+import { closeVolume } from '../close-volume.ts';
 
 const secondariesIn = async ({ global }: Region) =>
   (await global.status('main')).secondaries!.map(({ region }) => region);
@@ -140,7 +141,7 @@ export const ROSTER: Cases = {
     await us.global.switchover('main', 'eu');
     await eu.global.detach('main', false, 'us');
     await us.directory.takeName(await us.volumes.lookup('main'));
-    await us.volumes.end('main', new TidemarkError('VOLUME_DROPPED', 'dropped'));
+    await closeVolume(us.volumes, 'main', new TidemarkError('VOLUME_DROPPED', 'dropped'));
     await add(eu, 'us');
     await eu.global.switchover('main', 'us');
     heal();

@@ -42,8 +42,8 @@ async function connectBound({ there, binding }: Rig) {
   return { engine, connection: await sessions.connect() };
 }
 
-/** Returns a locator on `there` that forwards to `here`, and has the given read replica. */
-function forwarding({ here, there }: Rig, replica: object | null = null): VolumeLocator {
+/** Returns a locator on `there` that forwards to `here`, and has the given read replica of the first volume. */
+function forwarding({ here, there, tenant }: Rig, replica: object | null = null): VolumeLocator {
   const end = (other: () => { onMessages(messages: never[]): void }) => ({
     ...{ onMessages: () => {}, onClosed: () => {}, close: () => {}, waitingBytes: 0 },
     send: (message: unknown): void => queueMicrotask(() => other().onMessages([message as never])),
@@ -57,7 +57,12 @@ function forwarding({ here, there }: Rig, replica: object | null = null): Volume
     served.close();
     await link.close();
   });
-  const parts = { peers: { to: async () => link }, replicas: { peek: () => replica } };
+  const replicas = {
+    peek: ({ volume }: { volume: string }) => (volume === tenant ? replica : null),
+    whenOpen: () => {},
+    forget: () => {},
+  };
+  const parts = { peers: { to: async () => link }, replicas, names: there.directory.listing.names };
   const locator = new VolumeLocator({ ...common, ...parts, volumes: there.volumes } as never);
   locator.hasMoved('main', { computeId: 'here', url: '' });
   return locator;
@@ -143,7 +148,11 @@ export const CHECKS: Cases = {
     const rig = await twoNodes();
     const { here, tenant } = rig;
     const next = await rig.recreate();
-    const local = new VolumeLocator({ ...common, volumes: here.volumes } as never);
+    const local = new VolumeLocator({
+      ...common,
+      volumes: here.volumes,
+      names: here.directory.listing.names,
+    } as never);
     assert.equal(await outcomeOf(() => local.connect('main', 'read', tenant)), 'UNAUTHORIZED');
     const open = (id: typeof tenant) =>
       RoutedConnection.open(forwarding(rig), common.clock, 'main', {
@@ -153,6 +162,18 @@ export const CHECKS: Cases = {
       });
     assert.equal(await run(await open(tenant), 'SELECT 1'), 'UNAUTHORIZED');
     assert.equal(await run(await open(next), 'SELECT 1'), 'ok');
+  },
+
+  async 'a primary that has missed a drop refuses a connection that is meant for the next volume'() {
+    const rig = await twoNodes();
+    const { engine } = await rig.there.volumes.get('main');
+    await rig.recreate();
+    const { connection } = await forwarding({ ...rig, here: rig.there, there: rig.here }).connect(
+      'main',
+      'read',
+    );
+    assert.notEqual(await run(connection, 'SELECT 1'), 'ok');
+    assert.equal((engine as MemoryEngine).connects, 0);
   },
 
   async 'a late request changes neither settings nor rows of the next volume'() {
@@ -178,7 +199,7 @@ export const CHECKS: Cases = {
     const node = { volume: there.volumes.getFor.bind(there.volumes) };
     const request = { node, name: 'main', client: { tenant } };
     const response = await FILE_ROUTES['GET /-/volumes/NAME/database'].handle(request as never);
-    assert.equal(await outcomeOf(() => response.send({ destroyed: true } as never)), 'UNAVAILABLE');
+    assert.equal(await outcomeOf(() => response.send({ destroyed: true } as never)), 'DEPOSED');
     assert.equal((await there.volumes.get('main')).log.volume, tenant);
   },
 
@@ -195,7 +216,7 @@ export const CHECKS: Cases = {
     const { there, recreate } = await twoNodes();
     await there.volumes.get('main');
     await recreate();
-    there.volumes.onTenant('main', await there.directory.tenants.read('main'));
+    await there.directory.tenants.refresh();
     await when(async () => there.volumes.stateOf('main').volume === null);
   },
 

@@ -65,9 +65,9 @@ export async function twoNodes() {
   const first = await here.directory.createVolume('main');
   await there.directory.tenants.refresh();
   const binding = await here.tokens.bind('main');
-  /** Gives the name to a new tenant, and tells no other node. */
+  /** Gives the name to a new tenant, without a fence, as an interrupted drop of release 0.6.0 can. */
   const recreate = async () => {
-    await here.directory.names.drop(first);
+    await here.directory.takeName(first);
     return (await here.directory.createVolume('main')).volume;
   };
   return { ...time, here, there, binding, tenant: first.volume, recreate };

@@ -36,16 +36,13 @@ export interface MirroredKeys {
   readonly onChange: (key: string) => void;
 }
 
-/** The ballot and version of a value, which order a register's values. */
-export interface RegisterVersion extends Epoch {
+/** A value with its ballot and version, which order a register's values. */
+export interface MirroredContent extends Epoch {
   readonly version: number;
-}
-
-interface Content extends RegisterVersion {
   readonly value: Packed | null;
 }
 
-interface Copy extends Content {
+interface Copy extends MirroredContent {
   /** The bits of the nodes that hold it. */
   holders: bigint;
 }
@@ -53,7 +50,7 @@ interface Copy extends Content {
 /** Every change replaces the entry, and so ends its proof. */
 interface Entry {
   readonly copies: readonly Copy[];
-  proven: Content | null;
+  proven: MirroredContent | null;
 }
 
 interface Source {
@@ -64,7 +61,7 @@ interface Source {
   isFailing: boolean;
 }
 
-const NOTHING: Content = { ...NO_EPOCH, version: 0, value: null };
+const NOTHING: MirroredContent = { ...NO_EPOCH, version: 0, value: null };
 
 export class RegisterMirror {
   readonly #options: MirrorOptions;
@@ -147,12 +144,7 @@ export class RegisterMirror {
   }
 
   /** Returns a committed value that is no older than the last refresh's start. Rejects with NO_QUORUM. */
-  async committed(key: string, members: readonly NodeId[]): Promise<Packed | null> {
-    return (await this.committedContent(key, members)).value;
-  }
-
-  /** Like `committed`, with the value's ballot and version. */
-  async committedContent(key: string, members: readonly NodeId[]): Promise<Content> {
+  async committed(key: string, members: readonly NodeId[]): Promise<MirroredContent> {
     this.requireQuorum(members);
     const entry = this.#entries.get(key);
     if (entry === undefined) return NOTHING;
@@ -175,8 +167,10 @@ export class RegisterMirror {
   /** Returns the newest value that any node has accepted. It may never be committed. */
   newest(key: string): Packed | null {
     const copies = this.#entries.get(key)?.copies ?? [];
-    return copies.reduce<Content>((best, copy) => (compareVersions(copy, best) > 0 ? copy : best), NOTHING)
-      .value;
+    return copies.reduce<MirroredContent>(
+      (best, copy) => (compareVersions(copy, best) > 0 ? copy : best),
+      NOTHING,
+    ).value;
   }
 
   #endRefresh(responding: ReadonlySet<NodeId>): void {
@@ -186,11 +180,11 @@ export class RegisterMirror {
     this.#contested.clear();
   }
 
-  #proofOf({ copies, proven }: Entry, members: readonly NodeId[]): Content | null {
+  #proofOf({ copies, proven }: Entry, members: readonly NodeId[]): MirroredContent | null {
     const held = members
       .filter((node) => this.isResponding(node))
       .map((node) => copyAt(this.#sourceOf(node), copies) ?? NOTHING);
-    const isQuorum = (counts: (content: Content) => boolean): boolean =>
+    const isQuorum = (counts: (content: MirroredContent) => boolean): boolean =>
       held.filter(counts).length >= WRITE_QUORUM;
     if (proven !== null && isQuorum((content) => compareVersions(content, proven) <= 0)) return proven;
     // A scan omits lost values, so four nodes without the register do not prove that it is empty.
@@ -278,6 +272,6 @@ function copyAt({ bit }: Source, copies: readonly Copy[]): Copy | undefined {
   return copies.find(({ holders }) => (holders & bit) !== 0n);
 }
 
-export function compareVersions(a: RegisterVersion, b: RegisterVersion): number {
+export function compareVersions(a: MirroredContent, b: MirroredContent): number {
   return compareEpochs(a, b) || a.version - b.version;
 }

@@ -1,63 +1,39 @@
 /**
- * Keeps the stored tenants of all names, so that a request can check its own without a round trip. Each heartbeat reply
- * says when the storage node last changed a name, and the cache scans only if that is news.
+ * Keeps the table of names current, so that a request can check its tenant without a round trip. Each heartbeat reply
+ * says when the storage node last changed a name, and the table is refreshed only if that is news.
  *
- * Invariants
- * 1. An entry is a committed value, and is never replaced by an older one.
- * 2. The cache is confirmed as of a time if a refresh began then, or if four storage nodes have since held nothing that
- *    it lacks. A newer committed value would be on two of them.
+ * Invariant: the table is confirmed as of a time if a refresh began then, or if four storage nodes have since held nothing that
+ * it lacks. A newer committed value would be on two of them.
  */
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import type { Clock } from '../../../../src/env/env.ts';
 import { LEVELS } from '../../../../src/level/levels.ts';
 import type { NodeId } from '../../../../src/log/lsn.ts';
 import type { HeartbeatReply } from '../../../../src/messages/heartbeats.ts';
-import type { ScanStamp } from '../../../../src/messages/registers.ts';
 import { WRITE_QUORUM } from '../../../../src/quorum/quorum.ts';
-import { decodeName, hasTenant } from '../../../../src/register/codec.ts';
-import { NAME_PREFIX } from '../../../../src/register/forgetting.ts';
-import type { RegisterContent } from '../../../../src/register/proposer.ts';
 import { TENANT_TERM_MS, type Tenant } from '../../../../src/register/tenant.ts';
 import { type ClockReading, readClocks } from '../../clock-readings.ts';
-import type { CacheOptions } from '../listing/cached-registers.ts';
-import { unpack } from '../listing/packed.ts';
-import { coalesced, drain } from '../listing/refreshing.ts';
-import { compareVersions, RegisterMirror, type RegisterVersion } from '../listing/register-mirror.ts';
+import type { NameTable } from '../listing/name-table.ts';
 
 /** A confirmation of this age is renewed, by a heartbeat or else by a refresh. */
 const RENEW_AFTER_MS = 150;
 /** In a cluster without stored tenants, a node that serves nothing stops its heartbeats this long after its last check. */
 const IDLE_AFTER_MS = 10_000;
 
-export interface TenantOptions extends CacheOptions {
+export interface TenantOptions {
+  readonly table: NameTable;
+  readonly members: readonly NodeId[];
   readonly clock: Clock;
   readonly level: { readonly inForce: number };
 }
 
-type TenantListener = (name: string, tenant: Tenant | null) => void;
-
-interface CachedTenant {
-  readonly tenant: Tenant | null;
-  readonly version: RegisterVersion;
-  /** The number of refreshes that had begun when the value arrived. */
-  readonly refreshes: number;
-}
-
 export class TenantCache {
-  /** Catches up with every change that was committed before the call. Rejects with NO_QUORUM. */
-  readonly refresh: () => Promise<void> = coalesced(() => this.#refresh());
   /** Returns true while the node serves reads that need no volume to be open here. */
   isServing: () => boolean = () => false;
   readonly #options: TenantOptions;
-  readonly #mirror: RegisterMirror;
-  readonly #pending = new Set<string>();
-  readonly #entries = new Map<string, CachedTenant>();
-  readonly #listeners = new Set<TenantListener>();
   /** For each storage node, when the last heartbeat was sent whose reply had no news. */
   readonly #quietSince = new Map<NodeId, ClockReading>();
-  #stamps: ReadonlyMap<NodeId, ScanStamp> = new Map();
   #confirmedAt: ClockReading | null = null;
-  #refreshes = 0;
   #nextRefreshMs = Number.NEGATIVE_INFINITY;
   #hasSeenTenant = false;
   #isUsed = false;
@@ -65,14 +41,22 @@ export class TenantCache {
 
   constructor(options: TenantOptions) {
     this.#options = options;
-    const onChange = (key: string): void => void this.#pending.add(key);
-    this.#mirror = new RegisterMirror(options, { prefix: NAME_PREFIX, onChange });
+    this.onChange(() => {
+      this.#hasSeenTenant = true;
+    });
+  }
+
+  /** Catches up with every change that was committed before the call. Rejects with NO_QUORUM. */
+  async refresh(): Promise<void> {
+    const startedAt = readClocks(this.#options.clock);
+    await this.#options.table.refresh();
+    this.#confirm(startedAt);
   }
 
   /** Returns the newest stored state that this node has seen, or null if the name stores none or is free. */
   known(name: string): Tenant | null {
     this.#isUsed = true;
-    return this.#entries.get(name)?.tenant ?? null;
+    return this.#options.table.get(name)?.tenant ?? null;
   }
 
   /** Returns true if `known` has every change that was committed more than TENANT_TERM_MS ago. */
@@ -81,16 +65,12 @@ export class TenantCache {
     return this.#ageMs() < TENANT_TERM_MS;
   }
 
-  /** Calls `listener` whenever `known` changes. Returns an unsubscribe function. */
-  onChange(listener: TenantListener): () => void {
-    this.#listeners.add(listener);
-    return () => void this.#listeners.delete(listener);
-  }
-
-  /** Takes note of a committed value of the name's register. */
-  learn(name: string, { ballot, version, value }: RegisterContent): void {
-    if (value !== null && (hasTenant(value) || this.#entries.has(name)))
-      this.#setIfNewer(name, { ...ballot, version }, value);
+  /** Calls `listener` whenever `known` changes. */
+  onChange(listener: (name: string, tenant: Tenant | null) => void): void {
+    this.#options.table.onChange((name, named, before) => {
+      if (JSON.stringify(named?.tenant) !== JSON.stringify(before?.tenant))
+        listener(name, named?.tenant ?? null);
+    });
   }
 
   needsHeartbeat(): boolean {
@@ -103,9 +83,9 @@ export class TenantCache {
 
   onHeartbeat(node: NodeId, sentAt: ClockReading, { incarnation, names }: HeartbeatReply): void {
     if (names == null || !this.#options.members.includes(node)) return;
-    const stamp = this.#stamps.get(node);
+    const stamp = this.#options.table.scanned.get(node);
     const isScanned = stamp?.incarnation === incarnation && stamp.change >= names.lastChange;
-    if (isScanned || !(names.hasTenants || this.#hasSeenTenant)) this.#noteQuiet(node, sentAt);
+    if (isScanned) this.#noteQuiet(node, sentAt);
     else if (this.#ageMs() >= RENEW_AFTER_MS) void this.#refreshInBackground();
   }
 
@@ -144,40 +124,5 @@ export class TenantCache {
     } finally {
       this.#nextRefreshMs = monotonicMs + RENEW_AFTER_MS;
     }
-  }
-
-  async #refresh(): Promise<void> {
-    const { members, timers, clock } = this.#options;
-    const startedAt = readClocks(clock);
-    this.#refreshes += 1;
-    await this.#mirror.refreshQuorum(members);
-    this.#mirror.requireQuorum(members);
-    const stamps = this.#mirror.stamps();
-    await drain(timers, this.#pending, async (key) => {
-      const name = key.slice(NAME_PREFIX.length);
-      const content = await this.#mirror.committedContent(key, members);
-      if (content.value !== null) this.#setIfNewer(name, content, unpack(content.value));
-      else if (this.#entries.get(name)?.refreshes !== this.#refreshes) this.#set(name, null);
-    });
-    this.#stamps = new Map([...stamps].filter(([node]) => !this.#mirror.holdsUnproven(node)));
-    this.#confirm(startedAt);
-  }
-
-  #setIfNewer(name: string, version: RegisterVersion, value: Uint8Array): void {
-    const entry = this.#entries.get(name);
-    if (entry !== undefined && compareVersions(version, entry.version) <= 0) return;
-    const named = hasTenant(value) ? decodeName(value) : null;
-    const tenant = named?.volume == null ? null : (named.tenant ?? null);
-    if (tenant !== null) this.#hasSeenTenant = true;
-    this.#set(name, { tenant, version, refreshes: this.#refreshes });
-  }
-
-  #set(name: string, entry: CachedTenant | null): void {
-    const before = this.#entries.get(name)?.tenant ?? null;
-    const tenant = entry?.tenant ?? null;
-    if (entry === null) this.#entries.delete(name);
-    else this.#entries.set(name, entry);
-    if (JSON.stringify(tenant) === JSON.stringify(before)) return;
-    for (const listener of this.#listeners) listener(name, tenant);
   }
 }

@@ -21,6 +21,7 @@ import {
   write,
 } from '../../../support/memory-regions.ts';
 import { eventually, untilTruthy } from '../../../support/until.ts';
+import { closeVolume } from '../../../support/close-volume.ts';
 
 const PROMOTION = { allowDataLoss: true, force: false, keyGap: 0 };
 const PLAIN = new Proxy({}, { get: () => (text: string) => text }) as Style;
@@ -44,7 +45,7 @@ describe('a compute node that does not know both regions', () => {
     const { us, add } = await twoRegions();
     await add();
     us.global.stop();
-    await us.volumes.end('main', new TidemarkError('DEPOSED', 'stopped'));
+    await closeVolume(us.volumes, 'main', new TidemarkError('DEPOSED', 'stopped'));
     return us;
   }
 

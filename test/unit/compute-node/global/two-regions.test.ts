@@ -32,6 +32,7 @@ import {
 } from '../../../support/memory-regions.ts';
 import { setWallClock } from '../../../support/region-cases/steps.ts';
 import { untilTruthy } from '../../../support/until.ts';
+import { closeVolume } from '../../../support/close-volume.ts';
 
 const [US, EU] = [firstIdOf('us'), firstIdOf('eu')];
 
@@ -165,7 +166,7 @@ describe('a pair of regions', () => {
       this: RetainedState,
       pages,
     ) {
-      await us.volumes.end('main', new TidemarkError('DEPOSED', 'closed by the test'));
+      await closeVolume(us.volumes, 'main', new TidemarkError('DEPOSED', 'closed by the test'));
       return read.call(this, pages);
     });
     const onProgress = vi.fn();

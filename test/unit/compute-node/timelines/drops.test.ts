@@ -17,6 +17,7 @@ import { decodeRetention, encodeRetention } from '../../../../src/register/codec
 import { DEFAULT_MODE } from '../../../../src/register/mode.ts';
 import { placeOf } from '../../../../src/register/place.ts';
 import type { RetentionValue } from '../../../../src/register/values.ts';
+import { TEST_NODES } from '../../../support/storage-cluster.ts';
 
 const VOLUME = 'vol00000' as VolumeId;
 const NAMED: NamedVolume = {
@@ -84,10 +85,15 @@ function setUp({
       hasRecord: (volume: string) => record === 'stands' && volume === VOLUME,
     },
     lookup: async () => (named ? NAMED : null),
-    takeName: async ({ name }: NamedVolume) => void taken.push(name),
+    names: {
+      dropping: () => null,
+      release: async () => named,
+      free: async (name: string) => void taken.push(name),
+    },
   };
   const context = {
     directory,
+    volumes: { endDropped: async () => {} },
     clients: new Map(),
     clock: { now: () => ({ monotonicMs: time.nowMs, wallMicros: 0 }) },
     logger: silentLogger,
@@ -149,17 +155,22 @@ describe('a sweep', () => {
 
 describe('the drop of a volume that another node serves', () => {
   function served(isReachable: boolean) {
-    const { drops, context, retention } = setUp({ expiresAtMicros: 1 });
+    const { drops, context, retention } = setUp({ expiresAtMicros: 1, named: true });
     const events: string[] = [];
     const nothing = async () => null;
+    const call = async () => ({ segments: 0, refusal: null, isUnleased: events.includes('closed') });
+    Object.assign(context.directory.names, {
+      drop: async () => true,
+      free: async () => events.push('name released'),
+    });
     Object.assign(context.directory, {
-      cluster: { nodes: [], constants: { leaseTermMs: 500 } },
-      names: { drop: async () => events.push('name released') },
+      cluster: { nodes: TEST_NODES, constants: { leaseTermMs: 500 } },
       settings: { readMode: async () => DEFAULT_MODE },
     });
     Object.assign(context, {
+      clients: new Map(TEST_NODES.map(({ nodeId }) => [nodeId, { call }])),
       volumes: {
-        ...{ current: nothing, end: nothing, endPointsInTime: nothing },
+        ...{ current: nothing, endDropped: nothing },
         lookup: async () => NAMED,
         primaryElsewhere: async () => ({}),
       },
@@ -182,10 +193,10 @@ describe('the drop of a volume that another node serves', () => {
   it.each([
     [true, 'closed'],
     [false, '500 ms after the cleanup'],
-  ])('returns when that node has stopped (reachable: %s)', async (isReachable, last) => {
+  ])('frees the name when that node has stopped (reachable: %s)', async (isReachable, first) => {
     const { drops, events } = served(isReachable);
     await drops.drop('main', { force: true });
-    expect(events).toEqual(['name released', last]);
+    expect(events).toEqual([first, 'name released']);
   });
 
   it('is forwarded with the id, because that node may get to it after the name has been reused', async () => {

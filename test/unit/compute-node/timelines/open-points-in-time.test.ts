@@ -10,7 +10,6 @@ import { OpenVolumes, type OpenVolumesOptions } from '../../../../compute-node/v
 import type { OpenedVolume } from '../../../../compute-node/volumes/registry.ts';
 import { originManifest } from '../../../../compute-node/cluster/manifests.ts';
 import { silentLogger } from '../../../../src/adapters/logger.ts';
-import { TidemarkError } from '../../../../src/base/errors.ts';
 import type { Timers } from '../../../../src/env/env.ts';
 import type { Lsn, NodeId, RunId, VolumeId } from '../../../../src/log/lsn.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
@@ -36,6 +35,8 @@ function opened() {
   const engine = { status: () => ({ connections: 0, transfers: 0 }), close: async () => {} };
   const volumes = new OpenVolumes({
     maxOpenVolumes: 10,
+    directory: { listing: { names: { onChange: () => {} } } },
+    links: {},
     engines: { openPast: async () => engine },
     timers: { every: () => ({ cancel: () => {} }) },
     logger: silentLogger,
@@ -90,7 +91,7 @@ describe('an open point in time', () => {
     pointsInTime.flushReports();
     expect(await pointsInTime.takeReported()).toEqual(['second epoch: 5 for 10 min']);
     release();
-    await pointsInTime.volumes.endPointsInTime(VOLUME, new TidemarkError('VOLUME_DROPPED', 'it was dropped'));
+    await pointsInTime.volumes.endDropped({ name: 'main', volume: VOLUME });
     expect((await pointsInTime.takeReported())[0]).toMatch(/^second epoch: 5 for -/);
     pointsInTime.flushReports();
     expect(await pointsInTime.takeReported()).toEqual([]);

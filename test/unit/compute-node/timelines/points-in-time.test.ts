@@ -15,7 +15,6 @@ import type { AdministeredLog, VolumeLog } from '../../../../compute-node/log/vo
 import { nodeClock } from '../../../../src/adapters/clock.ts';
 import { nodeCrc32 } from '../../../../src/adapters/crc32.ts';
 import { silentLogger } from '../../../../src/adapters/logger.ts';
-import { TidemarkError } from '../../../../src/base/errors.ts';
 import { nodeRandom } from '../../../../src/adapters/random.ts';
 import { nodeTimers } from '../../../../src/adapters/timers.ts';
 import type { Lsn, NodeId, PageNumber } from '../../../../src/log/lsn.ts';
@@ -26,6 +25,7 @@ import { parsePointInTime } from '../../../../src/timeline/point-in-time.ts';
 import { TEST_NODES } from '../../../support/storage-cluster.ts';
 import { MemoryTransport } from '../../../support/writer-memory-transport.ts';
 import { PeerAgents } from '../../../../src/adapters/tls/agents.ts';
+import { closeVolume } from '../../../support/close-volume.ts';
 
 const NODES = TEST_NODES.map(({ nodeId }) => nodeId) as [NodeId, NodeId, NodeId, NodeId, NodeId, NodeId];
 const PAGES = [1, 2, 3, 4, 5, 6] as const;
@@ -135,7 +135,7 @@ class TestNode extends OpenVolumes {
 
   /** Imitates a restart: the next use takes the volume over. */
   letGo(): Promise<void> {
-    return this.end('main', new TidemarkError('UNAVAILABLE', 'it is closed'));
+    return closeVolume(this, 'main');
   }
 
   async backtrack(text: string): Promise<void> {

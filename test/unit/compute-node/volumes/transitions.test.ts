@@ -29,6 +29,7 @@ import type { PageNumber } from '../../../../src/log/lsn.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { TEST_NODES } from '../../../support/storage-cluster.ts';
 import { MemoryTransport } from '../../../support/writer-memory-transport.ts';
+import { closeVolume } from '../../../support/close-volume.ts';
 
 /** A drain, the close of an engine and the commit of a mode each take this long. */
 const STEP_MS = 20;
@@ -132,7 +133,7 @@ beforeAll(async () => {
 });
 
 afterEach(() =>
-  settled(Promise.all([a, b].flatMap((node) => node.names().map((one) => node.end(one, REASON))))),
+  settled(Promise.all([a, b].flatMap((node) => node.names().map((one) => closeVolume(node, one, REASON))))),
 );
 
 afterAll(async () => {
@@ -161,9 +162,9 @@ async function newVolume() {
     backtrack: () => rewind({ directory, volumes: a }, named, pointOf(log, log.vdl), REASON),
     adopt: () => a.adopt(named, REASON),
     update: () => modes.update(opened, { features: { a: 1 } }),
-    close: () => a.end(name, REASON),
+    close: () => a.end(named, REASON),
     // This is only the close. The name stays, so that every pair can be checked for lost data.
-    drop: () => a.end(name, volumeDropped(name)),
+    drop: () => a.end(named, volumeDropped(name)),
   };
   const start = async (by: Transition): Promise<string> => {
     try {

@@ -7,6 +7,7 @@ import { nodeTimers } from '../../../../../src/adapters/timers.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 
 const REFUSAL = new Ineligible('not on this node', 'Start another.');
+const names = { get: (name: string) => ({ name, volume: `id of ${name}` }), onChange: () => {} };
 
 /** Only the node `server` takes the volume. Every reading of the clock is a minute later. */
 function locatorAmong(...others: string[]): VolumeLocator {
@@ -19,7 +20,8 @@ function locatorAmong(...others: string[]): VolumeLocator {
     connect: () => `a connection to ${computeId}`,
   });
   return new VolumeLocator({
-    volumes: { stateOf: () => ({ kind: 'closed' }), peek: () => null, get: () => Promise.reject(REFUSAL) },
+    volumes: { stateOf: () => ({ kind: 'closed' }), peek: () => null, getFor: () => Promise.reject(REFUSAL) },
+    names,
     peers: { to: linkTo },
     others: async () => others.map((computeId) => ({ computeId, url: '' })),
     clock: { now: () => ({ monotonicMs: 60_000 * readings++ }) },
@@ -46,8 +48,9 @@ it('waits for an unreachable primary once, not once for each of its volumes', as
     volumes: {
       stateOf: () => ({ kind: 'closed' }),
       peek: () => null,
-      get: async () => ({ engine: { connect: () => 'a local connection' } }),
+      getFor: async () => ({ log: {}, engine: { connect: () => 'a local connection' } }),
     },
+    names,
     peers: { to: () => Promise.reject(new TidemarkError('UNAVAILABLE', `dial ${++dials}`)) },
     clock: { now: () => ({ monotonicMs: 0 }) },
     timers: nodeTimers,

@@ -49,7 +49,7 @@ describe('a read replica', () => {
     const options = { volumes: { openReplica }, clock, logger: { log: () => undefined } };
     const followed = new ReadReplicas(options as unknown as ReadReplicasOptions);
     for (let i = 0; i < 10; i += 1) {
-      followed.peek('app', {} as Peer);
+      followed.peek({ name: 'app', volume: 'app' } as never, {} as Peer);
       await new Promise((resolve) => setImmediate(resolve));
       clock.advance(10_000);
     }
