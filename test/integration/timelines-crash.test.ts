@@ -115,6 +115,17 @@ describe('a compute node that dies', () => {
   });
 });
 
+it("shows a name's next volume neither the rows nor the statements of an interrupted drop's", async () => {
+  await node.createVolume('acme');
+  await sql(node, 'acme', "create table secret as select 'first customer'");
+  const measured = () => node.insights.volumes().map(({ name }) => name);
+  await expect.poll(measured).toContain('acme');
+  await heir.directory.names.drop((await heir.directory.lookup('acme'))!);
+  await node.createVolume('acme');
+  expect(measured()).not.toContain('acme');
+  expect(await sql(node, 'acme', 'select name from sqlite_schema')).toEqual([]);
+});
+
 describe('a dropped parent', () => {
   it('stays for its clones and theirs, and is deleted with the last of them, also on a node that was down', async () => {
     await node.createVolume('family');

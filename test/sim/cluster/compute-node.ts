@@ -124,6 +124,7 @@ interface ClientStream {
   seenLsn: Lsn;
   /** The highest LSN that the stream's current connection has seen. */
   seenByConnection: Lsn;
+  tenant?: number | undefined;
 }
 
 /** Returns the node that has the volume open, or null if none has. */
@@ -140,6 +141,8 @@ export class SimComputeNode implements LinkAcceptor {
   backups: Backups | null = null;
   /** Set before the start if the run has deployments. */
   deploySql: DeploySql | undefined;
+  /** Set if the run reuses names. LSNs start again with each tenant. */
+  tenantOf: (volume: VolumeId) => number | undefined = () => undefined;
   /** Called whenever an incarnation has joined the cluster. */
   onJoined: (parts: NodeParts) => void = () => {};
   readonly #options: ComputeNodeOptions;
@@ -208,6 +211,9 @@ export class SimComputeNode implements LinkAcceptor {
     };
     try {
       const result = reported.result(await known.stream.run(request));
+      const tenant = this.tenantOf(result.volume);
+      if (tenant !== known.tenant)
+        Object.assign(known, { tenant, seenLsn: NO_LSN, seenByConnection: NO_LSN });
       this.#checkGoesOn(known, isolation, result.lsn, key);
       return result;
     } catch (error) {

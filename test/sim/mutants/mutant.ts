@@ -92,6 +92,8 @@ export type ArenaName =
   | 'levels'
   | 'deployment-cases'
   | 'clone-cases'
+  | 'name-cases'
+  | 'names'
   | 'region-cases'
   | 'token-cases'
   | 'history-cases'

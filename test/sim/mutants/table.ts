@@ -18,6 +18,7 @@ import { BLOCK_MUTANTS } from './table/blocks.ts';
 import { USAGE_MUTANTS } from './table/usage.ts';
 import { PREVIEW_MUTANTS } from './table/previews.ts';
 import { ONLINE_MIGRATION_MUTANTS } from './table/online-migrations.ts';
+import { NAME_MUTANTS } from './table/names.ts';
 import { PEERS_MEMORY } from './table/peers-memory.ts';
 import { POOL_MUTANTS } from './table/pool.ts';
 import { QUORUM_SETS_AND_DAMAGE } from './table/quorum-sets-and-damage.ts';
@@ -41,6 +42,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...REGISTERS_AND_LEASES,
   ...STANDING_LEASES,
   ...TENANT_MUTANTS,
+  ...NAME_MUTANTS,
   ...STORAGE,
   ...LEVELDB_MUTANTS,
   ...PEERS_MEMORY,

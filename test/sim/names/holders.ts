@@ -18,12 +18,14 @@ export class Holders {
   readonly watchers: SidesWatcher[] = [];
   current: VolumeId | null = null;
   /** Each entry lasts until the next volume has the name, or the drop has returned. A rollback adds another. */
-  readonly #terms: { readonly volume: VolumeId; untilMs: number; why: string }[] = [];
+  readonly #terms: { readonly volume: VolumeId; readonly tenant: number; untilMs: number; why: string }[] =
+    [];
   readonly #members = new Map<VolumeId | null, LiveMember | null>();
   readonly #versions = new Map<string, number>();
 
   constructor(cluster: SimCluster) {
     this.cluster = cluster;
+    for (const compute of cluster.computes) compute.tenantOf = (volume) => this.#termOf(volume)?.tenant;
     cluster.chosen.onChosen = (key, version, value) => {
       if (version <= (this.#versions.get(key) ?? -1)) return;
       this.#versions.set(key, version);
@@ -65,7 +67,8 @@ export class Holders {
     if (volume === null) this.#step('the name is taken away');
     if (volume === null || volume === before) return;
     this.#end(this.#terms.at(-1)?.volume, `the name had passed to ${volume}`);
-    this.#terms.push({ volume, untilMs: Number.POSITIVE_INFINITY, why: '' });
+    const tenant = (this.#terms.at(-1)?.tenant ?? 0) + (before === null ? 1 : 0);
+    this.#terms.push({ volume, tenant, untilMs: Number.POSITIVE_INFINITY, why: '' });
     this.#step(before === null ? 'the name is given' : 'the name moves');
   }
 

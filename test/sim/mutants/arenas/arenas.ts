@@ -64,6 +64,16 @@ export async function arenaOf(name: ArenaName, hint: Readonly<Record<string, unk
       return (await import('./deployment-cases.ts')).deploymentCases;
     case 'clone-cases':
       return (await import('./clone-cases.ts')).cloneCases(hint);
+    case 'name-cases':
+      return (await import('./clone-cases.ts')).cloneCases(
+        hint,
+        (await import('../../names/cases.ts')).NAME_CASES,
+      );
+    case 'names':
+      return (await import('./deployments.ts')).deployments(
+        hint,
+        (await import('../../names/run-seed.ts')).runNameSeed,
+      );
     case 'region-cases':
       return (await import('./region-cases.ts')).regionCases(hint);
     case 'token-cases': {

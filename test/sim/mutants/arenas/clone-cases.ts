@@ -1,9 +1,9 @@
-/** Runs one of the fixed cases of clone groups in test/sim/clones/cases.ts. */
+/** Runs a fixed case on a lean cluster, by default one of clone groups. */
 import { CLONE_CASES } from '../../clones/cases.ts';
 import { withCluster } from '../../clones/cluster.ts';
 import { type Arena, caseTitled, fixedCase } from './arena.ts';
 
-export function cloneCases({ title }: Readonly<Record<string, unknown>>): Arena {
-  const run = caseTitled(CLONE_CASES, title);
+export function cloneCases({ title }: Readonly<Record<string, unknown>>, cases = CLONE_CASES): Arena {
+  const run = caseTitled(cases, title);
   return fixedCase(() => withCluster(run));
 }

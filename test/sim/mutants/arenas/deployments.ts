@@ -1,13 +1,13 @@
-/** A deployment in the simulator: test/sim/deployments/run-seed.ts. */
+/** A story in the simulator, by default test/sim/deployments/run-seed.ts. */
 import { inMacrotask } from '../../cli/macrotask.ts';
 import { runDeploymentSeed } from '../../deployments/run-seed.ts';
 import type { Arena } from './arena.ts';
 
-export function deployments(hint: Readonly<Record<string, unknown>>): Arena {
+export function deployments(hint: Readonly<Record<string, unknown>>, play = runDeploymentSeed): Arena {
   return {
     runSeed: (seed) =>
       inMacrotask(() => {
-        const { violation } = runDeploymentSeed(seed, hint);
+        const { violation } = play(seed, hint);
         return violation === null ? [] : [`${violation.rule}: ${violation.message}`];
       }),
   };

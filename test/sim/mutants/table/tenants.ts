@@ -3,6 +3,7 @@ import type { Mutant } from '../mutant.ts';
 
 const ACCEPTOR = 'storage-node/core/registers/acceptor.ts';
 const CACHE = 'compute-node/cluster/io/tenants/tenant-cache.ts';
+const REGISTERS = 'compute-node/cluster/io/listing/cached-registers.ts';
 const HEARTBEATS = 'compute-node/cluster/io/heartbeats.ts';
 const NAMES = 'compute-node/cluster/io/name-moves.ts';
 
@@ -18,7 +19,7 @@ export const TENANT_MUTANTS: readonly Mutant[] = [
     name: 'first-tenant-not-announced',
     rule: 'A storage node reports that a name has stored a tenant.',
     arena: 'lease-cases',
-    hint: { title: 'learns every change' },
+    hint: { title: 'first stored tenant' },
     edits: [{ file: ACCEPTOR, find: ' || hasTenant(this.get(key).value)', replace: '' }],
   },
   {
@@ -26,7 +27,13 @@ export const TENANT_MUTANTS: readonly Mutant[] = [
     rule: 'A released name has no tenant.',
     arena: 'lease-cases',
     hint: { title: 'learns every change' },
-    edits: [{ file: CACHE, find: 'named?.volume == null ?', replace: 'named === null ?' }],
+    edits: [
+      {
+        file: 'compute-node/cluster/io/listing/name-table.ts',
+        find: 'namedIn(decodeName(bytes))',
+        replace: 'decodeName(bytes) as NamedVolume',
+      },
+    ],
   },
   {
     name: 'tenants-need-an-open-volume',
@@ -47,14 +54,14 @@ export const TENANT_MUTANTS: readonly Mutant[] = [
     rule: 'A storage node that holds more than is proven confirms nothing.',
     arena: 'lease-cases',
     hint: { title: 'half accepted' },
-    edits: [{ file: CACHE, find: '!this.#mirror.holdsUnproven(node)', replace: 'true' }],
+    edits: [{ file: REGISTERS, find: '!this.#mirror.holdsUnproven(node)', replace: 'true' }],
   },
   {
     name: 'late-lookup-rewinds-tenant',
     rule: 'A cached tenant is never replaced by an older value.',
     arena: 'lease-cases',
     hint: { title: 'late lookup' },
-    edits: [{ file: CACHE, find: 'compareVersions(version, entry.version) <= 0', replace: 'false' }],
+    edits: [{ file: REGISTERS, find: '!this.#isNews(key, content)', replace: 'false' }],
   },
   {
     name: 'tenant-moves-with-volume',
@@ -75,6 +82,6 @@ export const TENANT_MUTANTS: readonly Mutant[] = [
     rule: 'The write that releases a name checks its protection.',
     arena: 'lease-cases',
     hint: { title: 'protection stops' },
-    edits: [{ file: NAMES, find: ' &&\n      !isProtected(current)', replace: '' }],
+    edits: [{ file: NAMES, find: ' && !isProtected(current)', replace: '' }],
   },
 ];

@@ -92,19 +92,19 @@ export const TOKEN_MUTANTS: readonly Mutant[] = [
   ]),
   mutant('opens-next-volume', 'A connection checks the tenant of the open volume.', 'previous tenant', [
     'volumes/routing/locator.ts',
-    'tenant !== undefined',
-    'false',
+    'getFor(name, tenant)',
+    'getFor(name, undefined)',
   ]),
   mutant(
     'forwarded-unchecked',
     'The primary checks the tenant of a forwarded connection.',
     'previous tenant',
-    ['peers/served-link.ts', 'tenant !== undefined', 'false'],
+    ['peers/served-link.ts', '(log, destination)', '(log, { volumeId: destination.volumeId })'],
   ),
   mutant('reads-old-replica', "A read replica must be of the tenant's volume.", 'a replica of', [
-    'volumes/open.ts',
-    'named.volume !== log.volume',
-    'false',
+    'volumes/routing/locator.ts',
+    ' && isOfTenant(named, tenant)',
+    '',
   ]),
   mutant('exports-old-volume', "An export must be of the tenant's volume.", 'missed its drop', [
     'server/admin/files.ts',
@@ -113,8 +113,8 @@ export const TOKEN_MUTANTS: readonly Mutant[] = [
   ]),
   mutant('old-volume-stays-open', 'A primary closes a volume that has lost its name.', 'missed its drop', [
     'volumes/open.ts',
-    'opened?.log !== log ||',
-    'true ||',
+    'named?.volume === log.volume',
+    'true',
   ]),
   mutant('rollback-revives', "A switch ends the tokens of the standby's name.", 'its name back', [
     'cluster/io/name-moves.ts',
@@ -166,13 +166,13 @@ export const TOKEN_MUTANTS: readonly Mutant[] = [
   ),
   mutant('sets-next-volume', 'A change of settings checks the tenant.', 'a late request', [
     'timelines/settings.ts',
-    'tenant !== undefined',
+    '!isOfTenant(found, tenant)',
     'false',
   ]),
   mutant('restores-next-volume', 'A restore of rows checks the tenant.', 'a late request', [
     'diff/restore-rows.ts',
-    'request.tenant !== undefined',
-    'false',
+    'request.tenant',
+    'undefined',
   ]),
   mutant('generation-falls', 'A late view does not lower the generation.', 'an older state', [
     'global/link/tenant.ts',

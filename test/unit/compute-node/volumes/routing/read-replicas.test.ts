@@ -1,7 +1,7 @@
 /** Tests when a read replica requests the volume's position from its primary, and when it resubscribes. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { ReplicaLog } from '../../../../../compute-node/log/replica/io/replica-log.ts';
-import type { ReplicaFeed } from '../../../../../compute-node/peers/link.ts';
+import type { ReplicaFeed, ReplicaHandlers } from '../../../../../compute-node/peers/link.ts';
 import type { Peer } from '../../../../../compute-node/peers/messages.ts';
 import {
   ReadReplica,
@@ -9,6 +9,11 @@ import {
   type ReadReplicasOptions,
 } from '../../../../../compute-node/volumes/routing/read-replicas.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
+import { originManifest } from '../../../../../compute-node/cluster/manifests.ts';
+import { NO_EPOCH } from '../../../../../src/log/epoch.ts';
+import { NO_LSN, type VolumeId } from '../../../../../src/log/lsn.ts';
+import { common } from '../../../../support/memory-regions.ts';
+import { TEST_NODES } from '../../../../support/storage-cluster.ts';
 import { ManualClock } from '../../../../support/manual-clock.ts';
 
 describe('a read replica', () => {
@@ -34,6 +39,32 @@ describe('a read replica', () => {
     // If the primary cannot respond, the replica does not become fresher.
     expect(await volume.requestRecent(0)).toBeNull();
     expect(await volume.requestRecent(500)).toBe(4);
+  });
+
+  it.each([
+    ['its own', 'vol00001', true],
+    ["the name's previous", 'vol00000', false],
+  ])('that gets the feed of %s volume serves only under the right id', async (_whose, volume, isOpened) => {
+    const members = TEST_NODES.map(({ nodeId }) => nodeId);
+    const manifest = originManifest({ volume: volume as VolumeId, epoch: NO_EPOCH, pgPages: 8, members });
+    const feed = { end: vi.fn(), reportReadPoint: () => {} };
+    const follow = (_name: string, { onBegin }: ReplicaHandlers) => {
+      queueMicrotask(() => onBegin({ manifest, vdl: NO_LSN, requiredScls: [NO_LSN] }));
+      return feed;
+    };
+    const replicas = new ReadReplicas({
+      ...common,
+      volumes: { openReplica: async (_named: unknown, open: () => unknown) => ({ log: await open() }) },
+      peers: { to: async () => ({ follow }) },
+      links: { joinRead: () => () => {} },
+    } as unknown as ReadReplicasOptions);
+    const named = { name: 'app', volume: 'vol00001' } as never;
+    replicas.peek(named, {} as Peer);
+    await replicas.whenOpen(named, 5_000);
+    expect(replicas.peek(named, {} as Peer) !== null).toBe(isOpened);
+    replicas.forget(named);
+    expect(replicas.logs()).toEqual([]);
+    await expect.poll(() => feed.end).toHaveBeenCalled();
   });
 
   it.each([

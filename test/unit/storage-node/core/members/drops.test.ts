@@ -69,7 +69,7 @@ const ALL_DROPPED = ['VOLUME_DROPPED', 'VOLUME_DROPPED', 'VOLUME_DROPPED', 'VOLU
 describe('a dropped volume', () => {
   test('is deleted on a node that was notified, and accepts nothing from any sender, even after a restart', () => {
     const { cluster, volume, dropped, notify, codes } = setUp();
-    expect(notify(A, dropped())).toEqual({ segments: 0, refusal: null });
+    expect(notify(A, dropped())).toEqual({ segments: 0, isUnleased: true, refusal: null });
     expect(codes(A)).toEqual(ALL_DROPPED);
     cluster.advance(1_000);
     expect([...cluster.disk(A).entries()]).toEqual([]);
