@@ -155,7 +155,7 @@ export const DEPLOYMENT_SWITCH_MUTANTS: readonly Mutant[] = [
     'A drop takes a name only if nothing has claimed it since the drop read it. The mutant removes both comparisons.',
     DROP_RACES,
     edit(NAMES, 'move?.generation === named.move?.generation', 'true'),
-    edit(NAMES, ' && !isLater(value, named.move?.generation ?? -1)', ''),
+    edit(NAMES, '!isLater(value, named.move?.generation ?? -1)', 'true'),
   ),
   mutant(
     'create-without-a-claim',

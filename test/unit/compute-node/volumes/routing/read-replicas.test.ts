@@ -52,9 +52,14 @@ describe('a read replica', () => {
       queueMicrotask(() => onBegin({ manifest, vdl: NO_LSN, requiredScls: [NO_LSN] }));
       return feed;
     };
+    const openReplica = async (_named: unknown, open: () => Promise<ReplicaLog>) => {
+      const log = await open();
+      log.onDeposed(() => void log.close());
+      return { log };
+    };
     const replicas = new ReadReplicas({
       ...common,
-      volumes: { openReplica: async (_named: unknown, open: () => unknown) => ({ log: await open() }) },
+      volumes: { openReplica },
       peers: { to: async () => ({ follow }) },
       links: { joinRead: () => () => {} },
     } as unknown as ReadReplicasOptions);
