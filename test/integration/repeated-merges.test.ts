@@ -206,7 +206,8 @@ describe('a migration that both sides have run', () => {
     for (const volume of [dev, main]) await script(volume, MIGRATION);
     const own = await gifts(main);
     await add(dev, 'c');
-    expect(await merged(dev, main)).toMatchObject({ applied: true, isRecorded: true, warnings: [] });
+    const warnings = [expect.stringContaining(`tidemark diff ${main}@lsn:`)];
+    expect(await merged(dev, main)).toMatchObject({ applied: true, isRecorded: true, warnings });
     const before = await lsnOf(dev);
     await sql(node, dev, "DELETE FROM t WHERE v = 'gift'");
     expect(await merged(dev, main)).toMatchObject({

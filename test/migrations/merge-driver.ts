@@ -13,6 +13,7 @@ import {
   scenarioSql,
 } from './scenario.ts';
 import { type MergeScenario, withOwnJournal, withSharedMigration } from './shared-scenario.ts';
+import { judgeUnequalRuns } from './unequal-runs.ts';
 import type { Verdict } from './verdict.ts';
 
 /** Each side's file after every commit. Both begin with the base. */
@@ -49,6 +50,8 @@ async function attemptMerge(states: States, answers: Answers): Promise<Attempt> 
 }
 
 export async function mergeDriver(seed: number): Promise<Verdict> {
+  const unequal = await judgeUnequalRuns(new SeededRandom(seed + 2 * VARIATION_SEEDS));
+  if (unequal !== null) return unequal;
   const options = { ownWritesChance: 0.35, replacementsChance: 0.3 };
   const random = new SeededRandom(seed + VARIATION_SEEDS);
   const [hasOwnJournal, isShared] = [random.chance(0.4), random.chance(0.5)];

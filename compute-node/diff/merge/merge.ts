@@ -28,6 +28,7 @@ import { sqlSide } from '../engine-side.ts';
 import type { Declarations } from '../identity/declarations.ts';
 import { openQuestion } from '../identity/identify.ts';
 import { Lineage } from '../lineage.ts';
+import { Conflicts } from '../migration/conflicts.ts';
 import { adviceFor, MissedRowsRefusal, withAdvice } from '../migration/dead-ends.ts';
 import { refuseOrphanedDependents } from '../migration/dependents.ts';
 import { Journals } from '../migration/journals.ts';
@@ -73,7 +74,7 @@ export interface MergeRequest extends Partial<Declarations> {
 const MAX_ATTEMPTS = 3;
 
 const SHARED_ADVICE =
-  'Both sides have run a migration, and these rows differed afterwards. Pass --policy ours to keep them as the target has them, and to merge the rest. If they are ordinary writes that no journal lists as a migration, pass --as-is instead.';
+  'Both sides have run a migration, and these rows differed afterwards. Pass --policy ours to keep them as the target has them, and to merge the rest. If they are ordinary writes or corrections, pass --as-is instead, which merges all changes to their tables.';
 
 const mutexes = new WeakMap<Engine, KeyedMutex>();
 
@@ -195,16 +196,10 @@ async function tryMerge(
     const names = { source: theirs.name, target: into };
     advice = adviceFor(versions, names);
     const doubts = asIs ? equalNumberWarnings(versions) : presumedJournalWarnings(versions, journals);
-    const { start, steps, shared, conflicts, ownChanges } = await findStartingPoint({
-      ...{
-        history,
-        reader,
-        journals,
-        source,
-        policy,
-        asIs,
-        hasDeclarations: renames.length + drops.length > 0,
-      },
+    const [conflicts, warnings] = [new Conflicts(), new Set(doubts)];
+    const { start, steps, shared, ownChanges } = await findStartingPoint({
+      ...{ history, reader, journals, policy, asIs, conflicts, warnings },
+      hasDeclarations: renames.length + drops.length > 0,
       states: {
         base: { point: base, version: versions.base },
         source: { point: theirs, version: versions.source },
@@ -263,11 +258,12 @@ async function tryMerge(
         history.recordIntention(await differences.resolve(into), missed.hasSourceMigratedRows),
     });
     if (outcome === null) return null;
+    for (const warning of shared?.warnings(outcome.tables.length > 0) ?? []) warnings.add(warning);
     const nextStep = conflicts.unsettled > 0 ? SHARED_ADVICE : advice;
     return {
       ...outcome,
       migrations: [...(shared?.recognized ?? []), ...outcome.migrations],
-      warnings: [...outcome.warnings, ...doubts, ...(shared?.warnings(outcome.tables.length > 0) ?? [])],
+      warnings: [...outcome.warnings, ...warnings],
       ...(outcome.unsettled > 0 && nextStep !== null && { nextStep }),
     };
   } catch (error) {

@@ -16,6 +16,8 @@ export class TableTally {
   readonly columns = new Set<string>();
   #hasInserts = false;
   #hasDeletes = false;
+  #addedRows = 0;
+  #updatedRows = 0;
   /** The sum of the hashes of the added contents, minus those of the removed ones. Rows that only moved cancel out. */
   #checksum = 0n;
 
@@ -55,23 +57,34 @@ export class TableTally {
     );
   }
 
-  /** Returns true if this has every kind of change that the other has. */
+  /** Returns true if this has every kind of change that the other has, in at least as many rows. */
   covers(other: TableTally): boolean {
     return (
+      this.#addedRows * Math.sign(other.#addedRows) >= Math.abs(other.#addedRows) &&
+      this.#updatedRows >= other.#updatedRows &&
       (this.hasInserts || !other.hasInserts) &&
       (this.hasDeletes || !other.hasDeletes) &&
       [...other.columns].every((column) => this.columns.has(column))
     );
   }
 
+  /** Returns false if the counted changes cannot be the reason for a difference in these columns. */
+  mayHaveCaused({ kind }: RowChange, columns: readonly string[]): boolean {
+    return kind === 'delete'
+      ? this.hasDeletes
+      : this.hasInserts || columns.some((one) => this.columns.has(one));
+  }
+
   add(table: ComparedTable, { before, after, hasNullKey }: RowChange, rules: TallyRules): void {
     const counted = [...table.columns.entries()].filter(([, name]) => !rules.isIgnored(table.name, name));
+    this.#addedRows += Number(before === null) - Number(after === null);
     if (hasNullKey || rules.isUnpaired(table)) {
       this.#checksum += hashOf(after, counted) - hashOf(before, counted);
     } else if (before === null || after === null) {
       this.#hasInserts ||= before === null;
       this.#hasDeletes ||= after === null;
     } else {
+      this.#updatedRows += 1;
       for (const [at, name] of counted)
         if (!isSameValue(before[at] ?? null, after[at] ?? null)) this.columns.add(name);
     }

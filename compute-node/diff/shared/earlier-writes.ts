@@ -2,124 +2,102 @@
  * Finds what the source wrote to a table before a shared migration, in its migrated form. It compares the two sides
  * just after their runs, and attributes each difference to the side that had written the row, or the row's parent.
  *
- * Invariant: a difference that both sides or neither side explains is a conflict.
+ * Invariants
+ * 1. A difference that both sides or neither side explains is a conflict.
+ * 2. An explanation is no proof, so every change of a run that is left out is reported.
  */
-import type { ConflictPolicy } from '../../engine/api.ts';
-import type { Conflicts, MergeConflict } from '../migration/conflicts.ts';
+import type { MergeConflict } from '../migration/conflicts.ts';
 import type { TableTally } from '../migration/row-tally.ts';
 import type { Branch, ByBranch } from '../migration/table-plan.ts';
 import { type ComparedTable, type RowChange, sizeOfRow, textOfRow } from '../rows.ts';
-import type { SchemaOnSide } from '../schema.ts';
-import { type Reference, referencesOf } from './references.ts';
-import type { Span } from './runs.ts';
+import { referencesOf } from './references.ts';
+import type { SharedInputs } from './runs.ts';
 import { changedColumns, type RowDiff, type SpanChanges } from './span-changes.ts';
 
-export interface EarlierInputs {
+export interface EarlierInputs extends SharedInputs {
   readonly changes: ByBranch<SpanChanges>;
   /** What each side's runs did to the table. */
   readonly runs: ByBranch<TableTally>;
   /** True if the source's mixed spans may have migrated the table. Otherwise they count as its own writes. */
   readonly isMixed: boolean;
-  readonly baseColumns: readonly string[];
-  readonly isProven: boolean;
-  /** Reports that one run's change to a row is discarded, without proof that the other run had the same statements. */
-  onGuess(): void;
-  readonly source: SchemaOnSide;
-  readonly policy: ConflictPolicy;
-  readonly conflicts: Conflicts;
+  readonly hasSameSql: boolean;
+  /** Yields the changes that lead from the target to the source, just after their runs. */
+  differences(): AsyncIterable<RowDiff>;
+  onLeftOut(): void;
 }
 
-/**
- * `differences` lead from the target to the source. Returns those that the target must get, by key, or null if one of
- * them may be either an ordinary write or the migration's.
- */
+/** Returns the differences that the target must get, by key, or null if the table can only be merged as it is. */
 export async function earlierWrites(
-  differences: AsyncIterable<RowDiff>,
-  { changes, runs, isMixed, baseColumns, isProven, onGuess, source, policy, conflicts }: EarlierInputs,
+  name: string,
+  inputs: EarlierInputs,
 ): Promise<Map<string, RowDiff> | null> {
+  const { changes, runs, isMixed, hasSameSql, states, policy, asIs, conflicts } = inputs;
   const carried = new Map<string, RowDiff>();
-  const written = async (
-    side: Branch,
-    table: string,
-    key: string,
-  ): Promise<readonly string[] | undefined> => {
-    const own = (await changes[side].written('own', table)).get(key);
-    const mixed = (await changes[side].written('mixed', table)).get(key);
-    return own && mixed ? [...own, ...mixed] : (own ?? mixed);
-  };
-  let references: readonly Reference[] | undefined;
-  const hasWrittenParent = async (side: Branch, { table, change }: RowDiff): Promise<boolean> => {
-    references ??= referencesOf(source.schema, table);
-    const [row = [], other = row] = [change.before, change.after].filter((one) => one !== null);
-    for (const { parent, keyIn } of references)
-      if (keyIn(row) === keyIn(other) && (await written(side, parent, keyIn(row)))) return true;
-    return false;
-  };
-  for await (const event of differences) {
+  const keys = await changes.source.keysOf(inputs.differences());
+  const baseColumns = states.base.version.schema.tables.get(name)?.columns.map((one) => one.name) ?? [];
+  for await (const event of keys.size === 0 ? [] : inputs.differences()) {
     const { table, change } = event;
     const key = textOfRow(change.key);
-    if (change.hasNullKey || (isMixed && (await changes.source.written('mixed', table.name)).has(key)))
-      return null;
+    if (change.hasNullKey || (isMixed && (await changes.source.written('mixed', name)).has(key))) return null;
     const carry = (one: RowChange): void => {
       changes.source.hold(sizeOfRow(one.before ?? []) + sizeOfRow(one.after ?? []));
       carried.set(key, { ...event, change: one });
     };
-    const theirs = await written('source', table.name, key);
-    const ours = await written('target', table.name, key);
-    const migrated = async (side: Branch): Promise<readonly string[]> =>
-      (await changes[side].written('run', table.name)).get(key) ?? [];
-    const hasInserted = async (side: Branch, kind: Span['kind']): Promise<boolean> =>
-      (await changes[side].inserted(kind, table.name)).has(key);
+    const conflict = conflictOf(table, change);
+    const [theirs, ours] = [await changes.source.earlier(name, key), await changes.target.earlier(name, key)];
+    const migrated = async (side: Branch) => (await changes[side].written('run', name, keys)).get(key);
     // Two new rows with one key are different rows, which matters to the rows that refer to them.
-    const isNew =
-      change.kind === 'update' &&
-      ((await hasInserted('source', 'own')) || (await hasInserted('source', 'mixed')));
-    const isTaken = isNew && (await hasInserted('target', 'run'));
-    if (!isProven && !isTaken && (theirs === undefined) !== (ours === undefined)) {
-      const differing = changedColumns(table, change);
-      const other = theirs === undefined ? 'source' : 'target';
-      const discarded = (await migrated(other)).filter((name) => differing.includes(name));
-      // A column with a new name is renamed or derived, so a write to any other column may explain its value.
-      const isUnexplained = (name: string): boolean =>
-        baseColumns.includes(name) && runs[other].columns.has(name) && !(theirs ?? ours)?.includes(name);
-      if (change.kind === 'update' && discarded.some(isUnexplained)) {
-        const isCarried = theirs !== undefined && policy === 'theirs';
-        conflicts.add(conflictOf(table, change), isCarried || policy === 'ours');
-        if (isCarried) carry(change);
-        continue;
-      }
-      if (discarded.length > 0) onGuess();
-    }
-    if (theirs !== undefined && (ours !== undefined || isTaken)) {
-      const combined = ours === undefined ? null : combine(event, { source: theirs, target: ours }, runs);
-      const conflict = conflictOf(table, change);
+    const isNew = change.kind === 'update' && theirs?.isInserted;
+    if (theirs && (ours || (isNew && (await migrated('target'))?.isInserted))) {
+      const combined = ours ? combine(event, { source: theirs.columns, target: ours.columns }, runs) : null;
       if (combined === null)
         conflicts.add(
           isNew ? { ...conflict, kind: 'exists', operation: 'insert' } : conflict,
           policy !== 'abort',
         );
       if (combined !== null || policy === 'theirs') carry(combined ?? change);
-    } else if (theirs !== undefined) carry(change);
-    else if (ours === undefined) {
-      // If one side began its run with the base, the other run's additional rows stem from earlier writes.
-      const isExtraIn = (side: Branch, other: Branch): boolean =>
-        change.kind === (side === 'source' ? 'insert' : 'delete') &&
-        changes[other].hasOnlyRuns &&
-        !changes[side].hasOnlyRuns &&
-        !runs[other].hasDeletes;
-      const [isTheirs, isOurs] = [
-        await hasWrittenParent('source', event),
-        await hasWrittenParent('target', event),
-      ];
-      if (!isProven && isTheirs !== isOurs && (await migrated(isOurs ? 'source' : 'target')).length > 0)
-        onGuess();
-      if (isTheirs && !isOurs) carry(change);
-      else if (isExtraIn('source', 'target') && policy !== 'ours') carry(change);
-      else if (isTheirs === isOurs && !isExtraIn('target', 'source'))
-        conflicts.add(conflictOf(table, change), policy === 'ours');
+      continue;
     }
+    const kept = theirs ? 'source' : ours ? 'target' : await indirectWriter(event, inputs);
+    const other = kept === 'source' ? 'target' : 'source';
+    const [ofOther, ofTarget] = [await migrated(other), await migrated('target')];
+    const leftOut = changedColumns(table, change).filter((column) => ofOther?.columns.includes(column));
+    const isExplained = (column: string): boolean => {
+      // The same statements may give other values, such as the time.
+      if (kept === null) return ofTarget?.columns.includes(column) === true;
+      // A column with a new name is renamed or derived, so a write to any other column may explain its value.
+      const isUpdated =
+        change.kind === 'update' && baseColumns.includes(column) && runs[other].columns.has(column);
+      return hasSameSql || !isUpdated || (theirs ?? ours)?.columns.includes(column) !== false;
+    };
+    if ((kept !== null || (hasSameSql && changes.source.hasOnlyRuns)) && leftOut.every(isExplained)) {
+      if (kept === null || leftOut.length > 0) inputs.onLeftOut();
+      if (kept === 'source') carry(change);
+      continue;
+    }
+    const isCarried = kept === 'source' && policy === 'theirs';
+    if (isCarried) carry(change);
+    else if (asIs && policy !== 'ours') return null;
+    conflicts.add(conflict, isCarried || policy === 'ours');
   }
   return carried;
+}
+
+/** Returns the side whose earlier writes to other rows explain a difference. */
+async function indirectWriter({ table, change }: RowDiff, inputs: EarlierInputs): Promise<Branch | null> {
+  const { changes, runs, states, policy } = inputs;
+  const [row = [], other = row] = [change.before, change.after].filter((one) => one !== null);
+  const ofParent = { source: false, target: false };
+  for (const { parent, keyIn } of referencesOf(states.source.version.schema, table))
+    for (const side of ['source', 'target'] as const)
+      if (keyIn(row) === keyIn(other) && (await changes[side].earlier(parent, keyIn(row))))
+        ofParent[side] = true;
+  if (ofParent.source !== ofParent.target) return ofParent.source ? 'source' : 'target';
+  // If one side began its run with the base, the other run's additional rows stem from earlier writes.
+  const [owner, lacking] =
+    change.kind === 'insert' ? (['source', 'target'] as const) : (['target', 'source'] as const);
+  const isExtra = changes[lacking].hasOnlyRuns && !changes[owner].hasOnlyRuns && !runs[lacking].hasDeletes;
+  return isExtra && change.kind !== 'update' && (owner === 'target' || policy !== 'ours') ? owner : null;
 }
 
 /** Returns the source's part of a difference, if the sides wrote different columns that the runs left alone. */

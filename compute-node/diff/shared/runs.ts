@@ -5,9 +5,11 @@
  * Invariant: only single commits that show a shared migration count as a run, because a merge leaves a run out.
  */
 import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
+import type { ConflictPolicy } from '../../engine/api.ts';
 import { tokensOf } from '../../engine/sql/tokens.ts';
 import type { DiffEvent } from '../diff.ts';
 import type { MarkedStep } from '../identity/history.ts';
+import type { Conflicts } from '../migration/conflicts.ts';
 import type { Journals } from '../migration/journals.ts';
 import type { CommitComparer } from '../migration/migrated-rows.ts';
 import type { Branch, ByBranch, BySide } from '../migration/table-plan.ts';
@@ -40,14 +42,19 @@ export interface SharedRuns extends ByBranch<SideRuns> {
   readonly hasSameSql: boolean;
 }
 
-export interface RunInputs {
+export interface SharedInputs {
   readonly states: BySide<State>;
-  readonly steps: ByBranch<readonly MarkedStep[]>;
   readonly journals: Journals;
   readonly reader: CommitComparer;
   /** If true, an equal change of the schema or of `user_version` is not enough to make a migration shared. */
   readonly asIs: boolean;
+  readonly policy: ConflictPolicy;
+  readonly conflicts: Conflicts;
+  readonly warnings: Set<string>;
 }
+
+export const MAY_REPEAT =
+  "Both sides have changed the schema or run a migration alike, and the source's history does not separate it from other writes. Check that the merged rows do not repeat a migration.";
 
 interface Commit extends Omit<Span, 'kind'> {
   readonly step: MarkedStep;
@@ -69,9 +76,12 @@ export async function readState(
   }
 }
 
-export async function findSharedRuns(inputs: RunInputs): Promise<SharedRuns | null> {
-  if (inputs.steps.source.length === 0 || inputs.steps.target.length === 0) return null;
-  const [theirs, ours] = [await readCommits(inputs, 'source'), await readCommits(inputs, 'target')];
+export async function findSharedRuns(
+  inputs: SharedInputs,
+  steps: ByBranch<readonly MarkedStep[]>,
+): Promise<SharedRuns | null> {
+  if (steps.source.length === 0 || steps.target.length === 0) return null;
+  const [theirs, ours] = [await readCommits(inputs, steps.source), await readCommits(inputs, steps.target)];
   const source = await divide(inputs, 'source', theirs, ours);
   const target = await divide(inputs, 'target', ours, theirs);
   if (source === null || target === null) return null;
@@ -92,11 +102,11 @@ export async function findSharedRuns(inputs: RunInputs): Promise<SharedRuns | nu
   };
 }
 
-async function readCommits(inputs: RunInputs, side: Branch): Promise<readonly Commit[]> {
-  const { reader, journals, states, steps, asIs } = inputs;
+async function readCommits(inputs: SharedInputs, steps: readonly MarkedStep[]): Promise<readonly Commit[]> {
+  const { reader, journals, states, asIs } = inputs;
   const { version: base } = states.base;
   const commits: Commit[] = [];
-  for (const step of steps[side]) {
+  for (const step of steps) {
     const before = await readState(reader, journals, step.before.point);
     const after = await readState(reader, journals, step.after.point);
     const known = new Set([base, before.version].flatMap(labelsOf));
@@ -115,7 +125,7 @@ function labelsOf({ entries, userVersion }: MigrationVersion): readonly string[]
 }
 
 async function divide(
-  { states, reader, journals }: RunInputs,
+  { states, reader, journals, warnings }: SharedInputs,
   side: Branch,
   commits: readonly Commit[],
   others: readonly Commit[],
@@ -130,6 +140,7 @@ async function divide(
   const isWork = (event: DiffEvent): boolean =>
     (event.kind === 'row' && !journals.has(event.table.name)) ||
     (event.kind === 'schema' && !journals.has(event.change.object.table));
+  const isRow = (event: DiffEvent): boolean => event.kind === 'row' && !event.table.shapes[1]?.isShadow;
   const extend = async (kind: Span['kind'], after: State): Promise<void> => {
     if (kind !== 'run' && !(await differ(end, after, (event) => event.kind !== 'end'))) return;
     const before = spans.at(-1)?.kind === kind ? (spans.pop()?.before ?? end) : end;
@@ -141,6 +152,11 @@ async function divide(
   for (const commit of commits) {
     const { step, before, after, labels } = commit;
     const share = shareOf(commit, commits, others);
+    // An application may send CREATE … IF NOT EXISTS with any write, so that alone shows no migration.
+    if (share !== 'none' && isBareCreation(commit, others) && (await differ(before, after, isRow))) {
+      warnings.add(MAY_REPEAT);
+      continue;
+    }
     const mayBeEntry = labels.length > 0 ? share !== 'none' : last.isShared && isJournalUpdate(commit);
     const isLone = mayBeEntry && !(await differ(before, after, isWork));
     if (isLone && !isOpening(commit, commits)) {
@@ -160,6 +176,14 @@ async function divide(
   if (!(await differ(states.base, end, isWork)) && !end.version.schema.tables.has('_tidemark_migrations'))
     await extend('mixed', states[side]);
   return { spans, end, steps };
+}
+
+/** Returns true if the commit has only added objects to the schema, and neither side has recorded that. */
+function isBareCreation({ labels, schemaLabels }: Commit, others: readonly Commit[]): boolean {
+  const recorded = others.flatMap((other) => (other.labels.length > 0 ? other.schemaLabels : []));
+  return (
+    labels.length === 0 && schemaLabels.every((one) => one.startsWith('created') && !recorded.includes(one))
+  );
 }
 
 /** Some tools add an entry before a migration, and mark it as finished afterwards. */

@@ -7,6 +7,7 @@
  * Invariants
  * 1. The target keeps the result of its own run, except in rows that stem from the source's own writes.
  * 2. Each of the source's own writes is merged, is a conflict, or makes the merge fail.
+ * 3. A change in a run is left out silently only if the other side's run was observed to have the same result.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { isInternalName } from '../../engine/sql/names.ts';
@@ -21,11 +22,9 @@ import { type Branch, type ByBranch, projectionOf, type TablePlan } from '../mig
 import { indexedTablesOf, shadowsOf } from '../migration/virtual-tables.ts';
 import { schemaChanges } from '../schema.ts';
 import { earlierWrites, withEarlierWrites } from './earlier-writes.ts';
-import type { RunInputs, SharedRuns, State } from './runs.ts';
-import { type RowDiff, rowsOf, SpanChanges } from './span-changes.ts';
-import { type UnmatchedInputs, UnmatchedRows } from './unmatched-rows.ts';
-
-export type SharedInputs = Omit<RunInputs, 'steps'> & UnmatchedInputs;
+import { MAY_REPEAT, type SharedInputs, type SharedRuns, type State } from './runs.ts';
+import { changedColumns, type RowDiff, rowsOf, SpanChanges } from './span-changes.ts';
+import { UnmatchedRows } from './unmatched-rows.ts';
 
 export class SharedMigrations {
   readonly #inputs: SharedInputs;
@@ -33,8 +32,9 @@ export class SharedMigrations {
   readonly #changes: ByBranch<SpanChanges>;
   readonly #unmatched: UnmatchedRows;
   readonly #earlier = new Map<string, Map<string, RowDiff>>();
+  /** The tables in which a run's change is not in the result, without a conflict. */
+  readonly #leftOut = new Set<string>();
   #isSkipped = false;
-  #hasGuessed = false;
 
   constructor(inputs: SharedInputs, runs: SharedRuns) {
     this.#inputs = inputs;
@@ -64,19 +64,17 @@ export class SharedMigrations {
   }
 
   warnings(carriesRows: boolean): readonly string[] {
-    const { source, target } = this.#changes;
-    if ((carriesRows && !this.#isRecorded) || this.#runs.source.spans.some(({ kind }) => kind === 'mixed'))
-      return [
-        "Both sides have run a migration, and the source's history does not separate it from other writes. Check that the merged rows do not repeat it.",
-      ];
-    if (this.#hasGuessed)
-      return [
-        "Only a version number or a schema change shows that both sides have run the same migration. A row that one side had written before keeps that side's result. If those commits were ordinary writes, check such rows, or merge with --as-is.",
-      ];
-    if (source.hasOnlyRuns || target.hasOnlyRuns || this.#earlier.size === 0) return [];
+    const { source, target } = this.#runs;
+    const [ours, theirs] = [this.#endOf('target'), this.#endOf('source')];
+    const tables = [...this.#leftOut].map((name) => `'${name}'`).join(', ');
     return [
-      "Both sides wrote rows before they ran the same migration. If it computes values from several rows, each run has missed the other side's.",
-    ];
+      tables !== '' &&
+        `Both sides have run a migration, with different results in ${tables}. Each such row stays as the side that had written it before has it, or else as the target has it. Any other write to it in the migration's transaction is left out. \`tidemark diff ${ours} ${theirs}\` shows the rows.${this.#runs.isProven ? '' : ' If those commits were ordinary writes, merge with --as-is.'}`,
+      ((carriesRows && !this.#isRecorded) || source.spans.some(({ kind }) => kind === 'mixed')) && MAY_REPEAT,
+      this.#earlier.size > 0 &&
+        [source, target].every(({ spans }) => spans.some(({ kind }) => kind !== 'run')) &&
+        "Both sides wrote rows before they ran the same migration. If it computes values from several rows, each run has missed the other side's.",
+    ].filter((warning) => warning !== false);
   }
 
   /** Returns true if the merge does not carry what the commit did to the table. */
@@ -90,7 +88,7 @@ export class SharedMigrations {
     const { source, target } = this.#changes;
     if (!source.hasOnlyRuns || !this.#hasTargetSchemaChanges()) return null;
     const candidates = await source.candidates();
-    if (!this.#runs.hasSameSql && (await this.#differOutsideTables(candidates))) return null;
+    if (await this.#differOutsideTables(candidates)) return null;
     const migrated = new Map<string, ByBranch<TableTally>>();
     for (const table of this.#ordinary(candidates)) {
       const runs = await this.#tallies('run', table);
@@ -102,10 +100,13 @@ export class SharedMigrations {
       this.#runs.source.end.version.journalRows !== this.#inputs.states.base.version.journalRows;
     if (migrated.size === 0 && !hasEntries) return null;
     for (const [table, runs] of migrated) {
-      if (this.#runs.hasSameSql && runs.target.covers(runs.source)) continue;
-      // The source has no earlier writes, so this only finds the conflicts.
-      if ((await this.#earlierWrites(table, runs)) === null && !this.#inputs.asIs)
-        throw this.#inseparable(table);
+      if (this.#runs.hasSameSql && runs.target.covers(runs.source)) {
+        // Nothing shows an additional write, but a random value may hide one.
+        for await (const { table: compared, change } of this.#differences(table)) {
+          if (runs.source.mayHaveCaused(change, changedColumns(compared, change))) this.#leftOut.add(table);
+          if (this.#leftOut.has(table)) break;
+        }
+      } else if ((await this.#earlierWrites(table, runs)) === null) return null;
     }
     this.#isSkipped = true;
     return this.#runs.source.end;
@@ -114,6 +115,7 @@ export class SharedMigrations {
   /** Separates the source's own writes from its runs, in each table that the migrations have changed. */
   async separate(plan: MigrationPlan): Promise<void> {
     const { source, target } = this.#changes;
+    this.#leftOut.clear();
     for (const table of this.#ordinary([...(await source.candidates()), ...(await target.candidates())])) {
       if (!plan.schemas.source.tables.has(table)) continue;
       const planned = plan.tables.find(({ name }) => name === table);
@@ -132,9 +134,11 @@ export class SharedMigrations {
         ? await this.#earlierWrites(table, runs, isMixed)
         : null;
       if (earlier === null && !this.#inputs.asIs) throw this.#inseparable(table);
-      if (earlier === null) continue;
-      this.#earlier.set(table, earlier);
-      await this.#unmatched.match(table, earlier.keys());
+      if (earlier === null) {
+        this.#leftOut.delete(table);
+        this.#inputs.warnings.add(MAY_REPEAT);
+      } else this.#earlier.set(table, earlier);
+      await this.#unmatched.match(table, earlier?.keys());
     }
   }
 
@@ -157,21 +161,26 @@ export class SharedMigrations {
     runs: ByBranch<TableTally>,
     isMixed = false,
   ): ReturnType<typeof earlierWrites> {
-    const { source, target, isProven } = this.#runs;
-    const columns = this.#inputs.states.base.version.schema.tables.get(table)?.columns ?? [];
-    const onGuess = (): void => {
-      this.#hasGuessed = true;
-    };
-    const differences = rowsOf(this.#inputs.reader.compare(target.end.point, source.end.point, table));
-    return earlierWrites(differences, {
-      ...this.#inputs,
-      runs,
-      isMixed,
-      baseColumns: columns.map(({ name }) => name),
-      isProven,
-      onGuess,
-      changes: this.#changes,
+    return earlierWrites(table, {
+      ...{ ...this.#inputs, runs, isMixed, hasSameSql: this.#runs.hasSameSql, changes: this.#changes },
+      differences: () => this.#differences(table),
+      onLeftOut: () => this.#leftOut.add(table),
     });
+  }
+
+  #differences(table: string): AsyncIterable<RowDiff> {
+    return rowsOf(
+      this.#inputs.reader.compare(this.#runs.target.end.point, this.#runs.source.end.point, table),
+    );
+  }
+
+  #endOf(side: Branch): string {
+    return `${this.#inputs.states[side].point.name}@lsn:${this.#runs[side].end.point.point.lsn}`;
+  }
+
+  /** True if the target's earlier writes may explain any difference between the runs. */
+  get #mayDiffer(): boolean {
+    return this.#runs.hasSameSql && !this.#changes.target.hasOnlyRuns;
   }
 
   #ordinary(tables: Iterable<string>): readonly string[] {
@@ -199,28 +208,28 @@ export class SharedMigrations {
 
   /** Returns true if the source's runs left another `user_version`, or other rows in a virtual table that is no index. */
   async #differOutsideTables(changed: ReadonlySet<string>): Promise<boolean> {
-    const { reader, states } = this.#inputs;
+    const { states } = this.#inputs;
     const [theirs, ours] = [this.#runs.source.end, this.#runs.target.end];
     const { schema, userVersion } = theirs.version;
     if ([states.base, ours].every(({ version }) => version.userVersion !== userVersion)) return true;
-    const shadows = schema.objects
-      .filter((object) => isVirtual(object) && indexedTablesOf(schema, object).length === 0)
-      .flatMap(({ name }) => shadowsOf(schema, name));
-    for (const { name } of shadows)
-      if (changed.has(name) && (await hasRowChanges(reader.compare(ours.point, theirs.point, name))))
-        return true;
-    return false;
+    for (const table of schema.objects.filter(
+      (one) => isVirtual(one) && indexedTablesOf(schema, one).length === 0,
+    ))
+      for (const { name } of shadowsOf(schema, table.name))
+        if (changed.has(name) && (await hasRowChanges(this.#differences(name))))
+          this.#leftOut.add(table.name);
+    return this.#leftOut.size > 0 && !this.#mayDiffer;
   }
 
   #hasTargetSchemaChanges(): boolean {
     const { states, journals } = this.#inputs;
-    const { source, target, hasSameSql } = this.#runs;
+    const { source, target } = this.#runs;
     const { schema: base } = states.base.version;
     return schemaChanges(base, source.end.version.schema).every(({ kind, object }) => {
       const own = findObject(target.end.version.schema, object);
       if (journals.has(object.table)) return true;
       if (kind === 'dropped' || own === undefined) return kind === 'dropped' && own === undefined;
-      return isSameSql(own.sql, object.sql) || (hasSameSql && own.sql !== findObject(base, object)?.sql);
+      return isSameSql(own.sql, object.sql) || (this.#mayDiffer && own.sql !== findObject(base, object)?.sql);
     });
   }
 
@@ -243,7 +252,7 @@ export class SharedMigrations {
       'MERGE_CONFLICT',
       `both sides have run a migration, and its changes to table '${table}' cannot be told from the other writes of '${name}'`,
       {
-        nextStep: `To merge only what was written after it, pass --base ${name}@lsn:${this.#runs.source.end.point.point.lsn}. To merge all changes to that table, including any of the migration, pass --as-is.`,
+        nextStep: `To merge only what was written after it, pass --base ${this.#endOf('source')}. To merge all changes to that table, including any of the migration, pass --as-is.`,
       },
     );
   }

@@ -12,8 +12,12 @@ import type { SideRuns, Span } from './runs.ts';
 
 export type RowDiff = Extract<DiffEvent, { kind: 'row' }>;
 
-/** Maps the keys of changed rows to their changed columns. */
-export type WrittenRows = ReadonlyMap<string, readonly string[]>;
+interface WrittenRow {
+  readonly columns: readonly string[];
+  readonly isInserted: boolean;
+}
+
+type WrittenRows = ReadonlyMap<string, WrittenRow>;
 
 const MAX_HELD_BYTES = 256 * MIB;
 /** The approximate memory overhead of one key or row that is kept. */
@@ -23,7 +27,6 @@ export class SpanChanges {
   readonly #runs: SideRuns;
   readonly #reader: CommitComparer;
   readonly #written = new Map<string, WrittenRows>();
-  readonly #inserted = new Map<string, ReadonlySet<string>>();
   #heldBytes = 0;
 
   constructor(runs: SideRuns, reader: CommitComparer) {
@@ -76,31 +79,37 @@ export class SpanChanges {
     return tally;
   }
 
-  async written(kind: Span['kind'], table: string): Promise<WrittenRows> {
+  /** Returns the rows that the spans of one kind have changed, by key. `only` must not vary for a table. */
+  async written(kind: Span['kind'], table: string, only?: ReadonlySet<string>): Promise<WrittenRows> {
     const known = this.#written.get(`${kind} ${table}`);
     if (known !== undefined) return known;
-    const rows = new Map<string, readonly string[]>();
-    for await (const event of this.rows(kind, table)) {
-      const key = textOfRow(event.change.key);
+    const rows = new Map<string, WrittenRow>();
+    for await (const { table: compared, change } of this.rows(kind, table)) {
+      const key = textOfRow(change.key);
+      if (only?.has(key) === false) continue;
       this.hold(key.length);
-      rows.set(key, [...(rows.get(key) ?? []), ...changedColumns(event.table, event.change)]);
+      const row = { columns: changedColumns(compared, change), isInserted: change.kind === 'insert' };
+      rows.set(key, joined(row, rows.get(key)));
     }
     this.#written.set(`${kind} ${table}`, rows);
     return rows;
   }
 
-  /** Returns the keys of the rows that the spans of one kind have inserted. */
-  async inserted(kind: Span['kind'], table: string): Promise<ReadonlySet<string>> {
-    const known = this.#inserted.get(`${kind} ${table}`);
-    if (known !== undefined) return known;
+  /** Returns what the side wrote to a row outside its runs. */
+  async earlier(table: string, key: string): Promise<WrittenRow | undefined> {
+    const own = (await this.written('own', table)).get(key);
+    const mixed = (await this.written('mixed', table)).get(key);
+    return own ? joined(own, mixed) : mixed;
+  }
+
+  async keysOf(rows: AsyncIterable<RowDiff>, kind?: RowChange['kind']): Promise<Set<string>> {
     const keys = new Set<string>();
-    for await (const { change } of this.rows(kind, table)) {
-      if (change.kind !== 'insert') continue;
+    for await (const { change } of rows) {
+      if (kind !== undefined && change.kind !== kind) continue;
       const key = textOfRow(change.key);
       this.hold(key.length);
       keys.add(key);
     }
-    this.#inserted.set(`${kind} ${table}`, keys);
     return keys;
   }
 
@@ -123,6 +132,10 @@ export async function* rowsOf(events: AsyncIterable<DiffEvent>): AsyncGenerator<
 export function changedColumns({ columns }: ComparedTable, { before, after }: RowChange): readonly string[] {
   if (before === null || after === null) return columns;
   return columns.filter((_, at) => !isSameValue(before[at] ?? null, after[at] ?? null));
+}
+
+function joined(a: WrittenRow, b?: WrittenRow): WrittenRow {
+  return b ? { columns: [...a.columns, ...b.columns], isInserted: a.isInserted || b.isInserted } : a;
 }
 
 function isNewKey({ shapes, expressions, columns }: ComparedTable, column: string): boolean {

@@ -2,48 +2,36 @@
  * Two runs of a migration may give their new rows different keys. The source's later change to such a row would then
  * miss its counterpart in the target, or hit another row, and so would a reference to it. Both are conflicts.
  */
-import type { ConflictPolicy } from '../../engine/api.ts';
 import { hasVolatileDefault } from '../defaults.ts';
 import type { DiffEvent } from '../diff.ts';
-import type { Conflicts } from '../migration/conflicts.ts';
-import type { Journals } from '../migration/journals.ts';
-import type { CommitComparer } from '../migration/migrated-rows.ts';
 import { textOfRow } from '../rows.ts';
-import type { SchemaOnSide } from '../schema.ts';
 import { conflictOf } from './earlier-writes.ts';
 import { type Reference, referencesOf } from './references.ts';
-import type { SharedRuns, State } from './runs.ts';
+import type { SharedInputs, SharedRuns, State } from './runs.ts';
 import { changedColumns, rowsOf, SpanChanges } from './span-changes.ts';
 
-export interface UnmatchedInputs {
-  readonly reader: CommitComparer;
-  readonly journals: Journals;
-  readonly source: SchemaOnSide;
-  readonly policy: ConflictPolicy;
-  readonly conflicts: Conflicts;
-}
-
 export class UnmatchedRows {
-  readonly #inputs: UnmatchedInputs;
+  readonly #inputs: SharedInputs;
   readonly #changes: SpanChanges;
   readonly #pairs: readonly (readonly [State, State])[];
   readonly #keys = new Map<string, Set<string>>();
 
   /** A row is matched if the two runs agree on it, or the two states of `later`. */
-  constructor(inputs: UnmatchedInputs, { source, target }: SharedRuns, later?: readonly [State, State]) {
+  constructor(inputs: SharedInputs, { source, target }: SharedRuns, later?: readonly [State, State]) {
     this.#inputs = inputs;
     this.#changes = new SpanChanges(source, inputs.reader);
     this.#pairs = [[target.end, source.end], ...(later === undefined ? [] : [later])];
   }
 
-  /** Declares rows as matched, because the merge carries them. */
-  async match(table: string, keys: Iterable<string>): Promise<void> {
-    for (const key of keys) (await this.#keysOf(table)).delete(key);
+  /** Declares rows, or else all of the table, as matched, because the merge carries them. */
+  async match(table: string, keys?: Iterable<string>): Promise<void> {
+    if (keys === undefined) this.#keys.set(table, new Set());
+    else for (const key of keys) (await this.#keysOf(table)).delete(key);
   }
 
   /** Passes on the changes that concern no such row. */
   async *filter(events: AsyncIterable<DiffEvent>): AsyncGenerator<DiffEvent> {
-    const { source, journals, policy, conflicts } = this.#inputs;
+    const { states, journals, policy, conflicts } = this.#inputs;
     const references = new Map<string, readonly Reference[]>();
     for await (const event of events) {
       if (event.kind !== 'row' || journals.has(event.table.name) || event.table.shapes[1]?.isShadow) {
@@ -52,7 +40,8 @@ export class UnmatchedRows {
       }
       const { table, change } = event;
       const { before, after } = change;
-      if (!references.has(table.name)) references.set(table.name, referencesOf(source.schema, table));
+      if (!references.has(table.name))
+        references.set(table.name, referencesOf(states.source.version.schema, table));
       let isUnmatched = before !== null && (await this.#keysOf(table.name)).has(textOfRow(change.key));
       for (const { parent, keyIn } of references.get(table.name) ?? []) {
         if (after !== null && (before === null || keyIn(before) !== keyIn(after)))
@@ -66,7 +55,7 @@ export class UnmatchedRows {
   async #keysOf(table: string): Promise<Set<string>> {
     const known = this.#keys.get(table);
     if (known !== undefined) return known;
-    let keys = new Set(await this.#changes.inserted('run', table));
+    let keys = await this.#changes.keysOf(this.#changes.rows('run', table), 'insert');
     for (const [ours, theirs] of this.#pairs) {
       const shape = theirs.version.schema.tables.get(table);
       if (keys.size === 0 || shape === undefined) break;

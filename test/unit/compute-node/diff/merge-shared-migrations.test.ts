@@ -93,7 +93,7 @@ describe('rows with other keys in each run', () => {
       const before = lines(branches, 'SELECT * FROM voucher');
       expect(await branches.merge(policy)).toMatchObject({
         applied: true,
-        warnings: [],
+        warnings: [expect.stringMatching(/different results in 'voucher'.*tidemark diff/)],
         tables: [{ table: 'note' }],
       });
       expect(lines(branches, 'SELECT * FROM voucher')).toEqual(before);
@@ -206,11 +206,97 @@ it('does not discard an insert in the commit of a migration that only updates', 
   expect(await branches.merge()).toMatchObject({ applied: false, conflicts: [{ key: [8n] }] });
 });
 
+describe('a write in the transaction of a migration with a checksum', () => {
+  const base = `${BASE}; CREATE TABLE log (line); CREATE VIRTUAL TABLE f USING fts5(x)`;
+
+  it.each([
+    [add(8), add(9), ''],
+    [add(8), add(9), add(7)],
+    [FLIP, 'UPDATE t SET mail = 7 WHERE id = 2', NOTE],
+    ['DELETE FROM t WHERE id = 1', 'DELETE FROM t WHERE id = 2', ''],
+    ['INSERT INTO log VALUES (1)', 'INSERT INTO log VALUES (2)', ''],
+  ])('is a conflict that the named option merges: %s; %s, after "%s"', async (sql, write, earlier) => {
+    const branches = await branchesOf(base, run(`${sql}; ${write}`), `${earlier}; ${run(sql)}`);
+    const nextStep = expect.stringContaining('--as-is');
+    expect(await branches.merge()).toMatchObject({ applied: false, conflictCount: 1, nextStep });
+    await branches.merge('abort', false, { asIs: true });
+    const oracle = await databaseFrom(null, [base, earlier, sql, write].join(';'));
+    expect(contentsOf(branches.target)).toEqual({
+      ...contentsOf(oracle),
+      _tidemark_migrations: expect.anything(),
+    });
+    oracle.close();
+  });
+
+  it.each([
+    [INVERT, 'UPDATE t SET mail = 7 WHERE id = 2', '', 't'],
+    [add(8), add(9), "INSERT INTO t VALUES (9, 'other', 0)", 't'],
+    ['INSERT INTO f VALUES (1)', 'INSERT INTO f VALUES (2)', NOTE, 'f'],
+  ])('causes a warning if the migration may explain it: %s; %s', async (sql, write, earlier, table) => {
+    const branches = await branchesOf(base, run(`${sql}; ${write}`), `${earlier}; ${run(sql)}`);
+    expect((await branches.merge()).warnings).toEqual([expect.stringContaining(`results in '${table}'`)]);
+  });
+
+  it.each([
+    ['ALTER TABLE t ADD b DEFAULT 7', 'SELECT DISTINCT b FROM t'],
+    ['INSERT INTO f VALUES (7)', 'SELECT x FROM f'],
+    ['PRAGMA user_version = 7', 'PRAGMA user_version'],
+  ])('is merged if it is %s', async (write, query) => {
+    const branches = await branchesOf(base, run(`ALTER TABLE t ADD a; ${write}`), run('ALTER TABLE t ADD a'));
+    await branches.merge();
+    expect(lines(branches, query)).toEqual(['7']);
+  });
+
+  it.each([
+    [INVERT, `${add(9)}; UPDATE t SET name = 'x'`, 0],
+    ['UPDATE t SET mail = random()', 'DELETE FROM t WHERE id = 1', 1],
+  ])('is not presumed for %s after %s', async (sql, earlier, length) => {
+    const branches = await branchesOf(base, run(sql), `${earlier}; ${run(sql)}`);
+    expect(await branches.merge()).toMatchObject({ applied: true, warnings: { length } });
+  });
+});
+
+describe('objects that an application creates on demand', () => {
+  const CREATE = `CREATE TABLE IF NOT EXISTS event (id PRIMARY KEY, owner REFERENCES t);
+    CREATE INDEX IF NOT EXISTS i ON event (owner)`;
+  const event = (id: number): string =>
+    commit(CREATE, `INSERT INTO event VALUES (${id}, 1)`, `INSERT INTO note VALUES (${id}, NULL)`);
+
+  it.each([
+    [event(8), event(9), ''],
+    [event(8), `${FLIP}; ${event(9)}; UPDATE event SET owner = 2 WHERE id = 9`, ''],
+    [event(8), CREATE, ''],
+    [commit(CREATE, FLIP), commit(CREATE, 'UPDATE t SET mail = 7 WHERE id = 2'), ''],
+    [event(8), event(9), run(INVERT)],
+  ])('leave the writes beside them ordinary (%#)', async (a, b, later) => {
+    const oracle = await databaseFrom(null, [BASE, a, b, later].join(';'));
+    const expected = { ...contentsOf(oracle), _tidemark_migrations: expect.anything() };
+    oracle.close();
+    for (const [source, target] of [
+      [a, b],
+      [b, a],
+    ]) {
+      const branches = await branchesOf(BASE, `${source}; ${later}`, `${target}; ${later}`);
+      expect((await branches.merge()).warnings).toContainEqual(expect.stringContaining('do not repeat'));
+      expect(contentsOf(branches.target)).toEqual(expected);
+    }
+  });
+});
+
 describe('a file that was edited between the runs, with a journal without checksums', () => {
   const base = `${TABLES}; CREATE TABLE schema_migrations (version PRIMARY KEY); CREATE VIRTUAL TABLE f USING fts5(x)`;
   const record = "INSERT INTO schema_migrations VALUES ('20240301093000')";
   const edited = (sql: string, added: string): Promise<Branches> =>
     branchesOf(base, commit(sql, added, record), commit(sql, record));
+
+  it.each([0, 1])('conflicts in a row of which side %i had written another column', async (side) => {
+    const scripts = [100, 10].map((factor) => commit(`UPDATE t SET mail = mail * ${factor}`, record));
+    scripts[side] = `UPDATE t SET name = 'x'; ${scripts[side]}`;
+    const branches = await branchesOf(base, scripts[0]!, scripts[1]);
+    expect(await branches.merge()).toMatchObject({ applied: false, conflicts: [{ key: [3n] }] });
+    await branches.merge('theirs', false, { asIs: true });
+    expect(lines(branches)[2]).toBe('3|x|100');
+  });
 
   it('conflicts in the rows that differ', async () => {
     const branches = await edited(add(8), add(9));
@@ -228,36 +314,33 @@ describe('a file that was edited between the runs, with a journal without checks
   });
 });
 
-describe.each(['PRAGMA user_version = 1', 'CREATE INDEX i ON t (name)'])(
-  'ordinary writes beside %s',
-  (mark) => {
-    const set = (mail: number): string => commit(`UPDATE t SET mail = ${mail} WHERE id = 1`, mark);
-    const namesOption = expect.stringContaining('--as-is');
+describe.each(['PRAGMA user_version = 1', 'ALTER TABLE role ADD x'])('ordinary writes beside %s', (mark) => {
+  const set = (mail: number): string => commit(`UPDATE t SET mail = ${mail} WHERE id = 1`, mark);
+  const namesOption = expect.stringContaining('--as-is');
 
-    it('are merged with the option that the refusal names', async () => {
-      const branches = await branchesOf(BASE, commit(add(8), mark), commit(add(9), mark));
-      expect(await branches.merge()).toMatchObject({ applied: false, nextStep: namesOption });
-      await branches.merge('abort', false, { asIs: true });
-      expect(lines(branches, 'SELECT id FROM t WHERE id > 3')).toEqual(['8', '9']);
-    });
+  it('are merged with the option that the refusal names', async () => {
+    const branches = await branchesOf(BASE, commit(add(8), mark), commit(add(9), mark));
+    expect(await branches.merge()).toMatchObject({ applied: false, nextStep: namesOption });
+    await branches.merge('abort', false, { asIs: true });
+    expect(lines(branches, 'SELECT id FROM t WHERE id > 3')).toEqual(['8', '9']);
+  });
 
-    it('are merged if they concern different tables', async () => {
-      const branches = await branchesOf(BASE, commit(NOTE, mark), commit(add(9), mark));
-      expect(await branches.merge()).toMatchObject({ applied: true, tables: [{ table: 'note' }] });
-    });
+  it('are merged if they concern different tables', async () => {
+    const branches = await branchesOf(BASE, commit(NOTE, mark), commit(add(9), mark));
+    expect(await branches.merge()).toMatchObject({ applied: true, tables: [{ table: 'note' }] });
+  });
 
-    it('conflict in a row of which one side had written another column', async () => {
-      const scripts = [set(7), `UPDATE t SET name = 'x' WHERE id = 1; ${set(5)}`];
-      for (const [source, target] of [scripts, scripts.toReversed()])
-        expect(await (await branchesOf(BASE, source!, target)).merge()).toMatchObject({ applied: false });
-    });
+  it('conflict in a row of which one side had written another column', async () => {
+    const scripts = [set(7), `UPDATE t SET name = 'x' WHERE id = 1; ${set(5)}`];
+    for (const [source, target] of [scripts, scripts.toReversed()])
+      expect(await (await branchesOf(BASE, source!, target)).merge()).toMatchObject({ applied: false });
+  });
 
-    it('cause a warning if an earlier write may explain their difference', async () => {
-      const branches = await branchesOf(BASE, set(7), `${FLIP}; ${set(5)}`);
-      expect((await branches.merge()).warnings).toEqual([namesOption]);
-    });
-  },
-);
+  it('cause a warning if an earlier write may explain their difference', async () => {
+    const branches = await branchesOf(BASE, set(7), `${FLIP}; ${set(5)}`);
+    expect((await branches.merge()).warnings).toEqual([namesOption]);
+  });
+});
 
 it('warns that --as-is may repeat a migration that only user_version records', async () => {
   const migration = commit(VOUCHERS, 'PRAGMA user_version = 1');
