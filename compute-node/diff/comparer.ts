@@ -2,7 +2,7 @@
 import type { ComputeContext } from '../timelines/context.ts';
 import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
 import type { DiffEvent, OldNames, Projections } from './diff.ts';
-import type { EngineSide } from './engine-side.ts';
+import type { OpenSide } from './engine-side.ts';
 import type { Lineage } from './lineage.ts';
 import type { SchemaOnSide } from './schema.ts';
 
@@ -14,7 +14,8 @@ export interface ComparedPoint extends SchemaOnSide {
 export type OldNameFinder = (
   comparer: Comparer,
   lineage: Lineage,
-  points: readonly [ComparedPoint, ComparedPoint],
+  left: ComparedPoint,
+  right: ComparedPoint,
   table: string | null,
 ) => Promise<ReadonlyMap<string, OldNames>>;
 
@@ -30,5 +31,5 @@ export interface Comparer {
     table: string | null,
     projections?: Projections,
   ): AsyncGenerator<DiffEvent>;
-  openSide(point: ResolvedPoint): Promise<{ readonly side: EngineSide; readonly close: () => Promise<void> }>;
+  openSide(point: ResolvedPoint): Promise<OpenSide>;
 }

@@ -8,7 +8,7 @@ import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
 import type { TimelinesOnNode } from '../timelines/timelines.ts';
 import type { Comparer, OldNameFinder } from './comparer.ts';
 import { type DiffEvent, type DiffRequest, diff, type Projections } from './diff.ts';
-import { EngineSide } from './engine-side.ts';
+import { type OpenSide, openEngineSide } from './engine-side.ts';
 import { Lineage } from './lineage.ts';
 import { pagesBetween } from './point-pages.ts';
 import { type RestoreOutcome, type RestoreRequest, restoreRows } from './restore-rows.ts';
@@ -43,15 +43,7 @@ export class Differences implements Comparer {
     yield* this.#diff(lineage, left, right, {
       table,
       findOldNames: (before, after) =>
-        findOldNames(
-          this,
-          lineage,
-          [
-            { ...before, point: left },
-            { ...after, point: right },
-          ],
-          table,
-        ),
+        findOldNames(this, lineage, { ...before, point: left }, { ...after, point: right }, table),
     });
   }
 
@@ -76,31 +68,23 @@ export class Differences implements Comparer {
     right: ResolvedPoint,
     request: Omit<DiffRequest, 'sides' | 'changedPages'>,
   ): AsyncGenerator<DiffEvent> {
-    const points = [left, right] as const;
-    const [pages, ...opened] = await Promise.all([
+    const [pages, a, b] = await Promise.all([
       pagesBetween(this.context, lineage, left, right),
-      ...points.map((point) => this.openSide(point)),
+      this.openSide(left),
+      this.openSide(right),
     ]);
-    const [a, b] = opened;
-    if (a === undefined || b === undefined) return;
     try {
       yield* diff({ sides: [a.side, b.side], changedPages: pages, ...request });
     } finally {
-      await Promise.all(opened.map(({ close }) => close()));
+      await Promise.all([a.close(), b.close()]);
     }
   }
 
-  async openSide(
-    point: ResolvedPoint,
-  ): Promise<{ readonly side: EngineSide; readonly close: () => Promise<void> }> {
+  async openSide(point: ResolvedPoint): Promise<OpenSide> {
     const { engine, log, release } = await this.#timelines.openPoint(point);
     try {
-      const side = await EngineSide.open(log, engine);
-      const close = async (): Promise<void> => {
-        await side.close();
-        release();
-      };
-      return { side, close };
+      const { side, close } = await openEngineSide(log, engine);
+      return { side, close: () => close().then(release) };
     } catch (error) {
       release();
       throw error;

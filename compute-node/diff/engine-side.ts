@@ -23,31 +23,18 @@ export interface PointLog {
   readPages(at: Lsn, pages: readonly ReturnType<typeof toPageNumber>[]): Promise<readonly PageVersion[]>;
 }
 
-export class EngineSide implements DiffSide {
-  readonly #log: PointLog;
-  readonly #connection: EngineConnection;
+export interface OpenSide {
+  readonly side: DiffSide;
+  close(): Promise<void>;
+}
 
-  private constructor(log: PointLog, connection: EngineConnection) {
-    this.#log = log;
-    this.#connection = connection;
-  }
-
-  static async open(log: PointLog, engine: Engine): Promise<EngineSide> {
-    return new EngineSide(log, await engine.connect({ readonly: true, isInternal: true }));
-  }
-
-  async readPages(pages: readonly number[]): Promise<readonly (Uint8Array | null)[]> {
-    const versions = await this.#log.readPages(this.#log.vdl, pages.map(toPageNumber));
+export async function openEngineSide(log: PointLog, engine: Engine): Promise<OpenSide> {
+  const connection = await engine.connect({ readonly: true, isInternal: true });
+  const readPages: DiffSide['readPages'] = async (pages) => {
+    const versions = await log.readPages(log.vdl, pages.map(toPageNumber));
     return versions.map(({ data }) => (data.length === 0 ? null : data));
-  }
-
-  query(statements: readonly Query[]): Promise<readonly (readonly Row[])[]> {
-    return runQueries(this.#connection, statements);
-  }
-
-  close(): Promise<void> {
-    return this.#connection.close();
-  }
+  };
+  return { side: { ...sqlSide(connection), readPages }, close: () => connection.close() };
 }
 
 /** Returns a side for SQL only, on a connection whose view of the database may change. */

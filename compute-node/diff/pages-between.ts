@@ -5,10 +5,10 @@ import { seenOnlyBy } from '../../src/timeline/ancestry.ts';
 import { isRetained } from '../../src/timeline/retained.ts';
 import { closingTail, runOf } from '../../src/timeline/visibility.ts';
 import { readRetention } from '../cluster/io/volume-registers.ts';
-import { changedPages } from '../log/read/io/changed-pages.ts';
 import type { ComputeContext } from '../timelines/context.ts';
 import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
 import { Lineage } from './lineage.ts';
+import { pagesBetween as pagesOfEither } from './point-pages.ts';
 
 export type HistoryContext = Pick<ComputeContext, 'clients' | 'clock' | 'timers' | 'directory'>;
 
@@ -32,22 +32,14 @@ export function pointAt(current: ResolvedPoint, lsn: Lsn): ResolvedPoint | null 
 
 /** Returns the pages that may differ, or null if the earlier state was collected during the query. */
 export async function pagesBetween(
-  { clients, clock, timers, directory }: HistoryContext,
+  context: HistoryContext,
   earlier: ResolvedPoint,
   current: ResolvedPoint,
 ): Promise<ReadonlySet<number> | null> {
-  const options = { clients, clock, timers, clusterId: directory.cluster.clusterId };
-  const lineage = new Lineage(directory);
-  const [earlierPath, currentPath] = [await lineage.pathOf(earlier), await lineage.pathOf(current)];
-  const undone = seenOnlyBy(earlierPath, currentPath);
-  const [removed, added] = await Promise.all([
-    changedPages(options, current.manifest, undone, (pg, range) => lineage.requiredScl(earlier, pg, range)),
-    changedPages(options, current.manifest, seenOnlyBy(currentPath, earlierPath), (pg, range) =>
-      lineage.requiredScl(current, pg, range),
-    ),
-  ]);
-  if (undone.length === 0) return added;
+  const lineage = new Lineage(context.directory);
+  const pages = await pagesOfEither(context, lineage, earlier, current);
+  if (seenOnlyBy(await lineage.pathOf(earlier), await lineage.pathOf(current)).length === 0) return pages;
   // Storage nodes list the changes that a backtrack has undone only while a retained state sees them.
-  const retention = await readRetention(directory.registers, current.named);
-  return isRetained(current.manifest.runs, retention, earlier.point) ? new Set([...removed, ...added]) : null;
+  const retention = await readRetention(context.directory.registers, current.named);
+  return isRetained(current.manifest.runs, retention, earlier.point) ? pages : null;
 }

@@ -19,12 +19,11 @@ export function openLog(
 
 /** Returns the pages that have a record visible at only one of the two read points. */
 export async function pagesBetween(
-  context: ComputeContext,
+  { clients, clock, timers, directory }: Pick<ComputeContext, 'clients' | 'clock' | 'timers' | 'directory'>,
   lineage: Lineage,
   left: ResolvedPoint,
   right: ResolvedPoint,
 ): Promise<ReadonlySet<number>> {
-  const { clients, clock, timers, directory } = context;
   const options = { clients, clock, timers, clusterId: directory.cluster.clusterId };
   const [path, other] = [await lineage.pathOf(left), await lineage.pathOf(right)];
   const [ofLeft, ofRight] = await Promise.all([

@@ -10,7 +10,7 @@ import type { Lsn, VolumeId } from '../../src/log/lsn.ts';
 import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { type EngineConnection, SqlFailure } from '../engine/api.ts';
 import type { Comparer } from './comparer.ts';
-import { runQueries } from './engine-side.ts';
+import { runQueries, sqlSide } from './engine-side.ts';
 import { noSuchTable } from './missing-table.ts';
 import { isSameValue, textOfRow } from './rows.ts';
 import { type RestoreSelect, parseSelect, selectOf } from './restore-select.ts';
@@ -69,7 +69,7 @@ export async function restoreRows(differences: Comparer, request: RestoreRequest
     const past = await tableOf(side, select.table, request.from);
     const connection = await engine.connect({ readonly: false, isInternal: true, obeysBlock: true });
     try {
-      const present = await tableOf(presentSide(connection), select.table, name);
+      const present = await tableOf(sqlSide(connection), select.table, name);
       const plan = planOf(past, present);
       const rows = await selectRows(side, plan, select);
       return await restore(connection, plan, rows, request);
@@ -93,13 +93,6 @@ async function tableOf(side: DiffSide, name: string, where: string): Promise<Tab
       nextStep: 'Specify a user table.',
     },
   );
-}
-
-function presentSide(connection: EngineConnection): DiffSide {
-  return {
-    query: (statements) => runQueries(connection, statements),
-    readPages: () => Promise.reject(new TidemarkError('INTERNAL', 'the current state must be read with SQL')),
-  };
 }
 
 interface RestorePlan {

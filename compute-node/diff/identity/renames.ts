@@ -15,7 +15,8 @@ type Follow = (table: string, column: string) => string | null;
 export async function findOldNames(
   comparer: Comparer,
   lineage: Lineage,
-  [left, right]: readonly [ComparedPoint, ComparedPoint],
+  left: ComparedPoint,
+  right: ComparedPoint,
   only: string | null,
 ): Promise<ReadonlyMap<string, OldNames>> {
   const altered = [...left.schema.tables.values()].flatMap((before) => {

@@ -24,7 +24,7 @@ import { type ConflictPolicy, type Engine, type MergeConnection, SqlFailure } fr
 import { samePoint } from '../../timelines/pins/pins.ts';
 import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
 import type { Comparer } from '../comparer.ts';
-import { sqlSide } from '../engine-side.ts';
+import { type OpenSide, sqlSide } from '../engine-side.ts';
 import type { Declarations } from '../identity/declarations.ts';
 import { openQuestion } from '../identity/identify.ts';
 import { Lineage } from '../lineage.ts';
@@ -161,7 +161,7 @@ async function tryMerge(
 ): ReturnType<typeof mergeInTransaction> {
   let { base } = history;
   const sides = { ...given };
-  let movedBase: Awaited<ReturnType<Comparer['openSide']>> | undefined;
+  let movedBase: OpenSide | undefined;
   const reader: CommitComparer = {
     openSide: (point) => differences.openSide(point),
     compare: (...compared) => differences.comparePoints(lineage, ...compared),
@@ -181,11 +181,8 @@ async function tryMerge(
   try {
     // The versions are read first, so a migration that the history lacks outdates the plan.
     const schemaVersion = await schemaVersionOf(sides.target);
-    const [target, source, old] = [
-      await withSchema(sides.target),
-      await withSchema(sides.source),
-      await withSchema(sides.base),
-    ];
+    const [target, source] = [await withSchema(sides.target), await withSchema(sides.source)];
+    const old = await withSchema(sides.base);
     const journals = await Journals.read([target, source, old], declared, !asIs);
     const versions = {
       target: await readVersion(target, journals),
@@ -214,7 +211,8 @@ async function tryMerge(
       source: await history.schemaSteps(base, theirs),
       target: await history.schemaSteps(base, ours),
     };
-    plan = await planMigration({ sides, histories, declarations: { renames, drops }, into });
+    const schemas = { base: start.version.schema, source: source.schema, target: target.schema };
+    plan = await planMigration({ sides, schemas, histories, declarations: { renames, drops }, into });
     refuseOrphanedDependents(plan);
     if (movedBase === undefined) await shared?.separate(plan);
     const separated = shared?.tables ?? [];
@@ -230,8 +228,7 @@ async function tryMerge(
     const missed = new MissedRows({
       ...{ plan, sides, versions, names, asIs, reader, journals, steps },
       isLeftOut: (step, table) => shared?.leavesOut(step, table) === true,
-      targetChanges: (table, projections) =>
-        differences.comparePoints(lineage, base, ours, table, projections),
+      targetChanges: (table, projections) => reader.compare(base, ours, table, projections),
     });
     const compared = new Map([...projector.projections, ...separated.map((name) => [name, null] as const)]);
     const events = ownChanges(reader.compare(base, theirs, null, compared));
@@ -246,8 +243,7 @@ async function tryMerge(
     const outcome = await mergeInTransaction(connection, {
       ...{ sides, plan, projector, changes, policy, dryRun, schemaVersion, untouched, targetChanges },
       ...{ journals, shared: { conflicts, tables: separated } },
-      sourceChanges: (table, projections) =>
-        differences.comparePoints(lineage, base, theirs, table, projections),
+      sourceChanges: (table, projections) => reader.compare(base, theirs, table, projections),
       checkMissedRows: async () => {
         const now = await differences.resolve(into);
         if (!isSameVersion(versions.target, await readVersion(target, journals))) return null;

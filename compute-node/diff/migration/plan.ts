@@ -17,7 +17,7 @@ import {
 } from '../identity/declarations.ts';
 import type { SchemaHistory } from '../identity/history.ts';
 import { identifyTables, refuseDroppedTables } from '../identity/identify.ts';
-import { type Schema, type SchemaChange, type SchemaObject, readSchema, schemaChanges } from '../schema.ts';
+import { type Schema, type SchemaChange, type SchemaObject, schemaChanges } from '../schema.ts';
 import type { DiffSide } from '../side.ts';
 import { isSameSql } from '../definitions.ts';
 import { type ByBranch, type BySide, type TablePlan, planTable } from './table-plan.ts';
@@ -39,6 +39,7 @@ export interface MigrationPlan {
 
 export interface MigrationRequest {
   readonly sides: MergeInputs;
+  readonly schemas: MigrationPlan['schemas'];
   /** The schema changes from the base to each side. */
   readonly histories: ByBranch<SchemaHistory>;
   readonly declarations: Declarations;
@@ -46,13 +47,8 @@ export interface MigrationRequest {
 }
 
 export async function planMigration(request: MigrationRequest): Promise<MigrationPlan> {
-  const { sides, histories, declarations, into } = request;
-  const [base, source, target] = await Promise.all([
-    readSchema(sides.base),
-    readSchema(sides.source),
-    readSchema(sides.target),
-  ]);
-  const schemas = { base, source, target };
+  const { sides, schemas, histories, declarations, into } = request;
+  const { base, source, target } = schemas;
   const declared = declaredColumns(declarations, base);
   for (const schema of [source, target]) refuseDroppedTables(declared, schema);
   const identify = (side: 'source' | 'target') =>

@@ -2,7 +2,7 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { type DiffEvent, diff, type Projections } from '../../../../compute-node/diff/diff.ts';
 import type { Differences } from '../../../../compute-node/diff/differences.ts';
-import { EngineSide, runQueries } from '../../../../compute-node/diff/engine-side.ts';
+import { type OpenSide, openEngineSide, runQueries } from '../../../../compute-node/diff/engine-side.ts';
 import { diffEventToJson } from '../../../../compute-node/diff/json.ts';
 import type { readMergeHistory } from '../../../../compute-node/diff/merge/history.ts';
 import { merge } from '../../../../compute-node/diff/merge/merge.ts';
@@ -56,14 +56,9 @@ async function branch(base: string, ours: string, theirs: string): Promise<void>
   ]);
 }
 
-async function openSide({
-  name,
-}: {
-  name: string;
-}): Promise<{ side: EngineSide; close: () => Promise<void> }> {
+function openSide({ name }: { name: string }): Promise<OpenSide> {
   const { log, engine } = volumes.get(name)!;
-  const side = await EngineSide.open(log, engine);
-  return { side, close: () => side.close() };
+  return openEngineSide(log, engine);
 }
 
 /** With `maxKeys` 0, tables are compared in key order, not by the keys in their pages. */
