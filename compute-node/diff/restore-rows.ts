@@ -61,8 +61,7 @@ export async function restoreRows(differences: Comparer, request: RestoreRequest
     });
   }
   const select = parseSelect(request.select);
-  const { volumes } = differences.context;
-  const { engine } = await volumes.getFor(name, request.tenant);
+  const { engine } = await differences.context.volumes.getFor(name, request.tenant);
   const point = await differences.resolve(request.from);
   const { side, close } = await differences.openSide(point);
   try {

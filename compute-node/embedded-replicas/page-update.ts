@@ -54,19 +54,14 @@ export async function openPageUpdate(
   const { name, point } = current;
   const log = openLog(context, current);
   const reader = `embedded replica ${context.random.id(8)}`;
-  const hold = (forMs: number): void => {
-    context.volumes.peek(name)?.then(
-      (opened) =>
-        opened.log.volume === point.volume && opened.log.past.holdReadPoint(reader, point.lsn, forMs),
-      () => undefined,
-    );
-  };
+  const hold = async (forMs: number): Promise<void> =>
+    (await context.volumes.current(name, point.volume))?.log.past.holdReadPoint(reader, point.lsn, forMs);
   const close = (): void => {
-    hold(0);
+    void hold(0);
     void log.close();
   };
   const read = (pages: readonly PageNumber[]): Promise<readonly Page[]> => {
-    hold(HOLD_MS);
+    void hold(HOLD_MS);
     return log.readPages(point.lsn, pages);
   };
   try {

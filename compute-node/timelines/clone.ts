@@ -175,8 +175,7 @@ async function isCleanedUp({ directory }: ComputeContext, child: NamedVolume): P
  * announced it in PointInTimeResolver.resolveHeld.)
  */
 async function announce(context: ComputeContext, { named }: ResolvedPoint): Promise<void> {
-  const opened = await context.volumes.current(named.name);
-  await opened?.log.past.announce();
+  await (await context.volumes.current(named.name, named.volume))?.log.past.announce();
 }
 
 /** Returns the parent's register members, or six newly placed ones if any is draining or removed. */

@@ -62,14 +62,13 @@ export class HistoryWindows {
       );
       return [found, changed] as const;
     });
-    const opened = await this.#context.volumes.current(name);
-    if (opened?.log.volume === named.volume) opened.log.past.noteRetention(committed);
+    (await this.#context.volumes.current(name, named.volume))?.log.past.noteRetention(committed);
     this.#onReleased(named);
     return this.read(name);
   }
 
   async #durableLsn(name: string, manifest: ManifestValue): Promise<Lsn> {
-    const opened = await this.#context.volumes.current(name);
+    const opened = await this.#context.volumes.current(name, manifest.volume);
     if (opened !== null) return opened.log.vdl;
     const { clients, directory } = this.#context;
     const { clusterId } = directory.cluster;

@@ -35,8 +35,7 @@ export interface OpenedPoint extends OpenedPointInTime {
 }
 
 /** The hold that an open point in time places on its volume's writer. */
-interface PastReader {
-  readonly name: string;
+interface PastReader extends Pick<NamedVolume, 'name' | 'volume'> {
   readonly lsn: Lsn;
   readonly untilMs: number;
 }
@@ -58,7 +57,8 @@ export class OpenPointsInTime {
   async open(resolved: ResolvedPoint, isBrief = false): Promise<OpenedPoint> {
     const { name, point, committedAtMicros, manifest } = resolved;
     const key = sharedKey(manifest, point);
-    const reader = { name, lsn: seenAs(manifest, point).lsn, untilMs: this.#nowMs() + HOLD_MS };
+    const { lsn } = seenAs(manifest, point);
+    const reader = { name, volume: manifest.volume, lsn, untilMs: this.#nowMs() + HOLD_MS };
     await this.#hold(key, reader);
     const { past, release } = await this.#context.volumes.holdPast(
       key,
@@ -94,8 +94,8 @@ export class OpenPointsInTime {
   async #notify(key: string): Promise<void> {
     const reader = this.#readers.get(key);
     if (reader === undefined) return;
-    const { name, lsn, untilMs } = reader;
-    const opened = await this.#context.volumes.current(name);
+    const { name, volume, lsn, untilMs } = reader;
+    const opened = await this.#context.volumes.current(name, volume);
     opened?.log.past.holdReadPoint(key, lsn, untilMs - this.#nowMs());
   }
 

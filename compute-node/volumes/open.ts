@@ -220,9 +220,10 @@ export class OpenVolumes {
     return this.#registry.peek(name);
   }
 
-  /** Returns the volume once an opening in progress has ended, or null if it is not open here. Never rejects. */
-  async current(name: string): Promise<OpenedVolume | null> {
-    return (await this.peek(name)?.catch(() => null)) ?? null;
+  /** Returns the volume once an opening in progress has ended, or null if none or another than `only` is open. */
+  async current(name: string, only?: VolumeId): Promise<OpenedVolume | null> {
+    const opened = (await this.peek(name)?.catch(() => null)) ?? null;
+    return only === undefined || opened?.log.volume === only ? opened : null;
   }
 
   /** Returns the volume with this id if it is open here. */

@@ -1,7 +1,7 @@
 /** Connects the meter to the cluster: whose volume ran a batch, when a size changes, and what a fold must know. */
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import type { Mtr } from '../../../src/log/record.ts';
-import { tenantOf } from '../../../src/register/tenant.ts';
+import { isOfTenant, tenantOf } from '../../../src/register/tenant.ts';
 import { NO_VOLUME } from '../../../src/messages/status.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
 import { bootstrapSix } from '../../cluster/placement.ts';
@@ -61,8 +61,7 @@ export function watchSizes(
     },
   });
   directory.listing.names.onChange((_name, named, before) => {
-    if (before !== null && (named === null || tenantOf(named).id !== tenantOf(before).id))
-      meter.record(tenantKeyOf(before), null);
+    if (before !== null && !isOfTenant(named, tenantOf(before).id)) meter.record(tenantKeyOf(before), null);
   });
 }
 
@@ -75,6 +74,5 @@ export async function readFoldFacts(context: ComputeContext): Promise<FoldFacts>
 }
 
 export function isListed({ directory }: ComputeContext, { name, tenantId }: TenantKey): boolean {
-  const named = directory.listing.names.get(name);
-  return named !== null && tenantOf(named).id === tenantId;
+  return isOfTenant(directory.listing.names.get(name), tenantId);
 }

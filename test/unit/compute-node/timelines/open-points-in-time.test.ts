@@ -42,7 +42,7 @@ function opened() {
     logger: silentLogger,
   } as unknown as OpenVolumesOptions);
   volumes.peek = () =>
-    epoch === null ? null : Promise.resolve({ log: { past } } as unknown as OpenedVolume);
+    epoch === null ? null : Promise.resolve({ log: { past, volume: VOLUME } } as unknown as OpenedVolume);
   const context = {
     clock,
     timers,
