@@ -7,7 +7,7 @@ import { type StorageNodeClient, WrongNodeError } from '../../../src/messages/tr
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { ClusterNode, ClusterValue } from '../../../src/register/values.ts';
 import { NO_VOLUME } from '../../../src/messages/status.ts';
-import { bootstrapSix, zoneOf } from '../placement.ts';
+import { bootstrapSix, sameNodes, zoneOf } from '../placement.ts';
 import type { ClusterView } from './cluster-view.ts';
 
 const STATUS_TIMEOUT_MS = 2_000;
@@ -28,6 +28,15 @@ export async function addNode(
     const isSame = known?.address === node.address && !cluster.draining.includes(node.nodeId);
     if (isSame) return null;
     const nodes = known === undefined ? [...cluster.nodes, node] : cluster.nodes.map(replacedBy(node));
+    if (!sameNodes(bootstrapSix(nodes), bootstrapSix(cluster.nodes))) {
+      throw new TidemarkError(
+        'BAD_REQUEST',
+        `a second node in ${node.az} would change the six nodes that store the cluster's own registers`,
+        {
+          nextStep: 'Add the node to another zone.',
+        },
+      );
+    }
     return { ...cluster, nodes, draining: without(cluster.draining, node.nodeId) };
   });
 }
