@@ -239,5 +239,6 @@ function drawScenario(world: World): NameScenario {
     stalls: chance.pick([0, 0.02]),
     stalled: '',
     stallsMs: LASTS_MS,
+    aimAtStalls: chance.pick([0, 0.3]),
   };
 }

@@ -1,7 +1,7 @@
 /** Tests when a read replica requests the volume's position from its primary, and when it resubscribes. */
 import { describe, expect, it, vi } from 'vitest';
 import type { ReplicaLog } from '../../../../../compute-node/log/replica/io/replica-log.ts';
-import type { ReplicaFeed, ReplicaHandlers } from '../../../../../compute-node/peers/link.ts';
+import type { PeerLink, ReplicaFeed } from '../../../../../compute-node/peers/link.ts';
 import type { Peer } from '../../../../../compute-node/peers/messages.ts';
 import {
   ReadReplica,
@@ -48,7 +48,7 @@ describe('a read replica', () => {
     const members = TEST_NODES.map(({ nodeId }) => nodeId);
     const manifest = originManifest({ volume: volume as VolumeId, epoch: NO_EPOCH, pgPages: 8, members });
     const feed = { end: vi.fn(), reportReadPoint: () => {} };
-    const follow = (_name: string, { onBegin }: ReplicaHandlers) => {
+    const follow = (_name: string, { onBegin }: Parameters<PeerLink['follow']>[1]) => {
       queueMicrotask(() => onBegin({ manifest, vdl: NO_LSN, requiredScls: [NO_LSN] }));
       return feed;
     };
