@@ -189,7 +189,8 @@ export const CHECKS: Cases = {
       'UNAUTHORIZED',
     );
     const request = { from: 'main@-1s', select: 'SELECT * FROM t', overwrite: true, dryRun: false, tenant };
-    assert.equal(await outcomeOf(() => restoreRows({ context } as never, request)), 'UNAUTHORIZED');
+    const resolve = () => assert.fail('the restore goes on in the next volume');
+    assert.equal(await outcomeOf(() => restoreRows({ context, resolve } as never, request)), 'UNAUTHORIZED');
   },
 
   async 'the next tenant does not export a volume whose primary missed its drop'() {
