@@ -3,7 +3,7 @@
  *
  * Invariants
  * 1. Until the user has confirmed, every connection is limited to the role `read`. The compute node's refusal
- *    is what shows that the statement writes.
+ *    is what shows that the statement writes. The node skips `PRAGMA optimize` for that role, so it counts as a write.
  * 2. A statement that was sent without that limit is never sent to the same volume again.
  * 3. At most `jobs` volumes are running or waiting to be printed.
  */
@@ -11,6 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { FailedStatement } from '../../../client/migrate/connection.ts';
 import { HranaSqlClient } from '../../../client/remote/hrana-client.ts';
 import { type Target, withVolume } from '../../../client/remote/target.ts';
+import { mayAnalyze } from '../../../compute-node/engine/sql/text.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import {
   hasCodeIn,
@@ -56,6 +57,7 @@ export class StatementRun {
 
   /** Yields each volume's outcome in the given order. Its rows can be read until the next is requested. */
   async *outcomes(volumes: readonly string[]): AsyncGenerator<readonly [string, Outcome]> {
+    if (mayAnalyze(this.#options.sql)) this.#confirmed = this.#options.confirm();
     const running = volumes.slice(0, this.#options.jobs).map((volume) => this.#runOn(volume));
     for (const [i, volume] of volumes.entries()) {
       const outcome = await running.shift()!;

@@ -1,6 +1,6 @@
 /** Classifies statements by their first words. */
 import { isSameName } from './names.ts';
-import { keywordOf } from './syntax.ts';
+import { keywordOf, namesIn } from './syntax.ts';
 import { tokensOf } from './tokens.ts';
 import { transactionStatementOf } from './transaction-statement.ts';
 import { firstWords, verbOf } from './words.ts';
@@ -40,6 +40,15 @@ export function isPragmaQuery(sql: string, name: string): boolean {
     keywordOf(tokens[0]) === 'PRAGMA' &&
     isSameName(tokens.at(-1)?.text ?? '', name)
   );
+}
+
+/** Returns true for `PRAGMA optimize` and for a use of its table. SQLite decides only as they run whether they write. */
+export function mayAnalyze(sql: string): boolean {
+  if (!/optimize/i.test(sql)) return false;
+  const tokens = tokensOf(sql).filter(({ kind }) => kind !== 'semicolon');
+  if (keywordOf(tokens[0]) !== 'PRAGMA')
+    return namesIn(tokens).some((name) => isSameName(name, 'pragma_optimize'));
+  return isSameName(tokens[keywordOf(tokens[2]) === '.' ? 3 : 1]?.text ?? '', 'optimize');
 }
 
 /** Returns true if `sql` only begins or ends a transaction, without reading anything. */

@@ -3,6 +3,7 @@
  *
  * 1. A statement that may write holds the writer lock before SQLite takes SHARED, so it sees the newest MTR.
  *    It never waits in xLock. The exception is a concurrent transaction, which takes the lock to commit.
+ *    `PRAGMA optimize` finds out only as it runs that it must write. xLock refuses that, and it starts again.
  * 2. A transaction whose snapshot is older than the newest commit cannot write (SQLITE_BUSY_SNAPSHOT), as in
  *    SQLite's WAL mode, unless a replay moves it to the newest state (concurrent/replay.ts).
  * 3. The rows that a writing autocommit statement returns are posted after its commit, not while it runs.
@@ -307,6 +308,8 @@ export class StatementExecution {
     this.#timeSlice.startClock(isOffloadable, this.earlier === null ? 0 : runningMsOf(this.earlier));
     const heldBack = this.#output.bytes;
     const commitBefore = handle.lastCommit;
+    const place = mayWrite ? null : this.#output.place();
+    let wantsLock = false;
     let rows = 0;
     let isBetweenRows = false;
     this.#strategy.beforeRun?.(handle, prepared, isOffloadable);
@@ -338,14 +341,24 @@ export class StatementExecution {
       // The statement wrote before its first row, and a mere reset would keep those writes.
       if (mayWrite && isBetweenRows) handle.abort(statement);
       run?.fail(thrown);
-      if (block === null || !(thrown instanceof SqlFailure) || thrown.error.code !== 'SQLITE_BUSY')
-        throw thrown;
-      connection.blockedBy = new SqlFailure(block.error);
-      throw connection.blockedBy;
+      if (!(thrown instanceof SqlFailure) || thrown.error.code !== 'SQLITE_BUSY') throw thrown;
+      if (block !== null) {
+        connection.blockedBy = new SqlFailure(block.error);
+        throw connection.blockedBy;
+      }
+      // Only a refused lock makes a statement with columns busy.
+      wantsLock = !isConcurrent && !prepared.isExplain && prepared.columns().length > 0;
+      if (!wantsLock || place === null || !this.#output.canReturnTo(place)) throw thrown;
+      this.#output.returnTo(place);
     } finally {
       run?.finish();
       if (kind === 'vacuum') handle.setVacuuming(false);
       this.#timeSlice.stopClock();
+    }
+    if (wantsLock) {
+      connection.endTranscript();
+      prepared.restartAsWrite();
+      return yield* this.#execute(handle, prepared, options);
     }
     if (handle.lastCommit !== commitBefore) this.hasCommitted = true;
     if (kind === 'begin-readonly') connection.isReadonlyTransaction = true;

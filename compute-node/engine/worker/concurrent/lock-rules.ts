@@ -1,6 +1,6 @@
 /** Decides which transactions begin without the writer lock, and when they must take it. */
 import type { Statement } from '../../api.ts';
-import { kindOf } from '../../sql/text.ts';
+import { kindOf, mayAnalyze } from '../../sql/text.ts';
 import { transactionStatementOf } from '../../sql/transaction-statement.ts';
 import type { SqlHandle } from '../handle/sql-handle.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
@@ -32,7 +32,7 @@ export function needsLockFor(request: Statement, transcript: Transcript, handle:
     case 'vacuum':
       return true;
     default:
-      return !transcript.hasRoomFor(request);
+      return mayAnalyze(request.sql) || !transcript.hasRoomFor(request);
   }
 }
 

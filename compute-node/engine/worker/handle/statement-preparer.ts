@@ -5,7 +5,7 @@
 import { assert } from '../../../../src/base/assert.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
 import type { SqlFailure, SqlRole, SqlValue } from '../../api.ts';
-import { isPragmaQuery, kindOf, type StatementKind } from '../../sql/text.ts';
+import { isPragmaQuery, kindOf, mayAnalyze, type StatementKind } from '../../sql/text.ts';
 import { isBlank } from '../../sql/words.ts';
 import type { ConnectionFunctions } from '../sqlite/connection-functions.ts';
 import {
@@ -246,7 +246,7 @@ export class StatementPreparer {
     const tail = lib.pointer(lib.out + 4);
     if (pointer === 0) return { statement: null, tail: Math.max(tail, at + 1) };
     const text = sql ?? lib.text(at, tail - at);
-    const statement = new PreparedStatement(lib, pointer, kindOf(text));
+    const statement = new PreparedStatement(lib, pointer, kindOf(text), mayAnalyze(text));
     if (statement.kind === 'schema') this.#dialect.noteSchemaChange(statement, text);
     if (this.#authorizer.showsStatements) this.#statements.forgetOthers();
     if (this.#isForeignKeysSet) {

@@ -45,9 +45,10 @@ export class PreparedStatement {
   #columnsPreparedAt = 0;
   readonly #rowSize: RowSize;
   #hasExactText = false;
+  #hasTriedToWrite = false;
   #readsChangedRows: boolean | null = null;
 
-  constructor(lib: SqliteLibrary, pointer: Pointer, kind: StatementKind) {
+  constructor(lib: SqliteLibrary, pointer: Pointer, kind: StatementKind, mayAnalyze = false) {
     this.#lib = lib;
     this.#rowSize = new RowSize(lib);
     this.pointer = pointer;
@@ -55,7 +56,11 @@ export class PreparedStatement {
     this.isReadonly = lib.c.sqlite3_stmt_readonly(pointer) !== 0;
     this.isExplain = lib.c.sqlite3_stmt_isexplain(pointer) !== 0;
     this.isQuery =
-      this.isReadonly && kind !== 'pragma' && kind !== 'schema' && lib.c.sqlite3_column_count(pointer) > 0;
+      this.isReadonly &&
+      !mayAnalyze &&
+      kind !== 'pragma' &&
+      kind !== 'schema' &&
+      lib.c.sqlite3_column_count(pointer) > 0;
     const count = lib.c.sqlite3_bind_parameter_count(pointer);
     this.parameters = Array.from({ length: count }, (_, i) =>
       lib.string(lib.c.sqlite3_bind_parameter_name(pointer, i + 1)),
@@ -67,12 +72,12 @@ export class PreparedStatement {
   }
 
   get mayWrite(): boolean {
-    return !this.isExplain && (!this.isReadonly || this.kind === 'schema');
+    return !this.isExplain && (!this.isReadonly || this.kind === 'schema' || this.#hasTriedToWrite);
   }
 
   /** True for INSERT, UPDATE and DELETE, which report the number of affected rows. */
   get changesRows(): boolean {
-    return this.kind === 'dml' && this.mayWrite;
+    return this.kind === 'dml' && !this.isExplain && !this.isReadonly;
   }
 
   /** Returns the current result columns, which can change when SQLite re-prepares after a schema change. */
@@ -137,8 +142,15 @@ export class PreparedStatement {
     return Math.max(steps === 0 ? 0 : steps + 1, returned, changed);
   }
 
+  /** Rewinds a statement that SQLite calls read-only, but that has tried to write. Its arguments stay bound. */
+  restartAsWrite(): void {
+    this.#lib.c.sqlite3_reset(this.pointer);
+    this.#hasTriedToWrite = true;
+  }
+
   /** Ends the execution. The result code is ignored, because `step` has already reported any error. */
   reset(): void {
+    this.#hasTriedToWrite = false;
     this.#lib.c.sqlite3_reset(this.pointer);
     for (const counter of ROW_COUNTERS) this.#lib.c.sqlite3_stmt_status(this.pointer, counter, 1);
     if (this.parameters.length > 0) this.#lib.c.sqlite3_clear_bindings(this.pointer);

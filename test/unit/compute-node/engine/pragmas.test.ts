@@ -3,6 +3,15 @@ import { expect, it } from 'vitest';
 import type { SqlValue } from '../../../../compute-node/engine/api.ts';
 import { CoreHarness } from '../../../support/core-harness.ts';
 import { openPlainDatabase } from '../../../support/plain-sqlite.ts';
+import {
+  everyStatement,
+  PRAGMA_SCHEMA,
+  plainOpener,
+  plainOutcome,
+  STATES,
+  STORED,
+  WRITING,
+} from '../../../support/writing-pragmas.ts';
 
 const typesOf = (rows: readonly (readonly SqlValue[])[]): string[] => (rows[0] ?? []).map((v) => typeof v);
 
@@ -52,3 +61,48 @@ it.each(['synchronous = OFF', 'cache_size = 100', "encoding = 'UTF-16'", 'foreig
     expect(h.run(h.connect(), `PRAGMA ${pragma}`)).toMatchObject([{ error: null, columns: [], rows: [] }]);
   },
 );
+
+it.each([null, 'BEGIN', 'BEGIN CONCURRENT'])(
+  'stores what SQLite stores for PRAGMAs and their tables, after %s',
+  async (begin) => {
+    const [h, open] = [await CoreHarness.create(), await plainOpener()];
+    const owner = h.connect();
+    expect(h.script(owner, PRAGMA_SCHEMA)).toBeNull();
+    for (const sql of begin === null ? everyStatement(open('')) : WRITING) {
+      for (const [name, state] of Object.entries(STATES).slice(0, /optimize/i.test(sql) ? undefined : 1)) {
+        // Without its flag 0x10000, `optimize` looks for growth only in tables that the connection has queried.
+        const statements = ['SELECT y FROM a WHERE x = 1', sql];
+        const inside = (first: string | null) =>
+          first === null ? statements : [first, ...statements, 'COMMIT'];
+        expect(h.script(owner, state)).toBeNull();
+        const client = h.connect();
+        const errors = inside(begin).map((text) => h.errorOf(client, text)?.message);
+        h.disconnect(client);
+        const outcome = {
+          failed: errors.map((error) => error !== undefined),
+          stored: h.rows(owner, STORED)[0]?.[0],
+        };
+        expect(outcome, `${sql} with ${name}: ${errors}`).toEqual(
+          plainOutcome(open(state), inside(begin && 'BEGIN')),
+        );
+      }
+    }
+  },
+);
+
+it('lets PRAGMA optimize wait for the writer lock only if it has a table to analyze', async () => {
+  const h = await CoreHarness.create();
+  const [writer, client] = [h.connect(), h.connect()];
+  h.ok(writer, 'CREATE TABLE t (a UNIQUE, b)', 'INSERT INTO t VALUES (1, 1)', 'ANALYZE', 'BEGIN IMMEDIATE');
+  h.ok(client, 'PRAGMA optimize = 0x10002');
+  h.ok(writer, 'CREATE INDEX by_b ON t (b)', 'COMMIT', 'BEGIN IMMEDIATE', 'INSERT INTO t VALUES (2, 2)');
+  h.ok(client, 'BEGIN TRANSACTION READONLY');
+  expect(h.errorOf(client, 'PRAGMA optimize')?.code).toBe('SQLITE_READONLY');
+  h.ok(client, 'ROLLBACK');
+  const run = h.start(client, { kind: 'script', sql: 'PRAGMA optimize' });
+  h.turn();
+  expect(h.isDone(run)).toBe(false);
+  h.ok(writer, 'COMMIT');
+  h.finish(run);
+  expect(h.rows(client, "SELECT stat FROM sqlite_stat1 WHERE idx = 'by_b'")).toEqual([['2 1']]);
+});
