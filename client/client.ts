@@ -7,7 +7,6 @@ import type { ChangeStreams } from '../compute-node/changes/change-streams.ts';
 import type { ChangeEvent } from '../compute-node/changes/format/events.ts';
 import type { Statement } from '../compute-node/engine/api.ts';
 import { type Consistency, STRONG } from '../compute-node/session/consistency.ts';
-import { onlyDisablesForeignKeys, refuseLonePragma } from '../compute-node/session/lone-pragma.ts';
 import type { Sessions } from '../compute-node/session/sessions.ts';
 import { connector, type ResolveVolume } from '../compute-node/session/volume-sessions.ts';
 import { assert } from '../src/base/assert.ts';
@@ -111,16 +110,18 @@ export class InProcessClient implements Client {
       );
       let isAutocommit = false;
       const outcome = await streams.use(
+        [statement.sql],
         async (stream) => {
-          if (onlyDisablesForeignKeys([statement.sql]))
-            await refuseLonePragma(stream, [statement.sql], this.#consistency());
           const ran = await runBatch(stream, [{ statement, condition: null }], this.#consistency());
           ({ isAutocommit } = ran);
+          this.#note(ran.lsn);
+          // A PRAGMA that has failed must not be kept.
+          if (ran.steps[0]?.kind === 'failed' && !leavesNoSessionState(statement.sql))
+            throw libsqlError(ran.steps[0].error);
           return ran;
         },
         () => isAutocommit && leavesNoSessionState(statement.sql),
       );
-      this.#note(outcome.lsn);
       const [step] = outcome.steps;
       if (step?.kind === 'failed') throw libsqlError(step.error);
       assert(step !== undefined, 'a batch of one step returned no outcome');
@@ -166,12 +167,10 @@ export class InProcessClient implements Client {
   async executeMultiple(sql: string): Promise<void> {
     try {
       const streams = this.#ready ?? (await this.#awaitStreams());
+      const script = wellFormed(sql);
       const { lsn } = await streams.use(
-        async (stream) => {
-          const script = wellFormed(sql);
-          await refuseLonePragma(stream, [script], this.#consistency());
-          return stream.runScript(script, this.#consistency());
-        },
+        [script],
+        (stream) => stream.runScript(script, this.#consistency()),
         () => false,
       );
       this.#note(lsn);
@@ -258,6 +257,7 @@ export class InProcessClient implements Client {
       if (withoutForeignKeys) steps.push(FOREIGN_KEYS_ON);
       let isAutocommit = false;
       const outcome = await streams.use(
+        steps.map(({ statement }) => statement.sql),
         async (stream) => {
           const ran = await runBatch(stream, steps, this.#consistency());
           ({ isAutocommit } = ran);

@@ -2,8 +2,13 @@
  * The connection pool of one client. Each statement appears to run on its own connection, as it would over
  * the network. Opening a connection costs more than a statement, so connections are reused, but only if they
  * carry no state: they ran only plain reads and writes and have no open transaction.
+ *
+ * As on a file, a call that only makes PRAGMA settings makes them for the client's later calls.
  */
 import type { EngineConnection } from '../compute-node/engine/api.ts';
+import { loneCallOf, loneCallRefusal } from '../compute-node/session/lone-pragma.ts';
+import { NO_SETTINGS, type Settings, settingsAfter } from '../compute-node/session/pragma-settings.ts';
+import { type SettingsClient, StreamSettings } from '../compute-node/session/stream-settings.ts';
 import type { SessionStream } from '../compute-node/session/session-stream.ts';
 import type { Sessions } from '../compute-node/session/sessions.ts';
 import { firstWords } from '../compute-node/engine/sql/words.ts';
@@ -13,6 +18,7 @@ import { LibsqlError } from './errors.ts';
 const MAX_IDLE = 256;
 /** EXPLAIN is not among them: SQLite applies many PRAGMAs while it prepares them, even behind EXPLAIN. */
 const LEAVES_NOTHING = new Set(['SELECT', 'INSERT', 'UPDATE', 'DELETE', 'REPLACE', 'WITH', 'VALUES']);
+const MAY_SET_UP = /\b(?:pragma|temp|temporary)\b/i;
 
 export interface StreamsOptions {
   readonly sessions: Sessions;
@@ -26,6 +32,9 @@ export class Streams {
   readonly #idle: SessionStream[] = [];
   readonly #taken = new Set<SessionStream>();
   readonly #waiting: { readonly go: () => void; readonly refuse: (error: Error) => void }[] = [];
+  readonly #client: SettingsClient = { lost: new Map(), key: '', mayWrite: true, lifetime: 'stream' };
+  /** The settings in which the client differs from a new connection. */
+  #kept: Settings = NO_SETTINGS;
   #running = 0;
   #isClosed = false;
 
@@ -35,8 +44,13 @@ export class Streams {
 
   /**
    * Runs `call` on its own stream, which is reused if `isClean` then reports that no session state remains.
+   * `scripts` are the SQL texts that it runs.
    */
-  async use<T>(call: (stream: SessionStream) => Promise<T>, isClean: () => boolean): Promise<T> {
+  async use<T>(
+    scripts: readonly string[],
+    call: (stream: SessionStream) => Promise<T>,
+    isClean: () => boolean,
+  ): Promise<T> {
     if (this.#running >= this.#options.concurrency) {
       await new Promise<void>((go, refuse) => {
         this.#waiting.push({ go, refuse });
@@ -48,7 +62,9 @@ export class Streams {
       const stream = this.take();
       let clean = false;
       try {
-        const result = await call(stream);
+        const result = await (scripts.some((sql) => MAY_SET_UP.test(sql))
+          ? this.#keepingSettings(stream, scripts, call)
+          : call(stream));
         clean = isClean();
         return result;
       } finally {
@@ -62,13 +78,44 @@ export class Streams {
     }
   }
 
+  async #keepingSettings<T>(
+    stream: SessionStream,
+    scripts: readonly string[],
+    call: (stream: SessionStream) => Promise<T>,
+  ): Promise<T> {
+    const lone = loneCallOf(scripts);
+    const refusal = lone && (await loneCallRefusal(stream, { ...lone, settings: NO_SETTINGS }));
+    if (refusal !== null) throw refusal;
+    const settings = settingsAfter(scripts);
+    const wasEnforcing = lone?.settings.has('foreign_keys') === true && (await stream.enforcesForeignKeys());
+    const result = await call(stream);
+    if (settings.size === 0) return result;
+    const kept = new Map(this.#kept);
+    for (const [name, isOn] of settings) {
+      const wasOn = name === 'foreign_keys' && wasEnforcing;
+      const isRestoring = name === 'foreign_keys' && isOn && lone?.disablesForeignKeys === true;
+      // Any call can undo a kept setting. A call that also does other work adds none.
+      if (kept.get(name) === !isOn) kept.delete(name);
+      else if (lone !== null && !isRestoring && isOn !== wasOn && stream.settings?.kept.has(name) === false)
+        kept.set(name, isOn);
+    }
+    this.#kept = kept;
+    if (lone !== null) stream.settings?.dismiss();
+    return result;
+  }
+
   /** Takes a stream that the caller must return with `giveBack`. Throws CLIENT_CLOSED or OVERLOADED. */
   take(): SessionStream {
     if (this.#isClosed) throw clientClosed();
-    let stream = this.#idle.pop();
+    // A connection with settings is not pooled, because `renew` would reset them.
+    let stream = this.#kept.size === 0 ? this.#idle.pop() : undefined;
     // Idle streams that have ended are discarded silently, because no caller is waiting for their error.
     for (; stream?.hasEnded === true; stream = this.#idle.pop()) closeQuietly(stream);
-    if (stream === undefined) stream = this.#options.sessions.open(this.#options.connect);
+    if (stream === undefined)
+      stream = this.#options.sessions.open(
+        this.#options.connect,
+        new StreamSettings(this.#client, this.#kept),
+      );
     else stream.renew();
     this.#taken.add(stream);
     return stream;
@@ -77,7 +124,9 @@ export class Streams {
   /** Returns a stream to the pool. If it is not clean, it is closed, which rolls back any transaction. */
   giveBack(stream: SessionStream, isClean: boolean): void {
     if (!this.#taken.delete(stream)) return;
-    if (isClean && !this.#isClosed && stream.isOpen && this.#idle.length < MAX_IDLE) this.#idle.push(stream);
+    const isReusable = isClean && stream.settings?.kept.size === 0;
+    if (isReusable && !this.#isClosed && stream.isOpen && this.#idle.length < MAX_IDLE)
+      this.#idle.push(stream);
     else closeQuietly(stream);
   }
 

@@ -192,7 +192,9 @@ async function openShell(
   isInteractive: boolean,
 ): Promise<Shell> {
   const { dialect } = flags;
-  const connect = dialect?.connect ?? ((where: Target): Promise<SqlClient> => HranaSqlClient.open(where));
+  const connect =
+    dialect?.connect ??
+    ((where: Target): Promise<SqlClient> => HranaSqlClient.open(where, { keepsSettings: true }));
   const settings: Partial<Settings> = {
     mode: modeOf(flags),
     headers: flags.headers !== false,

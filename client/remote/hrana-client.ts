@@ -3,12 +3,18 @@
  * that results of any size are streamed.
  *
  * If the connection is lost (the compute node restarted, or the user interrupted), the next run reconnects
- * and the session state is gone. If a transaction was lost without the user noticing, the next run throws
- * TRANSACTION_LOST instead of running its statements outside the transaction.
+ * and the session state is gone, except as `keepsSettings` says. If a transaction was lost without the user
+ * noticing, the next run throws TRANSACTION_LOST instead of running its statements outside the transaction.
  */
 
 import type { OnEvent, SqlClient, SqlRunOptions, SqlStatement } from '../../compute-node/dump/sql-client.ts';
 import type { BatchEvent, Column, SqlError, SqlValue } from '../../compute-node/engine/api.ts';
+import {
+  MAY_SET,
+  pragmaText,
+  type Setting,
+  settingsAfter,
+} from '../../compute-node/session/pragma-settings.ts';
 import { messageAlone, TidemarkError } from '../../src/base/errors.ts';
 import {
   type HranaError,
@@ -54,9 +60,15 @@ interface HranaColumn {
   readonly decltype?: string | null;
 }
 
+interface ClientOptions extends SocketOptions {
+  /** A new connection gets the settings that decide about rows (pragma-settings.ts), as the previous one had them. */
+  readonly keepsSettings?: boolean;
+}
+
 export class HranaSqlClient implements SqlClient {
   readonly #target: Target;
-  readonly #options: SocketOptions;
+  readonly #options: ClientOptions;
+  readonly #settings = new Map<Setting, boolean>();
   #socket: HranaSocket | null = null;
   #nextCursorId = 1;
   #autocommit = true;
@@ -64,13 +76,13 @@ export class HranaSqlClient implements SqlClient {
   #stopRequested = false;
   #mustEnd = false;
 
-  private constructor(target: Target, options: SocketOptions) {
+  private constructor(target: Target, options: ClientOptions) {
     this.#target = target;
     this.#options = options;
   }
 
   /** Connects immediately, so that a wrong URL or volume is reported at once. */
-  static async open(target: Target, options: SocketOptions = {}): Promise<HranaSqlClient> {
+  static async open(target: Target, options: ClientOptions = {}): Promise<HranaSqlClient> {
     const client = new HranaSqlClient(target, options);
     await client.#connected();
     return client;
@@ -89,9 +101,16 @@ export class HranaSqlClient implements SqlClient {
     this.#mustEnd = options.mustEnd === true;
     const socket = await this.#connected();
     this.#isRunning = true;
+    const wasAutocommit = this.#autocommit;
+    const maySet = this.#options.keepsSettings === true && statements.some(({ sql }) => MAY_SET.test(sql));
+    const succeeded: string[] = [];
+    const noting: OnEvent = (event) => {
+      if (maySet && event.kind === 'step-end') succeeded.push(statements[event.step]?.sql ?? '');
+      return onEvent(event);
+    };
     try {
-      if (options.isSmall) await this.#runWhole(socket, statements, onEvent);
-      else await this.#runOn(socket, statements, onEvent);
+      if (options.isSmall) await this.#runWhole(socket, statements, noting);
+      else await this.#runOn(socket, statements, noting);
     } catch (error) {
       // Any error other than a statement's own leaves the stream in an unknown state, so the next run opens a
       // new one.
@@ -100,6 +119,7 @@ export class HranaSqlClient implements SqlClient {
       throw error;
     } finally {
       this.#isRunning = false;
+      for (const setting of settingsAfter(succeeded, wasAutocommit)) this.#settings.set(...setting);
     }
   }
 
@@ -134,6 +154,8 @@ export class HranaSqlClient implements SqlClient {
     const socket = await HranaSocket.open(this.#target, this.#options);
     try {
       await unwrap(socket.request({ type: 'open_stream', stream_id: STREAM_ID }));
+      const sql = [...this.#settings].map((setting) => pragmaText(...setting)).join('; ');
+      if (sql !== '') await unwrap(socket.request({ type: 'sequence', stream_id: STREAM_ID, sql }));
     } catch (error) {
       socket.close();
       throw error;

@@ -104,6 +104,7 @@ class RunningServer implements HttpServer {
       findLabelled: options.findLabelled ?? (() => Promise.resolve([])),
       hasVolume,
       volumeHosts: volumeDomain === null ? null : new VolumeHosts(volumeDomain, ownHost, hasVolume),
+      advertiseUrl,
       requestProxy: new RequestProxy(member, options.watchMember ?? (() => () => {}), tls),
       auth: new Auth(auth?.token ?? null, auth?.tokens ?? null),
       boundTokens,

@@ -1,72 +1,174 @@
 /**
- * Refuses a `PRAGMA foreign_keys = OFF` whose connection ends before any statement can use it. libSQL's clients open a
- * connection for each call, so a script that was written for a file would continue with foreign keys on, and its
- * `DROP TABLE` would delete child rows.
+ * Refuses a call that only sets up its connection, if that connection ends with the call. `@libsql/client` opens a
+ * connection for each call, so a program that was written for a file would continue without the setting: after
+ * `PRAGMA foreign_keys = OFF`, its `DROP TABLE` would delete child rows.
  *
- * The PRAGMA is accepted where losing it cannot change rows. An enforced key without an action only causes errors.
+ * The call is accepted where the loss cannot change rows, or shows as an error. An enforced key without an action,
+ * a CHECK constraint and a missing temporary table only cause errors.
  */
-import { type BatchEvent, SqlFailure } from '../engine/api.ts';
-import { statementsIn } from '../engine/sql/script.ts';
 import { keywordOf } from '../engine/sql/syntax.ts';
 import { tokensOf } from '../engine/sql/tokens.ts';
+import { transactionEffect } from '../engine/sql/transaction-statement.ts';
 import { firstWords } from '../engine/sql/words.ts';
-import type { Consistency } from './consistency.ts';
 import { SessionError } from './errors.ts';
+import { pragmaText, type Setting, type Settings, withSettings } from './pragma-settings.ts';
 import type { SessionStream } from './session-stream.ts';
+import type { StreamSettings } from './stream-settings.ts';
 
-/** SQLite reads every other value as false. */
-const TRUE = /^(?:on|yes|true|0*[1-9].*|0x0*[1-9a-f].*)$/i;
-
-const TABLE_WITH_ACTION = `
-  SELECT t.name FROM pragma_foreign_keys AS setting, sqlite_schema AS t, pragma_foreign_key_list(t.name) AS k
-   WHERE setting.foreign_keys AND t.type = 'table'
-     AND (k.on_delete NOT IN ('NO ACTION', 'RESTRICT') OR k.on_update NOT IN ('NO ACTION', 'RESTRICT'))
-   LIMIT 1`;
-
-/** Returns true if the scripts hold nothing but PRAGMAs, and leave foreign keys off. */
-export function onlyDisablesForeignKeys(scripts: readonly string[]): boolean {
-  if (!scripts.every((script) => firstWords(script, 1)[0] === 'PRAGMA')) return false;
-  let isOff = false;
-  for (const script of scripts) {
-    for (const { sql } of statementsIn(script)) {
-      const tokens = tokensOf(sql);
-      if (keywordOf(tokens[0]) !== 'PRAGMA') return false;
-      const [name, , ...rest] = tokens.slice(keywordOf(tokens[2]) === '.' ? 3 : 1);
-      const value = rest.find((token) => keywordOf(token) !== '+');
-      if (name?.text.toLowerCase() === 'foreign_keys' && value !== undefined) isOff = !TRUE.test(value.text);
-    }
-  }
-  return isOff;
+export interface LoneCall {
+  readonly settings: Settings;
+  readonly temporaries: readonly Temporary[];
+  /** True if the call turns foreign keys off at any point, as `migrate([])` does before it turns them on. */
+  readonly disablesForeignKeys: boolean;
 }
 
-/** Returns the refusal of such scripts on a new stream, or null if they are harmless. It queues its query at once. */
-export async function lonePragmaRefusal(
+interface Temporary {
+  readonly type: string;
+  readonly name: string;
+}
+
+/** A loss is harmful if `evidence` returns a row, whose value completes the description of the harm. */
+interface Loss {
+  readonly what: string;
+  readonly evidence: string;
+  readonly harm: (found: string) => string;
+  readonly nextStep?: string;
+}
+
+const IN_ONE_CALL = 'send it in one call with the statements that need it, as in executeMultiple() or exec()';
+const ALWAYS = "SELECT ''";
+/** The setting matters to a trigger that REPLACE fires, and to one that writes to a table with triggers. */
+const RECURSIVE_TRIGGER = `
+  SELECT a.name FROM sqlite_schema AS a, sqlite_schema AS b
+   WHERE a.type = 'trigger' AND b.type = 'trigger'
+     AND (a.sql LIKE '%DELETE%BEGIN%' OR a.sql LIKE '%BEGIN%' || b.tbl_name || '%')`;
+
+/** Returns what the scripts set up, or null if they set up nothing, or also do something else. */
+export function loneCallOf(scripts: readonly string[]): LoneCall | null {
+  if (!scripts.every(maySetUp)) return null;
+  const settings = new Map<Setting, boolean>();
+  const temporaries: Temporary[] = [];
+  let disablesForeignKeys = false;
+  for (const { sql, sets } of withSettings(scripts)) {
+    if (!maySetUp(sql)) return null;
+    if (sets !== null) settings.set(...sets);
+    else if (createsTemporary(sql)) temporaries.push(temporaryOf(sql));
+    disablesForeignKeys ||= settings.get('foreign_keys') === false;
+  }
+  return settings.size + temporaries.length === 0 ? null : { settings, temporaries, disablesForeignKeys };
+}
+
+/** Returns true if the scripts only set up their connection, and leave foreign keys off. */
+export function onlyDisablesForeignKeys(scripts: readonly string[]): boolean {
+  return loneCallOf(scripts)?.settings.get('foreign_keys') === false;
+}
+
+/** Returns the refusal of the call, or null if it is harmless. It queues its queries at once, on a new stream. */
+export async function loneCallRefusal(
   stream: SessionStream,
-  consistency: Consistency,
+  call: LoneCall,
+  client: StreamSettings | null = stream.settings,
 ): Promise<SessionError | null> {
-  const events: BatchEvent[] = [];
-  const statement = { sql: TABLE_WITH_ACTION, args: [], namedArgs: [], wantRows: true };
-  await stream.run({
-    steps: [{ statement, condition: null }],
-    onEvent: (event) => void events.push(event),
-    consistency,
-  });
-  for (const event of events) if (event.kind === 'step-error') throw new SqlFailure(event.error);
-  const [table] = events.flatMap((event) => (event.kind === 'rows' ? event.rows.flat() : []));
-  if (table === undefined) return null;
-  return new SessionError(
-    'BAD_REQUEST',
-    `PRAGMA foreign_keys = OFF would end with this call, so later statements could delete or change rows of '${table}' through its foreign key`,
-    'send it in one call with the statements that need it, as executeMultiple() and migrate() do, or use `tidemark migrate`',
+  const losses = [
+    ...[...call.settings].flatMap(([name, isOn]) => lossOfSetting(name, isOn, client, call) ?? []),
+    ...call.temporaries.map(lossOfTemporary),
+  ];
+  const results = await Promise.all(losses.map(({ evidence }) => stream.query(`${evidence} LIMIT 1`)));
+  for (const [i, { what, harm, nextStep = IN_ONE_CALL }] of losses.entries()) {
+    const found = results[i]?.[0]?.[0];
+    if (found === undefined) continue;
+    const message = `${what} would end with this call, so later statements ${harm(String(found))}`;
+    return new SessionError('BAD_REQUEST', message, nextStep);
+  }
+  return null;
+}
+
+/** Throws if the scripts, which are all that a new stream will run, are such a call. */
+export async function refuseLoneCall(stream: SessionStream, scripts: readonly string[]): Promise<void> {
+  const call = loneCallOf(scripts);
+  const refusal = call === null ? null : await loneCallRefusal(stream, call);
+  if (refusal !== null) throw refusal;
+}
+
+function lossOfSetting(
+  name: Setting,
+  isOn: boolean,
+  client: StreamSettings | null,
+  call: LoneCall,
+): Loss | null {
+  const what = pragmaText(name, isOn);
+  if (name === 'case_sensitive_like' && isOn)
+    return {
+      what,
+      evidence: ALWAYS,
+      harm: () => 'would ignore case in LIKE',
+      nextStep: `use GLOB, or ${IN_ONE_CALL}`,
+    };
+  if (client?.mayWrite === false) return null;
+  if (name === 'foreign_keys' && !isOn) {
+    return {
+      what,
+      evidence: tableWithAction(true),
+      harm: (table) => `could delete or change rows of '${table}' through its foreign key`,
+      nextStep: `${IN_ONE_CALL}, or use migrate() or \`tidemark migrate\``,
+    };
+  }
+  if (!isOn) return null;
+  switch (name) {
+    case 'foreign_keys':
+      // Tools end a migration with this PRAGMA, whatever the value was before it.
+      if (call.disablesForeignKeys || client?.isLost(name) === true) return null;
+      return {
+        what,
+        evidence: tableWithAction(false),
+        harm: (table) => `would not run the actions of the foreign key of '${table}'`,
+        nextStep: 'run `tidemark volumes set NAME --foreign-keys on`, or leave the PRAGMA out',
+      };
+    case 'query_only':
+      return {
+        what,
+        evidence: ALWAYS,
+        harm: () => 'could write',
+        nextStep: "use a token with the role 'read', or batch(…, 'read')",
+      };
+    case 'recursive_triggers':
+      return { what, evidence: RECURSIVE_TRIGGER, harm: (trigger) => `could skip the trigger '${trigger}'` };
+    default:
+      return null;
+  }
+}
+
+function lossOfTemporary({ type, name }: Temporary): Loss {
+  const what = `the temporary ${type} '${name}'`;
+  if (type === 'trigger') return { what, evidence: ALWAYS, harm: () => 'would not fire it' };
+  return {
+    what,
+    evidence: `SELECT type FROM pragma_table_list('${name.replaceAll("'", "''")}')`,
+    harm: (found) => `would use the permanent ${found} of that name`,
+  };
+}
+
+function tableWithAction(isEnforced: boolean): string {
+  return `
+  SELECT t.name FROM pragma_foreign_keys AS setting, sqlite_schema AS t, pragma_foreign_key_list(t.name) AS k
+   WHERE setting.foreign_keys = ${Number(isEnforced)} AND t.type = 'table'
+     AND (k.on_delete NOT IN ('NO ACTION', 'RESTRICT') OR k.on_update NOT IN ('NO ACTION', 'RESTRICT'))`;
+}
+
+/** `batch()` wraps its statements in a transaction. */
+function maySetUp(sql: string): boolean {
+  const [first] = firstWords(sql, 1);
+  return (
+    first === 'PRAGMA' || (first === 'CREATE' ? createsTemporary(sql) : transactionEffect(sql) !== 'other')
   );
 }
 
-/** Throws if the scripts, which are all that a new stream will run, are such a PRAGMA. */
-export async function refuseLonePragma(
-  stream: SessionStream,
-  scripts: readonly string[],
-  consistency: Consistency,
-): Promise<void> {
-  const refusal = onlyDisablesForeignKeys(scripts) ? await lonePragmaRefusal(stream, consistency) : null;
-  if (refusal !== null) throw refusal;
+function createsTemporary(sql: string): boolean {
+  return /^CREATE TEMP(?:ORARY)?$/.test(firstWords(sql, 2).join(' '));
+}
+
+function temporaryOf(sql: string): Temporary {
+  const tokens = tokensOf(sql);
+  const name = tokens[keywordOf(tokens[3]) === 'IF' ? 6 : 3];
+  return { type: keywordOf(tokens[2]).toLowerCase(), name: name?.text ?? '' };
 }

@@ -10,7 +10,7 @@
  *    are refused.
  * 4. A connection whose engine has ended is dropped, and the next request connects to the volume's next
  *    engine. An open transaction is lost as in invariant 2. If the connection had temporary tables or
- *    settings, one request fails.
+ *    settings that are not kept (stream-settings.ts), one request fails.
  */
 import { isTidemarkError, type TidemarkError } from '../../src/base/errors.ts';
 import { ENGINE_ENDED, hasCodeIn } from '../../src/base/retry-codes.ts';
@@ -29,6 +29,9 @@ import { type Consistency, STRONG } from './consistency.ts';
 import { reportError, SessionError, type SessionErrorCode } from './errors.ts';
 import type { SessionLimits } from './limits.ts';
 import { LostTransaction } from './lost-transaction.ts';
+import { ownQuery, type OwnQuery, type Rows } from './own-query.ts';
+import { pragmaText } from './pragma-settings.ts';
+import type { StreamSettings } from './stream-settings.ts';
 import type { Timer } from '../../src/env/env.ts';
 import type { IdleTimers } from './idle-timers.ts';
 import { leavesTransactionOpen, type RequestText } from './transaction-effect.ts';
@@ -36,6 +39,7 @@ import { WriteCounts } from './write-counts.ts';
 
 interface SessionStreamOptions {
   readonly connect: () => Promise<EngineConnection>;
+  readonly settings?: StreamSettings | null;
   readonly limits: SessionLimits;
   readonly timers: IdleTimers;
   /** Called once, when the stream has closed. */
@@ -81,6 +85,10 @@ export class SessionStream {
     this.#options = options;
   }
 
+  get settings(): StreamSettings | null {
+    return this.#options.settings ?? null;
+  }
+
   get isOpen(): boolean {
     return this.#isOpen;
   }
@@ -102,7 +110,7 @@ export class SessionStream {
 
   /** No request, transaction, temporary table or setting would be lost with this stream. */
   get hasNothingToLose(): boolean {
-    const hasState = this.#lostState !== null || this.#connection?.hasState === true;
+    const hasState = this.#lostState !== null || this.#hasStateToLose;
     return !this.#isBusy && !this.#isInTransaction && !hasState;
   }
 
@@ -147,10 +155,34 @@ export class SessionStream {
   }
 
   describe(sql: string): Promise<StatementDescription> {
+    return this.#withConnection(async (connection) => {
+      const description = await connection.describe(sql);
+      this.settings?.noteDescribed(sql);
+      return description;
+    });
+  }
+
+  /** Runs a query of the server's own. */
+  query(sql: string): Promise<Rows> {
+    return this.#withConnection((connection) => this.#queryOn(connection)(sql));
+  }
+
+  async enforcesForeignKeys(): Promise<boolean> {
+    return (await this.query('PRAGMA foreign_keys'))[0]?.[0] === 1n;
+  }
+
+  /** `work` must only read, because it is repeated at the next engine if the stream's settings are kept. */
+  #withConnection<T>(work: (connection: EngineConnection) => Promise<T>): Promise<T> {
     return this.#inOrder(async () => {
       const wasInTransaction = this.#connection?.isAutocommit === false;
+      const mayRepeat = this.settings?.areAllKept === true && !wasInTransaction;
       try {
-        return await (await this.#connected()).describe(sql);
+        return await work(await this.#connected()).catch(async (error: unknown) => {
+          const ended = engineEnd(error);
+          if (ended === null || !mayRepeat) throw error;
+          await this.#dropConnection(ended.code, ended.message);
+          return work(await this.#connected());
+        });
       } catch (error) {
         throw await this.#afterFailure(error, [], wasInTransaction);
       }
@@ -180,6 +212,7 @@ export class SessionStream {
   /** Resets the stream for another user. Call it only outside a transaction. */
   renew(): void {
     this.#counts = new WriteCounts();
+    this.settings?.renew();
     this.#connection?.renew();
   }
 
@@ -236,6 +269,7 @@ export class SessionStream {
 
   async #close(interrupt: boolean): Promise<void> {
     this.#isOpen = false;
+    this.settings?.end();
     this.#idleTimer?.cancel();
     this.#idleTimer = null;
     const waiting = this.#waiting;
@@ -289,12 +323,29 @@ export class SessionStream {
   async #connected(): Promise<EngineConnection> {
     if (this.#connection !== null) return this.#connection;
     const connection = await this.#options.connect();
-    if (!this.#isOpen) {
+    try {
+      for (const setting of this.settings?.kept ?? [])
+        await this.#queryOn(connection)(pragmaText(...setting));
+      if (!this.#isOpen) throw streamClosed();
+    } catch (error) {
       await connection.close();
-      throw streamClosed();
+      throw error;
     }
     this.#connection = connection;
     return connection;
+  }
+
+  #queryOn(connection: EngineConnection): OwnQuery {
+    return (sql, args = []) => ownQuery(connection, sql, args, () => this.#counts.connectionChanged());
+  }
+
+  get #hasStateToLose(): boolean {
+    return this.#connection?.hasState === true && this.settings?.areAllKept !== true;
+  }
+
+  /** A connection with settings does not follow its volume to the next engine by itself. */
+  get #mayReconnect(): boolean {
+    return this.settings?.areAllKept === true && this.hasEnded && !this.#isInTransaction;
   }
 
   async #run(request: BatchRequest): Promise<BatchResult> {
@@ -350,7 +401,12 @@ export class SessionStream {
     if (this.#judge(request) === 'pretend') return null;
     const wasInTransaction = this.#connection?.isAutocommit === false;
     try {
+      if (this.#mayReconnect) await this.#dropConnection('UNAVAILABLE', 'its engine has ended');
       this.#reportLostState();
+      if (this.settings?.concerns(request)) {
+        await this.settings.check(request, !wasInTransaction, this.#queryOn(await this.#connected()));
+        if (!this.#isOpen) throw streamClosed();
+      }
       this.#counts.check(request);
       const result = await call(this.#connection ?? (await this.#connected()), () => {
         this.#counts.connectionChanged();
@@ -403,9 +459,10 @@ export class SessionStream {
   async #dropConnection(code: SessionErrorCode, cause: string): Promise<void> {
     const connection = this.#connection;
     if (connection === null) return;
+    const losesState = this.#hasStateToLose;
     this.#connection = null;
     this.#counts.connectionChanged();
-    if (connection.hasState) {
+    if (losesState) {
       this.#lostState = new SessionError(
         code,
         `the temporary tables and PRAGMA settings of this connection were lost: ${cause}`,

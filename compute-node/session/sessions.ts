@@ -6,6 +6,7 @@ import { SessionError } from './errors.ts';
 import type { SessionLimits } from './limits.ts';
 import type { IdleTimers } from './idle-timers.ts';
 import { SessionStream } from './session-stream.ts';
+import type { LostSettings, StreamSettings } from './stream-settings.ts';
 
 /** The interval between checks for open transactions. */
 const DRAIN_POLL_MS = 5;
@@ -13,6 +14,7 @@ const DRAIN_POLL_MS = 5;
 export class Sessions {
   readonly limits: SessionLimits;
   readonly timers: IdleTimers;
+  readonly lostSettings: LostSettings = new Map();
   readonly #streams = new Set<SessionStream>();
   /**
    * Evicts an idle stream, or returns false if there is none. HttpStreams sets it, because its clients may be
@@ -37,7 +39,7 @@ export class Sessions {
   }
 
   /** Opens a stream. Throws OVERLOADED at `maxStreams` if no stream can be evicted. */
-  open(connect: () => Promise<EngineConnection>): SessionStream {
+  open(connect: () => Promise<EngineConnection>, settings: StreamSettings | null = null): SessionStream {
     if (this.#streams.size >= this.limits.maxStreams && !this.makeRoom()) {
       throw new SessionError(
         'OVERLOADED',
@@ -47,6 +49,7 @@ export class Sessions {
     }
     const stream: SessionStream = new SessionStream({
       connect,
+      settings,
       limits: this.limits,
       timers: this.timers,
       onClosed: () => this.#streams.delete(stream),

@@ -160,10 +160,10 @@ describe('a volume in the process of its user', () => {
     expect(await count()).toBe(2);
   });
 
-  it("keeps one call's PRAGMA from the next call", async () => {
+  it("keeps another client's PRAGMA, and one behind EXPLAIN, from the next call", async () => {
     const db = await opened();
     for (const sql of ['PRAGMA foreign_keys = OFF', 'EXPLAIN PRAGMA foreign_keys = OFF']) {
-      await db.execute(sql);
+      await (sql.startsWith('EXPLAIN') ? db : db.volume('main')).execute(sql);
       expect((await db.execute('SELECT * FROM pragma_foreign_keys')).rows[0]?.[0], sql).toBe(1);
     }
   });

@@ -8,11 +8,21 @@ import { sql } from 'drizzle-orm';
 import { drizzle } from 'drizzle-orm/libsql';
 import Database from 'libsql';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { StatementRun } from '../../cli/shell/many/statement-run.ts';
+import { parseTarget } from '../../client/remote/target.ts';
 import { peerHeaders } from '../../compute-node/peers/peer-key.ts';
 import type { Topology } from '../../compute-node/monitoring/topology.ts';
 import { builtPackage } from '../support/client-target.ts';
 import { postJson } from '../support/hrana-server.ts';
 import { RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';
+import {
+  PRAGMA_SCHEMA,
+  plainOpener,
+  plainOutcome,
+  STATES,
+  STORED,
+  WRITING,
+} from '../support/writing-pragmas.ts';
 
 const [FIRST, SECOND] = ['compute-1', 'compute-2'] as const;
 const SCHEMA = `CREATE TABLE t (id INTEGER PRIMARY KEY, n);
@@ -154,6 +164,61 @@ describe('the rest of a lost transaction', () => {
     db.exec(insert(5));
     expect(await kept(volume)).toEqual([5]);
   });
+
+  it('is refused for a statement that the native client prepared before it', async () => {
+    const volume = await newVolume();
+    const db = new Database(`${cluster.url(SECOND)}/${volume}/`);
+    db.exec('PRAGMA foreign_keys = OFF');
+    const statement = db.prepare('INSERT INTO t (n) SELECT ? + foreign_keys FROM pragma_foreign_keys');
+    db.exec('BEGIN');
+    statement.run(1);
+    await failOver(volume);
+    for (const n of [2, 3]) expect(() => statement.run(n)).toThrow('TRANSACTION_LOST');
+    db.exec('ROLLBACK');
+    statement.run(5);
+    expect(await kept(volume)).toEqual([5]);
+  });
+});
+
+it.each([FIRST, SECOND])(
+  "keeps the native client's PRAGMA foreign_keys through a failover, at %s",
+  async (node) => {
+    const volume = await newVolume();
+    const db = new Database(`${cluster.url(node)}/${volume}/`);
+    const setting = () => db.prepare('PRAGMA foreign_keys').raw().all();
+    db.exec('PRAGMA foreign_keys = OFF');
+    expect(setting()).toEqual([[0]]);
+    await failOver(volume);
+    expect(setting()).toEqual([[0]]);
+  },
+);
+
+it('stores what SQLite stores for the PRAGMAs that write, through a second node and through a pattern', async () => {
+  const volume = 'pragmas-1';
+  await admin(FIRST, 'volumes', { name: volume });
+  const [first, second] = [clientOf(FIRST, volume), clientOf(SECOND, volume)];
+  await first.executeMultiple(PRAGMA_SCHEMA);
+  // A connection with a setting keeps the volume open at the first node.
+  const pin = openWs(`${cluster.url(FIRST).replace('http', 'ws')}/${volume}/`);
+  onTestFinished(() => pin.close());
+  await pin.openStream().run('PRAGMA busy_timeout = 1');
+  const target = parseTarget(cluster.url(SECOND), null);
+  const throughPattern = async (text: string): Promise<void> => {
+    const run = new StatementRun({ target, suffix: '', sql: text, jobs: 1, confirm: async () => true });
+    for await (const [, outcome] of run.outcomes([volume])) if ('error' in outcome) throw outcome.error;
+  };
+  const open = await plainOpener();
+  for (const text of WRITING) {
+    for (const state of Object.values(STATES).slice(0, /optimize/i.test(text) ? 2 : 1)) {
+      const expected = plainOutcome(open(state), [text]);
+      for (const run of [(sql: string) => second.execute(sql), throughPattern]) {
+        await first.executeMultiple(state);
+        const error = await run(text).then(() => null, String);
+        const stored = (await first.execute(STORED)).rows[0]?.[0];
+        expect({ failed: [error !== null], stored }, `${text}: ${error}`).toEqual(expected);
+      }
+    }
+  }
 });
 
 describe.each([FIRST, SECOND])('session state at %s', (node) => {

@@ -10,6 +10,7 @@ import type { ReplicaSource } from '../../embedded-replicas/api.ts';
 import type { SessionStream } from '../../session/session-stream.ts';
 import { connector } from '../../session/volume-sessions.ts';
 import type { Caller } from '../access/caller.ts';
+import { settingsFor } from '../http/client-settings.ts';
 import { noteIfBug, type ServerContext } from '../http/server-context.ts';
 import { BeginReceipts, type Receipt } from './begin-receipts.ts';
 import { LateStatements } from './late-statements.ts';
@@ -62,7 +63,8 @@ export class ClientConnections {
   open(key: string, name: string, caller: Caller): ReplicaConnection {
     const { sessions, resolveVolume } = this.#context;
     const connectOptions = { isNearby: false, grants: caller.grants, client: caller };
-    const stream = sessions.open(connector(resolveVolume, name, connectOptions));
+    const settings = settingsFor(this.#context, name, caller, 'client');
+    const stream = sessions.open(connector(resolveVolume, name, connectOptions), settings);
     // The client may have written on an earlier connection, so `last_insert_rowid()` must not return 0.
     stream.replaceAnother();
     return {

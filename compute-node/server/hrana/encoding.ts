@@ -64,7 +64,8 @@ export interface HttpEncoding<T extends Part> extends ResultEncoding<T> {
   readCursorRequest(body: Buffer): JsonObject;
   answered(response: Reply<T>): T;
   failed(error: ErrorReport): T;
-  pipeline(baton: string | null, results: readonly T[], lsn: Lsn): Body;
+  /** Only JSON carries `baseUrl`, which is for libSQL's native client. */
+  pipeline(baton: string | null, results: readonly T[], lsn: Lsn, baseUrl?: string | null): Body;
   /** Returns the start of a cursor's response, which precedes the entries. */
   cursorHead(baton: string): string | Uint8Array;
   cursorEntries(entries: readonly T[]): Body;

@@ -87,8 +87,8 @@ export const JSON_ENCODING: Encoding<Text> = {
   readCursorRequest: (body) => parseJsonBytes(body),
   answered: (response) => text`{"type":"ok","response":${encodeResponse(response)}}`,
   failed: (error) => `{"type":"error","error":${encodeError(error)}}`,
-  pipeline: (baton, results, lsn) =>
-    text`{"baton":${JSON.stringify(baton)},"base_url":null,"results":[${joined(results, ',')}],"lsn":${lsn}}`,
+  pipeline: (baton, results, lsn, baseUrl = null) =>
+    text`{"baton":${JSON.stringify(baton)},"base_url":${JSON.stringify(baseUrl)},"results":[${joined(results, ',')}],"lsn":${lsn}}`,
   cursorHead: (baton) => `{"baton":${JSON.stringify(baton)},"base_url":null}\n`,
   cursorEntries: (entries) => text`${joined(entries, '\n')}\n`,
 

@@ -14,6 +14,7 @@ import type { HttpEncoding, Part } from '../hrana/encoding.ts';
 import { readBody } from '../hrana/http-body.ts';
 import type { StreamRequest } from '../hrana/stream-request.ts';
 import { consistencyOf } from './consistency.ts';
+import { nativeClientOf } from './native-client.ts';
 import { writeBody } from '../transport/http-reply.ts';
 import { canSendTrailers } from '../transport/http-response.ts';
 import { endQuietly, takeStream } from './take-stream.ts';
@@ -33,7 +34,14 @@ export async function handleCursor<T extends Part>(
   const decode = (sqls: StoredSql): readonly Step[] =>
     decodeBatch(body.batch, { version: 3, sqls, maxConditionDepth: context.limits.maxConditionDepth });
   const decodeFirst = (sqls: StoredSql): StreamRequest => ({ kind: 'batch', steps: decode(sqls) });
-  const taken = await takeStream(context, call, { bytes, baton: body.baton, decodeFirst }, request, response);
+  const native = nativeClientOf(context, request);
+  const taken = await takeStream(
+    context,
+    call,
+    { bytes, baton: body.baton, native, decodeFirst },
+    request,
+    response,
+  );
   if (taken === null) return;
   let steps: readonly Step[];
   try {

@@ -6,7 +6,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import { reportError, SessionError } from '../../session/errors.ts';
-import { lonePragmaRefusal, onlyDisablesForeignKeys } from '../../session/lone-pragma.ts';
 import type { StoredSql } from '../../session/stored-sql.ts';
 import type { DecodeContext } from '../hrana/decode-stmt.ts';
 import type { HttpEncoding, Part, PlainResponse } from '../hrana/encoding.ts';
@@ -24,7 +23,10 @@ import type { HranaVersion } from '../hrana/version.ts';
 import { reply } from '../transport/http-reply.ts';
 import { releaseWhenTaken } from './account.ts';
 import { consistencyOf } from './consistency.ts';
+import { baseUrlOf, nativeClientOf } from './native-client.ts';
 import { noteIfBug, type ServerContext } from './server-context.ts';
+import { onFreshStream } from './stateless.ts';
+import { type PipelineCall, PLAIN_END, planEnd, settingsToKeep } from './stream-end.ts';
 import type { HttpStream } from './streams.ts';
 import { endQuietly, takeStream } from './take-stream.ts';
 import type { VolumeCall } from './volume-call.ts';
@@ -55,7 +57,14 @@ export async function handlePipeline<T extends Part>(
     const first = asObject(asArray(body.requests, 'requests')[0], 'requests[0]');
     return decodeStreamRequest(first.type, first, { version, sqls, maxConditionDepth });
   };
-  const taken = await takeStream(context, call, { bytes, baton: body.baton, decodeFirst }, request, response);
+  const native = nativeClientOf(context, request);
+  const taken = await takeStream(
+    context,
+    call,
+    { bytes, baton: body.baton, native, decodeFirst },
+    request,
+    response,
+  );
   if (taken === null) return;
   // Only this response carries the next baton, so the stream is useless if the client disconnects.
   const onGone = () => {
@@ -67,8 +76,14 @@ export async function handlePipeline<T extends Part>(
     const decode = { version, sqls: taken.sqls, maxConditionDepth };
     const { requests, closes } = decodePipeline(body.requests, decode);
     const scripts = requests.flatMap((entry) => (entry.kind === 'perform' ? scriptsOf(entry.request) : []));
-    const isLonePragma = closes && body.baton == null && onlyDisablesForeignKeys(scripts);
-    const refusal = isLonePragma ? await lonePragmaRefusal(taken.stream, consistency) : null;
+    const pipeline: PipelineCall = {
+      stream: taken.stream,
+      native,
+      hasBaton: body.baton != null,
+      scripts,
+      onFreshStream: (work) => onFreshStream(context, call, response, work),
+    };
+    const { refusal, isPostponed } = closes ? await planEnd(pipeline) : PLAIN_END;
     const results: T[] = [];
     let resultBytes = 0;
     let lsn: Lsn = NO_LSN;
@@ -94,16 +109,18 @@ export async function handlePipeline<T extends Part>(
       resultBytes += result.length;
       account.keep(result.length);
     }
+    const next = native?.origin == null ? null : { ...native, kept: await settingsToKeep(pipeline) };
     let baton: string | null = null;
-    if (closes) {
+    if (closes && (!isPostponed || (await taken.stream.isAutocommit()))) {
       endQuietly(context, taken);
     } else {
       baton = context.httpStreams.baton(taken);
       context.httpStreams.rest(taken);
     }
+    const baseUrl = next && baseUrlOf(request, { ...next, baton: closes ? baton : null });
     if (lsn !== NO_LSN) response.setHeader('tidemark-lsn', lsn);
     releaseWhenTaken(context, response, account);
-    reply(response, 200, encoding.contentType, encoding.pipeline(baton, results, lsn));
+    reply(response, 200, encoding.contentType, encoding.pipeline(baton, results, lsn, baseUrl));
   } catch (error) {
     account.release();
     endQuietly(context, taken);

@@ -31,6 +31,8 @@ export interface ServerContext {
   readonly hasVolume: HasVolume;
   /** Null without a volume domain. */
   readonly volumeHosts: VolumeHosts | null;
+  /** The value of `--advertise-url`, or null if it is not set. */
+  readonly advertiseUrl: string | null;
   readonly requestProxy: RequestProxy;
   readonly resolveVolume: ResolveVolume;
   /** Null if TLS is disabled. */

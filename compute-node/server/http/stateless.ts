@@ -5,7 +5,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { NO_LSN } from '../../../src/log/lsn.ts';
 import { SessionError } from '../../session/errors.ts';
-import { refuseLonePragma } from '../../session/lone-pragma.ts';
+import { refuseLoneCall } from '../../session/lone-pragma.ts';
 import type { SessionStream } from '../../session/session-stream.ts';
 import { StoredSql } from '../../session/stored-sql.ts';
 import { connector } from '../../session/volume-sessions.ts';
@@ -19,6 +19,7 @@ import { text } from '../hrana/long-text.ts';
 import { performStreamRequest, type StreamRequest, scriptsOf } from '../hrana/stream-request.ts';
 import { replyJson } from '../transport/http-reply.ts';
 import { releaseWhenTaken } from './account.ts';
+import { settingsFor } from './client-settings.ts';
 import { consistencyOf } from './consistency.ts';
 import { noteIfBug, type ServerContext } from './server-context.ts';
 import type { VolumeCall } from './volume-call.ts';
@@ -44,7 +45,7 @@ export async function handleV1(
   const account = context.budget.account();
   try {
     const { answer, lsn } = await onFreshStream(context, call, response, async (stream) => {
-      await refuseLonePragma(stream, scriptsOf(requested), consistency);
+      await refuseLoneCall(stream, scriptsOf(requested));
       return performStreamRequest(stream, requested, {
         encoding: JSON_ENCODING,
         consistency,
@@ -80,10 +81,9 @@ export async function handleLegacy(
   });
   try {
     const lsn = await onFreshStream(context, call, response, async (stream) => {
-      await refuseLonePragma(
+      await refuseLoneCall(
         stream,
         statements.map(({ sql }) => sql),
-        consistency,
       );
       const result = await stream.run({
         steps: legacySteps(statements),
@@ -122,6 +122,7 @@ export async function onFreshStream<T>(
       grants: caller.grants,
       client: caller,
     }),
+    settingsFor(context, volume, caller),
   );
   const close = () => {
     stream.close().catch((error: unknown) => noteIfBug(context, error, 'closing a stream'));

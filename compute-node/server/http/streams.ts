@@ -12,6 +12,7 @@ import type { Timer } from '../../../src/env/env.ts';
 import type { Sessions } from '../../session/sessions.ts';
 import type { SessionStream } from '../../session/session-stream.ts';
 import { StoredSql } from '../../session/stored-sql.ts';
+import type { StreamSettings } from '../../session/stream-settings.ts';
 import { type BatonClaim, Batons, invalidBaton } from './baton.ts';
 import {
   addBounded,
@@ -83,8 +84,13 @@ export class HttpStreams {
   }
 
   /** Opens a new stream, in the taken state. */
-  open(volume: string, subject: string, connect: () => Promise<EngineConnection>): HttpStream {
-    const stream = this.#sessions.open(connect);
+  open(
+    volume: string,
+    subject: string,
+    connect: () => Promise<EngineConnection>,
+    settings: StreamSettings | null = null,
+  ): HttpStream {
+    const stream = this.#sessions.open(connect, settings);
     const id = randomBytes(8).readBigUInt64BE();
     const entry: KeptStream = {
       id,

@@ -11,6 +11,8 @@ import { connector } from '../../session/volume-sessions.ts';
 import { passToLabel } from './at-label.ts';
 import type { BatonClaim } from './baton.ts';
 import type { Replacement, StreamLoss } from './baton-recovery.ts';
+import { settingsFor } from './client-settings.ts';
+import type { NativeClient } from './native-client.ts';
 import { asString } from '../hrana/json-read.ts';
 import type { StreamRequest } from '../hrana/stream-request.ts';
 import type { HttpStream } from './streams.ts';
@@ -25,6 +27,7 @@ interface StreamRequestBody {
   /** The decompressed body, which is sent on if the request is proxied. */
   readonly bytes: Uint8Array;
   readonly baton: unknown;
+  readonly native: NativeClient | null;
   /** Decodes the first request for a stream with this stored SQL. Returns null if it needs no database. */
   decodeFirst(sqls: StoredSql): StreamRequest | null;
 }
@@ -39,7 +42,8 @@ export async function takeStream(
 ): Promise<HttpStream | null> {
   const { httpStreams } = context;
   const { volume, caller, place } = call;
-  const { bytes, baton } = body;
+  const { bytes, native } = body;
+  const baton = body.baton ?? native?.baton;
   if (!httpStreams.isReady) await awaitStart(context, baton == null ? 0 : START_TIMEOUT_MS);
   const claim = baton == null ? null : httpStreams.claim(asString(baton, 'baton'), caller.subject);
   let replacement: Replacement | null = null;
@@ -67,7 +71,9 @@ export async function takeStream(
     grants: caller.grants,
     client: caller,
   });
-  const taken = httpStreams.open(volume, caller.subject, connect);
+  const lifetime = native === null ? 'stream' : native.origin === null ? 'unknown' : 'client';
+  const settings = settingsFor(context, volume, caller, lifetime, native?.kept);
+  const taken = httpStreams.open(volume, caller.subject, connect, settings);
   if (replacement !== null) taken.stream.replaceAnother(replacement);
   try {
     await taken.stream.open();

@@ -24,7 +24,12 @@ const MAX_SILENCE_MS = 60_000;
 /** These errors mean that the other side closed the connection. */
 const ENDED = new Set(['ECONNRESET', 'EPIPE']);
 /** The request headers that are proxied. Those about the connection, route or client identity are not. */
-const PASSED_HEADERS = ['content-type', 'x-session-token', ...CONSISTENCY_WORDS] as const;
+const PASSED_HEADERS = [
+  'content-type',
+  'x-session-token',
+  'x-libsql-client-version',
+  ...CONSISTENCY_WORDS,
+] as const;
 /** These are also proxied if the body is streamed. */
 const BODY_HEADERS = ['content-length', 'content-encoding'] as const;
 /** The response headers that are not copied to the client. */

@@ -13,6 +13,7 @@
  *    connection's volume, and none on others. The response confirms it, because older releases ignore it.
  */
 import type { Socket } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { WebSocket } from 'ws';
 import { ROUTES } from '../../../src/access/needs.ts';
 import { isRole, narrowGrants, ROLES, type Role } from '../../../src/access/roles.ts';
@@ -23,7 +24,7 @@ import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { EngineConnection } from '../../engine/api.ts';
 import { type Consistency, parseConsistency } from '../../session/consistency.ts';
 import { reportError, SessionError } from '../../session/errors.ts';
-import { lonePragmaRefusal, onlyDisablesForeignKeys } from '../../session/lone-pragma.ts';
+import { loneCallOf, loneCallRefusal } from '../../session/lone-pragma.ts';
 import type { SessionStream } from '../../session/session-stream.ts';
 import { StoredSql } from '../../session/stored-sql.ts';
 import { connector } from '../../session/volume-sessions.ts';
@@ -41,6 +42,7 @@ import {
   scriptsOf,
 } from '../hrana/stream-request.ts';
 import { type HranaVersion, requireVersion } from '../hrana/version.ts';
+import { settingsFor } from '../http/client-settings.ts';
 import { noteIfBug, type ServerContext } from '../http/server-context.ts';
 import { WsCursor } from './cursor.ts';
 import { WsFlow } from './flow.ts';
@@ -54,6 +56,8 @@ const MAX_TIMER_MS = 24 * 3_600_000;
 const MAX_FRAME_BYTES = 1024 * 1024;
 /** The close code of a server that is overloaded, or cannot check a token now. */
 const TRY_AGAIN_LATER = 1013;
+/** How long a lone PRAGMA waits for a close_stream that the client has sent with it, in another packet. */
+const CLOSE_DELAY_MS = 100;
 /** Longest close reason the protocol allows, in bytes. */
 const MAX_CLOSE_REASON_BYTES = 123;
 
@@ -395,8 +399,8 @@ export class WsConnection<T extends Part> {
     const entry = this.#openedStream(id);
     const { stream } = entry;
     entry.requests += 1;
-    const isSuspect = entry.requests === 1 && onlyDisablesForeignKeys(scriptsOf(decoded));
-    const checking = isSuspect ? lonePragmaRefusal(stream, this.#currentConsistency()) : null;
+    const lone = entry.requests === 1 ? loneCallOf(scriptsOf(decoded)) : null;
+    const checking = lone === null ? null : loneCallRefusal(stream, lone);
     const performing = performStreamRequest(stream, decoded, {
       encoding: this.#encoding,
       consistency: this.#currentConsistency(),
@@ -408,8 +412,12 @@ export class WsConnection<T extends Part> {
     if (checking === null) return performing;
     // A client that uses a stream for only one call closes it without waiting for the response.
     const [refusal, performed] = await Promise.all([checking, performing]);
-    if (refusal !== null && entry.requests === 1 && this.#streams.get(id) !== entry) throw refusal;
-    return performed;
+    if (refusal === null) return performed;
+    const mayCloseAtOnce = decoded.kind !== 'batch' && entry.requests === 1 && !stream.hasLiveTransaction;
+    if (mayCloseAtOnce && this.#streams.get(id) === entry) await sleep(CLOSE_DELAY_MS);
+    if (entry.requests > 1 || this.#streams.get(id) === entry) return performed;
+    stream.settings?.dismiss();
+    throw refusal;
   }
 
   /** The `session` level spans the whole connection: it includes what any of its streams has seen. */
@@ -426,7 +434,8 @@ export class WsConnection<T extends Part> {
     if (this.#streams.has(id)) throw new ProtocolError(`stream_id ${id} is already in use`);
     // The id stays reserved until close_stream, even if opening fails.
     this.#streams.set(id, null);
-    const stream = this.#context.sessions.open(this.#connect);
+    const settings = this.#client && settingsFor(this.#context, this.#options.volume, this.#client);
+    const stream = this.#context.sessions.open(this.#connect, settings);
     this.#streams.set(id, { stream, cursorId: null, requests: 0 });
     await stream.open();
     return done('open_stream');

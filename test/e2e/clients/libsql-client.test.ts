@@ -252,27 +252,31 @@ describe.each([
     expect(await client.batch([], 'read')).toEqual([]);
   });
 
-  it('refuses a lone PRAGMA foreign_keys = OFF whose loss would delete rows', async () => {
-    await client.executeMultiple(`create table team (id integer primary key); insert into team values (1);
+  // The in-process client keeps such a PRAGMA: see connection-settings.test.ts.
+  it.skipIf(protocol === 'open')(
+    'refuses a lone PRAGMA foreign_keys = OFF whose loss would delete rows',
+    async () => {
+      await client.executeMultiple(`create table team (id integer primary key); insert into team values (1);
       create table member (team references team on delete cascade); insert into member values (1)`);
-    const refusal = /would end with this call.*'member'/;
-    for (const sql of ['PRAGMA foreign_keys = OFF', "/* a */ pragma main.Foreign_Keys('no');"])
-      await expect(client.execute(sql)).rejects.toThrow(refusal);
-    await expect(
-      client.executeMultiple('PRAGMA defer_foreign_keys=ON; PRAGMA foreign_keys=0'),
-    ).rejects.toThrow(refusal);
-    for (const sql of ['PRAGMA foreign_keys = ON', 'PRAGMA foreign_keys', 'PRAGMA busy_timeout = 0'])
-      await client.execute(sql);
-    await client.migrate(['delete from team']);
-    await client.executeMultiple('PRAGMA foreign_keys = OFF; drop table team');
-    expect((await client.execute('select * from member')).rows).toHaveLength(1);
-    await client.execute('drop table member');
-  });
+      const refusal = /would end with this call.*'member'/;
+      for (const sql of ['PRAGMA foreign_keys = OFF', "/* a */ pragma main.Foreign_Keys('no');"])
+        await expect(client.execute(sql)).rejects.toThrow(refusal);
+      await expect(
+        client.executeMultiple('PRAGMA defer_foreign_keys=ON; PRAGMA foreign_keys=0'),
+      ).rejects.toThrow(refusal);
+      for (const sql of ['PRAGMA foreign_keys = ON', 'PRAGMA foreign_keys', 'PRAGMA busy_timeout = 0'])
+        await client.execute(sql);
+      await client.migrate(['delete from team']);
+      await client.executeMultiple('PRAGMA foreign_keys = OFF; drop table team');
+      expect((await client.execute('select * from member')).rows).toHaveLength(1);
+      await client.execute('drop table member');
+    },
+  );
 
   it('carries no state from one call to the next', async () => {
     await client.execute('begin immediate');
     await client.execute('create temp table only_there (a)').catch(() => {});
-    await client.execute('pragma foreign_keys = off');
+    await client.executeMultiple('pragma foreign_keys = off; select 1');
     const { rows } = await client.execute(`select count(*) as n from ${table} where 0`);
     expect(rows[0]!.n).toBe(0);
     await expect(client.execute('select * from only_there')).rejects.toThrow(/no such table/);

@@ -1,0 +1,91 @@
+/**
+ * Gives libSQL's native client the one connection that its program expects. The client closes its stream after every
+ * write outside a transaction, and even inside one if the statement was prepared before it. Only the `base_url` of a
+ * response outlasts that, so this URL holds the client's `PRAGMA foreign_keys` and the baton of its open transaction.
+ * The client refuses other lasting settings itself.
+ *
+ * Invariants
+ * 1. The state travels with the client, so it reaches no other client, and outlives any compute node.
+ * 2. A `base_url` is the address that the client already uses. Behind a proxy, that address is unknown, and a guess
+ *    could send the token elsewhere or unencrypted. A request that would need one is refused there.
+ */
+import type { IncomingMessage } from 'node:http';
+import { TLSSocket } from 'node:tls';
+import { endsTransaction, isOpenAfter } from '../../engine/sql/transaction-statement.ts';
+import { SessionError } from '../../session/errors.ts';
+import { NO_SETTINGS, type Settings } from '../../session/pragma-settings.ts';
+import { queryOf } from '../transport/request-target.ts';
+import type { ServerContext } from './server-context.ts';
+
+const VERSION_HEADER = 'x-libsql-client-version';
+/** The client sends exactly these headers, in this order and case. A proxy adds to them or rewrites them. */
+const OWN_HEADERS = /^authorization x-libsql-client-version (?:x-namespace )?host content-length$/;
+/** Not all versions before 0.9 accept a query in `base_url`. */
+const OLD_VERSION = /^libsql-remote-0\.[0-8]\./;
+const ORIGIN = 'tidemark-origin';
+const FOREIGN_KEYS = 'tidemark-foreign-keys';
+const BATON = 'tidemark-baton';
+
+export interface NativeClient {
+  /** The scheme, host and port that the client uses, or null if they are unknown (invariant 2). */
+  readonly origin: string | null;
+  readonly kept: Settings;
+  /** The baton of the transaction that the client has closed by mistake. */
+  readonly baton: string | null;
+}
+
+/** Returns null for any other client. */
+export function nativeClientOf(context: ServerContext, request: IncomingMessage): NativeClient | null {
+  const version = request.headers[VERSION_HEADER];
+  if (typeof version !== 'string' || !version.startsWith('libsql-remote-')) return null;
+  const query = queryOf(request.url ?? '');
+  const foreignKeys = query.get(FOREIGN_KEYS);
+  return {
+    // The URL repeats its origin, for the compute nodes to which a request is proxied.
+    origin: query.get(ORIGIN) ?? (OLD_VERSION.test(version) ? null : originOf(context, request)),
+    kept: foreignKeys === null ? NO_SETTINGS : new Map([['foreign_keys', foreignKeys === 'on']]),
+    baton: query.get(BATON),
+  };
+}
+
+/** Returns the `base_url` that gives the client this state, or null if it has no state and had none. */
+export function baseUrlOf(
+  { url = '' }: IncomingMessage,
+  { origin, kept, baton }: NativeClient,
+): string | null {
+  const query = queryOf(url);
+  const hasState = kept.size > 0 || baton !== null;
+  if (origin === null || !(hasState || query.has(ORIGIN))) return null;
+  for (const name of [FOREIGN_KEYS, BATON]) query.delete(name);
+  query.set(ORIGIN, origin);
+  if (kept.has('foreign_keys')) query.set(FOREIGN_KEYS, kept.get('foreign_keys') ? 'on' : 'off');
+  if (baton !== null) query.set(BATON, baton);
+  return `${origin}${url.replace(/\/v\d\/pipeline(?:\?.*)?$/s, '')}?${query}`;
+}
+
+/** Returns true if the program expects an open transaction after the statements. */
+export function staysInTransaction(statements: readonly string[], isAutocommit: boolean): boolean {
+  return isAutocommit ? isOpenAfter(statements) : statements.length > 0 && !statements.some(endsTransaction);
+}
+
+export function closesTransaction(): SessionError {
+  return new SessionError(
+    'BAD_REQUEST',
+    'the client would close its connection after this statement, which would roll back the open transaction',
+    'start the transaction with BEGIN, and prepare its statements after that',
+  );
+}
+
+function originOf(
+  { auth, advertiseUrl }: ServerContext,
+  { rawHeaders, headers, socket }: IncomingMessage,
+): string | null {
+  if (!OWN_HEADERS.test(rawHeaders.filter((_, i) => i % 2 === 0).join(' '))) return null;
+  if (socket instanceof TLSSocket) return `https://${headers.host}`;
+  const origin = `http://${headers.host}`;
+  if (advertiseUrl !== null && origin === new URL(advertiseUrl).origin) return origin;
+  // A TCP load balancer can end TLS unseen. It has another port, or at least another address.
+  const [, name, port] = /^\[?(.*?)\]?:(\d+)$/.exec(headers.host ?? '') ?? [];
+  const isOwnAddress = name === 'localhost' || name === socket.localAddress?.replace(/^::ffff:/, '');
+  return Number(port) === socket.localPort && (isOwnAddress || !auth.isRequired) ? origin : null;
+}

@@ -1,0 +1,42 @@
+/** MikroORM with the native `libsql` package rebuilds a parent table, here and in a file. */
+import { execFile } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { expect, it, onTestFinished } from 'vitest';
+import { startBalancer } from '../support/balancer.ts';
+import { startEngineServer } from '../support/engine-server.ts';
+
+const isInstalled = existsSync(new URL('node_modules/@mikro-orm/libsql', import.meta.url));
+const MISSING = 'MikroORM is not installed: run `npm ci --prefix test/frameworks`.';
+if (!isInstalled && process.env.CI !== undefined) throw new Error(MISSING);
+if (!isInstalled) console.warn(`Skipping MikroORM. ${MISSING}`);
+/** MikroORM needs Node.js 22. */
+const canRun = isInstalled && Number.parseInt(process.versions.node, 10) >= 22;
+
+it.runIf(canRun)("gives MikroORM's schema update a file's rows, or behind a proxy an error", async () => {
+  const cwd = await mkdtemp(join(tmpdir(), 'tidemark-mikro-orm-'));
+  const server = await startEngineServer();
+  const proxy = await startBalancer([server.url]);
+  onTestFinished(async () => {
+    await proxy.close();
+    await server.close();
+    await rm(cwd, { recursive: true });
+  });
+  const program = join(import.meta.dirname, 'mikro-orm-program.mjs');
+  const { stdout } = await promisify(execFile)(
+    process.execPath,
+    [program, 'file.db', server.url, proxy.url],
+    { cwd },
+  );
+  const [file, direct, proxied] = JSON.parse(stdout);
+  expect(file).toMatchObject({ error: null, books: { length: 3 }, afterDelete: { length: 2 } });
+  expect(file.columns).toContainEqual({ name: 'name', notnull: 0 });
+  expect(direct).toEqual(file);
+  expect(proxied).toMatchObject({
+    error: expect.stringContaining('would end with this call'),
+    books: file.books,
+  });
+});

@@ -1,0 +1,246 @@
+/** A program that changes a setting of its connection gets the result that it gets on a file, or an error before any harm. */
+import { request } from 'node:http';
+import { json } from 'node:stream/consumers';
+import { type Client, createClient } from '@libsql/client';
+import { afterAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { InProcessClient } from '../../client/client.ts';
+import { HranaSqlClient } from '../../client/remote/hrana-client.ts';
+import { parseTarget } from '../../client/remote/target.ts';
+import { startBalancer } from '../support/balancer.ts';
+import { startEngineServer } from '../support/engine-server.ts';
+import { startTestServer } from '../support/hrana-server.ts';
+import { type RemoteObject, startReplicaProcess } from '../support/replica-process.ts';
+
+const server = await startEngineServer();
+const proxy = await startBalancer([server.url]);
+const natives = startReplicaProcess();
+const observer = createClient({ url: server.url });
+
+const [OFF, ON] = ['PRAGMA foreign_keys = OFF', 'PRAGMA foreign_keys = ON'];
+const EMPTY = ['book', 'author', 'copy'].map((table) => `DROP TABLE IF EXISTS ${table};`).join('');
+const SCHEMA = `CREATE TABLE author (id INTEGER PRIMARY KEY, name); CREATE TABLE book (author REFERENCES author ON DELETE CASCADE);
+  INSERT INTO author VALUES (1, 'a'), (2, 'b'); INSERT INTO book VALUES (1), (2)`;
+const COPY = 'CREATE TABLE copy (id INTEGER PRIMARY KEY, name)';
+const SWAP = [
+  'INSERT INTO copy SELECT * FROM author',
+  'DROP TABLE author',
+  'ALTER TABLE copy RENAME TO author',
+];
+const DELETE = 'DELETE FROM author WHERE id = 1';
+const ROWS = "SELECT (SELECT total(id) FROM author) || ' ' || (SELECT total(author) FROM book)";
+const UNTOUCHED = '3.0 3.0';
+
+const rowsOf = async (client: Pick<Client, 'execute'> = observer) =>
+  (await client.execute(ROWS)).rows[0]?.[0];
+const enforce = (foreignKeys: boolean): void =>
+  server.engine.applySettings({ foreignKeys, concurrentTransactions: false, maxBytes: null });
+
+beforeEach(async () => {
+  enforce(true);
+  server.sessions.lostSettings.clear();
+  await observer.executeMultiple(EMPTY + SCHEMA);
+});
+
+afterAll(async () => {
+  await natives.stop();
+  await proxy.close();
+  await server.close();
+});
+
+describe('the native client', () => {
+  const open = (url = server.url) => natives.clients.make('database', url);
+  const run = async (db: RemoteObject, ...statements: string[]): Promise<void> => {
+    for (const sql of statements) await (await db.make('prepare', sql)).call('run');
+  };
+  const exec = (db: RemoteObject, sql: string) => db.make('exec', sql);
+  const preparedBefore = (end: string) => async (db: RemoteObject) => {
+    const insert = await db.make('prepare', 'INSERT INTO author (id) VALUES (?)');
+    await exec(db, 'BEGIN');
+    try {
+      for (const id of [10, 20]) await insert.call('run', id);
+    } finally {
+      await exec(db, end);
+    }
+  };
+  const PROGRAMS: Record<string, (db: RemoteObject) => Promise<unknown>> = {
+    'a rebuild in a transaction': (db) => run(db, OFF, 'BEGIN', COPY, ...SWAP, 'COMMIT'),
+    'a rebuild after pragma()': (db) =>
+      db.call('pragma', 'foreign_keys = OFF').then(() => run(db, COPY, ...SWAP)),
+    'a rebuild in two scripts': (db) => exec(db, `${OFF}; ${COPY}`).then(() => exec(db, SWAP.join(';'))),
+    'deletions with foreign keys off and on': (db) => run(db, OFF, DELETE, ON, 'DELETE FROM author'),
+    'a savepoint outside a transaction': (db) => run(db, 'SAVEPOINT s', DELETE, 'ROLLBACK TO s', 'RELEASE s'),
+    'a statement prepared before BEGIN, and COMMIT': preparedBefore('COMMIT'),
+    'a statement prepared before BEGIN, and ROLLBACK': preparedBefore('ROLLBACK'),
+  };
+
+  it.each(Object.entries(PROGRAMS))(
+    "gets an error behind a proxy, and otherwise a file's rows: %s",
+    async (_, program) => {
+      await expect(program(await open(proxy.url))).rejects.toThrow('BAD_REQUEST');
+      expect(await rowsOf()).toBe(UNTOUCHED);
+      await observer.executeMultiple(EMPTY + SCHEMA);
+      const file = await open(':memory:');
+      await exec(file, SCHEMA);
+      for (const db of [file, await open()]) await program(db);
+      const [row] = await (await file.make('prepare', ROWS)).call('all');
+      expect([await rowsOf()]).toEqual(Object.values(row));
+    },
+  );
+
+  it('rebuilds behind a proxy with pragma() and one transaction', async () => {
+    const db = await open(proxy.url);
+    await db.call('pragma', 'foreign_keys = OFF');
+    await run(db, 'BEGIN', COPY, ...SWAP, 'COMMIT', ON);
+    expect(await rowsOf()).toBe(UNTOUCHED);
+  });
+
+  it.each([true, false])("keeps its setting from other clients, if the volume's is %s", async (isOn) => {
+    enforce(isOn);
+    const db = await open();
+    await run(db, isOn ? OFF : ON);
+    await run(await open(), DELETE);
+    await run(db, 'DELETE FROM author');
+    expect(await rowsOf()).toBe(isOn ? '0.0 2.0' : '0.0 1.0');
+  });
+
+  it('keeps what a script has set before it failed, also when its stream expires', async () => {
+    const db = await open();
+    await expect(exec(db, `${OFF}; DELETE FROM nowhere; ${ON}`)).rejects.toThrow('no such table');
+    const statement = await db.make('prepare', DELETE);
+    while (server.sessions.makeRoom());
+    await statement.call('run');
+    expect(await rowsOf()).toBe('2.0 3.0');
+  });
+
+  it('cannot finish the rebuild of a client that it has replaced, until that one has ended it', async () => {
+    const [first, second] = [await open(), await open()];
+    await run(first, OFF, COPY);
+    await expect(run(second, ON, ...SWAP)).rejects.toThrow("rows of 'book'");
+    expect(await rowsOf()).toBe(UNTOUCHED);
+    await run(first, ON);
+    await run(second, 'DROP TABLE author');
+  });
+
+  it('gets no address that could expose its token', async () => {
+    const secured = await startTestServer({
+      engine: server.engine,
+      token: 'secret',
+      advertiseUrl: 'http://node.test:1',
+    });
+    onTestFinished(() => secured.close());
+    const body = JSON.stringify({ requests: [{ type: 'sequence', sql: OFF }, { type: 'close' }] });
+    const isGiven = async (host: string): Promise<boolean> => {
+      const headers = {
+        authorization: 'Bearer secret',
+        'x-libsql-client-version': 'libsql-remote-0.9.30',
+        host,
+        'content-length': body.length,
+      };
+      const sent = request(`${secured.url}/v3/pipeline`, { method: 'POST', headers });
+      sent.removeHeader('connection');
+      const reply = await new Promise((resolve) =>
+        sent.end(body).on('response', (response) => resolve(json(response))),
+      );
+      return (reply as { base_url: string | null }).base_url?.startsWith(`http://${host}?`) ?? false;
+    };
+    const { host, port } = new URL(secured.url);
+    const hosts = [host, 'node.test:1', `balancer.test:${port}`, '127.0.0.1', '127.0.0.1:1'];
+    expect(await Promise.all(hosts.map(isGiven))).toEqual([true, true, false, false, false]);
+  });
+});
+
+describe.each(['http', 'ws', 'in-process'])('a client with a connection for each call: %s', (kind) => {
+  const open = (): Client => {
+    const unused = () => Promise.reject(new Error('unused'));
+    const node = Promise.resolve({
+      sessions: server.sessions,
+      resolveVolume: async (name: string) => ({
+        name,
+        connect: () => server.engine.connect({ readonly: false }),
+      }),
+      changes: { open: unused },
+      createVolume: unused,
+      close: unused,
+    });
+    const settings = { volume: 'main', intMode: 'number', concurrency: 4, level: 'strong' } as const;
+    const client =
+      kind === 'in-process'
+        ? new InProcessClient({ settings, node, reopen: null })
+        : createClient({ url: server.url.replace('http', kind) });
+    onTestFinished(() => client.close());
+    return client;
+  };
+  const run = async (client: Client, calls: readonly string[]): Promise<void> => {
+    for (const sql of calls) await client.executeMultiple(sql);
+  };
+  const expectFileRows = async (calls: readonly string[]): Promise<void> => {
+    const file = createClient({ url: ':memory:' });
+    const error = await run(file, [SCHEMA, ...calls]).catch(({ code }) => code);
+    expect(await run(open(), calls).catch(({ code }) => code)).toBe(error);
+    expect(await rowsOf()).toBe(await rowsOf(file));
+    file.close();
+  };
+  const expectRefusal = async (calls: readonly string[]): Promise<void> => {
+    await expect(run(open(), calls)).rejects.toMatchObject({ code: 'BAD_REQUEST' });
+    expect(await rowsOf()).toBe(UNTOUCHED);
+  };
+  const expectKeptOrRefused = kind === 'in-process' ? expectFileRows : expectRefusal;
+  const TRIGGER = 'TRIGGER gone AFTER DELETE ON author BEGIN INSERT INTO book VALUES (2); END';
+
+  it.each([
+    [OFF, DELETE, ON, 'DELETE FROM author'],
+    [EMPTY, OFF, SCHEMA, COPY, ...SWAP],
+    ['PRAGMA query_only = ON', DELETE],
+    ['PRAGMA case_sensitive_like = ON', "DELETE FROM author WHERE name LIKE 'A'"],
+    [`CREATE ${TRIGGER}`, 'PRAGMA recursive_triggers = ON', "REPLACE INTO author VALUES (1, 'c')"],
+    [
+      'PRAGMA legacy_alter_table = ON',
+      'ALTER TABLE author RENAME TO copy',
+      'ALTER TABLE copy RENAME TO author',
+    ],
+  ])('keeps a lone setting, or refuses: %s; %s', (...calls) => expectKeptOrRefused(calls));
+
+  it('does so for foreign keys on a volume that does not enforce them, except after a migration', async () => {
+    enforce(false);
+    await open().migrate([]);
+    await run(open(), [OFF, COPY, ...SWAP, ON]);
+    await expectKeptOrRefused([ON, DELETE]);
+  });
+
+  it.each([
+    [`${OFF}; ${COPY}`, ...SWAP],
+    [`${OFF}; SELECT 1`, 'ALTER TABLE author RENAME TO copy; DROP TABLE IF EXISTS main."Copy"'],
+    [`CREATE TEMP ${TRIGGER}`, DELETE],
+    ['CREATE TEMP TABLE IF NOT EXISTS Author (id)', DELETE],
+  ])('refuses what would do harm without an earlier call: %s', (...calls) => expectRefusal(calls));
+
+  it.each([
+    [ON, 'PRAGMA journal_mode = WAL', 'PRAGMA recursive_triggers = ON', 'PRAGMA query_only = OFF', DELETE],
+    [COPY, ...SWAP],
+    [`${OFF}; ${COPY}`, [OFF, ...SWAP].join(';')],
+    [`${OFF}; ${COPY}`, [ON, ...SWAP].join(';')],
+    [`${OFF}; ${COPY}; ${ON}`, ...SWAP],
+    [`${OFF}; DELETE FROM book`, COPY, ...SWAP],
+    [`${OFF}; SELECT 1`, `DROP TABLE author; DROP TABLE book; ${SCHEMA}`],
+    [`BEGIN; ${OFF}; COMMIT`, DELETE],
+    ['CREATE TEMP TABLE scratch (a)', DELETE],
+  ])("gets a file's rows: %s; %s", (...calls) => expectFileRows(calls));
+
+  it("keeps a client's settings from another", async () => {
+    const client = open();
+    await Promise.allSettled([OFF, 'PRAGMA query_only = ON'].map((sql) => client.execute(sql)));
+    await expectFileRows([COPY, ...SWAP]);
+  });
+});
+
+it("gives the shell's next connection the settings of the one that it has lost", async () => {
+  const client = await HranaSqlClient.open(parseTarget(server.url, null), { keepsSettings: true });
+  for (const batch of [[OFF, 'BEGIN', ON, 'COMMIT', 'SELECT * FROM nowhere', ON], [DELETE]]) {
+    await client.run(
+      batch.map((sql) => ({ sql })),
+      () => undefined,
+    );
+    client.close();
+  }
+  expect(await rowsOf()).toBe('2.0 3.0');
+});
