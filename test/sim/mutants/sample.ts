@@ -6,7 +6,11 @@ import { type ArenaName, type Mutant, runsSources } from './mutant.ts';
 
 /** These arenas race real threads or timers, so a busy machine could change a verdict. */
 const IN_REAL_TIME: ReadonlySet<ArenaName> = new Set(['moves', 'leveldb', 'region-cases']);
-/** The assumed cost of a mutant that has no stored catch. */
+/** A search of these arenas can take many minutes, so their mutants are sampled only with a stored cost. */
+const WHOLE_CLUSTERS: ReadonlySet<ArenaName> = new Set(['cluster', 'regions', 'deployments']);
+/** Every sample checks that the simulator notices a write that is not durable. */
+const ALWAYS = 'ack-before-sync';
+/** The assumed cost of any other mutant that has no stored catch. */
 const UNKNOWN_COST_S = 15;
 /** A mutant may take this fraction of the budget. One that is rarely reached would leave no time for others. */
 const MAX_SHARE = 1 / 3;
@@ -20,9 +24,10 @@ export function sampleOf(
 ): readonly Mutant[] {
   const ranked = mutants
     .filter(isRepeatable)
+    .filter(({ name, arena }) => name === ALWAYS || catches.has(name) || !WHOLE_CLUSTERS.has(arena))
     .map((mutant) => ({
       mutant,
-      group: isChanged(mutant) ? 0 : 1,
+      group: mutant.name === ALWAYS ? 0 : isChanged(mutant) ? 1 : 2,
       lot: createHash('sha256').update(`${sampleSeed()} ${mutant.name}`).digest().readUInt32BE(),
     }))
     .sort((a, b) => a.group - b.group || a.lot - b.lot);
