@@ -9,7 +9,7 @@ import { ChangesetApplier } from './apply-changeset.ts';
 import { ChangeCounts } from './change-counts.ts';
 
 export interface CoreCallbacks {
-  onAuthorize(handle: number, action: number, first: Pointer, second: Pointer): number;
+  onAuthorize(handle: number, action: number, first: Pointer, second: Pointer, schema: Pointer): number;
   onProgress(handle: number): number;
   onBug(error: unknown): void;
   openTemp(): TempFile;
@@ -36,7 +36,8 @@ export class LibraryBindings {
     );
     this.authorizerCallback = lib.callback(
       'i(pipppp)',
-      (id: number, action: number, a: Pointer, b: Pointer) => this.current.onAuthorize(id, action, a, b),
+      (id: number, action: number, a: Pointer, b: Pointer, schema: Pointer) =>
+        this.current.onAuthorize(id, action, a, b, schema),
     );
     this.progressCallback = lib.callback('i(p)', (id: number) => this.current.onProgress(id));
     this.changesets = new ChangesetApplier(lib);

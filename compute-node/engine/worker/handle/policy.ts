@@ -41,29 +41,33 @@ const DENIED_PRAGMAS: ReadonlySet<string> = new Set([
   'soft_heap_limit',
 ]);
 
-/** The PRAGMAs that leave no state in the connection, even with an argument. */
-const TRACELESS_PRAGMAS: ReadonlySet<string> = new Set([
-  'application_id',
+/** The settings that the engine fixes or follows itself. After `temp.`, they go to SQLite instead. */
+const ENGINE_PRAGMAS: ReadonlySet<string> = new Set([
   'auto_vacuum',
   'busy_timeout',
   'cache_size',
   'cache_spill',
   'default_cache_size',
+  'foreign_keys',
+  'journal_mode',
+  'locking_mode',
+  'mmap_size',
+  'page_size',
+  'synchronous',
+]);
+
+/** The PRAGMAs that leave no state in the connection, even with an argument. */
+const TRACELESS_PRAGMAS: ReadonlySet<string> = new Set([
+  'application_id',
   'foreign_key_check',
   'foreign_key_list',
-  'foreign_keys',
   'incremental_vacuum',
   'index_info',
   'index_list',
   'index_xinfo',
   'integrity_check',
-  'journal_mode',
-  'locking_mode',
-  'mmap_size',
   'optimize',
-  'page_size',
   'quick_check',
-  'synchronous',
   'table_info',
   'table_list',
   'table_xinfo',
@@ -130,7 +134,11 @@ export function authorize(
   action: number,
   first: string | null,
   second: string | null,
-  { isVacuuming, role }: { readonly isVacuuming: boolean; readonly role: SqlRole },
+  {
+    isVacuuming,
+    role,
+    isOnTemp,
+  }: { readonly isVacuuming: boolean; readonly role: SqlRole; readonly isOnTemp?: boolean },
 ): Verdict {
   switch (action) {
     case ACTION.attach:
@@ -155,6 +163,7 @@ export function authorize(
       }
       if (second === null) return ALLOWED;
       if (DENIED_PRAGMAS.has(name)) return { kind: 'denied', reason: `PRAGMA ${name} is not available` };
+      if (ENGINE_PRAGMAS.has(name)) return isOnTemp ? LEAVES_TRACE : ALLOWED;
       return TRACELESS_PRAGMAS.has(name) ? ALLOWED : LEAVES_TRACE;
     }
     default: {

@@ -106,3 +106,30 @@ it('lets PRAGMA optimize wait for the writer lock only if it has a table to anal
   h.finish(run);
   expect(h.rows(client, "SELECT stat FROM sqlite_stat1 WHERE idx = 'by_b'")).toEqual([['2 1']]);
 });
+
+it.each(['PRAGMA ', 'PRAGMA "Temp".'])(
+  'keeps every setting made with %s from the next client',
+  async (head) => {
+    const h = await CoreHarness.create();
+    const asNewClient = (...statements: string[]) => {
+      const client = h.connect();
+      const results = statements.map((sql) => h.run(client, sql).map(({ rows, error }) => error ?? rows));
+      h.disconnect(client);
+      return Object.fromEntries(statements.map((sql, i) => [sql, results[i]]));
+    };
+    const names = (await openPlainDatabase())
+      .rows('PRAGMA pragma_list')
+      .map(String)
+      .filter((name) => !/_(?:version|id|list)$/.test(name));
+    asNewClient('CREATE TABLE t (a)');
+    for (const name of names) {
+      const seen = () =>
+        asNewClient('VACUUM', `PRAGMA temp.${name}`, `PRAGMA ${name}`, "SELECT 'a' LIKE 'A'");
+      const before = seen();
+      for (const value of name.endsWith('_mode') ? ['memory', 'exclusive'] : [0, 1, 8192]) {
+        asNewClient(`${head}${name} = ${value}`);
+        expect(seen(), `${name} = ${value}`).toEqual(before);
+      }
+    }
+  },
+);
