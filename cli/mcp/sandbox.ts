@@ -140,7 +140,10 @@ export class Sandbox {
   }
 
   async #connected<T>(volume: string, maxRole: Role, signal: AbortSignal, work: Work<T>): Promise<T> {
-    const client = await HranaSqlClient.open({ ...this.#options.target, volume }, { maxRole, signal });
+    const client = await HranaSqlClient.open(
+      { ...this.#options.target, volume },
+      { maxRole, signal, isOneOfManyCalls: true },
+    );
     try {
       return await work(client);
     } finally {

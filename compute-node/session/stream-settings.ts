@@ -12,6 +12,7 @@
 import { foldName, quoted } from '../engine/sql/names.ts';
 import { hasKeyword, keywordOf } from '../engine/sql/syntax.ts';
 import { tokensOf } from '../engine/sql/tokens.ts';
+import { transactionEffect } from '../engine/sql/transaction-statement.ts';
 import { firstWords, verbOf } from '../engine/sql/words.ts';
 import { SessionError } from './errors.ts';
 import type { OwnQuery } from './own-query.ts';
@@ -142,7 +143,10 @@ export class StreamSettings {
       }
     }
     this.#isChanged ||= scripts.some(maySet);
-    for (const { sets } of statements) if (sets !== null) this.#noteSet(...sets);
+    // A script that ends with its own COMMIT, as a dump does, leaves no rebuild for a replacing client to finish.
+    const isFinished =
+      this.#client.lifetime === 'client' && transactionEffect(statements.at(-1)?.sql ?? '') === 'commit';
+    for (const { sets } of statements) if (sets !== null) this.#noteSet(...sets, isFinished);
   }
 
   /** The stream starts over, for another call. */
@@ -152,7 +156,7 @@ export class StreamSettings {
 
   /** The stream has closed. */
   end(): void {
-    if (this.#requests !== 1) return;
+    if (this.#requests !== 1 || this.#client.lifetime !== 'stream') return;
     for (const [name, isOn] of this.#own) if (isOn === FOR_REBUILDS.get(name)) this.#remember(name);
   }
 
@@ -162,12 +166,12 @@ export class StreamSettings {
     this.#own = NO_SETTINGS;
   }
 
-  #noteSet(name: Setting, isOn: boolean): void {
+  #noteSet(name: Setting, isOn: boolean, isFinished = false): void {
     const { lost, lifetime } = this.#client;
     const before = this.#own.get(name) ?? this.#kept.get(name);
     this.#own = new Map(this.#own).set(name, isOn);
     if (isOn === FOR_REBUILDS.get(name)) {
-      if (lifetime !== 'stream') this.#remember(name);
+      if (lifetime !== 'stream' && !isFinished) this.#remember(name);
     } else if (lifetime !== 'client' || before === !isOn) {
       // The client that replaces another turns foreign keys on too, but that ends no rebuild.
       lost.delete(this.#keyOf(name));
@@ -233,6 +237,6 @@ function refusal(name: Setting, harm: string): SessionError {
   return new SessionError(
     'BAD_REQUEST',
     `${harm}, because the ${pragmaText(name, isOn)} of an earlier call does not apply to this connection`,
-    `begin the same call with that PRAGMA, as in executeMultiple() or exec(), or with ${pragmaText(name, !isOn)} if you intend this`,
+    `begin the same call with that PRAGMA, as in executeMultiple() or exec(); if you intend this, first send ${pragmaText(name, !isOn)} outside a batch or transaction (with the libsql package, in the same exec())`,
   );
 }

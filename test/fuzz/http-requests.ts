@@ -114,8 +114,11 @@ export function fuzzedRequest(random: SeededRandom, words: Vocabulary): FuzzedRe
   const path = pattern
     .replace('/VOLUME', () => (random.chance(0.25) ? '' : `/${volumeOf(random, words, place)}`))
     .replaceAll('NAME', () => volumeOf(random, words));
-  const target = (isChanged ? changedPath(random, path, words) : path) + queryOf(random, words, need);
+  const isNative = /pipeline|cursor/.test(route) && random.chance(0.3);
+  const query = isNative ? nativeQueryOf(random) : queryOf(random, words, need);
+  const target = (isChanged ? changedPath(random, path, words) : path) + query;
   const headers = headersOf(random, words, isSocket);
+  if (isNative) headers.push('x-libsql-client-version: libsql-remote-0.9.30');
   if (isReplicaRoute(route)) headers.push('content-type: application/grpc-web');
   const content = usualMethod === 'GET' ? Buffer.alloc(0) : bodyOf(random, words, route, need);
   const { body, isFramed } = framed(random, content, headers);
@@ -154,6 +157,13 @@ function queryOf(random: SeededRandom, words: Vocabulary, need: RouteEntry): str
     parts.splice(random.below(parts.length + 1), 0, `${random.pick(PARAMETERS)}=${value}`);
   }
   return parts.length === 0 ? '' : `?${parts.join('&')}`;
+}
+
+/** The state that the native client repeats from a `base_url`. */
+function nativeQueryOf(random: SeededRandom): string {
+  const values = ['', 'on', 'off', 'http://localhost', '%22%0d%0a', random.pick(ODD_TEXTS)];
+  const names = ['origin', 'foreign-keys', 'baton'].filter(() => random.chance(0.6));
+  return `?${names.map((name) => `tidemark-${name}=${random.pick(values)}`).join('&')}`;
 }
 
 function headersOf(random: SeededRandom, words: Vocabulary, isSocket: boolean): string[] {

@@ -6,6 +6,7 @@ import { afterAll, beforeEach, describe, expect, it, onTestFinished } from 'vite
 import { InProcessClient } from '../../client/client.ts';
 import { HranaSqlClient } from '../../client/remote/hrana-client.ts';
 import { parseTarget } from '../../client/remote/target.ts';
+import { statementsIn } from '../../compute-node/engine/sql/script.ts';
 import { startBalancer } from '../support/balancer.ts';
 import { startEngineServer } from '../support/engine-server.ts';
 import { startTestServer } from '../support/hrana-server.ts';
@@ -28,6 +29,7 @@ const SWAP = [
 ];
 const DELETE = 'DELETE FROM author WHERE id = 1';
 const ROWS = "SELECT (SELECT total(id) FROM author) || ' ' || (SELECT total(author) FROM book)";
+const DUMP = `${OFF}; BEGIN TRANSACTION; ${EMPTY} ${SCHEMA}; COMMIT;`;
 const UNTOUCHED = '3.0 3.0';
 
 const rowsOf = async (client: Pick<Client, 'execute'> = observer) =>
@@ -121,6 +123,12 @@ describe('the native client', () => {
     await run(second, 'DROP TABLE author');
   });
 
+  it('drops a table after another client has loaded a dump', async () => {
+    await exec(await open(), DUMP);
+    await run(await open(), COPY, ...SWAP);
+    expect(await rowsOf()).toBe('3.0 0.0');
+  });
+
   it('gets no address that could expose its token', async () => {
     const secured = await startTestServer({
       engine: server.engine,
@@ -210,6 +218,7 @@ describe.each(['http', 'ws', 'in-process'])('a client with a connection for each
   it.each([
     [`${OFF}; ${COPY}`, ...SWAP],
     [`${OFF}; SELECT 1`, 'ALTER TABLE author RENAME TO copy; DROP TABLE IF EXISTS main."Copy"'],
+    [DUMP, 'DROP TABLE author'],
     [`CREATE TEMP ${TRIGGER}`, DELETE],
     ['CREATE TEMP TABLE IF NOT EXISTS Author (id)', DELETE],
   ])('refuses what would do harm without an earlier call: %s', (...calls) => expectRefusal(calls));
@@ -220,17 +229,39 @@ describe.each(['http', 'ws', 'in-process'])('a client with a connection for each
     [`${OFF}; ${COPY}`, [OFF, ...SWAP].join(';')],
     [`${OFF}; ${COPY}`, [ON, ...SWAP].join(';')],
     [`${OFF}; ${COPY}; ${ON}`, ...SWAP],
+    [DUMP, ON, COPY, ...SWAP],
     [`${OFF}; DELETE FROM book`, COPY, ...SWAP],
     [`${OFF}; SELECT 1`, `DROP TABLE author; DROP TABLE book; ${SCHEMA}`],
     [`BEGIN; ${OFF}; COMMIT`, DELETE],
     ['CREATE TEMP TABLE scratch (a)', DELETE],
   ])("gets a file's rows: %s; %s", (...calls) => expectFileRows(calls));
 
+  it('keeps or refuses a lone setting in a batch', async () => {
+    const client = open();
+    await client.batch([ON, 'PRAGMA query_only = OFF']);
+    const deleting = client.batch(['PRAGMA query_only = ON']).then(() => client.execute(DELETE));
+    await expect(deleting).rejects.toThrow(kind === 'in-process' ? 'SQLITE_READONLY' : 'BAD_REQUEST');
+  });
+
   it("keeps a client's settings from another", async () => {
     const client = open();
     await Promise.allSettled([OFF, 'PRAGMA query_only = ON'].map((sql) => client.execute(sql)));
     await expectFileRows([COPY, ...SWAP]);
   });
+});
+
+it.each(['loads', 'drops'])('allows a DROP TABLE after a dump, if a command %s', async (part) => {
+  const command = async (script: string): Promise<void> => {
+    const streams = server.sessions.count;
+    const client = await HranaSqlClient.open(parseTarget(server.url, null));
+    await client.run([...statementsIn(script)], () => undefined);
+    client.close();
+    await expect.poll(() => server.sessions.count).toBeLessThanOrEqual(streams);
+  };
+  const application = (script: string) => observer.executeMultiple(script);
+  await (part === 'loads' ? command : application)(DUMP);
+  await (part === 'drops' ? command : application)([COPY, ...SWAP].join(';'));
+  expect(await rowsOf()).toBe('3.0 0.0');
 });
 
 it("gives the shell's next connection the settings of the one that it has lost", async () => {

@@ -364,7 +364,7 @@ export class WsConnection<T extends Part> {
     const { type } = request;
     switch (type) {
       case 'open_stream':
-        return this.#openStream(asInt32(request.stream_id, 'stream_id'));
+        return this.#openStream(asInt32(request.stream_id, 'stream_id'), request.whole_session === true);
       case 'close_stream':
         return this.#closeStream(asInt32(request.stream_id, 'stream_id'));
       case 'store_sql':
@@ -399,7 +399,7 @@ export class WsConnection<T extends Part> {
     const entry = this.#openedStream(id);
     const { stream } = entry;
     entry.requests += 1;
-    const lone = entry.requests === 1 ? loneCallOf(scriptsOf(decoded)) : null;
+    const lone = entry.requests === 1 && stream.settings !== null ? loneCallOf(scriptsOf(decoded)) : null;
     const checking = lone === null ? null : loneCallRefusal(stream, lone);
     const performing = performStreamRequest(stream, decoded, {
       encoding: this.#encoding,
@@ -415,7 +415,9 @@ export class WsConnection<T extends Part> {
     if (refusal === null) return performed;
     const mayCloseAtOnce = decoded.kind !== 'batch' && entry.requests === 1 && !stream.hasLiveTransaction;
     if (mayCloseAtOnce && this.#streams.get(id) === entry) await sleep(CLOSE_DELAY_MS);
-    if (entry.requests > 1 || this.#streams.get(id) === entry) return performed;
+    // `batch()` closes its stream only after the response, but its last two steps identify it.
+    const isWholeCall = scriptsOf(decoded).slice(-2).join() === 'COMMIT,ROLLBACK';
+    if (entry.requests > 1 || (this.#streams.get(id) === entry && !isWholeCall)) return performed;
     stream.settings?.dismiss();
     throw refusal;
   }
@@ -430,12 +432,13 @@ export class WsConnection<T extends Part> {
 
   // Streams.
 
-  async #openStream(id: number): Promise<Performed<T>> {
+  /** A client that uses the stream for its whole session loses no setting, and counts on none of another stream. */
+  async #openStream(id: number, isWholeSession: boolean): Promise<Performed<T>> {
     if (this.#streams.has(id)) throw new ProtocolError(`stream_id ${id} is already in use`);
     // The id stays reserved until close_stream, even if opening fails.
     this.#streams.set(id, null);
     const settings = this.#client && settingsFor(this.#context, this.#options.volume, this.#client);
-    const stream = this.#context.sessions.open(this.#connect, settings);
+    const stream = this.#context.sessions.open(this.#connect, isWholeSession ? null : settings);
     this.#streams.set(id, { stream, cursorId: null, requests: 0 });
     await stream.open();
     return done('open_stream');
