@@ -21,7 +21,7 @@ import type { Migration } from './formats/format.ts';
 import { type JournalState, readJournal } from './journal.ts';
 import { type MigrationScript, type MigrationStatement, scriptOf } from './script.ts';
 import { linesBetween } from './formats/source-file.ts';
-import { dependsOnOrder, watchRows } from './trials.ts';
+import { tryBothOrders, watchRows } from './trials.ts';
 import { upEffectsOf } from './twins.ts';
 import { mayBeRefused, probeOf, runWithUnknownColumns } from './unknown-columns.ts';
 
@@ -72,7 +72,7 @@ export async function applyMigration(
   const twins = state.twins.filter((twin) => twin.migration === migration);
   for (const { other, error } of twins.filter(({ relation }) => relation === 'order')) {
     const later = state.pending.slice(1, state.pending.indexOf(other) + 1).flatMap(upEffectsOf);
-    if (await dependsOnOrder(connection, upEffectsOf(migration), later)) throw error;
+    await tryBothOrders(connection, [upEffectsOf(migration), later], error);
     hooks.onNotice(`${file} has the same version as ${other.name}, and runs first.`);
   }
   const repeat = twins.find(({ relation }) => relation === 'repeat');

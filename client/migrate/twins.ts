@@ -3,7 +3,7 @@ import { relative } from 'node:path';
 import type { TidemarkError } from '../../src/base/errors.ts';
 import type { MigrationFolder } from './folder.ts';
 import { hasDownWord, isNamedAsDownOf } from './formats/down-files.ts';
-import { destroys, type Effect, effectsOf, undoes, writesRows } from './formats/effects.ts';
+import { destroys, type Effect, effectsOf, reverses, undoes, writesRows } from './formats/effects.ts';
 import { optionWith, refusal, toRunAnyway } from './formats/errors.ts';
 import type { Migration } from './formats/format.ts';
 import { isSameVersion, mayMeanDown, numberOf, subjectOf } from './formats/names.ts';
@@ -94,9 +94,11 @@ function findTwins({ path, format, migrations }: MigrationFolder, migration: Mig
     if (!sharesVersion || own().length === 0) return null;
     const theirs = upEffectsOf(other);
     if (own().every((one) => theirs.some(({ sql }) => sql.trim() === one.sql.trim()))) return 'repeat';
-    if (undoesAll()) return 'down';
-    if ((suffix !== '' || sharesSubject()) && rewrites(own(), theirs)) return 'repeat';
-    return rewrites(own(), theirs) || rewrites(theirs, own()) ? 'order' : null;
+    const isSelective = own().every(({ sql }) => /\bWHERE\b/i.test(sql));
+    if (undoesAll() && (mayUndo || (!isSelective && reverses(own(), theirs)))) return 'down';
+    const [changes, isChanged] = [rewrites(own(), theirs), rewrites(theirs, own())];
+    if ((suffix !== '' || sharesSubject()) && changes && (isChanged || undoesAll())) return 'repeat';
+    return changes || isChanged ? 'order' : null;
   };
   return migrations.flatMap((other) => {
     const relation = other === migration ? null : relationTo(other);

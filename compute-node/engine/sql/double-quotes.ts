@@ -1,7 +1,8 @@
 /** SQLite reads a double-quoted word as a string if no column has that name. It never does so with backticks. */
 import { type Token, tokensOf } from './tokens.ts';
 
-const TEST = /^\s*(?:IS\s*(?:NOT\s+)?NULL|NOT\s*NULL|[<>!=]+\s*[\d'])/i;
+const TEST =
+  /^\s*(?:IS\s*(?:NOT\s+)?NULL|NOT\s*NULL|(?:[<>!=]+|(?:NOT\s+)?(?:IN\s*\(|LIKE|GLOB|BETWEEN))\s*(?:-?\d|'|TRUE\b|FALSE\b))/i;
 
 export function doubleQuotedIn(sql: string): readonly Token[] {
   return tokensOf(sql).filter(({ kind, at }) => kind === 'quoted' && sql[at] === '"');

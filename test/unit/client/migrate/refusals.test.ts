@@ -269,6 +269,43 @@ it.each<[string, Files]>([
   expect(notices.join()).toContain(notice);
 });
 
+describe('two files of one version', () => {
+  const pair = (first: string, second: string, name = '2_c'): Files =>
+    after({ '2_b.sql': first, [`${name}.sql`]: second });
+  const COPY = 'CREATE TABLE n AS SELECT name FROM step; DROP TABLE step; ALTER TABLE n RENAME TO step;';
+  const [COLUMN, INDEX] = ['ALTER TABLE step ADD more;', 'CREATE INDEX i ON step(name);'];
+  const remove = (name: number): string => `DELETE FROM step WHERE name + 0 = ${name};`;
+
+  it.each<[first: string, second: string, name?: string]>([
+    [TWO, remove(1)],
+    [remove(2) + TWO, step(3)],
+    [COPY, COLUMN],
+    [COPY, INDEX],
+    ['CREATE TABLE h AS SELECT 5; INSERT INTO step SELECT * FROM h;', 'DROP TABLE h;'],
+    [TWO, "UPDATE step SET name = 5 WHERE name = '1';", '2_b_names'],
+    [`${SCALE} CREATE VIRTUAL TABLE f USING fts5(later, content = step);`, 'UPDATE step SET name = -name;'],
+  ])('run as in plain SQLite: %s and %s', async (first, second, name) => {
+    const { database } = await volumeWith(STEP_TABLE + ONE + first + second);
+    expect(await run(pair(first, second, name))).toBe(database.rows(STEPS_QUERY).join(' '));
+  });
+
+  it.each([
+    [TWO, remove(2)],
+    [COLUMN, COPY],
+    [INDEX, COPY],
+    [remove(1), 'INSERT OR ROLLBACK INTO step(rowid) VALUES (1);'],
+  ])('are refused: %s and %s', async (first, second) => {
+    await expect(run(pair(first, second))).rejects.toThrow('depend on their order');
+  });
+});
+
+it.each(["NOT IN ('a')", "NOT LIKE 'a%'", 'NOT BETWEEN 1 AND 2', '> -1', '<> TRUE'])(
+  'refuses to delete the rows whose missing column is %s',
+  async (test) => {
+    await expect(run(file(ONE, `DELETE FROM step WHERE "gone" ${test}`))).rejects.toThrow('no column "gone"');
+  },
+);
+
 it('runs each statement once among double-quoted strings, and still finds a missing column', async () => {
   const sql = `INSERT INTO step VALUES ("0"); CREATE VIEW v AS SELECT "text" AS t;
     ${'UPDATE "step" SET name = name + "1"; UPDATE "step" SET name = name + 1;'.repeat(300)}
