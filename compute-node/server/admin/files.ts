@@ -236,7 +236,7 @@ export async function reportProgress(
 /** Throws NOT_EMPTY before a large file is sent in vain. Returns false if the volume does not exist. */
 export async function refuseUnlessEmpty(node: ComputeNode, name: string): Promise<boolean> {
   checkVolumeName(name);
-  if (!(await node.hasVolume(name))) return false;
+  if (!(await node.hasVolume(name, { isFresh: true }))) return false;
   const { engine } = await node.volume(name);
   const connection = await engine.connect({ readonly: true, isInternal: true });
   try {
