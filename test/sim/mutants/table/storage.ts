@@ -33,13 +33,15 @@ export const STORAGE: readonly Mutant[] = [
   {
     name: 'promise-kept-in-leveldb-only',
     rule: 'Promises are kept in the hard state, because LevelDB alone may lose acknowledged data.',
-    arena: 'cluster',
-    hint: RESTARTS,
+    arena: 'tests',
+    hint: { file: 'test/unit/storage-node/core/writes/take-over.test.ts', title: 'LevelDB loses everything' },
     edits: [
       {
         file: SEGMENT,
         find: "return [this.#hardStates.put('promise', encodeEpoch(epoch))];",
-        replace: "return [{ kind: 'home', key: this.keys.round(NO_LSN), value: encodeEpoch(epoch) }];",
+        // The first promise stays as it is: its batch also writes to the log store, and no batch may span both stores.
+        replace:
+          "const value = encodeEpoch(epoch); return [this.manifest === null ? this.#hardStates.put('promise', value) : { kind: 'home', key: this.keys.round(NO_LSN), value }];",
       },
       {
         file: RECOVERY,

@@ -37,6 +37,16 @@ describe('fence', () => {
     expect(fence(epoch(4)).promised).toBe(false);
   });
 
+  test('keeps a promise even if LevelDB loses everything after the journal has moved on', () => {
+    const { cluster, volume, segment } = opened();
+    const epoch = { number: 5, writerId: 'x' };
+    expect(cluster.ask(NODE, 'fence', volume.fence(0, epoch)).promised).toBe(true);
+    const recovery = { ...cluster.disk(NODE).crash({ chance: () => 0 }), entries: [] };
+    cluster.startFrom(NODE, { entries: [], recovery, suspectRanges: [] });
+    cluster.pump();
+    expect(segment().promised).toEqual(epoch);
+  });
+
   test('creates a missing segment, empty and intact, and serves its inventory only to that takeover', () => {
     const { cluster } = opened();
     const other = new TestVolume('vol00001');
