@@ -54,8 +54,8 @@ export const SPAN_MUTANTS: readonly Mutant[] = [
   {
     name: 'sent-span-reported-as-failed',
     rule: 'A client is told that its large commit failed only if the last part was never released.',
-    arena: 'cluster',
-    hint: OFTEN,
+    arena: 'tests',
+    hint: { file: 'test/unit/compute-node/engine/large-commit-source.test.ts', title: 'last part' },
     edits: [
       {
         file: 'compute-node/engine/large-commit-source.ts',
