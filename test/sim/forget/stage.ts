@@ -15,6 +15,8 @@ import { SimJournalDisk } from '../disk/journal-disk.ts';
 import { World } from '../world/world.ts';
 
 export const GRACE_MS = 2_000;
+/** The scrub's position, and the 16 inboxes that keep the usage of dropped volumes for their last bills. */
+const UNRELATED_TO_VOLUMES = /^node\/scrub$|register\/usage\/inbox-\d+$/;
 const LIMIT_MS = 400_000;
 const PATIENCE_MS = 30_000;
 const ALARM = 'may have lost promised or acknowledged state';
@@ -153,7 +155,8 @@ export class Stage {
         onDurable: () => {},
       });
       const { recovery } = await recoverJournal({ disk, crc32: nodeCrc32, encryptor: null }, 0);
-      for (const key of recovery.hardState.keys()) if (key !== 'node/scrub') lines.add(`${nodeId} ${key}`);
+      for (const key of recovery.hardState.keys())
+        if (!UNRELATED_TO_VOLUMES.test(key)) lines.add(`${nodeId} ${key}`);
       for (const { name } of core.segments.all()) lines.add(`${nodeId} holds ${name}`);
       for (const { key } of files.stores.flatMap(({ entries }) => entries)) {
         const parsed = parseKey(key);
