@@ -50,6 +50,11 @@ export class Backlog {
     return this.#batches.length > 0;
   }
 
+  /** True if a large commit lies between the commits that wait. */
+  get hasHole(): boolean {
+    return this.#batches.some(({ to }, i) => to.lsn !== (this.#batches[i + 1]?.from ?? this.#openFrom).lsn);
+  }
+
   /** A large commit is given as a state without changes. */
   onSubmitted(step: Step | State): void {
     this.#hardening.push(step);

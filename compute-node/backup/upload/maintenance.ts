@@ -10,7 +10,7 @@ import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import type { VolumeFacts } from '../archive/label.ts';
 import type { VolumeArchive } from '../archive/volume-archive.ts';
-import { type BackupTenure, lacksOnlyOpenings } from './repair.ts';
+import { type BackupTenure, hasHole, lacksOnlyOpenings } from './repair.ts';
 
 /** Returns the LSNs of snapshots from before the backup began or inside a gap. The log covers later ones. */
 export function missingSnapshots({ inventory, backlog }: BackupTenure): readonly Lsn[] {
@@ -53,6 +53,8 @@ export async function copySnapshots(epoch: BackupTenure): Promise<void> {
 
 export async function copyBaseIfDue(epoch: BackupTenure): Promise<void> {
   const { clock, limits } = epoch.context;
+  // No repair looks behind the newest base, so a hole would become a gap. Its repair starts another round.
+  if (hasHole(epoch) || epoch.backlog.hasHole) return;
   // The wall clock is good enough here: an early base deletes nothing.
   const horizonMicros = clock.now().wallMicros - limits.keepMs * 1_000;
   if (isBaseDue(epoch.inventory.catalogue, horizonMicros, limits)) await copyBase(epoch);
