@@ -79,7 +79,12 @@ async function* compare(
 
 /** `ours@…` is the base. */
 const differences = {
-  context: { volumes: { get: async (name: string) => volumes.get(name) } },
+  context: {
+    volumes: {
+      get: async (name: string) => volumes.get(name),
+      getFor: async (name: string) => volumes.get(name),
+    },
+  },
   resolve: async (text: string) => ({ name: text.includes('@') ? 'base' : text, point: { lsn: 0 } }),
   comparePoints: (
     _: unknown,

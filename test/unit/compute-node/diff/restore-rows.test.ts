@@ -60,7 +60,7 @@ async function restored(
     database.run(after);
     const differences = {
       context: {
-        volumes: { get: async () => ({ engine: { connect: async () => connectionOf(database) } }) },
+        volumes: { getFor: async () => ({ engine: { connect: async () => connectionOf(database) } }) },
       },
       resolve: async () => ({}),
       openSide: async () => ({ side: sideOf(past), close: async () => past.database.close() }),
