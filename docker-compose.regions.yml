@@ -1,4 +1,4 @@
-# Two regions on one machine, `us` and `eu`, for trying a global database (docs/global-database.md). Each has six storage nodes and a compute node.
+# Two regions on one machine, `us` and `eu`, for trying a global database (docs/operation/global-database.md). Each has six storage nodes and a compute node.
 #
 #   export COMPOSE_FILE=docker-compose.regions.yml
 #   docker compose up -d --build --wait                                   us is at http://127.0.0.1:8080, and eu at :8090

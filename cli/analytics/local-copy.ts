@@ -1,4 +1,4 @@
-/** Keeps a copy in step with its volume (docs/analytics.md). */
+/** Keeps a copy in step with its volume (docs/guides/analytics.md). */
 import { Readable } from 'node:stream';
 import { type ChangeCursor, formatCursor, parseCursor } from '../../compute-node/changes/format/cursor.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';

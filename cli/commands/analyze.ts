@@ -1,4 +1,4 @@
-/** `tidemark analyze` runs DuckDB's SQL on a local copy of a volume (docs/analytics.md). */
+/** `tidemark analyze` runs DuckDB's SQL on a local copy of a volume (docs/guides/analytics.md). */
 import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';

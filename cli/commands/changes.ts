@@ -1,4 +1,4 @@
-/** `tidemark changes` prints a volume's change stream (docs/changes.md). */
+/** `tidemark changes` prints a volume's change stream (docs/guides/changes.md). */
 import { fdatasync } from 'node:fs';
 import { access, constants, readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';

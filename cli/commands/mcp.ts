@@ -1,4 +1,4 @@
-/** `tidemark mcp` lets a coding agent read volumes and try changes on clones (docs/mcp.md). */
+/** `tidemark mcp` lets a coding agent read volumes and try changes on clones (docs/guides/mcp.md). */
 import type { Command } from 'commander';
 import { isVolumePattern } from '../../src/access/roles.ts';
 import { TidemarkError } from '../../src/base/errors.ts';

@@ -1,4 +1,4 @@
-/** `tidemark block`, `unblock`, `protect`, `unprotect` and `restrictions` (docs/suspension.md). */
+/** `tidemark block`, `unblock`, `protect`, `unprotect` and `restrictions` (docs/operation/suspension.md). */
 import type { Command } from 'commander';
 import { AdminClient } from '../../client/remote/admin.ts';
 import { checkVolume } from '../../client/remote/target.ts';

@@ -35,7 +35,7 @@ type Work<T> = (client: HranaSqlClient) => Promise<T>;
 export const MAX_CLONES = 20;
 /**
  * A connection normally follows a name to its next volume. One with a temporary table fails instead
- * (docs/availability.md#session-state).
+ * (docs/operation/availability.md#session-state).
  */
 const PIN = 'CREATE TEMP TABLE tidemark_mcp_pin (unused)';
 const REQUIRE_PIN = 'SELECT * FROM temp.tidemark_mcp_pin';

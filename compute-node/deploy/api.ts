@@ -1,4 +1,4 @@
-/** What the routes of a deployment return. docs/deployments.md describes it for users. */
+/** What the routes of a deployment return. docs/guides/deployments.md describes it for users. */
 import type { Side, VerificationRecord } from '../../src/register/deployment.ts';
 import type { Comparison, VerifyProgress } from './check/verify.ts';
 import type { UncomparedColumn } from './replay/compare.ts';

@@ -1,5 +1,5 @@
 /**
- * The commands of blue/green deployments (docs/deployments.md). Each runs at the primary of the live volume,
+ * The commands of blue/green deployments (docs/guides/deployments.md). Each runs at the primary of the live volume,
  * and rejects with VOLUME_HELD elsewhere.
  */
 import { deadlinesOf } from '../../src/base/deadlines.ts';

@@ -1,4 +1,4 @@
-/** What the routes of a global database take and return. docs/global-database.md describes it for users. */
+/** What the routes of a global database take and return. docs/operation/global-database.md describes it for users. */
 
 /** How one secondary region follows the primary region, as far as the region that responds knows. */
 export interface SecondaryStatus {

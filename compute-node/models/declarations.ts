@@ -125,6 +125,6 @@ function isObject(value: unknown): value is Record<string, unknown> {
 
 function invalid(why: string): TidemarkError {
   return new TidemarkError('BAD_REQUEST', `models: ${why}`, {
-    nextStep: 'Correct the declarations; docs/models.md describes their fields.',
+    nextStep: 'Correct the declarations; docs/guides/models.md describes their fields.',
   });
 }

@@ -1,5 +1,5 @@
 # Alerts for Tidemark. Severity "page" needs attention now, "ticket" within days.
-# A compute node with many open volumes reports most of them together, as volume "(others)": see docs/metrics.md.
+# A compute node with many open volumes reports most of them together, as volume "(others)": see docs/reference/metrics.md.
 groups:
   - name: tidemark
     rules:
@@ -17,7 +17,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: '{{ $labels.instance }} reaches fewer than four of six storage nodes'
-          description: 'It cannot open volumes or write. See `tidemark status`, and docs/operate.md under NO_QUORUM.'
+          description: 'It cannot open volumes or write. See `tidemark status`, and docs/operation/operate.md under NO_QUORUM.'
 
       - alert: TidemarkNextFailureEndsQuorum
         expr: tidemark_cluster_nodes_reachable == 4 unless on (instance) tidemark_writable
@@ -33,7 +33,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: 'Volume {{ $labels.volume }} accepts no writes'
-          description: 'Too few storage nodes respond or have free space: see `tidemark status`, and docs/operate.md under NO_QUORUM and DISK_FULL.'
+          description: 'Too few storage nodes respond or have free space: see `tidemark status`, and docs/operation/operate.md under NO_QUORUM and DISK_FULL.'
 
       - alert: TidemarkNextFailureStopsWrites
         expr: count by (instance, volume) (tidemark_storage_node_connected == 0) >= 2
@@ -72,7 +72,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: 'A certificate of {{ $labels.instance }} expires within two weeks'
-          description: 'Renew it or its CA: see docs/tls.md. If you already have, the log shows why the new files were rejected.'
+          description: 'Renew it or its CA: see docs/operation/tls.md. If you already have, the log shows why the new files were rejected.'
 
       - alert: TidemarkNearVolumeLimit
         expr: tidemark_storage_items >= 0.8 * tidemark_storage_max_items

@@ -1,7 +1,7 @@
 /**
  * Lists the roles that SQL statements, timeline statements and the routes outside the admin API require. Admin
  * routes declare theirs in compute-node/server/admin/routes.ts. Authorization checks look roles up here, and
- * docs/access.md and the test that tries every operation with every role are derived from these tables.
+ * docs/operation/access.md and the test that tries every operation with every role are derived from these tables.
  */
 import type { Role } from './roles.ts';
 
@@ -69,7 +69,7 @@ export const ROUTES = {
     volume: 'admin',
     what: 'carries the SQL that a secondary region forwards',
   },
-  'GET /-/': { isPublic: true, what: 'serves the [console](console.md) and its files' },
+  'GET /-/': { isPublic: true, what: 'serves the [console](../guides/console.md) and its files' },
 } as const satisfies Readonly<Record<string, RouteEntry>>;
 
 type Method = 'GET' | 'POST' | 'PUT' | 'DELETE';

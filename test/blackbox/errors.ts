@@ -39,7 +39,7 @@ export function isOutcomeUnknown(error: unknown): boolean {
   return code === null || code === 'OUTCOME_UNKNOWN';
 }
 
-/** `errorsPage` is the text of docs/errors.md. */
+/** `errorsPage` is the text of docs/reference/errors.md. */
 export function checkErrors(history: readonly Event[], errorsPage: string): string[] {
   const documented = new Set([...errorsPage.matchAll(/^\| `([A-Z_0-9]+)`/gm)].map(([, code]) => code));
   const outages = eventsOf(history, 'outage');

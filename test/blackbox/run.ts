@@ -29,7 +29,7 @@ export interface RunResult {
 }
 
 const IDLE_CLOSE_MS = 2_000;
-const ERRORS_PAGE = join(dirname(MAIN), '../../docs/errors.md');
+const ERRORS_PAGE = join(dirname(MAIN), '../../docs/reference/errors.md');
 export const NETWORK_CLIENTS = [
   ...['HTTP/1.0', 'HTTP/1.1', 'WebSocket'].flatMap((protocol) => [
     `@libsql/client over ${protocol}`,

@@ -1,5 +1,7 @@
-/** Follows docs/customers.md. */
+/** Follows docs/guides/customers.md. */
 import { it } from 'vitest';
 import { followGuide } from '../support/guide.ts';
 
-it('works from the template to the erasure', { timeout: 900_000 }, () => followGuide('docs/customers.md'));
+it('works from the template to the erasure', { timeout: 900_000 }, () =>
+  followGuide('docs/guides/customers.md'),
+);

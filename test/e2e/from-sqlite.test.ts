@@ -1,4 +1,4 @@
-/** Follows docs/from-sqlite.md. */
+/** Follows docs/guides/from-sqlite.md. */
 import { expect, it } from 'vitest';
 import type { BackupStatus } from '../../compute-node/backup/status.ts';
 import { followGuide } from '../support/guide.ts';
@@ -18,7 +18,7 @@ async function untilBackedUp(url: string): Promise<void> {
 }
 
 it('works from the import to the restore', { timeout: 900_000 }, () =>
-  followGuide('docs/from-sqlite.md', async (command, url) => {
+  followGuide('docs/guides/from-sqlite.md', async (command, url) => {
     if (command.endsWith('backup status')) await untilBackedUp(url);
   }),
 );

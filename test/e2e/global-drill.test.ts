@@ -1,5 +1,5 @@
 /**
- * Follows the drill in docs/global-database.md on two `up` clusters. Only the ports and deadlines differ, and the
+ * Follows the drill in docs/operation/global-database.md on two `up` clusters. Only the ports and deadlines differ, and the
  * regions reach each other with TLS and a token for that one volume.
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
@@ -64,7 +64,7 @@ async function stop(region: string): Promise<void> {
 }
 
 beforeAll(async () => {
-  const page = await readFile(join(import.meta.dirname, '../../docs/global-database.md'), 'utf8');
+  const page = await readFile(join(import.meta.dirname, '../../docs/operation/global-database.md'), 'utf8');
   [ups = [], drill = []] = [...page.matchAll(/```sh\n(.*?)\n```/gs)].map(([, block = '']) =>
     block.split('\n'),
   );

@@ -123,7 +123,7 @@ describe('exploring', () => {
   });
 
   it("starts with the manual's settings outside the project's folder", async () => {
-    const page = readFileSync(new URL('../../docs/mcp.md', import.meta.url), 'utf8')
+    const page = readFileSync(new URL('../../docs/guides/mcp.md', import.meta.url), 'utf8')
       .replace('/path/to', cluster.directory)
       .replace('https://db.example.com', cluster.url('compute-2'))
       .replace('"…"', `"${ADMIN}"`);

@@ -1,6 +1,6 @@
 /**
  * Previews as users run them: the installed package, two compute nodes and tokens. Commands go to the node that is not
- * the volumes' primary. The workflow is the one in docs/previews.md.
+ * the volumes' primary. The workflow is the one in docs/guides/previews.md.
  */
 import { execFile, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -28,7 +28,7 @@ case "$*" in
 esac
 jq -Rs "{id: $id, user: {login: \\"github-actions[bot]\\"}, body: .}" "\${6#body=@}" > "comments/$id"
 `;
-const page = readFileSync(join(ROOT, 'docs/previews.md'), 'utf8');
+const page = readFileSync(join(ROOT, 'docs/guides/previews.md'), 'utf8');
 const blockOf = (language: string) => page.split(`\`\`\`${language}\n`)[1]!.split('```')[0]!;
 const folder = mkdtempSync(join(tmpdir(), 'tidemark-previews-'));
 let maker: TokenMaker;

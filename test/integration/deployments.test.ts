@@ -126,7 +126,7 @@ async function mirrorOf(volume: string, mirror = new ChangeMirror()) {
 }
 
 it('runs the worked migration of the manual', async () => {
-  const page = await readFile(join(import.meta.dirname, '../../docs/deployments.md'), 'utf8');
+  const page = await readFile(join(import.meta.dirname, '../../docs/guides/deployments.md'), 'utf8');
   const script = [...page.matchAll(/^```sh\n(.*?)^```/gms)].map(([, block]) => block).join('');
   const command = `set -e
     tidemark() { "${process.execPath}" "${MAIN}" "$@"; }

@@ -1,4 +1,4 @@
-/** The events of a change stream, as consumers receive them. docs/changes.md describes them for users. */
+/** The events of a change stream, as consumers receive them. docs/guides/changes.md describes them for users. */
 
 /** A value that JSON cannot represent exactly is an object that names its type. Bytes are in base64. */
 export type ChangeValue =

@@ -12,7 +12,8 @@ export function freeSpaceObstacle(shortages: Shortages, isPersistent: boolean): 
   return {
     code: 'DISK_FULL',
     why: shortageText(shortages),
-    nextStep: 'Free up disk space on those nodes (see docs/operate.md); writes then resume automatically.',
+    nextStep:
+      'Free up disk space on those nodes (see docs/operation/operate.md); writes then resume automatically.',
     isPersistent,
   };
 }

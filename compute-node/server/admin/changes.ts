@@ -1,4 +1,4 @@
-/** The route of the change stream (docs/changes.md). Every compute node serves it itself. */
+/** The route of the change stream (docs/guides/changes.md). Every compute node serves it itself. */
 import type { ServerResponse } from 'node:http';
 import { nodeTimers } from '../../../src/adapters/timers.ts';
 import type { Timer } from '../../../src/env/env.ts';

@@ -1,4 +1,4 @@
-/** The route of a volume's commit log (docs/history.md). Every compute node serves it itself. */
+/** The route of a volume's commit log (docs/guides/history.md). Every compute node serves it itself. */
 import { nodeClock } from '../../../src/adapters/clock.ts';
 import { type PointInTime, parsePointInTime } from '../../../src/timeline/point-in-time.ts';
 import { commitLog, type LogRequest } from '../../changes/log/commit-log.ts';

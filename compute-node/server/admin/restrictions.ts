@@ -1,4 +1,4 @@
-/** The admin routes for blocks and for protection against dropping (docs/suspension.md). */
+/** The admin routes for blocks and for protection against dropping (docs/operation/suspension.md). */
 import * as v from 'valibot';
 import { MAX_BLOCK_REASON_CHARS } from '../../../src/register/tenant.ts';
 import { flag } from './body.ts';
@@ -20,7 +20,7 @@ const FIELDS = {
 
 export const RESTRICTION_ROUTES = {
   'GET /-/volumes/NAME/restrictions': route({
-    what: 'returns the [blocks and the protection](suspension.md) of the volume',
+    what: 'returns the [blocks and the protection](../operation/suspension.md) of the volume',
     need: { volume: 'read' },
     handle: ({ node, name }) => node.restrictions.read(name),
   }),

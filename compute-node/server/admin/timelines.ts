@@ -28,7 +28,7 @@ const CLONE = { source: text, name: text, reset: offByDefault, expiresInMs: v.nu
 
 export const TIMELINE_ROUTES = {
   'POST /-/clones': route({
-    what: 'creates a clone, or [resets](previews.md#roles) one; `maxBytes` requires `admin`',
+    what: 'creates a clone, or [resets](../guides/previews.md#roles) one; `maxBytes` requires `admin`',
     need: { body: { source: 'read', name: 'branch' } },
     body: v.object({
       ...CLONE,
@@ -54,7 +54,7 @@ export const TIMELINE_ROUTES = {
   }),
   // A mask has its own route, because an older release would ignore the field and clone the original values.
   'POST /-/masked-clones': route({
-    what: 'creates a masked copy, or [resets](previews.md#roles) one',
+    what: 'creates a masked copy, or [resets](../guides/previews.md#roles) one',
     need: { body: { source: 'read', name: 'branch' } },
     body: v.object({ ...CLONE, mask: text }),
     forward: 'primary',

@@ -1,7 +1,7 @@
 /**
  * Every error code that a response can have, with its HTTP status, for both the client protocol and the admin
  * API. As a rule, a 4xx request fails again if it is repeated unchanged, and a 5xx request may succeed later.
- * docs/errors.md is generated from this table.
+ * docs/reference/errors.md is generated from this table.
  */
 import type { ErrorCode } from '../../../src/base/errors.ts';
 import type { EngineSqlCode } from '../../engine/worker/sqlite/sql-errors.ts';
@@ -68,14 +68,14 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
   UNAUTHORIZED: {
     status: 401,
     meaning: 'The token is missing, invalid or expired.',
-    advice: 'Send a valid [token](access.md). Clients take it as `authToken`.',
+    advice: 'Send a valid [token](../operation/access.md). Clients take it as `authToken`.',
   },
   FORBIDDEN: {
     status: 403,
     meaning:
-      'The token lacks the required role, the origin or host name of the request is not allowed, or the server accepts only [TLS](tls.md).',
+      'The token lacks the required role, the origin or host name of the request is not allowed, or the server accepts only [TLS](../operation/tls.md).',
     advice:
-      'See [tokens and roles](access.md), and the [rules for web pages](http.md#allowed-origins-and-hosts).',
+      'See [tokens and roles](../operation/access.md), and the [rules for web pages](http.md#allowed-origins-and-hosts).',
   },
   VOLUME_NOT_FOUND: {
     status: 404,
@@ -120,7 +120,7 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
   VOLUME_BLOCKED: {
     status: 403,
     meaning:
-      "An operator has [blocked](suspension.md) the volume, or its writes. The message has the operator's reason.",
+      "An operator has [blocked](../operation/suspension.md) the volume, or its writes. The message has the operator's reason.",
     advice:
       'Do not retry until the operator has run `tidemark unblock`. End an open transaction with ROLLBACK.',
   },
@@ -319,7 +319,7 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
   WRONG_KEY: {
     status: 500,
     meaning: 'The data is encrypted, and its master key was not provided.',
-    advice: 'Provide the key that the message names. See [encryption](encryption.md).',
+    advice: 'Provide the key that the message names. See [encryption](../operation/encryption.md).',
   },
   IO_ERROR: {
     status: 500,
@@ -334,7 +334,7 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
   MODEL_FAILED: {
     status: 502,
     meaning:
-      'The endpoint of a [model](models.md) failed, was too slow, or returned an unusable response. The statement changed nothing.',
+      'The endpoint of a [model](../guides/models.md) failed, was too slow, or returned an unusable response. The statement changed nothing.',
     advice: 'Retry, or check the endpoint and the declaration of the model.',
   },
   NO_QUORUM: {

@@ -27,7 +27,7 @@ export function readAnyCall(request: IncomingMessage): AdminCall {
   throw new HttpError(
     'UNSUPPORTED',
     `Tidemark does not support ${request.method} ${pathname.slice(0, 200)}`,
-    'see docs/turso-api.md for the supported calls; baseUrl must end in /-/turso/v1/, with the last slash',
+    'see docs/reference/turso-api.md for the supported calls; baseUrl must end in /-/turso/v1/, with the last slash',
     { status: 400 },
   );
 }

@@ -1,5 +1,5 @@
 /**
- * Translates Turso's platform API (docs/turso-api.md) to the admin API. A key is the method and the path below
+ * Translates Turso's platform API (docs/reference/turso-api.md) to the admin API. A key is the method and the path below
  * `/-/turso/v1/organizations/ORG/`. A route's `need` names its volumes for the audit log, and each admin route that
  * it calls checks its own roles as well.
  */

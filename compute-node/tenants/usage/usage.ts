@@ -1,4 +1,4 @@
-/** Counts and reports what each tenant uses (docs/usage.md). It is off below level 8. */
+/** Counts and reports what each tenant uses (docs/operation/usage.md). It is off below level 8. */
 import { deadlinesOf } from '../../../src/base/deadlines.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { LEVELS } from '../../../src/level/levels.ts';

@@ -1,5 +1,5 @@
 /**
- * Checks that docs/settings.md matches the code. `npx vitest run FILE -u` regenerates the flags and the
+ * Checks that docs/reference/settings.md matches the code. `npx vitest run FILE -u` regenerates the flags and the
  * values of limits. Rows for limits and for options of `open` must be added and removed by hand.
  */
 import { readdirSync, readFileSync } from 'node:fs';
@@ -29,7 +29,7 @@ import {
 import { DEFAULT_JOURNAL_BYTES } from '../../../storage-node/adapters/journal.ts';
 
 const root = resolve(import.meta.dirname, '../../..');
-const path = join(root, 'docs/settings.md');
+const path = join(root, 'docs/reference/settings.md');
 const page = readFileSync(path, 'utf8');
 
 const CONTEXT = { env: {} } as CliContext;
@@ -75,9 +75,11 @@ const ENGINE = engineLimits({}, planMemory(AMPLE_MEMORY_BYTES));
 const LIMITS: Readonly<Record<string, string>> = {
   'SQL text of a statement': sizeText(ENGINE.maxSqlBytes),
   'size of a text value, blob or row': sizeText(ENGINE.maxRowBytes),
-  '[scratch files](operate.md#large-transactions) of a compute node (`--temp-bytes`)':
+  '[scratch files](../operation/operate.md#large-transactions) of a compute node (`--temp-bytes`)':
     'half of the free disk space',
-  '[SQL memory](operate.md#memory) of a compute node (`--sql-memory-bytes`)': sizeText(ENGINE.sqlMemoryBytes),
+  '[SQL memory](../operation/operate.md#memory) of a compute node (`--sql-memory-bytes`)': sizeText(
+    ENGINE.sqlMemoryBytes,
+  ),
   'size of a result row (an eighth of `--sql-memory-bytes`, at least 64 MiB)': sizeText(
     ENGINE.sqlMemoryBytes / 8,
   ),

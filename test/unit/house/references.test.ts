@@ -76,9 +76,9 @@ it('every link to a heading finds it', () => {
   expect(lost).toEqual([]);
 });
 
-it('every page and heading that a message or a comment names exists', () => {
-  const lost = files
-    .filter((file) => file.endsWith('.ts'))
+it('every page and heading that a message, a comment, a manifest or an alert names exists', () => {
+  const lost = [...files, ...readdirSync(root)]
+    .filter((file) => /(?:\.(?:tsx?|md|ya?ml|example)|dashboard\.json|Dockerfile)$/.test(file))
     .flatMap((file) =>
       [...read(file).matchAll(/\b(docs\/[\w/-]+\.md)(?:#([\w-]+))?/g)]
         .filter(
@@ -92,7 +92,8 @@ it('every page and heading that a message or a comment names exists', () => {
 it('the index of the manual lists every page', () => {
   const index = 'docs/README.md';
   const listed = [index, ...targetsOf(index)];
-  expect(pages.filter((page) => dirname(page) === 'docs' && !listed.includes(page))).toEqual([]);
+  const folders = ['docs', 'docs/guides', 'docs/operation', 'docs/reference'];
+  expect(pages.filter((page) => folders.includes(dirname(page)) && !listed.includes(page))).toEqual([]);
 });
 
 it('the package has every file that its pages link to', () => {

@@ -1,5 +1,5 @@
 /**
- * Compiles a pattern in libSQL's dialect (docs/sql.md) to a program for match.ts. The dialect differs from
+ * Compiles a pattern in libSQL's dialect (docs/reference/sql.md) to a program for match.ts. The dialect differs from
  * those of JavaScript and RE2 in its syntax, its results and its error messages.
  */
 

@@ -1,5 +1,5 @@
 /**
- * Adds SQLean's functions (docs/functions.md) to the connections of one SQLite instance.
+ * Adds SQLean's functions (docs/reference/functions.md) to the connections of one SQLite instance.
  *
  * Invariants
  * 1. A schema can use any of these functions, and earlier releases could not write to such a database. So none

@@ -43,7 +43,10 @@ export async function requireRoomForSpan(options: SpanRoomOptions, pages: number
   throw new TidemarkError(
     'DISK_FULL',
     `the transaction's ${pages} changed pages do not fit, so it was rolled back: ${shortageText(shortages)}`,
-    { nextStep: 'Free up disk space on those nodes (see docs/operate.md), or use smaller transactions.' },
+    {
+      nextStep:
+        'Free up disk space on those nodes (see docs/operation/operate.md), or use smaller transactions.',
+    },
   );
 }
 

@@ -1,5 +1,5 @@
 /**
- * Checks that docs/metrics.md lists every metric of compute and storage nodes; `npx vitest run FILE -u`
+ * Checks that docs/reference/metrics.md lists every metric of compute and storage nodes; `npx vitest run FILE -u`
  * regenerates it. The files in docs/prometheus may use only metrics that exist.
  */
 import { readFileSync } from 'node:fs';
@@ -25,7 +25,7 @@ function figuresOf(source: string): readonly Figure[] {
   });
 }
 
-it('is listed in docs/metrics.md', async () => {
+it('is listed in docs/reference/metrics.md', async () => {
   const tables = SOURCES.map((source) => {
     const figures = figuresOf(source);
     expect(figures.length).toBeGreaterThanOrEqual(15);
@@ -34,10 +34,10 @@ it('is listed in docs/metrics.md', async () => {
     );
     return `| name | kind | description |\n| --- | --- | --- |\n${rows.join('')}`;
   });
-  const page = read('docs/metrics.md');
+  const page = read('docs/reference/metrics.md');
   expect(page.match(TABLE)).toHaveLength(tables.length);
   const written = page.replace(TABLE, () => tables.shift() ?? '');
-  await expect(written).toMatchFileSnapshot(join(root, 'docs/metrics.md'));
+  await expect(written).toMatchFileSnapshot(join(root, 'docs/reference/metrics.md'));
 });
 
 it('follows Prometheus naming conventions', () => {

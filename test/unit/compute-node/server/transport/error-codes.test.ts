@@ -21,8 +21,8 @@ it('has every code that is thrown somewhere', () => {
   expect(missing).toEqual([]);
 });
 
-it('is in docs/errors.md: `npx vitest run FILE -u` regenerates it', async () => {
-  const path = join(root, 'docs/errors.md');
+it('is in docs/reference/errors.md: `npx vitest run FILE -u` regenerates it', async () => {
+  const path = join(root, 'docs/reference/errors.md');
   const rows = Object.entries(ERRORS)
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([code, { status, meaning, advice }]) => `| \`${code}\` | ${status} | ${meaning} | ${advice} |\n`);
