@@ -1,80 +1,14 @@
-/**
- * The `tidemark` command. Each subcommand is a module in commands/. Only the requested one is loaded, which
- * keeps startup fast when a cluster starts several of these processes at once.
- */
+/** The `tidemark` command: runs a subcommand, and turns its outcome into an exit code. */
 import { fileURLToPath } from 'node:url';
 import { Command, CommanderError } from 'commander';
 import { BUILD_VERSION } from '../src/adapters/build-info.ts';
 import { isTidemarkError } from '../src/base/errors.ts';
+import { addCommands } from './command-groups.ts';
 import type { CliContext } from './terminal/context.ts';
 import { EXIT_FAILURE, EXIT_OK, EXIT_USAGE, errorBody, errorText } from './terminal/exit.ts';
 import { styleFor } from './terminal/style.ts';
 import { checkArguments } from './text/arguments.ts';
 import { prepareDisplayWidth, printable, printableJson } from './terminal/width.ts';
-
-interface CommandModule {
-  readonly names: readonly string[];
-  readonly load: () => Promise<(program: Command, context: CliContext) => void>;
-}
-
-/** The subcommands, in the order in which the help lists them. */
-const COMMANDS: readonly CommandModule[] = [
-  { names: ['up'], load: async () => (await import('./commands/up.ts')).addUpCommand },
-  { names: ['sql'], load: async () => (await import('./commands/sql.ts')).addSqlCommand },
-  { names: ['analyze'], load: async () => (await import('./commands/analyze.ts')).addAnalyzeCommand },
-  { names: ['console'], load: async () => (await import('./commands/console.ts')).addConsoleCommand },
-  { names: ['mcp'], load: async () => (await import('./commands/mcp.ts')).addMcpCommand },
-  { names: ['status'], load: async () => (await import('./commands/status.ts')).addStatusCommand },
-  {
-    names: ['block', 'unblock', 'protect', 'unprotect', 'restrictions'],
-    load: async () => (await import('./commands/restrictions.ts')).addRestrictionCommands,
-  },
-  { names: ['failover'], load: async () => (await import('./commands/failover.ts')).addFailoverCommand },
-  { names: ['insights'], load: async () => (await import('./commands/insights.ts')).addInsightsCommand },
-  { names: ['usage'], load: async () => (await import('./commands/usage.ts')).addUsageCommand },
-  { names: ['kill'], load: async () => (await import('./commands/kill.ts')).addKillCommand },
-  { names: ['volumes'], load: async () => (await import('./commands/volumes.ts')).addVolumesCommand },
-  { names: ['log'], load: async () => (await import('./commands/log.ts')).addLogCommand },
-  { names: ['diff'], load: async () => (await import('./commands/diff.ts')).addDiffCommand },
-  { names: ['changes'], load: async () => (await import('./commands/changes.ts')).addChangesCommand },
-  { names: ['merge'], load: async () => (await import('./commands/merge.ts')).addMergeCommand },
-  {
-    names: ['restore-rows'],
-    load: async () => (await import('./commands/restore-rows.ts')).addRestoreRowsCommand,
-  },
-  {
-    names: ['clone', 'drop', 'backtrack', 'window'],
-    load: async () => (await import('./commands/timelines.ts')).addTimelineCommands,
-  },
-  { names: ['migrate'], load: async () => (await import('./commands/migrate.ts')).addMigrateCommand },
-  { names: ['deploy'], load: async () => (await import('./commands/deploy.ts')).addDeployCommand },
-  { names: ['global'], load: async () => (await import('./commands/global.ts')).addGlobalCommand },
-  { names: ['snapshot'], load: async () => (await import('./commands/snapshot.ts')).addSnapshotCommand },
-  { names: ['node'], load: async () => (await import('./commands/node.ts')).addNodeCommand },
-  { names: ['keys'], load: async () => (await import('./commands/keys.ts')).addKeysCommand },
-  { names: ['certs'], load: async () => (await import('./commands/certs.ts')).addCertsCommand },
-  { names: ['upgrade'], load: async () => (await import('./commands/upgrade.ts')).addUpgradeCommand },
-  { names: ['token'], load: async () => (await import('./commands/token.ts')).addTokenCommand },
-  { names: ['scrub'], load: async () => (await import('./commands/scrub.ts')).addScrubCommand },
-  { names: ['import'], load: async () => (await import('./commands/transfer.ts')).addImportCommand },
-  { names: ['export'], load: async () => (await import('./commands/transfer.ts')).addExportCommand },
-  { names: ['backup'], load: async () => (await import('./commands/backup.ts')).addBackupCommand },
-  { names: ['restore'], load: async () => (await import('./commands/restore.ts')).addRestoreCommand },
-  { names: ['bench'], load: async () => (await import('./commands/bench.ts')).addBenchCommand },
-  {
-    names: ['storage-node'],
-    load: async () => (await import('./commands/storage-node.ts')).addStorageNodeCommand,
-  },
-  {
-    names: ['compute-node'],
-    load: async () => (await import('./commands/compute-node.ts')).addComputeNodeCommand,
-  },
-  {
-    names: ['keep-storage'],
-    load: async () => (await import('./commands/keep-storage.ts')).addKeepStorageCommand,
-  },
-  { names: ['health'], load: async () => (await import('./commands/health.ts')).addHealthCommand },
-];
 
 let mustFinish = false;
 const context: CliContext = {
@@ -100,9 +34,7 @@ const program = new Command('tidemark')
   .configureOutput({ outputError: (text, write) => write(printable(text)) })
   .exitOverride();
 
-const [, , word] = process.argv;
-const wanted = COMMANDS.filter(({ names }) => names.some((name) => name === word));
-for (const { load } of wanted.length > 0 ? wanted : COMMANDS) (await load())(program, context);
+await addCommands(program, context, process.argv[2]);
 overrideExits(program);
 await prepareDisplayWidth();
 
