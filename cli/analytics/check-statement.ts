@@ -1,6 +1,6 @@
 /**
  * Refuses a statement whose result would differ from the volume's because of how DuckDB converts and compares values
- * (docs/guides/analytics.md). It is refused only if the copy has a value that shows the difference.
+ * (docs/reference/analytics-sql.md). It is refused only if the copy has a value that shows the difference.
  */
 import { foldName, quoted } from '../../compute-node/engine/sql/names.ts';
 import { tokensOf } from '../../compute-node/engine/sql/tokens.ts';

@@ -17,7 +17,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: '{{ $labels.instance }} reaches fewer than four of six storage nodes'
-          description: 'It cannot open volumes or write. See `tidemark status`, and docs/operation/operate.md under NO_QUORUM.'
+          description: 'It cannot open volumes or write. See `tidemark status`, and docs/operation/troubleshooting.md under NO_QUORUM.'
 
       - alert: TidemarkNextFailureEndsQuorum
         expr: tidemark_cluster_nodes_reachable == 4 unless on (instance) tidemark_writable
@@ -33,7 +33,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: 'Volume {{ $labels.volume }} accepts no writes'
-          description: 'Too few storage nodes respond or have free space: see `tidemark status`, and docs/operation/operate.md under NO_QUORUM and DISK_FULL.'
+          description: 'Too few storage nodes respond or have free space: see `tidemark status`, and docs/operation/troubleshooting.md under NO_QUORUM and DISK_FULL.'
 
       - alert: TidemarkNextFailureStopsWrites
         expr: count by (instance, volume) (tidemark_storage_node_connected == 0) >= 2

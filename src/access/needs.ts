@@ -1,7 +1,7 @@
 /**
  * Lists the roles that SQL statements, timeline statements and the routes outside the admin API require. Admin
  * routes declare theirs in compute-node/server/admin/routes.ts. Authorization checks look roles up here, and
- * docs/operation/access.md and the test that tries every operation with every role are derived from these tables.
+ * docs/reference/roles.md and the test that tries every operation with every role are derived from these tables.
  */
 import type { Role } from './roles.ts';
 

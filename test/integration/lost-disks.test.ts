@@ -1,4 +1,4 @@
-/** The runbook for lost disks (docs/operation/operate.md): empty storage nodes under their old ids. */
+/** The runbook for lost disks (docs/operation/troubleshooting.md): empty storage nodes under their old ids. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { ComputeNode } from '../../compute-node/node.ts';

@@ -213,7 +213,7 @@ function changesBetween(
   return { tables, rows };
 }
 
-/** Avoids the other side's rows, and the conflicts that docs/guides/differences.md lists for special tables. */
+/** Avoids the other side's rows, and the conflicts that docs/reference/merge-rules.md lists for special tables. */
 function avoiding(before: Schema, schema: Schema, { tables, rows }: Changes): Avoided {
   const audited = before.features.filter(({ kind }) => kind === 'audit').map(({ table }) => table);
   const isIndexed = ({ name, module }: Table): boolean =>

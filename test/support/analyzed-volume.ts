@@ -52,7 +52,7 @@ export class AnalyzedVolume {
 }
 
 /**
- * Returns a line for each row. As docs/guides/analytics.md says, an integer beside reals may be shown as a real, a number
+ * Returns a line for each row. As docs/reference/analytics-sql.md says, an integer beside reals may be shown as a real, a number
  * beside text as text, and text that is not UTF-8 as a blob, so a line does not tell these apart. It has every digit.
  */
 export function linesOf(rows: Rows): string[] {

@@ -15,7 +15,7 @@ export type Contents = Record<string, { columns: string[]; rows: string[] }>;
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex').toUpperCase();
 
-/** Integers count as reals in the columns for which docs/guides/analytics.md promises DOUBLE. */
+/** Integers count as reals in the columns for which docs/reference/analytics-sql.md promises DOUBLE. */
 export async function contentsOfSqlite(rows: TextRows): Promise<Contents> {
   const contents: Contents = {};
   const tables =

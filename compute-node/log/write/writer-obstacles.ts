@@ -13,7 +13,7 @@ export function freeSpaceObstacle(shortages: Shortages, isPersistent: boolean): 
     code: 'DISK_FULL',
     why: shortageText(shortages),
     nextStep:
-      'Free up disk space on those nodes (see docs/operation/operate.md); writes then resume automatically.',
+      'Free up disk space on those nodes (see docs/operation/troubleshooting.md); writes then resume automatically.',
     isPersistent,
   };
 }

@@ -42,7 +42,7 @@ export interface RouteContext<Body = unknown> {
 type BodyKind = GenericSchema | 'raw' | undefined;
 
 export interface RouteDeclaration<Body extends BodyKind = BodyKind, Result = unknown> {
-  /** The route's description in docs/operation/access.md. */
+  /** The route's description in docs/reference/roles.md. */
   readonly what: string;
   /** The roles that the route requires. They are checked before the body is validated. */
   readonly need: Need;

@@ -3,7 +3,7 @@
  * no volume can be named `-`. A route that is not in this table is not served.
  *
  * A key is the method and the path, in which every second segment is a NAME. Role checks, body validation,
- * proxying, the audit log, the clients' types, docs/operation/access.md and the fuzzer are all derived from the table.
+ * proxying, the audit log, the clients' types, docs/reference/roles.md and the fuzzer are all derived from the table.
  */
 import { ACCESS_ROUTES } from './access.ts';
 import { BACKUP_ROUTES } from './backup.ts';

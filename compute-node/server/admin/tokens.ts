@@ -31,7 +31,7 @@ const UNKNOWN = 'is unknown; the fields are "role", "expiresInMs" and "subject"'
 
 export const TOKEN_ROUTES = {
   'POST /-/volumes/NAME/tokens': route({
-    what: 'issues a [bound token](#tokens-that-can-be-revoked)',
+    what: 'issues a [bound token](../operation/access.md#tokens-that-can-be-revoked)',
     need: { volume: 'admin' },
     body: v.strictObject({ role: v.nullish(oneOf(BOUND_ROLES), 'read'), ...REQUEST }, UNKNOWN),
     handle: async ({ node, identity, client, name, body }) =>

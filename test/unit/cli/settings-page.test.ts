@@ -75,9 +75,9 @@ const ENGINE = engineLimits({}, planMemory(AMPLE_MEMORY_BYTES));
 const LIMITS: Readonly<Record<string, string>> = {
   'SQL text of a statement': sizeText(ENGINE.maxSqlBytes),
   'size of a text value, blob or row': sizeText(ENGINE.maxRowBytes),
-  '[scratch files](../operation/operate.md#large-transactions) of a compute node (`--temp-bytes`)':
+  '[scratch files](../operation/large-transactions.md) of a compute node (`--temp-bytes`)':
     'half of the free disk space',
-  '[SQL memory](../operation/operate.md#memory) of a compute node (`--sql-memory-bytes`)': sizeText(
+  '[SQL memory](../operation/memory.md) of a compute node (`--sql-memory-bytes`)': sizeText(
     ENGINE.sqlMemoryBytes,
   ),
   'size of a result row (an eighth of `--sql-memory-bytes`, at least 64 MiB)': sizeText(

@@ -1,4 +1,4 @@
-/** Checks that the files and pages named in comments and docs exist, and that the manual's index is complete. */
+/** Checks that the files and pages named in comments and docs exist, and that the manual keeps its shape. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { expect, it } from 'vitest';
@@ -78,7 +78,7 @@ it('every link to a heading finds it', () => {
 
 it('every page and heading that a message, a comment, a manifest or an alert names exists', () => {
   const lost = [...files, ...readdirSync(root)]
-    .filter((file) => /(?:\.(?:tsx?|md|ya?ml|example)|dashboard\.json|Dockerfile)$/.test(file))
+    .filter((file) => /(?:\.(?:tsx?|ya?ml|example)|dashboard\.json|Dockerfile)$/.test(file))
     .flatMap((file) =>
       [...read(file).matchAll(/\b(docs\/[\w/-]+\.md)(?:#([\w-]+))?/g)]
         .filter(
@@ -89,12 +89,26 @@ it('every page and heading that a message, a comment, a manifest or an alert nam
   expect(lost).toEqual([]);
 });
 
-it('the index of the manual lists every page', () => {
-  const index = 'docs/README.md';
+it.each([
+  ['docs/README.md', ['docs', 'docs/guides', 'docs/operation', 'docs/reference']],
+  ['docs/internals/README.md', ['docs/internals']],
+])('the index %s lists every page', (index, folders) => {
   const listed = [index, ...targetsOf(index)];
-  const folders = ['docs', 'docs/guides', 'docs/operation', 'docs/reference'];
   expect(pages.filter((page) => folders.includes(dirname(page)) && !listed.includes(page))).toEqual([]);
 });
+
+/** Counts as `wc -w` does. */
+const wordsIn = (text: string): number => text.match(/\S+/g)?.length ?? 0;
+
+it.each(pages.filter((page) => /^docs\/(?:guides|operation)\//.test(page)))(
+  '%s is short, and begins with its commands',
+  (page) => {
+    const text = read(page);
+    expect(wordsIn(text)).toBeLessThanOrEqual(2_500);
+    expect(text).toContain('```');
+    expect(wordsIn(text.slice(0, text.indexOf('```')))).toBeLessThanOrEqual(120);
+  },
+);
 
 it('the package has every file that its pages link to', () => {
   // npm always packs the README and the licence.

@@ -45,7 +45,7 @@ export async function requireRoomForSpan(options: SpanRoomOptions, pages: number
     `the transaction's ${pages} changed pages do not fit, so it was rolled back: ${shortageText(shortages)}`,
     {
       nextStep:
-        'Free up disk space on those nodes (see docs/operation/operate.md), or use smaller transactions.',
+        'Free up disk space on those nodes (see docs/operation/troubleshooting.md), or use smaller transactions.',
     },
   );
 }

@@ -1,4 +1,4 @@
-/** Checks the table of required roles in docs/operation/access.md. `npx vitest run FILE -u` regenerates it. */
+/** Checks the table of required roles in docs/reference/roles.md. `npx vitest run FILE -u` regenerates it. */
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, it } from 'vitest';
@@ -11,7 +11,7 @@ import {
 } from '../../../../src/access/needs.ts';
 import { ALL_ROUTES } from '../../../support/routes.ts';
 
-const path = join(resolve(import.meta.dirname, '../../../..'), 'docs/operation/access.md');
+const path = join(resolve(import.meta.dirname, '../../../..'), 'docs/reference/roles.md');
 
 function roleText(need: RouteEntry): string {
   if ('isPublic' in need) return 'no token';
@@ -32,7 +32,7 @@ function timelineRole({ on, example }: TimelineEntry): string {
   return roles.length === 0 ? 'any role; lists only the volumes that the client may read' : roles.join(', ');
 }
 
-it('is in docs/operation/access.md', async () => {
+it('is in docs/reference/roles.md', async () => {
   const routes = ALL_ROUTES.map(([route, need]) => `| \`${route}\` | ${roleText(need)} | ${need.what} |\n`);
   const statements = (Object.entries(STATEMENTS) as [string, StatementEntry][]).map(
     ([kind, { role, pragmas = [] }]) => {
