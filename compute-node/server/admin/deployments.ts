@@ -54,12 +54,11 @@ const online: v.GenericSchema<OnlineRules> = v.object({
   rollbackObstacle: v.nullable(v.object({ message: text, nextStep: text })),
 });
 const COMMON = { need: { volume: 'admin', suffixes: STANDBY_SUFFIXES }, forward: 'primary' } as const;
-const ALSO = '; requires the role on NAME-green and NAME-old too';
 
 export const DEPLOYMENT_ROUTES = {
   'POST /-/deployments/NAME': route({
     ...COMMON,
-    what: `begins a deployment${ALSO}`,
+    what: 'begins a deployment',
     status: 201,
     body: v.object({ label }),
     isBodyOptional: true,
@@ -67,12 +66,12 @@ export const DEPLOYMENT_ROUTES = {
   }),
   'GET /-/deployments/NAME': route({
     ...COMMON,
-    what: `returns the state of a deployment${ALSO}`,
+    what: 'returns the state of a deployment',
     handle: ({ node, name }) => node.deployments.status(name),
   }),
   'POST /-/deployments/NAME/follow': route({
     ...COMMON,
-    what: `makes green follow blue${ALSO}`,
+    what: 'makes green follow blue',
     body: v.object({
       maps,
       mapsBack: maps,
@@ -89,7 +88,7 @@ export const DEPLOYMENT_ROUTES = {
   }),
   'POST /-/deployments/NAME/replay': route({
     ...COMMON,
-    what: `clones blue for a verification by replay${ALSO}, and on the clone`,
+    what: 'clones blue for a verification by replay; requires the role on the clone too',
     body: v.object({ clone: text }),
     handle: ({ node, client, name, body }) => {
       requireVolume(client, 'admin', body.clone);
@@ -100,7 +99,7 @@ export const DEPLOYMENT_ROUTES = {
   }),
   'POST /-/deployments/NAME/verify': route({
     ...COMMON,
-    what: `compares the two sides${ALSO}`,
+    what: 'compares the two sides',
     isBodyOptional: true,
     body: v.object({
       replay: v.nullish(
@@ -118,13 +117,13 @@ export const DEPLOYMENT_ROUTES = {
   }),
   'POST /-/deployments/NAME/switch': route({
     ...COMMON,
-    what: `gives the name to green${ALSO}`,
+    what: 'gives the name to green',
     handle: ({ node, name }) =>
       withProgress(listing(node, 'deploy-switch', name), (watch) => node.deployments.switch(name, watch)),
   }),
   'POST /-/deployments/NAME/rollback': route({
     ...COMMON,
-    what: `gives the name back to blue${ALSO}`,
+    what: 'gives the name back to blue',
     body: v.object({ discardWrites: offByDefault }),
     handle: ({ node, name, body }) =>
       withProgress(listing(node, 'deploy-rollback', name), (watch) =>
@@ -133,7 +132,7 @@ export const DEPLOYMENT_ROUTES = {
   }),
   'POST /-/deployments/NAME/finish': route({
     ...COMMON,
-    what: `ends a deployment and drops the other side${ALSO}`,
+    what: 'ends a deployment and drops the other side',
     body: v.object({ force: offByDefault, label }),
     handle: ({ node, name, body }) => node.deployments.finish(name, body.force, body.label),
   }),

@@ -121,10 +121,13 @@ const firstCell = (row: string): string => /^\| (.*?) \|/.exec(row)?.[1] ?? '';
 
 it('has every flag, its variable and its default', async () => {
   const target = addTargetOptions(new Command());
+  const compute = rowsOf(commandOf(addComputeNodeCommand));
+  const storage = rowsOf(commandOf(addStorageNodeCommand));
+  const up = rowsOf(commandOf(addUpCommand), commandOf(addSqlCommand));
   const tables: Readonly<Record<string, readonly string[]>> = {
-    '`tidemark compute-node`': rowsOf(commandOf(addComputeNodeCommand)),
-    '`tidemark storage-node`': rowsOf(commandOf(addStorageNodeCommand)),
-    '`tidemark up`': rowsOf(commandOf(addUpCommand), commandOf(addSqlCommand)),
+    '`tidemark compute-node`': compute,
+    '`tidemark storage-node`': storage.filter((row) => !compute.includes(row)),
+    '`tidemark up`': up.filter((row) => !compute.includes(row)),
     'Client commands': rowsOf(target),
     Limits: tableOf('Limits').map((row) =>
       row.replace(
@@ -133,7 +136,15 @@ it('has every flag, its variable and its default', async () => {
       ),
     ),
   };
-  let expected = page;
+  // A row that equals a compute node's is only named.
+  const shared = [storage, up].map((rows) =>
+    rows.filter((row) => compute.includes(row)).map((row) => `\`${/--[\w-]+/.exec(row)}\``),
+  );
+  let expected = page.replace(
+    /(?<=^These flags are the same as a compute node's: ).*/gm,
+    () => `${shared.shift()?.join(', ')}.`,
+  );
+  expect(shared).toEqual([]);
   for (const [heading, rows] of Object.entries(tables)) {
     const old = tableOf(heading).map((row) => `${row}\n`);
     const start = expected.indexOf('\n| --- ', expected.indexOf(`\n## ${heading}\n`));
