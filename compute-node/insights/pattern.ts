@@ -8,14 +8,8 @@
 import { keywordOf, nestingOf } from '../engine/sql/syntax.ts';
 import { CLOSING_QUOTES, type Token, tokensOf } from '../engine/sql/tokens.ts';
 
-interface Pattern {
-  readonly sql: string;
-  /** True if the text had no literal but 0 or 1 (`n + 1`, `LIMIT 1`), so it may be kept as a cache key. */
-  readonly isWhole: boolean;
-}
-
 /** Only this much of the original text is read, since it may be megabytes long. */
-const MAX_READ_CHARACTERS = 4_096;
+export const MAX_READ_CHARACTERS = 4_096;
 const MAX_SHOWN_CHARACTERS = 1_000;
 /** The keywords that are followed by a name, never by an expression. */
 const BEFORE_NAMES: ReadonlySet<string> = new Set(
@@ -31,20 +25,18 @@ interface KnownNames {
 }
 
 /** Returns the pattern of `sql`, and adds the names that it identifies to `names`. */
-export function patternOf(sql: string, names: KnownNames): Pattern {
+export function patternOf(sql: string, names: KnownNames): string {
   const isCut = sql.length > MAX_READ_CHARACTERS;
   const tokens = tokensOf(isCut ? sql.slice(0, MAX_READ_CHARACTERS) : sql);
   // Truncation may have cut the last token, a name or a literal, in half.
   const whole = isCut ? tokens.slice(0, -1) : tokens;
   let text = '';
-  let isWhole = !isCut && !/--|\/\*/.test(sql);
   const places = new NamePlaces();
   for (let i = 0; i < whole.length; i += 1) {
     const token = whole[i] as Token;
     // The text after an unclosed quote may be a literal.
     if (token.kind === 'illegal' && token.text.charAt(0) in CLOSING_QUOTES) {
       text += ' …';
-      isWhole = false;
       break;
     }
     const before = whole[i - 1];
@@ -57,15 +49,10 @@ export function patternOf(sql: string, names: KnownNames): Pattern {
       const isCertain = isPlace || names.has(name);
       shown = isCertain ? sql.slice(token.at, token.end) : '?';
     }
-    isWhole &&= token.kind === 'parameter' || !shown.includes('?') || isZeroOrOne(token);
     places.pass(token);
     text += isApart && text !== '' ? ` ${shown}` : shown;
   }
-  return { sql: shortened(isCut ? `${text} …` : text), isWhole };
-}
-
-function isZeroOrOne({ kind, text }: Token): boolean {
-  return kind === 'number' && (text === '0' || text === '1');
+  return shortened(isCut ? `${text} …` : text);
 }
 
 /** Returns a token's text in the pattern, or null if it is double-quoted and could be a name or a literal. */

@@ -165,3 +165,20 @@ describe("Tidemark's own statements", () => {
     expect(slow).toEqual(['main: SELECT a FROM t']);
   });
 });
+
+it('shows a quoted name in a cached pattern once it is known', () => {
+  const { insights, slow } = setUp();
+  const took = (sql: string, changed = {}) =>
+    insights.meterOf('v').took(use(sql, { elapsedMs: 500, ...changed }));
+  const sql = 'select "a" from t where "b"';
+  took(sql, { outcome: 'failed' });
+  took(sql, { columns: [{ name: 'a', declaredType: 'TEXT' }] });
+  took('update t set "b" = 1');
+  took(sql);
+  expect(slow).toEqual([
+    'v: select ? from t where ?',
+    'v: select "a" from t where ?',
+    'v: update t set "b" = ?',
+    `v: ${sql}`,
+  ]);
+});

@@ -1,9 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { fingerprintOf } from '../../../../compute-node/insights/fingerprint.ts';
 import { patternOf } from '../../../../compute-node/insights/pattern.ts';
 
 function pattern(sql: string, known: readonly string[] = []): string {
-  return patternOf(sql, new Set(known)).sql;
+  return patternOf(sql, new Set(known));
 }
 
 describe('a pattern', () => {
@@ -30,20 +31,52 @@ describe('a pattern', () => {
     expect(pattern('select "id" from t', ['id'])).toBe('select "id" from t');
   });
 
-  it('says whether its text may be kept', () => {
-    const isWhole = (sql: string): boolean => patternOf(sql, new Set()).isWhole;
-    expect(isWhole('select a from t where b = ? and c = :c')).toBe(true);
-    expect(isWhole('update t set n = n + 1 where gone = 0')).toBe(true);
-    for (const sql of [
-      'select 2',
-      'select 10',
-      "select '1'",
-      "select 'a'",
-      'select a /* b */',
-      'select "a"',
-      `select a${' '.repeat(9_999)}`,
-    ])
-      expect(isWhole(sql), sql).toBe(false);
+  it('has one fingerprint for all strings, numbers and comments', () => {
+    const sql = (text: string, n: number) =>
+      `select t1.a /* ${text} */, '${text}', ${n}.${n} -- ${text}\nfrom t1`;
+    expect(fingerprintOf(sql('a', 1))).toBe(fingerprintOf(sql(`it''s "long`, 4_711)));
+  });
+
+  it('shares its fingerprint with no other pattern', () => {
+    const names = [
+      't1',
+      't2',
+      '"1"',
+      '"2"',
+      `"a'"`,
+      '"a""1"',
+      '[--1]',
+      '[--2]',
+      '`/*`',
+      'é1',
+      'é2',
+      '_1',
+      '_2',
+    ];
+    const others = [
+      "'a'",
+      `'"'`,
+      "'",
+      '"',
+      '1',
+      '22',
+      '?',
+      ' ',
+      '.',
+      '-',
+      '/',
+      '*',
+      "/* ' */",
+      '-- "\n',
+      '/*/',
+    ];
+    const parts = [...names, ...others];
+    const patterns = new Map<number, string>();
+    for (const sql of parts.flatMap((a) => parts.flatMap((b) => parts.map((c) => `${a}${b} ${c};`)))) {
+      const shown = pattern(sql, ['1', '2', "a'"]);
+      expect(patterns.get(fingerprintOf(sql)) ?? shown, sql).toBe(shown);
+      patterns.set(fingerprintOf(sql), shown);
+    }
   });
 
   it('never contains a literal, even if the text is long or incomplete', () => {
