@@ -2,12 +2,12 @@
  * Authenticates clients by the administrator's token, which is compared in constant time, or by a signed
  * token. If neither is configured, all clients are admitted.
  */
-import { createHash, timingSafeEqual } from 'node:crypto';
+import { timingSafeEqual } from 'node:crypto';
 import { EVERYTHING } from '../../../src/access/roles.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { SessionError } from '../../session/errors.ts';
 import { type AccessClient, ANONYMOUS_CLIENT } from './caller.ts';
-import type { Tokens } from './tokens.ts';
+import { digestOf, type Tokens } from './tokens.ts';
 
 export class Auth {
   readonly #digest: Uint8Array | null;
@@ -26,11 +26,11 @@ export class Auth {
         },
       );
     }
-    this.#digest = token === null ? null : digest(token);
+    this.#digest = token === null ? null : Buffer.from(digestOf(token));
     this.#tokens = tokens;
     this.#administrator = {
       // The digest reveals nothing about the token.
-      subject: token === null ? '' : digest(`subject ${token}`).toString('base64url'),
+      subject: token === null ? '' : digestOf(`subject ${token}`),
       name: 'administrator',
       grants: EVERYTHING,
       expiresAtMs: null,
@@ -63,17 +63,14 @@ export class Auth {
         'send it as Authorization: Bearer TOKEN (authToken in clients)',
       );
     }
-    if (this.#digest !== null && timingSafeEqual(digest(token), this.#digest)) return this.#administrator;
-    if (this.#tokens !== null) return this.#tokens.check(token);
+    const digest = digestOf(token);
+    if (this.#digest !== null && timingSafeEqual(Buffer.from(digest), this.#digest))
+      return this.#administrator;
+    if (this.#tokens !== null) return this.#tokens.check(token, digest);
     throw new SessionError(
       'UNAUTHORIZED',
       'the token is invalid',
       'use the token that the compute node is configured with',
     );
   }
-}
-
-/** Digests have a fixed length, so comparing them reveals nothing about the token. */
-function digest(token: string): Buffer {
-  return createHash('sha256').update(token).digest();
 }

@@ -1,5 +1,5 @@
 /** Verifies JSON Web Tokens against the operator's keys. claims.ts describes their claims. */
-import { createHash } from 'node:crypto';
+import { createHash, hash } from 'node:crypto';
 import type { JWTPayload } from 'jose';
 import { SessionError } from '../../session/errors.ts';
 import type { AccessClient } from './caller.ts';
@@ -89,16 +89,16 @@ export class Tokens {
   }
 
   #isInForce(signer: TokenKey): boolean {
-    return this.#keys.some((known) => known === signer || known.key.equals(signer.key));
+    const keys = this.#keys;
+    return keys.includes(signer) || keys.some(({ key }) => key.equals(signer.key));
   }
 
   /** Verifies a token but not its binding, synchronously if it is cached. Throws or rejects with UNAUTHORIZED. */
-  check(token: string): AccessClient | Promise<AccessClient> {
+  check(token: string, digest = digestOf(token)): AccessClient | Promise<AccessClient> {
     if (this.#knownVersion !== this.#source.version) {
       this.#known.clear();
       this.#knownVersion = this.#source.version;
     }
-    const digest = createHash('sha256').update(token).digest('base64url');
     const known = this.#known.get(digest);
     if (known === undefined) return this.#checkNew(token, digest);
     if (known.expiresAtMs !== null && known.expiresAtMs <= Date.now()) {
@@ -160,6 +160,11 @@ export class Tokens {
     }
     return null;
   }
+}
+
+/** Digests have a fixed length, so comparing them reveals nothing about the token. */
+export function digestOf(token: string): string {
+  return hash('sha256', token, 'base64url');
 }
 
 function clientOf(payload: JWTPayload, isShared: boolean, digest: string): AccessClient {

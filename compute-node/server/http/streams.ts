@@ -3,7 +3,7 @@
  * taken by one request. It has no connection that would show that its client is gone, so it expires when
  * idle.
  */
-import { randomBytes } from 'node:crypto';
+import { randomFillSync } from 'node:crypto';
 import { assert } from '../../../src/base/assert.ts';
 import type { EngineConnection, Step } from '../../engine/api.ts';
 import { firstWords } from '../../engine/sql/words.ts';
@@ -91,7 +91,7 @@ export class HttpStreams {
     settings: StreamSettings | null = null,
   ): HttpStream {
     const stream = this.#sessions.open(connect, settings);
-    const id = randomBytes(8).readBigUInt64BE();
+    const id = random64();
     const entry: KeptStream = {
       id,
       volume,
@@ -99,7 +99,7 @@ export class HttpStreams {
       stream,
       sqls: new StoredSql(this.#sessions.limits),
       // A random first turn keeps batons distinct if a stream id is ever reused.
-      turn: randomBytes(8).readBigUInt64BE() >> 2n,
+      turn: random64() >> 2n,
       status: 'taken',
       timer: null,
       hadReplaceableBaton: false,
@@ -228,6 +228,16 @@ export class HttpStreams {
   #entryOf(taken: HttpStream): KeptStream {
     return taken as KeptStream;
   }
+}
+
+/** Filling the whole pool costs about as much as drawing one number. */
+const randomPool = new BigUint64Array(512);
+let randomLeft = 0;
+
+function random64(): bigint {
+  if (randomLeft === 0) randomLeft = randomFillSync(randomPool).length;
+  randomLeft -= 1;
+  return randomPool[randomLeft] as bigint;
 }
 
 function isStateless(steps: readonly Step[]): boolean {
