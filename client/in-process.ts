@@ -26,7 +26,6 @@ import { shareMemory } from './local-cluster/memory-shares.ts';
 import { MIN_STORAGE_NODES } from './local-cluster/layout.ts';
 import { listenForPeers } from '../compute-node/server/peer-listener.ts';
 import { dialBy } from '../compute-node/server/peers/dial.ts';
-import { sessionsOf } from '../compute-node/timelines/sql/sessions.ts';
 import { BUILD_VERSION } from '../src/adapters/build-info.ts';
 import { awaited, becomeGuest } from '../src/adapters/guest.ts';
 import { silentLogger } from '../src/adapters/logger.ts';
@@ -193,7 +192,7 @@ async function joinCluster(
   const sessions = new Sessions(DEFAULT_SESSION_LIMITS, idleTimers);
   return {
     sessions,
-    resolveVolume: (name) => sessionsOf(node, name),
+    resolveVolume: (name) => node.sessions(name),
     changes: node.changes,
     createVolume: async (name, options) => void (await node.createVolume(name, options)),
     close: async () => {

@@ -7,6 +7,7 @@
  * real node has, and closes all of them in order. Its methods delegate to the parts.
  */
 
+import { EVERY_VOLUME, type Role } from '../src/access/roles.ts';
 import { nodeClock } from '../src/adapters/clock.ts';
 import { nodeCrc32 } from '../src/adapters/crc32.ts';
 import { GrpcStorageNodeClient } from '../src/adapters/grpc/client.ts';
@@ -73,7 +74,8 @@ import type { VisitEnd } from './volumes/open.ts';
 import type { OpenedVolume } from './volumes/registry.ts';
 import type { LogLoan } from './log/volume-log.ts';
 import type { MovedVolume } from './volumes/routing/planned-failovers.ts';
-import { localLocator, RoutedConnection, type RoutingOptions } from './volumes/routing/routed-connection.ts';
+import { sessionsOf } from './connections.ts';
+import type { VolumeConnectOptions, VolumeSessions } from './session/volume-sessions.ts';
 import type { Blocks } from './tenants/blocks/blocks.ts';
 import type { TenantRestrictions } from './tenants/blocks/restrictions.ts';
 import type { BoundTokens } from './tenants/tokens/bound-tokens.ts';
@@ -310,20 +312,17 @@ export class ComputeNode {
     return this.#parts.volumes.borrowLog(name);
   }
 
-  /**
-   * Opens a connection that routes each batch to this node or to the volume's primary. Rejects with
-   * VOLUME_NOT_FOUND or NO_QUORUM, among others.
-   */
-  async connect(name: string, routing?: RoutingOptions): Promise<EngineConnection> {
-    return this.usage.counted(
-      name,
-      await RoutedConnection.open(this.#parts.locator, nodeClock, name, routing),
-    );
+  /** Finds a volume or a point in time for a client. See ResolveVolume. */
+  sessions(name: string, options?: VolumeConnectOptions): Promise<VolumeSessions> {
+    return sessionsOf(this.#parts, name, options);
   }
 
-  /** Opens a connection to a point in time. It calls `connect` again if that point in time is evicted. */
-  async reconnecting(name: string, connect: () => Promise<EngineConnection>): Promise<EngineConnection> {
-    return this.usage.counted(name, await RoutedConnection.open(localLocator(connect), nodeClock, name));
+  /** Opens a connection for a client that has one role on all volumes. Rejects with VOLUME_NOT_FOUND or NO_QUORUM, among others. */
+  async connect(
+    name: string,
+    { isNearby = false, role = 'admin' }: { readonly isNearby?: boolean; readonly role?: Role } = {},
+  ): Promise<EngineConnection> {
+    return (await this.sessions(name, { isNearby, grants: [{ volumes: EVERY_VOLUME, role }] })).connect();
   }
 
   /**

@@ -27,7 +27,6 @@ import { refuseSocket, WsServer } from './ws/server.ts';
 import { transportRefusal } from './transport/require-tls.ts';
 import { acceptTls, type TlsAcceptor } from '../../src/adapters/tls/accept.ts';
 import { servedAt, type VolumeDomain } from '../../src/access/volume-domain.ts';
-import { checkingBindings } from '../tenants/tokens/bound-connection.ts';
 import { closing, RequestRouter } from './request-router.ts';
 import type { HttpServerOptions } from './server-options.ts';
 import { VolumeHosts } from './http/volume-hosts.ts';
@@ -86,8 +85,7 @@ class RunningServer implements HttpServer {
       volumeDomain,
     });
     const ownHost = advertiseUrl === null ? host : new URL(advertiseUrl).hostname;
-    const { boundTokens = noBoundTokens } = options;
-    const resolveVolume = checkingBindings(options.resolveVolume, boundTokens);
+    const { boundTokens = noBoundTokens, resolveVolume } = options;
     this.#options = options;
     const alone = loneMember();
     const member = options.member ?? (() => Promise.resolve(alone));

@@ -39,7 +39,6 @@ import { dialBy } from './peers/dial.ts';
 import { checkRegions, type RegionsConfig } from './regions/config.ts';
 import { HttpRegions } from './regions/http-regions.ts';
 import { refuseSocket } from './ws/server.ts';
-import { sessionsOf } from '../timelines/sql/sessions.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 import { isLoopback, plainWarning } from '../../src/adapters/tls/options.ts';
 import { parseHostPort } from '../../src/register/node-list.ts';
@@ -178,7 +177,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
     port: config.port,
     tls,
     sessions,
-    resolveVolume: async (name, how) => sessionsOf(opened(), name, how),
+    resolveVolume: async (name, how) => opened().sessions(name, how),
     hasVolume: (name) => opened().hasVolume(name),
     replicaSource: () => opened().replicaSource,
     admin: (request, response, proxy, client) =>

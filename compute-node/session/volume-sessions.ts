@@ -3,7 +3,6 @@
  * opened.
  */
 import { EVERYTHING, type Grant } from '../../src/access/roles.ts';
-import type { VolumeId } from '../../src/log/lsn.ts';
 import type { Binding } from '../../src/access/binding.ts';
 import type { EngineConnection } from '../engine/api.ts';
 
@@ -33,8 +32,6 @@ export interface VolumeConnectOptions {
     readonly from: string | null;
     readonly binding?: Binding | undefined;
   };
-  /** The tenant of a bound token. The client reaches no volume of another. */
-  readonly tenant?: VolumeId | undefined;
 }
 
 /** The options for applications that embed a compute node. */

@@ -13,7 +13,6 @@ import type { ComputeNode } from '../../compute-node/node.ts';
 import { adminHandler } from '../../compute-node/server/admin/handler.ts';
 import { readStaticFiles } from '../../compute-node/server/console/static-files.ts';
 import { PeerServer } from '../../compute-node/server/peer-server.ts';
-import { sessionsOf } from '../../compute-node/timelines/sql/sessions.ts';
 import {
   STATEMENTS,
   type StatementEntry,
@@ -44,7 +43,7 @@ beforeAll(async () => {
   server = await startTestServer({
     token: ADMINISTRATOR,
     tokens: maker.tokens,
-    resolveVolume: (name, how) => sessionsOf(node, name, how),
+    resolveVolume: (name, how) => node.sessions(name, how),
     hasVolume: (name) => node.hasVolume(name),
     admin: adminHandler(node, identity),
     member: { incarnation: node.incarnation, secret: 'of the cluster' },

@@ -1,16 +1,10 @@
-/** Wraps a client's connection, and writes each statement to the audit log when it has finished. */
-import type {
-  EngineConnection,
-  BatchEvent,
-  BatchResult,
-  RunOptions,
-  StatementDescription,
-  Step,
-} from '../../engine/api.ts';
+/** Wraps a client's connection, and writes each statement to the audit log when it has finished. A description runs nothing, and is left out. */
+import type { EngineConnection, BatchEvent, BatchResult, RunOptions, Step } from '../../engine/api.ts';
 import { statementsIn } from '../../engine/sql/script.ts';
 import { firstWords, verbOf } from '../../engine/sql/words.ts';
 import { reportError } from '../../session/errors.ts';
 import type { ResolveVolume } from '../../session/volume-sessions.ts';
+import { WrappedConnection } from '../../volumes/wrapped-engine.ts';
 import type { Act, AuditLog } from './audit-log.ts';
 
 /** After these keywords, the audit record also names the type of object. */
@@ -34,38 +28,17 @@ export function auditing(resolve: ResolveVolume, log: AuditLog): ResolveVolume {
   };
 }
 
-class AuditedConnection implements EngineConnection {
-  readonly #inner: EngineConnection;
+class AuditedConnection extends WrappedConnection {
   readonly #log: AuditLog;
   readonly #who: Pick<Act, 'client' | 'from' | 'volumes'>;
 
   constructor(inner: EngineConnection, log: AuditLog, who: Pick<Act, 'client' | 'from' | 'volumes'>) {
-    this.#inner = inner;
+    super(inner);
     this.#log = log;
     this.#who = who;
   }
 
-  get isAutocommit(): boolean {
-    return this.#inner.isAutocommit;
-  }
-
-  get hasEnded(): boolean {
-    return this.#inner.hasEnded;
-  }
-
-  get hasState(): boolean {
-    return this.#inner.hasState;
-  }
-
-  get holdsWriterLock(): boolean {
-    return this.#inner.holdsWriterLock;
-  }
-
-  get holdsUpWriters(): boolean {
-    return this.#inner.holdsUpWriters;
-  }
-
-  async run(steps: readonly Step[], options: RunOptions): Promise<BatchResult> {
+  override async run(steps: readonly Step[], options: RunOptions): Promise<BatchResult> {
     const outcomes = new Map<number, string | null>();
     const onEvent = (event: BatchEvent): void | Promise<void> => {
       if (event.kind === 'step-end') outcomes.set(event.step, 'ok');
@@ -75,7 +48,7 @@ class AuditedConnection implements EngineConnection {
     };
     let failure: string | null = null;
     try {
-      return await this.#inner.run(steps, { ...options, onEvent });
+      return await super.run(steps, { ...options, onEvent });
     } catch (error) {
       failure = reportError(error).code;
       throw error;
@@ -89,33 +62,16 @@ class AuditedConnection implements EngineConnection {
     }
   }
 
-  async runScript(sql: string, options: Omit<RunOptions, 'onEvent'>): Promise<BatchResult> {
+  override async runScript(sql: string, options: Omit<RunOptions, 'onEvent'>): Promise<BatchResult> {
     let outcome = 'ok';
     try {
-      return await this.#inner.runScript(sql, options);
+      return await super.runScript(sql, options);
     } catch (error) {
       outcome = reportError(error).code;
       throw error;
     } finally {
       this.#record(scriptActs(sql), outcome, sql);
     }
-  }
-
-  /** This executes nothing, so it is not audited. */
-  describe(sql: string): Promise<StatementDescription> {
-    return this.#inner.describe(sql);
-  }
-
-  renew(): void {
-    this.#inner.renew();
-  }
-
-  interrupt(): void {
-    this.#inner.interrupt();
-  }
-
-  close(): Promise<void> {
-    return this.#inner.close();
   }
 
   #record(act: string, outcome: string, sql: string): void {

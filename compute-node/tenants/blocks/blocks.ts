@@ -10,7 +10,7 @@ import type { EngineConnection } from '../../engine/api.ts';
 import type { BlockChecks, DataAccess } from '../../session/block-checks.ts';
 import type { OpenVolumes } from '../../volumes/open.ts';
 import type { OpenedVolume } from '../../volumes/registry.ts';
-import { GuardedConnection, type ReadWatcher, sqlErrorOf } from './guarded-connection.ts';
+import { GuardedConnection, type ReadWatcher, sqlErrorOf } from '../guarded-connection.ts';
 
 /** How long requests wait for outdated tenants, once in each outage. The last known state applies afterwards. */
 const CATCH_UP_MS = 1_000;

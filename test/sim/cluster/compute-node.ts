@@ -36,7 +36,7 @@ import { DEFAULT_SESSION_LIMITS } from '../../../compute-node/session/limits.ts'
 import { SessionStream } from '../../../compute-node/session/session-stream.ts';
 import type { NodeBulkLoader } from '../../../compute-node/bulk-load/bulk-loader.ts';
 import type { Engines } from '../../../compute-node/volumes/engines.ts';
-import { RoutedConnection } from '../../../compute-node/volumes/routing/routed-connection.ts';
+import { sessionsOf } from '../../../compute-node/connections.ts';
 import type { PrimaryAccess } from '../../../compute-node/timelines/primary-access.ts';
 import type { TimelinesOnNode } from '../../../compute-node/timelines/timelines.ts';
 import type { Oracle } from '../checks/oracle.ts';
@@ -230,12 +230,11 @@ export class SimComputeNode implements LinkAcceptor {
     known?.stream.close().catch((error: unknown) => this.#options.world.fail('closing a stream', error));
   }
 
-  #openStream({ locator, blocks, usage }: NodeParts, volume: string, key: string): ClientStream {
+  #openStream(parts: NodeParts, volume: string, key: string): ClientStream {
     const stream = new SessionStream({
       connect: async () => {
         opened.seenByConnection = NO_LSN;
-        const routed = await RoutedConnection.open(locator, this.process, volume);
-        return blocks.guard(volume, usage.counted(volume, routed));
+        return (await sessionsOf(parts, volume)).connect();
       },
       limits: DEFAULT_SESSION_LIMITS,
       timers: this.process,

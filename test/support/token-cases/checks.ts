@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import type { EngineConnection } from '../../../compute-node/engine/api.ts';
 import { PeerLink } from '../../../compute-node/peers/link.ts';
 import { ServedLinks } from '../../../compute-node/peers/served-links.ts';
-import { checkingBindings } from '../../../compute-node/tenants/tokens/bound-connection.ts';
+import { GuardedConnection } from '../../../compute-node/tenants/guarded-connection.ts';
 import { VolumeLocator } from '../../../compute-node/volumes/routing/locator.ts';
 import { RoutedConnection } from '../../../compute-node/volumes/routing/routed-connection.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
@@ -29,17 +29,10 @@ const run = (connection: EngineConnection, sql: string) =>
 
 async function connectBound({ there, binding }: Rig) {
   const engine = new MemoryEngine();
-  const connect = () => engine.connect({ readonly: false });
-  const resolve = checkingBindings(
-    async (name) => ({ name, connect }),
-    () => there.tokens,
-  );
-  const sessions = await resolve('main', {
-    isNearby: false,
-    grants: [],
-    client: { name: '', from: null, binding },
-  });
-  return { engine, connection: await sessions.connect() };
+  const token = { tokens: there.tokens, binding, tenant: await there.tokens.check(binding) };
+  const unblocked = { watchers: new Set<never>(), refusal: () => null, catchUp: () => null };
+  const inner = await engine.connect({ readonly: false });
+  return { engine, connection: new GuardedConnection(unblocked, 'main', inner, token) };
 }
 
 /** Returns a locator on `there` that forwards to `here`, and has the given read replica of the first volume. */

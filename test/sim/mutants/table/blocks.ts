@@ -2,7 +2,7 @@
 import type { Mutant } from '../mutant.ts';
 
 const BLOCKS = 'compute-node/tenants/blocks/blocks.ts';
-const GUARD = 'compute-node/tenants/blocks/guarded-connection.ts';
+const GUARD = 'compute-node/tenants/guarded-connection.ts';
 const WRITE_BLOCK = 'compute-node/engine/worker/write-block.ts';
 const BLOCK_TESTS = 'test/unit/compute-node/tenants/blocks/blocks.test.ts';
 const ENGINE_TESTS = 'test/unit/compute-node/engine/write-block.test.ts';

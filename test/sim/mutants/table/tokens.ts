@@ -86,8 +86,8 @@ export const TOKEN_MUTANTS: readonly Mutant[] = [
     'false',
   ]),
   mutant('batch-unchecked', 'Every batch checks the token.', 'a batch after', [
-    'tenants/tokens/bound-connection.ts',
-    'this.#tokens.check(this.#binding)',
+    'tenants/guarded-connection.ts',
+    'this.#token?.tokens.check(this.#token.binding)',
     'null',
   ]),
   mutant('opens-next-volume', 'A connection checks the tenant of the open volume.', 'previous tenant', [
