@@ -20,6 +20,7 @@ import { PREVIEW_MUTANTS } from './table/previews.ts';
 import { ONLINE_MIGRATION_MUTANTS } from './table/online-migrations.ts';
 import { NAME_MUTANTS } from './table/names.ts';
 import { PEERS_MEMORY } from './table/peers-memory.ts';
+import { PARKING_MUTANTS } from './table/parking.ts';
 import { POOL_MUTANTS } from './table/pool.ts';
 import { QUORUM_SETS_AND_DAMAGE } from './table/quorum-sets-and-damage.ts';
 import { READERS } from './table/readers.ts';
@@ -66,6 +67,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DEPLOYMENT_APPLY_MUTANTS,
   ...DEPLOYMENT_SWITCH_MUTANTS,
   ...BLOCK_MUTANTS,
+  ...PARKING_MUTANTS,
   ...USAGE_MUTANTS,
   ...PREVIEW_MUTANTS,
   ...ONLINE_MIGRATION_MUTANTS,

@@ -34,10 +34,12 @@ class Bench {
       ended: () => this.ended,
       draining: () => null,
       isOver: () => this.ended !== null && !this.isLeaving,
+      park: () => false,
       closed: () => {},
     },
     1,
     1,
+    { readonly: false },
   );
 
   constructor() {
