@@ -25,7 +25,7 @@ export const REGION_SETTINGS = {
   peerRegionCa: {
     key: 'peerRegionCa',
     placeholder: 'FILE',
-    help: "CA of the other regions' certificates, if neither the system nor --cluster-ca trusts them",
+    help: "CA of the other regions' certificates, if neither Node.js nor --cluster-ca trusts them",
     parse: text(),
   },
 } as const;
