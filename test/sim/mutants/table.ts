@@ -10,6 +10,7 @@ import { DEPLOYMENT_SWITCH_MUTANTS } from './table/deployment-switch.ts';
 import { FORGETTING_MUTANTS } from './table/forgetting.ts';
 import { GLOBAL_MUTANTS } from './table/global.ts';
 import { MANY_REGION_MUTANTS } from './table/global-many.ts';
+import { HANDLE_MUTANTS } from './table/handles.ts';
 import { LEVELDB_MUTANTS } from './table/leveldb.ts';
 import { LEVELS } from './table/levels.ts';
 import { MEMBERS } from './table/members.ts';
@@ -53,6 +54,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...READS_AND_HISTORY,
   ...READERS,
   ...POOL_MUTANTS,
+  ...HANDLE_MUTANTS,
   ...MISS_MUTANTS,
   ...CONCURRENT_MUTANTS,
   ...TIMELINE_MUTANTS,

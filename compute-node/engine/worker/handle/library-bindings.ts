@@ -2,11 +2,13 @@
  * What the cores of one thread register with their instance of SQLite. A callback is never freed, so each exists once,
  * and leads to the core that is running.
  */
+import { PlanMasks } from '../sqlite/plan-masks.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { TempFile } from '../vfs/plain-file.ts';
 import { installVfs, type Vfs } from '../vfs/vfs.ts';
 import { ChangesetApplier } from './apply-changeset.ts';
 import { ChangeCounts } from './change-counts.ts';
+import { StatementBudget } from './statement-budget.ts';
 
 export interface CoreCallbacks {
   onAuthorize(handle: number, action: number, first: Pointer, second: Pointer, schema: Pointer): number;
@@ -25,6 +27,8 @@ export class LibraryBindings {
   readonly progressCallback: Pointer;
   readonly changesets: ChangesetApplier;
   readonly changeCounts: ChangeCounts;
+  readonly planMasks: PlanMasks;
+  readonly statementBudget: StatementBudget;
 
   private constructor(lib: SqliteLibrary, first: CoreCallbacks) {
     this.current = first;
@@ -42,6 +46,8 @@ export class LibraryBindings {
     this.progressCallback = lib.callback('i(p)', (id: number) => this.current.onProgress(id));
     this.changesets = new ChangesetApplier(lib);
     this.changeCounts = new ChangeCounts(lib);
+    this.planMasks = new PlanMasks(lib);
+    this.statementBudget = new StatementBudget(lib);
   }
 
   static of(lib: SqliteLibrary, core: CoreCallbacks): LibraryBindings {

@@ -1,63 +1,94 @@
 /**
  * Tracks the prepared statements of one SQLite connection: those in use, and those cached for when this or a
  * later client sends the same text. Preparing costs more than running for most statements.
+ *
+ * A new statement joins the recent ones. When it has to leave them, it becomes a surplus statement if its text has
+ * recurred, and then stays as long as the thread's budget allows (statement-budget.ts).
  */
 import { assert } from '../../../../src/base/assert.ts';
 import { KIB } from '../../../../src/base/limits.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
+import type { StatementBudget, SurplusHolder } from './statement-budget.ts';
 
-const MAX_KEPT = 48;
-const MAX_KEPT_SQL_LENGTH = 16 * KIB;
+const MAX_RECENT = 48;
+/** The recent statements have no budget, so a longer text is kept only as surplus. */
+const MAX_RECENT_SQL_LENGTH = 16 * KIB;
+const MAX_KEPT_SQL_LENGTH = 64 * KIB;
 
 interface Kept {
+  readonly sql: string;
   readonly statement: PreparedStatement;
-  /** The client that first prepared the statement. */
-  readonly client: number;
+  /** The only client that has used the statement, or null if several have. */
+  client: symbol | null;
+  isReused: boolean;
+  /** The size that the budget counts, which is 0 unless this is a surplus statement. */
+  bytes: number;
 }
 
-export class PreparedStatements {
-  /** The cache, in LRU order once it is more than half full. */
+export class PreparedStatements implements SurplusHolder {
+  /** The client to which the connection is lent. */
+  client: symbol | null = null;
+  surplusBytes = 0;
+  readonly #budget: StatementBudget;
+  readonly #seed: number;
   readonly #kept = new Map<string, Kept>();
-  readonly #used = new Set<PreparedStatement>();
-  #client = 0;
+  /** Both are in LRU order, once the first is more than half full. */
+  readonly #recent = new Set<Kept>();
+  readonly #surplus = new Set<Kept>();
+  /** The statements in use. There is rarely more than one. */
+  readonly #used: PreparedStatement[] = [];
+  /** The surplus statement that was taken last. Its size changes if SQLite compiles it again. */
+  #unmeasured: Kept | null = null;
 
-  /** Records that the connection has been lent to another client. */
-  changeClient(): void {
-    this.#client += 1;
+  constructor(budget: StatementBudget) {
+    this.#budget = budget;
+    this.#seed = budget.newSeed();
   }
 
   /** Takes the cached statement for `sql`, or returns null if there is none or it is in use. */
   take(sql: string): PreparedStatement | null {
     const kept = this.#kept.get(sql);
-    if (kept === undefined || this.#used.has(kept.statement)) return null;
+    if (kept === undefined || this.#used.includes(kept.statement)) return null;
+    kept.isReused = true;
+    if (kept.client !== this.client) kept.client = null;
+    if (kept.bytes > 0) this.#unmeasured = kept;
     // The LRU order matters only when evictions are near.
-    if (this.#kept.size * 2 > MAX_KEPT) {
-      this.#kept.delete(sql);
-      this.#kept.set(sql, kept);
+    if (kept.bytes > 0 || this.#recent.size * 2 > MAX_RECENT) {
+      const order = kept.bytes > 0 ? this.#surplus : this.#recent;
+      order.delete(kept);
+      order.add(kept);
     }
-    this.#used.add(kept.statement);
+    this.#used.push(kept.statement);
     return kept.statement;
   }
 
   /** Marks a statement as in use until `finish`. */
   use(statement: PreparedStatement): void {
-    this.#used.add(statement);
+    this.#used.push(statement);
   }
 
+  /** Caches a statement that is in use. */
   keep(sql: string, statement: PreparedStatement): void {
-    if (sql.length > MAX_KEPT_SQL_LENGTH) return;
-    this.#forget(sql);
+    if (sql.length > MAX_KEPT_SQL_LENGTH || this.#kept.has(sql)) return;
+    const kept: Kept = { sql, statement, client: this.client, isReused: false, bytes: 0 };
     statement.isKept = true;
-    this.#kept.set(sql, { statement, client: this.#client });
-    if (this.#kept.size <= MAX_KEPT) return;
-    const oldest = this.#kept.keys().next();
-    if (oldest.done !== true) this.#forget(oldest.value);
+    this.#kept.set(sql, kept);
+    if (sql.length > MAX_RECENT_SQL_LENGTH) {
+      this.#unmeasured = kept;
+      this.#keepIfRecurring(kept);
+    } else if (this.#recent.add(kept).size > MAX_RECENT) {
+      this.#keepIfRecurring(oldestOf(this.#recent));
+    }
   }
 
   finish(statement: PreparedStatement): void {
-    assert(this.#used.delete(statement), 'a statement was finished twice');
+    const at = this.#used.indexOf(statement);
+    assert(at >= 0, 'a statement was finished twice');
+    const last = this.#used.pop() as PreparedStatement;
+    if (last !== statement) this.#used[at] = last;
     statement.reset();
     if (!statement.isKept) statement.finalize();
+    else if (statement === this.#unmeasured?.statement) this.#count(this.#unmeasured, statement.memoryBytes);
   }
 
   /** Resets all running statements. Their users must still call `finish`. */
@@ -65,28 +96,52 @@ export class PreparedStatements {
     for (const statement of this.#used) statement.reset();
   }
 
-  forgetAll(): void {
-    for (const sql of [...this.#kept.keys()]) this.#forget(sql);
+  dropOldest(): void {
+    this.#forget(oldestOf(this.#surplus));
   }
 
-  /** Evicts the statements that earlier clients prepared. */
+  forgetAll(): void {
+    for (const kept of this.#kept.values()) this.#forget(kept);
+  }
+
+  /** Evicts the statements that other clients have used. */
   forgetOthers(): void {
-    for (const [sql, { client }] of [...this.#kept]) if (client !== this.#client) this.#forget(sql);
+    for (const kept of this.#kept.values()) if (kept.client !== this.client) this.#forget(kept);
   }
 
   /** Finalizes all statements, including those in use. */
   close(): void {
-    const all = new Set([...this.#used, ...[...this.#kept.values()].map(({ statement }) => statement)]);
-    for (const statement of all) statement.finalize();
-    this.#kept.clear();
-    this.#used.clear();
+    this.forgetAll();
+    for (const statement of this.#used.splice(0)) statement.finalize();
   }
 
-  #forget(sql: string): void {
-    const kept = this.#kept.get(sql);
-    if (kept === undefined) return;
-    this.#kept.delete(sql);
-    kept.statement.isKept = false;
-    if (!this.#used.has(kept.statement)) kept.statement.finalize();
+  #keepIfRecurring(kept: Kept): void {
+    if (!kept.isReused && !this.#budget.recurs(this.#seed, kept.sql)) {
+      this.#forget(kept);
+      return;
+    }
+    this.#recent.delete(kept);
+    this.#surplus.add(kept);
+    this.#count(kept, kept.statement.memoryBytes);
   }
+
+  #count(kept: Kept, bytes: number): void {
+    const addedBytes = bytes - kept.bytes;
+    if (addedBytes === 0) return;
+    kept.bytes = bytes;
+    this.surplusBytes += addedBytes;
+    this.#budget.count(this, addedBytes);
+  }
+
+  #forget(kept: Kept): void {
+    this.#kept.delete(kept.sql);
+    (kept.bytes > 0 ? this.#surplus : this.#recent).delete(kept);
+    this.#count(kept, 0);
+    kept.statement.isKept = false;
+    if (!this.#used.includes(kept.statement)) kept.statement.finalize();
+  }
+}
+
+function oldestOf(order: ReadonlySet<Kept>): Kept {
+  return order.values().next().value as Kept;
 }

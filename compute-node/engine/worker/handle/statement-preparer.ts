@@ -8,6 +8,7 @@ import type { SqlFailure, SqlRole, SqlValue } from '../../api.ts';
 import { isPragmaQuery, kindOf, mayAnalyze, type StatementKind } from '../../sql/text.ts';
 import { isBlank } from '../../sql/words.ts';
 import type { ConnectionFunctions } from '../sqlite/connection-functions.ts';
+import type { PlanMasks } from '../sqlite/plan-masks.ts';
 import {
   evaluatePragma,
   type PragmaResult,
@@ -42,6 +43,10 @@ export type ScriptStep<Wait, Wake> = (
   offset: number,
 ) => Generator<Wait, void, Wake>;
 
+export interface PreparerEnvironment extends ConnectionSetup {
+  readonly planMasks: PlanMasks;
+}
+
 /** The part of the handle (sql-handle.ts) that the preparer uses. */
 interface OwningHandle extends SchemaEditor {
   readonly role: SqlRole;
@@ -75,7 +80,7 @@ function isWorthCaching(kind: StatementKind): boolean {
 }
 
 export class StatementPreparer {
-  readonly #env: ConnectionSetup;
+  readonly #env: PreparerEnvironment;
   readonly #handle: OwningHandle;
   readonly #authorizer: Authorizer;
   readonly #reasons: FailureReasons;
@@ -89,7 +94,7 @@ export class StatementPreparer {
   #isForeignKeysSet = false;
   #hasExtension = false;
 
-  constructor(env: ConnectionSetup, handle: OwningHandle, parts: SharedParts) {
+  constructor(env: PreparerEnvironment, handle: OwningHandle, parts: SharedParts) {
     this.#env = env;
     this.#handle = handle;
     this.#authorizer = parts.authorizer;
@@ -113,6 +118,7 @@ export class StatementPreparer {
       !this.#authorizer.showsStatements
     )
       this.#statements.keep(sql, statement);
+    if (statement.isKept) statement.keepPlan(this.#env.planMasks);
     return statement;
   }
 

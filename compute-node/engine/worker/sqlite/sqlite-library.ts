@@ -192,6 +192,8 @@ export class SqliteLibrary {
   extension: Extension | null = null;
   /** SQLean's functions, once the cluster's level allows them. */
   sqlean: RemovableExtension | null = null;
+  /** The part of the heap that surplus statements take (handle/statement-budget.ts). `share` does not count it. */
+  surplusBytes = 0;
   readonly #memory: { readonly buffer: ArrayBuffer };
   readonly #codeNames = new Map<number, string>();
   #buffer: ArrayBuffer;
@@ -220,8 +222,10 @@ export class SqliteLibrary {
     share: MemoryShare | null = null,
   ): Promise<SqliteLibrary> {
     const load = init as (options: object) => Promise<Sqlite3Static>;
-    const mayGrowTo = (bytes: number): boolean => share?.growHeapTo(bytes) ?? true;
-    return new SqliteLibrary(await load(loaderOptions(module ?? (await compileSqlite()), mayGrowTo)), share);
+    let lib: SqliteLibrary | null = null;
+    const mayGrowTo = (bytes: number): boolean => share?.growHeapTo(bytes - (lib?.surplusBytes ?? 0)) ?? true;
+    lib = new SqliteLibrary(await load(loaderOptions(module ?? (await compileSqlite()), mayGrowTo)), share);
+    return lib;
   }
 
   /** The part of the heap that SQLite has allocated. */

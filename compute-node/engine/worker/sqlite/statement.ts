@@ -4,6 +4,8 @@
  */
 import type { Column, SqlValue, Statement } from '../../api.ts';
 import { decodeExactText, encodeExactText, hasEscapedBytes } from '../../exact-text.ts';
+import { PlanInputs } from './plan-inputs.ts';
+import type { PlanMasks } from './plan-masks.ts';
 import { RowSize } from './row-size.ts';
 import { CODE_NO_MEMORY, failure, noMemory } from './sql-errors.ts';
 import { changesExistingRows, type StatementKind } from '../../sql/text.ts';
@@ -22,6 +24,7 @@ const STATUS_FULLSCAN_STEP = 1;
 const STATUS_SORT = 2;
 const ROW_COUNTERS = [STATUS_OTHER_STEP, STATUS_FULLSCAN_STEP, STATUS_SORT];
 const STATUS_REPREPARE = 5;
+const STATUS_MEMORY_USED = 99;
 const MIN_INTEGER = -(2n ** 63n);
 const MAX_INTEGER = 2n ** 63n - 1n;
 
@@ -47,6 +50,9 @@ export class PreparedStatement {
   #hasExactText = false;
   #hasTriedToWrite = false;
   #readsChangedRows: boolean | null = null;
+  #planInputs: PlanInputs | null = null;
+  #memoryBytes = 0;
+  #measuredAt = -1;
 
   constructor(lib: SqliteLibrary, pointer: Pointer, kind: StatementKind, mayAnalyze = false) {
     this.#lib = lib;
@@ -69,6 +75,24 @@ export class PreparedStatement {
 
   get sql(): string {
     return this.#lib.string(this.#lib.c.sqlite3_sql(this.pointer)) ?? '';
+  }
+
+  get recompilations(): number {
+    return this.#lib.c.sqlite3_stmt_status(this.pointer, STATUS_REPREPARE, 0);
+  }
+
+  /** The statement's part of SQLite's heap, between runs. */
+  get memoryBytes(): number {
+    if (this.#measuredAt !== this.recompilations) {
+      this.#measuredAt = this.recompilations;
+      this.#memoryBytes = this.#lib.c.sqlite3_stmt_status(this.pointer, STATUS_MEMORY_USED, 0);
+    }
+    return this.#memoryBytes;
+  }
+
+  /** Keeps the plan as long as the arguments would lead to the same. Every run must then begin with `bind`. */
+  keepPlan(masks: PlanMasks): void {
+    if (this.parameters.length > 0) this.#planInputs = new PlanInputs(masks, this);
   }
 
   get mayWrite(): boolean {
@@ -111,6 +135,7 @@ export class PreparedStatement {
         `the statement has ${parameters.length} parameters, but ${args.length + namedArgs.length} arguments were provided`,
       );
     }
+    this.#planInputs?.beginRun((i) => argumentFor(parameters[i] ?? null, i, args, namedArgs));
     for (let i = 0; i < parameters.length; i += 1) {
       const name = parameters[i] as string | null;
       this.#bindOne(i + 1, name, argumentFor(name, i, args, namedArgs));
@@ -153,6 +178,7 @@ export class PreparedStatement {
     this.#hasTriedToWrite = false;
     this.#lib.c.sqlite3_reset(this.pointer);
     for (const counter of ROW_COUNTERS) this.#lib.c.sqlite3_stmt_status(this.pointer, counter, 1);
+    this.#planInputs?.endRun();
     if (this.parameters.length > 0) this.#lib.c.sqlite3_clear_bindings(this.pointer);
   }
 

@@ -85,6 +85,6 @@ export class HeapRenewal {
 
   #isWasteful(): boolean {
     const { length } = this.#library.heap;
-    return length > UNCOUNTED_BYTES && this.#library.usedBytes < length / 4;
+    return length > UNCOUNTED_BYTES && this.#library.usedBytes - this.#library.surplusBytes < length / 4;
   }
 }

@@ -12,7 +12,7 @@ afterEach(() => void vi.useRealTimers().restoreAllMocks());
 function heapOf(usedMib: number, sizeMib: number) {
   const budget = new MemoryBudget();
   budget.setLimit(400 * MIB);
-  const library = { usedBytes: usedMib * MIB, heap: { length: sizeMib * MIB } };
+  const library = { usedBytes: usedMib * MIB, surplusBytes: 0, heap: { length: sizeMib * MIB } };
   const heap = new HeapRenewal(
     {} as SqliteModule,
     new MemoryShare(budget.takeSlot()),

@@ -1,0 +1,127 @@
+/** The rules by which clients share SQLite handles and their cached statements. */
+import type { Mutant } from '../mutant.ts';
+
+const HANDLE = 'compute-node/engine/worker/handle/sql-handle.ts';
+const POOL = 'compute-node/engine/worker/handle-pool.ts';
+const CONNECTION = 'compute-node/engine/worker/connection.ts';
+const BUDGET = 'compute-node/engine/worker/handle/statement-budget.ts';
+const INPUTS = 'compute-node/engine/worker/sqlite/plan-inputs.ts';
+const HANDLE_TESTS = 'test/unit/compute-node/engine/shared-handles.test.ts';
+const PLAN_TESTS = 'test/unit/compute-node/engine/kept-plans.test.ts';
+
+export const HANDLE_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'handle-passes-counts-on',
+    rule: 'A handle shows each client its own last rowid and change counts.',
+    arena: 'tests',
+    hint: { file: HANDLE_TESTS, title: 'effect of INSERT' },
+    edits: [{ file: HANDLE, find: '    this.restoreCounts(memory);\n', replace: '' }],
+  },
+  {
+    name: 'returned-handle-takes-counts',
+    rule: 'A connection keeps its last rowid and change counts when it returns its handle.',
+    arena: 'tests',
+    hint: { file: HANDLE_TESTS, title: 'effect of INSERT' },
+    edits: [{ file: CONNECTION, find: 'this.#memory = handle?.memory ?? this.#memory;', replace: '' }],
+  },
+  {
+    name: 'handle-passes-setting-on',
+    rule: "A handle with a client's setting serves no other client.",
+    arena: 'tests',
+    hint: { file: HANDLE_TESTS, title: 'effect of PRAGMA case_sensitive_like' },
+    edits: [
+      {
+        file: 'compute-node/engine/worker/handle/authorizer.ts',
+        find: 'else this.leavesTrace = true;',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'handle-passes-temp-table-on',
+    rule: 'A handle with a temporary table stays with its client.',
+    arena: 'tests',
+    hint: { file: HANDLE_TESTS, title: 'effect of CREATE TEMP' },
+    edits: [
+      {
+        file: HANDLE,
+        find: "sqlite_temp_schema') > 0;",
+        replace: "sqlite_temp_schema') < 0; this.#hasChangedSchema = false;",
+      },
+    ],
+  },
+  {
+    name: 'handle-passes-rights-on',
+    rule: 'A handle serves only clients of its role.',
+    arena: 'tests',
+    hint: { file: HANDLE_TESTS, title: 'their own rights' },
+    edits: [{ file: POOL, find: 'const key = keyOf(kind);', replace: "const key = '';" }],
+  },
+  {
+    name: 'renewed-client-sees-statements',
+    rule: 'A renewed connection sees no statement of its previous client.',
+    arena: 'tests',
+    hint: { file: HANDLE_TESTS, title: 'only their own statements' },
+    edits: [{ file: CONNECTION, find: 'this.client = Symbol();', replace: '' }],
+  },
+  {
+    name: 'surplus-evicts-newcomer',
+    rule: 'The largest holder of surplus statements loses one first.',
+    arena: 'tests',
+    hint: { file: HANDLE_TESTS, title: 'largest holder' },
+    edits: [{ file: BUDGET, find: 'largest = other;', replace: 'largest = holder;' }],
+  },
+  {
+    name: 'surplus-has-no-limit',
+    rule: 'The surplus statements of a thread stay within their budget.',
+    arena: 'tests',
+    hint: { file: HANDLE_TESTS, title: 'largest holder' },
+    edits: [{ file: BUDGET, find: 'this.#lib.surplusBytes > limitBytes', replace: 'false' }],
+  },
+  {
+    name: 'surplus-takes-sql-memory',
+    rule: 'Surplus statements take no memory from a running statement.',
+    arena: 'tests',
+    hint: { file: HANDLE_TESTS, title: 'all its memory' },
+    edits: [
+      {
+        file: 'compute-node/engine/worker/sqlite/sqlite-library.ts',
+        find: 'bytes - (lib?.surplusBytes ?? 0)',
+        replace: 'bytes',
+      },
+    ],
+  },
+  {
+    name: 'plan-outlives-its-arguments',
+    rule: 'A statement is compiled again if the planner would see another argument.',
+    arena: 'tests',
+    hint: { file: PLAN_TESTS, title: 'WHERE c = 1 AND a =' },
+    edits: [{ file: INPUTS, find: 'this.#masks.expire(this.#statement.pointer);', replace: '' }],
+  },
+  {
+    name: 'limit-hides-other-use',
+    rule: 'A parameter counts as a limit only if it is nothing else.',
+    arena: 'tests',
+    hint: { file: PLAN_TESTS, title: 'LIMIT :n' },
+    edits: [
+      {
+        file: 'compute-node/engine/sql/parameter-uses.ts',
+        find: "=== use ? use : 'other'",
+        replace: '&& use',
+      },
+    ],
+  },
+  {
+    name: 'binding-outlives-its-run',
+    rule: "A statement's bindings are cleared after each run.",
+    arena: 'tests',
+    hint: { file: PLAN_TESTS, title: 'keeps no argument' },
+    edits: [
+      {
+        file: 'compute-node/engine/worker/sqlite/statement.ts',
+        find: 'this.#lib.c.sqlite3_clear_bindings(this.pointer);',
+        replace: ';',
+      },
+    ],
+  },
+];
