@@ -44,7 +44,7 @@ const TICK_MS = 10;
 
 /** Returns the CPU time of these processes and their descendants, or null if it is unavailable. */
 export function cpuTimeMs(pids: readonly number[]): number | null {
-  const all = processes();
+  const all = idsIn('/proc');
   if (all === null) return null;
   const parents = new Set(pids);
   let ticks = 0;
@@ -64,6 +64,37 @@ export function cpuTimeMs(pids: readonly number[]): number | null {
   return ticks * TICK_MS;
 }
 
+interface CpuUse {
+  readonly allMicros: number;
+  readonly mainThreadsMicros: number;
+}
+
+/**
+ * Returns a function that reads the CPU time of these processes and their descendants since this call. It is exact
+ * enough for a fraction of a second, unlike `cpuTimeMs`, but misses threads that have ended. It reads 0 outside Linux.
+ */
+export function startCpuWatch(pids: readonly number[]): () => CpuUse {
+  const before = new Map(pids.flatMap(threadsOf).map(({ id, micros }) => [id, micros]));
+  return () => {
+    const use = { allMicros: 0, mainThreadsMicros: 0 };
+    for (const { id, isMain, micros } of pids.flatMap(threadsOf)) {
+      const usedMicros = micros - (before.get(id) ?? 0);
+      use.allMicros += usedMicros;
+      if (isMain) use.mainThreadsMicros += usedMicros;
+    }
+    return use;
+  };
+}
+
+function threadsOf(pid: number): { id: number; isMain: boolean; micros: number }[] {
+  const own = (idsIn(`/proc/${pid}/task`) ?? []).flatMap((id) => {
+    const stat = readProc(pid, `task/${id}/schedstat`);
+    return stat === null ? [] : { id, isMain: id === pid, micros: Number.parseInt(stat, 10) / 1_000 };
+  });
+  const children = readProc(pid, `task/${pid}/children`)?.match(/\d+/g) ?? [];
+  return [...own, ...children.map(Number).flatMap(threadsOf)];
+}
+
 /** Processes are idle when on average each uses at most this share of a core for this long. */
 const REST = { share: 0.05, forMs: 1_500, timeoutMs: 30_000 };
 
@@ -76,10 +107,10 @@ export async function untilAtRest(pids: readonly number[]): Promise<void> {
   }
 }
 
-/** Lists process ids in ascending order, so parents precede their children unless the ids wrapped around. */
-function processes(): readonly number[] | null {
+/** Lists ids in ascending order, so parents precede their children unless the ids wrapped around. */
+function idsIn(directory: string): readonly number[] | null {
   try {
-    return readdirSync('/proc')
+    return readdirSync(directory)
       .map(Number)
       .filter((pid) => pid > 0)
       .sort((a, b) => a - b);

@@ -43,6 +43,10 @@ export const SUITES: Readonly<Record<string, Entry>> = {
     about: 'point selects of cached rows',
     load: async () => (await import('./suites/select.ts')).select,
   },
+  applications: {
+    about: "the servers' CPU time for the statements of ORMs, on one volume and on 200, beside PostgreSQL",
+    load: async () => (await import('./suites/applications.ts')).applications,
+  },
   readers: {
     about: 'selects and commits during long reads; concurrent long reads',
     load: async () => (await import('./suites/readers.ts')).readers,

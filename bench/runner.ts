@@ -30,6 +30,7 @@ export interface RunOptions {
   readonly peers: SuiteContext['peers'];
   readonly beside: SuiteContext['beside'];
   readonly zoneDelayMs?: number;
+  readonly cases?: SuiteContext['cases'];
   /** The command line as the user typed it. */
   readonly command: string;
   /** Writes the next part of the report. */
@@ -122,7 +123,7 @@ function contextFor(
   scratch: string,
   ending: Ending,
 ): Omit<SuiteContext, 'found'> {
-  const { isQuick, load, shortLoad = null, peers, beside, zoneDelayMs = 0, say } = options;
+  const { isQuick, load, shortLoad = null, peers, beside, zoneDelayMs = 0, cases = null, say } = options;
   return {
     isQuick,
     load,
@@ -132,6 +133,7 @@ function contextFor(
     peers,
     beside,
     zoneDelayMs,
+    cases,
     say,
     closeLater: (close) => ending.add(close),
     cluster: async (shape = {}) => {

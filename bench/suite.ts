@@ -81,6 +81,8 @@ export interface SuiteContext {
   readonly beside: string | null;
   /** The round trip between zones that the suite `quorum` adds, or 0. */
   readonly zoneDelayMs: number;
+  /** The cases that the suite `applications` runs, or null for all. */
+  readonly cases: readonly string[] | null;
 }
 
 /** The context for resources that outlive a suite. */

@@ -15,6 +15,7 @@ const PROTOCOL_3 = 196_608;
 export class PostgresConnection {
   readonly #socket: Socket;
   readonly #prepared = new Map<string, string>();
+  readonly #isPreparing: boolean;
   #named = 0;
   #rest: Buffer = Buffer.alloc(0);
   #rows = 0;
@@ -26,7 +27,8 @@ export class PostgresConnection {
     readonly reject: (error: Error) => void;
   } | null = null;
 
-  private constructor(socket: Socket) {
+  private constructor(socket: Socket, isPreparing: boolean) {
+    this.#isPreparing = isPreparing;
     this.#socket = socket;
     socket.setNoDelay(true);
     socket.on('data', (chunk: Buffer) => this.#onData(chunk));
@@ -35,9 +37,10 @@ export class PostgresConnection {
     socket.on('close', lost);
   }
 
-  static async open(port: number): Promise<PostgresConnection> {
+  /** Without `isPreparing`, the server parses and describes each statement every time, as it does for ORMs. */
+  static async open(port: number, isPreparing = true): Promise<PostgresConnection> {
     const socket = connect(port, '127.0.0.1');
-    const connection = new PostgresConnection(socket);
+    const connection = new PostgresConnection(socket, isPreparing);
     const words = Buffer.from('user\0bench\0database\0postgres\0\0');
     const head = Buffer.alloc(8);
     head.writeInt32BE(8 + words.length, 0);
@@ -53,8 +56,8 @@ export class PostgresConnection {
     for (const { sql, args } of statements) {
       let name = this.#prepared.get(sql);
       if (name === undefined) {
-        name = `s${this.#named++}`;
-        this.#prepared.set(sql, name);
+        name = this.#isPreparing ? `s${this.#named++}` : '';
+        if (this.#isPreparing) this.#prepared.set(sql, name);
         parsed.push(sql);
         parts.push(message('P', text(name), text(numbered(sql)), int16(0)));
       }
@@ -64,6 +67,7 @@ export class PostgresConnection {
         return [int32(bytes.length), bytes];
       });
       parts.push(message('B', text(''), text(name), int16(0), int16(args.length), ...values, int16(0)));
+      if (!this.#isPreparing) parts.push(message('D', text('P')));
       parts.push(message('E', text(''), int32(0)));
     }
     parts.push(message('S'));

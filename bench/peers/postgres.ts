@@ -35,7 +35,8 @@ export interface ReplicationRoute {
 }
 
 interface PostgresWay extends SqlWay {
-  /** The server processes, each of which has child processes. */
+  readonly port: number;
+  /** The primary and then the standbys, each of which has child processes. */
   readonly pids: readonly number[];
   /** Connects to one of the standbys, for reads. */
   connectToStandby(): Promise<SqlClient>;
@@ -64,6 +65,7 @@ export async function postgresWay(
   const group = await (isShared ? context.keep('PostgreSQL', start) : start(context));
   return {
     name: 'PostgreSQL',
+    port: group.port,
     pids: group.pids,
     connect: async () => new PostgresClient(await PostgresConnection.open(group.port)),
     connectToStandby: async () => new PostgresClient(await PostgresConnection.open(group.standbyPort)),

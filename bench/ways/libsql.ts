@@ -55,7 +55,7 @@ export class LibsqlClient implements SqlClient {
   close(): void {}
 }
 
-function readRows({ rows }: ResultSet): readonly Row[] {
+export function readRows({ rows }: ResultSet): readonly Row[] {
   return rows.map((row) => Array.from(row, (value) => (value === null ? null : String(value))));
 }
 

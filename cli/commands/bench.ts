@@ -20,6 +20,7 @@ import { locate } from '../../client/remote/locate.ts';
 
 interface BenchFlags {
   readonly only?: string;
+  readonly cases?: string;
   readonly quick?: boolean;
   readonly full?: boolean;
   readonly seconds?: string;
@@ -51,6 +52,7 @@ export function addBenchCommand(program: Command, context: CliContext): void {
     .description('Benchmark a temporary cluster, or the one at --url. `bench quorum` takes under a minute.')
     .argument('[suites...]', 'any of the suites below; default: all')
     .option('--only <LIST>', 'suites to run, separated by commas')
+    .option('--cases <LIST>', 'cases of the suite applications, such as forum/join,site,point')
     .option('--quick', 'use short phases; with no suite named, check the main targets in about 15 minutes')
     .option('--full', 'run quorum with long phases, more clients and every contender, in about 15 minutes')
     .option('--clients <LIST>', 'numbers of concurrent clients, such as 1,8,64')
@@ -71,7 +73,7 @@ export function addBenchCommand(program: Command, context: CliContext): void {
     )
     .option(
       '--beside <DIR>',
-      'compare with a built checkout of another release (suites readers, release, scan, storage and tenants)',
+      'compare with a built checkout of another release (suites applications, readers, release, scan, storage and tenants)',
     )
     .option('--json <FILE>', 'write all results to this file')
     .option('--report <DIR>', 'write an HTML report with charts to this directory')
@@ -94,6 +96,11 @@ async function runBench(names: readonly string[], flags: BenchFlags, context: Cl
   const only = (flags.only ?? '').split(',').filter((name) => name !== '');
   const suites = await loadSuites([...names, ...only], flags.quick === true);
   const zoneDelayMs = flags.zoneDelay === undefined ? 0 : zoneDelay(flags.zoneDelay, suites);
+  if (flags.cases !== undefined && suites.some(({ name }) => name !== 'applications')) {
+    throw new TidemarkError('BAD_REQUEST', '--cases applies only to the suite applications', {
+      nextStep: `Run \`tidemark bench applications --cases ${flags.cases}\`.`,
+    });
+  }
   const [{ runSuites }, { hasFailure, hasShortfall, saveReport }] = await Promise.all([
     import('../../bench/runner.ts'),
     import('../../bench/report.ts'),
@@ -115,6 +122,7 @@ async function runBench(names: readonly string[], flags: BenchFlags, context: Cl
       peers: peersOf(flags.peers),
       beside: flags.beside === undefined ? null : resolve(flags.beside),
       zoneDelayMs,
+      cases: flags.cases?.split(',') ?? null,
       command: ['tidemark', ...process.argv.slice(2)].join(' '),
       write: (text) => void context.stdout.write(text),
       // Progress goes to stderr, because stdout carries the report.

@@ -1,0 +1,73 @@
+/**
+ * Serves an application from PostgreSQL, in two ways. ORMs send each statement unprepared and in its own round trip.
+ * At its best, PostgreSQL has prepared statements, and gets a batch in one round trip.
+ */
+import { PostgresConnection } from '../drivers/postgres.ts';
+import { postgresWay } from '../peers/postgres.ts';
+import type { SuiteContext } from '../suite.ts';
+import type { Row, SqlStatement } from '../ways/way.ts';
+import { type Application, type Call, type Caller, type System, times } from './application.ts';
+
+export const POSTGRES = 'PostgreSQL';
+
+/** PostgreSQL has no garbage collector or compiler that runs now and then, so short turns are steady. */
+const TURN_SHARE = 0.25;
+const DIALECT: readonly (readonly [sqlite: string, postgres: string])[] = [
+  ['INTEGER PRIMARY KEY', 'BIGSERIAL PRIMARY KEY'],
+  ['INTEGER', 'BIGINT'],
+  // Each is the collation with which LIKE can use an index.
+  ['COLLATE NOCASE', 'COLLATE "C"'],
+  ['json_group_array(', 'json_agg('],
+  ['json_array(', 'json_build_array('],
+  ['json_object(', 'json_build_object('],
+];
+
+/** Returns no system if PostgreSQL is not wanted or not installed. */
+export async function postgresSystems(context: SuiteContext, { schema }: Application): Promise<System[]> {
+  const way = context.peers === 'none' ? null : await postgresWay(context);
+  if (way === null) return [];
+  const setup = await way.connect();
+  try {
+    for (const sql of [...schema, 'VACUUM ANALYZE']) await setup.run(translate(sql), []);
+  } finally {
+    await setup.close();
+  }
+  return [false, true].map((isPrepared) => ({
+    name: isPrepared ? `${POSTGRES}, prepared` : POSTGRES,
+    turnShare: TURN_SHARE,
+    sqlPids: way.pids.slice(0, 1),
+    storagePids: way.pids.slice(1),
+    connect: (_what, clients) => Promise.all(times(clients, () => callerAt(way.port, isPrepared))),
+  }));
+}
+
+function translate(sql: string): string {
+  return DIALECT.reduce((text, [sqlite, postgres]) => text.replaceAll(sqlite, postgres), sql);
+}
+
+async function callerAt(port: number, isPrepared: boolean): Promise<Caller> {
+  const connection = await PostgresConnection.open(port, isPrepared);
+  const texts = new Map<string, string>();
+  const statementsOf = ({ statements }: Call): SqlStatement[] => {
+    const inner = statements.map(({ sql, args }) => {
+      if (!texts.has(sql)) texts.set(sql, translate(sql));
+      return { sql: texts.get(sql)!, args };
+    });
+    if (inner.length === 1) return inner;
+    return [{ sql: 'BEGIN READ ONLY', args: [] }, ...inner, { sql: 'COMMIT', args: [] }];
+  };
+  return {
+    run: async (call) => {
+      if (isPrepared) return connection.execute(statementsOf(call));
+      let rows = 0;
+      for (const statement of statementsOf(call)) rows += await connection.execute([statement]);
+      return rows;
+    },
+    query: async (call) => {
+      const rows: Row[] = [];
+      for (const statement of statementsOf(call)) rows.push(...(await connection.query(statement)));
+      return rows;
+    },
+    close: () => connection.close(),
+  };
+}

@@ -1,0 +1,99 @@
+/**
+ * Measures the servers' CPU time for what applications send: one statement on a new HTTP stream, long texts from an
+ * ORM, `LIMIT ?`, pages of rows and `RETURNING`. This release, the one at --beside and PostgreSQL run at the same
+ * time, and take short turns in alternating order. Work that a server defers beyond its turn is not counted.
+ *
+ * Every response must have the right number of rows, and all systems must agree on the values of a few calls.
+ * Each round adds two turns to the first. --seconds scales the turns, and --warm-up the number of calls before them.
+ */
+import { TidemarkError } from '../../src/base/errors.ts';
+import type { Application, Case, System } from '../applications/application.ts';
+import { FORUM } from '../applications/forum.ts';
+import { type Measured, outcomeOf } from '../applications/outcome.ts';
+import { postgresSystems } from '../applications/postgres.ts';
+import { SITE } from '../applications/site.ts';
+import { withTidemark } from '../applications/tidemark.ts';
+import { requireEqualRows, takeTurns, USUAL_CLIENTS, warmUp } from '../applications/turns.ts';
+import { installAdvice, isInstalled } from '../optional-package.ts';
+import type { Suite, SuiteContext } from '../suite.ts';
+
+const APPLICATIONS = [FORUM, SITE];
+const REAL_CLIENT = '@libsql/client';
+/** A turn takes this share of --seconds. A single client has no target, and gets shorter turns. */
+const TURN_SHARE = { several: 0.08, single: 0.03 };
+/** A new cluster gets this many point selects for each second of --warm-up, and a new real client that many. */
+const FIRST_CALLS = { cluster: 12_000, realClient: 1_500 };
+
+export const applications: Suite = {
+  name: 'applications',
+  run: async (context) => {
+    const chosen = chooseCases(context);
+    for (const application of APPLICATIONS) {
+      const cases = application.cases.filter((each) => chosen.includes(each));
+      if (cases.length === 0) continue;
+      const measure = (...releases: System[]): Promise<void> =>
+        measureCases(context, application, cases, releases);
+      await withTidemark(context, application, null, (ours) =>
+        context.beside === null
+          ? measure(ours)
+          : withTidemark(context, application, context.beside, (theirs) => measure(ours, theirs)),
+      );
+    }
+    return { tables: [], targets: [], results: {} };
+  },
+};
+
+/** An entry of --cases is the name of a case, or the part before or after its slash. */
+function chooseCases({ cases: wanted, say }: SuiteContext): readonly Case[] {
+  const all = APPLICATIONS.flatMap(({ cases }) => cases);
+  const named = (entry: string): Case[] => {
+    const found = all.filter(({ name }) => name === entry || name.split('/').includes(entry));
+    if (found.length > 0) return found;
+    throw new TidemarkError('BAD_REQUEST', `--cases: there is no case '${entry}'`, {
+      nextStep: `Choose from these, or give one half of a name: ${all.map(({ name }) => name).join(', ')}.`,
+    });
+  };
+  const chosen = wanted?.flatMap(named) ?? all;
+  if (isInstalled(REAL_CLIENT)) return chosen;
+  say(`Skipping the cases of ${REAL_CLIENT}, which is not installed. ${installAdvice(REAL_CLIENT)}`);
+  return chosen.filter(({ client }) => client !== REAL_CLIENT);
+}
+
+async function measureCases(
+  context: SuiteContext,
+  application: Application,
+  cases: readonly Case[],
+  releases: readonly System[],
+): Promise<void> {
+  const { load, say } = context;
+  const hasPeers = ({ volumes, client }: Case): boolean => volumes === 1 && client !== 'light WebSocket';
+  const peers = cases.some(hasPeers) ? await postgresSystems(context, application) : [];
+  const warmReleases = async (what: Case, calls: number): Promise<void> => {
+    for (const release of releases) await warmUp(release, what, (calls * load.warmUpMs) / 1_000);
+  };
+  say('Warming up…');
+  const point = application.cases[0]!;
+  await warmReleases(lightened(point), FIRST_CALLS.cluster);
+  if (point.client === REAL_CLIENT) await warmReleases(point, FIRST_CALLS.realClient);
+  const measured: Measured[] = [];
+  try {
+    for (const what of cases) {
+      say(`Measuring ${what.name}…`);
+      const systems = hasPeers(what) ? [...releases, ...peers] : releases;
+      await warmReleases(lightened(what), what.warmUpCalls);
+      await requireEqualRows(systems, what);
+      for (const clients of load.clients ?? [USUAL_CLIENTS, 1]) {
+        const turnMs = load.durationMs * (clients === 1 ? TURN_SHARE.single : TURN_SHARE.several);
+        const series = await takeTurns(systems, what, { clients, turns: 1 + 2 * load.rounds, turnMs });
+        measured.push({ what, clients, series });
+      }
+    }
+  } finally {
+    context.found(outcomeOf(application.title, measured));
+  }
+}
+
+/** The light client warms a server up sooner, with the same bytes. */
+function lightened(what: Case): Case {
+  return what.client === REAL_CLIENT ? { ...what, client: 'light HTTP' } : what;
+}
