@@ -84,7 +84,7 @@ describe('explain', () => {
     "INSERT INTO pages_content VALUES (1, 'a', 'b', 0), (2, 'c', 'd', 0)",
     "INSERT INTO pages_content (id, slug, body) VALUES (1, 'a', 'b') RETURNING substr(body, 1, 2)",
   ])('accepts the pattern of %s', async (statement) => {
-    const { sql } = patternOf(statement, new Set());
+    const sql = patternOf(statement, new Set());
     expect(sql).toContain('…');
     expect(JSON.parse(await call('explain', { sql }))).toMatchObject({ rows: expect.any(Array) });
   });
