@@ -10,6 +10,7 @@ import { Auth } from './access/auth.ts';
 import { auditing } from './audit/audited-connection.ts';
 import { ReplicaEndpoints } from './embedded-replicas/endpoints.ts';
 import { ClientSockets } from './transport/client-sockets.ts';
+import { nextRound } from './transport/rounds.ts';
 import { ServerRequest } from './transport/http-request.ts';
 import { AbortableResponse, canSendTrailers } from './transport/http-response.ts';
 import { HttpStreams } from './http/streams.ts';
@@ -232,6 +233,7 @@ class RunningServer implements HttpServer {
   }
 
   async #respond(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    await nextRound();
     await this.#router.respond(request, response);
     // A keep-alive connection would delay the shutdown.
     if (this.isClosing) {
