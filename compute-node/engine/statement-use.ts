@@ -4,6 +4,7 @@
  * wait for models is shared among the statements that call one.
  */
 import { type BatchEvent, type Column, NO_USE, type SqlError, type ThreadUse } from './api.ts';
+import { EncodedColumns } from './json-values.ts';
 import { mentionsModel } from './model-calls.ts';
 import type { BatchDone, BatchSource } from './worker-messages.ts';
 
@@ -11,7 +12,7 @@ export interface StatementUse {
   /** The SQL as sent, including its literals. */
   readonly sql: string;
   /** The result columns. */
-  readonly columns: readonly Column[];
+  readonly columns: Iterable<Column>;
   readonly outcome: 'ok' | 'failed' | 'not-understood';
   /** True if the statement failed with SQLITE_BUSY_SNAPSHOT. */
   readonly isConflict?: boolean;
@@ -52,7 +53,7 @@ export function internalMeter(meter: StatementMeter): StatementMeter {
 
 interface Step {
   readonly index: number;
-  columns: readonly Column[];
+  columns: Iterable<Column>;
   rowsReturned: number;
   end: Extract<BatchEvent, { readonly kind: 'step-end' | 'step-error' }> | null;
 }
@@ -97,11 +98,16 @@ export class BatchUse {
   note(event: BatchEvent): void {
     switch (event.kind) {
       case 'step-begin':
-        this.#steps.push({ index: event.step, columns: event.columns, rowsReturned: 0, end: null });
+        this.#steps.push({
+          index: event.step,
+          columns: event.json === undefined ? event.columns : new EncodedColumns(event.json),
+          rowsReturned: 0,
+          end: null,
+        });
         return;
       case 'rows': {
         const step = this.#steps[this.#steps.length - 1];
-        if (step !== undefined) step.rowsReturned += event.rows.length;
+        if (step !== undefined) step.rowsReturned += event.json?.count ?? event.rows.length;
         return;
       }
       case 'step-end':

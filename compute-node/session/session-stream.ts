@@ -50,6 +50,7 @@ export interface BatchRequest {
   readonly steps: readonly Step[];
   readonly onEvent: RunOptions['onEvent'];
   readonly onRestart?: RunOptions['onRestart'];
+  readonly jsonForm?: RunOptions['jsonForm'];
   readonly consistency: Consistency;
   /** Stops the whole batch, not only the running statement. */
   readonly signal?: AbortSignal;
@@ -363,6 +364,7 @@ export class SessionStream {
     const result = await this.#guarded(steps, (connection, onReconnect) =>
       connection.run(steps, {
         onEvent: noting,
+        jsonForm: request.jsonForm,
         onRestart,
         onReconnect,
         ...runOptions(this.#needsStrongRead ? STRONG : consistency, signal),

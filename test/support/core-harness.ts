@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import type {
   EngineLimits,
   BatchEvent,
+  JsonForm,
   SqlError,
   SqlRole,
   SqlValue,
@@ -83,6 +84,8 @@ export class CoreHarness {
   nowMs = 0;
   /** Added to the clock at each reading, so that time passes while SQLite works. */
   tickMs = 0;
+  /** The form in which `startSteps` asks for results. `resultsOf` reads only values. */
+  jsonForm: JsonForm | undefined;
   writable = true;
   newsWanted = false;
   pageError: { readonly code: 'NO_QUORUM' | 'GONE'; readonly message: string } | null = null;
@@ -317,7 +320,11 @@ export class CoreHarness {
     connection: number,
     ...statements: readonly (string | readonly [string, ...SqlValue[]])[]
   ): number {
-    return this.start(connection, { kind: 'steps', steps: statements.map((s) => stepOf(s)) });
+    return this.start(connection, {
+      kind: 'steps',
+      steps: statements.map((s) => stepOf(s)),
+      jsonForm: this.jsonForm,
+    });
   }
 
   finish(run: number): void {

@@ -28,7 +28,7 @@ export function* offload(
   connection: Connection,
   handle: SqlHandle,
   timeSlice: TimeSlice,
-  read: Pick<OffloadedRead, 'run' | 'step' | 'statement' | 'isLong' | 'earlier'>,
+  read: Pick<OffloadedRead, 'run' | 'step' | 'statement' | 'jsonForm' | 'isLong' | 'earlier'>,
   pass: ModelPass | null,
 ): Generator<Wait, ReadOutcome, Wake> {
   const { id, slot, transactionDeadlineMs } = connection;

@@ -8,14 +8,16 @@
 import { scaledToMemory } from '../../../src/adapters/process-memory.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import { KIB, MIB, sizeText } from '../../../src/base/limits.ts';
-import type { BatchEvent, SqlValue } from '../api.ts';
-import { hasEscapedBytes } from '../exact-text.ts';
+import type { BatchEvent, JsonForm, SqlValue } from '../api.ts';
 import { type FromWorker, MAX_UNDELIVERED_BYTES, type BatchDone } from '../worker-messages.ts';
+import { JsonRowWriter } from './sqlite/json-rows.ts';
+import { VALUE_BYTES } from './sqlite/row-size.ts';
 import { failure } from './sqlite/sql-errors.ts';
+import type { PreparedStatement } from './sqlite/statement.ts';
 
 const PIECE_BYTES = 64 * KIB;
 const EVENT_BYTES = 64;
-const VALUE_BYTES = 16;
+const NONE: readonly never[] = [];
 /** The limit on the output of a statement that calls a model, which is held until its final pass. */
 const MAX_HELD_BYTES = 32 * MIB;
 
@@ -25,25 +27,27 @@ export interface OutputPlace {
   readonly events: number;
   readonly bytes: number;
   readonly isUncovered: boolean;
-  readonly hasUnpackableValue: boolean;
 }
 
 export class Output {
+  readonly jsonForm: JsonForm | undefined;
   readonly #post: (message: FromWorker) => void;
   readonly #connection: number;
   readonly #run: number;
   #events: BatchEvent[] = [];
+  /** The rows since the last event: first those in JSON, and from the first that it refuses, values. */
+  #json: JsonRowWriter | null = null;
   #rows: SqlValue[][] | null = null;
   #bytes = 0;
   #undeliveredBytes = 0;
   #isUncovered = false;
-  #hasUnpackableValue = false;
   /** How often output has been posted. */
   #sendings = 0;
   /** The size of the buffer at `hold`, or null if no output is held. */
   #held: { readonly events: number; readonly bytes: number } | null = null;
 
-  constructor(post: (message: FromWorker) => void, connection: number, run: number) {
+  constructor(post: (message: FromWorker) => void, connection: number, run: number, jsonForm?: JsonForm) {
+    this.jsonForm = jsonForm;
     this.#post = post;
     this.#connection = connection;
     this.#run = run;
@@ -57,17 +61,27 @@ export class Output {
     if (event.kind !== 'step-skipped') this.#isUncovered = true;
   }
 
-  /** Throws if held output has exceeded its limit. */
-  row(row: SqlValue[]): void {
+  /** Begins a step's result. Call it after the statement's first step, which may change its columns. */
+  begin(step: number, statement: PreparedStatement): void {
+    const json = this.jsonForm === undefined ? null : statement.columnsJson();
+    if (json === null) this.event({ kind: 'step-begin', step, columns: statement.columns() });
+    else this.event({ kind: 'step-begin', step, columns: NONE, json });
+  }
+
+  /** Adds the statement's current row, whose `values` may have been read. Throws if held output exceeds its limit. */
+  row(statement: PreparedStatement, values: SqlValue[] | null): void {
     if (this.#held !== null && this.#bytes > scaledToMemory(MAX_HELD_BYTES)) throw heldTooMuch();
+    this.#isUncovered = true;
+    if (this.jsonForm !== undefined && this.#rows === null) {
+      this.#json ??= new JsonRowWriter(this.jsonForm);
+      const bytes = statement.writeRow(this.#json);
+      this.#bytes += bytes;
+      if (bytes > 0) return;
+    }
+    const row = values ?? statement.row();
     this.#rows ??= [];
     this.#rows.push(row);
-    for (const value of row) {
-      this.#bytes += VALUE_BYTES + sizeOf(value);
-      if (typeof value === 'string' ? hasEscapedBytes(value) : Object.is(value, -0))
-        this.#hasUnpackableValue = true;
-    }
-    this.#isUncovered = true;
+    for (const value of row) this.#bytes += VALUE_BYTES + sizeOf(value);
   }
 
   /** Marks the output as uncovered, for an outcome that reveals database state without an event. */
@@ -81,7 +95,7 @@ export class Output {
   }
 
   get isEmpty(): boolean {
-    return this.#events.length === 0 && this.#rows === null;
+    return this.#events.length === 0 && this.#json === null && this.#rows === null;
   }
 
   /** Returns the present state, for `returnTo`. */
@@ -92,7 +106,6 @@ export class Output {
       events: this.#events.length,
       bytes: this.#bytes,
       isUncovered: this.#isUncovered,
-      hasUnpackableValue: this.#hasUnpackableValue,
     };
   }
 
@@ -103,10 +116,9 @@ export class Output {
 
   /** Discards the output since `place`, because it will be produced again. Returns the discarded events. */
   returnTo(place: OutputPlace): BatchEvent[] {
-    this.#rows = null;
+    this.#closeRows();
     this.#bytes = place.bytes;
     this.#isUncovered = place.isUncovered;
-    this.#hasUnpackableValue = place.hasUnpackableValue;
     return this.#events.splice(place.events);
   }
 
@@ -119,7 +131,7 @@ export class Output {
   /** Discards the output since `hold`, and keeps holding. */
   discardHeld(): void {
     if (this.#held === null) return;
-    this.#rows = null;
+    this.#closeRows();
     this.#events.length = this.#held.events;
     this.#bytes = this.#held.bytes;
   }
@@ -158,7 +170,6 @@ export class Output {
       seenLsn,
       needsConfirmation: this.#isUncovered,
       bytes,
-      hasUnpackableValue: this.#hasUnpackableValue,
       done,
     });
     this.#undeliveredBytes += bytes;
@@ -168,10 +179,12 @@ export class Output {
     this.#events = [];
     this.#bytes = 0;
     this.#isUncovered = false;
-    this.#hasUnpackableValue = false;
   }
 
   #closeRows(): void {
+    const json = this.#json?.finish() ?? null;
+    this.#json = null;
+    if (json !== null) this.#events.push({ kind: 'rows', rows: NONE, json });
     if (this.#rows === null) return;
     this.#events.push({ kind: 'rows', rows: this.#rows });
     this.#rows = null;

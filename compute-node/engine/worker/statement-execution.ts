@@ -121,8 +121,7 @@ export class StatementExecution {
       const rows = yield* this.#execute(handle, statement, {
         request,
         mayOffload,
-        begin: (running) =>
-          this.#output.event({ kind: 'step-begin', step: index, columns: running.columns() }),
+        begin: (running) => this.#output.begin(index, running),
         isInteractive: () => !this.#endsLater(index),
       });
       const affectedRows = statement.changesRows ? handle.changes : 0;
@@ -321,9 +320,9 @@ export class StatementExecution {
         isBetweenRows = true;
         rows += 1;
         if (wantRows) {
-          const row = statement.row();
-          this.#output.row(row);
-          run?.addRow(row);
+          const recorded = run === null || connection.transcript === null ? null : statement.row();
+          this.#output.row(statement, recorded);
+          if (recorded !== null) run?.addRow(recorded);
         }
         if (isOffloadable) {
           if (this.#output.bytes - heldBack > MAX_HELD_BACK_BYTES) throw TIME_SLICE_EXCEEDED;

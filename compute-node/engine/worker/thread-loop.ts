@@ -118,7 +118,7 @@ export class ThreadLoop implements ThreadServices {
   }
 
   #sort(post: ThreadPost): void {
-    if (typeof post !== 'string' && 'kind' in post) {
+    if ('kind' in post) {
       this.#takeDirect(post);
       return;
     }

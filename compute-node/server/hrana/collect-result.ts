@@ -45,10 +45,10 @@ export class ResultCollector<T extends Part> {
   readonly onEvent = (event: BatchEvent): void => {
     switch (event.kind) {
       case 'step-begin':
-        this.#result = this.#encoding.result(event.columns);
+        this.#result = this.#encoding.result(event.columns, event.json);
         break;
       case 'rows':
-        if (this.#limit.refusal === null) this.#takeRows(event.rows);
+        if (this.#limit.refusal === null) this.#takeRows(event);
         break;
       case 'step-end':
         this.#limit.onStepEnd(event);
@@ -85,9 +85,9 @@ export class ResultCollector<T extends Part> {
     return this.#encoding.batch(this.#results, this.#errors, stepCount);
   }
 
-  #takeRows(rows: Extract<BatchEvent, { kind: 'rows' }>['rows']): void {
+  #takeRows({ rows, json }: Extract<BatchEvent, { kind: 'rows' }>): void {
     this.#result ??= this.#encoding.result([]);
-    this.#result.add(rows);
+    this.#result.add(rows, json);
     this.#checkSize(this.#doneBytes + this.#result.length);
   }
 

@@ -2,21 +2,10 @@
  * Encodes the engine's events as the JSON of Hrana's results. Fields that Hrana does not define (statistics,
  * commit LSNs, offsets) come last, and clients ignore them.
  */
-import type { Column, BatchEvent, SqlValue, StatementDescription, StepEnd } from '../../engine/api.ts';
+import type { BatchEvent, SqlValue, StatementDescription, StepEnd } from '../../engine/api.ts';
 import { type ErrorReport, messageWithNextStep, reportSqlError } from '../../session/errors.ts';
-import { encodeRow } from './encode-value.ts';
-import { type Text, text } from './long-text.ts';
-
-export function encodeColumns(columns: readonly Column[]): string {
-  let text = '[';
-  for (let i = 0; i < columns.length; i++) {
-    const { name, declaredType } = columns[i]!;
-    text += `${i === 0 ? '' : ','}{"name":${JSON.stringify(name)},"decltype":${
-      declaredType === null ? 'null' : JSON.stringify(declaredType)
-    }}`;
-  }
-  return `${text}]`;
-}
+import { encodeColumns, encodeRow } from '../../engine/json-values.ts';
+import { type Text, text, textOfRows } from './long-text.ts';
 
 function encodeStepEnd(end: StepEnd): string {
   return (
@@ -63,14 +52,15 @@ export function encodeDescription(description: StatementDescription): string {
   );
 }
 
-/** Calls `emit` for each Hrana 3 cursor entry of one event. */
-export function encodeCursorEntries(event: BatchEvent, emit: (entry: string) => void): void {
+/** Calls `emit` for each Hrana 3 cursor entry of one event. Rows that are already lines of JSON count as one. */
+export function encodeCursorEntries(event: BatchEvent, emit: (entry: Text) => void): void {
   switch (event.kind) {
     case 'step-begin':
-      emit(`{"type":"step_begin","step":${event.step},"cols":${encodeColumns(event.columns)}}`);
+      emit(`{"type":"step_begin","step":${event.step},"cols":${event.json ?? encodeColumns(event.columns)}}`);
       break;
     case 'rows':
-      encodeRowEntries(event.rows, emit);
+      if (event.json === undefined) encodeRowEntries(event.rows, emit);
+      else emit(textOfRows(event.json));
       break;
     case 'step-end':
       emit(`{"type":"step_end",${encodeStepEnd(event)}}`);

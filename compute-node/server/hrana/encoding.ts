@@ -4,7 +4,15 @@
  */
 import type { Role } from '../../../src/access/roles.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
-import type { BatchEvent, Column, SqlValue, StatementDescription, StepEnd } from '../../engine/api.ts';
+import type {
+  BatchEvent,
+  Column,
+  JsonPart,
+  JsonRows,
+  SqlValue,
+  StatementDescription,
+  StepEnd,
+} from '../../engine/api.ts';
 import type { ErrorReport } from '../../session/errors.ts';
 import type { JsonObject } from './json-read.ts';
 import type { WaitingEntries } from './waiting-entries.ts';
@@ -14,12 +22,12 @@ export interface Part {
   readonly length: number;
 }
 
-/** A response body. A large one consists of pieces, which are never concatenated. */
-export type Body = string | Uint8Array | { readonly pieces: readonly Uint8Array[] };
+/** A response body. One that is large, or partly encoded by a SQL thread, consists of pieces. */
+export type Body = string | Uint8Array | { readonly pieces: readonly JsonPart[] };
 
 /** Builds a statement's result as its rows arrive. */
 export interface ResultWriter<T> extends Part {
-  add(rows: readonly (readonly SqlValue[])[]): void;
+  add(rows: readonly (readonly SqlValue[])[], json?: JsonRows): void;
   end(end: StepEnd): T;
 }
 
@@ -43,7 +51,9 @@ export type PlainResponse =
   | 'close_cursor';
 
 export interface ResultEncoding<T extends Part> {
-  result(columns: readonly Column[]): ResultWriter<T>;
+  /** True if the encoding reads the `json` of events. */
+  readonly takesJson?: boolean;
+  result(columns: readonly Column[], json?: string): ResultWriter<T>;
   /** Both arrays are indexed by step, with holes for steps that were skipped or not reached. */
   batch(results: readonly T[], errors: readonly T[], stepCount: number): T;
   description(description: StatementDescription): T;

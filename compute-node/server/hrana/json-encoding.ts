@@ -1,17 +1,11 @@
 /** Hrana's JSON encoding. It builds strings directly, because it runs for every row of every result. */
 import { NO_LSN } from '../../../src/log/lsn.ts';
-import type { Column, SqlValue, StepEnd } from '../../engine/api.ts';
-import {
-  encodeColumns,
-  encodeCursorEntries,
-  encodeDescription,
-  encodeError,
-  encodeStmtResult,
-} from './encode-result.ts';
-import { encodeRow } from './encode-value.ts';
+import type { JsonRows, SqlValue, StepEnd } from '../../engine/api.ts';
+import { encodeCursorEntries, encodeDescription, encodeError, encodeStmtResult } from './encode-result.ts';
+import { encodeColumns, encodeRow } from '../../engine/json-values.ts';
 import type { Encoding, Reply, ResultWriter } from './encoding.ts';
 import { parseJsonBytes } from './json-read.ts';
-import { joined, type Text, TextWriter, text } from './long-text.ts';
+import { joined, type Text, TextWriter, text, textOfRows } from './long-text.ts';
 import { ListedEntries, PackedEntries } from './waiting-entries.ts';
 
 /** Below this many entries, packing costs more than it saves. */
@@ -21,15 +15,19 @@ class JsonResult implements ResultWriter<Text> {
   readonly #columns: string;
   readonly #rows = new TextWriter();
 
-  constructor(columns: readonly Column[]) {
-    this.#columns = encodeColumns(columns);
+  constructor(columns: string) {
+    this.#columns = columns;
   }
 
   get length(): number {
     return this.#rows.length;
   }
 
-  add(rows: readonly (readonly SqlValue[])[]): void {
+  add(rows: readonly (readonly SqlValue[])[], json?: JsonRows): void {
+    if (json !== undefined) {
+      this.#rows.add(this.#rows.length === 0 ? '' : ',').add(textOfRows(json));
+      return;
+    }
     let added = '';
     let isFirst = this.#rows.length === 0;
     for (const row of rows) {
@@ -70,7 +68,8 @@ function encodeBatch(results: readonly Text[], errors: readonly Text[], stepCoun
 }
 
 export const JSON_ENCODING: Encoding<Text> = {
-  result: (columns) => new JsonResult(columns),
+  takesJson: true,
+  result: (columns, json) => new JsonResult(json ?? encodeColumns(columns)),
   batch: encodeBatch,
   description: encodeDescription,
   error: encodeError,

@@ -7,7 +7,7 @@ import type { BatchEvent, SqlValue, Statement, Step, StepEnd } from '../../engin
 import { reportSqlError, SessionError } from '../../session/errors.ts';
 import { floatOutOfRange, decodeBlob, int64 } from './decode-value.ts';
 import { encodeError } from './encode-result.ts';
-import { encodeBase64, encodeFloat } from './encode-value.ts';
+import { encodeBase64, encodeFloat } from '../../engine/json-values.ts';
 import { JsonNumber } from './exact-json.ts';
 import { asArray, asObject, asText } from './json-read.ts';
 import { joined, type Text, TextWriter, text } from './long-text.ts';

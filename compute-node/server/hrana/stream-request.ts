@@ -108,6 +108,7 @@ async function performExecute<T extends Part>(
       steps: [{ statement, condition: null }],
       onEvent: collector.onEvent,
       onRestart: collector.onRestart,
+      jsonForm: context.encoding.takesJson ? 'list' : undefined,
       consistency: context.consistency,
       beforeStart: context.beforeStart,
     })
@@ -133,6 +134,7 @@ async function performBatch<T extends Part>(
       steps,
       onEvent: collector.onEvent,
       onRestart: collector.onRestart,
+      jsonForm: context.encoding.takesJson ? 'list' : undefined,
       consistency: context.consistency,
       signal: stopper.signal,
       beforeStart: context.beforeStart,

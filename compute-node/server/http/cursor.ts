@@ -82,7 +82,8 @@ async function streamBatch<T extends Part>(
       return drained(context, stream, response);
   };
   try {
-    const { lsn } = await stream.run({ steps, onEvent, consistency, signal: stopper.signal });
+    const jsonForm = encoding.takesJson ? 'lines' : undefined;
+    const { lsn } = await stream.run({ steps, onEvent, jsonForm, consistency, signal: stopper.signal });
     response.addTrailers({ 'tidemark-lsn': `${lsn}` });
   } catch (error) {
     noteIfBug(context, error, 'a cursor');

@@ -64,12 +64,13 @@ export function hasBody({ headers }: IncomingMessage): boolean {
 export function reply(response: ServerResponse, status: number, contentType: string, body: Body): void {
   if (response.headersSent || response.destroyed) return;
   const isWhole = typeof body === 'string' || body instanceof Uint8Array;
-  const bytes = isWhole
-    ? Buffer.byteLength(body)
-    : body.pieces.reduce((sum, piece) => sum + piece.byteLength, 0);
+  const bytes = isWhole ? Buffer.byteLength(body) : body.pieces.reduce((sum, piece) => sum + piece.length, 0);
   response.writeHead(status, { 'content-type': contentType, 'content-length': bytes });
   if (isWhole) {
-    response.end(body);
+    // ASCII is copied faster as Latin-1.
+    response.end(body, bytes === body.length ? 'latin1' : 'utf8');
+  } else if (body.pieces.length === 1) {
+    response.end(body.pieces[0], 'latin1');
   } else {
     writeBody(response, body);
     response.end();
@@ -80,7 +81,7 @@ export function reply(response: ServerResponse, status: number, contentType: str
 export function writeBody(response: ServerResponse, body: Body): boolean {
   if (typeof body === 'string' || body instanceof Uint8Array) return response.write(body);
   let isTaken = true;
-  for (const piece of body.pieces) isTaken = response.write(piece);
+  for (const piece of body.pieces) isTaken = response.write(piece, 'latin1');
   return isTaken;
 }
 

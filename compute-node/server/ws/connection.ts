@@ -538,10 +538,11 @@ export class WsConnection<T extends Part> {
   }
 
   /** Sends a large message as several consecutive frames. */
-  #sendPieces(pieces: readonly Uint8Array[], onTaken: (() => void) | undefined): void {
+  #sendPieces(parts: readonly (string | Uint8Array)[], onTaken: (() => void) | undefined): void {
+    const pieces = parts.map((part) => (typeof part === 'string' ? Buffer.from(part, 'latin1') : part));
     const binary = this.#encoding.isBinary;
     const bytes = pieces.reduce((sum, { length }) => sum + length, 0);
-    if (bytes <= MAX_FRAME_BYTES) {
+    if (pieces.length > 1 && bytes <= MAX_FRAME_BYTES) {
       this.#webSocket.send(Buffer.concat(pieces, bytes), { binary }, onTaken);
       return;
     }

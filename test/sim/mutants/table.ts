@@ -16,6 +16,7 @@ import { LEVELS } from './table/levels.ts';
 import { MEMBERS } from './table/members.ts';
 import { MISS_MUTANTS } from './table/misses.ts';
 import { BLOCK_MUTANTS } from './table/blocks.ts';
+import { JSON_ROWS } from './table/json-rows.ts';
 import { USAGE_MUTANTS } from './table/usage.ts';
 import { PREVIEW_MUTANTS } from './table/previews.ts';
 import { ONLINE_MIGRATION_MUTANTS } from './table/online-migrations.ts';
@@ -53,6 +54,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...SLEEP_MUTANTS,
   ...READS_AND_HISTORY,
   ...READERS,
+  ...JSON_ROWS,
   ...POOL_MUTANTS,
   ...HANDLE_MUTANTS,
   ...MISS_MUTANTS,

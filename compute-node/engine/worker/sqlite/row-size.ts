@@ -5,7 +5,9 @@ import { failure } from './sql-errors.ts';
 import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
 
 /** A row of this size needs no checks. */
-const SMALL_ROW_BYTES = 64 * KIB;
+export const SMALL_ROW_BYTES = 64 * KIB;
+/** What a value counts as in a batch's output, besides its length. */
+export const VALUE_BYTES = 16;
 const ROWS_PER_BUDGET = 8;
 /** A row may have this size whatever the budget is, unless the process has little memory. */
 const USUAL_ROW_BYTES = 64 * MIB;

@@ -6,6 +6,7 @@ import type { Column, SqlValue, Statement } from '../../api.ts';
 import { decodeExactText, encodeExactText, hasEscapedBytes } from '../../exact-text.ts';
 import { PlanInputs } from './plan-inputs.ts';
 import type { PlanMasks } from './plan-masks.ts';
+import { JsonRowWriter } from './json-rows.ts';
 import { RowSize } from './row-size.ts';
 import { CODE_NO_MEMORY, failure, noMemory } from './sql-errors.ts';
 import { changesExistingRows, type StatementKind } from '../../sql/text.ts';
@@ -46,6 +47,8 @@ export class PreparedStatement {
   readonly #lib: SqliteLibrary;
   #columns: readonly Column[] | null = null;
   #columnsPreparedAt = 0;
+  #columnsJson: string | null = null;
+  #columnsJsonPreparedAt = -1;
   readonly #rowSize: RowSize;
   #hasExactText = false;
   #hasTriedToWrite = false;
@@ -116,6 +119,20 @@ export class PreparedStatement {
       }));
     }
     return this.#columns;
+  }
+
+  /** Returns the current result columns as Hrana's JSON, or null if only `columns` can give them. */
+  columnsJson(): string | null {
+    const preparedAt = this.recompilations;
+    if (preparedAt !== this.#columnsJsonPreparedAt)
+      this.#columnsJson = JsonRowWriter.columns(this.#lib, this.pointer);
+    this.#columnsJsonPreparedAt = preparedAt;
+    return this.#columnsJson;
+  }
+
+  /** Gives the current row to `writer`, and returns the result of its `add`. */
+  writeRow(writer: JsonRowWriter): number {
+    return writer.add(this.#lib, this.pointer);
   }
 
   /**

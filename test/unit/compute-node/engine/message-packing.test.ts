@@ -1,5 +1,5 @@
+import { deepStrictEqual } from 'node:assert';
 import fc from 'fast-check';
-import { isNativeAccelerationEnabled } from 'msgpackr';
 import { describe, expect, it } from 'vitest';
 import type { SqlValue } from '../../../../compute-node/engine/api.ts';
 import {
@@ -20,7 +20,7 @@ function post<M extends ToWorker | FromWorker>(messages: readonly M[]) {
     },
     messages,
   );
-  return { isPacked: !Array.isArray(posted), received: receivedMessages<M>(posted!) };
+  return receivedMessages<M>(posted!);
 }
 
 function runOf(...args: readonly SqlValue[]): ToWorker {
@@ -34,7 +34,7 @@ function runOf(...args: readonly SqlValue[]): ToWorker {
   };
 }
 
-function outputOf(rows: readonly (readonly SqlValue[])[], bytes = 100): FromWorker {
+function outputOf(rows: readonly (readonly SqlValue[])[]): FromWorker {
   const error = {
     code: 'SQLITE_ERROR',
     extendedCode: null,
@@ -53,7 +53,7 @@ function outputOf(rows: readonly (readonly SqlValue[])[], bytes = 100): FromWork
     ],
     lsn: toLsn(2 ** 53 - 1),
     needsConfirmation: true,
-    bytes,
+    bytes: 100,
     done: { isAutocommit: true, holdsWriterLock: false, error, description: null, changeset: null },
   };
 }
@@ -61,8 +61,8 @@ function outputOf(rows: readonly (readonly SqlValue[])[], bytes = 100): FromWork
 const sqlValue: fc.Arbitrary<SqlValue> = fc.oneof(
   fc.constant(null),
   fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
-  // A negative zero is not packed.
-  fc.double().map((value) => (value === 0 ? 0 : value)),
+  fc.double(),
+  fc.constantFrom(-0, -1, -2, -100, 'a\udc80'),
   fc.maxSafeInteger(),
   fc.string({ unit: 'binary', maxLength: 300 }),
   fc.string({ minLength: 60, maxLength: 80 }).map((text) => `\ufeff${text}`),
@@ -74,8 +74,7 @@ describe('messages between main thread and SQL worker', () => {
     fc.assert(
       fc.property(fc.array(fc.array(sqlValue), { maxLength: 5 }), (rows) => {
         const messages = [outputOf(rows), ...rows.map((row) => runOf(...row))];
-        const { isPacked, received } = post<ToWorker | FromWorker>(messages);
-        expect(isPacked).toBe(isNativeAccelerationEnabled);
+        const received = post<ToWorker | FromWorker>(messages);
         expect(received).toStrictEqual(messages);
       }),
     );
@@ -95,38 +94,41 @@ describe('messages between main thread and SQL worker', () => {
 
   it('are not changed by the next post, which may belong to another volume', () => {
     const filledWith = (byte: number) => [runOf(new Uint8Array(100).fill(byte), String(byte).repeat(100))];
-    const { received } = post(filledWith(1));
+    const received = post(filledWith(1));
     post(filledWith(2));
     expect(received).toStrictEqual(filledWith(1));
   });
 
-  it('keep the sign of a negative zero', () => {
-    const [run] = post([runOf(1, -0)]).received as readonly Extract<ToWorker, { kind: 'run' }>[];
-    expect(run!.source).toMatchObject({ steps: [{ statement: { args: [1, -0] } }] });
-    const output = { ...outputOf([[-0]]), hasUnpackableValue: true } as FromWorker;
-    expect(post([output]).received).toStrictEqual([output]);
+  it('arrive as a port would clone them, whatever they hold', () => {
+    const key = fc.constantFrom('kind', 'step', 'name', 'value', '__proto__', 'constructor', '0');
+    fc.assert(
+      fc.property(fc.anything({ key, withBigInt: true, withMap: true, withTypedArray: true }), (extra) => {
+        const messages = [{ ...runOf(), extra }];
+        deepStrictEqual(post(messages), structuredClone(messages));
+      }),
+    );
   });
 
   it('return byte strings that share no memory', () => {
-    const { received } = post([runOf(Uint8Array.of(1, 2, 3), Uint8Array.of(4))]);
+    const received = post([runOf(Uint8Array.of(1, 2, 3, 4).subarray(1), Uint8Array.of(4))]);
     const [run] = received as readonly Extract<ToWorker, { kind: 'run' }>[];
     const [first] = run!.source.kind === 'steps' ? run!.source.steps[0]!.statement.args : [];
     expect((first as Uint8Array).buffer.byteLength).toBe(3);
   });
 
-  it('are sent unpacked if one of them is large, and an MTR is then not copied', () => {
-    const changes = new Uint8Array(2 ** 20).fill(7);
-    const { isPacked, received } = post<FromWorker>([
-      { kind: 'mtr', connection: 1, run: 2, cpl: toLsn(9), changes, inLine: 3 },
-      outputOf([]),
-    ]);
-    expect(isPacked).toBe(false);
-    expect(received.map(({ kind }) => kind)).toEqual(['mtr', 'output']);
-    const [mtr] = received as readonly Extract<FromWorker, { kind: 'mtr' }>[];
-    expect([mtr!.changes.length, mtr!.changes[2 ** 20 - 1]]).toEqual([2 ** 20, 7]);
-    expect(changes.length).toBe(0);
-    for (const large of ['x'.repeat(2 ** 20), new Uint8Array(2 ** 20)])
-      expect(post([runOf(large)]).isPacked).toBe(false);
-    expect(post([outputOf([['x']], 2 ** 20)]).isPacked).toBe(false);
+  it('give up the bytes of a large MTR and of rows, and keep arguments, which may be sent again', () => {
+    const large = () => new Uint8Array(2 ** 16).fill(7);
+    const messagesOf = (changes: Uint8Array<ArrayBuffer>, part: Uint8Array, argument: Uint8Array) =>
+      [
+        { kind: 'mtr', connection: 1, run: 2, cpl: toLsn(9), changes, inLine: 3 },
+        {
+          ...outputOf([]),
+          events: [{ kind: 'rows', rows: [], json: { parts: [part, '\xc3\xa9'], count: 2, length: 9 } }],
+        },
+        runOf(argument, argument.subarray(1)),
+      ] as (FromWorker | ToWorker)[];
+    const sent = [large(), large(), large()] as const;
+    deepStrictEqual(post(messagesOf(...sent)), messagesOf(large(), large(), large()));
+    expect(sent.map(({ length }) => length)).toEqual([0, 0, 2 ** 16]);
   });
 });

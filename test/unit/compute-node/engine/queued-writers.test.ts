@@ -49,7 +49,6 @@ describe('queued writers', () => {
         lsn: toLsn(7),
         needsConfirmation: false,
         bytes: 0,
-        hasUnpackableValue: false,
         done,
       },
       async () => {},

@@ -4,7 +4,7 @@ import type { SqlValue, StepEnd } from '../../../../../compute-node/engine/api.t
 import { decodeBatch, decodeStmt } from '../../../../../compute-node/server/hrana/decode-stmt.ts';
 import { decodeValue } from '../../../../../compute-node/server/hrana/decode-value.ts';
 import { encodeError, encodeStmtResult } from '../../../../../compute-node/server/hrana/encode-result.ts';
-import { encodeRow, encodeValue } from '../../../../../compute-node/server/hrana/encode-value.ts';
+import { encodeRow, encodeValue } from '../../../../../compute-node/engine/json-values.ts';
 import { ProtocolError } from '../../../../../compute-node/server/hrana/protocol-error.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../../../compute-node/session/limits.ts';
 import { StoredSql } from '../../../../../compute-node/session/stored-sql.ts';

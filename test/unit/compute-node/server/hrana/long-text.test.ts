@@ -8,10 +8,9 @@ import {
 } from '../../../../../compute-node/server/hrana/long-text.ts';
 
 import { PackedEntries } from '../../../../../compute-node/server/hrana/waiting-entries.ts';
+import { stringOf } from '../../../../support/long-text.ts';
 
 const LINE = 'é€😀 and more, ';
-const stringOf = (made: Text): string =>
-  typeof made === 'string' ? made : Buffer.concat(made.pieces).toString('utf8');
 
 function written(lines: number): Text {
   const writer = new TextWriter();
@@ -37,6 +36,12 @@ it('can be used in templates and lists like a string', () => {
   const list = joined(['a', long, 'b'], ',');
   expect(stringOf(list)).toBe(`a,${all},b`);
   expect(list.length).toBe(all.length + 4);
+});
+
+it('joins encoded rows with their surroundings, into one piece if those are ASCII', () => {
+  const rows = new LongText([Buffer.from(LINE).toString('latin1')], LINE.length);
+  expect(text`[${joined([rows, 'a', rows], ',')}]`).toHaveProperty('pieces.length', 1);
+  expect(stringOf(text`${'é'}${rows}${'€'}`)).toBe(`é${LINE}€`);
 });
 
 it('packs queued entries, and returns as many as are requested', () => {

@@ -1,8 +1,8 @@
 /**
- * Encodes an SqlValue as the JSON of Hrana's `Value`. It avoids generic serialization because it runs for
- * every value of every result. Blobs have no padding, as in libSQL's server.
+ * Encodes values and columns as Hrana's JSON. It avoids generic serialization because it runs for
+ * every value that a SQL thread has not encoded. Blobs have no padding, as in libSQL's server.
  */
-import type { SqlValue } from '../../engine/api.ts';
+import type { Column, SqlValue } from './api.ts';
 
 export function encodeValue(value: SqlValue): string {
   if (typeof value === 'string') return `{"type":"text","value":${JSON.stringify(value)}}`;
@@ -32,4 +32,29 @@ export function encodeRow(row: readonly SqlValue[]): string {
   let text = '[';
   for (let i = 0; i < row.length; i++) text += i === 0 ? encodeValue(row[i]!) : `,${encodeValue(row[i]!)}`;
   return `${text}]`;
+}
+
+export function encodeColumns(columns: readonly Column[]): string {
+  let text = '[';
+  for (let i = 0; i < columns.length; i++) {
+    const { name, declaredType } = columns[i]!;
+    text += `${i === 0 ? '' : ','}{"name":${JSON.stringify(name)},"decltype":${
+      declaredType === null ? 'null' : JSON.stringify(declaredType)
+    }}`;
+  }
+  return `${text}]`;
+}
+
+/** Encoded columns, which are decoded only if they are read. */
+export class EncodedColumns implements Iterable<Column> {
+  readonly #json: string;
+
+  constructor(json: string) {
+    this.#json = json;
+  }
+
+  *[Symbol.iterator](): Iterator<Column> {
+    const columns = JSON.parse(this.#json) as readonly { name: string; decltype: string | null }[];
+    for (const { name, decltype } of columns) yield { name, declaredType: decltype };
+  }
 }
