@@ -4,44 +4,62 @@
  * statement under another pattern.
  */
 import { randomInt } from 'node:crypto';
-import { quoteEnd } from '../engine/sql/tokens.ts';
 import { MAX_READ_CHARACTERS } from './pattern.ts';
 
 const SEED = randomInt(2 ** 30);
+/** Bytes are read several times as fast as a string's characters. They are all zero between two calls. */
+const scratch = Buffer.alloc(3 * MAX_READ_CHARACTERS + 1);
 
-export function fingerprintOf(text: string): number {
-  const sql = text.slice(0, MAX_READ_CHARACTERS);
-  let low = SEED + Number(text.length > sql.length);
+export function fingerprintOf(sql: string): number {
+  // The bundler turns a module's constants into variables, which V8 would load again for each byte.
+  const bytes = scratch;
+  const NONE = -1;
+  const SPACE = 0x20;
+  const QUOTE = 0x27;
+  const ZERO = 0x30;
+  const DASH = 0x2d;
+  const SLASH = 0x2f;
+  const STAR = 0x2a;
+  const end = bytes.write(sql.slice(0, MAX_READ_CHARACTERS));
+  let low = (SEED + Number(sql.length > MAX_READ_CHARACTERS)) | 0;
   let high = 0;
   let isInWord = false;
-  /** Every character before this offset is part of a quoted name. */
-  let nameEnd = 0;
-  for (let at = 0; at < sql.length; ) {
-    let code = sql.charCodeAt(at++);
-    if (at <= nameEnd) isInWord = false;
-    else if (isLetter(code)) isInWord = true;
+  /** The byte that closes the current quoted name. */
+  let closing = NONE;
+  for (let at = 0; at < end; ) {
+    let code = bytes[at++] as number;
+    if (closing !== NONE) {
+      if (code === closing) closing = NONE;
+    } else if (isLetter(code)) isInWord = true;
     else if (isDigit(code)) {
-      if (!isInWord) for (code = 0x30; at < sql.length && isDigit(sql.charCodeAt(at)); ) at += 1;
+      if (!isInWord) for (code = ZERO; isDigit(bytes[at] as number); ) at += 1;
     } else {
       isInWord = false;
-      const first = sql[at - 1];
-      if (first === '"' || first === '`' || first === '[')
-        nameEnd = endOf(sql, first === '[' ? ']' : first, at);
-      else if (first === "'") {
-        at = quoteEnd(sql, at, first);
-        if (at < 0) [at, code] = [sql.length, -1];
-      } else if (first === '-' && sql[at] === '-') [at, code] = [endOf(sql, '\n', at), 0x20];
-      else if (first === '/' && sql[at] === '*') [at, code] = [endOf(sql, '*/', at + 1), 0x20];
+      if (code === QUOTE) {
+        while (at < end && (bytes[at] !== QUOTE || bytes[at + 1] === QUOTE))
+          at += bytes[at] === QUOTE ? 2 : 1;
+        if (at++ === end) code = NONE;
+      } else if ((code === DASH && bytes[at] === DASH) || (code === SLASH && bytes[at] === STAR)) {
+        at = offsetAfter(code === DASH ? '\n' : '*/', at + 1);
+        code = SPACE;
+      } else closing = closingQuoteOf(code);
     }
     low = Math.imul(low ^ code, 0x0100_0193);
     high = (high + (low ^ (low >>> 15))) | 0;
   }
+  bytes.fill(0, 0, end);
   return (high >>> 11) * 2 ** 32 + (low >>> 0);
 }
 
-function endOf(sql: string, closing: string, from: number): number {
-  const at = sql.indexOf(closing, from);
-  return at < 0 ? sql.length : at + closing.length;
+function offsetAfter(closing: string, from: number): number {
+  const at = scratch.indexOf(closing, from);
+  return at < 0 ? scratch.length : at + closing.length;
+}
+
+/** Returns the byte that closes a name in double quotes, backticks or brackets, and -1 for any other. */
+function closingQuoteOf(code: number): number {
+  if (code === 0x22 || code === 0x60) return code;
+  return code === 0x5b ? 0x5d : -1;
 }
 
 /** SQLite also takes `_`, `$` and everything beyond ASCII for letters. */

@@ -8,7 +8,7 @@
  */
 import { keywordOf } from '../engine/sql/syntax.ts';
 import { tokensOf } from '../engine/sql/tokens.ts';
-import { transactionEffect } from '../engine/sql/transaction-statement.ts';
+import { DATA_VERB, transactionEffect } from '../engine/sql/transaction-statement.ts';
 import { firstWords } from '../engine/sql/words.ts';
 import { SessionError } from './errors.ts';
 import { pragmaText, type Setting, type Settings, withSettings } from './pragma-settings.ts';
@@ -157,6 +157,7 @@ function tableWithAction(isEnforced: boolean): string {
 
 /** `batch()` wraps its statements in a transaction. */
 function maySetUp(sql: string): boolean {
+  if (DATA_VERB.test(sql)) return false;
   const [first] = firstWords(sql, 1);
   return (
     first === 'PRAGMA' || (first === 'CREATE' ? createsTemporary(sql) : transactionEffect(sql) !== 'other')

@@ -31,7 +31,7 @@ const OTHER: TransactionStatement = { effect: 'other', name: null, mode: null, i
 const VERB = /^(?:begin|commit|end|rollback|savepoint|release)$/i;
 const MODES = ['deferred', 'immediate', 'exclusive', 'concurrent'];
 /** Every step of a batch is classified, so the most common ones are not parsed, or only once. */
-const DATA_VERB = /^(?:select|insert|update|delete)/i;
+export const DATA_VERB = /^(?:select|insert|update|delete)/i;
 const MAX_KEPT_CHARS = 32;
 const MAX_KEPT = 64;
 const kept = new Map<string, TransactionStatement>();

@@ -45,8 +45,15 @@ export function isReplicaPath(path: string): path is ReplicaPath {
   return path.includes('.') && roleForPath('POST', path) !== null;
 }
 
+/** Nearly all requests have such a target, which needs neither normalizing nor decoding. */
+const STREAM_TARGET = /^\/(?:([a-z\d][a-z\d-]*)\/)?(v[23]\/(?:pipeline|cursor))$/;
+
 /** Parses a request's target. Throws BAD_NAME or BAD_REQUEST. */
 export function parseRoute(url: string): Route {
+  const [, name, endpoint] = STREAM_TARGET.exec(url) ?? [];
+  const volume = name ?? DEFAULT_VOLUME;
+  if (endpoint !== undefined && !RESERVED_VOLUME_NAMES.has(volume) && VOLUME_NAME_PATTERN.test(volume))
+    return { kind: 'volume', volume, path: endpoint, isImplied: name === undefined };
   const path = normalizeTarget(url).replace(/\?.*$/s, '');
   const segments = path.split('/').filter((segment) => segment !== '');
   const [first, ...rest] = segments;
