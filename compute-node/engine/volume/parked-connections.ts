@@ -11,7 +11,7 @@
 import type { ConnectOptions } from '../api.ts';
 
 const SWEEP_MS = 1_000;
-/** A parked connection takes about a kilobyte, because it has no SQLite handle. */
+/** A parked connection is small, because it rarely has a SQLite handle. */
 export const MAX_PARKED = { volume: 128, process: 4_096 };
 
 /** What identifies a connection in the SQL thread. */
