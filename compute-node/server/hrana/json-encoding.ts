@@ -59,11 +59,11 @@ export function encodeResponse(response: Reply<Text>): Text {
 }
 
 function encodeBatch(results: readonly Text[], errors: readonly Text[], stepCount: number): Text {
-  const listed = (texts: readonly Text[]): Text =>
-    joined(
-      Array.from({ length: stepCount }, (_, step) => texts[step] ?? 'null'),
-      ',',
-    );
+  const listed = (texts: readonly Text[]): Text => {
+    const writer = new TextWriter();
+    for (let step = 0; step < stepCount; step++) writer.add(step === 0 ? '' : ',').add(texts[step] ?? 'null');
+    return writer.take();
+  };
   return text`{"step_results":[${listed(results)}],"step_errors":[${listed(errors)}]}`;
 }
 

@@ -1,7 +1,8 @@
 /**
  * Writes JSON as UTF-8 into a buffer, with the same result as JSON.stringify. Each method takes the offset at which to
- * write, and returns the offset after its text. It may overwrite up to seven bytes beyond that.
+ * write, and returns the offset after its text. It may overwrite up to 32 bytes beyond that.
  */
+import { encodeFloat } from '../../json-values.ts';
 import type { Pointer } from './sqlite-library.ts';
 
 /** The most bytes that JSON needs for one byte of text. */
@@ -13,14 +14,14 @@ const CONTROL_ESCAPES = Array.from({ length: 0x20 }, (_, code) =>
   JSON.stringify(String.fromCharCode(code)).slice(1, -1),
 );
 
-/** A constant ASCII text, which is copied eight bytes at a time. ASCII never forms a NaN, whose bits might change. */
+/** Up to 32 ASCII characters, which are copied as four doubles. ASCII never forms a NaN, whose bits might change. */
 export class Literal {
-  readonly words: readonly number[];
+  readonly words: Readonly<Record<'first' | 'second' | 'third' | 'fourth', number>>;
   readonly length: number;
 
   constructor(text: string) {
-    const padded = Buffer.from(text.padEnd(text.length + 7));
-    this.words = Array.from({ length: padded.length >> 3 }, (_, i) => padded.readDoubleLE(8 * i));
+    const wordAt = (at: number): number => Buffer.from(text.padEnd(32)).readDoubleLE(at);
+    this.words = { first: wordAt(0), second: wordAt(8), third: wordAt(16), fourth: wordAt(24) };
     this.length = text.length;
   }
 }
@@ -38,7 +39,12 @@ export class JsonBytes {
 
   literal(at: number, { words, length }: Literal): number {
     const view = this.#view;
-    for (let i = 0; i < words.length; i += 1) view.setFloat64(at + 8 * i, words[i] as number, true);
+    view.setFloat64(at, words.first, true);
+    if (length > 8) {
+      view.setFloat64(at + 8, words.second, true);
+      view.setFloat64(at + 16, words.third, true);
+      view.setFloat64(at + 24, words.fourth, true);
+    }
     return at + length;
   }
 
@@ -56,6 +62,19 @@ export class JsonBytes {
     // Each half fits in 32 bits, where division is cheap.
     const high = (size / 1e8) | 0;
     return this.#digits(this.#digits(at, high, 1), (size - high * 1e8) | 0, 8);
+  }
+
+  /** Writes what `encodeFloat` returns. A decimal of up to 15 digits that gives the same double is its shortest form. */
+  float(start: number, value: number): number {
+    const size = Math.abs(value);
+    const millionths = Math.round(size * 1e6);
+    if (size === 0 || size >= 1e9 || millionths / 1e6 !== size) return this.ascii(start, encodeFloat(value));
+    const whole = size | 0;
+    const point = this.#digits(value < 0 ? this.ascii(start, '-') : start, whole, 1);
+    this.#view.setUint8(point, 0x2e);
+    let end = this.#digits(point + 1, (millionths - whole * 1e6) | 0, 6);
+    while (end > point + 2 && this.#view.getUint8(end - 1) === 0x30) end -= 1;
+    return end;
   }
 
   /** Writes the inside of a string from SQLite's memory. Returns -1 if it is not UTF-8. */

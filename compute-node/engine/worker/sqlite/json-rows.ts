@@ -7,7 +7,7 @@
  */
 import { KIB } from '../../../../src/base/limits.ts';
 import type { JsonForm, JsonPart, JsonRows } from '../../api.ts';
-import { encodeBase64, encodeFloat } from '../../json-values.ts';
+import { encodeBase64 } from '../../json-values.ts';
 import { ESCAPE_BYTES, INTEGER_LIMIT, JsonBytes, Literal } from './json-bytes.ts';
 import { SMALL_ROW_BYTES, VALUE_BYTES } from './row-size.ts';
 import { noMemory } from './sql-errors.ts';
@@ -92,7 +92,7 @@ export class JsonRowWriter {
         if (Math.abs(rounded) < INTEGER_LIMIT) at = out.integer(at, rounded);
         else at = out.ascii(at, `${c.sqlite3_column_int64(statement, i)}`);
       } else if (type === TYPE_FLOAT) {
-        at = out.ascii(out.literal(at, FLOAT), encodeFloat(c.sqlite3_column_double(statement, i)));
+        at = out.float(out.literal(at, FLOAT), c.sqlite3_column_double(statement, i));
       } else if (type === TYPE_BLOB) {
         const length = c.sqlite3_column_bytes(statement, i);
         size += length;

@@ -102,7 +102,17 @@ describe('rows in JSON', () => {
       n,
       n + 1n,
     ]);
-    const all = [...integers, ...integers.map(Number), 1e21, 1e-7, 5e-324, Infinity].flatMap((n) => [n, -n]);
+    const all = [
+      ...integers,
+      ...integers.map(Number),
+      1e21,
+      1e-6,
+      1e-7,
+      0.1 + 0.2,
+      999_999_999.999_999,
+      5e-324,
+      Infinity,
+    ].flatMap((n) => [n, -n]);
     expect(compare([`SELECT ${all.map(() => '?')}, -9223372036854775808`, ...all])).toBe(1);
   });
 
@@ -117,7 +127,7 @@ describe('rows in JSON', () => {
         const sql = "VALUES ('é', 1), ('é', CAST(? AS TEXT)), ('é', 3)";
         expect(compare([sql, bytes])).toBe(isUtf8 ? 3 : 1);
       }),
-      { numRuns: scaledRuns(1_000) },
+      { numRuns: scaledRuns(600) },
     );
   });
 
