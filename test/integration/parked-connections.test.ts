@@ -142,7 +142,11 @@ it('does not follow a reused name', async () => {
 it('counts as no connection, and causes no refusal', async () => {
   const { engine } = await node.volume(name);
   for (const role of ['read', 'write', 'admin'] as const) {
-    const all = await Promise.all(Array.from({ length: MAX_CONNECTIONS }, () => connect(role)));
+    const all = await Promise.all(
+      Array.from({ length: MAX_CONNECTIONS }, () => engine.connect({ readonly: false, role })),
+    );
+    // With a higher slot, two connections could share the cell that interrupts them.
+    expect(all.map((connection) => Reflect.get(connection, 'slot')).sort()).toEqual([1, 2, 3, 4]);
     await expect(connect(role)).rejects.toMatchObject({ code: 'OVERLOADED' });
     for (const connection of all) expect(await use(connection, 'SELECT id FROM t')).toEqual([1n]);
     expect(engine.status().connections).toBe(0);

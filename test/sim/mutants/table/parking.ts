@@ -22,8 +22,14 @@ const sharedBy = (key: string): Edit[] => [
   [
     ENGINE,
     'this.#options = options;',
-    `this.#options = options; this.#parked = (openEngine.parked ??= {})[${key}] ??= this.#parked;`,
+    `this.#options = options; this.#parked = everParked[${key}] ??= this.#parked;`,
   ],
+  [
+    ENGINE,
+    'let openEngines = 0;',
+    'let openEngines = 0; const everParked: Record<string, ParkedConnections> = {};',
+  ],
+  [ENGINE, 'readonly #parked =', '#parked ='],
   [ENGINE, 'this.#parked.trim(0);', ''],
   [PARKED, 'const SWEEP_MS = 1_000;', 'const SWEEP_MS = 1e9;'],
 ];
