@@ -18,6 +18,9 @@ const FRAMES_BYTES = 2 * SMALL_PAGES * PAGE_SIZE_BYTES;
 /** This covers the idle volumes that fall asleep in one tick while others keep waking. */
 const MAX_SPARE_BYTES = 2 * MIB;
 
+/** Shared memory is filled with a number byte by byte, but with a pattern in whole blocks. */
+const ZEROS = Buffer.alloc(PAGE_SIZE_BYTES);
+
 const spares: SmallMemory[] = [];
 let spareBytes = 0;
 
@@ -54,8 +57,8 @@ export class SmallMemory {
     }
     const { slots, buffers } = this.pages;
     this.#touchedFrames = Math.max(this.#touchedFrames, slots.touchedRows);
-    Buffer.from(this.#frames, 0, slots.touchedRows * PAGE_SIZE_BYTES).fill(0);
-    Buffer.from(buffers.index).fill(0);
+    Buffer.from(this.#frames, 0, slots.touchedRows * PAGE_SIZE_BYTES).fill(ZEROS);
+    Buffer.from(buffers.index).fill(ZEROS);
     spares.push(this);
     spareBytes += this.residentBytes;
   }

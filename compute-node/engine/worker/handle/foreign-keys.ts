@@ -45,7 +45,7 @@ export class ForeignKeys {
   }
 
   #config(database: Pointer, value: number): void {
-    const { sqlite3, out } = this.#lib;
-    sqlite3.capi.sqlite3_db_config(database, DBCONFIG_ENABLE_FKEY as never, value, out);
+    const { c, out } = this.#lib;
+    c.sqlite3__wasm_db_config_ip(database, DBCONFIG_ENABLE_FKEY, value, out);
   }
 }

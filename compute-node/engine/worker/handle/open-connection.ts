@@ -46,7 +46,6 @@ export function openConnection(
   client: VfsClient & { readonly id: number; readonly readonly: boolean },
 ): Pointer {
   const { c } = lib;
-  const { capi } = lib.sqlite3;
   vfs.expect(client);
   const rc = lib.withString(databaseName, (name) => {
     const vfsName = lib.ownedString(VFS_NAME);
@@ -58,9 +57,9 @@ export function openConnection(
   const database = lib.pointer(lib.out);
   if (rc !== 0) return database;
   c.sqlite3_extended_result_codes(database, 1);
-  capi.sqlite3_db_config(database, DBCONFIG_LOOKASIDE as never, 0, 0, 0);
-  capi.sqlite3_db_config(database, DBCONFIG_DQS_DML as never, 1, 0);
-  capi.sqlite3_db_config(database, DBCONFIG_DQS_DDL as never, 1, 0);
+  c.sqlite3__wasm_db_config_pii(database, DBCONFIG_LOOKASIDE, 0, 0, 0);
+  c.sqlite3__wasm_db_config_ip(database, DBCONFIG_DQS_DML, 1, 0);
+  c.sqlite3__wasm_db_config_ip(database, DBCONFIG_DQS_DDL, 1, 0);
   c.sqlite3_set_authorizer(database, authorizerCallback, client.id);
   c.sqlite3_progress_handler(database, PROGRESS_OPS, progressCallback, client.id);
   c.sqlite3_limit(database, LIMIT.length, Math.min(limits.maxRowBytes, MAX_LENGTH_BYTES));
@@ -80,25 +79,18 @@ export function connectionSettings(thread: ThreadRole): string {
 
 /** Call it after the functions are defined, because their definitions would occupy the whole pool. */
 export function enableLookaside(lib: SqliteLibrary, database: Pointer): void {
-  lib.sqlite3.capi.sqlite3_db_config(
-    database,
-    DBCONFIG_LOOKASIDE as never,
-    0,
-    LOOKASIDE_BYTES,
-    LOOKASIDE_SLOTS,
-  );
+  lib.c.sqlite3__wasm_db_config_pii(database, DBCONFIG_LOOKASIDE, 0, LOOKASIDE_BYTES, LOOKASIDE_SLOTS);
 }
 
 /** Switches defensive mode. Enable it only after the settings, or SQLite would ignore their journal_mode. */
 export function setDefensive(lib: SqliteLibrary, database: Pointer, on: boolean): void {
-  lib.sqlite3.capi.sqlite3_db_config(database, DBCONFIG_DEFENSIVE as never, Number(on), 0);
+  lib.c.sqlite3__wasm_db_config_ip(database, DBCONFIG_DEFENSIVE, Number(on), 0);
 }
 
 /** Disables all but TEMP triggers, and makes the shadow tables of virtual tables writable. */
 export function configureForApplier(lib: SqliteLibrary, database: Pointer): void {
-  const { capi } = lib.sqlite3;
-  capi.sqlite3_db_config(database, DBCONFIG_ENABLE_TRIGGER as never, 0, 0);
-  capi.sqlite3_db_config(database, DBCONFIG_DEFENSIVE as never, 0, 0);
+  lib.c.sqlite3__wasm_db_config_ip(database, DBCONFIG_ENABLE_TRIGGER, 0, 0);
+  lib.c.sqlite3__wasm_db_config_ip(database, DBCONFIG_DEFENSIVE, 0, 0);
 }
 
 /**
@@ -106,7 +98,6 @@ export function configureForApplier(lib: SqliteLibrary, database: Pointer): void
  * an entry, because a client's write there can make a database unreadable.
  */
 export function setSchemaWritable(lib: SqliteLibrary, database: Pointer, on: boolean): void {
-  const { capi } = lib.sqlite3;
-  capi.sqlite3_db_config(database, DBCONFIG_DEFENSIVE as never, on ? 0 : 1, 0);
-  capi.sqlite3_db_config(database, DBCONFIG_WRITABLE_SCHEMA as never, on ? 1 : 0, 0);
+  lib.c.sqlite3__wasm_db_config_ip(database, DBCONFIG_DEFENSIVE, on ? 0 : 1, 0);
+  lib.c.sqlite3__wasm_db_config_ip(database, DBCONFIG_WRITABLE_SCHEMA, on ? 1 : 0, 0);
 }

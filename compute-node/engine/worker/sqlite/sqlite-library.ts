@@ -139,6 +139,9 @@ export interface SqliteExports {
   sqlite3_column_value(stmt: Pointer, index: number): Pointer;
   sqlite3_create_module(db: Pointer, name: Pointer, module: Pointer, data: Pointer): number;
   sqlite3_declare_vtab(db: Pointer, sql: Pointer): number;
+  /** The forms of the variadic `sqlite3_db_config`. */
+  sqlite3__wasm_db_config_ip(db: Pointer, option: number, value: number, out: Pointer): number;
+  sqlite3__wasm_db_config_pii(db: Pointer, option: number, at: Pointer, size: number, count: number): number;
   sqlite3__wasm_vtab_config(db: Pointer, option: number, value: number): number;
   sqlite3_create_collation_v2(
     db: Pointer,

@@ -71,9 +71,10 @@ export class PreparedStatement {
       kind !== 'schema' &&
       lib.c.sqlite3_column_count(pointer) > 0;
     const count = lib.c.sqlite3_bind_parameter_count(pointer);
-    this.parameters = Array.from({ length: count }, (_, i) =>
-      lib.string(lib.c.sqlite3_bind_parameter_name(pointer, i + 1)),
-    );
+    const parameters: (string | null)[] = [];
+    for (let i = 1; i <= count; i += 1)
+      parameters.push(lib.string(lib.c.sqlite3_bind_parameter_name(pointer, i)));
+    this.parameters = parameters;
   }
 
   get sql(): string {
