@@ -42,7 +42,8 @@ export async function readJsonBody(
 /** Throws BAD_REQUEST, UNSUPPORTED, TOO_LARGE or OVERLOADED. TOO_LARGE does not wait for the rest of the body. */
 export async function readBody(request: IncomingMessage, maxBytes: number): Promise<Buffer> {
   const encoding = request.headers['content-encoding']?.trim().toLowerCase() ?? 'identity';
-  if (encoding === 'identity' || encoding === '') return receive(request, maxBytes);
+  if (encoding === 'identity' || encoding === '')
+    return arrived(request, maxBytes) ?? receive(request, maxBytes);
   const decompress = Object.hasOwn(DECOMPRESS, encoding) ? DECOMPRESS[encoding] : undefined;
   if (decompress === undefined) {
     throw new HttpError(
@@ -65,6 +66,16 @@ export async function readBody(request: IncomingMessage, maxBytes: number): Prom
       if (maxOutputLength === maxBytes) throw tooLarge(maxBytes);
     }
   }
+}
+
+/** Returns a body that is already buffered, which spares the events of a stream. Otherwise returns null. */
+function arrived(request: IncomingMessage, maxBytes: number): Buffer | null {
+  const bytes = request.readableLength;
+  if (!request.complete || request.destroyed || bytes > maxBytes || !reserve(request, bytes)) return null;
+  const body: Buffer = request.read(bytes) ?? Buffer.alloc(0);
+  // This lets the request emit its end.
+  request.read(0);
+  return body;
 }
 
 function receive(request: IncomingMessage, maxBytes: number): Promise<Buffer> {
@@ -94,6 +105,7 @@ function receive(request: IncomingMessage, maxBytes: number): Promise<Buffer> {
     const onBroken = (): void => refuse(new MalformedError('the request body ended early'));
     request.on('error', onBroken);
     request.on('aborted', onBroken);
+    if (request.destroyed) onBroken();
   });
 }
 

@@ -44,6 +44,7 @@ import {
 import { type HranaVersion, requireVersion } from '../hrana/version.ts';
 import { settingsFor } from '../http/client-settings.ts';
 import { noteIfBug, type ServerContext } from '../http/server-context.ts';
+import { nextRound } from '../transport/rounds.ts';
 import { WsCursor } from './cursor.ts';
 import { WsFlow } from './flow.ts';
 import { WsIntake } from './intake.ts';
@@ -270,11 +271,12 @@ export class WsConnection<T extends Part> {
       requireVolume(client, ROUTES['WebSocket /VOLUME/'].volume, volume);
       const { name } = splitPointInTime(volume);
       this.#maxRole = maxRole;
-      this.#connect = connector(this.#context.resolveVolume, volume, {
+      const connect = connector(this.#context.resolveVolume, volume, {
         isNearby: place !== null,
         grants: maxRole === null ? client.grants : narrowGrants(client.grants, name, maxRole),
         client: { name: client.name, from: this.#options.from, binding: client.binding },
       });
+      this.#connect = () => nextRound().then(connect);
     } else if (client.subject !== this.#client.subject) {
       throw new SessionError(
         'FORBIDDEN',
