@@ -136,7 +136,7 @@ it('ends with a failover', async () => {
 it('does not follow a reused name', async () => {
   await node.timelines.drop(name);
   await node.createVolume(name);
-  expect(await stream('SELECT name FROM sqlite_schema')).toEqual([]);
+  expect(await stream('CREATE TABLE u (x)', 'SELECT name FROM sqlite_schema')).toEqual(['u']);
 });
 
 it('counts as no connection, and causes no refusal', async () => {

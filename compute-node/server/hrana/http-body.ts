@@ -102,7 +102,8 @@ function receive(request: IncomingMessage, maxBytes: number): Promise<Buffer> {
       if (hasMemory) resolve(chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks.splice(0)));
       else refuse(noMemoryForRequest());
     });
-    const onBroken = (): void => refuse(new MalformedError('the request body ended early'));
+    // A route with an optional body would take a MalformedError for a request without fields.
+    const onBroken = (): void => refuse(new SessionError('BAD_REQUEST', 'the request body ended early'));
     request.on('error', onBroken);
     request.on('aborted', onBroken);
     if (request.destroyed) onBroken();

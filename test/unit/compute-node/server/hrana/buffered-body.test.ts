@@ -4,6 +4,7 @@ import { IncomingMessage } from 'node:http';
 import { Socket } from 'node:net';
 import { expect, it } from 'vitest';
 import { readBody } from '../../../../../compute-node/server/hrana/http-body.ts';
+import { MalformedError } from '../../../../../compute-node/server/hrana/protocol-error.ts';
 
 function buffered(...chunks: string[]) {
   const request = new IncomingMessage(new Socket());
@@ -25,5 +26,7 @@ it('applies the limit and the budget', async () => {
 });
 
 it('refuses the body of a client that has left', async () => {
-  await expect(readBody(buffered('a').destroy(), 3)).rejects.toThrow('ended early');
+  const reading = readBody(buffered('a').destroy(), 3);
+  await expect(reading).rejects.toThrow('ended early');
+  await expect(reading).rejects.not.toBeInstanceOf(MalformedError);
 });
