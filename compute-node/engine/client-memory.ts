@@ -41,16 +41,41 @@ export interface ClientState {
  */
 export type StateReport = ClientState | ClientState['connection'];
 
-/** Compares plain objects field by field and in order, so that no new field can be overlooked. */
-export function isSameState<State>(a: State, b: State): boolean {
-  if (a === b) return true;
-  if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
-  // Reading the fields by their names would take several times as long.
-  const [keys, values] = [Object.keys(b), Object.values(b)];
-  let count = 0;
-  for (const key in a)
-    if (key !== keys[count] || !isSameState<unknown>(a[key], values[count++])) return false;
-  return count === keys.length;
+// Every rest makes these comparisons, and a loop over the fields would take a twentieth of the SQL thread's time.
+// Their test varies each field, and does not compile if it lacks one.
+
+export function isSameClient(a: ClientState, b: ClientState | null): boolean {
+  return (
+    a.connection === b?.connection &&
+    a.hasState === b.hasState &&
+    a.lost === b.lost &&
+    isSameMemory(a.memory, b.memory)
+  );
+}
+
+function isSameMemory(a: ClientMemory | null, b: ClientMemory | null): boolean {
+  if (a === null || b === null) return a === b;
+  return (
+    a.seenLsn === b.seenLsn &&
+    a.lastInsertRowid === b.lastInsertRowid &&
+    a.changes.last === b.changes.last &&
+    a.changes.total === b.changes.total &&
+    a.writtenRecords === b.writtenRecords &&
+    a.busyTimeoutMs === b.busyTimeoutMs &&
+    a.foreignKeys === b.foreignKeys &&
+    a.autoVacuum === b.autoVacuum &&
+    a.pragmas === b.pragmas
+  );
+}
+
+export function isSameVolume(a: VolumeMemory, b: VolumeMemory | null): boolean {
+  return (
+    a.schemaVersion === b?.schemaVersion &&
+    a.maxBytes === b.maxBytes &&
+    a.smallestBytes === b.smallestBytes &&
+    a.longReads === b.longReads &&
+    a.contended === b.contended
+  );
 }
 
 /** SQL texts, each with a time, oldest first. */

@@ -1,5 +1,5 @@
 /** Finds out whether a core's connections allow a rest, and what has changed since the last, without visiting them all. */
-import { isSameState, type StateReport, type VolumeMemory } from '../client-memory.ts';
+import { isSameVolume, type StateReport, type VolumeMemory } from '../client-memory.ts';
 import type { Rest } from '../thread-messages.ts';
 import type { Connection } from './connection.ts';
 
@@ -36,6 +36,6 @@ export class RestTracker {
     this.#used.clear();
     const before = this.#reported;
     this.#reported = memory;
-    return { clients, memory: isSameState(memory, before) ? null : memory };
+    return { clients, memory: isSameVolume(memory, before) ? null : memory };
   }
 }

@@ -65,7 +65,7 @@ export async function takeStream(
     }
     replacement = httpStreams.replace(claim, loss, firstRequestOf(context, body));
   }
-  if (await passToLabel(context, call, bytes, request, response)) return null;
+  if (place !== null && (await passToLabel(context, call, bytes, request, response))) return null;
   const connect = connector(context.resolveVolume, volume, {
     isNearby: place !== null,
     grants: caller.grants,

@@ -170,8 +170,8 @@ export class RoutedConnection implements EngineConnection {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    const connections = [this.#primary?.connection, this.#reading?.connection];
-    await Promise.all(connections.map((connection) => connection?.close()));
+    const closing = this.#primary?.connection.close();
+    await (this.#reading === null ? closing : Promise.all([closing, this.#reading.connection.close()]));
   }
 
   /** True if session state or an open transaction prevents rerouting. */
