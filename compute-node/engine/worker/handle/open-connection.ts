@@ -90,7 +90,7 @@ export function setDefensive(lib: SqliteLibrary, database: Pointer, on: boolean)
 /** Disables all but TEMP triggers, and makes the shadow tables of virtual tables writable. */
 export function configureForApplier(lib: SqliteLibrary, database: Pointer): void {
   lib.c.sqlite3__wasm_db_config_ip(database, DBCONFIG_ENABLE_TRIGGER, 0, 0);
-  lib.c.sqlite3__wasm_db_config_ip(database, DBCONFIG_DEFENSIVE, 0, 0);
+  setDefensive(lib, database, false);
 }
 
 /**
@@ -98,6 +98,6 @@ export function configureForApplier(lib: SqliteLibrary, database: Pointer): void
  * an entry, because a client's write there can make a database unreadable.
  */
 export function setSchemaWritable(lib: SqliteLibrary, database: Pointer, on: boolean): void {
-  lib.c.sqlite3__wasm_db_config_ip(database, DBCONFIG_DEFENSIVE, on ? 0 : 1, 0);
+  setDefensive(lib, database, !on);
   lib.c.sqlite3__wasm_db_config_ip(database, DBCONFIG_WRITABLE_SCHEMA, on ? 1 : 0, 0);
 }

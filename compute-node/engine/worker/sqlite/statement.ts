@@ -111,7 +111,7 @@ export class PreparedStatement {
   /** Returns the current result columns, which can change when SQLite re-prepares after a schema change. */
   columns(): readonly Column[] {
     const { c } = this.#lib;
-    const preparedAt = c.sqlite3_stmt_status(this.pointer, STATUS_REPREPARE, 0);
+    const preparedAt = this.recompilations;
     if (this.#columns === null || preparedAt !== this.#columnsPreparedAt) {
       this.#columnsPreparedAt = preparedAt;
       this.#columns = Array.from({ length: c.sqlite3_column_count(this.pointer) }, (_, i) => ({
