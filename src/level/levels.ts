@@ -56,6 +56,12 @@ export const LEVELS = {
   bundledCalls: 8,
   /** A name may hold its tenant's tokens and restrictions, which every node must heed (src/register/tenant.ts). */
   tenants: 8,
+  /** Storage nodes report one progress number for their quiet segments (storage-node/core/segment/quiet-segments.ts). */
+  quietSegments: 9,
+  /** A heartbeat may carry VDL notices (src/messages/vdl-notices.ts). */
+  vdlNotices: 9,
+  /** The appends of a train are packed into one message (src/adapters/grpc/packed-appends.ts). */
+  trains: 9,
 } as const satisfies Readonly<Record<string, number>>;
 
 export const FIRST_LEVEL: number = LEVELS.first;
