@@ -160,6 +160,12 @@ export function median(values: readonly number[]): number {
   return values.toSorted((a, b) => a - b)[Math.floor((values.length - 1) / 2)] ?? Number.NaN;
 }
 
+/** Formats the median with the range, or a lone value. */
+export function spreadText(values: readonly number[], format: (value: number) => string): string {
+  const range = values.length === 1 ? '' : ` (${format(Math.min(...values))}–${format(Math.max(...values))})`;
+  return `${format(median(values))}${range}`;
+}
+
 /** Returns the results for one kind of operation. Contenders that never ran it are omitted. */
 export function placingsIn(kind: string, standings: readonly Standing[]): Placing[] {
   return standings.flatMap(({ contender, clients, rounds }) => {

@@ -195,6 +195,10 @@ export const SUITES: Readonly<Record<string, Entry>> = {
     about: "one volume's throughput and failover time, compared with the release that --beside names",
     load: async () => (await import('./suites/release.ts')).release,
   },
+  commits: {
+    about: 'commits on one volume and on 1,000, with faults, compared with the release that --beside names',
+    load: async () => (await import('./suites/commits.ts')).commits,
+  },
   capacity: {
     about: 'many volumes: commits, cache memory, and their balance as compute nodes join and leave',
     load: async () => (await import('./suites/capacity.ts')).capacity,

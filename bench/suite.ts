@@ -81,7 +81,7 @@ export interface SuiteContext {
   readonly beside: string | null;
   /** The round trip between zones that the suite `quorum` adds, or 0. */
   readonly zoneDelayMs: number;
-  /** The cases that the suite `applications` runs, or null for all. */
+  /** The cases that the suite `applications` or `commits` runs, or null for all. */
   readonly cases: readonly string[] | null;
 }
 

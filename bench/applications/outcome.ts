@@ -1,5 +1,5 @@
 /** Presents the turns of an application's cases as tables and targets. */
-import { clientsText, hasRoughMetric, median, ROUGH_NOTE } from '../contest.ts';
+import { clientsText, hasRoughMetric, median, ROUGH_NOTE, spreadText } from '../contest.ts';
 import { metric } from '../report.ts';
 import type { SuiteOutcome, Table } from '../suite.ts';
 import { atMost, type Target } from '../target.ts';
@@ -40,10 +40,10 @@ function tableOf(title: string, measured: readonly Measured[]): Table {
       return [
         i === 0 ? what.name : '',
         each.system,
-        spread(all('cpuMicros'), metric),
+        spreadText(all('cpuMicros'), metric),
         parts.map((part) => metric(median(part))).join(' + '),
-        i === 0 ? '' : spread(cpuRatios(series[0]!, each), (value) => value.toFixed(2)),
-        spread(all('perSecond'), metric),
+        i === 0 ? '' : spreadText(cpuRatios(series[0]!, each), (value) => value.toFixed(2)),
+        spreadText(all('perSecond'), metric),
         each.p50Ms.toFixed(2),
         `${each.calls < CALLS_FOR_P99 ? '~' : ''}${each.p99Ms.toFixed(2)}`,
       ];
@@ -60,10 +60,6 @@ function tableOf(title: string, measured: readonly Measured[]): Table {
       ...(hasRoughMetric(rows) ? [ROUGH_NOTE] : []),
     ].join('\n'),
   };
-}
-
-function spread(values: readonly number[], format: (value: number) => string): string {
-  return `${format(median(values))} (${format(Math.min(...values))}–${format(Math.max(...values))})`;
 }
 
 function cpuRatios(ours: Series, theirs: Series): number[] {

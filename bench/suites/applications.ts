@@ -6,7 +6,6 @@
  * Every response must have the right number of rows, and all systems must agree on the values of a few calls.
  * Each round adds two turns to the first. --seconds scales the turns, and --warm-up the number of calls before them.
  */
-import { TidemarkError } from '../../src/base/errors.ts';
 import type { Application, Case, System } from '../applications/application.ts';
 import { FORUM } from '../applications/forum.ts';
 import { type Measured, outcomeOf } from '../applications/outcome.ts';
@@ -14,6 +13,7 @@ import { postgresSystems } from '../applications/postgres.ts';
 import { SITE } from '../applications/site.ts';
 import { withTidemark } from '../applications/tidemark.ts';
 import { requireEqualRows, takeTurns, USUAL_CLIENTS, warmUp } from '../applications/turns.ts';
+import { chooseByName } from '../cases.ts';
 import { installAdvice, isInstalled } from '../optional-package.ts';
 import type { Suite, SuiteContext } from '../suite.ts';
 
@@ -43,17 +43,9 @@ export const applications: Suite = {
   },
 };
 
-/** An entry of --cases is the name of a case, or the part before or after its slash. */
 function chooseCases({ cases: wanted, say }: SuiteContext): readonly Case[] {
   const all = APPLICATIONS.flatMap(({ cases }) => cases);
-  const named = (entry: string): Case[] => {
-    const found = all.filter(({ name }) => name === entry || name.split('/').includes(entry));
-    if (found.length > 0) return found;
-    throw new TidemarkError('BAD_REQUEST', `--cases: there is no case '${entry}'`, {
-      nextStep: `Choose from these, or give one half of a name: ${all.map(({ name }) => name).join(', ')}.`,
-    });
-  };
-  const chosen = wanted?.flatMap(named) ?? all;
+  const chosen = chooseByName(all, wanted);
   if (isInstalled(REAL_CLIENT)) return chosen;
   say(`Skipping the cases of ${REAL_CLIENT}, which is not installed. ${installAdvice(REAL_CLIENT)}`);
   return chosen.filter(({ client }) => client !== REAL_CLIENT);

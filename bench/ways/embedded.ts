@@ -36,7 +36,7 @@ const ROWS = 10_000;
  * for storage nodes.
  */
 export async function openEmbedded(
-  context: SuiteContext,
+  context: Pick<SuiteContext, 'closeLater'>,
   nodes: readonly ClusterNode[],
   name: string,
   connect?: (node: ClusterNode) => StorageNodeClient,

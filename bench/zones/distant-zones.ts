@@ -4,10 +4,21 @@
  */
 import type { ClusterNode } from '../../src/register/values.ts';
 import { ownCluster } from '../own-cluster.ts';
-import type { SuiteContext } from '../suite.ts';
+import type { Lasting, SuiteContext } from '../suite.ts';
 import type { Delays } from './delays.ts';
 
 export const NEAR_COPIES = 2;
+
+/** Returns the nodes as a writer in the first zone reaches them. */
+export async function routeAcrossZones(
+  direct: readonly ClusterNode[],
+  delays: Delays,
+  context: Lasting,
+): Promise<readonly ClusterNode[]> {
+  const isNear = ({ az }: ClusterNode): boolean => az === direct[0]?.az;
+  const distant = direct.filter((node) => !isNear(node));
+  return [...direct.filter(isNear), ...(await delays.beforeNodes(distant, context))];
+}
 
 /** Returns a context whose cluster has distant zones. It shares nothing with other suites. */
 export async function withDistantZones(context: SuiteContext, delays: Delays): Promise<SuiteContext> {
@@ -15,9 +26,7 @@ export async function withDistantZones(context: SuiteContext, delays: Delays): P
   const { own, target } = await ownCluster(context, '--zone-delay works only with local storage nodes', {
     isApart: true,
     routeTo: async (direct) => {
-      const isNear = ({ az }: ClusterNode): boolean => az === direct[0]?.az;
-      const distant = direct.filter((node) => !isNear(node));
-      nodes = [...direct.filter(isNear), ...(await delays.beforeNodes(distant, context))];
+      nodes = await routeAcrossZones(direct, delays, context);
       return nodes;
     },
   });

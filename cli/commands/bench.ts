@@ -52,7 +52,10 @@ export function addBenchCommand(program: Command, context: CliContext): void {
     .description('Benchmark a temporary cluster, or the one at --url. `bench quorum` takes under a minute.')
     .argument('[suites...]', 'any of the suites below; default: all')
     .option('--only <LIST>', 'suites to run, separated by commas')
-    .option('--cases <LIST>', 'cases of the suite applications, such as forum/join,site,point')
+    .option(
+      '--cases <LIST>',
+      'cases of the suite applications or commits, such as forum/join,site or many/200,one',
+    )
     .option('--quick', 'use short phases; with no suite named, check the main targets in about 15 minutes')
     .option('--full', 'run quorum with long phases, more clients and every contender, in about 15 minutes')
     .option('--clients <LIST>', 'numbers of concurrent clients, such as 1,8,64')
@@ -73,7 +76,7 @@ export function addBenchCommand(program: Command, context: CliContext): void {
     )
     .option(
       '--beside <DIR>',
-      'compare with a built checkout of another release (suites applications, readers, release, scan, storage and tenants)',
+      'compare with a built checkout of another release (suites applications, commits, readers, release, scan, storage and tenants)',
     )
     .option('--json <FILE>', 'write all results to this file')
     .option('--report <DIR>', 'write an HTML report with charts to this directory')
@@ -96,9 +99,9 @@ async function runBench(names: readonly string[], flags: BenchFlags, context: Cl
   const only = (flags.only ?? '').split(',').filter((name) => name !== '');
   const suites = await loadSuites([...names, ...only], flags.quick === true);
   const zoneDelayMs = flags.zoneDelay === undefined ? 0 : zoneDelay(flags.zoneDelay, suites);
-  if (flags.cases !== undefined && suites.some(({ name }) => name !== 'applications')) {
-    throw new TidemarkError('BAD_REQUEST', '--cases applies only to the suite applications', {
-      nextStep: `Run \`tidemark bench applications --cases ${flags.cases}\`.`,
+  if (flags.cases !== undefined && suites.some(({ name }) => name !== 'applications' && name !== 'commits')) {
+    throw new TidemarkError('BAD_REQUEST', '--cases applies only to the suites applications and commits', {
+      nextStep: `Name one of them, as in \`tidemark bench applications --cases ${flags.cases}\`.`,
     });
   }
   const [{ runSuites }, { hasFailure, hasShortfall, saveReport }] = await Promise.all([

@@ -321,7 +321,8 @@ describe('the command', () => {
   it.each([
     [['quorum', '--zone-delay', '1ms'], '"1ms" is not a number of milliseconds from 0 to 50'],
     [['select', '--zone-delay', '1'], '--zone-delay applies only to the suite quorum'],
-    [['select', '--cases', 'point'], '--cases applies only to the suite applications'],
+    [['select', '--cases', 'point'], '--cases applies only to the suites applications and commits'],
+    [['commits', '--cases', 'many'], 'this suite stops and kills servers'],
     [['applications', '--cases', 'point,pont'], "there is no case 'pont'"],
     [['quorum', '--zone-delay', '1'], '--zone-delay works only with local storage nodes'],
   ])('refuses %j', async (args, message) => {
