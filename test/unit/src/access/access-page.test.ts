@@ -32,8 +32,18 @@ function timelineRole({ on, example }: TimelineEntry): string {
   return roles.length === 0 ? 'any role; lists only the volumes that the client may read' : roles.join(', ');
 }
 
+/** Routes with the same role and description share a row. */
+function routeRows(): string[] {
+  const routesByCells = new Map<string, string[]>();
+  for (const [route, need] of ALL_ROUTES) {
+    const cells = `${roleText(need)} | ${need.what}`;
+    routesByCells.set(cells, [...(routesByCells.get(cells) ?? []), `\`${route}\``]);
+  }
+  return [...routesByCells].map(([cells, routes]) => `| ${routes.join(', ')} | ${cells} |\n`);
+}
+
 it('is in docs/reference/roles.md', async () => {
-  const routes = ALL_ROUTES.map(([route, need]) => `| \`${route}\` | ${roleText(need)} | ${need.what} |\n`);
+  const routes = routeRows();
   const statements = (Object.entries(STATEMENTS) as [string, StatementEntry][]).map(
     ([kind, { role, pragmas = [] }]) => {
       const names = pragmas.length === 0 ? '' : `: ${pragmas.map((name) => `\`${name}\``).join(', ')}`;
