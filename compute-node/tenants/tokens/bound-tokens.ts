@@ -46,7 +46,7 @@ export class BoundTokens {
 
   /** Returns the tenant's id, normally without a round trip. Rejects with UNAUTHORIZED or UNAVAILABLE. */
   check(binding: Binding): VolumeId | Promise<VolumeId> {
-    return this.#checks.peek(binding) ?? this.#checks.confirm(binding);
+    return this.#checks.peek(binding) ?? this.#checks.decide(binding);
   }
 
   /** Works like `check`, but always reads the committed state. */

@@ -4,6 +4,7 @@
  * Invariants
  * 1. A token is accepted only on a state that is younger than TENANT_TERM_MS, or that was read for this check.
  * 2. A token is refused as revoked only on proof. Without one, the error is UNAVAILABLE.
+ * 3. However many requests find the cache stale, they share a few reads and one refresh.
  */
 import type { Binding } from '../../../src/access/binding.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
@@ -18,6 +19,8 @@ const RENEW_MS = 250;
 const IDLE_RENEWALS = 240;
 /** The limit on renewals in flight, which wait for their timeouts while a region is unreachable. */
 const MAX_RENEWING = 4;
+/** This many tokens at a time read their own name, which is quicker than a node's first refresh of all names. */
+const MAX_OWN_READS = 4;
 
 export type TokenContext = Pick<GlobalContext, 'directory' | 'regions' | 'clock' | 'timers' | 'random'>;
 
@@ -34,6 +37,9 @@ export class TokenChecks {
   readonly #context: TokenContext;
   readonly #leases = new Map<string, TokenLease>();
   readonly #onLease: (name: string) => void;
+  /** The work in flight for each binding. */
+  readonly #rechecks = new Map<string, Promise<VolumeId>>();
+  readonly #confirmations = new Map<string, Promise<VolumeId>>();
   #isClosed = false;
 
   /** `onLease` is called when a global volume's tokens have been read. */
@@ -67,8 +73,29 @@ export class TokenChecks {
     return known?.tokens?.identity === identity && known.tokens.generation > generation;
   }
 
+  /** Decides what `peek` could not. Rejects like `confirm`. */
+  decide(binding: Binding): Promise<VolumeId> {
+    return this.#confirmations.size < MAX_OWN_READS ? this.confirm(binding) : this.recheck(binding);
+  }
+
+  /** Refreshes a stale cache first, which usually serves all names. Rejects like `confirm`. */
+  recheck(binding: Binding): Promise<VolumeId> {
+    const { tenants } = this.#context.directory;
+    return shared(this.#rechecks, binding, async () => {
+      if (!tenants.isFresh() && !this.isRevoked(binding))
+        await tenants
+          .refresh()
+          .catch((error: Error) => Promise.reject(tokenUnconfirmed(binding.name, error)));
+      return this.peek(binding) ?? this.confirm(binding);
+    });
+  }
+
   /** Reads the committed state, and returns the tenant's id. Rejects with UNAUTHORIZED or UNAVAILABLE. */
-  async confirm(binding: Binding): Promise<VolumeId> {
+  confirm(binding: Binding): Promise<VolumeId> {
+    return shared(this.#confirmations, binding, () => this.#confirm(binding));
+  }
+
+  async #confirm(binding: Binding): Promise<VolumeId> {
     const { name } = binding;
     if (this.isRevoked(binding)) throw tokenRevoked(name);
     const inForce = await this.#read(name, binding).catch((error: unknown) => {
@@ -121,6 +148,19 @@ export class TokenChecks {
     this.#leases.get(name)?.timer.cancel();
     this.#leases.delete(name);
   }
+}
+
+/** Shares `work` among the checks of equal tokens. Work that began before a check can refuse its token, but not admit it. */
+async function shared(
+  running: Map<string, Promise<VolumeId>>,
+  { name, identity, generation }: Binding,
+  work: () => Promise<VolumeId>,
+): Promise<VolumeId> {
+  const key = `${name} ${identity} ${generation}`;
+  if (running.has(key)) await running.get(key);
+  const next = running.get(key) ?? work().finally(() => running.delete(key));
+  running.set(key, next);
+  return next;
 }
 
 export function tokenUnconfirmed(name: string, cause?: Error): TidemarkError {

@@ -29,7 +29,6 @@ export class TokenWatches {
   readonly #uncached = new Set<Watch>();
   /** The watches that await a confirmation, with the ticks that they have left. A stall uses up only one. */
   readonly #ticksLeft = new Map<Watch, number>();
-  readonly #confirming = new Map<string, Promise<unknown>>();
   #timer: Timer | null = null;
   #tickedAtMs = 0;
   #stalledAtMs = Number.NEGATIVE_INFINITY;
@@ -96,26 +95,10 @@ export class TokenWatches {
     if (isValid || this.#ticksLeft.has(watch)) return;
     const spentMs = Math.min(TENANT_TERM_MS + TICK_MS, clock.now().monotonicMs - sinceMs);
     this.#ticksLeft.set(watch, (UNCONFIRMED_MS * deadlinesOf(timers).factor - spentMs) / TICK_MS);
-    this.#confirm(binding).then(
+    this.#checks.recheck(binding).then(
       () => this.#ticksLeft.delete(watch),
       (error: Error) => this.#end(watch, error),
     );
-  }
-
-  /** The watches of equal tokens share one read, and one refresh usually serves all names. */
-  #confirm(binding: Binding): Promise<unknown> {
-    const { tenants } = this.#context.directory;
-    const key = JSON.stringify(binding);
-    const confirm = async (): Promise<unknown> => {
-      if (!tenants.isFresh())
-        await tenants
-          .refresh()
-          .catch((error: Error) => Promise.reject(tokenUnconfirmed(binding.name, error)));
-      return this.#checks.peek(binding) ?? this.#checks.confirm(binding);
-    };
-    const confirming = this.#confirming.get(key) ?? confirm().finally(() => this.#confirming.delete(key));
-    this.#confirming.set(key, confirming);
-    return confirming;
   }
 
   #end(watch: Watch, error: Error): void {

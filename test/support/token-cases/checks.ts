@@ -77,6 +77,39 @@ export const CHECKS: Cases = {
     assert.equal(await verdictOf(there.tokens, await here.tokens.bind('main')), 'ok');
   },
 
+  async 'checks that find the cache stale share their reads'() {
+    const { there, binding, pass } = await twoNodes();
+    await there.tokens.check(binding);
+    await pass(2 * TENANT_TERM_MS);
+    const lookup = there.directory.lookup.bind(there.directory);
+    let reads = 0;
+    there.directory.lookup = (name) => {
+      reads += 1;
+      return lookup(name);
+    };
+    await Promise.all(Array.from({ length: 1_000 }, () => there.tokens.check(binding)));
+    assert.equal(reads, 2);
+  },
+
+  async 'a shared read from before a revocation admits no later request'() {
+    const { here, there, binding, beginRevoking, pass } = await twoNodes();
+    const lookup = there.directory.lookup.bind(there.directory);
+    const outdated = await lookup('main');
+    let arrive = (): void => {};
+    there.directory.lookup = () =>
+      new Promise((resolve) => {
+        arrive = () => resolve(outdated);
+      });
+    const early = there.tokens.confirm(binding);
+    there.directory.lookup = lookup;
+    const revoking = await beginRevoking(here.tokens);
+    while (!revoking.hasReturned) await pass(100);
+    const late = verdictOf(there.tokens, binding);
+    arrive();
+    await early;
+    assert.equal(await late, 'UNAUTHORIZED');
+  },
+
   async 'the next tenant has another identity'() {
     const { here, binding, recreate } = await twoNodes();
     await recreate();

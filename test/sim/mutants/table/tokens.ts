@@ -44,6 +44,12 @@ export const TOKEN_MUTANTS: readonly Mutant[] = [
     'directory.tenants.isFresh() && ',
     '',
   ]),
+  mutant(
+    'joins-earlier-read',
+    'A read that began before a check does not admit its token.',
+    'a shared read',
+    ['tenants/tokens/token-checks.ts', 'if (running.has(key))', 'if (false)'],
+  ),
   mutant('ignores-generation', 'A token needs the current generation.', 'returns only when', [
     'tenants/tokens/token-checks.ts',
     ' && tokens.generation === binding.generation',
