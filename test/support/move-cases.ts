@@ -160,11 +160,13 @@ export const MOVE_CASES: Readonly<Record<string, (tenants: Tenants) => Promise<v
     ok(engine.status().readerThreads > 0);
   },
 
-  async 'deletions cannot grow a full volume further after each move'(tenants) {
+  async 'a move does not change how far deletions may grow a full volume'(tenants) {
     const { run, engine } = await tenants.open();
     await run('CREATE TABLE trash (v)');
     await run('CREATE TRIGGER keep AFTER DELETE ON t BEGIN INSERT INTO trash VALUES (zeroblob(30000)); END');
     await run('INSERT INTO t (id) SELECT value FROM generate_series(1, 10)');
+    engine.applySettings(SETTINGS);
+    await run('INSERT INTO trash VALUES (zeroblob(100000))');
     engine.applySettings({ ...SETTINGS, maxBytes: 64 * KIB });
     await rejects(async () => {
       for (let id = 1; id <= 10; id += 1) {
@@ -172,6 +174,7 @@ export const MOVE_CASES: Readonly<Record<string, (tenants: Tenants) => Promise<v
         await tenants.unseat();
       }
     }, /maximum size/);
+    same(await run('SELECT count(*) FROM t'), [7n]);
   },
 
   async 'volumes in one thread keep their data, settings and roles apart'(tenants) {

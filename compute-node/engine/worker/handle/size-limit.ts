@@ -3,7 +3,10 @@
  * reuse of free pages work in a full volume.
  *
  * A deletion can need new pages too: a full-text index records it, and so may a trigger. A transaction that only
- * deletes may therefore grow the database to twice the limit, or to twice its size if it was already above the limit.
+ * deletes may therefore grow the database to twice the limit, or to twice its size when a lower limit was set.
+ *
+ * A close forgets that size, and any client can cause one. The bound after an opening is therefore the limit, doubled
+ * until it covers the database. Growth up to that bound never raises it.
  */
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { formatBytes } from '../../../../src/base/format-bytes.ts';
@@ -15,6 +18,9 @@ import { verbOf } from '../../sql/words.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
 
 const DELETION_FACTOR = 2;
+/** Stand in for the smallest size before the volume's settings arrive, and while they are those of its opening. */
+const UNSET = -1;
+const UNKNOWN = 0;
 /** The commands of FTS5 that remove entries from an index, or release the space of removed ones. */
 const SHRINKING_COMMAND = /^(?:delete|delete-all|optimize|merge)$/i;
 /** The start of a statement that is read to recognize such a command. */
@@ -27,7 +33,7 @@ export class MaxSize {
    * The smallest size from which the database has tried to grow under this limit. Deletions are measured against
    * it and not against the current size, or a trigger could grow the database without end.
    */
-  #smallestBytes = Number.POSITIVE_INFINITY;
+  #smallestBytes = UNSET;
 
   /** Null if the volume has no maximum size. */
   get bytes(): number | null {
@@ -44,7 +50,8 @@ export class MaxSize {
   }
 
   set(bytes: number | null): void {
-    if (bytes !== this.#bytes) this.#smallestBytes = Number.POSITIVE_INFINITY;
+    if (this.#smallestBytes === UNSET) this.#smallestBytes = UNKNOWN;
+    else if (bytes !== this.#bytes) this.#smallestBytes = Number.POSITIVE_INFINITY;
     this.#bytes = bytes;
   }
 
@@ -52,7 +59,10 @@ export class MaxSize {
   allowedBytes(sizeBytes: number, isDeletion: boolean): number {
     if (this.#bytes === null) return Number.POSITIVE_INFINITY;
     this.#smallestBytes = Math.min(this.#smallestBytes, sizeBytes);
-    return isDeletion ? DELETION_FACTOR * Math.max(this.#bytes, this.#smallestBytes) : this.#bytes;
+    if (!isDeletion) return this.#bytes;
+    let bound = DELETION_FACTOR * Math.max(this.#bytes, this.#smallestBytes);
+    while (bound < sizeBytes) bound *= DELETION_FACTOR;
+    return bound;
   }
 }
 

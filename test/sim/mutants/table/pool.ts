@@ -212,7 +212,7 @@ export const POOL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'smallest-size-forgotten',
-    rule: 'A move does not let deletions grow a full volume further.',
+    rule: 'A move does not change how far deletions may grow a full volume.',
     arena: 'moves',
     hint: { title: 'full volume' },
     edits: [

@@ -1,5 +1,6 @@
 /** A volume's maximum size. */
 import { expect, it } from 'vitest';
+import { MaxSize } from '../../../../compute-node/engine/worker/handle/size-limit.ts';
 import { KIB } from '../../../../src/base/limits.ts';
 import { CoreHarness } from '../../../support/core-harness.ts';
 
@@ -81,6 +82,24 @@ it('lets a deletion grow a full-text index or a log, up to twice the limit', asy
   h.ok(c, 'DROP TABLE gone', 'DROP TABLE note', 'VACUUM');
   expect(pages()).toBeLessThan(MAX_PAGES);
 });
+
+it.each([
+  [90, 200],
+  [150, 200],
+  [500, 800],
+])(
+  'lets deletions grow %d KiB to %d KiB at a limit of 100 KiB, however often it is reopened',
+  (fromKib, toKib) => {
+    let sizeBytes = fromKib * KIB;
+    for (let opening = 0; opening < 5; opening += 1) {
+      const maxSize = new MaxSize();
+      // A client can have the settings reloaded.
+      for (const bytes of [100 * KIB, 100 * KIB]) maxSize.set(bytes);
+      sizeBytes = maxSize.allowedBytes(sizeBytes, true);
+      expect(sizeBytes).toBe(toKib * KIB);
+    }
+  },
+);
 
 it('shrinks a volume that is above a lowered limit', async () => {
   const { h, c, pages, isWhole } = await fullVolume();
